@@ -115,8 +115,10 @@ function keepCompiled() {
 
 function runHere() {
   keepCompiled()
-  const sources = join(root, 'src', 'cli', 'main.ts')
-  const entry = existsSync(sources) ? sources : join(root, 'dist', 'src', 'cli', 'main.js')
+  // A failover waits for this process to start, so it does not load the command line parser.
+  const name = process.argv[2] === 'promoted-replica' ? join('commands', 'promoted-replica') : 'main'
+  const sources = join(root, 'src', 'cli', name + '.ts')
+  const entry = existsSync(sources) ? sources : join(root, 'dist', 'src', 'cli', name + '.js')
   if (!existsSync(entry))
     fail('this copy is incomplete, ' + entry + ' is missing; install it again, or run npm run build')
   import(pathToFileURL(entry).href).then(

@@ -49,11 +49,9 @@ async function parse(args: readonly string[]): Promise<void> {
   }
 }
 
-/** Registers all commands. For `start` and `promoted-replica` it loads only that command, because recovery from a crash must be fast. */
+/** Registers all commands. For `start` it loads only that command, because recovery from a crash must be fast. */
 async function withCommands(parser: Argv, name: string | undefined): Promise<Argv> {
   if (name === 'start') return parser.command((await import('./commands/start.ts')).startCommand)
-  if (name === 'promoted-replica')
-    return parser.command((await import('./commands/promoted-replica.ts')).promotedReplicaCommand)
   return (await import('./commands/all-commands.ts')).addCommands(parser)
 }
 

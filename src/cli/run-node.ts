@@ -3,6 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { NodeConfig } from '../config/schema.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
+import { withLoadingHeap } from '../listeners/nursery.ts'
 import type { GrapevineNode } from '../node/grapevine-node.ts'
 import type { NodeComponents } from '../node/wiring/startup.ts'
 import { writeEarlyRestartNotice } from '../node/wiring/early-restart-notice.ts'
@@ -85,7 +86,7 @@ async function createWhenEtcdAnswers(
   let warnedAtMs = -Infinity
   for (;;) {
     try {
-      return await createNode(config, components)
+      return await withLoadingHeap(() => createNode(config, components))
     } catch (error) {
       if (config.coordination.store !== 'etcd' || !isEtcdDown(error)) throw error
       if (performance.now() - warnedAtMs >= ETCD_WARNING_INTERVAL_MS) {

@@ -39,16 +39,14 @@ export function allowHeapTuning(): void {
   setFlagsFromString('--no-expose-gc')
 }
 
-/** Lets the heap grow further between major collections while `load` runs. */
+/** Lets the heap grow further between major collections while `load` runs. It takes effect once `nursery` has been called. */
 export async function withLoadingHeap<T>(load: () => Promise<T>): Promise<T> {
-  if (nursery() === UNTUNED) return load()
   isLoading = true
-  tuneHeapGrowth()
   try {
     return await load()
   } finally {
     isLoading = false
-    tuneHeapGrowth()
+    if (instance !== undefined) tuneHeapGrowth()
   }
 }
 

@@ -172,8 +172,9 @@ export class MqttBroker {
   /**
    * Restores state from the journals; call before accepting clients. Returns the ids of unfinished QoS 2 publications
    * received here: local sessions already have them, but the publisher may retransmit them through another node.
+   * A replica that is not yet promoted passes `whenPromoted`, which is awaited once the sessions are read.
    */
-  async restore(): Promise<readonly MessageId[]> {
+  async restore(whenPromoted?: () => Promise<void>): Promise<readonly MessageId[]> {
     const delivered: MessageId[] = []
     await this.retained.restore(() => this.#assertFits())
     // The journal does not record which messages were sent, so load at least as many as a client could have had in flight.
@@ -186,8 +187,36 @@ export class MqttBroker {
         if (id !== undefined && isFromElsewhere !== true) delivered.push(id)
       }
     }
-    await this.#ports.journal.load(restore, Math.max(queueWindow, inflightMax), true)
+    const queuedMax = Math.max(queueWindow, inflightMax)
+    if (whenPromoted === undefined) await this.#ports.journal.load(restore, queuedMax, true)
+    else await this.#preload(restore, queuedMax, whenPromoted)
     return delivered
+  }
+
+  /** Loads a replica ahead of its promotion. Its owner may be serving until then, so no expiry, will delay or wait for a tail starts earlier. */
+  async #preload(
+    restore: (stored: StoredSession) => void,
+    queuedMax: number,
+    whenPromoted: () => Promise<void>,
+  ): Promise<void> {
+    const postponed: StoredSession[] = []
+    const connected: string[] = []
+    const take = (stored: StoredSession): void => {
+      const { session, staged, orphanSet, known } = stored
+      if ((session.tails ?? staged ?? orphanSet) !== undefined || known.length > 0) postponed.push(stored)
+      else {
+        restore(stored)
+        if (session.disconnectedAtMs === undefined) connected.push(session.clientId)
+      }
+    }
+    await this.#ports.journal.load(take, queuedMax, true)
+    await whenPromoted()
+    const nowMs = this.timeline.now()
+    for (const clientId of connected) {
+      const session = this.sessions.held.get(clientId)
+      if (session !== undefined) session.disconnectedAtMs = nowMs
+    }
+    for (const stored of postponed) restore(stored)
   }
 
   /** Throws HEAP_TOO_SMALL if the heap is nearly exhausted, before V8 would abort the process. */

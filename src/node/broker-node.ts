@@ -159,13 +159,14 @@ export class BrokerNode implements NodeStatusSource {
     this.#listen()
   }
 
-  /** Restores sessions, joins the cluster and starts the interest exchange. */
-  async start({ mqttAddress, adminUrl }: BrokerAddresses): Promise<void> {
+  /** Restores sessions, joins the cluster and starts the interest exchange. For `whenPromoted`, see `MqttBroker.restore`. */
+  async start({ mqttAddress, adminUrl }: BrokerAddresses, whenPromoted?: () => Promise<void>): Promise<void> {
     const { transport, clock, access } = this.#ports
     this.#phase = 'joining'
     await this.#timeline.resume(this.#ports.timelineMemory)
-    if (await this.coordinator.replication.isDiskStale()) await this.#discardStaleData()
-    const delivered = await this.mqtt.restore()
+    if (whenPromoted === undefined) await this.#discardStaleData()
+    const delivered = await this.mqtt.restore(whenPromoted)
+    if (whenPromoted !== undefined) await this.#discardStaleData()
     this.mqtt.sessions.arrivals.outlived(await this.localRouter.restore())
     await this.forwarder.peers.restore()
     await this.interest.gone.restore()
@@ -350,6 +351,7 @@ export class BrokerNode implements NodeStatusSource {
 
   /** Discards local data that a failover has made obsolete. A promoted replica throws REPLICA_SUPERSEDED instead. */
   async #discardStaleData(): Promise<void> {
+    if (!(await this.coordinator.replication.isDiskStale())) return
     const { nodeId, standIn } = this.#options
     if (standIn === undefined) return this.#ports.clearJournals()
     throw new GrapevineError('REPLICA_SUPERSEDED', `the failover of ${nodeId} has continued on another node`)

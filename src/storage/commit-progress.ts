@@ -128,7 +128,7 @@ export abstract class SequencedStore {
 
 /** Base class of the stores that change when writes reach another store, and pass reads straight to it. */
 export abstract class StoreWrapper extends SequencedStore {
-  protected readonly store: Store
+  protected store: Store
 
   constructor(store: Store) {
     super()

@@ -55,6 +55,11 @@ export async function findLogDamage(
   return undefined
 }
 
+/** Returns the lowest number that a database which opens with this manifest may give to a new file. */
+export function nextFileNumber(manifest: Buffer): number {
+  return lastValueOf(parseLog(manifest).writes, fields.nextFile) ?? 0
+}
+
 function damaged(file: string, offset: number): string {
   return `its file ${file} has invalid data from byte ${offset} on`
 }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readFile, writeFile } from 'node:fs/promises'
+import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { freePorts } from '../support/private-etcd.ts'
@@ -68,6 +68,42 @@ describe('The process of a promoted replica', function () {
     await boot('b', LEASE)
     await assertFailoverCompletes()
   })
+
+  for (const isStale of [false, true])
+    it(
+      isStale
+        ? 'discards preloaded sessions if the node has returned meanwhile'
+        : 'loads the sessions while the lease runs out',
+      async () => {
+        const lease = { leaseTtlMs: 20_000, standInAfterMs: 20_000 }
+        await Promise.all([boot('a', lease), boot('b', lease)])
+        const host = brokers.get('b')!
+        const clones = () =>
+          readdir(join(dataDir('b'), 'copies/.preload'), { recursive: true }).catch(() => [])
+        const storeSession = async (clientId: string): Promise<void> => {
+          const client = connect('a', { clientId, clean: true })
+          await connected(client)
+          await client.endAsync()
+          // The host suspects only a node that has published where its replica is.
+          await until(async () =>
+            /"at":"b"/.test(await (await fetch(`${host.adminUrl}/cluster/status`)).text()),
+          )
+          await until(async () => (await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) === 1)
+        }
+        if (isStale) {
+          await storeSession('earlier')
+          await brokers.get('a')?.kill()
+          await until(async () => (await clones()).some(file => file.endsWith('LOCK')))
+          await boot('a', lease)
+        }
+        await storeSession('sensor-0')
+        await loseNode('a')
+        await assertFailoverCompletes()
+        assert.match(host.output, /"failover.preloading"/)
+        assert.equal(host.output.includes('"failover.preload-skipped"'), isStale, host.output)
+        await until(async () => (await clones()).length === 0)
+      },
+    )
 
   it('serves its sessions through every member when the nodes set mesh.announce', async () => {
     const ports = await freePorts(3)

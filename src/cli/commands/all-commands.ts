@@ -14,7 +14,6 @@ import { logLevelCommand } from './admin/log-level.ts'
 import { modeCommand } from './admin/mode.ts'
 import { nodesCommand } from './admin/nodes.ts'
 import { passwdCommand } from './passwd.ts'
-import { promotedReplicaCommand } from './promoted-replica.ts'
 import { publishCommand } from './admin/publish.ts'
 import { connectorsCommand } from './admin/connectors.ts'
 import { rulesCommand } from './admin/rules.ts'
@@ -72,5 +71,4 @@ export function addCommands<T>(yargs: Argv<T>): Argv<T> {
     .command(benchCommand)
     .command(simCommand)
     .command(devNodeCommand)
-    .command(promotedReplicaCommand)
 }

@@ -18,7 +18,10 @@ interface SilentOwnersContext {
  * Calls `onSuspected` repeatedly while a registered node whose replica is hosted here has no link or misses its heartbeats, so that a
  * failover may follow. A joining node is not suspected. A node that stops cleanly normally deregisters before it would be suspected.
  */
-export function watchSilentOwners(context: SilentOwnersContext, onSuspected: () => void): Timer {
+export function watchSilentOwners(
+  context: SilentOwnersContext,
+  onSuspected: (replica: HostedReplica) => void,
+): Timer {
   const { nodeId, clock } = context
   const isSilent = ({ nodeId: owner, heardMs = Infinity }: HostedReplica): boolean => {
     if (clock.now() - heardMs < SILENCE_MS && context.isLinked(owner)) return false
@@ -27,9 +30,9 @@ export function watchSilentOwners(context: SilentOwnersContext, onSuspected: () 
   }
   let wasSilent = false
   return clock.repeat(CHECK_INTERVAL_MS, () => {
-    const isAnySilent = context.held().some(isSilent)
-    // Require two consecutive checks: after a stall of this node, the first one runs before pending heartbeats are read.
-    if (isAnySilent && wasSilent) onSuspected()
-    wasSilent = isAnySilent
+    const silent = context.held().find(isSilent)
+    // A linked node must fail two consecutive checks: after a stall of this node, the first one runs before pending heartbeats are read.
+    if (silent !== undefined && (wasSilent || !context.isLinked(silent.nodeId))) onSuspected(silent)
+    wasSilent = silent !== undefined
   })
 }

@@ -15,8 +15,9 @@ import { ReplicaCleanup } from '../replication/replica-cleanup.ts'
 import { watchSilentOwners } from '../replication/silent-owners.ts'
 import { GuardedReplicaStores } from '../../storage/replication/guarded-replica-stores.ts'
 import { LocalPromotedReplicas } from './local-promoted-replicas.ts'
-import { openReplicaStores, PromotedBroker, type PromotionPorts } from './promoted-broker.ts'
+import { PromotedBroker, type PromotionPorts } from './promoted-broker.ts'
 import { PromotionProcesses } from './promotion-processes.ts'
+import { deleteClones, openReplicaStores } from './replica-preload.ts'
 import { replicationOptions } from './replication-options.ts'
 
 const LOCKED_RETRY_MS = 1000
@@ -42,6 +43,7 @@ export async function openReplication(
   promotionCommand?: readonly string[],
 ): Promise<NodeReplication> {
   const { clock } = ports
+  await deleteClones(config)
   const places = new GuardedReplicaStores(openReplicaStores(config, clock))
   let isClosed = false
   const hosted: ReplicaStores = {
@@ -86,7 +88,7 @@ export async function openReplication(
       if (children === undefined) return
       const owners = { nodeId, clock, held: () => replication.held(), members: () => coordinator.members }
       const isLinked = (owner: string): boolean => transport.isUp(owner)
-      suspicion = watchSilentOwners({ ...owners, isLinked }, () => children.prepare())
+      suspicion = watchSilentOwners({ ...owners, isLinked }, replica => children.prepare(replica))
     },
     close: async () => {
       isClosed = true

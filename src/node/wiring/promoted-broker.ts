@@ -1,5 +1,4 @@
 /** Assembles the broker that runs on a promoted replica. It has its own store and mesh links, but no client or admin listeners. */
-import { join } from 'node:path'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { Incarnation } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
@@ -7,7 +6,6 @@ import type { AccessRules } from '../../../core/ports/access-policy.ts'
 import type { Capacity } from '../../../core/ports/capacity.ts'
 import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
 import { compileRules } from '../../pipeline/rule-set.ts'
-import { LocalReplicaStores } from '../../storage/replication/local-replica-stores.ts'
 import { LocalStoreReplication } from '../../storage/replication/local-store-replication.ts'
 import { PacedStore } from '../../storage/paced-store.ts'
 import { ReplicatedStore } from '../../storage/replication/replicated-store.ts'
@@ -19,6 +17,7 @@ import type { ResourceMonitor } from '../resource-monitor.ts'
 import { Closers } from './closers.ts'
 import type { NodeHooks } from './node-hooks.ts'
 import { openMesh } from './open-mesh.ts'
+import { openReplicaStores, type PromotionStore, type ReplicaPreload } from './replica-preload.ts'
 import { replicationOptions } from './replication-options.ts'
 
 export type PromotionPorts = Pick<
@@ -47,26 +46,34 @@ export interface Promotion {
   stop(): void
 }
 
-export function openReplicaStores(
-  { node, storage }: NodeConfig,
-  clock: BrokerPorts['clock'],
-): LocalReplicaStores {
-  return new LocalReplicaStores(join(node.dataDir, 'copies'), { ...storage, clock })
-}
-
-/** A promotion attempt that runs in the calling process. The caller must have closed the replica's store. */
+/** A promotion attempt that runs in the calling process. Without `preload`, the caller must have closed the replica's store. */
 export class PromotedBroker implements Promotion {
   readonly ended: Promise<Incarnation>
   readonly #failure = Promise.withResolvers<never>()
   #broker: BrokerNode | undefined
   #isStopped = false
 
-  constructor(host: HostSettings, replica: HostedReplica, hostPorts: PromotionPorts) {
+  constructor(
+    host: HostSettings,
+    replica: HostedReplica,
+    hostPorts: PromotionPorts,
+    preload?: ReplicaPreload,
+  ) {
     const ports = { ...hostPorts, logger: hostPorts.logger.child({ standsInFor: replica.nodeId }) }
     const closers = new Closers(ports.logger)
     this.#failure.promise.catch(() => undefined)
-    this.ended = openBroker(host, replica, ports, closers)
-      .then(broker => this.#drain(broker, ports))
+    const opening: Promise<PromotionStore> =
+      preload?.open(host.config, replica.nodeId, ports.clock, closers) ??
+      openReplicaStores(host.config, ports.clock)
+        .open(replica.nodeId)
+        .then(disk => ({ disk }))
+    this.ended = opening
+      .then(async ({ disk, whenPromoted }) => {
+        const broker = await openBroker(host, replica, disk, ports, closers)
+        const startHooks = async (): Promise<void> => ports.hooks?.attach(broker, closers)
+        if (whenPromoted === undefined) await startHooks()
+        return this.#drain(broker, ports, whenPromoted && (() => whenPromoted().then(startHooks)))
+      })
       .finally(() => {
         // Frees the loaded sessions while the host waits to retry.
         this.#broker = undefined
@@ -83,13 +90,19 @@ export class PromotedBroker implements Promotion {
     this.#failure.reject(new Error('the replica host is stopping'))
   }
 
-  #drain(broker: BrokerNode, { clock, logger }: PromotionPorts): Promise<Incarnation> {
+  #drain(
+    broker: BrokerNode,
+    { clock, logger }: PromotionPorts,
+    whenPromoted?: () => Promise<void>,
+  ): Promise<Incarnation> {
     if (this.#isStopped) return this.#failure.promise
     this.#broker = broker
     broker.onFailed(this.#failure.reject)
     return Promise.race([
       this.#failure.promise,
-      broker.start({ mqttAddress: '', adminUrl: '' }).then(() => drainPromotedReplica(broker, clock, logger)),
+      broker
+        .start({ mqttAddress: '', adminUrl: '' }, whenPromoted)
+        .then(() => drainPromotedReplica(broker, clock, logger)),
     ])
   }
 }
@@ -97,12 +110,13 @@ export class PromotedBroker implements Promotion {
 async function openBroker(
   { config, options: hostOptions }: HostSettings,
   replica: HostedReplica,
+  local: PromotionStore['disk'],
   ports: PromotionPorts,
   closers: Closers,
 ): Promise<BrokerNode> {
   const { clock, logger, shedding } = ports
   const { nodeId, disk } = replica
-  const replicated = new ReplicatedStore(await openReplicaStores(config, clock).open(nodeId), clock)
+  const replicated = new ReplicatedStore(local, clock)
   closers.add(() => replicated.close())
   const settings = await replicationOptions(config, ports.random)
   // The change log lets the failed node's other replica resync without a comparison of all rows.
@@ -148,7 +162,6 @@ async function openBroker(
     },
   )
   closers.add(() => broker.stop())
-  await ports.hooks?.attach(broker, closers)
   return broker
 }
 

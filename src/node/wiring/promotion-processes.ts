@@ -6,17 +6,22 @@ import type { Incarnation } from '../../../core/ids.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
+import { heapShare } from '../../config/heap-share.ts'
 import type { LogLevelName } from '../../observability/log-level.ts'
 import { logLevelOf } from '../../observability/logger.ts'
 import { onChildExit } from '../../system/child-exit.ts'
 import { remainingHeapFlags } from '../../system/heap-flags.ts'
 import type { HostSettings, Promotion } from './promoted-broker.ts'
+import { deleteClones } from './replica-preload.ts'
 
 export interface PromoteMessage extends HostSettings {
-  readonly type: 'promote'
+  /** `suspect` may precede `promote`, and names a replica that is likely to be promoted. */
+  readonly type: 'suspect' | 'promote'
   readonly replica: HostedReplica
   /** The wall clock time at which the host's `Clock.now` was 0. */
   readonly clockOriginMs: number
+  /** Computed by the host, so that the child need not load the configuration schema. */
+  readonly heapShare: number
 }
 
 /** IPC messages to the child. A child whose channel closes exits at once. */
@@ -54,10 +59,10 @@ export class PromotionProcesses {
     this.#logger = logger
   }
 
-  /** Starts a child for a failover that may begin soon, because loading the modules takes seconds. */
-  prepare(): void {
+  /** Starts a child for a failover that may begin soon, because loading the modules and sessions takes seconds. */
+  prepare(replica: HostedReplica): void {
     this.#spareTimeout?.cancel()
-    this.#spare ??= new PromotionProcess(this.#command, this.#clock)
+    this.#spare ??= this.#startSpare(replica)
     this.#spareTimeout = this.#clock.schedule(SPARE_MS, () => this.dismissSpare())
   }
 
@@ -67,13 +72,31 @@ export class PromotionProcesses {
     this.#spare = undefined
     const unwatch = logLevelOf(this.#logger)?.watch(level => child.send({ type: 'log-level', level }))
     void child.ended.then(unwatch, unwatch)
-    child.send({ type: 'promote', ...this.#host, replica, clockOriginMs: clock.wallNow() - clock.now() })
+    child.send(this.#message('promote', replica))
     this.#logger.info('the promoted replica runs in a child process', {
       event: 'failover.process-started',
       standsInFor: replica.nodeId,
       pid: child.pid,
     })
     return child
+  }
+
+  #startSpare(replica: HostedReplica): PromotionProcess {
+    const child = new PromotionProcess(this.#command, this.#clock)
+    const cleanUp = (): Promise<void> => deleteClones(this.#host.config, child.pid ?? 0)
+    void child.ended.then(cleanUp, cleanUp)
+    child.send(this.#message('suspect', replica))
+    return child
+  }
+
+  #message(type: PromoteMessage['type'], replica: HostedReplica): PromoteMessage {
+    return {
+      type,
+      ...this.#host,
+      replica,
+      clockOriginMs: this.#clock.wallNow() - this.#clock.now(),
+      heapShare: heapShare(this.#host.config),
+    }
   }
 
   dismissSpare(): void {

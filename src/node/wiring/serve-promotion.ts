@@ -4,16 +4,17 @@ import { writeFile } from 'node:fs/promises'
 import '../../../coordination/etcd/etcd-coordination-store.ts'
 import { DirectoryFollower } from '../../../coordination/directory/directory-follower.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { postponesFailover } from '../../../coordination/replication/restart-notice.ts'
 import { HookRules, type AccessHooks } from '../../auth/access-hooks.ts'
 import { loadAclFile } from '../../auth/acl-file.ts'
 import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import type { Incarnation } from '../../../core/ids.ts'
 import type { AccessRules } from '../../../core/ports/access-policy.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
-import { withLoadingHeap } from '../../listeners/nursery.ts'
+import { nursery, withLoadingHeap } from '../../listeners/nursery.ts'
+import { isListening } from '../../mesh/is-listening.ts'
 import { SystemClock } from '../../system/system-clock.ts'
 import { SystemRandom } from '../../system/system-random.ts'
-import { heapShare } from '../../config/heap-share.ts'
 import { SystemResources } from '../../system/system-resources.ts'
 import { LoadShedder } from '../load-shedder.ts'
 import { ResourceMonitor } from '../resource-monitor.ts'
@@ -22,6 +23,7 @@ import { NodeHooks } from './node-hooks.ts'
 import { connectEtcd, guardCoordination } from './open-coordination.ts'
 import { PromotedBroker } from './promoted-broker.ts'
 import type { FromPromotionProcess, PromoteMessage } from './promotion-processes.ts'
+import { ReplicaPreload } from './replica-preload.ts'
 import { UserStores } from './user-stores.ts'
 
 const PROGRESS_INTERVAL_MS = 250
@@ -30,6 +32,7 @@ const PROGRESS_INTERVAL_MS = 250
 interface HostChannel {
   /** Resolves when the message has been written. Never rejects. */
   send(message: FromPromotionProcess): Promise<void>
+  readonly promotion: Promise<PromoteMessage>
   readonly stopRequest: Promise<unknown>
 }
 
@@ -41,8 +44,7 @@ export async function servePromotion(
 ): Promise<void> {
   // If the machine runs out of memory, Linux should kill this process and not the host.
   await writeFile('/proc/self/oom_score_adj', '1000').catch(() => undefined)
-  const closers = new Closers(logger)
-  const result = await run(order, logger, host, closers).then(
+  const result = await promote(order, logger, host).then(
     (incarnation): FromPromotionProcess => ({ type: 'drained', incarnation }),
     (error: unknown): FromPromotionProcess => ({
       type: 'failed',
@@ -50,19 +52,53 @@ export async function servePromotion(
       message: errorMessage(error),
     }),
   )
-  await closers.closeAll()
   await host.send(result)
 }
 
+/** Preloads a suspected node's replica if possible. Otherwise, or if that turns out stale, loads the replica after its promotion. */
+async function promote(first: PromoteMessage, logger: Logger, host: HostChannel): Promise<Incarnation> {
+  const attempt = (order: PromoteMessage, preload?: ReplicaPreload): Promise<Incarnation> => {
+    const closers = new Closers(logger)
+    return run(order, logger, host, closers, preload).finally(() => closers.closeAll())
+  }
+  if (await Promise.race([host.promotion.then(() => false), mayPreload(first)])) {
+    const preload = new ReplicaPreload(host.promotion.then(({ replica }) => replica))
+    try {
+      return await attempt(first, preload)
+    } catch (error) {
+      if (preload.isUsed) throw error
+      logger.info('not using preloaded sessions; a failover loads them after the promotion', {
+        event: 'failover.preload-skipped',
+        standsInFor: first.replica.nodeId,
+        reason: errorMessage(error),
+      })
+    }
+  }
+  const order = await Promise.race([host.stopRequest.then(() => undefined), host.promotion])
+  if (order === undefined) throw new Error('the replica host is stopping')
+  return attempt(order)
+}
+
+/** With two replicas, the promoted one must open its change log before its first write, which a clone cannot do. */
+async function mayPreload({
+  type,
+  config,
+  replica: { line, addresses = [] },
+}: PromoteMessage): Promise<boolean> {
+  if (type !== 'suspect' || line === undefined || config.sessions.replicationFactor > 2) return false
+  return !(await isListening(addresses, []))
+}
+
 async function run(
-  { config, options, replica, clockOriginMs }: PromoteMessage,
+  { config, options, replica, clockOriginMs, heapShare }: PromoteMessage,
   logger: Logger,
   host: HostChannel,
   closers: Closers,
+  preload?: ReplicaPreload,
 ): Promise<Incarnation> {
   const clock = new SystemClock()
   const ports = { clock, random: new SystemRandom(), logger }
-  const resources = new SystemResources(config.node.dataDir, heapShare(config))
+  const resources = new SystemResources(config.node.dataDir, heapShare)
   const room = new ResourceMonitor({ resources, clock, logger }, config.storage.freeBytesMin)
   await room.start()
   closers.add(() => room.stop())
@@ -71,6 +107,15 @@ async function run(
   const etcd = await connectEtcd(config, ports)
   closers.add(() => etcd.close())
   const coordination = guardCoordination(etcd.coordinationStore, options.cluster, ports, closers)
+  if (preload !== undefined) {
+    const noticeKey = new CoordinationKeys(options.cluster).restarting(replica.nodeId)
+    if (postponesFailover((await etcd.coordinationStore.get(noticeKey)).entry))
+      throw new Error('the node is restarting')
+    logger.info('preloading the sessions of an unreachable node', {
+      event: 'failover.preloading',
+      standsInFor: replica.nodeId,
+    })
+  }
   // Monotonic clocks differ between processes, so the time of the last heartbeat is converted through the wall clock.
   const offsetMs = clockOriginMs - (clock.wallNow() - clock.now())
   const line = replica.line && { ...replica.line, heardMs: replica.line.heardMs + offsetMs }
@@ -96,12 +141,14 @@ async function run(
     { config, options },
     { ...replica, line },
     { ...ports, ...coordination, room, shedding, hooks, accessRules: () => rules },
+    preload,
   )
   const progress = clock.repeat(PROGRESS_INTERVAL_MS, () => {
     void host.send({ type: 'progress', sessionCount: broker.sessionCount })
   })
   closers.add(() => progress.cancel())
   void host.stopRequest.then(() => broker.stop())
+  nursery()
   // The process ends with the failover, so it need not keep its heap small afterwards.
   return withLoadingHeap(() => broker.ended)
 }

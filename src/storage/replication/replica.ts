@@ -24,6 +24,8 @@ const INCOMPLETE: ReplicaState = { name: '', incarnation: 0, number: 0 }
 interface StoredState extends ReplicaState {
   /** The owner's `ChangeLog.run` that `number` refers to. Absent if the owner sent none, or the rows may have been altered. */
   readonly run?: string | undefined
+  /** The replica's position (see `positionOf`) before `distrust` reset it. */
+  readonly was?: string | undefined
 }
 
 export interface OwnerLink {
@@ -120,7 +122,7 @@ export class Replica {
   /** Makes the next resync compare all rows, and refuses groups until then. The replica keeps its name. */
   distrust(): void {
     if (this.#state.name === '') return
-    this.#write({ name: this.#state.name, incarnation: 0, number: 0 }, [])
+    this.#write({ name: this.#state.name, incarnation: 0, number: 0, was: formatPosition(this.#state) }, [])
   }
 
   /** Handles a frame from that incarnation of the owner. Returns false if the frame is unexpected in the current state. */
@@ -228,6 +230,24 @@ export class Replica {
   }
 }
 
+/** Returns a text that identifies the replicated rows in a replica's store; undefined if the replica is incomplete or distrusted. */
+export async function positionOf(store: Store): Promise<string | undefined> {
+  const value = await store.get(STATE_KEY)
+  const state = value && decodeState(value)
+  return state && formatPosition(state)
+}
+
+/** Returns the position at which the host released the replica; undefined if the store has been opened more than once since. */
+export async function releasedPositionOf(store: Store): Promise<string | undefined> {
+  const value = await store.get(STATE_KEY)
+  const state = value && decodeState(value)
+  return state?.opening === store.openings?.previous ? state?.was : undefined
+}
+
+function formatPosition({ name, incarnation, number }: ReplicaState): string | undefined {
+  return incarnation === 0 ? undefined : `${name}/${incarnation}/${number}`
+}
+
 /** Returns the id of the replica's storage location, assigning one on first open. */
 async function diskOf(store: Store, options: ReplicaOptions): Promise<string> {
   const known = await store.get(DISK_KEY)
@@ -243,9 +263,9 @@ function newName({ random }: ReplicaOptions): string {
 }
 
 function stateRow(state: StoredState, { openings }: Store, { machineRun }: ReplicaOptions): StoreOperation {
-  const { name, incarnation, number, run } = state
+  const { name, incarnation, number, run, was } = state
   // The stored format calls the incarnation `life`.
-  const fields = { name, life: incarnation, number, run, machineRun, opening: openings?.current }
+  const fields = { name, life: incarnation, number, run, was, machineRun, opening: openings?.current }
   const value = Buffer.from(JSON.stringify(fields))
   return { type: 'put', key: STATE_KEY, value }
 }
@@ -260,6 +280,7 @@ function decodeState(
       life: incarnation,
       number,
       run,
+      was,
       machineRun,
       opening,
     } = JSON.parse(Buffer.from(value).toString()) as Record<string, unknown>
@@ -270,6 +291,7 @@ function decodeState(
           incarnation: incarnation as number,
           number: number as number,
           run: typeof run === 'string' ? run : undefined,
+          was: typeof was === 'string' ? was : undefined,
           machineRun,
           opening,
         }

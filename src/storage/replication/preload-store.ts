@@ -1,0 +1,77 @@
+import { rm } from 'node:fs/promises'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { Store, StoreOperation } from '../../../core/ports/storage/store.ts'
+import { StoreWrapper } from '../commit-progress.ts'
+import { cloneLevel } from '../level-clone.ts'
+import { LevelStore } from '../level-store.ts'
+import { positionOf, releasedPositionOf } from './replica.ts'
+
+/**
+ * Lets a broker load a replica that its host still has open. It uses a clone of the replica until the promotion, and then the replica.
+ *
+ * Invariant: the replica is written only if it was released with exactly the replicated rows that the clone began with.
+ */
+export class PreloadStore extends StoreWrapper implements Store {
+  readonly #clone: Store
+  readonly #cloneDir: string
+  #position: string | undefined
+  /** The batches written to the clone. */
+  readonly #batches: (readonly StoreOperation[])[] = []
+
+  private constructor(clone: Store, cloneDir: string) {
+    super(clone)
+    this.#clone = clone
+    this.#cloneDir = cloneDir
+    this.#use(clone)
+  }
+
+  /** Rejects if the replica cannot be cloned or its position is unknown, and may then leave `cloneDir` behind. */
+  static async open(replicaDir: string, cloneDir: string, clock: Clock): Promise<PreloadStore> {
+    await cloneLevel(replicaDir, cloneDir)
+    const clone = await LevelStore.open({ dir: cloneDir, sync: 'never', syncIntervalMs: Infinity, clock })
+    const store = new PreloadStore(clone, cloneDir)
+    store.#position = await positionOf(clone)
+    if (store.#position !== undefined) return store
+    await store.close()
+    throw new Error('the replica is incomplete or already released')
+  }
+
+  append(batch: readonly StoreOperation[]): number {
+    this.progress.append(batch.length)
+    if (this.store === this.#clone) this.#batches.push(batch)
+    return this.store.append(batch)
+  }
+
+  /** Continues on the newly opened replica, which the caller must close after this store. Rejects if it differs from the clone. */
+  async switchTo(replica: Store): Promise<void> {
+    if ((await releasedPositionOf(replica)) !== this.#position) throw new Error('the replica has changed')
+    await this.flush()
+    this.progress.assertOpen()
+    // Both stores number their batches from 1, so the sequences stay valid.
+    for (const batch of this.#batches.splice(0)) replica.append(batch)
+    this.#use(replica)
+    await replica.flush()
+    // A failure recurs in `close`.
+    this.#deleteClone().catch(() => undefined)
+  }
+
+  close(): Promise<void> {
+    this.progress.close()
+    return this.#deleteClone()
+  }
+
+  #use(store: Store): void {
+    this.store = store
+    store.onCommitted(upTo => {
+      if (this.store === store && upTo > this.committed) this.progress.commit(upTo)
+    })
+    store.onFailed(error => {
+      if (this.store === store) this.progress.fail(error)
+    })
+  }
+
+  async #deleteClone(): Promise<void> {
+    await this.#clone.close()
+    await rm(this.#cloneDir, { recursive: true, force: true })
+  }
+}
