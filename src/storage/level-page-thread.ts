@@ -31,8 +31,8 @@ interface Thread {
   isReady: boolean
 }
 
-/** Starting the thread takes about as long as reading this many rows. */
-const ROWS_BEFORE_START = 30_000
+/** A shorter scan is not worth a thread. The caller keeps reading while the thread starts. */
+const ROWS_BEFORE_START = 10_000
 /** Pages that the thread may be ahead of the caller, so that a pause of either does not stop the other. */
 const PAGES_AHEAD_MAX = 4
 /** Read-ahead grows by one page per this many pages read without a commit. It grows slowly because a commit invalidates it. */
