@@ -84,6 +84,8 @@ const CONSENT_MS = 4000
 /** Interval for rereading the record while its owner has no link. Polling faster would slow the owner's restart or failover. */
 const UNLINKED_REREAD_MS = 1000
 const RACES_LOST_MAX = 8
+/** Attempts that wait for `mayTakeFrom` without rereading the record. Usually its result has only expired, and is being renewed. */
+const FENCE_WAITS_MAX = 3
 /** Records are released lazily, so one that names another user is read again after this time, in case its session has just ended. */
 const RELEASE_WAIT_MS = 200
 
@@ -97,6 +99,7 @@ export class ClaimContest {
   readonly #epoch: number
   #observation: RecordObservation = UNSEEN
   #racesLost = 0
+  #fenceWaits = 0
   #skipsBackoff = false
   /** When a remote owner was first asked, by `Clock.now`. */
   #askedAtMs: number | undefined
@@ -242,6 +245,7 @@ export class ClaimContest {
     // A later incarnation may consent for an earlier one only once that one is fenced.
     const isEarlier = owner.incarnation !== holder.incarnation
     if (isEarlier && !this.#context.mayTakeFrom(owner.node, owner.incarnation)) {
+      if (this.#fenceWaits++ < FENCE_WAITS_MAX) return 'owner-unreachable'
       return this.#rereadAndRefuse('owner-unreachable')
     }
     if (this.#isStillStaged()) return this.#swap('consented', holder.incarnation)

@@ -29,6 +29,8 @@ interface Observation {
   /** Store revision of the observation. */
   readonly revision: number
   mayTake: boolean
+  /** True if `mayTake` needed another node's response. Renewing such an observation interrupts it. */
+  isFromPeer?: boolean
 }
 
 /** How long a read that found an incarnation unregistered is trusted: too short for a new store lease of that incarnation to expire. */
@@ -53,15 +55,18 @@ export class AbsentIncarnations {
     if (grantor.isGranted(absent)) return false
     const key = incarnationName(absent)
     const observation = this.#observations.get(key)
-    if (observation !== undefined && observation.untilMs > clock.now()) return observation.mayTake
-    if (!this.#checking.has(key)) void this.#check(absent)
-    return false
+    const leftMs = (observation?.untilMs ?? -Infinity) - clock.now()
+    const mayTake = leftMs > 0 && observation?.mayTake === true
+    // A positive result is renewed early, or all claims for the incarnation's sessions would stall whenever it expires.
+    const isDue = leftMs <= (mayTake && !observation.isFromPeer ? OBSERVATION_TTL_MS / 2 : 0)
+    if (isDue && !this.#checking.has(key)) void this.#check(absent)
+    return mayTake
   }
 
   /** Called when a witness has refused peer leases to `absent`. Ignored unless `revision` is the current observation's. */
   onRefused(absent: IncarnationRef, revision: number): void {
     const observation = this.#observations.get(incarnationName(absent))
-    if (observation?.revision === revision) observation.mayTake = true
+    if (observation?.revision === revision) observation.mayTake = observation.isFromPeer = true
   }
 
   /**

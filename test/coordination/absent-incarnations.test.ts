@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict'
+import { AbsentIncarnations } from '../../coordination/peer-leases/absent-incarnations.ts'
+import type { PeerLeaseGrantor } from '../../coordination/peer-leases/peer-lease-grantor.ts'
+import { Claimant, keys, Rig } from './support/claims-rig.ts'
+
+describe('AbsentIncarnations', () => {
+  it('allows takeovers from an unregistered incarnation without interruption, until it registers again', async () => {
+    const rig = new Rig()
+    const { clock } = rig
+    const { store, logger } = new Claimant(rig, 'b')
+    const absent = new AbsentIncarnations({
+      ...{ clock, store, keys, logger, peerLeaseMs: 1000 },
+      grantor: { isGranted: () => false } as unknown as PeerLeaseGrantor,
+      self: () => ({ nodeId: 'b', incarnation: 101 }),
+      isProvenDead: () => false,
+      send: () => assert.fail('the incarnation has no witnesses'),
+    })
+    const mayTake = (): boolean => absent.mayTakeFrom({ nodeId: 'a', incarnation: 100 })
+    assert.equal(mayTake(), false)
+    for (let i = 0; i < 20; i++) {
+      await rig.advance(100)
+      assert.equal(mayTake(), true)
+    }
+    await rig.enter(new Claimant(rig, 'a'), 'a', 100)
+    await rig.advance(500)
+    mayTake()
+    await rig.advance(10)
+    assert.equal(mayTake(), false)
+  })
+})
