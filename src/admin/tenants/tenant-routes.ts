@@ -1,8 +1,9 @@
 import { z } from 'zod'
+import { DirectoryRefusal } from '../../../core/ports/directory.ts'
 import type { TenantControl } from '../../../core/ports/operator/tenant-control.ts'
-import type { TenantCounts, TenantReport } from '../../../core/ports/tenants.ts'
+import type { TenantCounts, TenantQuotas, TenantReport } from '../../../core/ports/tenants.ts'
 import type { Caller } from '../callers.ts'
-import { confirmationSchema, roleSchema } from '../directory/directory-schemas.ts'
+import { confirmationSchema, roleSchema, type PageView } from '../directory/directory-schemas.ts'
 import { addRecordRoutes, writeOptions, type DirectoryApi } from '../directory/record-routes.ts'
 import { sendError } from '../route-schemas.ts'
 
@@ -43,7 +44,13 @@ export function addTenantRoutes(api: DirectoryApi, { editor, census }: TenantCon
   addRecordRoutes(api, {
     kind: 'tenants',
     unknownCode: 'TENANT_UNKNOWN',
-    editor,
+    editor: {
+      async put(name, quotas: TenantQuotas, options) {
+        await assertMembersIsolate(api)
+        return editor.put(name, quotas, options)
+      },
+      delete: (name, options) => editor.delete(name, options),
+    },
     inputSchema: quotasSchema.partial(),
     viewSchema: tenantSchema,
     view: ({ tokens = [], ...tenant }, name) => ({
@@ -94,4 +101,23 @@ export function addTenantRoutes(api: DirectoryApi, { editor, census }: TenantCon
     })
     return response?.status === 200 ? (JSON.parse(response.body) as TenantReport) : undefined
   })
+}
+
+/** Guards the first tenant. Once it exists, a node without `auth.directory` cannot start. */
+async function assertMembersIsolate({ control, askMember }: DirectoryApi): Promise<void> {
+  const { cache } = control.directory
+  if (!control.isEnabled || cache.names('tenants').some(name => !cache.get('tenants', name)?.deleting)) return
+  const members = control.memberIds()
+  const responses = await Promise.all(
+    members.map(member => askMember(member, { url: '/api/v1/tenants', caller: LEADER })),
+  )
+  const isEnabled = responses.map(
+    response => response?.status === 200 && (JSON.parse(response.body) as PageView).enabled,
+  )
+  const others = members.filter((_, index) => !isEnabled[index])
+  if (others.length > 0)
+    throw new DirectoryRefusal(
+      'unsupported',
+      `these members may not isolate tenants: ${others.join(', ')}; check that they respond, and run with auth.directory`,
+    )
 }

@@ -14,11 +14,8 @@ const EXISTING = { isPatch: true }
 export class TenantEditor implements TenantEditing {
   readonly #directory: Directory
   readonly #tenants: DirectoryTenants
-  readonly #differing: () => readonly string[]
 
-  /** `differing` returns the members whose access settings differ from this one's. */
-  constructor(directory: Directory, tenants: DirectoryTenants, differing: () => readonly string[]) {
-    this.#differing = differing
+  constructor(directory: Directory, tenants: DirectoryTenants) {
     this.#directory = directory
     this.#tenants = tenants
   }
@@ -29,13 +26,6 @@ export class TenantEditor implements TenantEditing {
       throw new DirectoryRefusal(
         'unsupported',
         'tenants are off; start all nodes with auth.directory and auth.tenants',
-      )
-    // Once a tenant exists, a node that would not enforce it cannot start.
-    const differing = this.#tenants.active.size === 0 ? this.#differing() : []
-    if (differing.length > 0)
-      throw new DirectoryRefusal(
-        'unsupported',
-        `these members have other access settings, and may not isolate tenants: ${differing.join(', ')}; give all nodes the same auth keys and files`,
       )
     return await this.#change(name, options, current => {
       const record = { ...(options.isPatch === true ? current : { tokens: current.tokens }), ...quotas }

@@ -16,7 +16,7 @@ import { ClusterCensus } from '../tenants/cluster-census.ts'
 export async function openDirectory(
   { config, ports, closers }: Startup,
   stores: UserStores,
-  { coordination: { coordinationStore: store }, identity }: NodeMembership,
+  { coordination: { coordinationStore: store } }: NodeMembership,
   { broker, mesh }: OpenBroker,
 ): Promise<UserControl> {
   const { coordinator } = broker
@@ -42,11 +42,6 @@ export async function openDirectory(
     )
   rows?.start()
   closers.add(() => rows?.close())
-  const differing = (): NodeId[] => {
-    const { members } = coordinator
-    const own = members.find(({ nodeId }) => nodeId === identity.nodeId)?.access
-    return members.filter(({ access = own }) => access !== own).map(({ nodeId }) => nodeId)
-  }
   const census = new ClusterCensus({ ...ports, broker, directory, tenants })
   closers.add(() => census.stop())
   return {
@@ -55,7 +50,7 @@ export async function openDirectory(
     users: new UserEditor(directory),
     roles: new RoleEditor(directory),
     tenants: {
-      editor: new TenantEditor(directory, tenants, differing),
+      editor: new TenantEditor(directory, tenants),
       census,
       isEnforced: () => tenants.isEnforced,
       findToken: text => tenants.findToken(text),
