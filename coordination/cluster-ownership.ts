@@ -52,11 +52,11 @@ export class ClusterOwnership {
 
   constructor(context: OwnershipContext, options: CoordinatorOptions, sessions: SessionPorts) {
     const { storeSize, transport, epoch, registration, peerLeases, presence, membership } = context
-    const { nodeId, leaseTtlMs, onOwnerLost, keptWillBytesMax } = options
+    const { nodeId, leaseTtlMs, onOwnerLost, storedWillBytesMax } = options
     const held = (this.#held = sessions.held)
     this.#context = context
     const awaitedOwners = (this.awaitedOwners = () => (onOwnerLost === 'wait' ? epoch.awaited : []))
-    const owned = new OwnedSessions(context, keptWillBytesMax)
+    const owned = new OwnedSessions(context, storedWillBytesMax)
     const shared = {
       ...{ ...context, nodeId, owned, held, onOwnerLost },
       ownIncarnation: () => registration.incarnation,

@@ -28,8 +28,8 @@ export interface CoordinatorPorts {
 /** `leaseTtlMs` is the longest lease TTL in the cluster; it is also the grace period for other nodes (PROTOCOL 3.8). */
 export interface CoordinatorOptions extends NodeLeaseOptions {
   /** Minimum silence before a replica hosted here is promoted, unless its node requests failover. Defaults to the lease TTL. */
-  readonly standInAfterMs?: number | undefined
-  /** True if this node is replicated and is not a promoted replica. Its lease TTL is then capped at `standInAfterMs`. */
+  readonly failoverAfterMs?: number | undefined
+  /** True if this node is replicated and is not a promoted replica. Its lease TTL is then capped at `failoverAfterMs`. */
   readonly isCopied?: boolean | undefined
   readonly cluster: string
   readonly nodeId: NodeId
@@ -40,7 +40,7 @@ export interface CoordinatorOptions extends NodeLeaseOptions {
   /** What happens to a dead node's session state when the client connects to another node. */
   readonly onOwnerLost: OwnerLostPolicy
   /** Byte budget for this node's wills in the coordination store; beyond it only their headers are stored. Defaults to 64 MiB. */
-  readonly keptWillBytesMax?: number | undefined
+  readonly storedWillBytesMax?: number | undefined
   /** Subscription mode to propose if the cluster has none yet. Defaults to gossip. */
   readonly initialMode?: SubscriptionMode | undefined
 }

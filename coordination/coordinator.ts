@@ -103,8 +103,8 @@ export class Coordinator implements SessionOwnership {
   constructor(ports: CoordinatorPorts, options: CoordinatorOptions) {
     const { transport, clock, logger, storeSize, epochMemory: memory = NO_EPOCH_MEMORY } = ports
     const { cluster, nodeId, dataDirId, isRenamed = false } = options
-    const { leaseTtlMs, standInAfterMs = leaseTtlMs, initialMode = 'gossip' } = options
-    const lease = options.isCopied === true ? shortened(options, standInAfterMs) : options
+    const { leaseTtlMs, failoverAfterMs = leaseTtlMs, initialMode = 'gossip' } = options
+    const lease = options.isCopied === true ? shortened(options, failoverAfterMs) : options
     this.renewIntervalMs = lease.renewIntervalMs
     this.#ports = ports
     this.#options = options
@@ -262,7 +262,7 @@ export class Coordinator implements SessionOwnership {
     onSucceeded: (copy: HostedReplica) => void,
     isThere: PromotedReplicas['isOwnerRunning'] = () => Promise.resolve(false),
   ): void {
-    const { leaseTtlMs, standInAfterMs = leaseTtlMs } = this.#options
+    const { leaseTtlMs, failoverAfterMs = leaseTtlMs } = this.#options
     const checks = {
       isMember: (id: NodeId): boolean => this.#membership.list().some(({ nodeId }) => nodeId === id),
       isReplaced: (failed: NodeId): boolean =>
@@ -272,8 +272,8 @@ export class Coordinator implements SessionOwnership {
       isActive: (): boolean => this.presence.isActive(),
       ownIncarnation: (): Incarnation => this.incarnation,
       isThere,
-      failoverAfterMs: standInAfterMs,
-      returnGraceMs: Math.max(leaseTtlMs, standInAfterMs),
+      failoverAfterMs,
+      returnGraceMs: Math.max(leaseTtlMs, failoverAfterMs),
     }
     this.replication.startFailover(checks, held, onSucceeded)
   }

@@ -19,9 +19,9 @@ export class OwnedSessions {
   readonly claiming = new Set<ClientId>()
   readonly #records = new Map<ClientId, OwnedRecord>()
 
-  /** `keptWillBytesMax` is the byte budget for this node's wills in the coordination store; see `WillBudget`. */
-  constructor(context: Pick<CoordinationContext, 'logger' | 'clock'>, keptWillBytesMax?: number) {
-    this.wills = new WillBudget(keptWillBytesMax, context, this.stats)
+  /** `storedWillBytesMax` is the byte budget for this node's wills in the coordination store; see `WillBudget`. */
+  constructor(context: Pick<CoordinationContext, 'logger' | 'clock'>, storedWillBytesMax?: number) {
+    this.wills = new WillBudget(storedWillBytesMax, context, this.stats)
   }
 
   get records(): ReadonlyMap<ClientId, OwnedRecord> {

@@ -190,7 +190,7 @@ export interface QueueControl {
    * Republishes up to `count` messages, with the queue's `$queue/<name>/` prefix stripped from their topics, and removes them from the
    * queue. Returns the number republished.
    */
-  putBack(name: string, count: number): Promise<number>
+  republish(name: string, count: number): Promise<number>
   /** Moves dead letters among the oldest `count` messages back to their source queues. `available`: queues that all nodes route to. */
   redrive(name: string, count: number, available: ReadonlySet<string>): Promise<RedriveResult>
 }
@@ -231,7 +231,7 @@ export interface Delivery extends MessageRef {
 export type StreamStart =
   { readonly sinceMs: number } | (Pick<MessageRef, 'queueId'> & { readonly after: number })
 
-/** A consumer as its queue sees it: a client's subscription, a connector's sender, or a `redrive` or `putBack` operation. */
+/** A consumer as its queue sees it: a client's subscription, a connector's sender, or a `redrive` or `republish` operation. */
 export interface QueueConsumer {
   readonly clientId: string
   readonly nodeId: NodeId

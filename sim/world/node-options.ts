@@ -29,7 +29,7 @@ export function nodeOptions(
       leaseTtlMs: 10_000,
       renewIntervalMs: 2500,
       leaseMarginMs: 1500,
-      standInAfterMs: FAILOVER_AFTER_MS,
+      failoverAfterMs: FAILOVER_AFTER_MS,
       onOwnerLost: 'wait',
     },
     routing: {

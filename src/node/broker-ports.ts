@@ -108,10 +108,10 @@ export interface BrokerOptions {
     readonly leaseTtlMs: number
     readonly renewIntervalMs: number
     readonly leaseMarginMs: number
-    readonly standInAfterMs: number
+    readonly failoverAfterMs: number
     readonly onOwnerLost: OwnerLostPolicy
     /** Limit on this node's wills in the coordination store. Default: 64 MiB. */
-    readonly keptWillBytesMax?: number
+    readonly storedWillBytesMax?: number
   }
   readonly routing: {
     /** Applies only if the cluster has no mode yet. Default: gossip. */

@@ -490,7 +490,7 @@ const noQueues: QueueControl = {
   resize: () => Promise.resolve('unknown'),
   delete: () => Promise.resolve(false),
   look: () => [],
-  putBack: () => Promise.resolve(0),
+  republish: () => Promise.resolve(0),
   redrive: () => Promise.resolve({ redriven: 0, remaining: 0 }),
 }
 

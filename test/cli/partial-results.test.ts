@@ -28,7 +28,7 @@ describe('commands that achieve only part of their work', () => {
         ...queues,
         declared: () => [{ ...declaration, name: 'dead', partitions }],
         here: () => [status],
-        putBack: () => Promise.resolve(moved),
+        republish: () => Promise.resolve(moved),
         redrive: () => Promise.resolve({ redriven: moved, remaining: 5 - moved }),
       },
     }

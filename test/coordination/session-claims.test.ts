@@ -247,7 +247,7 @@ describe('SessionClaims', () => {
     assert.deepEqual([rig.willOf('a', 100, 'x'), rig.recordOf('x')?.node], [undefined, 'b'])
   })
 
-  describe('the byte budget for stored wills (keptWillBytesMax)', () => {
+  describe('the byte budget for stored wills (storedWillBytesMax)', () => {
     const keep = async (claimant: Claimant, clientId: ClientId, number: number): Promise<FencingToken> => {
       const answer = await rig.claim(claimant, clientId, 3600, false, willRecord(number))
       return answer.status === 'claimed' ? answer.token : assert.fail(answer.reason)
@@ -255,7 +255,7 @@ describe('SessionClaims', () => {
 
     beforeEach(() => {
       // Space for two wills of 34 B header, 8 B names and lengths, and 100 B payload.
-      a = new Claimant(rig, 'a', { keptWillBytesMax: 300 })
+      a = new Claimant(rig, 'a', { storedWillBytesMax: 300 })
       a.claims.start(100, 1)
     })
 

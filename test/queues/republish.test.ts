@@ -12,7 +12,7 @@ describe('republishing a queue', function () {
     const node = stage.otherThan(stage.ownerOf('work'))
     await stage.publish(node, 'parked', 3)
     const { queues, mqtt } = node.broker!
-    const republish = async () => (await Promise.all([queues.putBack('parked', 3), stage.pass(20)]))[0]
+    const republish = async () => (await Promise.all([queues.republish('parked', 3), stage.pass(20)]))[0]
 
     // The messages are published, but their confirmations never arrive.
     const publish = mqtt.publications.publishAndWait.bind(mqtt.publications)

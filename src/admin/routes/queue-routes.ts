@@ -169,7 +169,7 @@ export function addQueueRoutes(api: AdminApi, queues: QueueControl): void {
     '/api/v1/queues/:name/resize',
     'Change the number of partitions; an ordered queue delivers its existing messages first',
     { params: nameSchema, body: resizeSchema, response: queueViewSchema },
-    async ({ params: { name }, body: { partitions = 1 }, caller }, reply) => {
+    async ({ params: { name }, body: { partitions }, caller }, reply) => {
       const outcome = await queues.resize(name, partitions)
       if (outcome === 'busy') return reply.code(409).send(BUSY)
       if (typeof outcome !== 'string') return reply.code(409).send(partitionsUnknown(outcome))
@@ -215,7 +215,7 @@ export function addQueueRoutes(api: AdminApi, queues: QueueControl): void {
     async ({ params: { name }, caller }, reply) => {
       const status = (await statuses(caller)).get(name)
       if (status === undefined) return reply.code(404).send(UNKNOWN)
-      const published = await queues.putBack(name, status.messages)
+      const published = await queues.republish(name, status.messages)
       return {
         nodeId: api.nodeId(),
         published,

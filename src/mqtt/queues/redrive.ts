@@ -53,7 +53,7 @@ export async function redrive(
  * Consumes up to `count` messages and republishes each to its original topic. Resolves to the number republished. With `hasStableIds`,
  * queues detect a message that an interrupted call has already given them.
  */
-export function putBack(
+export function republish(
   name: string,
   count: number,
   hasStableIds: boolean,

@@ -34,11 +34,11 @@ export class ClientHistory implements ClientEvents, ClientHistorySource {
       this.#young.set(clientId, entry)
       this.#count++
     } else {
-      const story = Array.isArray(known) ? known : [known]
-      if (young !== story) this.#young.set(clientId, story)
-      if (young === undefined) this.#count += story.length
-      story.push(entry)
-      if (story.length > limits.clientHistoryEventsPerClientMax) story.shift()
+      const history = Array.isArray(known) ? known : [known]
+      if (young !== history) this.#young.set(clientId, history)
+      if (young === undefined) this.#count += history.length
+      history.push(entry)
+      if (history.length > limits.clientHistoryEventsPerClientMax) history.shift()
       else this.#count++
     }
     if (this.#count < limits.clientHistoryEventsMax / 2) return
@@ -49,7 +49,7 @@ export class ClientHistory implements ClientEvents, ClientHistorySource {
 
   /** Returns the client's recent events, oldest first. */
   historyOf(clientId: ClientId): readonly ClientHistoryEvent[] {
-    const story = this.#young.get(clientId) ?? this.#old.get(clientId) ?? []
-    return Array.isArray(story) ? story : [story]
+    const history = this.#young.get(clientId) ?? this.#old.get(clientId) ?? []
+    return Array.isArray(history) ? history : [history]
   }
 }

@@ -39,7 +39,7 @@ import { OwnedQueues } from '../../mqtt/queues/owned-queues.ts'
 import type { QueueDispatcher } from '../../mqtt/queues/queue-dispatcher.ts'
 import { QueueSession } from '../../mqtt/queues/queue-session.ts'
 import { QueueConnections } from '../../mqtt/queues/queue-connections.ts'
-import { putBack, redrive, type RedrivePorts } from '../../mqtt/queues/redrive.ts'
+import { republish, redrive, type RedrivePorts } from '../../mqtt/queues/redrive.ts'
 import { QueueResizer, type ResizerPorts } from './queue-resizer.ts'
 import { updatedDeclaration } from './queue-update.ts'
 import { PartitionBalancer } from './partition-balancer.ts'
@@ -441,10 +441,10 @@ export class BrokerQueues implements QueueControl {
     return dispatchers.length === 0 ? undefined : dispatchers.flatMap(one => one.monitor.peek(messagesMax))
   }
 
-  putBack(name: string, count: number): Promise<number> {
+  republish(name: string, count: number): Promise<number> {
     // An older node's bridges would skip their loop check for a message with such an id.
     const hasStableIds = this.linkedLacking(peerFeatures.pipeline).length === 0
-    return putBack(name, count, hasStableIds, this.#redrivePorts)
+    return republish(name, count, hasStableIds, this.#redrivePorts)
   }
 
   redrive(name: string, count: number, available: ReadonlySet<string>): Promise<RedriveResult> {

@@ -136,13 +136,13 @@ async function openSpanExporter(
 
 function brokerOptions(config: NodeConfig): BrokerOptions {
   const { suspendHoldMs, ...coordination } = config.coordination
-  const { onOwnerLost, storedWillBytesMax: keptWillBytesMax, failoverAfterMs, ...sessions } = config.sessions
+  const { onOwnerLost, storedWillBytesMax, failoverAfterMs, ...sessions } = config.sessions
   return {
     nodeId: config.node.id,
     cluster: config.node.cluster,
     zone: config.node.zone === '' ? undefined : config.node.zone,
     version: packageVersion(),
-    coordination: { ...coordination, onOwnerLost, keptWillBytesMax, standInAfterMs: failoverAfterMs },
+    coordination: { ...coordination, onOwnerLost, storedWillBytesMax, failoverAfterMs },
     routing: config.routing,
     rules: config.rules,
     declared: [

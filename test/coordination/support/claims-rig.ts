@@ -22,7 +22,7 @@ export const keys = new CoordinationKeys('test')
 
 interface ClaimantOptions {
   readonly onOwnerLost?: OwnerLostPolicy
-  readonly keptWillBytesMax?: number
+  readonly storedWillBytesMax?: number
   /** Defaults to a connection to the rig's store. */
   readonly store?: CoordinationStore
 }
@@ -51,10 +51,10 @@ export class Claimant {
   constructor(
     rig: Rig,
     nodeId: NodeId,
-    { onOwnerLost = 'wait', keptWillBytesMax, store = rig.service.connect() }: ClaimantOptions = {},
+    { onOwnerLost = 'wait', storedWillBytesMax, store = rig.service.connect() }: ClaimantOptions = {},
   ) {
     this.store = store
-    this.owned = new OwnedSessions({ logger: this.logger, clock: rig.clock }, keptWillBytesMax)
+    this.owned = new OwnedSessions({ logger: this.logger, clock: rig.clock }, storedWillBytesMax)
     const held = {
       unclaimed: () => this.unclaimed,
       leaving: () => this.leaving,

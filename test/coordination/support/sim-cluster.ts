@@ -96,7 +96,7 @@ export class SimNode {
         leaseTtlMs: LEASE_TTL_MS,
         renewIntervalMs: 3000,
         leaseMarginMs: LEASE_MARGIN_MS,
-        standInAfterMs: 3000,
+        failoverAfterMs: 3000,
         isCopied,
         onOwnerLost,
         dataDirId: disk?.dataDirId,
