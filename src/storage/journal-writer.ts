@@ -80,6 +80,13 @@ export class JournalWriter {
     else this.#store.deleteLazily(key, scope)
   }
 
+  /** See `Store.updateLazily`. */
+  updateLazily(key: string, value: Uint8Array): void {
+    if (this.#gathering !== undefined || this.#hasFailed || this.#store.updateLazily === undefined)
+      this.put(key, value)
+    else this.#store.updateLazily(key, value)
+  }
+
   /** Writes `operations` (at least one) as one batch. */
   write(operations: readonly StoreOperation[]): number {
     if (this.#gathering === undefined) return this.#take(operations)

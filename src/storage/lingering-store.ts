@@ -5,7 +5,7 @@ import { LingerPolicy } from './linger-policy.ts'
 import { mergeOperation } from './write-coalescer.ts'
 
 export const LINGER_MS = 3
-const LAZY_DELETE_MS = 50
+const LAZY_WRITE_MS = 50
 /** A write of this size has amortized its fixed cost, and does not wait. */
 const OPERATIONS_MAX = 256
 const BYTES_MAX = 256 * 1024
@@ -81,9 +81,19 @@ export class LingeringStore extends StoreWrapper implements Store {
       this.#awaitTurnEnd()
     } else {
       this.#lazyScopes.add(scope)
-      if (this.#pending.size >= OPERATIONS_MAX) this.#write()
-      else this.#lazyTimer ??= this.#clock.schedule(LAZY_DELETE_MS, () => this.#write())
+      this.#writeSoon()
     }
+  }
+
+  updateLazily(key: string, value: Uint8Array): void {
+    this.progress.assertOpen()
+    mergeOperation(this.#pending, { type: 'put', key, value })
+    this.#writeSoon()
+  }
+
+  #writeSoon(): void {
+    if (this.#pending.size >= OPERATIONS_MAX) this.#write()
+    else this.#lazyTimer ??= this.#clock.schedule(LAZY_WRITE_MS, () => this.#write())
   }
 
   readonly #onLingerTimer = (): void => {

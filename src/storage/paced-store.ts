@@ -79,6 +79,11 @@ export class PacedStore extends StoreWrapper implements Store {
     else this.store.deleteLazily(key, scope)
   }
 
+  updateLazily(key: string, value: Uint8Array): void {
+    if (this.store.updateLazily === undefined || this.isBacklogged) this.append([{ type: 'put', key, value }])
+    else this.store.updateLazily(key, value)
+  }
+
   override async flush(): Promise<void> {
     const hadBacklog = this.#backlog.length > 0
     await Promise.all([this.store.flush(), super.flush()])

@@ -105,6 +105,11 @@ export class StoreSessionJournal implements SessionJournal {
     return this.#writer.put(key, encodeSession(key, record))
   }
 
+  putDisconnectTime(record: SessionRecord): void {
+    const key = sessionKey(this.#add(record.clientId).prefix)
+    this.#writer.updateLazily(key, encodeSession(key, record))
+  }
+
   deleteSession(clientId: ClientId): number {
     const batch = this.#rows.get(clientId)?.deletes()
     if (batch === undefined) return this.appended

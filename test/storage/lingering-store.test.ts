@@ -66,6 +66,22 @@ describe('LingeringStore', () => {
     assert.deepEqual(seen, [true])
   })
 
+  it('writes a lazy update with the next batch or after 50 ms, and never over a later change', async () => {
+    const { clock, disk, underlying, store } = await open()
+    store.updateLazily('first', Uint8Array.of(1))
+    await clock.advance(20)
+    store.append([putNew('a')])
+    await clock.advance(10)
+    assert.deepEqual([disk.get('first')?.[0], underlying.appended], [1, 2])
+    store.updateLazily('first', Uint8Array.of(2))
+    await clock.advance(55)
+    assert.equal(disk.get('first')?.[0], 2)
+    store.updateLazily('first', Uint8Array.of(3))
+    store.append([{ type: 'del', key: 'first' }])
+    await clock.advance(100)
+    assert.equal(disk.has('first'), false)
+  })
+
   it('writes a lazy delete with the next batch, or alone after 50 ms', async () => {
     const { clock, disk, underlying, store } = await open()
     store.deleteLazily('first', 'client')

@@ -257,6 +257,8 @@ export type SessionPart =
  */
 export interface SessionJournal {
   putSession(record: SessionRecord): number
+  /** Like `putSession` when only `disconnectedAtMs` has changed. The write may wait for the next one, and `appended` need not cover it. */
+  putDisconnectTime(record: SessionRecord): void
   /** Removes the session and all its rows. Unknown client ids are ignored. */
   deleteSession(clientId: ClientId): number
   /**

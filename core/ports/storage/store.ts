@@ -47,6 +47,8 @@ export interface Store {
    * the same `scope` take effect in order.
    */
   deleteLazily?(key: string, scope: string): void
+  /** Like `deleteLazily`, for a new value of a row that may have its old one after a crash. It is written with the next batch at the latest. */
+  updateLazily?(key: string, value: Uint8Array): void
   /** Sequence of the last batch appended, 0 before the first. */
   readonly appended: number
   /** Sequence up to which batches are committed, 0 before the first. */

@@ -258,7 +258,11 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     session.disconnectedAtMs = timeline.now()
     if (session.expiryIntervalSeconds === 0) this.held.endOwned(session, 'connection')
     else {
-      session.saveRecord()
+      // If a crash loses the disconnect time, the session expires later. With a will or presence events, others would notice.
+      const mayWait =
+        session.isJournaled && session.will === undefined && this.#services.presence === undefined
+      if (mayWait) this.#services.journal.putDisconnectTime(session.record())
+      else session.saveRecord()
       this.held.wentOffline(session)
     }
     // A delayed will stays in the journal until it is published or cancelled.
@@ -301,6 +305,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     const { clientId, token, expiryIntervalSeconds } = session
     session.expiryIntervalSeconds = Math.min(seconds, this.#services.options.expiryIntervalMax)
     if (session.expiryIntervalSeconds === expiryIntervalSeconds) return
+    if (session.expiryIntervalSeconds > 0) session.saveRecord()
     this.#services.ownership.setExpiry(clientId, token, session.expiryIntervalSeconds)
   }
 
