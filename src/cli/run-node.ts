@@ -3,7 +3,6 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { NodeConfig } from '../config/schema.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import { withLoadingHeap } from '../listeners/nursery.ts'
 import type { GrapevineNode } from '../node/grapevine-node.ts'
 import type { NodeComponents } from '../node/wiring/startup.ts'
 import { writeEarlyRestartNotice } from '../node/wiring/early-restart-notice.ts'
@@ -80,13 +79,13 @@ async function createWhenEtcdAnswers(
 ): Promise<GrapevineNode> {
   // The restart notice in etcd postpones this node's failover. A worker skips it, because its parent process writes it.
   if (components.worker === undefined) await writeEarlyRestartNotice(config)
-  const { createNode } = await import('../node/wiring/create-node.ts')
+  const { createTunedNode } = await import('../node/wiring/create-tuned-node.ts')
   const { tuneProcess } = await import('../node/wiring/tune-process.ts')
   tuneProcess()
   let warnedAtMs = -Infinity
   for (;;) {
     try {
-      return await withLoadingHeap(() => createNode(config, components))
+      return await createTunedNode(config, components)
     } catch (error) {
       if (config.coordination.store !== 'etcd' || !isEtcdDown(error)) throw error
       if (performance.now() - warnedAtMs >= ETCD_WARNING_INTERVAL_MS) {

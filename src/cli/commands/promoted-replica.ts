@@ -30,6 +30,7 @@ export async function main(): Promise<void> {
   const signalled = untilStopped(logger, () => undefined)
   await servePromotion(order, logger, {
     send: message => new Promise(resolve => process.send?.(message, undefined, undefined, () => resolve())),
+    childPid: process.pid,
     promotion: ordered.promise,
     stopRequest: Promise.race([stopped.promise, signalled]),
   })

@@ -34,16 +34,18 @@ export function deleteClones({ node }: NodeConfig, pid?: number): Promise<void> 
 export class ReplicaPreload {
   /** True once the failover continues with the preloaded sessions. */
   isUsed = false
+  readonly #pid: number
   readonly #promoted: Promise<HostedReplica>
 
   /** `promoted` resolves when the host has promoted a replica, possibly another one, and closed its store. */
-  constructor(promoted: Promise<HostedReplica>) {
+  constructor(promoted: Promise<HostedReplica>, pid: number) {
+    this.#pid = pid
     this.#promoted = promoted
   }
 
   async open(config: NodeConfig, nodeId: NodeId, clock: Clock, closers: Closers): Promise<PromotionStore> {
     const { dataDir } = config.node
-    const cloneDir = join(dataDir, CLONES_DIR, String(process.pid))
+    const cloneDir = join(dataDir, CLONES_DIR, String(this.#pid))
     const disk = await PreloadStore.open(join(dataDir, REPLICAS_DIR, nodeId), cloneDir, clock)
     let isClosed = false
     let opening: Promise<Store> | undefined

@@ -32,6 +32,7 @@ const PROGRESS_INTERVAL_MS = 250
 interface HostChannel {
   /** Resolves when the message has been written. Never rejects. */
   send(message: FromPromotionProcess): Promise<void>
+  readonly childPid: number
   readonly promotion: Promise<PromoteMessage>
   readonly stopRequest: Promise<unknown>
 }
@@ -62,7 +63,10 @@ async function promote(first: PromoteMessage, logger: Logger, host: HostChannel)
     return run(order, logger, host, closers, preload).finally(() => closers.closeAll())
   }
   if (await Promise.race([host.promotion.then(() => false), mayPreload(first)])) {
-    const preload = new ReplicaPreload(host.promotion.then(({ replica }) => replica))
+    const preload = new ReplicaPreload(
+      host.promotion.then(({ replica }) => replica),
+      host.childPid,
+    )
     try {
       return await attempt(first, preload)
     } catch (error) {
