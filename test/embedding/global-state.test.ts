@@ -5,7 +5,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 
-type States = Record<'before' | 'embedded' | 'tuned', { v8Flags: number; cacheNumbers: boolean }>
+type States = Record<
+  'before' | 'embedded' | 'beforeListening' | 'tuned',
+  { v8Flags: number; cacheNumbers: boolean }
+>
 
 describe('process-wide state', () => {
   let states: States
@@ -23,6 +26,10 @@ describe('process-wide state', () => {
 
   it('is unchanged by importing the package and running a node', () => {
     assert.deepEqual(states.embedded, states.before)
+  })
+
+  it('keeps its V8 flags, and so its compile cache, until a tuned process opens a listener', () => {
+    assert.equal(states.beforeListening.v8Flags, states.before.v8Flags)
   })
 
   it('is changed by the tuning that the grapevine command applies', () => {
