@@ -126,13 +126,15 @@ export class MeshRouter implements PublishRouter {
       this.#offers.offer(publication, acceptance)
       return
     }
-    const before = this.#local.journal.appended
+    const before = acceptance === undefined ? 0 : this.#local.journal.appended
     const matchCount =
       given === undefined
         ? this.#local.deliverOrdinary(publication)
         : this.#local.deliverOnce(publication, given, undefined)
-    const { appended } = this.#local.journal
-    if (appended > before || matchCount === DUPLICATE) acceptance?.requireCommitted(appended)
+    if (acceptance !== undefined) {
+      const { appended } = this.#local.journal
+      if (appended > before || matchCount === DUPLICATE) acceptance.requireCommitted(appended)
+    }
     const interested = this.interestedIn(publication)
     const isHere = matchCount > 0
     if (interested.length === 0) this.stats[isHere ? 'here' : 'nowhere']++
