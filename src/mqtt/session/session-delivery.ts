@@ -4,15 +4,17 @@
  *
  * Invariant: a journaled session appends each queued message to the journal before the message can be acknowledged.
  */
-import type { ClientId } from '../../../core/ids.ts'
+import type { ClientId, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
-import type { QueuedRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
-import { queuedBytes, type Publication } from '../../../core/publication.ts'
+import type { DepartureMark, QueuedRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
+import { isReserved, queuedBytes, type Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { DeliveryQueue, PACKET_IDS, packetIdOf, type QueuedMessage } from './delivery-queue.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionClient } from './session-client.ts'
+import type { SessionHistory } from '../migration/session-history.ts'
+import { LiveTopics } from '../retained/live-topics.ts'
 import { endOfGap } from '../migration/tail-marks.ts'
 
 export type SessionServices = Pick<
@@ -45,6 +47,10 @@ export abstract class SessionDelivery {
   /** The queue's next position, saved when `compactQueue` frees an empty queue, so that a new queue continues from there. */
   #nextPosition = 0
   protected isEnded = false
+  /** Set while the session is migrating away; deliveries at QoS ≥ 1 are then queued for the new owner. */
+  departure: DepartureMark | undefined
+  /** Undefined until `history` is first used. */
+  protected existingHistory: SessionHistory | undefined
   /** Messages below this position may have been queued under another user or ACL, or on another node, so they are authorized again. */
   protected reauthorizeBelow = 0
   protected readonly services: SessionServices
@@ -58,8 +64,7 @@ export abstract class SessionDelivery {
   abstract get tails(): readonly TailMark[]
   protected abstract get isDormant(): boolean
   abstract mayRead(topic: string): boolean
-  /** Called when the client has confirmed that it received the message. */
-  protected abstract onReceived(message: QueuedMessage): void
+  abstract get history(): SessionHistory
 
   /** The delivery queue, created on first use. Exposed for migration, durable queues and inspection. */
   get queue(): DeliveryQueue {
@@ -121,8 +126,61 @@ export abstract class SessionDelivery {
     return (this.existingQueue?.waitingCount ?? 0) === 0
   }
 
+  /** For `mayLack`, see `SessionHistory.takes`. */
+  deliver(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
+    if (this.existingHistory?.gaps === undefined) this.#deliverIfNew(publication, match, from, mayLack)
+    else this.#deliverAtomically(publication, match, from, mayLack)
+  }
+
+  /** One write stores the message and removes its id from `history.gaps`. If a crash kept only the removal, a resend would be dropped. */
+  #deliverAtomically(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
+    this.services.journal.atomically(() => this.#deliverIfNew(publication, match, from, mayLack))
+  }
+
+  #deliverIfNew(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
+    if (match.qos > 0) {
+      if (this.existingHistory?.takes(publication, match, from, mayLack) === false) return
+      if (match.group === undefined && !this.recordWill(publication)) return
+    }
+    const retained = this.attachedClient?.pendingRetained
+    retained?.beforeLive(publication)
+    if (this.attachedClient !== undefined && publication.stamp === undefined)
+      (this.attachedClient.liveTopics ??= LiveTopics.unknown).add(publication.topic)
+    if (this.#sendOrQueue(publication, match, match.retainAsPublished && publication.retain))
+      retained?.afterLive(publication)
+  }
+
+  /**
+   * For a will at QoS ≥ 1 to a journaled session, records its id and returns false if the session has already received it. Otherwise
+   * returns true. Must be called in the same journal batch that enqueues the message.
+   */
+  recordWill({ id, qos }: Publication): boolean {
+    if (!isReserved(id) || qos === 0 || !this.isJournaled || this.isEnded) return true
+    return this.history.recordWill(id)
+  }
+
+  deliverLacking(publication: Publication, match: LocalMatch, from?: NodeId): void {
+    const { id } = publication
+    if (id !== undefined && match.group === undefined && this.existingHistory?.gaps?.has(id) === true)
+      this.deliver(publication, match, from)
+  }
+
+  /**
+   * A departing session queues even an expired forward. The new owner may have received an unexpired copy directly, because time on a link
+   * does not count towards expiry, and can put that copy in order only if the migration tail includes the message.
+   */
+  deliverExpired(publication: Publication, match: LocalMatch, from?: NodeId): void {
+    if (this.departure !== undefined && match.qos > 0) this.deliver(publication, match, from)
+  }
+
+  /** Delivers a message that was retained before the client subscribed, with RETAIN set ([MQTT-3.3.1-8] of 3.1.1). */
+  deliverRetained(publication: Publication, match: LocalMatch): void {
+    if (this.attachedClient !== undefined) this.attachedClient.liveTopics ??= new LiveTopics()
+    this.#sendOrQueue(publication, match, true)
+  }
+
   /** Returns false if the message is dropped. */
-  protected sendOrQueue(publication: Publication, match: LocalMatch, retain: boolean): boolean {
+  #sendOrQueue(publication: Publication, match: LocalMatch, retain: boolean): boolean {
     if (this.isEnded) return false // the session ended while this publication was being delivered to other sessions
     const qos = Math.min(publication.qos, match.qos) as QoS
     if (qos > 0) {
@@ -250,7 +308,7 @@ export abstract class SessionDelivery {
     const message = this.existingQueue?.inflight(packetId)
     if (message === undefined) return true
     if (message.qos !== qos || message.publication === undefined) return false
-    this.onReceived(message)
+    this.existingHistory?.saveDeliveredId(message)
     this.#complete(message)
     return true
   }
@@ -261,7 +319,7 @@ export abstract class SessionDelivery {
     if (message === undefined) return false
     if (message.qos !== 2) return undefined
     if (message.publication !== undefined) {
-      this.onReceived(message)
+      this.existingHistory?.saveDeliveredId(message)
       this.existingQueue?.release(message)
       if (this.isJournaled) this.services.journal.release(this.clientId, message.position)
     }

@@ -1,22 +1,18 @@
 /**
  * One client's session, whether the client is connected or offline: its identity, subscriptions, will and stored record.
  *
- * `deliver` drops duplicates and passes the other messages to `SessionDelivery`. A session does not talk to other nodes or encode packets.
+ * Its outgoing messages are in `SessionDelivery`. A session does not talk to other nodes or encode packets.
  */
-import type { ClientId, FencingToken, Incarnation, NodeId } from '../../../core/ids.ts'
+import type { ClientId, FencingToken, Incarnation } from '../../../core/ids.ts'
 import type { Grant } from '../../../core/ports/access-policy.ts'
-import type { LocalDelivery, LocalMatch, SharedTarget } from '../../../core/ports/routing.ts'
+import type { LocalDelivery, SharedTarget } from '../../../core/ports/routing.ts'
 import type {
-  DepartureMark,
   QueuedRecord,
   SessionRecord,
   StoredSession,
   TailMark,
 } from '../../../core/ports/storage/session-journal.ts'
-import { isReserved, type Publication } from '../../../core/publication.ts'
 import { ClientPublications } from '../connection/client-publications.ts'
-import type { QueuedMessage } from './delivery-queue.ts'
-import { LiveTopics } from '../retained/live-topics.ts'
 import type { SessionArrival } from '../migration/arrival-state.ts'
 import type { QueueDeliveries, SessionClient } from './session-client.ts'
 import { SessionHistory } from '../migration/session-history.ts'
@@ -42,9 +38,6 @@ export class Session extends SessionDelivery implements LocalDelivery {
   disconnectedAtMs: number | undefined
   readonly subscriptions: SessionSubscriptions
   #publications: ClientPublications | undefined
-  /** Set while the session is migrating away; deliveries at QoS ≥ 1 are then queued for the new owner. */
-  departure: DepartureMark | undefined
-  #history: SessionHistory | undefined
   /** Earlier incarnations of this node, newest first, from which the session needs no further message. Set when the node starts. */
   outlived: readonly Incarnation[] | undefined
   /** The will of the current connection, or of the last one while its delay runs. */
@@ -62,17 +55,17 @@ export class Session extends SessionDelivery implements LocalDelivery {
 
   /** Migration and deduplication state, created on first use. */
   get history(): SessionHistory {
-    return (this.#history ??= new SessionHistory(this, this.services))
+    return (this.existingHistory ??= new SessionHistory(this, this.services))
   }
 
   /** Previous owners whose migration tail is still pending. */
   get tails(): readonly TailMark[] {
-    return this.#history?.tails ?? NO_TAILS
+    return this.existingHistory?.tails ?? NO_TAILS
   }
 
   /** Deduplication state during and shortly after a migration to this node. */
   get arrival(): SessionArrival | undefined {
-    return this.#history?.arrival
+    return this.existingHistory?.arrival
   }
 
   /** State of the messages that the client publishes. */
@@ -151,7 +144,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
       disconnectedAtMs: this.disconnectedAtMs,
       ...this.rights.record(),
       ...(this.departure === undefined ? {} : { departure: this.departure }),
-      ...this.#history?.record(),
+      ...this.existingHistory?.record(),
     }
   }
 
@@ -227,63 +220,6 @@ export class Session extends SessionDelivery implements LocalDelivery {
     this.existingQueue?.leaveTotals()
     this.existingQueue = undefined
     this.isEnded = true
-  }
-
-  /** For `mayLack`, see `SessionHistory.takes`. */
-  deliver(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
-    if (this.#history?.gaps === undefined) this.#deliverIfNew(publication, match, from, mayLack)
-    else this.#deliverAtomically(publication, match, from, mayLack)
-  }
-
-  /** One write stores the message and removes its id from `history.gaps`. If a crash kept only the removal, a resend would be dropped. */
-  #deliverAtomically(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
-    this.services.journal.atomically(() => this.#deliverIfNew(publication, match, from, mayLack))
-  }
-
-  #deliverIfNew(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
-    if (match.qos > 0) {
-      if (this.#history?.takes(publication, match, from, mayLack) === false) return
-      if (match.group === undefined && !this.recordWill(publication)) return
-    }
-    const retained = this.attachedClient?.pendingRetained
-    retained?.beforeLive(publication)
-    if (this.attachedClient !== undefined && publication.stamp === undefined)
-      (this.attachedClient.liveTopics ??= LiveTopics.unknown).add(publication.topic)
-    if (this.sendOrQueue(publication, match, match.retainAsPublished && publication.retain))
-      retained?.afterLive(publication)
-  }
-
-  /**
-   * For a will at QoS ≥ 1 to a journaled session, records its id and returns false if the session has already received it. Otherwise
-   * returns true. Must be called in the same journal batch that enqueues the message.
-   */
-  recordWill({ id, qos }: Publication): boolean {
-    if (!isReserved(id) || qos === 0 || !this.isJournaled || this.isEnded) return true
-    return this.history.recordWill(id)
-  }
-
-  deliverLacking(publication: Publication, match: LocalMatch, from?: NodeId): void {
-    const { id } = publication
-    if (id !== undefined && match.group === undefined && this.#history?.gaps?.has(id) === true)
-      this.deliver(publication, match, from)
-  }
-
-  /**
-   * A departing session queues even an expired forward. The new owner may have received an unexpired copy directly, because time on a link
-   * does not count towards expiry, and can put that copy in order only if the migration tail includes the message.
-   */
-  deliverExpired(publication: Publication, match: LocalMatch, from?: NodeId): void {
-    if (this.departure !== undefined && match.qos > 0) this.deliver(publication, match, from)
-  }
-
-  /** Delivers a message that was retained before the client subscribed, with RETAIN set ([MQTT-3.3.1-8] of 3.1.1). */
-  deliverRetained(publication: Publication, match: LocalMatch): void {
-    if (this.attachedClient !== undefined) this.attachedClient.liveTopics ??= new LiveTopics()
-    this.sendOrQueue(publication, match, true)
-  }
-
-  protected onReceived(message: QueuedMessage): void {
-    this.#history?.saveDeliveredId(message)
   }
 
   /** Called on disconnect. In-flight messages are requeued for the next connection. */
