@@ -1,5 +1,5 @@
 /** The checkers of the retained workload (retained-workload.ts), in which each topic has one writer. */
-import { payloadOf, type PublishRecord } from '../clients/history.ts'
+import { type ConnectionRecord, type History, payloadOf, type PublishRecord } from '../clients/history.ts'
 import { acknowledgedMeansKept } from './acknowledged-means-kept.ts'
 import { type Checker, seconds, type Violation } from './checker.ts'
 
@@ -57,25 +57,37 @@ export const retainedInOrder: Checker = outcome => {
         ({ clientId, refusedMs = 0 }) =>
           clientId === connection.clientId && refusedMs > (live.sends[0]?.atMs ?? 0) && refusedMs < atMs,
       )
-      // A client also repeats a SUBSCRIBE whose SUBACK was lost. Its resumed session delivers what the first one queued, and the second one
-      // must still send the stored messages [MQTT-3.8.4-4].
-      const wasRepeated =
-        connection.sessionPresent &&
-        history.attempts.some(
-          attempt =>
-            attempt.clientId === connection.clientId &&
-            attempt.atMs > (live.sends[0]?.atMs ?? 0) &&
-            attempt.atMs < atMs,
-        ) &&
-        history.attempts.some(
-          attempt => attempt.clientId === connection.clientId && attempt.atMs < connection.connectSentMs,
-        )
-      if ((wasResubscribed || wasRepeated) && !live.retain) continue
+      if (!live.retain && (wasResubscribed || followsLostSuback(history, connection, live, atMs))) continue
       const detail = `${connection.clientId} received the stored ${payload} on ${topic} after the live ${nameOf(live)}`
       violations.push({ invariant: 24, atMs, detail })
     }
   }
   return violations
+}
+
+/**
+ * True if the connection repeated a SUBSCRIBE whose SUBACK was lost, after `live` was published. The resumed session delivers the messages
+ * that the first SUBSCRIBE queued, and the second one must still send the stored messages [MQTT-3.8.4-4].
+ */
+function followsLostSuback(
+  history: History,
+  connection: ConnectionRecord,
+  live: PublishRecord,
+  atMs: number,
+): boolean {
+  const { clientId, sessionPresent, connectSentMs } = connection
+  const attempts = history.attempts.filter(attempt => attempt.clientId === clientId)
+  const first = attempts.findLast(attempt => attempt.atMs < connectSentMs)
+  if (!sessionPresent || first === undefined) return false
+  const wasGranted = history.subscriptions.some(
+    granted =>
+      granted.clientId === clientId && granted.subackMs >= first.atMs && granted.subackMs < connectSentMs,
+  )
+  const fromMs = Math.max(connectSentMs, live.sends[0]?.atMs ?? 0)
+  return (
+    !wasGranted &&
+    attempts.some(second => second.filter === first.filter && second.atMs > fromMs && second.atMs < atMs)
+  )
 }
 
 /** True if a broker may have stamped `earlier` after `later`: a retransmission, or a read from an old connection, came in between. */

@@ -412,6 +412,43 @@ describe('Invariant checkers of chaos runs', () => {
     })
   })
 
+  describe('the retained-order checker', () => {
+    /** A client subscribes at 10 ms and, on a second connection, at 60 ms. It then receives a live message before the older stored one. */
+    function storedAfterLive({
+      isSubackLost = true,
+      sessionPresent = true,
+      retain = false,
+      liveMs = 30,
+    }): OutcomeBuilder {
+      const retained = new OutcomeBuilder()
+      const publisher = retained.connect('pub', 'node-0', 0)
+      const stored = retained.publish(publisher, 1, 3, { retain: true })
+      retained.subscribe(retained.connect('sub', 'node-1', 0), 't/+', 10)
+      if (isSubackLost) retained.history.subscriptions.pop()
+      const second = retained.connect('sub', 'node-1', 50, { sessionPresent })
+      retained.subscribe(second, 't/+', 60)
+      retained.deliver(second, retained.publish(publisher, 2, liveMs, { retain }), 70)
+      retained.deliver(second, stored, 80, { isRetained: true })
+      const { run } = wellBehaved()
+      run.outcome = { ...run.outcome, longLived: { history: retained.history, lostMachines: 0, values: [] } }
+      return run
+    }
+
+    it('allows the stored message after a queued one if the first SUBACK was lost', () => {
+      finds(storedAfterLive({}))
+    })
+
+    for (const [condition, change] of [
+      ['the first SUBACK arrived', { isSubackLost: false }],
+      ['the session was not resumed', { sessionPresent: false }],
+      ['the live message replaced the stored one', { retain: true }],
+      ['the live message was published after the second SUBSCRIBE', { liveMs: 65 }],
+    ] as const)
+      it(`reports that order if ${condition}`, () => {
+        finds(storedAfterLive(change), 'retained-order')
+      })
+  })
+
   describe('the wills checker', () => {
     function withWill(): {
       run: OutcomeBuilder
