@@ -22,4 +22,15 @@ export interface Clock {
   repeat(intervalMs: number, task: () => void): Timer
   /** Runs `task` after the current I/O events are handled. Cheap; meant for flushing once per tick. Not cancellable. */
   defer(task: () => void): void
+  /** Present if the clock may sleep between event loop turns, so that each turn handles more input. */
+  readonly coalescing?: InputCoalescing
+}
+
+/** The traffic from which a clock decides whether to sleep. */
+export interface InputCoalescing {
+  /** Input from a client that had been silent. */
+  onIsolatedInput(nowMs: number): void
+  /** Input from a client that sends continuously, and whose throughput may therefore depend on the broker's response time. */
+  onSustainedInput(nowMs: number): void
+  onAccepted(): void
 }

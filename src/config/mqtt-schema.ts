@@ -33,6 +33,10 @@ export const mqttSchema = z.strictObject({
   topicAliasMax: integer(0, 65_535)
     .default(16)
     .describe('maximum topic aliases that a client may send; 0 disables them'),
+  coalesceInput: z
+    .boolean()
+    .default(true)
+    .describe('under load, delay input by up to 1.5 ms to save CPU; not in embedded nodes'),
   retainAvailable: z.boolean().default(true).describe('enable retained messages'),
   wildcardAvailable: z.boolean().default(true).describe('enable wildcard subscriptions'),
   sharedAvailable: z.boolean().default(true).describe('enable shared subscriptions'),

@@ -199,6 +199,7 @@ function screenConnections(server: Server, proxies: readonly string[], component
     else for (const listener of listeners) listener.call(server, socket)
   }
   server.removeAllListeners('connection')
+  server.on('connection', () => components.clock.coalescing?.onAccepted())
   server.on('connection', withDescriptorReserve(components, afterProxyHeader(proxies, components, serve)))
 }
 

@@ -31,6 +31,7 @@ import { PacketFramer, type PacketSink, type SinkAction } from '../wire/packet-f
 import type { PacketFault } from '../wire/packet-types.ts'
 import { sources, type PublishOrigin, type PublishSource } from '../publish-origin.ts'
 import { endRefusedExchange } from '../handlers/refused-exchange.ts'
+import { reportInput } from './input-pattern.ts'
 import { ConnectionOutput } from './connection-output.ts'
 import type { ConnectionTerms, DisconnectOptions } from './connection-roles.ts'
 import { reportEnd } from './end-report.ts'
@@ -75,6 +76,8 @@ export class ClientConnection
   silenceMaxMs = 0
   hasCopied = false
   lastReceivedAtMs: number
+  /** See input-pattern.ts. */
+  rapidInputs = 0
   /** The client id from CONNECT, or the assigned one. */
   clientId: ClientId | undefined
   /** The unverified user name from CONNECT; undefined if it looks like a token, which must not be logged. */
@@ -164,7 +167,10 @@ export class ClientConnection
       return
     }
     this.#hasReceived = true
-    this.lastReceivedAtMs = this.#now()
+    const nowMs = this.#now()
+    const { coalescing } = this.services.clock
+    if (coalescing !== undefined) reportInput(this, chunk, nowMs, coalescing)
+    this.lastReceivedAtMs = nowMs
     this.services.stats.bytesReceived += chunk.length
     if (this.backlog === undefined) {
       this.#feed(chunk)

@@ -17,7 +17,6 @@ import { listen } from '../../listeners/listen.ts'
 import { parseProxyHeader } from '../../listeners/proxy-header.ts'
 import { createLogger } from '../../observability/logger.ts'
 import { keepingAlive } from '../../system/keep-alive.ts'
-import { SystemClock } from '../../system/system-clock.ts'
 import { SystemRandom } from '../../system/system-random.ts'
 import { saveJoinedName } from '../data-dir.ts'
 import { FileReload } from '../file-reload.ts'
@@ -36,6 +35,7 @@ import { openMembership, type NodeMembership } from './open-membership.ts'
 import { openStorage, type NodeStorage } from './open-storage.ts'
 import type { NodeComponents, Startup } from './startup.ts'
 import { openDirectory } from './open-directory.ts'
+import { brokerClock } from './tune-process.ts'
 import { UserStores } from './user-stores.ts'
 import type { UserControl } from '../../../core/ports/operator/users.ts'
 
@@ -55,7 +55,7 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
       'node.workers: an embedded node is a single process; remove the setting, or use grapevine start',
     )
   const logger: Logger = (components.logger ?? createLogger(config.log)).child({ node: config.node.id })
-  const ports = { clock: new SystemClock(), random: new SystemRandom(), logger }
+  const ports = { clock: brokerClock(config.mqtt.coalesceInput), random: new SystemRandom(), logger }
   const closers = new Closers(logger)
   const hooks = await NodeHooks.load(config, ports, components)
   hooks.stopWith(closers)

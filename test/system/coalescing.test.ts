@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict'
+import { reportInput } from '../../src/mqtt/connection/input-pattern.ts'
+import { CoalescingClock } from '../../src/system/coalescing-clock.ts'
+import { CoalescingPolicy } from '../../src/system/coalescing-policy.ts'
+
+const PUBLISH = Uint8Array.of(0x32)
+const PUBACK = Uint8Array.of(0x40)
+
+describe('Input coalescing', () => {
+  let nowMs: number
+  let policy: CoalescingPolicy
+
+  beforeEach(() => {
+    nowMs = 1000
+    policy = new CoalescingPolicy({ now: () => nowMs })
+  })
+
+  function client(packet: Uint8Array, isCaughtUp = true): () => void {
+    const session = { isCaughtUp, queueDeliveries: undefined, client: undefined }
+    const connection = { session, lastReceivedAtMs: 0, rapidInputs: 0 }
+    return () => {
+      reportInput(connection, packet, nowMs, policy)
+      connection.lastReceivedAtMs = nowMs
+    }
+  }
+
+  /** For one second, another device publishes in each interval. */
+  function runDevices(intervalMs: number, also?: () => void): void {
+    for (const endMs = nowMs + 1000; nowMs < endMs; nowMs += intervalMs) {
+      client(PUBLISH)()
+      also?.()
+    }
+  }
+
+  it('sleeps for the rest of a short turn under device traffic, and not after a long one', () => {
+    runDevices(1)
+    assert.equal(policy.sleepMsAfter(0.5), 1)
+    assert.equal(policy.sleepMsAfter(2), 0)
+  })
+
+  it('does not sleep under light traffic, or after the traffic has ended', () => {
+    runDevices(10)
+    assert.equal(policy.sleepMsAfter(0), 0)
+    runDevices(1)
+    nowMs += 1000
+    assert.equal(policy.sleepMsAfter(0), 0)
+  })
+
+  it('does not sleep while a client publishes continuously', () => {
+    runDevices(1)
+    runDevices(2, client(PUBLISH))
+    assert.equal(policy.sleepMsAfter(0), 0)
+    runDevices(1)
+    assert.equal(policy.sleepMsAfter(0), 1.5)
+  })
+
+  it('sleeps beside a busy subscriber only while no message waits for it', () => {
+    runDevices(1, client(PUBACK))
+    assert.equal(policy.sleepMsAfter(0), 1.5)
+    runDevices(1, client(PUBACK, false))
+    assert.equal(policy.sleepMsAfter(0), 0)
+  })
+
+  it('does not sleep right after accepting a connection', () => {
+    runDevices(1)
+    policy.onAccepted()
+    assert.equal(policy.sleepMsAfter(0), 0)
+    nowMs += 2
+    assert.equal(policy.sleepMsAfter(0), 1.5)
+  })
+
+  it('sleeps only after nested deferred tasks and their microtasks have run', async () => {
+    const clock = new CoalescingClock()
+    const steps: string[] = []
+    await new Promise<void>(resolve => {
+      clock.coalescing.isActive = true
+      clock.coalescing.sleepMsAfter = () => {
+        steps.push('sleep')
+        resolve()
+        return 0.1
+      }
+      clock.defer(() => clock.defer(() => queueMicrotask(() => steps.push('write'))))
+      clock.defer(() => steps.push('flush'))
+    })
+    assert.deepEqual(steps, ['flush', 'write', 'sleep'])
+  })
+})
