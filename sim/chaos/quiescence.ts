@@ -11,7 +11,7 @@ interface SettlingWorkload {
 
 /** Time allowed to settle after the last fault. It exceeds the ten minutes for which the failover of a drained node is delayed. */
 const SETTLE_TIMEOUT_MS = 900_000
-/** The cluster counts as quiescent after this long without deliveries and with nothing reported by `unsettledOf`. */
+/** The cluster counts as quiescent after this long without deliveries to clients or in migrations, and with nothing reported by `unsettledOf`. */
 const SILENCE_MS = 15_000
 
 /** Waits for the cluster to become quiescent. Returns a description of each thing that did not settle in time. */
@@ -21,17 +21,25 @@ export async function waitForQuiescence(
   histories: readonly (History | undefined)[],
 ): Promise<readonly string[]> {
   let quietSinceMs = world.clock.now()
-  let before = -1
+  let before = ''
   for (let waitedMs = 0; waitedMs < SETTLE_TIMEOUT_MS; waitedMs += SETTLE_STEP_MS) {
     await world.clock.advance(SETTLE_STEP_MS)
     const deliveries = histories.reduce((sum, history) => sum + (history?.deliveries.length ?? 0), 0)
-    if (deliveries !== before || unsettledOf(world, workloads).length > 0) {
-      before = deliveries
+    const progress = [deliveries, ...tailPositions(world)].join()
+    if (progress !== before || unsettledOf(world, workloads).length > 0) {
+      before = progress
       quietSinceMs = world.clock.now()
     } else if (world.clock.now() - quietSinceMs >= SILENCE_MS) return []
   }
   const unsettled = unsettledOf(world, workloads)
   return unsettled.length > 0 ? unsettled : ['messages were still being delivered at the end']
+}
+
+/** How far each migration has got. A tail can go on for a while with duplicates, which no client receives. */
+function tailPositions({ nodes }: World): number[] {
+  return nodes
+    .flatMap(({ broker }) => [...(broker?.mqtt.sessions.sessions.values() ?? [])])
+    .flatMap(({ departure }) => departure?.nextPosition ?? [])
 }
 
 function unsettledOf(world: World, workloads: readonly (SettlingWorkload | undefined)[]): readonly string[] {
