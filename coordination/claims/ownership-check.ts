@@ -16,7 +16,7 @@ import type { PeerLeases } from '../peer-leases/peer-leases.ts'
 import type { Registration } from '../members/registration.ts'
 import type { OwnedSessions } from './owned-sessions.ts'
 import type { SessionClaims } from './session-claims.ts'
-import { readBack, type OwnedSession, type ReadBack } from './session-readback.ts'
+import { readBack, type OwnedSession } from './session-readback.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
@@ -50,7 +50,9 @@ export class OwnershipCheck {
     const { epoch, claims, registration } = this.#components
     const { current } = epoch
     claims.start(registration.incarnation, current)
-    const superseded = await (epoch.claimed === current ? this.#readBack(sessions) : this.#reclaimStored())
+    const superseded = await (epoch.claimed === current
+      ? this.#readBack(sessions)
+      : this.#reclaimAfterAbsence())
     // Results from a store that was replaced during the check are invalid.
     if (epoch.current !== current)
       throw new GrapevineError('COORDINATION_UNAVAILABLE', 'the coordination store was replaced')
@@ -78,7 +80,7 @@ export class OwnershipCheck {
   /** Returns the sessions taken or ended while this node was unregistered, or claimed by others first in a replaced store. */
   async findLost(): Promise<readonly ClientId[]> {
     const { store, keys, epoch, claims, owned, peerLeases, presence, registration } = this.#components
-    const { clock, logger, nodeId, leaseTtlMs } = this.#components
+    const { logger, nodeId } = this.#components
     const { current } = epoch
     const { incarnation } = registration
     claims.start(incarnation, current)
@@ -94,11 +96,7 @@ export class OwnershipCheck {
       ]
     }
     peerLeases.reset()
-    const lost = await this.#reclaimStored()
-    if (presence.mayHaveLost) {
-      await pause(clock, Math.max(0, epoch.replacedMs + leaseTtlMs - clock.now()))
-      for (const clientId of (await this.#compare(owned.list())).superseded) lost.push(clientId)
-    }
+    const lost = await (presence.mayHaveLost ? this.#reclaimAfterAbsence() : this.#reclaimStored())
     for (const clientId of lost) this.#notReclaimed.add(clientId)
     this.#noteClaimed(current)
     logger.info('re-registered and reclaimed sessions in the replaced coordination store', {
@@ -120,10 +118,11 @@ export class OwnershipCheck {
 
   /** Returns the superseded sessions. If an earlier incarnation on this disk resumed one under a newer token, adopts that token instead. */
   async #readBack(sessions: Iterable<OwnedSession>): Promise<ClientId[]> {
-    const { registration } = this.#components
+    const { registration, epoch } = this.#components
     const isRenewal = ({ node, incarnation, how }: StoredOwnership): boolean =>
       how === 'reconnect' && registration.isProvenDead({ nodeId: node, incarnation })
-    const { superseded, renewed } = await this.#compare(sessions, isRenewal)
+    const context = { ...this.#components, memberKey: registration.key, epoch: epoch.current }
+    const { superseded, renewed } = await readBack(context, sessions, isRenewal)
     for (const { clientId, token } of renewed) this.#components.held.renew(clientId, token)
     return superseded
   }
@@ -140,16 +139,15 @@ export class OwnershipCheck {
     return hasRenewed ? claims.reclaimAll() : [...lost]
   }
 
-  #compare(
-    sessions: Iterable<OwnedSession>,
-    isRenewal?: (record: StoredOwnership) => boolean,
-  ): Promise<ReadBack> {
-    const { registration, epoch } = this.#components
-    return readBack(
-      { ...this.#components, memberKey: registration.key, epoch: epoch.current },
-      sessions,
-      isRenewal,
-    )
+  /**
+   * Like `#reclaimStored`, for a node that was down or suspended. A session that was taken from it meanwhile shows in the replaced store
+   * only once its new owner has reclaimed it, so this node gives the others one lease TTL and checks again.
+   */
+  async #reclaimAfterAbsence(): Promise<ClientId[]> {
+    const { clock, epoch, leaseTtlMs } = this.#components
+    const lost = await this.#reclaimStored()
+    await pause(clock, Math.max(0, epoch.replacedMs + leaseTtlMs - clock.now()))
+    return [...new Set([...lost, ...(await this.#reclaimStored())])]
   }
 
   /** Announces that this node has reclaimed its sessions, so other nodes stop waiting for it. */

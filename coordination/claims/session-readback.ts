@@ -21,7 +21,7 @@ const PAGE_SESSIONS = limits.coordinationTransactionOpsMax - 1
 const PAGE_RETRY_MS = 15_000
 
 /** Result of checking this node's sessions against their records in the coordination store. */
-export interface ReadBack {
+interface ReadBack {
   /** Sessions whose record is missing or has another token, except those in `renewed`. */
   readonly superseded: ClientId[]
   /** Sessions that this node claimed again without persisting the new token, each with that token. */

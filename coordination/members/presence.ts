@@ -62,6 +62,7 @@ export class Presence {
   #phase: Phase = 'outside'
   #isSuspended = false
   #suspendedAtMs = 0
+  #joinedAtMs = 0
   #mayHaveLost = false
   #generation = 0
   #watchdog: Timer | undefined
@@ -90,8 +91,8 @@ export class Presence {
   }
 
   /**
-   * True if the node had been suspended for more than `leaseMarginMs` when it found the store replaced; reset when the node resumes.
-   * Sessions taken from the node meanwhile may not show in the new store until their new owners reclaim them.
+   * True if the node had just joined, or had been suspended for more than `leaseMarginMs`, when it found the store replaced; reset when
+   * the node resumes. Sessions taken from the node meanwhile may not show in the new store until their new owners reclaim them.
    */
   get mayHaveLost(): boolean {
     return this.#mayHaveLost
@@ -147,6 +148,7 @@ export class Presence {
       throw error
     }
     this.#phase = 'active'
+    this.#joinedAtMs = this.#context.clock.now()
     this.#armWatchdog()
     this.#peerLeaseCheck = this.#context.clock.repeat(PEER_LEASE_CHECK_MS, () => this.#requestPeerLeases())
   }
@@ -169,6 +171,8 @@ export class Presence {
     // A store replacement may itself suspend the node shortly before the replacement is detected, so ignore a brief suspension.
     const suspendedMs = this.#context.clock.now() - this.#suspendedAtMs
     if (this.#isSuspended && suspendedMs > this.#options.leaseMarginMs) this.#mayHaveLost = true
+    // A node that was down since the backup cannot tell the restored store from the old one, and may have joined it unawares.
+    if (this.#context.clock.now() - this.#joinedAtMs < this.#options.leaseTtlMs) this.#mayHaveLost = true
     this.#peerLeases.drop()
     this.#lease.abandon()
     this.#generation++

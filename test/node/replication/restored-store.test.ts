@@ -14,12 +14,10 @@ describe('A node that returns after its session was taken over and the coordinat
   ] as const) {
     for (const [backup, returnMs] of [
       ['before', 0],
+      ['before', 100],
       ['before', READY_MS],
       ['after', READY_MS],
     ] as const) {
-      // Unsupported without replication: a node that starts before the others have reclaimed their sessions may keep a replaced
-      // session. See docs/RUNBOOK.md.
-      if (copies === 1 && returnMs === 0) continue
       it(`neither reclaims the session nor publishes its will (${takeover}, backup taken ${backup} that, return ${returnMs} ms after the restore)`, async () => {
         const world = await ClusterWorld.start(copies)
         const home = world.node('node-0')
