@@ -12,6 +12,8 @@ export interface HostedReplica {
   readonly heardMs?: number | undefined
   /** The replicated node's last reported `Timeline` time (`atMs`), and when the report arrived (`heardMs`). */
   readonly line?: { readonly atMs: number; readonly heardMs: number } | undefined
+  /** How far this host's wall clock has been set forward since its process started. */
+  readonly clockChangeMs?: number | undefined
   /** Multiaddrs on which the replicated node was listening. */
   readonly addresses?: readonly string[] | undefined
 }

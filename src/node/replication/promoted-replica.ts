@@ -9,18 +9,20 @@ import type { BrokerNode } from '../broker-node.ts'
 
 /**
  * Continues a failed node's timeline from the position that it last reported, so that clock skew between the two machines expires nothing.
- * If this host has had no report since it started, `memory` is returned unchanged.
+ * If this host has had no report since it started, the saved position applies, and a later change of its clock does not count as downtime.
  */
 export function continuedTimeline(
   memory: TimelineMemory,
-  { line }: HostedReplica,
+  { line, clockChangeMs = 0 }: HostedReplica,
   clock: Clock,
 ): TimelineMemory {
-  if (line === undefined) return memory
   return {
-    load: () => {
-      const wallMs = clock.wallNow() - (clock.now() - line.heardMs)
-      return Promise.resolve({ atMs: line.atMs, wallMs })
+    load: async () => {
+      if (line !== undefined)
+        return { atMs: line.atMs, wallMs: clock.wallNow() - (clock.now() - line.heardMs) }
+      const mark = await memory.load()
+      if (mark === undefined || mark.wallMs >= clock.wallNow()) return mark
+      return { ...mark, wallMs: Math.min(clock.wallNow(), mark.wallMs + clockChangeMs) }
     },
     save: mark => {
       memory.save(mark)

@@ -15,7 +15,7 @@ import { Replica, type ReplicaOptions } from './replica.ts'
 
 export interface ReplicaHostContext {
   readonly places: ReplicaStores
-  readonly clock: Pick<Clock, 'now' | 'schedule'>
+  readonly clock: Pick<Clock, 'now' | 'wallNow' | 'schedule'>
   readonly transport: Pick<PeerTransport, 'send' | 'disconnect'>
   readonly logger: Logger
   readonly shedding?: Pick<LoadShedding, 'backgroundTurn'> | undefined
@@ -39,11 +39,13 @@ export class ReplicaHost {
   /** Owners whose replica cannot be opened, with the last reason logged. */
   readonly #refused = new Map<NodeId, string>()
   readonly #scrubbing = new Set<Replica>()
+  readonly #startWallOffsetMs: number
   #isClosed = false
 
   constructor(context: ReplicaHostContext, options: ReplicaOptions) {
     this.#context = context
     this.#options = options
+    this.#startWallOffsetMs = context.clock.wallNow() - context.clock.now()
   }
 
   /** Opens the replicas on disk. One that cannot be opened is skipped and does not prevent startup. */
@@ -53,9 +55,11 @@ export class ReplicaHost {
   }
 
   held(): readonly HostedReplica[] {
+    const { clock } = this.#context
+    const clockChangeMs = Math.max(0, Math.floor(clock.wallNow() - clock.now() - this.#startWallOffsetMs))
     const replicas = Array.from(this.#open, ([nodeId, { name, disk }]) => {
       const heard = { heardMs: this.#heardMs.get(nodeId), line: this.#timelines.get(nodeId) }
-      return { nodeId, name, disk, ...heard, addresses: this.#addresses.get(nodeId) }
+      return { nodeId, name, disk, ...heard, clockChangeMs, addresses: this.#addresses.get(nodeId) }
     })
     return replicas.filter(({ name }) => name !== '')
   }
