@@ -425,7 +425,10 @@ export class BrokerNode implements NodeStatusSource {
     const peers = this.#peers()
     // The transport is told last: routing must know a new peer, and treat its interest as unknown, before a link to that peer comes up.
     this.forwarder.setMembers(peers)
-    this.mqtt.sessions.tails.setMembers(peers.map(({ nodeId }) => nodeId))
+    this.mqtt.sessions.tails.setMembers(
+      peers.map(({ nodeId }) => nodeId),
+      members.map(({ incarnation }) => incarnation),
+    )
     this.retainedBatches.setMembers(this.coordinator.members)
     this.retainedPlacement.setMembers(this.coordinator.members)
     this.#updateJournalLayout()

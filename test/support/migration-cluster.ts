@@ -556,7 +556,10 @@ export class MigrationCluster {
       const others = [...this.nodes.values()].filter(other => other !== node)
       const addresses = others.map(other => this.#address(other))
       node.forwarder.setMembers(addresses)
-      node.broker.sessions.tails.setMembers(addresses.map(({ nodeId }) => nodeId))
+      node.broker.sessions.tails.setMembers(
+        addresses.map(({ nodeId }) => nodeId),
+        [node, ...others].map(({ incarnation }) => incarnation),
+      )
       node.transport.setMembers(
         addresses.filter(({ nodeId }) => !this.#cuts.has(linkName(node.nodeId, nodeId))),
       )

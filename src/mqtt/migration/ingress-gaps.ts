@@ -34,6 +34,10 @@ export class IngressGaps {
     this.#keep([...this.#gaps, ...opened])
   }
 
+  add(other: IngressGaps): void {
+    this.#keep([...this.#gaps, ...other.#gaps])
+  }
+
   /** Narrows the gaps once previous owner `from` has forwarded everything; `floors` are its final watermarks. */
   shrink(from: NodeId, floors: readonly MessageId[]): void {
     const numbers = new Map(floors.map(({ incarnation, number }) => [incarnation, number]))

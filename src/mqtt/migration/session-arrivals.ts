@@ -7,6 +7,7 @@
  */
 import { CountingAcceptance } from '../../../core/counting-acceptance.ts'
 import { compareTokens, type ClientId, type FencingToken, type Incarnation } from '../../../core/ids.ts'
+import type { MessageId } from '../../../core/publication.ts'
 import type { PendingForward } from '../../../core/ports/routing.ts'
 import type {
   SessionPart,
@@ -129,9 +130,12 @@ export class SessionArrivals implements ArrivingSessions {
       session.history.loosenTails()
       if (own.isPassed !== true || own.owing !== undefined) waits.late(clientId)
     }
-    this.#openGaps(session, staged, own !== undefined && replaced?.departure?.isWithdrawn !== true)
+    const isRouted = own !== undefined && replaced?.departure?.isWithdrawn !== true
+    const seen = isRouted ? undefined : router.seenUpTo()
+    this.#openGaps(session, staged, seen)
     closeFinishedTails(session.queue, marks)
     const arrival = waits.remember(session, known)
+    arrival.start = seen && { from: staged.origin.nodeId, seen }
     journal.atomically(() => {
       // The replaced session's queue is not merged into the arriving one, so its shared-subscription messages are redistributed.
       if (own === undefined && replaced !== undefined) orphans.add(replaced, replaced.orphanedMessages())
@@ -156,12 +160,16 @@ export class SessionArrivals implements ArrivingSessions {
   }
 
   /**
-   * Records the message ranges that this node received but the old owner had not. If `isRouted`, the session was still
-   * subscribed on this node, so no new gaps are opened.
+   * Records the message ranges that this node received but the old owner had not. `seen` is undefined if the session was still
+   * subscribed on this node, so that no new gaps are opened.
    */
-  #openGaps(session: Session, { record, origin }: StagedSession, isRouted: boolean): void {
+  #openGaps(
+    session: Session,
+    { record, origin }: StagedSession,
+    seen: readonly MessageId[] | undefined,
+  ): void {
     const gaps = new IngressGaps(record.gaps)
-    if (!isRouted) gaps.open(origin.nodeId, record.floors ?? [], this.#services.router.seenUpTo())
+    if (seen !== undefined) gaps.open(origin.nodeId, record.floors ?? [], seen)
     for (const id of record.beyond ?? []) gaps.fill(id)
     session.history.gaps = gaps.isEmpty ? undefined : gaps
   }

@@ -147,6 +147,7 @@ export class SessionDepartures implements DepartingSessions {
   #snapshotOf(session: Session, nextPosition: number): SessionSnapshot {
     const { router } = this.#services
     const { outlived } = session
+    session.history.widenGaps()
     const { floors: seen, gaps } = session.history
     const floors = new DedupWatermarks(seen?.list(), seen?.beyond())
     floors.raise(router.receivedUpTo())

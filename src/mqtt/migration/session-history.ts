@@ -5,7 +5,7 @@
  * Invariant: for a journaled session, a message that fills a gap is stored in the same atomic write as the change to `gaps`. Other
  * stored changes that a message causes are appended in the same event loop turn as the message.
  */
-import type { ClientId, NodeId } from '../../../core/ids.ts'
+import type { ClientId, Incarnation, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { DepartureMark, SessionRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
@@ -98,6 +98,34 @@ export class SessionHistory {
 
   #hasWill({ incarnation, number }: MessageId): boolean {
     return this.#hadWills.some(seen => seen.number === number && seen.incarnation === incarnation)
+  }
+
+  /**
+   * Adds gaps for the messages that have passed this node since the session arrived. A sender that did not know the new routes yet may have
+   * addressed one only to the previous owner, and died before sending it. This node's watermark then covers a message that never came.
+   * The `flushed` incarnations have delivered everything to that owner.
+   */
+  widenGaps(flushed?: ReadonlySet<Incarnation>): void {
+    const { arrival, floors } = this
+    if (arrival?.start === undefined) return
+    const { from, seen } = arrival.start
+    arrival.start = undefined
+    const added = new IngressGaps()
+    const unflushed = this.#services.router.seenUpTo().filter(id => flushed?.has(id.incarnation) !== true)
+    added.open(from, seen, unflushed)
+    added.shrink(from, floors?.list() ?? [])
+    for (const id of floors?.beyond() ?? []) added.fill(id)
+    if (!added.isEmpty) (this.gaps ??= new IngressGaps()).add(added)
+  }
+
+  /** Narrows the gaps when the tail of `from` has ended, by its final watermarks and the messages that arrived directly. */
+  narrowGaps(from: NodeId, floors: readonly MessageId[]): void {
+    const { gaps } = this
+    if (gaps === undefined) return
+    gaps.shrink(from, floors)
+    if (this.tails.length === 0)
+      for (const { id } of this.arrival?.known() ?? []) if (gaps.has(id)) gaps.fill(id)
+    if (gaps.isEmpty) this.gaps = undefined
   }
 
   /** Removes a received message from the ranges that the session may have missed (`gaps`). */

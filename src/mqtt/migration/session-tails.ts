@@ -5,7 +5,7 @@
  * Each message keeps its original position if possible (`TailMerger`). Invariant: every message below the position that `take` returns is
  * on disk once the journal has committed, unless it was dropped (duplicate, unsubscribed, or queue full).
  */
-import type { ClientId, NodeId } from '../../../core/ids.ts'
+import type { ClientId, Incarnation, NodeId } from '../../../core/ids.ts'
 import type { QueuedRecord, StagedOrigin, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import type { ArrivingTails, TailAnswer, TailFrame } from '../../../core/ports/session-ownership.ts'
 import type { MessageId } from '../../../core/publication.ts'
@@ -37,6 +37,7 @@ export class SessionTails implements ArrivingTails {
   readonly #components: TailComponents
   /** The other cluster members; undefined until the first membership update. */
   #members: ReadonlySet<NodeId> | undefined
+  #liveIncarnations: ReadonlySet<Incarnation> = new Set()
 
   constructor(services: Pick<MqttServices, 'journal' | 'room'>, components: TailComponents) {
     this.#services = services
@@ -46,8 +47,10 @@ export class SessionTails implements ArrivingTails {
   /**
    * Updates the list of other members. If a returning member has pending forwards for a session's previous owner, the session holds back
    * direct messages from all senders, because those forwards may migrate with their publishers and reach that owner through any node.
+   * `liveIncarnations` includes this node's own.
    */
-  setMembers(members: readonly NodeId[]): void {
+  setMembers(members: readonly NodeId[], liveIncarnations: readonly Incarnation[]): void {
+    this.#liveIncarnations = new Set(liveIncarnations)
     const before = this.#members ?? new Set(members)
     this.#members = new Set(members)
     const back = members.filter(nodeId => !before.has(nodeId))
@@ -123,8 +126,8 @@ export class SessionTails implements ArrivingTails {
   #end(session: Session, mark: TailMark, from: StagedOrigin, floors: readonly MessageId[]): void {
     const { history } = session
     history.tails = session.tails.filter(other => other !== mark)
-    history.gaps?.shrink(from.nodeId, floors)
-    if (history.gaps?.isEmpty === true) history.gaps = undefined
+    if (history.arrival?.start?.from === from.nodeId) history.widenGaps(this.#liveIncarnations)
+    history.narrowGaps(from.nodeId, floors)
     if (mark.isLoose !== true) (history.floors ??= new DedupWatermarks()).raise(floors)
     this.#services.journal.putSession(session.record())
     // Commit first: after a restart with the old `tails`, messages already sent would count as never sent.

@@ -1230,6 +1230,41 @@ describe('Migration and node failure: a session', function () {
       })
     }
 
+    for (const when of ['before', 'after']) {
+      it(`receives a retransmission that was lost on its old route, if it migrates again ${when} the tail has ended`, async () => {
+        const d = await cluster.boot('d', new Map())
+        acknowledging(await subscriber(c, 2))
+        const [publisher, other] = [a.dial('p'), a.dial('q')]
+        await cluster.advance(20)
+        a.gate.hold('c')
+        b.routeDelayMs = 500
+        const there = acknowledging(b.dial('x'))
+        await cluster.advance(100)
+        publisher.send(publishOf('lost', false))
+        await cluster.advance(500)
+        other.send(publishOf('direct', false))
+        await cluster.advance(100)
+        await cluster.kill(a)
+        if (when === 'after') a = await cluster.restart(a)
+        await cluster.advance(5000)
+        assert.equal(isGoneFrom(c), when === 'after')
+        const again = acknowledging(d.dial('x'))
+        await cluster.advance(5000)
+        if (when === 'before') a = await cluster.restart(a)
+        await cluster.advance(90_000)
+        for (const [clientId, text] of [
+          ['p', 'lost'],
+          ['q', 'direct'],
+        ] as const) {
+          const repeating = a.dial(clientId)
+          await cluster.advance(100)
+          repeating.send(publishOf(text, true))
+          await cluster.advance(1000)
+        }
+        assert.deepEqual([...textsOf(there), ...textsOf(again)], ['direct', 'lost'])
+      })
+    }
+
     it('receives one copy of a retransmitted message after returning to an old owner that had withdrawn the session’s routes', async () => {
       acknowledging(await subscriber(b, 2, 'still'))
       acknowledging(await subscriber(b, 2)).vanish()
