@@ -300,7 +300,7 @@ export class ClaimContest {
   /** `holder` is the incarnation that consented, if it is another node's. */
   async #swap(kind: ClaimKind, holder?: Incarnation): Promise<ClaimAnswer | ClaimRefusal> {
     const { random, clock, keys, nodeId, stats, previousWills } = this.#context
-    const { owner, modRevision, will: oldWill } = this.#observation
+    const { owner, modRevision, will: oldWill, latest } = this.#observation
     const startedIn = this.#context.generation()
     const self = { nodeId, ...this.#context.self() }
     const nonce = newNonce(random)
@@ -324,6 +324,7 @@ export class ClaimContest {
       owner,
       modRevision,
       oldWill,
+      latest,
       willDecision,
       isSettling,
       nonce,
@@ -390,7 +391,7 @@ export class ClaimContest {
     if (isRace) this.#racesLost++
     if (isRace && this.#observation.wasRead) this.#context.stats.racesLost++
     // Back off only from the second lost race on: the first attempt assumes that there is no record, so one loss is normal.
-    this.#skipsBackoff = !isRace || this.#racesLost === 1
+    this.#skipsBackoff = isRace ? this.#racesLost === 1 : !this.#observation.isOwnerKnown
     this.#observation = observation
   }
 

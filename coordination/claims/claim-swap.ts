@@ -13,6 +13,7 @@ import {
   type StoredOwnership,
 } from '../records/session-record.ts'
 import { isAbsent, isAtRevision, isPresent } from '../store/store-calls.ts'
+import { decodeIncarnation } from '../records/incarnation-record.ts'
 import { encodeRecord } from '../records/json-record.ts'
 import { withoutDelay, decodeWill } from '../records/will-record.ts'
 
@@ -40,6 +41,8 @@ export interface Swap {
   readonly modRevision: number
   /** The owner's will as last observed; undefined if there was none or it has not been read. */
   readonly oldWill: CoordinationEntry | undefined
+  /** See `RecordObservation.latest`. */
+  readonly latest: CoordinationEntry | undefined
   readonly willDecision: WillDecision
   /** True if an unsettled swap of this node (see `UnsettledWrites`) wrote the observed record, and this swap repeats it. */
   readonly isSettling: boolean
@@ -62,7 +65,7 @@ export function swapTransaction(keys: CoordinationKeys, swap: Swap): Coordinatio
   const compare: CoordinationCompare[] = [isAtRevision(recordKey, modRevision)]
   const success = [putOwnership(recordKey, newRecord(swap), will !== undefined)]
   if (owner !== undefined && kind === 'dead') {
-    compare.push(isAbsent(keys.member(owner.node, owner.incarnation)))
+    compare.push(...isStillDead(keys, owner, swap.latest))
     success.push({
       type: 'put',
       key: keys.lost(owner.node, owner.incarnation, clientId),
@@ -82,6 +85,20 @@ export function swapTransaction(keys: CoordinationKeys, swap: Swap): Coordinatio
     } else if (key !== willKey) success.push({ type: 'delete', key })
   }
   return { compare, success, failure: observationReads(keys, clientId, owner) }
+}
+
+/** A stored session also requires that no successor has registered: it may have verified the session already, and would then keep it. */
+function isStillDead(
+  keys: CoordinationKeys,
+  { node, incarnation, expiry }: StoredOwnership,
+  latest: CoordinationEntry | undefined,
+): CoordinationCompare[] {
+  const compare = [isAbsent(keys.member(node, incarnation))]
+  if (expiry === 0) return compare
+  compare.push(isAtRevision(keys.incarnation(node), latest?.modRevision ?? 0))
+  const successor = (latest && decodeIncarnation(latest, 1))?.incarnation ?? incarnation
+  if (successor > incarnation) compare.push(isAbsent(keys.member(node, successor)))
+  return compare
 }
 
 /** Builds an unbatched claim of an unowned client id. It does nothing if a record exists or this node is not a member. */

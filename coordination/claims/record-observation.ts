@@ -24,6 +24,8 @@ export interface RecordObservation {
   readonly deathRecord: StoredDeath | undefined
   /** The will that the owner stored for this client. */
   readonly will: CoordinationEntry | undefined
+  /** The incarnation key of the owner's node, which names its latest process. */
+  readonly latest: CoordinationEntry | undefined
 }
 
 /** Most client ids have no owner, so the first attempt assumes that and saves a read. */
@@ -35,9 +37,10 @@ export const UNSEEN: RecordObservation = {
   isOwnerRegistered: false,
   deathRecord: undefined,
   will: undefined,
+  latest: undefined,
 }
 
-/** Returns the reads for a session record and, if `owner` is given, that owner's member key, death record and will. */
+/** Returns the reads for a session record and, if `owner` is given, that owner's member key, death record, will and incarnation key. */
 export function observationReads(
   keys: CoordinationKeys,
   clientId: ClientId,
@@ -50,6 +53,7 @@ export function observationReads(
       keys.member(node, incarnation),
       keys.dead(node, incarnation),
       keys.will(node, incarnation, clientId),
+      keys.incarnation(node),
     )
   }
   return names.map(key => ({ type: 'get', key }))
@@ -60,7 +64,7 @@ export function toObservation(
   asked: { readonly node: NodeId; readonly incarnation: Incarnation } | undefined,
   { results }: CoordinationTransactionResult,
 ): RecordObservation {
-  const [record, member, note, will] = results.map(entryOf)
+  const [record, member, note, will, latest] = results.map(entryOf)
   const owner = record && decodeOwnership(record)
   const isOwnerKnown =
     owner !== undefined && owner.node === asked?.node && owner.incarnation === asked.incarnation
@@ -72,5 +76,6 @@ export function toObservation(
     isOwnerRegistered: isOwnerKnown && member !== undefined,
     deathRecord: isOwnerKnown && note !== undefined ? decodeStoredDeath(note.value) : undefined,
     will: isOwnerKnown ? will : undefined,
+    latest: isOwnerKnown ? latest : undefined,
   }
 }

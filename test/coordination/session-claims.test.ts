@@ -33,6 +33,17 @@ describe('SessionClaims', () => {
     assert.equal((await rig.claim(b, 'x', 0, true)).status, 'claimed')
   })
 
+  it('does not take a stored session without asking a successor that its watch has not reported yet', async () => {
+    await rig.token(a, 'x')
+    await rig.die('a')
+    await rig.put(keys.incarnation('a'), JSON.stringify({ v: 1, nonce: 'n', incarnation: 102 }))
+    await rig.put(keys.member('a', 102))
+    b.answer = 'consent'
+    rig.clock.schedule(500, () => rig.live.set('a', 102))
+    assert.equal((await rig.claim(b, 'x', 0, true)).status, 'claimed')
+    assert.equal(b.asks, 1)
+  })
+
   it('checks again for peer leases of the owner before sending the claim transaction', async () => {
     await rig.token(a, 'x')
     await rig.die('a')
