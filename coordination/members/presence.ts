@@ -40,7 +40,7 @@ interface PresencePeerLeases {
 
 interface PresenceContext extends Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'logger'> {
   readonly leaseStandby?: LeaseStandby | undefined
-  readonly epoch: Pick<ClusterEpoch, 'settle'>
+  readonly epoch: Pick<ClusterEpoch, 'settle' | 'isReturning'>
 }
 
 type Phase = 'outside' | 'active' | 'recovering' | 'failed' | 'left'
@@ -62,7 +62,7 @@ export class Presence {
   #phase: Phase = 'outside'
   #isSuspended = false
   #suspendedAtMs = 0
-  #joinedAtMs = 0
+  #returnedAtMs = -Infinity
   #mayHaveLost = false
   #generation = 0
   #watchdog: Timer | undefined
@@ -91,7 +91,7 @@ export class Presence {
   }
 
   /**
-   * True if the node had just joined, or had been suspended for more than `leaseMarginMs`, when it found the store replaced; reset when
+   * True if the node had just returned, or had been suspended for more than `leaseMarginMs`, when it found the store replaced; reset when
    * the node resumes. Sessions taken from the node meanwhile may not show in the new store until their new owners reclaim them.
    */
   get mayHaveLost(): boolean {
@@ -148,7 +148,7 @@ export class Presence {
       throw error
     }
     this.#phase = 'active'
-    this.#joinedAtMs = this.#context.clock.now()
+    if (this.#context.epoch.isReturning) this.#returnedAtMs = this.#context.clock.now()
     this.#armWatchdog()
     this.#peerLeaseCheck = this.#context.clock.repeat(PEER_LEASE_CHECK_MS, () => this.#requestPeerLeases())
   }
@@ -172,7 +172,7 @@ export class Presence {
     const suspendedMs = this.#context.clock.now() - this.#suspendedAtMs
     if (this.#isSuspended && suspendedMs > this.#options.leaseMarginMs) this.#mayHaveLost = true
     // A node that was down since the backup cannot tell the restored store from the old one, and may have joined it unawares.
-    if (this.#context.clock.now() - this.#joinedAtMs < this.#options.leaseTtlMs) this.#mayHaveLost = true
+    if (this.#context.clock.now() - this.#returnedAtMs < this.#options.leaseTtlMs) this.#mayHaveLost = true
     this.#peerLeases.drop()
     this.#lease.abandon()
     this.#generation++

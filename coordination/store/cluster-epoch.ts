@@ -68,6 +68,11 @@ export class ClusterEpoch {
     return this.#current
   }
 
+  /** True if an earlier process has joined with this data directory. */
+  get isReturning(): boolean {
+    return this.#remembered !== undefined
+  }
+
   /** The latest epoch in which all of this node's sessions were claimed or verified. */
   get claimed(): number {
     return this.#claimed

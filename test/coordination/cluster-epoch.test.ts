@@ -319,6 +319,7 @@ describe('ClusterEpoch', () => {
     it('stay with a node that is running', async () => {
       await restart()
       assert.deepEqual(await join(), [])
+      await cluster.advance(LEASE_TTL_MS) // a node that has only just returned would wait for the others
       cluster.replaceStore()
       await until(
         cluster,
