@@ -9,18 +9,23 @@ import { topicNameFault, type TopicFault } from '../../../core/topic.ts'
 import { decodeUtf8, isMqttString } from './utf8.ts'
 
 const SLOTS = 16_384
-/** Size of a slot's key: a length byte and the topic's bytes. Longer topics are not cached. */
+/** Maximum size of a key: a length byte and the topic's bytes. Longer topics are not cached. */
 const KEY_BYTES = 256
+/** Keys are packed, so that lookups touch few memory pages. The cache is emptied when this space is used up. */
+const KEY_SPACE_BYTES = SLOTS * 128
+/** Offset of the empty key, which matches no topic. */
+const NO_KEY = 0
 const FNV_OFFSET = 0x811c9dc5
 const FNV_PRIME = 0x01000193
 
 export class TopicTable {
   /** Why the topic that `get` last returned is not a valid topic name; undefined if it is valid. */
   fault: TopicFault | undefined = undefined
-  readonly #keys = new Uint8Array(SLOTS * KEY_BYTES)
+  readonly #keys = new Uint8Array(KEY_SPACE_BYTES)
+  #keysEnd = NO_KEY + 1
   readonly #topics = new Array<string>(SLOTS).fill('')
-  /** Per slot, the hash of the latest topic that was hashed to it, whether or not that topic was cached. */
-  readonly #hashes = new Int32Array(SLOTS)
+  /** Two values per slot: the offset of its key, and the hash of the latest topic that was hashed to it, cached or not. */
+  readonly #slots = new Int32Array(2 * SLOTS)
   /** The slot of the latest lookup, which is tried before hashing. */
   #latest = 0
   readonly #levelsMax: number
@@ -38,8 +43,8 @@ export class TopicTable {
     let hash = FNV_OFFSET | 0
     for (let i = start; i < end; i++) hash = Math.imul(hash ^ (bytes[i] as number), FNV_PRIME)
     const slot = (this.#latest = (hash ^ (hash >>> 15)) & (SLOTS - 1))
-    const isRepeated = this.#hashes[slot] === hash
-    this.#hashes[slot] = hash
+    const isRepeated = this.#slots[2 * slot + 1] === hash
+    this.#slots[2 * slot + 1] = hash
     if (this.#holds(slot, bytes, start, length)) return this.#topics[slot]
     const topic = this.#decode(bytes, start, end)
     if (isRepeated && topic !== undefined) this.#rememberIfValid(slot, topic, bytes.subarray(start, end))
@@ -48,7 +53,7 @@ export class TopicTable {
 
   #holds(slot: number, bytes: Uint8Array, start: number, length: number): boolean {
     const keys = this.#keys
-    const at = slot * KEY_BYTES
+    const at = this.#slots[2 * slot] as number
     if (keys[at] !== length) return false
     for (let i = 0; i < length; i++) if (keys[at + 1 + i] !== bytes[start + i]) return false
     return true
@@ -56,8 +61,14 @@ export class TopicTable {
 
   #rememberIfValid(slot: number, topic: string, key: Uint8Array): void {
     if (this.fault !== undefined) return
-    this.#keys[slot * KEY_BYTES] = key.length
-    this.#keys.set(key, slot * KEY_BYTES + 1)
+    if (this.#keysEnd + KEY_BYTES > KEY_SPACE_BYTES) {
+      this.#slots.fill(NO_KEY)
+      this.#keysEnd = NO_KEY + 1
+    }
+    this.#slots[2 * slot] = this.#keysEnd
+    this.#keys[this.#keysEnd++] = key.length
+    this.#keys.set(key, this.#keysEnd)
+    this.#keysEnd += key.length
     this.#topics[slot] = topic
   }
 

@@ -16,6 +16,14 @@ describe('TopicTable (a fixed-size cache of decoded topic names)', () => {
     }
   })
 
+  it('returns the right topic after its key space has been reused', () => {
+    const table = new TopicTable(8)
+    for (let i = 0; i < 90_000; i++) {
+      const topic = String(Math.floor(i / 3) % 12_000).padEnd(255, '-')
+      assert.equal(lookUp(table, topic)[0], topic)
+    }
+  })
+
   it('reports the fault of an invalid topic every time, and none for a cached topic after it', () => {
     const table = new TopicTable(2)
     for (let round = 0; round < 3; round++) {
