@@ -160,7 +160,7 @@ function drainWait(node: GrapevineNode): string {
 
 function startWait({ node, coordination: { store, etcd } }: NodeConfig): string {
   return (
-    `${node.id} to join its cluster` +
+    `${node.id} to load its data and join its cluster` +
     (store === 'etcd' ? ` through etcd at ${etcd.endpoints.join(', ')}` : '')
   )
 }
