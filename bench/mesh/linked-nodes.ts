@@ -1,8 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
 import type { RunningBroker } from '../peers/broker-peer.ts'
-import type { Certificate } from '../peers/certificate.ts'
-import { type StartedNode, ownNode } from '../peers/grapevine.ts'
+import { type NodeStart, type StartedNode, ownNode } from '../peers/grapevine.ts'
 import { RunFailure, type Scope, type CoreRole } from '../scope.ts'
 
 const timeoutMs = 20_000
@@ -16,12 +15,12 @@ export async function startCluster(
   scope: Scope & { broker: RunningBroker },
   roles: readonly [CoreRole, CoreRole, ...CoreRole[]],
   configuration: object,
-  certificate?: Certificate,
+  options: Pick<NodeStart, 'certificate' | 'mqtt'> = {},
 ): Promise<LinkedNodes> {
   const coordination = { store: 'etcd', etcd: { endpoints: [`http://127.0.0.1:${scope.broker.port}`] } }
   const nodes: StartedNode[] = []
   for (const [i, on] of roles.entries())
-    nodes.push(await ownNode(scope, { coordination, ...configuration }, { id: `node-${i}`, on, certificate }))
+    nodes.push(await ownNode(scope, { coordination, ...configuration }, { id: `node-${i}`, on, ...options }))
   for (const node of nodes) await until('the nodes to link', () => isLinked(node, nodes.length - 1))
   return nodes as [StartedNode, StartedNode]
 }

@@ -48,7 +48,7 @@ export async function withDeviceCluster<T>(
       scope,
       ['unpinned', 'unpinned', 'unpinned'],
       { sessions: { drainTimeoutMs: 0 } },
-      certificate,
+      { certificate },
     )
     const adminUrls = nodes.map(({ adminUrl }) => adminUrl)
     for (const adminUrl of adminUrls) await untilInSync(adminUrl)

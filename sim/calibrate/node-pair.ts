@@ -43,7 +43,9 @@ export async function withPair<T>(
   return await withEtcd(lab, async (broker, scope) => {
     const load = startLoad(scope)
     const timing = { warmupMs: windowMs / 3, measureMs: windowMs }
-    const nodes = await startCluster({ ...scope, broker }, ['broker', 'load'], configuration)
+    // Coalescing puts several forwards into each chunk between two nodes, but not in a large cluster. The model adds that effect.
+    const mqtt = { coalesceInput: false }
+    const nodes = await startCluster({ ...scope, broker }, ['broker', 'load'], configuration, { mqtt })
     const [first, second] = nodes
     await waitForCensus(
       lab,

@@ -9,6 +9,8 @@ export interface Forwarding {
   readonly peers: number
   /** Messages that arrive per second, from clients and from peers. */
   readonly arrivals: number
+  /** Minimum duration of a turn, if the node coalesces its input. */
+  readonly turnMs?: number
 }
 
 /** Cap on CPU utilization, which keeps `arrivalsPerTurn` finite: about 18 at this value. */
@@ -25,9 +27,13 @@ export function arrivalsPerTurn(share: number): number {
 }
 
 /** Returns the encrypted writes (chunks) per second that carry a node's forwards, at CPU utilization `share`. */
-export function chunksPerSecond({ perSecond, peers, arrivals }: Forwarding, share: number): number {
+export function chunksPerSecond(
+  { perSecond, peers, arrivals, turnMs = 0 }: Forwarding,
+  share: number,
+): number {
   if (perSecond === 0) return 0
-  const found = arrivalsPerTurn(share)
+  const duringSleep = (arrivals * turnMs) / 1000
+  const found = Math.max(arrivalsPerTurn(share), duringSleep + Math.exp(-duringSleep))
   // Probability that an arrival is forwarded to a given peer.
   const chance = Math.min(1, perSecond / arrivals / peers)
   return (arrivals / found) * peers * (1 - (1 - chance) ** found)

@@ -1,5 +1,6 @@
 /** Calculates the cores that one node, or one worker, uses. */
 import { flushIntervalMs } from '../../routing/forward/flush-rounds.ts'
+import { turnMsAt } from '../../src/system/coalescing-policy.ts'
 import type { Constants } from '../constants/constants.ts'
 import type { Workload } from './capacity-plan.ts'
 import type { CoordinationLoad } from './coordination-load.ts'
@@ -87,8 +88,9 @@ export function nodeCpu(
     idle: cores(1, values['node.cpuUsIdlePerSecond'].value),
   }
   const bulk = cores(between, out.each + into.each)
+  const turnMs = turnMsAt(traffic.publishes + acknowledgedShare * traffic.deliveries)
   const chunks = settledChunks(
-    { perSecond: between, peers: nodes - 1, arrivals: traffic.publishes + between },
+    { perSecond: between, peers: nodes - 1, arrivals: traffic.publishes + between, turnMs },
     out.chunk + into.chunk,
     bulk + sumOf(others),
   )

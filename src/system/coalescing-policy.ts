@@ -8,6 +8,11 @@ const INPUTS_MIN = 50
 /** Node.js accepts one connection per turn, and the primary hands a worker one per round trip. Sleeping would limit both. */
 const AFTER_ACCEPT_MS = 2
 
+/** Returns the minimum duration of a turn at a steady rate of isolated client packets. */
+export function turnMsAt(inputsPerSecond: number): number {
+  return (inputsPerSecond * WINDOW_MS) / 1000 >= INPUTS_MIN ? TURN_MS : 0
+}
+
 /** Decides when the event loop may sleep: while many clients send now and then, and no client's throughput depends on the round trip. */
 export class CoalescingPolicy implements InputCoalescing {
   isActive = false

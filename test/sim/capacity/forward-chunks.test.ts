@@ -37,6 +37,11 @@ describe('chunksPerSecond, the rate of the encrypted chunks that carry forwarded
     assert.ok(chunksPerSecond({ perSecond: 2500, peers: 19, arrivals: 10_000 }, 0.8) > 2480)
   })
 
+  it('falls with input coalescing for one peer, but hardly for many', () => {
+    near(chunksPerSecond({ ...toOne, turnMs: 2 }, 0), 500, 0.001)
+    near(chunksPerSecond({ perSecond: 2000, peers: 79, arrivals: 4000, turnMs: 2 }, 0), 2000, 0.03)
+  })
+
   it('is zero without forwards', () => {
     assert.equal(chunksPerSecond({ perSecond: 0, peers: 19, arrivals: 0 }, 0.5), 0)
   })
