@@ -182,9 +182,10 @@ describe('capacity arithmetic', () => {
     }
     const each = 2500 * 102e-6
     const toMany = forwards({})
-    assert.ok(toMany <= each && toMany > 0.99 * each, String(toMany))
+    // A turn of 1.5 ms has 3.75 forwards, which go to about 3.4 of 19 peers.
+    assert.ok(toMany < 0.93 * each && toMany > 0.9 * each, String(toMany))
     const toOne = forwards({ nodes: '2', clients: '1000000', 'distinct-share': '0.001' })
-    assert.ok(toOne < 0.99 * toMany && toOne > 0.5 * toMany, String(toOne))
+    assert.ok(toOne < 0.3 * each && toOne > 0.26 * each, String(toOne))
   })
 
   it('charges each durable queue to one node: CPU by message rate, disk by backlog, and a capped amount of memory', () => {
