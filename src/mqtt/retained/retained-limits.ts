@@ -19,6 +19,8 @@ export class RetainedLimits {
   readonly #index: RetainedIndex
   readonly #services: LimitServices
   readonly #log: ThrottledLog
+  /** Unlike the index's size, this excludes the node's own `$SYS` statistics. */
+  #messageCount = 0
 
   constructor(index: RetainedIndex, services: LimitServices) {
     this.#index = index
@@ -37,7 +39,7 @@ export class RetainedLimits {
     if (this.exceedsCapacity(topic, payloadBytes) || this.#exceedsTenantQuota(topic)) return false
     const { retainedMessagesMax, retainedBytesMax } = this.#services.options
     const hasBytes = this.#index.byteCount < retainedBytesMax
-    if (hasBytes && this.#index.size < retainedMessagesMax) return true
+    if (hasBytes && this.#messageCount < retainedMessagesMax) return true
     const known = this.#index.get(topic) as RetainedEntry | undefined
     if (known === undefined) return false
     return hasBytes || payloadBytes + propertyBytes <= payloadBytesOf(known) + (known.properties?.length ?? 0)
@@ -58,8 +60,10 @@ export class RetainedLimits {
 
   /** Called when a topic's entry changes. */
   changed(topic: string, before: RetainedEntry | undefined, after: RetainedEntry | undefined): void {
+    const added = messageCount(after) - messageCount(before)
+    this.#messageCount += added
     const tenant = tenantOfTopic(topic)
-    if (tenant !== undefined) this.tenantMessages.add(tenant, messageCount(after) - messageCount(before))
+    if (tenant !== undefined) this.tenantMessages.add(tenant, added)
   }
 
   #exceedsTenantQuota(topic: string): boolean {
