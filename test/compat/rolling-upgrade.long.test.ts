@@ -70,16 +70,18 @@ describe('a rolling upgrade under load', function () {
     await cluster.progress()
     await assertRetainedOnAllNodes('before')
     for (const [index, nodeId] of nodeIds.entries()) {
-      if (nodeId === 'n1') await crashN1()
-      else {
-        const stopped = lab.stop(nodeId)
-        await cluster.connectAll(avoiding(nodeId))
-        assert.equal(await stopped, 0)
-      }
-      lab.upgrade(nodeId)
-      await lab.startNode(nodeId)
-      await cluster.connectAll()
-      await cluster.progress()
+      await underRetainedUpdates(own(index + 1), async () => {
+        if (nodeId === 'n1') await crashN1()
+        else {
+          const stopped = lab.stop(nodeId)
+          await cluster.connectAll(avoiding(nodeId))
+          assert.equal(await stopped, 0)
+        }
+        lab.upgrade(nodeId)
+        await lab.startNode(nodeId)
+        await cluster.connectAll()
+        await cluster.progress()
+      })
       await assertRetainedOnAllNodes(`with ${nodeId} upgraded`)
       await statusShowsVersions(oldVersion, index + 1)
     }
@@ -107,14 +109,43 @@ describe('a rolling upgrade under load', function () {
     }
   }
 
+  async function connect(nodeId: string, clientId: string): Promise<LabClient> {
+    const client = new LabClient(nodeId, cluster.lab.node(nodeId).mqtt, { clientId })
+    assert.equal((await client.connack)?.reasonCode, 0)
+    return client
+  }
+
+  /** Keeps updating retained topics at `origin` during `step`. Then asserts that every node has the last value of each. */
+  async function underRetainedUpdates(origin: string, step: () => Promise<void>): Promise<void> {
+    const { lab, nodeIds } = cluster
+    const writer = await connect(origin, 'updater')
+    const latest = new Map<string, string>()
+    let count = 0
+    const timer = setInterval(() => {
+      if (writer.unacknowledgedCount >= 10) return
+      // Each topic gets only five updates, so that a loss at any time remains visible.
+      const topic = `steady/${Math.floor(count / 5)}`
+      const payload = `${origin} ${count++}`
+      latest.set(topic, payload)
+      writer.publish(topic, payload, { retain: true })
+    }, 50)
+    await step().finally(() => clearInterval(timer))
+    await lab.until('the updates are acknowledged', () => writer.unacknowledgedCount === 0)
+    writer.end()
+    assert(latest.size > 0)
+    for (const nodeId of nodeIds) {
+      const reader = await connect(nodeId, `update-reader-${nodeId}`)
+      await reader.subscribe('steady/+')
+      await lab.until(`${nodeId} has the updates from ${origin}`, () =>
+        [...latest.values()].every(payload => reader.received.includes(payload)),
+      )
+      reader.end()
+    }
+  }
+
   /** Asserts that a message retained at any node reaches a new subscriber at every node. */
   async function assertRetainedOnAllNodes(payload: string): Promise<void> {
     const { lab, nodeIds } = cluster
-    const connect = async (nodeId: string, clientId: string): Promise<LabClient> => {
-      const client = new LabClient(nodeId, lab.node(nodeId).mqtt, { clientId })
-      assert.equal((await client.connack)?.reasonCode, 0)
-      return client
-    }
     for (const nodeId of nodeIds) {
       const client = await connect(nodeId, `retainer-${nodeId}`)
       client.publish(`retained/${nodeId}`, `${payload} ${nodeId}`, { retain: true })
