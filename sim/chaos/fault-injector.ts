@@ -29,6 +29,8 @@ export class FaultInjector {
   #storms = 0
   /** By node, the `generation` in its replica record when it lost its disk or power. A failover increments the record's `generation`. */
   readonly #lostNodes = new Map<NodeId, number>()
+  /** The nonces of replica records that list only destroyed replicas. A node that is down cannot correct its record. */
+  readonly #staleRecords = new Set<string>()
 
   constructor(world: World, faults: readonly Fault[]) {
     this.#world = world
@@ -244,6 +246,7 @@ export class FaultInjector {
     const isBypassingReplica = broker?.copy?.behindSinceMs !== undefined && broker.copy.isAwaited !== true
     const isOtherDown = nodes.some(({ nodeId: other, broker }) => other !== nodeId && broker === undefined)
     if (isBypassingReplica || isOtherDown || isStoreNew || availability.isDown) return false
+    if (broker === undefined && this.#staleRecords.has(this.#recordOf(name)?.nonce ?? '')) return false
     return this.#hasInSyncReplica(name) && this.#isFullyReplicated()
   }
 
@@ -258,8 +261,12 @@ export class FaultInjector {
     const { name } = node
     this.#lostNodes.set(name, this.#recordOf(name)?.generation ?? 0)
     node.shouldRestart = false
-    if (kind === 'burn') node.loseMachine()
-    else node.cutPower()
+    if (kind === 'burn') {
+      for (const record of this.#world.nodes.map(other => this.#recordOf(other.name)))
+        if (record?.copies.every(replica => replica.nodeId === name) === true)
+          this.#staleRecords.add(record.nonce)
+      node.loseMachine()
+    } else node.cutPower()
     return () => {
       node.shouldRestart = true
       node.boot()
