@@ -64,6 +64,8 @@ export class Presence {
   #suspendedAtMs = 0
   #returnedAtMs = -Infinity
   #mayHaveLost = false
+  /** The reason of a store replacement that was reported before the node had registered. It is reported only once. */
+  #earlyReplacement: string | undefined
   #generation = 0
   #watchdog: Timer | undefined
 
@@ -151,6 +153,7 @@ export class Presence {
     if (this.#context.epoch.isReturning) this.#returnedAtMs = this.#context.clock.now()
     this.#armWatchdog()
     this.#peerLeaseCheck = this.#context.clock.repeat(PEER_LEASE_CHECK_MS, () => this.#requestPeerLeases())
+    if (this.#earlyReplacement !== undefined) this.onStoreReplaced(this.#earlyReplacement)
   }
 
   /** Updates this node's member description in the background, retrying until it is written. */
@@ -167,6 +170,7 @@ export class Presence {
 
   /** Called when the store was replaced. This node is suspended until it has reclaimed its sessions. */
   onStoreReplaced(reason: string): void {
+    if (this.#phase === 'outside') this.#earlyReplacement = reason
     if (this.#phase !== 'active' && this.#phase !== 'recovering') return
     // A store replacement may itself suspend the node shortly before the replacement is detected, so ignore a brief suspension.
     const suspendedMs = this.#context.clock.now() - this.#suspendedAtMs
