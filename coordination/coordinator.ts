@@ -237,10 +237,7 @@ export class Coordinator implements SessionOwnership {
     if (!this.#hasLeft) await this.mode.start()
     if (!this.#hasLeft) await this.replication.records.start()
     if (this.#hasLeft) throw leftMeanwhile()
-    // An id that is still tracked as an owner has not completed its failover.
-    const owners = new Map(this.#owners.claims())
-    for (const id of this.replication.records.formerIds())
-      if (!owners.has(id)) this.knownNodes.retireFormerId(id, this.incarnation)
+    this.#trackAbsentNodes(current)
     this.leadership.start({
       nodeId: this.#options.nodeId,
       memberKey: this.#registration.key,
@@ -249,6 +246,17 @@ export class Coordinator implements SessionOwnership {
     this.#isJoined = true
     this.unseen.start()
     return this.incarnation
+  }
+
+  /** Retires this node's former ids, and tracks every other absent node as a possible owner of sessions. */
+  #trackAbsentNodes(epoch: number): void {
+    // An id that is still tracked as an owner has not completed its failover.
+    const owners = new Map(this.#owners.claims())
+    const formerIds = new Set(this.replication.records.formerIds())
+    for (const id of formerIds) if (!owners.has(id)) this.knownNodes.retireFormerId(id, this.incarnation)
+    const absent = this.absentNodes.filter(id => !owners.has(id) && !formerIds.has(id))
+    for (const id of absent) this.#owners.addAbsent(id, epoch)
+    if (absent.length > 0) this.epoch.noteOwners()
   }
 
   /** Opens the record of this node's in-sync replicas; undefined without a data directory. Call after `join`. */

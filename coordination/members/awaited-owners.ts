@@ -14,6 +14,8 @@ type Claimant = Pick<MemberDescription, 'claimedEpoch'> & { readonly nodeId: Nod
 export class AwaitedOwners {
   readonly #self: NodeId
   readonly #claimed = new Map<NodeId, number>()
+  /** Nodes whose entry comes from `addAbsent`. Their first member record replaces it. */
+  readonly #assumed = new Set<NodeId>()
 
   constructor(self: NodeId) {
     this.#self = self
@@ -22,6 +24,11 @@ export class AwaitedOwners {
   /** Restores the state persisted by an earlier incarnation of this node. */
   restore(claims: OwnerClaims): void {
     for (const [nodeId, epoch] of claims) this.#raise(nodeId, epoch)
+  }
+
+  /** Tracks a node that is down and that this node has never seen as a member. It is awaited in the epochs after `epoch`. */
+  addAbsent(nodeId: NodeId, epoch: number): void {
+    if (this.#raise(nodeId, epoch)) this.#assumed.add(nodeId)
   }
 
   /** Returns the state to persist. */
@@ -41,8 +48,10 @@ export class AwaitedOwners {
       const isMember = members.some(member => member.nodeId === nodeId)
       if (!isMember && this.#claimed.delete(nodeId)) isNews = true
     }
-    for (const { nodeId, claimedEpoch } of members)
+    for (const { nodeId, claimedEpoch } of members) {
+      if (this.#assumed.delete(nodeId)) this.#claimed.delete(nodeId)
       if (claimedEpoch !== undefined && this.#raise(nodeId, claimedEpoch)) isNews = true
+    }
     return isNews
   }
 

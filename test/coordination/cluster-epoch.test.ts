@@ -396,6 +396,33 @@ describe('ClusterEpoch', () => {
       assert.equal((await cluster.settled(b.claim('x'))).status, 'claimed')
     })
 
+    it('cannot be claimed by a node that first joined while their node was down', async () => {
+      await restart()
+      const [c] = (await startWithDisks('c')) as [SimNode]
+      cluster.replaceStore()
+      await cluster.advance(LEASE_TTL_MS * 3)
+      assert.deepEqual(await cluster.settled(c.claim('x')), { status: 'refused', reason: 'owner-lost' })
+      assert.deepEqual(await join(), [])
+      await cluster.advance(LEASE_TTL_MS)
+      assert.deepEqual(c.coordinator.epoch.awaited, [])
+      await assertResumable()
+    })
+
+    it('stay with a node that detects the replacement before it has registered', async () => {
+      await restart()
+      const { epoch } = a.coordinator
+      const settle = epoch.settle.bind(epoch)
+      epoch.settle = async () => {
+        epoch.settle = settle
+        await settle()
+        epoch.onRegressed()
+      }
+      assert.deepEqual(await join(), [])
+      await cluster.advance(LEASE_TTL_MS * 3)
+      assert.deepEqual([epoch.current, epoch.claimed], [2, 2])
+      await assertResumable()
+    })
+
     it('can be claimed if their node was forgotten, even if the store is then restored from an earlier backup', async () => {
       await restart()
       const backup = cluster.backUp()
