@@ -1,6 +1,6 @@
 /** Calculates the cores that one node, or one worker, uses. */
 import { flushIntervalMs } from '../../routing/forward/flush-rounds.ts'
-import { turnMsAt } from '../../src/system/coalescing-policy.ts'
+import { turnMsAt } from '../../core/coalescing-policy.ts'
 import type { Constants } from '../constants/constants.ts'
 import type { Workload } from './capacity-plan.ts'
 import type { CoordinationLoad } from './coordination-load.ts'

@@ -1,5 +1,5 @@
 import { performance } from 'node:perf_hooks'
-import { CoalescingPolicy } from './coalescing-policy.ts'
+import { CoalescingPolicy } from '../../core/coalescing-policy.ts'
 import { SystemClock } from './system-clock.ts'
 
 const RESOLVED = Promise.resolve()

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { reportInput } from '../../src/mqtt/connection/input-pattern.ts'
 import { CoalescingClock } from '../../src/system/coalescing-clock.ts'
-import { CoalescingPolicy } from '../../src/system/coalescing-policy.ts'
+import { CoalescingPolicy } from '../../core/coalescing-policy.ts'
 
 const PUBLISH = Uint8Array.of(0x32)
 const PUBACK = Uint8Array.of(0x40)

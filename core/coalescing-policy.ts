@@ -1,4 +1,4 @@
-import type { Clock, InputCoalescing } from '../../core/ports/clock.ts'
+import type { Clock, InputCoalescing } from './ports/clock.ts'
 
 /** A turn and the sleep after it take this long together, so a saturated node never sleeps. */
 const TURN_MS = 1.5
