@@ -245,7 +245,9 @@ export class FaultInjector {
     // True if the node reports no in-sync replica and `sessions.inSyncReplicasMin` lets it continue alone. The store may still list a replica.
     const isBypassingReplica = broker?.copy?.behindSinceMs !== undefined && broker.copy.isAwaited !== true
     const isOtherDown = nodes.some(({ nodeId: other, broker }) => other !== nodeId && broker === undefined)
-    if (isBypassingReplica || isOtherDown || isStoreNew || availability.isDown) return false
+    // A joining node can host an in-sync replica before it has fetched the retained messages.
+    const isOnlyOneReady = nodes.every(other => other.isReady === (other.nodeId === nodeId))
+    if (isBypassingReplica || isOtherDown || isOnlyOneReady || isStoreNew || availability.isDown) return false
     if (broker === undefined && this.#staleRecords.has(this.#recordOf(name)?.nonce ?? '')) return false
     return this.#hasInSyncReplica(name) && this.#isFullyReplicated()
   }
