@@ -90,6 +90,12 @@ export class RowsByClient {
     return rows
   }
 
+  /** Like `get`, but undefined for a session that is held in compact form, which it leaves so. */
+  peek(clientId: ClientId): SessionRows | undefined {
+    const held = this.#held.get(clientId)
+    return held instanceof SessionRows ? held : undefined
+  }
+
   set(clientId: ClientId, rows: SessionRows): void {
     this.#held.set(clientId, rows)
   }

@@ -306,7 +306,7 @@ export class StoreSessionJournal implements SessionJournal {
   }
 
   deleteKnown(clientId: ClientId): number {
-    const rows = this.#rows.get(clientId)
+    const rows = this.#rows.peek(clientId)
     if (rows?.known === undefined) return this.appended
     const batch = Array.from(rows.known, key => ({ type: 'del', key }) as const)
     rows.known = undefined
@@ -325,7 +325,7 @@ export class StoreSessionJournal implements SessionJournal {
 
   /** Writes nothing if there is no will, which is the common case. */
   deleteWill(clientId: ClientId): number {
-    const rows = this.#rows.get(clientId)
+    const rows = this.#rows.peek(clientId)
     if (rows?.hasWill !== true) return this.appended
     rows.hasWill = false
     return this.#writer.delete(willKey(rows.prefix))

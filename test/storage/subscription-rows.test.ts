@@ -87,6 +87,23 @@ describe('The stored subscriptions of a session', function () {
     assert.equal((await keys()).length, LIST_ENTRIES_MAX + 2)
   })
 
+  it('stay compact when the disconnect of a client without a will is recorded', () => {
+    const { journal } = open()
+    journal.putSubscription('c', subscription('a'))
+    let reads = 0
+    journal.shareFilters('c', {
+      records: () => [subscription('a')],
+      get size() {
+        reads++
+        return 1
+      },
+    })
+    reads = 0
+    journal.deleteWill('c')
+    journal.deleteKnown('c')
+    assert.equal(reads, 0, 'the index of the rows was rebuilt from the shared source')
+  })
+
   it('are staged with one write per snapshot frame', async () => {
     const frames = fc.array(fc.array(subscriptions), { maxLength: 3 })
     const property = fc.asyncProperty(frames, fc.constantFrom('list', 'rows'), async (sent, layout) => {
