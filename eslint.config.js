@@ -85,6 +85,19 @@ export default tseslint.config(
     },
   },
   {
+    files: ['{src,coordination}/**/*.ts'],
+    rules: {
+      '@typescript-eslint/no-restricted-imports': [
+        'error',
+        {
+          name: 'node:http',
+          allowTypeImports: true,
+          message: 'An import also loads the WebSocket client, 13 MB. Use process.getBuiltinModule.',
+        },
+      ],
+    },
+  },
+  {
     // Tests convert arbitrary values to strings and pass methods as values.
     files: ['test/**'],
     rules: {

@@ -1,11 +1,12 @@
 /** Sends the documented body `{ error: { code, message } }` when an admin request fails in a route, the router or the HTTP parser. */
-import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { AdminErrorCode } from './error-codes.ts'
 import { errorBody, sendError } from './route-schemas.ts'
+
+const { STATUS_CODES } = process.getBuiltinModule('node:http')
 
 const NOT_JSON = 'the body must be JSON, with the header Content-Type: application/json'
 /**

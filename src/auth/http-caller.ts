@@ -1,9 +1,4 @@
-import {
-  Agent as HttpAgent,
-  request as httpRequest,
-  type IncomingHttpHeaders,
-  type IncomingMessage,
-} from 'node:http'
+import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https'
 import { createSecureContext, getCACertificates } from 'node:tls'
 import { decodePem } from '../../core/decode-text.ts'
@@ -11,6 +6,9 @@ import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors
 import type { Clock } from '../../core/ports/clock.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from './auth-file.ts'
 import type { HttpRequest } from './http-request-template.ts'
+
+// eslint-disable-next-line no-restricted-globals -- an import of node:http would also load its WebSocket client
+const { Agent: HttpAgent, request: httpRequest } = process.getBuiltinModule('node:http')
 
 /** Reads `auth.caFile`. Rejects with AUTH_FILE_INVALID. */
 export async function readCaFile(path: string | undefined): Promise<string | undefined> {
@@ -57,9 +55,9 @@ export class HttpCaller {
   readonly #url: URL
   readonly #options: HttpCallerOptions
   readonly #clock: Clock
-  readonly #agent: HttpAgent
+  readonly #agent: Agent
   /** The agent for retries after a pooled connection was reset. It keeps no idle connections. */
-  readonly #retryAgent: HttpAgent
+  readonly #retryAgent: Agent
   #isClosed = false
 
   constructor(options: HttpCallerOptions, clock: Clock) {

@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { createServer as createHttpServer, type Server as HttpServer } from 'node:http'
+import type { Server as HttpServer } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
 import {
@@ -97,7 +97,7 @@ export async function listen(
     }
     case 'ws': {
       const { acceptUpgrades, upgradeServerOptions } = await import('./web-socket-upgrade.ts')
-      const server = createHttpServer(upgradeServerOptions)
+      const server = process.getBuiltinModule('node:http').createServer(upgradeServerOptions)
       acceptUpgrades(server, options, components, stream => onConnection(server, stream))
       return bindHttp(server, await bind(server, options, components), options.path)
     }

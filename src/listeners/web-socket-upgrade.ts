@@ -1,10 +1,4 @@
-import {
-  STATUS_CODES,
-  type IncomingMessage,
-  type Server,
-  type ServerOptions,
-  type ServerResponse,
-} from 'node:http'
+import type { IncomingMessage, Server, ServerOptions, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { WebSocketServer, type ServerOptions as WebSocketOptions } from 'ws'
 import { limits } from '../../core/limits.ts'
@@ -15,6 +9,8 @@ import type { ListenerComponents, UpgradeOptions } from './listener.ts'
 import { remoteOf, setRemote } from './remote-address.ts'
 import { TrustedProxies } from './trusted-proxies.ts'
 import { WebSocketStream } from './web-socket-stream.ts'
+
+const { STATUS_CODES } = process.getBuiltinModule('node:http')
 
 /** The accepted subprotocols in order of preference. MQTT 3.1 clients request the second. */
 const SUBPROTOCOLS = ['mqtt', 'mqttv3.1'] as const

@@ -3,7 +3,6 @@ import { lookup } from 'node:dns/promises'
 import { identify } from '@libp2p/identify'
 import type { Identify } from '@libp2p/identify'
 import type { Connection, Libp2p, PrivateKey, Stream } from '@libp2p/interface'
-import { noise } from '@libp2p/noise'
 import { peerIdFromString } from '@libp2p/peer-id'
 import { tcp } from '@libp2p/tcp'
 import { yamux } from '@libp2p/yamux'
@@ -17,6 +16,7 @@ import type { PeerAddress, PeerChannel } from '../../core/ports/peer-transport.t
 import { streamCarrier } from './channel-carrier.ts'
 import { ChannelStream, nullListener } from './channel-stream.ts'
 import { channelProtocol, peerChannels } from './hello-codec.ts'
+import { lazyNoise } from './lazy-noise.ts'
 import { MemberGater, splitPeerId } from './member-gater.ts'
 import type { PeerRoute } from './peer-route.ts'
 import { tlsEncrypter } from './tls-encrypter.ts'
@@ -167,7 +167,10 @@ export async function createMeshHost<Pubsub>(options: MeshHostOptions<Pubsub>): 
         announce: (options.announceAddresses ?? []).map(announcedMultiaddr),
       },
       transports: [tcp({ backlog: limits.listenBacklog })],
-      connectionEncrypters: [tlsEncrypter(peerId => gater.denyInboundEncryptedConnection(peerId)), noise()],
+      connectionEncrypters: [
+        tlsEncrypter(peerId => gater.denyInboundEncryptedConnection(peerId)),
+        lazyNoise(),
+      ],
       streamMuxers: [yamux()],
       connectionGater: gater,
       connectionManager: {
