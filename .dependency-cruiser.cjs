@@ -69,7 +69,10 @@ module.exports = {
       severity: 'error',
       comment: `${folder} may import only core and itself; src/node combines them.`,
       from: { path: `^${folder}/` },
-      to: { pathNot: `^${folder}/|^core/|node_modules`, dependencyTypesNot: ['core'] },
+      to: {
+        pathNot: `^${folder}/|^core/|node_modules|^src/system/socket-internals\\.ts$`,
+        dependencyTypesNot: ['core'],
+      },
     })),
     {
       name: 'cores-without-node',

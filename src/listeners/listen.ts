@@ -25,7 +25,7 @@ import {
   listenerKey,
 } from './listener.ts'
 import { ReadBuffers } from './read-buffers.ts'
-import { socketInternals } from './socket-internals.ts'
+import { socketInternals } from '../system/socket-internals.ts'
 import { SocketStream } from './socket-stream.ts'
 import { TicketKeys } from './ticket-keys.ts'
 import { tlsFailure } from './tls-failure.ts'

@@ -9,7 +9,7 @@ import { readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import type { ListenerComponents } from './listener.ts'
 import { remoteOf } from './remote-address.ts'
-import { handleOf, socketInternals } from './socket-internals.ts'
+import { handleOf, socketInternals } from '../system/socket-internals.ts'
 
 /** An eighth of the descriptors, up to this many, is reserved for uses other than MQTT clients, such as the local store and the mesh. */
 const RESERVED_MAX = 4096

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { parentOf, socketInternals } from './socket-internals.ts'
+import { parentOf, socketInternals } from '../system/socket-internals.ts'
 
 /** Holds the client address that a proxy reported. */
 const CLIENT = Symbol('client')

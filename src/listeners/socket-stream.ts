@@ -7,7 +7,7 @@ import { closeDeadline } from './close-deadline.ts'
 import type { ReadBuffers } from './read-buffers.ts'
 import { certificateOf } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
-import { keepFinalInput, handleOf, directInput, setEndListener } from './socket-internals.ts'
+import { keepFinalInput, handleOf, directInput, setEndListener } from '../system/socket-internals.ts'
 
 const STREAM = Symbol('stream')
 const readDirectly = directInput(onData)

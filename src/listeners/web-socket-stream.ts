@@ -5,7 +5,7 @@ import type { ByteStream, ByteStreamListener, PeerCertificate } from '../../core
 import { closeDeadline } from './close-deadline.ts'
 import { certificateOf } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
-import { keepFinalInput } from './socket-internals.ts'
+import { keepFinalInput } from '../system/socket-internals.ts'
 
 /** A WebSocket close code (RFC 6455 section 7.4.1). */
 const NORMAL_CLOSURE = 1000

@@ -2,6 +2,7 @@ import type { TLSSocket } from 'node:tls'
 import type { MessageStream } from '@libp2p/interface'
 import { AbstractStream, AbstractStreamMuxer } from '@libp2p/utils'
 import type { AbstractStreamInit } from '@libp2p/utils'
+import { directInput } from '../system/socket-internals.ts'
 
 export const MUXER_PROTOCOL = '/grapevine/streams/1'
 
@@ -50,13 +51,7 @@ export class LeanMuxer extends AbstractStreamMuxer<LeanStream> {
         maConn.abort(error instanceof Error ? error : new Error(String(error)))
       }
     }
-    // Bypassing an empty, flowing stream saves a `process.nextTick` per chunk.
-    const push = socket.push.bind(socket)
-    socket.push = (chunk: Uint8Array | null) => {
-      if (chunk === null || socket.readableFlowing !== true || socket.readableLength > 0) return push(chunk)
-      onData(chunk)
-      return true
-    }
+    directInput(onData)(socket)
     socket.on('data', onData)
     socket.on('drain', () => {
       for (const stream of this.streams) stream.onMuxerDrain()

@@ -9,7 +9,7 @@ import type { Clock } from '../../core/ports/clock.ts'
 import type { ListenerComponents } from '../listeners/listener.ts'
 import { withDescriptorReserve } from '../listeners/open-files.ts'
 import { remoteOf } from '../listeners/remote-address.ts'
-import { stopReading, socketInternals } from '../listeners/socket-internals.ts'
+import { stopReading, socketInternals } from '../system/socket-internals.ts'
 import type { Affinity, AffinityReader } from './affinity.ts'
 
 /** An accepted connection that is no longer being read and is ready for handover. */

@@ -4,7 +4,7 @@
  */
 import type { ChildProcess } from 'node:child_process'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
-import { handleOf, type SocketHandle, socketInternals } from '../listeners/socket-internals.ts'
+import { handleOf, type SocketHandle, socketInternals } from '../system/socket-internals.ts'
 import type { AcceptedConnection } from './acceptor.ts'
 import type { HandedClient } from './node-protocol.ts'
 

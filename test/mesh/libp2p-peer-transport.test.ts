@@ -1,6 +1,7 @@
 import { peerTransportContract } from '../contract/peer-transport-contract.ts'
+import { describeBothModes } from '../listeners/support/socket-modes.ts'
 import { MeshHarness } from './mesh-harness.ts'
 
-describe('Libp2pPeerTransport', () => {
+describeBothModes('Libp2pPeerTransport', () => {
   peerTransportContract(() => Promise.resolve(new MeshHarness()))
 })

@@ -1,4 +1,4 @@
-import { socketInternals } from '../../../src/listeners/socket-internals.ts'
+import { socketInternals } from '../../../src/system/socket-internals.ts'
 
 /** Defines a suite twice: as it runs on this Node.js version, and as it would run if the probe of the socket internals failed. */
 export function describeBothModes(title: string, suite: (hasInternals: boolean) => void): void {
