@@ -267,7 +267,7 @@ export class SessionEstablisher {
     const session = isPresent ? held : makeSession(clientId, token, true, this.#services)
     session.token = token
     session.isClaimed = true
-    session.departure = undefined // any migration that was in progress did not complete
+    session.cancelDeparture()
     session.expiryIntervalSeconds = request.expiryIntervalSeconds
     session.disconnectedAtMs = undefined
     session.identify(connection.username, connection.grant?.rules)

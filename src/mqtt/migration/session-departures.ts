@@ -198,7 +198,7 @@ export class SessionDepartures implements DepartingSessions {
       this.forget(clientId)
       return
     }
-    session.departure = undefined
+    session.cancelDeparture()
     session.unload()
     this.#services.journal.putSession(session.record())
     // Schedule the will again: `freeze` cancelled its timer, and a session restored as departing never had one.

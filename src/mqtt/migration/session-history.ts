@@ -38,6 +38,8 @@ export class SessionHistory {
   gaps: IngressGaps | undefined
   /** Ids of recently received wills. The leader may republish a dead node's will, even after this session migrates. */
   #hadWills: readonly MessageId[] = []
+  /** Wills received while departing. They go into the migration tail; if the snapshot listed them, the new owner would drop them. */
+  #tailWills: readonly MessageId[] | undefined
   readonly #session: HistoryOwner
   readonly #services: Pick<MqttServices, 'journal' | 'router'>
 
@@ -89,11 +91,17 @@ export class SessionHistory {
   /** Records a will. Returns false if the session has already received it. */
   recordWill(will: MessageId): boolean {
     if (this.#hasWill(will)) return false
-    // The will goes into the migration tail. If the snapshot listed its id, the new owner would drop it as a duplicate.
-    if (this.#session.departure !== undefined) return true
-    this.#hadWills = [...this.#hadWills, will].slice(-limits.recentWillIdsMax)
-    this.#session.saveRecord()
+    if (this.#session.departure === undefined) {
+      this.#hadWills = latestWills(this.#hadWills, [will])
+      this.#session.saveRecord()
+    } else this.#tailWills = latestWills(this.#tailWills ?? [], [will])
     return true
+  }
+
+  /** Call when a migration has been aborted, so that the session keeps its tail. The caller stores the record. */
+  keepTailWills(): void {
+    if (this.#tailWills !== undefined) this.#hadWills = latestWills(this.#hadWills, this.#tailWills)
+    this.#tailWills = undefined
   }
 
   #hasWill({ incarnation, number }: MessageId): boolean {
@@ -191,4 +199,8 @@ export class SessionHistory {
     this.#session.saveRecord()
     this.arrival.onHeld()
   }
+}
+
+function latestWills(earlier: readonly MessageId[], added: readonly MessageId[]): MessageId[] {
+  return [...earlier, ...added].slice(-limits.recentWillIdsMax)
 }

@@ -212,6 +212,12 @@ export class Session extends SessionDelivery implements LocalDelivery {
     return left
   }
 
+  /** Keeps the session on this node after a migration that did not complete, if any. The caller stores the record. */
+  cancelDeparture(): void {
+    this.departure = undefined
+    this.existingHistory?.keepTailWills()
+  }
+
   /** Removes the ended session from routing and frees its queue. The caller must update the journal. */
   withdraw(): void {
     this.subscriptions.unroute()
