@@ -4,7 +4,6 @@ import { etcd } from '../../bench/peers/etcd.ts'
 import {
   constantMeanings,
   assumedConstant,
-  type Constant,
   type Constants,
   type ConstantName,
 } from '../constants/constants.ts'
@@ -30,6 +29,8 @@ import { readTraffic } from './traffic-readings.ts'
 export interface Calibration {
   readonly constants: Constants
   readonly comparisons: readonly Comparison[]
+  /** The constants whose measurement was not positive. They keep their shipped values. */
+  readonly unmeasured: readonly ConstantName[]
 }
 
 /** The groups of measurements that `sim calibrate --only` can select, each with its own constants. */
@@ -63,7 +64,7 @@ export function lookForEtcd(): { readonly version: string } | { readonly missing
 
 /**
  * Measures the constants, then compares the models with real runs. Omitted parts use the shipped constants. Throws if a
- * process fails to start or a measured cost is not positive.
+ * process fails to start.
  */
 export async function calibrate(lab: Lab, { parts, today }: CalibrationPlan): Promise<Calibration> {
   const inPart = async <T>(part: CalibrationPart, measure: () => Promise<readonly T[]>) =>
@@ -93,13 +94,12 @@ export async function calibrate(lab: Lab, { parts, today }: CalibrationPlan): Pr
     ...(await inPart('copies', async () => compareDevices(constants, devices))),
     ...(await inPart('clients', async () => compareMemory(constants, idle))),
   ]
-  return { constants, comparisons }
+  const failed = [...readings, ...changes].filter(reading => constantOf(reading) === undefined)
+  return { constants, comparisons, unmeasured: failed.map(({ name }) => name) }
 }
 
 function valuesOf(readings: readonly Reading[]): Constants['values'] {
-  const measured = new Map<ConstantName, Constant>(
-    readings.map(reading => [reading.name, constantOf(reading)]),
-  )
+  const measured = new Map(readings.map(reading => [reading.name, constantOf(reading)]))
   const names = Object.keys(constantMeanings) as ConstantName[]
   return Object.fromEntries(
     names.map(name => [name, measured.get(name) ?? assumedConstant(name)]),

@@ -24,15 +24,32 @@ export function deviceRuns(lab: Lab): Promise<DeviceRuns> {
     lab.progress(`device messages with QoS 1, storage and TLS, run ${round + 1} of ${lab.repetitions}`)
     return withDeviceCluster(lab, async ({ costOf }) => {
       await costOf(stored, 'tls') // warm-up
-      return {
-        storedTls: await costOf(stored, 'tls'),
-        stored: await costOf(stored),
-        prompt: await costOf(prompt),
-        quiet: await costOf({ ...prompt, ratePerSecond: LOW_RATE }),
-        qos0: await costOf({}),
-      }
+      return inBothOrders<Variant>({
+        storedTls: () => costOf(stored, 'tls'),
+        stored: () => costOf(stored),
+        prompt: () => costOf(prompt),
+        qos0: () => costOf({}),
+        quiet: () => costOf({ ...prompt, ratePerSecond: LOW_RATE }),
+      })
     })
   })
+}
+
+/** Measures each variant twice, the second time in reverse order, so that warm-up and drift cancel out of the differences between them. */
+export async function inBothOrders<Name extends string>(
+  variants: Record<Name, () => Promise<MessageCost>>,
+): Promise<Record<Name, MessageCost>> {
+  const names = Object.keys(variants) as Name[]
+  const costs = {} as Record<Name, MessageCost>
+  for (const name of names) costs[name] = await variants[name]()
+  for (const name of names.toReversed()) {
+    const [first, second] = [costs[name], await variants[name]()]
+    costs[name] = {
+      fixedRate: (first.fixedRate + second.fixedRate) / 2,
+      saturated: (first.saturated + second.saturated) / 2,
+    }
+  }
+  return costs
 }
 
 export function readDevices(runs: DeviceRuns): Reading[] {

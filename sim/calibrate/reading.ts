@@ -11,12 +11,11 @@ export interface Reading {
 
 /**
  * Returns the rounded median of the repetitions and, if there are several, notes their range.
- * Throws unless the median is positive and finite.
+ * Returns undefined unless the median is positive and finite: noise can exceed a cost that is the difference of two measurements.
  */
-export function constantOf({ name, runs, how }: Reading): Constant {
+export function constantOf({ runs, how }: Reading): Constant | undefined {
   const value = rounded(median(runs))
-  if (!(value > 0 && Number.isFinite(value)))
-    throw new Error(`${name} measured as ${runs.join(', ')}: the machine was too busy, try again`)
+  if (!(value > 0 && Number.isFinite(value))) return undefined
   const range = `${rounded(Math.min(...runs))} to ${rounded(Math.max(...runs))}`
   return { value, origin: 'measured', how: runs.length === 1 ? how : `${how}; ${runs.length} runs, ${range}` }
 }

@@ -7,11 +7,8 @@ describe('constantOf', () => {
     assert.deepEqual(constant, { value: 1.23, origin: 'measured', how: '200/s; 3 runs, 0.9 to 30' })
   })
 
-  it('throws if the median is not a positive number', () => {
-    assert.throws(
-      () => constantOf({ name: 'etcd.writeMsP50', runs: [-1, -2, 3], how: '' }),
-      /measured as -1, -2, 3/,
-    )
-    assert.throws(() => constantOf({ name: 'etcd.writeMsP50', runs: [], how: '' }), /measured as/)
+  it('returns undefined if the median is not a positive number', () => {
+    assert.equal(constantOf({ name: 'etcd.writeMsP50', runs: [-1, -2, 3], how: '' }), undefined)
+    assert.equal(constantOf({ name: 'etcd.writeMsP50', runs: [], how: '' }), undefined)
   })
 })

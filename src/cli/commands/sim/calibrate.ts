@@ -59,7 +59,11 @@ export const calibrateCommand = defineCommand({
       console.log(reportText(calibrationReport(result)))
     }
     say(`measurements written to ${write}; pass them to other simulator commands with --constants ${write}`)
-    process.exitCode = result.comparisons.every(isWithin) ? 0 : 1
+    for (const name of result.unmeasured)
+      say(
+        `${name} was lost in the noise and keeps its built-in value; use an idle machine, or raise --repeat`,
+      )
+    process.exitCode = result.unmeasured.length === 0 && result.comparisons.every(isWithin) ? 0 : 1
   },
 })
 
