@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """reconnect.py [tcp] [tls] [roam]: the cost of a reconnect, for 1,000 persistent clients with ten subscriptions, from the project's root.
 tcp, tls: each client has its own loopback address and returns to its node, which has WORKERS=4 workers. TLS sessions are not resumed.
+CURVE=X25519 makes the clients offer only that key exchange, instead of those that the machine's OpenSSL configuration prefers.
 roam: each client returns to another of three nodes. Prints the CPU time of all brokers and etcd, and the etcd writes, per reconnect."""
 
 import json
@@ -41,6 +42,8 @@ def measure(kind):
         else cluster(1, node={"workers": int(os.environ.get("WORKERS", 4))}, mqtt={"tls": {"port": secure, **server_files()}})
     )
     context = tls() if kind == "tls" else None
+    if context and "CURVE" in os.environ:
+        context.set_ecdh_curve(os.environ["CURVE"])
     etcd = json.loads(read("n0.yaml"))["coordination"]["etcd"]["endpoints"][0]
 
     def puts():
