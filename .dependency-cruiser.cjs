@@ -1,6 +1,10 @@
 /** Import rules; see "Code map" in ARCHITECTURE.md. */
 const cores = ['src/mqtt', 'src/storage', 'src/mesh', 'src/listeners', 'gossip', 'coordination', 'routing']
 
+/** The only cores that may use Node's socket internals. */
+const socketOwners = ['src/mesh', 'src/listeners']
+const socketInternals = '^src/system/socket-internals\\.ts$'
+
 /** Matches a package at any depth of node_modules. */
 const vendor = names => `node_modules/(${names})/`
 
@@ -70,7 +74,10 @@ module.exports = {
       comment: `${folder} may import only core and itself; src/node combines them.`,
       from: { path: `^${folder}/` },
       to: {
-        pathNot: `^${folder}/|^core/|node_modules|^src/system/socket-internals\\.ts$`,
+        pathNot: [
+          `^${folder}/|^core/|node_modules`,
+          ...(socketOwners.includes(folder) ? [socketInternals] : []),
+        ],
         dependencyTypesNot: ['core'],
       },
     })),
