@@ -14,7 +14,7 @@ import type { TimelineMemory } from './ports/storage/timeline-memory.ts'
 /** Cap on elapsed time inferred from a wall clock alone. A larger gap may mean the clock was wrong earlier. */
 export const WALL_CLOCK_GAP_MS_MAX = 30 * 24 * 3_600_000
 const SAVE_INTERVAL_MS = 60_000
-/** Interval between checks for system suspend. Short, because `now` lags by the suspend time until the next check. */
+/** Interval between checks of the wall clock. A node that crashes within it after a clock change takes the change for downtime. */
 const CHECK_INTERVAL_MS = 250
 /** Shorter reported suspends are measurement noise. */
 const SUSPEND_MS_MIN = 100
@@ -25,6 +25,8 @@ export class Timeline {
   readonly #clock: Clock
   #offsetMs = 0
   #suspendedMs: number
+  /** Wall clock minus monotonic clock at the last check for a suspend. */
+  #wallLeadMs: number
   #downtimeMs = 0
   #memory: TimelineMemory | undefined
   /** Lower bound for saved wall times: the one saved before the restart. An earlier reading means an unset clock. */
@@ -36,12 +38,16 @@ export class Timeline {
   constructor(clock: Clock) {
     this.#clock = clock
     this.#suspendedMs = clock.suspendedMs()
+    this.#wallLeadMs = clock.wallNow() - clock.now()
     this.#moveTo(clock.wallNow())
   }
 
   /** Returns the current time in whole ms. Never decreases. */
   now(): number {
-    return Math.floor(this.#clock.now()) + this.#offsetMs
+    const nowMs = this.#clock.now()
+    // A deadline that was set just after a suspend, but before the suspend is counted, would pass early by its whole length.
+    if (this.#clock.wallNow() - nowMs - this.#wallLeadMs >= SUSPEND_MS_MIN) this.#countSuspend()
+    return Math.floor(nowMs) + this.#offsetMs
   }
 
   /** Downtime before this incarnation in ms, according to the wall clock; 0 if unknown. */
@@ -82,12 +88,16 @@ export class Timeline {
     this.#offsetMs = Math.floor(atMs) - Math.floor(this.#clock.now())
   }
 
-  #check(): void {
+  #countSuspend(): void {
+    this.#wallLeadMs = this.#clock.wallNow() - this.#clock.now()
     const sleptMs = this.#clock.suspendedMs() - this.#suspendedMs
-    if (sleptMs >= SUSPEND_MS_MIN) {
-      this.#suspendedMs += sleptMs
-      this.#offsetMs += sleptMs
-    }
+    if (sleptMs < SUSPEND_MS_MIN) return
+    this.#suspendedMs += sleptMs
+    this.#offsetMs += sleptMs
+  }
+
+  #check(): void {
+    this.#countSuspend()
     const passedMs = this.now() - this.#savedAtMs
     const jumpMs = this.#clock.wallNow() - this.#savedWallMs - passedMs
     if (passedMs >= SAVE_INTERVAL_MS || Math.abs(jumpMs) > CLOCK_JUMP_MS_MIN) this.#save()

@@ -77,6 +77,15 @@ describe('Timeline', () => {
     assert.equal(timeline.now(), beganMs + HOUR_MS + 1000)
   })
 
+  it('counts a suspend at the first reading after it, so that a new deadline does not pass early', async () => {
+    const timeline = await start()
+    clock.sleptMs = HOUR_MS
+    clock.jumpWallClock(HOUR_MS)
+    const deadlineMs = timeline.now() + 5000
+    await clock.advance(1000)
+    assert.equal(deadlineMs - timeline.now(), 4000)
+  })
+
   describe('across a restart', () => {
     /** Stops `last`, calls `setClock`, starts a new timeline, and returns how many ms `now()` advanced across the restart. */
     async function restart(last: Timeline, setClock: () => void): Promise<number> {
