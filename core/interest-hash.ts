@@ -52,19 +52,21 @@ export class TopicHasher {
     this.#seedHigh = this.high
   }
 
-  /** Hashes `text` into `low` and `high`. */
-  hash(text: string): void {
-    this.#hashRest(text, 0, this.#seedLow, this.#seedHigh, text.length)
+  /** Hashes `text` up to index `end` into `low` and `high`. */
+  hash(text: string, end = text.length): void {
+    this.#hashRest(text, 0, end, this.#seedLow, this.#seedHigh, end)
   }
 
   /** Like `hash(prefix + suffix)`, but reads the prefix only once for consecutive calls that share it. */
   hashParts(prefix: string, suffix: string): void {
     if (suffix === '') return this.hash(prefix)
     if (prefix !== this.#prefix) this.#setPrefix(prefix)
-    const length = prefix.length + suffix.length
-    if (prefix.length % 2 === 0) return this.#hashRest(suffix, 0, this.#prefixLow, this.#prefixHigh, length)
+    const end = suffix.length
+    const length = prefix.length + end
+    if (prefix.length % 2 === 0)
+      return this.#hashRest(suffix, 0, end, this.#prefixLow, this.#prefixHigh, length)
     const two = prefix.charCodeAt(prefix.length - 1) | (suffix.charCodeAt(0) << 16)
-    this.#hashRest(suffix, 1, stepLow(this.#prefixLow, two), stepHigh(this.#prefixHigh, two), length)
+    this.#hashRest(suffix, 1, end, stepLow(this.#prefixLow, two), stepHigh(this.#prefixHigh, two), length)
   }
 
   #setPrefix(prefix: string): void {
@@ -80,17 +82,17 @@ export class TopicHasher {
     this.#prefixHigh = b
   }
 
-  /** Continues the two lanes with `text` from index `from` on, and completes the hash of a string of `length` code units. */
-  #hashRest(text: string, from: number, low: number, high: number, length: number): void {
+  /** Continues the two lanes with `text` from index `from` to `end`, and completes the hash of a string of `length` code units. */
+  #hashRest(text: string, from: number, end: number, low: number, high: number, length: number): void {
     let a = low
     let b = high
     let i = from
-    for (; i + 1 < text.length; i += 2) {
+    for (; i + 1 < end; i += 2) {
       const two = text.charCodeAt(i) | (text.charCodeAt(i + 1) << 16)
       a = stepLow(a, two)
       b = stepHigh(b, two)
     }
-    if (i < text.length) {
+    if (i < end) {
       const one = text.charCodeAt(i)
       a = Math.imul(a ^ one, 0x9e3779b1)
       b = Math.imul(b ^ one, 0x85ebca77)

@@ -3,6 +3,8 @@ const STRIDE = 2
 const ENTRIES_MIN = 64
 const LOAD_MAX = 0.75
 
+const isAny = (): boolean => true
+
 /**
  * A multimap from 32-bit hashes to slot numbers in one typed array, with linear probing: 8 bytes per entry, outside the JavaScript heap.
  *
@@ -26,20 +28,8 @@ export class HashSlots {
     }
   }
 
-  /** True if an entry has one of the first `count` hashes. */
-  hasAny(hashes: Int32Array, count: number): boolean {
-    const entries = this.#entries
-    const mask = this.#mask
-    // No branch depends on these reads, so the CPU overlaps their cache misses, which dominate in a large table.
-    let occupied = 0
-    for (let n = 0; n < count; n++) occupied |= entries[((hashes[n] as number) & mask) * STRIDE + 1] as number
-    if (occupied === 0) return false
-    for (let n = 0; n < count; n++) {
-      const hash = hashes[n] as number
-      for (let i = hash & mask; entries[i * STRIDE + 1] !== 0; i = (i + 1) & mask)
-        if (entries[i * STRIDE] === hash) return true
-    }
-    return false
+  has(hash: number): boolean {
+    return this.find(hash, '', isAny) !== -1
   }
 
   add(hash: number, slot: number): void {
@@ -47,13 +37,13 @@ export class HashSlots {
     this.#put(hash, slot + 1)
   }
 
-  /** Removes the entry for `hash` and `slot`. Throws if there is none. */
-  delete(hash: number, slot: number): void {
+  /** Removes the entry for `hash` and `slot`. Returns false if there is none. */
+  delete(hash: number, slot: number): boolean {
     const entries = this.#entries
     const mask = this.#mask
     let gap = hash & mask
     for (; entries[gap * STRIDE] !== hash || entries[gap * STRIDE + 1] !== slot + 1; gap = (gap + 1) & mask)
-      if (entries[gap * STRIDE + 1] === 0) throw new Error(`slot ${slot} is not stored under this hash`)
+      if (entries[gap * STRIDE + 1] === 0) return false
     // Later entries of the run move into the gap, unless that would put them before their home position.
     for (let i = (gap + 1) & mask; entries[i * STRIDE + 1] !== 0; i = (i + 1) & mask) {
       const home = (entries[i * STRIDE] as number) & mask
@@ -63,6 +53,7 @@ export class HashSlots {
     }
     entries[gap * STRIDE + 1] = 0
     if (--this.#size < mask / 16 && mask >= ENTRIES_MIN) this.#resize((mask + 1) / 2)
+    return true
   }
 
   #put(hash: number, stored: number): void {

@@ -58,12 +58,13 @@ export function unpackRecord(
   return entries
 }
 
-export function hashedFilters(record: string): string[] {
+/** Returns the filters flagged `HASHED`, as their common prefix and the rest of each. */
+export function hashedFilters(record: string): { readonly prefix: string; readonly suffixes: string[] } {
   const fields = record.split('\0')
-  const filters = []
+  const suffixes = []
   for (let i = 1; i < fields.length; i += 2)
-    if (isHashed(fields[i + 1] as string)) filters.push(filterAt(fields, i))
-  return filters
+    if (isHashed(fields[i + 1] as string)) suffixes.push(fields[i] as string)
+  return { prefix: fields[0] as string, suffixes }
 }
 
 export function hasHashed(record: string, filter: string): boolean {

@@ -7,12 +7,11 @@
  * the records mark as hashed, and no filter twice.
  */
 import { filterOfShape, shapeOf } from '../../core/filter-shape.ts'
-import { TopicHasher } from '../../core/interest-hash.ts'
 import { limits } from '../../core/limits.ts'
 import type { InterestListener, LocalDelivery, LocalSubscription } from '../../core/ports/routing.ts'
-import { LIST_ENTRIES_MAX, splitFilters } from '../../core/subscription-list.ts'
+import { splitFilters } from '../../core/subscription-list.ts'
 import { hasWildcard } from '../../core/topic.ts'
-import { HashSlots } from './hash-slots.ts'
+import { FilterSlots } from './filter-slots.ts'
 import {
   hashedFilters,
   hasHashed,
@@ -23,21 +22,17 @@ import {
 } from './packed-record.ts'
 
 export class PackedSubscriptions {
-  readonly #hasher: TopicHasher
-  readonly #table = new HashSlots()
+  readonly #table: FilterSlots
   /** Number of wildcard filters in the hash table, by their `shapeOf`, such as `LL#` for `devices/7/#`. */
   readonly #shapes = new Map<string, number>()
   /** The packed record of each slot; empty for a free slot. */
   readonly #records: string[] = []
   readonly #subscribers: (LocalDelivery | undefined)[] = []
   readonly #freeSlots: number[] = []
-  /** Scratch space for the hashes of one list. */
-  readonly #listHashes = new Int32Array(LIST_ENTRIES_MAX)
-  readonly #holds = (slot: number, filter: string): boolean => hasHashed(this.#recordAt(slot), filter)
 
   /** `secret`: 32 random bits, so that clients cannot choose filters whose hashes collide. */
   constructor(secret: number) {
-    this.#hasher = new TopicHasher(String(secret))
+    this.#table = new FilterSlots(secret, (slot, filter) => hasHashed(this.#recordAt(slot), filter))
   }
 
   /** Number of filters in the hash table. */
@@ -50,7 +45,7 @@ export class PackedSubscriptions {
   }
 
   has(filter: string): boolean {
-    return this.#slotOf(filter) !== -1
+    return this.#table.find(filter) !== -1
   }
 
   /**
@@ -62,21 +57,17 @@ export class PackedSubscriptions {
     subscriptions: readonly LocalSubscription[],
     place: (subscription: LocalSubscription, canHash: boolean) => boolean,
   ): number {
-    const slot = this.#freeSlots.pop() ?? this.#records.length
-    this.#records[slot] = ''
-    this.#subscribers[slot] = subscriber
     const hashed = subscriptions.map(subscription => {
       const { filter } = subscription
       const shape = hasWildcard(filter) ? shapeOf(filter) : undefined
-      const hash = this.#hashOf(filter)
       const hasRoom =
         shape === undefined || this.#shapes.has(shape) || this.#shapes.size < limits.wildcardShapesMax
-      if (!place(subscription, hasRoom && this.#table.find(hash, filter, this.#holds) === -1)) return false
-      this.#table.add(hash, slot)
+      if (!place(subscription, hasRoom && !this.has(filter))) return false
       if (shape !== undefined) this.#countShape(shape, 1)
       return true
     })
-    this.#records[slot] = packRecord(subscriptions, hashed)
+    const slot = this.#occupy(subscriber, packRecord(subscriptions, hashed))
+    this.#hash(slot)
     return slot
   }
 
@@ -89,21 +80,11 @@ export class PackedSubscriptions {
   ): number {
     const { prefix, exact, wildcards } = splitFilters(list)
     const suffixes = wildcards.length === 0 ? exact : exact.concat(wildcards)
-    const hashes = this.#listHashes
-    if (suffixes.length > hashes.length) return -1
     if (others.size > 0 && suffixes.some(suffix => others.get(prefix + suffix) !== undefined)) return -1
     const shapes = wildcards.map(suffix => shapeOf(prefix + suffix))
-    if (shapes.some(shape => !this.#shapes.has(shape))) return -1
-    for (let i = 0; i < suffixes.length; i++) {
-      this.#hasher.hashParts(prefix, suffixes[i] as string)
-      hashes[i] = this.#hasher.high
-    }
-    if (this.#table.hasAny(hashes, suffixes.length) && suffixes.some(suffix => this.has(prefix + suffix)))
-      return -1
-    const slot = this.#freeSlots.pop() ?? this.#records.length
-    this.#records[slot] = list
-    this.#subscribers[slot] = subscriber
-    for (let i = 0; i < suffixes.length; i++) this.#table.add(hashes[i] as number, slot)
+    if (shapes.some(shape => !this.#shapes.has(shape)) || this.#table.hasAny(prefix, suffixes)) return -1
+    const slot = this.#occupy(subscriber, list)
+    this.#table.add(slot, prefix, suffixes)
     for (const shape of shapes) this.#countShape(shape, 1)
     for (const suffix of wildcards) interest.added(prefix + suffix)
     if (interest.addedExact?.(prefix, exact) !== true)
@@ -119,7 +100,8 @@ export class PackedSubscriptions {
   /** Frees the slot, removes its filters from the hash table and returns its subscriptions. */
   delete(slot: number): ReturnType<typeof unpackRecord> {
     const entries = this.read(slot)
-    for (const { subscription, isHashed } of entries) if (isHashed) this.#unhash(subscription.filter, slot)
+    this.#unhash(slot)
+    for (const { subscription, isHashed } of entries) if (isHashed) this.#forgetShape(subscription.filter)
     this.#records[slot] = ''
     this.#subscribers[slot] = undefined
     this.#freeSlots.push(slot)
@@ -128,11 +110,13 @@ export class PackedSubscriptions {
 
   /** Removes the filter from the hash table, if it is there, and returns its subscription for the caller to index. */
   promote(filter: string): LocalSubscription | undefined {
-    const slot = this.#slotOf(filter)
+    const slot = this.#table.find(filter)
     if (slot === -1) return undefined
     const record = this.#recordAt(slot)
-    this.#unhash(filter, slot)
+    this.#unhash(slot)
     this.#records[slot] = withoutHash(record, filter, this.#subscriberAt(slot))
+    this.#hash(slot)
+    this.#forgetShape(filter)
     return subscriptionIn(record, filter, this.#subscriberAt(slot))
   }
 
@@ -152,21 +136,28 @@ export class PackedSubscriptions {
   }
 
   #matchFilter(filter: string, into: { push(subscription: LocalSubscription): void }): void {
-    const slot = this.#slotOf(filter)
+    const slot = this.#table.find(filter)
     if (slot !== -1) into.push(subscriptionIn(this.#recordAt(slot), filter, this.#subscriberAt(slot)))
   }
 
-  #slotOf(filter: string): number {
-    return this.#table.size === 0 ? -1 : this.#table.find(this.#hashOf(filter), filter, this.#holds)
+  #occupy(subscriber: LocalDelivery, record: string): number {
+    const slot = this.#freeSlots.pop() ?? this.#records.length
+    this.#records[slot] = record
+    this.#subscribers[slot] = subscriber
+    return slot
   }
 
-  #hashOf(filter: string): number {
-    this.#hasher.hash(filter)
-    return this.#hasher.high
+  #hash(slot: number): void {
+    const { prefix, suffixes } = hashedFilters(this.#recordAt(slot))
+    this.#table.add(slot, prefix, suffixes)
   }
 
-  #unhash(filter: string, slot: number): void {
-    this.#table.delete(this.#hashOf(filter), slot)
+  #unhash(slot: number): void {
+    const { prefix, suffixes } = hashedFilters(this.#recordAt(slot))
+    this.#table.delete(slot, prefix, suffixes)
+  }
+
+  #forgetShape(filter: string): void {
     if (hasWildcard(filter)) this.#countShape(shapeOf(filter), -1)
   }
 
@@ -188,5 +179,8 @@ export class PackedSubscriptions {
 }
 
 function* filtersOf(records: readonly string[]): Iterable<string> {
-  for (const record of records) yield* hashedFilters(record)
+  for (const record of records) {
+    const { prefix, suffixes } = hashedFilters(record)
+    for (const suffix of suffixes) yield prefix + suffix
+  }
 }

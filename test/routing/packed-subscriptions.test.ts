@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
+import { FilterSlots } from '../../routing/index/filter-slots.ts'
 import { HashSlots } from '../../routing/index/hash-slots.ts'
 import { TrieLocalIndex } from '../../routing/index/local-index.ts'
 import { shapeOf } from '../../core/filter-shape.ts'
@@ -145,6 +146,44 @@ describe('TrieLocalIndex with packed subscriptions (the compact form used for of
       index.remove(filter, undefined, subscriber)
     }
     assertMatches(all.filter((_, i) => i % 4 >= 2))
+  })
+})
+
+describe('FilterSlots', () => {
+  it('finds the slot of every filter, whether prefixes are unique, shared, nested or end within a level', () => {
+    const text = (maxLength: number): fc.Arbitrary<string> =>
+      fc.string({ unit: fc.constantFrom('a', 'b', '/', '/'), maxLength })
+    const step = fc.record({
+      slot: fc.nat(7),
+      prefix: text(6),
+      suffixes: fc.uniqueArray(text(2), { maxLength: 4 }),
+    })
+    fc.assert(
+      fc.property(fc.array(step, { maxLength: 40, size: 'max' }), steps => {
+        const owners = new Map<string, number>()
+        const added = new Map<number, (typeof steps)[number]>()
+        const table = new FilterSlots(7, (slot, filter) => owners.get(filter) === slot)
+        const everyFilter = steps.flatMap(({ prefix, suffixes }) => suffixes.map(suffix => prefix + suffix))
+        for (const { slot, prefix, suffixes } of steps) {
+          const before = added.get(slot)
+          if (before !== undefined) {
+            table.delete(slot, before.prefix, before.suffixes)
+            for (const suffix of before.suffixes) owners.delete(before.prefix + suffix)
+            added.delete(slot)
+          }
+          const isTaken = suffixes.some(suffix => owners.has(prefix + suffix))
+          assert.equal(table.hasAny(prefix, suffixes), isTaken)
+          if (!isTaken) {
+            table.add(slot, prefix, suffixes)
+            for (const suffix of suffixes) owners.set(prefix + suffix, slot)
+            added.set(slot, { slot, prefix, suffixes })
+          }
+          assert.equal(table.size, owners.size)
+          for (const filter of everyFilter) assert.equal(table.find(filter), owners.get(filter) ?? -1)
+        }
+      }),
+      { seed: 1, numRuns: 500 },
+    )
   })
 })
 

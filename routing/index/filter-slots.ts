@@ -1,0 +1,111 @@
+import { TopicHasher } from '../../core/interest-hash.ts'
+import { HashSlots } from './hash-slots.ts'
+
+/** Every lookup costs one probe per prefix depth in use. */
+const DEPTHS_MAX = 3
+
+/**
+ * Finds the slot of `PackedSubscriptions` that holds a filter. A filter belongs to at most one slot.
+ *
+ * The filters of a device usually begin with levels of its own, such as `devices/7/`. The first slot with such a prefix takes a single
+ * table entry for all its filters. Any other slot takes one entry per filter.
+ */
+export class FilterSlots {
+  readonly #hasher: TopicHasher
+  readonly #holds: (slot: number, filter: string) => boolean
+  readonly #byFilter = new HashSlots()
+  readonly #byPrefix = new HashSlots()
+  /** The number of entries in `#byPrefix` by their depth, which is the number of levels in the prefix. */
+  readonly #depths = new Map<number, number>()
+  #size = 0
+
+  /** `secret` keeps clients from choosing filters whose hashes collide. `holds` confirms a candidate, since no key is stored here. */
+  constructor(secret: number, holds: (slot: number, filter: string) => boolean) {
+    this.#hasher = new TopicHasher(String(secret))
+    this.#holds = holds
+  }
+
+  /** Number of filters. */
+  get size(): number {
+    return this.#size
+  }
+
+  /** Returns the filter's slot, or -1. */
+  find(filter: string): number {
+    if (this.#byPrefix.size > 0)
+      for (const depth of this.#depths.keys()) {
+        const end = endOfLevels(filter, depth)
+        const slot = end === 0 ? -1 : this.#byPrefix.find(this.#hash(filter, end), filter, this.#holds)
+        if (slot !== -1) return slot
+      }
+    return this.#byFilter.size === 0 ? -1 : this.#byFilter.find(this.#hash(filter), filter, this.#holds)
+  }
+
+  /** True if a slot holds one of the filters `prefix` + suffix. */
+  hasAny(prefix: string, suffixes: readonly string[]): boolean {
+    const hasCandidate =
+      (this.#depths.get(depthOf(prefix)) ?? 0) < this.#byPrefix.size ||
+      this.#byPrefix.has(this.#prefixHash(prefix)) ||
+      (this.#byFilter.size > 0 &&
+        suffixes.some(suffix => this.#byFilter.has(this.#filterHash(prefix, suffix))))
+    return hasCandidate && suffixes.some(suffix => this.find(prefix + suffix) !== -1)
+  }
+
+  /** Adds all filters of a slot, each `prefix` + suffix. No slot may hold any of them yet. */
+  add(slot: number, prefix: string, suffixes: readonly string[]): void {
+    this.#size += suffixes.length
+    const depth = suffixes.length > 1 ? depthOf(prefix) : 0
+    if (depth > 0 && (this.#depths.has(depth) || this.#depths.size < DEPTHS_MAX)) {
+      const hash = this.#prefixHash(prefix)
+      if (!this.#byPrefix.has(hash)) {
+        this.#byPrefix.add(hash, slot)
+        this.#depths.set(depth, (this.#depths.get(depth) ?? 0) + 1)
+        return
+      }
+    }
+    for (const suffix of suffixes) this.#byFilter.add(this.#filterHash(prefix, suffix), slot)
+  }
+
+  /** Undoes the `add` that had these arguments. */
+  delete(slot: number, prefix: string, suffixes: readonly string[]): void {
+    this.#size -= suffixes.length
+    if (this.#byPrefix.delete(this.#prefixHash(prefix), slot)) {
+      const depth = depthOf(prefix)
+      const left = (this.#depths.get(depth) as number) - 1
+      if (left > 0) this.#depths.set(depth, left)
+      else this.#depths.delete(depth)
+      return
+    }
+    for (const suffix of suffixes)
+      if (!this.#byFilter.delete(this.#filterHash(prefix, suffix), slot))
+        throw new Error(`slot ${slot} is not stored under one of its filters`)
+  }
+
+  /** Hashes the complete levels of a prefix, which may end within a level. */
+  #prefixHash(prefix: string): number {
+    return this.#hash(prefix, prefix.lastIndexOf('/') + 1)
+  }
+
+  #filterHash(prefix: string, suffix: string): number {
+    this.#hasher.hashParts(prefix, suffix)
+    return this.#hasher.high
+  }
+
+  #hash(text: string, end = text.length): number {
+    this.#hasher.hash(text, end)
+    return this.#hasher.high
+  }
+}
+
+function depthOf(prefix: string): number {
+  let depth = 0
+  for (let at = 0; at < prefix.length; at++) if (prefix[at] === '/') depth++
+  return depth
+}
+
+/** Returns the index after the slash that ends the first `depth` levels, or 0 if the filter has fewer slashes. */
+function endOfLevels(filter: string, depth: number): number {
+  let left = depth
+  for (let at = 0; at < filter.length; at++) if (filter[at] === '/' && --left === 0) return at + 1
+  return 0
+}
