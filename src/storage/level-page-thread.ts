@@ -32,15 +32,15 @@ interface Thread {
 }
 
 /** A shorter scan is not worth a thread. The caller keeps reading while the thread starts. */
-const ROWS_BEFORE_START = 10_000
+const ROWS_BEFORE_START = 4000
 /** Pages that the thread may be ahead of the caller, so that a pause of either does not stop the other. */
 const PAGES_AHEAD_MAX = 4
 /** Read-ahead grows by one page per this many pages read without a commit. It grows slowly because a commit invalidates it. */
 const PAGES_PER_STEP = 4
 /** A scan has ended if no page is requested for this long. */
 const IDLE_MS = 500
-/** Longer values are copied out of the page, because a reader that keeps a view would retain the whole page. */
-const VIEW_BYTES_MAX = 16
+/** A page's values are views of buffers of about this size, because a reader that keeps one value retains its whole buffer. */
+const CHUNK_BYTES = 4096
 
 export class LevelPageThread {
   readonly #database: LevelDatabase
@@ -150,10 +150,16 @@ function ask({ worker, pending }: Thread, command: Command): Promise<PackedPage 
 }
 
 function unpack({ keys, ends, values }: PackedPage): StorePage {
-  const bytes = Buffer.from(values.buffer)
+  let chunk = Buffer.alloc(0)
+  let chunkStart = 0
   return keys.map((key, i) => {
-    const value = bytes.subarray(i === 0 ? 0 : ends[i - 1], ends[i])
-    return rowOf(key, value.length > VIEW_BYTES_MAX ? Buffer.from(value) : value)
+    const start = i === 0 ? 0 : (ends[i - 1] as number)
+    const end = ends[i] as number
+    if (end > chunkStart + chunk.length) {
+      chunk = Buffer.from(values.subarray(start, Math.max(end, start + CHUNK_BYTES)))
+      chunkStart = start
+    }
+    return rowOf(key, chunk.subarray(start - chunkStart, end - chunkStart))
   })
 }
 
