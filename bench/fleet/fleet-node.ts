@@ -3,6 +3,8 @@ import { once } from 'node:events'
 import { closeSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { SWITCH_PHASES } from '../../coordination/records/mode-record.ts'
+import type { ModeAnswerView, ModeStatusView } from '../../src/admin/routes/mode-schemas.ts'
 import type { ClusterStatusView } from '../../src/admin/routes/status-schemas.ts'
 import { freePorts } from '../peers/free-ports.ts'
 import { launcherPath } from '../peers/grapevine.ts'
@@ -84,6 +86,30 @@ export class FleetNode {
     throw new Error(`the replica of ${this.name} did not catch up`)
   }
 
+  /** Switches the whole cluster. `onProgress` gets the completed share of the phases. Rejects if the switch fails. */
+  async switchMode(
+    mode: ModeStatusView['mode'],
+    signal: AbortSignal,
+    onProgress: (share: number) => void,
+  ): Promise<void> {
+    const { change, epoch } = await this.#ask<ModeAnswerView>('/api/v1/mode', {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ mode }),
+    })
+    if (!change) throw new Error(`the cluster is already in ${mode} mode`)
+    for (const endMs = performance.now() + READY_TIMEOUT_MS; performance.now() < endMs;) {
+      await sleep(POLL_MS, undefined, { signal })
+      const { last, switch: current } = await this.#ask<ModeStatusView>('/api/v1/mode')
+      if (last !== null && last.epoch > epoch) {
+        if (last.outcome === 'switched') return
+        throw new Error(`the switch to ${mode} mode was aborted: ${last.reason}`)
+      }
+      if (current !== null) onProgress(SWITCH_PHASES.indexOf(current.phase) / SWITCH_PHASES.length)
+    }
+    throw new Error(`the switch to ${mode} mode did not end`)
+  }
+
   async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     if (this.#process === undefined || !this.#isRunning) return
     this.#process.kill(signal)
@@ -98,9 +124,14 @@ export class FleetNode {
     return this.#process?.exitCode === null && this.#process.signalCode === null
   }
 
-  async #status(): Promise<ClusterStatusView> {
-    const response = await fetch(`http://127.0.0.1:${this.#adminPort}/cluster/status`)
-    return (await response.json()) as ClusterStatusView
+  #status(): Promise<ClusterStatusView> {
+    return this.#ask('/cluster/status')
+  }
+
+  async #ask<T>(path: string, init?: RequestInit): Promise<T> {
+    const response = await fetch(`http://127.0.0.1:${this.#adminPort}${path}`, init)
+    if (!response.ok) throw new Error(`${this.name} refused ${path}: ${await response.text()}`)
+    return (await response.json()) as T
   }
 }
 

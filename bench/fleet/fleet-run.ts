@@ -1,6 +1,6 @@
 /**
- * `grapevine bench fleet`: fills one of three real nodes with offline sessions, then causes three outages of that node: a clean
- * restart, a SIGKILL and restart, and a SIGKILL with deletion of its data.
+ * `grapevine bench fleet`: fills one real node of a cluster with offline sessions, then switches the subscription mode or causes outages
+ * of that node: a clean restart, a SIGKILL and restart, or a SIGKILL with deletion of its data.
  * Before each outage a message is queued for every 25th session. During the outage, those clients reconnect to the other nodes.
  * Two more clients on the other nodes, the bystanders, exchange QoS 1 messages throughout.
  */
@@ -10,14 +10,12 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { etcd } from '../peers/etcd.ts'
 import { FleetClient } from './fleet-client.ts'
+import { RETURNING_EVERY, type FleetEvent, type Outage } from './fleet-events.ts'
 import { FleetNode } from './fleet-node.ts'
-
-const fleetEvents = ['restart', 'crash', 'death'] as const
-type FleetEvent = (typeof fleetEvents)[number]
 
 export interface FleetResult {
   readonly event: 'fill' | FleetEvent
-  /** For `fill`, the time to create the sessions; otherwise from stopping the node until it is ready again. Absent for `death`. */
+  /** The duration of the fill or the mode switch, or the time from stopping the node until it is ready again. Absent for `death`. */
   readonly seconds?: number
   /** Time from stopping the node until the first reconnecting client had its message. */
   readonly firstClientSeconds?: number | undefined
@@ -33,6 +31,9 @@ export interface FleetResult {
 
 export interface FleetOptions {
   readonly sessions: number
+  /** At least 3. */
+  readonly nodes: number
+  readonly events: readonly FleetEvent[]
   readonly signal: AbortSignal
   /** Reports the completed fraction of an event, from 0 to 1. */
   onProgress(event: FleetResult['event'], share: number): void
@@ -41,7 +42,6 @@ export interface FleetOptions {
 
 const SUBSCRIPTIONS = 10
 const WILDCARD_SUBSCRIPTIONS = 4
-const RETURNING_EVERY = 25
 const CONCURRENT_CLIENTS = 200
 const RETRY_MS = 500
 /** How long a client keeps retrying. After that, a returning client counts as lost; during the fill, the run fails. */
@@ -61,12 +61,12 @@ export async function runFleet(options: FleetOptions): Promise<void> {
   let server: Awaited<ReturnType<typeof etcd.start>> | undefined
   try {
     server = await etcd.start({ core: null, directory, signal: options.signal, tuneFor: 'throughput' })
-    for (let i = 0; i < 3; i++) {
+    for (let i = 0; i < options.nodes; i++) {
       const node = await FleetNode.create(`node-${i}`, directory, server.port)
       nodes.push(node)
       await node.start()
     }
-    await new Fleet(nodes as [FleetNode, FleetNode, FleetNode], { ...options, signal }).run()
+    await new Fleet(nodes as FleetNodes, { ...options, signal }).run()
   } finally {
     finished.abort()
     await Promise.all(nodes.map(node => node.stop('SIGKILL')))
@@ -75,13 +75,16 @@ export async function runFleet(options: FleetOptions): Promise<void> {
   }
 }
 
+/** The filled node, then its peers. */
+type FleetNodes = [FleetNode, FleetNode, FleetNode, ...FleetNode[]]
+
 class Fleet {
-  readonly #nodes: readonly [FleetNode, FleetNode, FleetNode]
+  readonly #nodes: FleetNodes
   readonly #options: FleetOptions
   #lastDeliveryMs = performance.now()
   #longestGapMs = 0
 
-  constructor(nodes: readonly [FleetNode, FleetNode, FleetNode], options: FleetOptions) {
+  constructor(nodes: FleetNodes, options: FleetOptions) {
     this.#nodes = nodes
     this.#options = options
   }
@@ -89,7 +92,10 @@ class Fleet {
   async run(): Promise<void> {
     void this.#runBystanders()
     await this.#fill()
-    for (const [round, event] of fleetEvents.entries()) await this.#outage(event, round)
+    for (const [round, event] of this.#options.events.entries())
+      await (event === 'to-etcd' || event === 'to-gossip'
+        ? this.#switchMode(event)
+        : this.#outage(event, round))
   }
 
   async #fill(): Promise<void> {
@@ -105,7 +111,17 @@ class Fleet {
     this.#report({ event: 'fill', seconds: secondsSince(startMs), lost: 0 })
   }
 
-  async #outage(event: FleetEvent, round: number): Promise<void> {
+  async #switchMode(event: 'to-etcd' | 'to-gossip'): Promise<void> {
+    const { signal } = this.#options
+    await sleep(SETTLE_MS)
+    this.#longestGapMs = 0
+    const startMs = performance.now()
+    const mode = event === 'to-etcd' ? 'etcd' : 'gossip'
+    await this.#nodes[1].switchMode(mode, signal, share => this.#options.onProgress(event, share))
+    this.#report({ event, seconds: secondsSince(startMs), lost: 0 })
+  }
+
+  async #outage(event: Outage, round: number): Promise<void> {
     const { sessions } = this.#options
     const devices = Array.from({ length: sessions }, (_, i) => i).filter(i => i % RETURNING_EVERY === round)
     await this.#queueMessages(devices, event)
@@ -115,7 +131,8 @@ class Fleet {
     const served: number[] = []
     const returning = (): Promise<void> =>
       this.#forEach(event, devices, async device => {
-        await this.#withClient(this.#nodes[device % 2 === 0 ? 1 : 2], device, async client => {
+        const peer = this.#nodes[1 + (device % (this.#nodes.length - 1))] as FleetNode
+        await this.#withClient(peer, device, async client => {
           const payload = client.isSessionPresent ? await client.receive() : undefined
           if (payload === event) served.push(secondsSince(startMs))
           return payload !== undefined || client.isOpen
@@ -126,7 +143,7 @@ class Fleet {
     this.#report({ event, ...restart, ...clients, lost: devices.length - served.length })
   }
 
-  async #cause(event: FleetEvent, startMs: number): Promise<Pick<FleetResult, 'seconds' | 'failedOver'>> {
+  async #cause(event: Outage, startMs: number): Promise<Pick<FleetResult, 'seconds' | 'failedOver'>> {
     const [node] = this.#nodes
     await node.stop(event === 'restart' ? 'SIGTERM' : 'SIGKILL')
     if (event === 'death') {

@@ -327,9 +327,9 @@ def rss(process):
 
 
 def cpu():
-    """Returns the CPU seconds of all started processes and their children."""
+    """Returns the CPU seconds of all started processes and their children, including those that have exited."""
     stats = [open(f"/proc/{pid}/stat").read().split(") ")[1].split() for process in started for pid in family(process.pid)]
-    return sum(int(stat[11]) + int(stat[12]) for stat in stats) / 100
+    return sum(int(ticks) for stat in stats for ticks in stat[11:15]) / 100
 
 
 def build_mload():

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { FleetClient } from '../../bench/fleet/fleet-client.ts'
+import { outages } from '../../bench/fleet/fleet-events.ts'
 import { FleetNode } from '../../bench/fleet/fleet-node.ts'
 import { runFleet, type FleetResult } from '../../bench/fleet/fleet-run.ts'
 import { etcd } from '../../bench/peers/etcd.ts'
@@ -11,13 +12,14 @@ describe('grapevine bench fleet', function () {
 
   afterEach(() => mock.restoreAll())
 
-  it('loses no message when a node with 2,000 sessions restarts, crashes or is permanently lost', async () => {
+  it('loses no message when a node with 2,000 sessions restarts, crashes or is permanently lost, also in etcd mode', async () => {
     const results: FleetResult[] = []
-    const { signal } = new AbortController()
-    await runFleet({ sessions: 2000, signal, onProgress() {}, onResult: result => results.push(result) })
+    const events = ['restart', 'to-etcd', 'crash', 'to-gossip', 'death'] as const
+    const plan = { sessions: 2000, nodes: 4, events, signal: new AbortController().signal }
+    await runFleet({ ...plan, onProgress() {}, onResult: result => results.push(result) })
     assert.deepEqual(
       results.map(({ event, lost }) => [event, lost]),
-      ['fill', 'restart', 'crash', 'death'].map(event => [event, 0]),
+      ['fill', ...events].map(event => [event, 0]),
     )
     assert.equal(results[1]?.failedOver, false)
   })
@@ -38,7 +40,8 @@ describe('grapevine bench fleet', function () {
       else exited.resolve()
       return exited.promise
     })
-    await assert.rejects(runFleet({ sessions: 1, signal: abort.signal, onProgress() {}, onResult() {} }), {
+    const plan = { sessions: 1, nodes: 3, events: outages, signal: abort.signal }
+    await assert.rejects(runFleet({ ...plan, onProgress() {}, onResult() {} }), {
       name: 'AbortError',
     })
     await nextTurn()

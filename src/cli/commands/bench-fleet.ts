@@ -1,12 +1,12 @@
 import { writeFileSync } from 'node:fs'
-import type { FleetResult } from '../../../bench/fleet/fleet-run.ts'
+import type { FleetOptions, FleetResult } from '../../../bench/fleet/fleet-run.ts'
 import { UsageError } from '../errors.ts'
 import { progressBar, type ProgressBar } from '../progress-bar.ts'
 import { table } from '../views/table.ts'
 
 /** Runs `grapevine bench fleet`. Returns true if nothing was lost. `json` is an output file, or `-` for stdout. */
 export async function benchFleet(
-  sessions: number,
+  { sessions, nodes, events }: Pick<FleetOptions, 'sessions' | 'nodes' | 'events'>,
   json: string | undefined,
   signal: AbortSignal,
 ): Promise<boolean> {
@@ -22,6 +22,8 @@ export async function benchFleet(
   try {
     await runFleet({
       sessions,
+      nodes,
+      events,
       signal,
       onProgress: (event, share) => (bar ??= progressBar(event)).show(share),
       onResult: result => {
@@ -34,9 +36,9 @@ export async function benchFleet(
     bar?.close()
   }
   const print = json === '-' ? console.error : console.log
-  print(`${sessions} offline sessions with ten subscriptions each, on one of three nodes\n`)
+  print(`${sessions} offline sessions with ten subscriptions each, on one of ${nodes} nodes\n`)
   print(table([HEADINGS, ...results.map(rowOf)]).join('\n'))
-  const document = `${JSON.stringify({ machine: describeMachine(), sessions, results }, null, 2)}\n`
+  const document = `${JSON.stringify({ machine: describeMachine(), sessions, nodes, results }, null, 2)}\n`
   if (json === '-') process.stdout.write(document)
   else if (json !== undefined) writeFileSync(json, document)
   return results.every(({ lost }) => lost === 0)
@@ -52,6 +54,9 @@ function rowOf(result: FleetResult): string[] {
     ...[seconds, firstClientSeconds, lastClientSeconds].map(time),
     String(lost),
     time(bystanderGapSeconds),
-    result.rssMib.map(mib => mib || '-').join(' / '),
+    result.rssMib
+      .slice(0, 3)
+      .map(mib => mib || '-')
+      .join(' / '),
   ]
 }

@@ -24,6 +24,12 @@ export const benchCommand = defineCommand({
         ...TEXT,
         describe: `fleet only: offline sessions on the node (default: ${FLEET_SESSIONS})`,
       })
+      .option('nodes', { ...TEXT, describe: 'fleet only: nodes in the cluster (default: 3)' })
+      .option('events', {
+        ...TEXT,
+        describe:
+          'fleet only: a list of restart, crash, death, to-etcd and to-gossip (default: the first three)',
+      })
       .option('list', { type: 'boolean', default: false, describe: 'list the scenarios' })
       .option('seconds', { ...TEXT, default: '3', describe: 'measured time of one run' })
       .option('repeat', {
@@ -39,15 +45,25 @@ export const benchCommand = defineCommand({
       .option('mqtt', { ...TEXT, default: '3.1.1', describe: 'version: 3.1.1 or 5.0' })
       .option('json', { ...TEXT, describe: 'file for the results as JSON, - for stdout' })
       .option('html', { ...TEXT, describe: 'file for a report with charts' }),
-  handler: async ({ scenarios = [], list, sessions, ...argv }) => {
+  handler: async ({ scenarios = [], list, sessions, nodes, events, ...argv }) => {
     if (scenarios.includes('fleet')) {
       if (scenarios.length > 1 || argv.html !== undefined)
-        throw new UsageError('bench fleet runs alone, and takes only --sessions and --json')
-      const count = wholeNumber('sessions', sessions ?? FLEET_SESSIONS, 100, 10_000_000)
-      process.exitCode = (await benchFleet(count, argv.json, untilInterrupted(new Error('stopped')))) ? 0 : 1
+        throw new UsageError(
+          'bench fleet runs alone, and takes only --sessions, --nodes, --events and --json',
+        )
+      const { outages, parseFleetEvents } = await import('../../../bench/fleet/fleet-events.ts')
+      const parsed = events === undefined ? outages : parseFleetEvents(events)
+      if ('mistake' in parsed) throw new UsageError(parsed.mistake)
+      const plan = {
+        sessions: wholeNumber('sessions', sessions ?? FLEET_SESSIONS, 100, 10_000_000),
+        nodes: wholeNumber('nodes', nodes ?? '3', 3, 20),
+        events: parsed,
+      }
+      process.exitCode = (await benchFleet(plan, argv.json, untilInterrupted(new Error('stopped')))) ? 0 : 1
       return
     }
-    if (sessions !== undefined) throw new UsageError('--sessions applies only to grapevine bench fleet')
+    for (const [flag, value] of Object.entries({ sessions, nodes, events }))
+      if (value !== undefined) throw new UsageError(`--${flag} applies only to grapevine bench fleet`)
     const bench = await import('../../../bench/bench-command.ts')
     if (list) {
       console.log(bench.listScenarios())
