@@ -28,9 +28,10 @@ const REST_MS = 2000
 const BATCH_INTERVAL_MS = 200
 /** Enough to outgrow the free pages that the process keeps. */
 const QUEUES = 1000
+/** Fewer than `limits.queueWindow`, so that all stay in memory. */
 const QUEUED_EACH = 300
 const QUEUED_BYTES = 256
-/** Maximum unacknowledged PUBLISH packets while the offline sessions' queues are filled. */
+/** Maximum unacknowledged PUBLISH packets while the queues are filled. */
 const WINDOW = 100
 
 /** Measures session costs on a node joined to etcd: disk, queue memory and migration. */
@@ -56,7 +57,7 @@ export async function readSessions(lab: Lab): Promise<Reading[]> {
     },
     {
       name: 'node.bytesPerQueuedMessage',
-      runs: kept.map(({ memoryPerQueued }) => Math.max(1, memoryPerQueued)),
+      runs: kept.map(({ memoryPerQueued }) => memoryPerQueued),
       how:
         `resident memory with ${sized(lab, QUEUES)} queues of ${QUEUED_EACH} messages of ${QUEUED_BYTES} B, ` +
         'excluding payloads',
@@ -95,8 +96,10 @@ async function bytesOnDisk(lab: Lab, node: StartedNode) {
   await Promise.all(connections.map(connection => connection.close(disconnectPacket)))
   const withoutQueues = await settledDirectoryBytes(node)
   const [memoryBefore = Number.NaN] = await settledRss([node])
-  const queued = await fillQueues(lab, node)
+  const subscribers = await fillQueues(lab, node)
+  const queued = subscribers.length * QUEUED_EACH
   const [memoryAfter = Number.NaN] = await settledRss([node])
+  await Promise.all(subscribers.map(connection => connection.close(disconnectPacket)))
   return {
     perSession: lineThrough(sessions).slope,
     perSubscription: (after - before) / (connections.length * MORE_SUBSCRIPTIONS),
@@ -105,16 +108,15 @@ async function bytesOnDisk(lab: Lab, node: StartedNode) {
   }
 }
 
-/** Publishes QoS 1 messages to offline clients and returns how many. */
-async function fillQueues(lab: Lab, node: StartedNode): Promise<number> {
+/** Publishes QoS 1 messages to clients that never acknowledge, and returns those. An offline client's messages would be only on disk. */
+async function fillQueues(lab: Lab, node: StartedNode): Promise<LoadConnection[]> {
   const crowd = 'queued'
   const queues = sized(lab, QUEUES)
-  const away = await connectMany(
+  const subscribers = await connectMany(
     queues,
     clientsOf(node, { cleanSession: false })(crowd),
     (connection, index) => connection.subscribe(filterOf(crowd, index), 1),
   )
-  await Promise.all(away.map(connection => connection.close(disconnectPacket)))
   const publisher = await LoadConnection.open(clientsOf(node, { cleanSession: true })('publisher')(0))
   const acknowledged = new AcknowledgementCounter(publisher)
   for (let queue = 0; queue < queues; queue++) {
@@ -131,7 +133,7 @@ async function fillQueues(lab: Lab, node: StartedNode): Promise<number> {
     }
   }
   await publisher.close(disconnectPacket)
-  return queues * QUEUED_EACH
+  return subscribers
 }
 
 /** Measures the CPU per migration by moving sessions back and forth while their clients are still connected. */

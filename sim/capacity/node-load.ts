@@ -92,8 +92,9 @@ export function nodeMemory(
   const { clients, all, device } = nodeSubscriptions(workload)
   const { persistentShare, subscriptionsPerClient, nodes, workers } = workload
   const retained = workload.clients * workload.retainedPerClient
-  const queued = clients * workload.queueingShare * workload.queuedMessages
   const connectedShare = 1 - memory.offlineShare
+  // The queue of an offline session is only on disk.
+  const queued = clients * connectedShare * workload.queueingShare * workload.queuedMessages
   const offlineSessionBytes = memory.offlineSessionBytes * Math.max(1, subscriptionsPerClient / 10)
   const sessions = {
     offline: clients * memory.offlineShare * offlineSessionBytes,
@@ -120,7 +121,7 @@ export function nodeMemory(
     durable: durableMemory(workload, constants),
   }
   // A promoted replica is a second broker whose sessions are all offline. Each worker may host one.
-  const promoted = clients * persistentShare * offlineSessionBytes + sumOf(broker)
+  const promoted = clients * persistentShare * offlineSessionBytes + sumOf(broker) - broker.queued
   const survivors = nodes / workers - 1
   return {
     process: memory.processMb * 1e6,
