@@ -183,6 +183,10 @@ export class Session extends SessionDelivery implements LocalDelivery {
     if (departure !== undefined) {
       this.queue.skipTo(departure.nextPosition)
       this.queue.skipTo(departure.restTo ?? 0)
+      // The record omits the wills that arrived since the session began to leave.
+      for (const entry of stored.queue)
+        if ('publication' in entry && entry.target === undefined && entry.position >= departure.nextPosition)
+          this.recordWill(entry.publication)
     }
     this.#setRights(SessionRights.restore(this.clientId, this.services.access.policy, stored.session))
   }

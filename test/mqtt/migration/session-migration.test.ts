@@ -1787,6 +1787,25 @@ describe('Migration and node failure: a session', function () {
       assert.deepEqual(textsOf(there), ['gone'])
     })
 
+    it('does not receive the will again if the migration is aborted by a crash of the old owner', async () => {
+      const client = await subscriber(a, 2)
+      client.vanish()
+      await cluster.advance(100)
+      const { departures, sessions } = a.broker.sessions
+      departures.freeze('x', sessions.get('x')!.token, 'b', () => undefined)
+      fire(c)
+      await cluster.advance(100)
+      await cluster.kill(a)
+      a = await cluster.restart(a)
+      await cluster.advance(30_000)
+      assert.equal(a.broker.sessions.sessions.get('x')?.departure, undefined)
+      const there = acknowledging(b.dial('x'))
+      await cluster.advance(120_000)
+      fire(b)
+      await cluster.advance(1000)
+      assert.deepEqual(textsOf(there), ['gone'])
+    })
+
     it('does not receive the will again on later owners when the will is republished', async () => {
       const client = acknowledging(await subscriber(a, 2))
       fire(c)
