@@ -61,7 +61,7 @@ export function unpackRecord(
 /** Returns the filters flagged `HASHED`, as their common prefix and the rest of each. */
 export function hashedFilters(record: string): { readonly prefix: string; readonly suffixes: string[] } {
   const fields = record.split('\0')
-  const suffixes = []
+  const suffixes: string[] = []
   for (let i = 1; i < fields.length; i += 2)
     if (isHashed(fields[i + 1] as string)) suffixes.push(fields[i] as string)
   return { prefix: fields[0] as string, suffixes }
