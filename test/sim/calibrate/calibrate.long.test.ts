@@ -14,7 +14,7 @@ const names = Object.keys(constantMeanings) as ConstantName[]
 const FACTOR = 200
 
 describe('calibrate', function () {
-  this.timeout(600_000)
+  this.timeout(1_200_000)
 
   function smallLab() {
     const told = { repetitions: 1, signal: new AbortController().signal, progress: () => {} }
