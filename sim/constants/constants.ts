@@ -48,7 +48,8 @@ export const constantMeanings = {
   'node.bytesPerRemotePattern': 'bytes of heap per wildcard filter or group of one remote node',
   'node.bytesPerRemotePatternNode': 'bytes of heap per additional node with the same filter or group',
   'node.bytesPerRetained': 'bytes of memory per retained message, whose payload is on disk',
-  'node.bytesPerQueuedMessage': 'bytes of memory per message queued for a connected client, excluding its payload',
+  'node.bytesPerQueuedMessage':
+    'bytes of memory per message queued for a connected client, excluding its payload',
   'node.cpuUsPerAppliedChange': 'µs of CPU to apply one remote change of subscription, decoding included',
   'node.cpuUsPerKeptAlone':
     'µs of extra CPU, both nodes together, for QoS 1 over QoS 0: one unbatched message to a persistent session, ' +
