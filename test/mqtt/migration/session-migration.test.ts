@@ -1771,7 +1771,8 @@ describe('Migration and node failure: a session', function () {
       assert.deepEqual(textsOf(there), ['gone'])
     })
 
-    it('does not receive the will again if it arrived during an aborted migration', async () => {
+    /** Delivers the will while the session is frozen, aborts that migration, migrates the session and republishes the will. */
+    async function assertReceivedOnce(abort: () => void | Promise<void>): Promise<void> {
       const client = await subscriber(a, 2)
       client.vanish()
       await cluster.advance(100)
@@ -1779,32 +1780,24 @@ describe('Migration and node failure: a session', function () {
       departures.freeze('x', sessions.get('x')!.token, 'b', () => undefined)
       fire(c)
       await cluster.advance(100)
-      departures.thaw('x')
-      const there = acknowledging(b.dial('x'))
-      await cluster.advance(120_000)
-      fire(b)
-      await cluster.advance(1000)
-      assert.deepEqual(textsOf(there), ['gone'])
-    })
-
-    it('does not receive the will again if the migration is aborted by a crash of the old owner', async () => {
-      const client = await subscriber(a, 2)
-      client.vanish()
-      await cluster.advance(100)
-      const { departures, sessions } = a.broker.sessions
-      departures.freeze('x', sessions.get('x')!.token, 'b', () => undefined)
-      fire(c)
-      await cluster.advance(100)
-      await cluster.kill(a)
-      a = await cluster.restart(a)
-      await cluster.advance(30_000)
+      await abort()
       assert.equal(a.broker.sessions.sessions.get('x')?.departure, undefined)
       const there = acknowledging(b.dial('x'))
       await cluster.advance(120_000)
       fire(b)
       await cluster.advance(1000)
       assert.deepEqual(textsOf(there), ['gone'])
-    })
+    }
+
+    it('does not receive the will again if it arrived during an aborted migration', () =>
+      assertReceivedOnce(() => a.broker.sessions.departures.thaw('x')))
+
+    it('does not receive the will again if the migration is aborted by a crash of the old owner', () =>
+      assertReceivedOnce(async () => {
+        await cluster.kill(a)
+        a = await cluster.restart(a)
+        await cluster.advance(30_000)
+      }))
 
     it('does not receive the will again on later owners when the will is republished', async () => {
       const client = acknowledging(await subscriber(a, 2))
