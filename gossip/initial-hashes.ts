@@ -4,14 +4,19 @@ import { CountingBloom } from './counting-bloom.ts'
 /** Hashes are grouped by bits 16–23 of their low word, so that the parts of the Bloom filter that one group touches fit the CPU cache. */
 const GROUP_SHIFT = 16
 const GROUPS = 256
-/** Hashes are distributed in runs of this many, during which the ends of all groups stay in the CPU cache. */
-const RUN_HASHES = 8192
+/** Hashes are sorted in runs of at most this many, which fit the CPU cache too. */
+const RUN_HASHES = 32_768
+
+/** Hashes sorted by group, each as its low and then its high 32-bit word. Group `i` has the words from `starts[i]` to `starts[i + 1]`. */
+interface SortedRun {
+  readonly lanes: Int32Array
+  readonly starts: Int32Array
+}
 
 /** Collects the hashes of the filters that a starting node restores, because the size of its Bloom filter depends on their number. */
 export class InitialHashes {
   count = 0
-  /** Per group: `lanes` holds the low and the high 32-bit word of each hash in turn; `length` counts the words used. */
-  readonly #groups: ({ lanes: Int32Array; length: number } | undefined)[] = []
+  readonly #sorted: SortedRun[] = []
   readonly #run = new Int32Array(2 * RUN_HASHES)
   #runLength = 0
 
@@ -19,38 +24,55 @@ export class InitialHashes {
     this.#run[this.#runLength++] = low
     this.#run[this.#runLength++] = high
     this.count++
-    if (this.#runLength === this.#run.length) this.#distributeRun()
+    if (this.#runLength === 2 * RUN_HASHES) this.#endRun()
   }
 
-  #distributeRun(): void {
-    const run = this.#run
-    for (let at = 0; at < this.#runLength; at += 2) this.#addToGroup(run[at] as number, run[at + 1] as number)
+  #endRun(): void {
+    const run = this.#run.subarray(0, this.#runLength)
+    const starts = groupStarts(run)
+    this.#sorted.push({ lanes: sortByGroup(run, starts.slice()), starts })
     this.#runLength = 0
-  }
-
-  #addToGroup(low: number, high: number): void {
-    const group = (this.#groups[(low >>> GROUP_SHIFT) % GROUPS] ??= { lanes: new Int32Array(16), length: 0 })
-    if (group.length === group.lanes.length) {
-      const grown = new Int32Array(2 * group.length)
-      grown.set(group.lanes)
-      group.lanes = grown
-    }
-    group.lanes[group.length++] = low
-    group.lanes[group.length++] = high
   }
 
   /** Builds the Bloom filter. Yields between groups, whenever at least `hashesPerSlice` more hashes have been added. */
   *build(hashesPerSlice: number): Generator<undefined, CountingBloom> {
-    this.#distributeRun()
+    this.#endRun()
     const bloom = new CountingBloom(bloomBitsFor(this.count))
     let inSlice = 0
-    for (const { lanes, length } of this.#groups.filter(group => group !== undefined)) {
-      bloom.addAll(lanes.subarray(0, length))
-      inSlice += length / 2
+    for (let group = 0; group < GROUPS; group++) {
+      for (const { lanes, starts } of this.#sorted) {
+        const hashes = lanes.subarray(starts[group], starts[group + 1])
+        bloom.addAll(hashes)
+        inSlice += hashes.length / 2
+      }
       if (inSlice < hashesPerSlice) continue
       inSlice = 0
       yield
     }
     return bloom
   }
+}
+
+function groupOf(low: number): number {
+  return (low >> GROUP_SHIFT) & (GROUPS - 1)
+}
+
+function groupStarts(run: Int32Array): Int32Array {
+  const starts = new Int32Array(GROUPS + 1)
+  for (let at = 0; at < run.length; at += 2) (starts[groupOf(run[at] as number) + 1] as number) += 2
+  for (let group = 0; group < GROUPS; group++) (starts[group + 1] as number) += starts[group] as number
+  return starts
+}
+
+/** `next` holds the start of each group, and is overwritten. */
+function sortByGroup(run: Int32Array, next: Int32Array): Int32Array {
+  const lanes = new Int32Array(run.length)
+  for (let at = 0; at < run.length; at += 2) {
+    const low = run[at] as number
+    const to = next[groupOf(low)] as number
+    next[groupOf(low)] = to + 2
+    lanes[to] = low
+    lanes[to + 1] = run[at + 1] as number
+  }
+  return lanes
 }
