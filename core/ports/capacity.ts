@@ -4,6 +4,8 @@ export interface Capacity {
   readonly isFull: boolean
   /** True if there is not even enough memory to accept another client or to load data from disk. */
   readonly isExhausted: boolean
+  /** False if the heap would not hold four times the data that it has now. Counts as true if absent. */
+  readonly isHeapAmple?: boolean
   /** Describes the shortage and its remedy; undefined if there is none. */
   readonly shortage: string | undefined
 }

@@ -20,6 +20,9 @@ export interface LocalMatch {
   readonly filter?: string | undefined
 }
 
+/** Creates the subscriber of a slot when the index first needs it, even during a match. Of the index, it may call only `setSubscriber`. */
+export type SubscriberLoader = (slot: number) => LocalDelivery
+
 /** An active subscription. The routing index may keep a reference to it until it is removed. */
 export interface LocalSubscription extends LocalMatch {
   /** The subscribed filter, without `$share/<group>/` for a shared subscription. */
@@ -119,10 +122,12 @@ export interface LocalIndex {
    * already has a subscriber or is the first wildcard filter of its shape.
    */
   adoptList(
-    subscriber: LocalDelivery,
+    subscriber: LocalDelivery | SubscriberLoader,
     list: string,
     interest: Pick<InterestListener, 'added' | 'addedExact'>,
   ): number
+  /** Replaces the `SubscriberLoader` of a slot with the subscriber that it stands for. */
+  setSubscriber(slot: number, subscriber: LocalDelivery): void
   /** Returns copies of the packed subscriptions, in their original order. */
   readPacked(slot: number): readonly LocalSubscription[]
   /** Reverses `pack`, frees the slot, and returns the subscriptions. */

@@ -1,5 +1,5 @@
+import { HashSlots } from '../../core/collections/hash-slots.ts'
 import { TopicHasher } from '../../core/interest-hash.ts'
-import { HashSlots } from './hash-slots.ts'
 
 /** Every lookup costs one probe per prefix depth in use. */
 const DEPTHS_MAX = 3

@@ -13,6 +13,7 @@ import type {
   LocalMatch,
   LocalSubscription,
   SharedGroup,
+  SubscriberLoader,
 } from '../../core/ports/routing.ts'
 import { hasWildcard } from '../../core/topic.ts'
 import { FilterTable } from './filter-table.ts'
@@ -159,7 +160,7 @@ export class TrieLocalIndex implements LocalIndex {
   }
 
   adoptList(
-    subscriber: LocalDelivery,
+    subscriber: LocalDelivery | SubscriberLoader,
     list: string,
     interest: Pick<InterestListener, 'added' | 'addedExact'>,
   ): number {
@@ -168,6 +169,10 @@ export class TrieLocalIndex implements LocalIndex {
     this.#subscriptionCount += this.#packed.size - before
     this.#cache.clear()
     return slot
+  }
+
+  setSubscriber(slot: number, subscriber: LocalDelivery): void {
+    this.#packed.setSubscriber(slot, subscriber)
   }
 
   readPacked(slot: number): readonly LocalSubscription[] {

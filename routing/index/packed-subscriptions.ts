@@ -8,7 +8,12 @@
  */
 import { filterOfShape, shapeOf } from '../../core/filter-shape.ts'
 import { limits } from '../../core/limits.ts'
-import type { InterestListener, LocalDelivery, LocalSubscription } from '../../core/ports/routing.ts'
+import type {
+  InterestListener,
+  LocalDelivery,
+  LocalSubscription,
+  SubscriberLoader,
+} from '../../core/ports/routing.ts'
 import { splitFilters } from '../../core/subscription-list.ts'
 import { hasWildcard } from '../../core/topic.ts'
 import { FilterSlots } from './filter-slots.ts'
@@ -27,7 +32,7 @@ export class PackedSubscriptions {
   readonly #shapes = new Map<string, number>()
   /** The packed record of each slot; empty for a free slot. */
   readonly #records: string[] = []
-  readonly #subscribers: (LocalDelivery | undefined)[] = []
+  readonly #subscribers: (LocalDelivery | SubscriberLoader | undefined)[] = []
   readonly #freeSlots: number[] = []
 
   /** `secret`: 32 random bits, so that clients cannot choose filters whose hashes collide. */
@@ -73,7 +78,7 @@ export class PackedSubscriptions {
 
   /** See `LocalIndex.adoptList`. `others` holds the filters that are indexed elsewhere. */
   adopt(
-    subscriber: LocalDelivery,
+    subscriber: LocalDelivery | SubscriberLoader,
     list: string,
     others: { readonly size: number; get(filter: string): unknown },
     interest: Pick<InterestListener, 'added' | 'addedExact'>,
@@ -90,6 +95,10 @@ export class PackedSubscriptions {
     if (interest.addedExact?.(prefix, exact) !== true)
       for (const suffix of exact) interest.added(prefix + suffix)
     return slot
+  }
+
+  setSubscriber(slot: number, subscriber: LocalDelivery): void {
+    this.#subscribers[slot] = subscriber
   }
 
   /** Returns the subscriptions in a slot, in their original order. */
@@ -140,7 +149,7 @@ export class PackedSubscriptions {
     if (slot !== -1) into.push(subscriptionIn(this.#recordAt(slot), filter, this.#subscriberAt(slot)))
   }
 
-  #occupy(subscriber: LocalDelivery, record: string): number {
+  #occupy(subscriber: LocalDelivery | SubscriberLoader, record: string): number {
     const slot = this.#freeSlots.pop() ?? this.#records.length
     this.#records[slot] = record
     this.#subscribers[slot] = subscriber
@@ -174,7 +183,7 @@ export class PackedSubscriptions {
   #subscriberAt(slot: number): LocalDelivery {
     const subscriber = this.#subscribers[slot]
     if (subscriber === undefined) throw new Error(`slot ${slot} holds no packed subscriptions`)
-    return subscriber
+    return typeof subscriber === 'function' ? subscriber(slot) : subscriber
   }
 }
 

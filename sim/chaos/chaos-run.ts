@@ -236,7 +236,7 @@ function finalStateOf({ service }: World, { name: nodeId, broker }: SimNode): Fi
     nodeId,
     memberKeys,
     members: broker?.coordinator.members.map(member => member.nodeId) ?? [],
-    sessions: [...(broker?.mqtt.sessions.sessions.keys() ?? [])],
+    sessions: Array.from(broker?.mqtt.sessions.sessions.values() ?? [], ({ clientId }) => clientId),
     pendingForwards: queues.reduce((sum, { waiting, outboxMessages }) => sum + waiting + outboxMessages, 0),
   }
 }

@@ -29,7 +29,8 @@ export async function* sessionBatches(store: Store): AsyncGenerator<readonly Ses
   for await (const page of pagesOf(store, SESSIONS_PREFIX)) {
     for (const [key, value] of page) {
       if (!SESSION_ROW.test(key)) continue
-      const row = { ...decodeSession(key, value), key, clientId: parseKey(key).clientId }
+      const { clientId } = parseKey(key)
+      const row = { ...decodeSession(key, value, clientId), key, clientId }
       if (row.isOver || row.session.departure?.isGiven === true) continue
       if (batch.push(row) < BATCH_SESSIONS) continue
       yield batch
@@ -94,7 +95,7 @@ function detached(key: string, value: Uint8Array): StoreOperation | undefined {
 }
 
 function detachedSession(key: string, value: Uint8Array): Uint8Array {
-  const { session, staged, isOver } = decodeSession(key, value)
+  const { session, staged, isOver } = decodeSession(key, value, parseKey(key).clientId)
   const { floors: _floors, beyond: _beyond, gaps: _gaps, hadWills: _hadWills, ...kept } = session
   const tails = kept.tails && { tails: kept.tails.map(inEpochZero) }
   const marks = { staged: staged && inEpochZero(staged), isOver: isOver || undefined }

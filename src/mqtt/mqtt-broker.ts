@@ -190,7 +190,17 @@ export class MqttBroker {
     const queuedMax = Math.max(queueWindow, inflightMax)
     if (whenPromoted === undefined) await this.#ports.journal.load(restore, queuedMax, true)
     else await this.#preload(restore, queuedMax, whenPromoted)
+    if (this.#ports.room.isHeapAmple === false) this.#loadColdSessions()
     return delivered
+  }
+
+  /** A session takes up to four times as much memory once it is loaded. If that is too much, the start must fail, not the running node. */
+  #loadColdSessions(): void {
+    const { cold } = this.sessions.held
+    for (const clientId of cold.clientIds()) {
+      this.#assertFits()
+      cold.load(clientId)
+    }
   }
 
   /** Loads a replica ahead of its promotion. Its owner may be serving until then, so no expiry, will delay or wait for a tail starts earlier. */
@@ -212,8 +222,10 @@ export class MqttBroker {
     await this.#ports.journal.load(take, queuedMax, true)
     await whenPromoted()
     const nowMs = this.timeline.now()
+    const { cold, loaded } = this.sessions.held
+    cold.disconnectedAtMs = nowMs
     for (const clientId of connected) {
-      const session = this.sessions.held.get(clientId)
+      const session = loaded.get(clientId)
       if (session !== undefined) session.disconnectedAtMs = nowMs
     }
     for (const stored of postponed) restore(stored)

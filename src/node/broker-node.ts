@@ -232,7 +232,9 @@ export class BrokerNode implements NodeStatusSource {
     await this.#verify({
       // A live view, which a retry iterates again.
       *[Symbol.iterator]() {
-        for (const session of sessions.held.unclaimed()) if (!session.mayBeStale) yield session
+        const { held } = sessions
+        for (const session of held.loaded.values())
+          if (!session.mayBeStale && held.isUnclaimed(session.clientId)) yield session
       },
     })
     sessions.departures.isVerifying = false

@@ -15,7 +15,7 @@ import type { Resources, Capacity } from '../../core/ports/capacity.ts'
 
 const INTERVAL_MS = 250
 /** Maximum reads of `isFull` or `isExhausted` between heap checks. If each admits a 64 KiB topic, the heap grows by only a few MB. */
-const QUERIES_PER_CHECK = 64
+export const QUERIES_PER_CHECK = 64
 /** The heap is full at this fraction of its limit, after subtracting `HEAP_RESERVE_BYTES` for the young generation and the collector. */
 const HEAP_FULL = 0.85
 const HEAP_RECOVERED = 0.75
@@ -81,6 +81,10 @@ export class ResourceMonitor implements Capacity {
   get isExhausted(): boolean {
     if (++this.#queries >= QUERIES_PER_CHECK) this.#checkHeap()
     return this.#isExhausted
+  }
+
+  get isHeapAmple(): boolean {
+    return 4 * this.#heapShare() < HEAP_RECOVERED
   }
 
   /** True if the heap has room for a promoted replica to load more data. May force a garbage collection. */

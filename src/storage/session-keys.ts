@@ -36,6 +36,9 @@ const QUEUED_INFIXES = Array.from({ length: POSITION_DIGITS + 1 }, (_, digits) =
 const KEY =
   /^session\/([^/]*)\/(~*)(?:(0)|1\/([^]+)|2\/([0-9]{16})|3\/([0-9]{1,5})|(4)|5\/([0-9]{1,16})-([0-9]{1,16}))$/
 
+/** The key of a session in the first slot whose client id needs no encoding. */
+const PLAIN_SESSION_KEY = /^session\/[\w.-]*\/0$/
+
 /** Separates the sessions stored under one client id: '' for the first, '~' for the second, '~~' for the third, and so on. */
 export type Slot = string
 
@@ -94,6 +97,12 @@ export function willKey(prefix: string): string {
 
 export function knownKey(prefix: string, { incarnation, number }: MessageId): string {
   return `${prefix}5/${incarnation}-${number}`
+}
+
+/** Returns the client id if `key` is the commonest kind of session key, which is then `clientPrefix` + `0`. Cheaper than `parseKey`. */
+export function clientOfPlainKey(key: string): ClientId | undefined {
+  // Decoding copies the id. A slice would keep the key in memory.
+  return PLAIN_SESSION_KEY.test(key) ? decodeURIComponent(key.slice(SESSIONS_PREFIX.length, -2)) : undefined
 }
 
 /** Parses a key of the session journal. Throws `GrapevineError` STORE_CORRUPT if it is malformed. */

@@ -1,5 +1,6 @@
 /** Assembles the sessions of a journal from its rows, which must arrive in key order (session-keys.ts). */
 import { PositionSet } from '../../core/collections/position-set.ts'
+import type { ClientId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type {
   KnownRecord,
@@ -12,7 +13,15 @@ import type {
 import type { StorePage } from '../../core/ports/storage/store.ts'
 import { queuedBytes, type MessageId, type Publication } from '../../core/publication.ts'
 import { corrupt } from './record-seal.ts'
-import { filterOfKey, LIST_FILTER, parseKey, type SessionKey } from './session-keys.ts'
+import {
+  clientOfPlainKey,
+  clientPrefix,
+  filterOfKey,
+  LIST_FILTER,
+  parseKey,
+  type SessionKey,
+  type Slot,
+} from './session-keys.ts'
 import {
   checkKnown,
   decodeQueueEntry,
@@ -49,6 +58,8 @@ export class SessionLoader {
   readonly #keepsLists: boolean
   /** The session that the last row belongs to. */
   #last: LoadedSession | undefined
+  /** The key prefix of that session. */
+  #prefix = ''
 
   /** See `SessionJournal.load` for the arguments. */
   constructor(onLoaded: (loaded: LoadedSession) => void, queuedMax: number, keepsLists: boolean) {
@@ -60,17 +71,23 @@ export class SessionLoader {
   /** Reports the sessions that the page completes, which excludes its final one. Throws STORE_CORRUPT. */
   take(page: StorePage): void {
     for (const { 0: key, 1: value } of page) {
+      // Two fast paths avoid `parseKey` for sessions and their subscriptions, which are often nearly all rows.
+      const clientId = clientOfPlainKey(key)
+      if (clientId !== undefined) {
+        this.#begin(clientId, '', key, value)
+        this.#prefix = key.slice(0, -1)
+        continue
+      }
       const last = this.#last
-      // Fast path that avoids `parseKey` for subscriptions, which are often most of the rows.
-      const filter = last && filterOfKey(last.rows.prefix, key)
+      const filter = last && filterOfKey(this.#prefix, key)
       if (last !== undefined && filter !== undefined) {
         this.#addSubscriptions(last, key, filter, value)
         continue
       }
       const parsed = parseKey(key)
       if (parsed.type === 'session') {
-        this.finish()
-        this.#last = beginSession(parsed, key, value)
+        this.#begin(parsed.clientId, parsed.slot, key, value)
+        this.#prefix = clientPrefix(parsed.clientId, parsed.slot)
       } else if (last?.stored.session.clientId === parsed.clientId && last.rows.slot === parsed.slot)
         this.#addRow(last, parsed, key, value)
       else throw corrupt(key, 'its session is missing')
@@ -80,6 +97,11 @@ export class SessionLoader {
   /** Reports the session of the last row, if any. Call after the last page. */
   finish(): void {
     if (this.#last !== undefined) this.#onLoaded(completed(this.#last))
+  }
+
+  #begin(clientId: ClientId, slot: Slot, key: string, value: Uint8Array): void {
+    this.finish()
+    this.#last = beginSession(clientId, slot, key, value)
   }
 
   #addSubscriptions({ stored, rows }: LoadedSession, key: string, filter: string, value: Uint8Array): void {
@@ -123,10 +145,10 @@ export class SessionLoader {
   }
 }
 
-function beginSession({ clientId, slot }: SessionKey, key: string, value: Uint8Array): LoadedSession {
-  const { session, staged, isOver } = decodeSession(key, value)
+function beginSession(clientId: ClientId, slot: Slot, key: string, value: Uint8Array): LoadedSession {
+  const { session, staged, isOver } = decodeSession(key, value, clientId)
   const stored: PartialSession = {
-    session: { clientId, ...session },
+    session,
     subscriptions: [],
     queue: [],
     received: [],

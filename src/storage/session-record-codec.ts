@@ -1,3 +1,4 @@
+import type { ClientId } from '../../core/ids.ts'
 import type {
   QueuedRecord,
   ReceivedRecord,
@@ -84,10 +85,12 @@ export function encodeSession(
 export function decodeSession(
   key: string,
   record: Uint8Array,
-): { session: Omit<SessionRecord, 'clientId'>; staged: StagedOrigin | undefined; isOver: boolean } {
+  clientId: ClientId,
+): { session: SessionRecord; staged: StagedOrigin | undefined; isOver: boolean } {
   const bytes = unseal(key, record, 'session', SESSION_BYTES)
   const flags = bytes.readUInt8(2)
   const session = {
+    clientId,
     token: { epoch: bytes.readDoubleBE(3), revision: bytes.readDoubleBE(11) },
     expiryIntervalSeconds: bytes.readUInt32BE(19),
     disconnectedAtMs: hasBit(flags, 0) ? bytes.readDoubleBE(23) : undefined,

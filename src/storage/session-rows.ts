@@ -1,7 +1,9 @@
 import type { ClientId } from '../../core/ids.ts'
 import { PositionSet } from '../../core/collections/position-set.ts'
+import { StringSlots } from '../../core/collections/string-slots.ts'
 import type { FilterSource, SubscriptionLayout } from '../../core/ports/storage/session-journal.ts'
 import type { StoreOperation } from '../../core/ports/storage/store.ts'
+import { listSize } from '../../core/subscription-list.ts'
 import { clientPrefix, queuedKey, receivedKey, sessionKey, willKey, type Slot } from './session-keys.ts'
 import { SubscriptionRows } from './subscription-rows.ts'
 
@@ -36,9 +38,13 @@ export class SessionRows {
   /** Frees the cached prefix. Returns the source of the subscriptions if `RowsByClient` can recreate this object from that alone. */
   compact(): FilterSource | undefined {
     this.#prefix = undefined
+    return this.isPlain ? this.subscriptions.source : undefined
+  }
+
+  /** True if the session is in the first slot and has no rows but its record and a subscription list. */
+  get isPlain(): boolean {
     const others = (this.positions?.size ?? 0) + (this.received?.size ?? 0) + (this.known?.size ?? 0)
-    const isPlain = this.subscriptions.isList && others === 0 && !this.hasWill && this.slot === ''
-    return isPlain ? this.subscriptions.source : undefined
+    return this.subscriptions.isList && others === 0 && !this.hasWill && this.slot === ''
   }
 
   /** Records a row at this queue position. Returns false if the position already has one. */
@@ -72,22 +78,46 @@ export class SessionRows {
 }
 
 /**
- * The rows of each session, except staged ones. For an offline session with nothing but a subscription list it may hold just the
- * `FilterSource`, until the next lookup.
+ * The rows of each session, except staged ones. For an offline session with nothing but a subscription list it may hold just that list or
+ * its `FilterSource`, until the next lookup.
  */
 export class RowsByClient {
   readonly #held = new Map<ClientId, SessionRows | FilterSource>()
+  /** The sessions of `addList` that have not been looked up since, with their position in `#lists`. */
+  readonly #untouched: StringSlots
+  #lists: string[] = []
+
+  /** For `secret`, see `StringSlots`. */
+  constructor(secret: number) {
+    this.#untouched = new StringSlots(secret)
+  }
 
   has(clientId: ClientId): boolean {
-    return this.#held.has(clientId)
+    return this.#held.has(clientId) || this.#untouched.find(clientId) !== -1
+  }
+
+  /** A faster `set` for a loaded session in the first slot whose only other row is this subscription list. */
+  addList(clientId: ClientId, list: string): void {
+    this.#untouched.add(clientId, this.#lists.push(list) - 1)
   }
 
   get(clientId: ClientId): SessionRows | undefined {
-    const held = this.#held.get(clientId)
+    const held = this.#held.get(clientId) ?? this.#takeList(clientId)
     if (held === undefined || held instanceof SessionRows) return held
-    const rows = new SessionRows(clientId, '', new SubscriptionRows(held, held.size, true))
+    const size = typeof held === 'string' ? listSize(held) : held.size
+    const rows = new SessionRows(clientId, '', new SubscriptionRows(held, size, true))
     this.#held.set(clientId, rows)
     return rows
+  }
+
+  #takeList(clientId: ClientId): string | undefined {
+    const at = this.#untouched.find(clientId)
+    if (at === -1) return undefined
+    const list = this.#lists[at]
+    this.#untouched.delete(at)
+    if (this.#untouched.size === 0) this.#lists = []
+    else this.#lists[at] = ''
+    return list
   }
 
   /** Like `get`, but undefined for a session that is held in compact form, which it leaves so. */
@@ -96,6 +126,7 @@ export class RowsByClient {
     return held instanceof SessionRows ? held : undefined
   }
 
+  /** Like `delete`, it must follow a `get` of the same session. */
   set(clientId: ClientId, rows: SessionRows): void {
     this.#held.set(clientId, rows)
   }
@@ -111,6 +142,10 @@ export class RowsByClient {
 
   /** A live view of the sessions for which `SubscriptionRows.isConvertible` holds. */
   *convertible(layout: SubscriptionLayout): Iterable<readonly [ClientId, SessionRows]> {
+    for (const clientId of layout === 'rows' ? this.#untouched.keys() : []) {
+      const rows = this.get(clientId)
+      if (rows?.subscriptions.isConvertible(layout) === true) yield [clientId, rows]
+    }
     for (const [clientId, held] of this.#held) {
       const isConvertible =
         held instanceof SessionRows ? held.subscriptions.isConvertible(layout) : layout === 'rows'

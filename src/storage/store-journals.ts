@@ -22,12 +22,22 @@ export interface StoreJournals {
   clearJournals(): Promise<void>
 }
 
-/** `disk` is the store that `store` wraps. Without it, the retained index has no checkpoint. */
-export function storeJournals(store: Store, logger: Logger, disk?: CheckpointDisk): StoreJournals {
+interface JournalOptions {
+  /** The store that `store` wraps. Without it, the retained index has no checkpoint. */
+  readonly disk?: CheckpointDisk
+  /** See `StoreSessionJournal`. Needed wherever clients choose the ids. */
+  readonly secret?: number
+}
+
+export function storeJournals(
+  store: Store,
+  logger: Logger,
+  { disk, secret }: JournalOptions = {},
+): StoreJournals {
   const writer = new JournalWriter(store)
   return {
     store,
-    journal: new StoreSessionJournal(writer),
+    journal: new StoreSessionJournal(writer, secret),
     retainedJournal: new StoreRetainedJournal(writer, disk && new RetainedCheckpoint(store, disk, logger)),
     outboxJournal: new StoreOutboxJournal(writer),
     seenJournal: new StoreSeenJournal(writer),

@@ -66,7 +66,7 @@ interface OrphanSet {
 export class StoreSessionJournal implements SessionJournal {
   readonly #writer: JournalWriter
   readonly #reads: BatchedReads
-  readonly #rows = new RowsByClient()
+  readonly #rows: RowsByClient
   readonly #staged = new Map<ClientId, SessionRows>()
   readonly #orphanSets = new Map<OrphanSetId, OrphanSet>()
   /** By client id, the key slots (see `Slot`) that hold orphaned shared-subscription messages. */
@@ -75,7 +75,9 @@ export class StoreSessionJournal implements SessionJournal {
   #layout: SubscriptionLayout = 'list'
   mayHaveLists = false
 
-  constructor(writer: JournalWriter) {
+  /** `secret`: 32 random bits, so that clients cannot choose ids whose hashes collide. */
+  constructor(writer: JournalWriter, secret = 0) {
+    this.#rows = new RowsByClient(secret)
     this.#writer = writer
     this.#reads = new BatchedReads(writer.reader)
   }
@@ -402,7 +404,9 @@ export class StoreSessionJournal implements SessionJournal {
     if (isOver) return { ...stored, orphanSet: this.#addOrphanSet(clientId, rows) }
     const place = stored.staged === undefined ? this.#rows : this.#staged
     if (place.has(clientId)) throw corrupt(sessionKey(rows.prefix), 'the session is stored twice')
-    place.set(clientId, rows)
+    if (rows.isPlain && stored.subscriptionList !== undefined)
+      this.#rows.addList(clientId, stored.subscriptionList)
+    else place.set(clientId, rows)
     return stored
   }
 

@@ -67,7 +67,7 @@ describe('importing a standalone node into a cluster', () => {
 
   async function storedSession(worker: WorkerStore, clientId: string) {
     const key = sessionKey(clientPrefix(clientId))
-    return decodeSession(key, (await worker.store.get(key))!)
+    return decodeSession(key, (await worker.store.get(key))!, clientId)
   }
 
   const recordOf = async (clientId: string) =>

@@ -188,7 +188,7 @@ describe('the in-process client behind node.publish() and node.subscribe()', () 
 
   it('has a client id that a network client cannot use', async () => {
     await collect('t')
-    const [clientId = ''] = harness.broker.sessions.sessions.keys()
+    const [clientId = ''] = harness.broker.sessions.held.loaded.keys()
     const client = await harness.connect(clientId)
     assert.equal(client.of('connack')[0]?.reasonCode, 0x85)
     assert.equal(harness.broker.sessions.sessions.get(clientId)?.isConnected, true)

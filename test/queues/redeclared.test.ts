@@ -48,8 +48,9 @@ describe('A queue that a new node declares again after the coordination store wa
       assert.deepEqual([counts['old']?.length, counts['new']?.length, counts['later']?.length], [12, 6, 12])
       const stored = stage.world.nodes.map(
         ({ broker }) =>
-          [...(broker?.mqtt.sessions.sessions.keys() ?? [])].filter(id => id.startsWith(queueClientId('q')))
-            .length,
+          [...(broker?.mqtt.sessions.held.loaded.keys() ?? [])].filter(id =>
+            id.startsWith(queueClientId('q')),
+          ).length,
       )
       assert.equal(
         stored.reduce((sum, count) => sum + count),

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { FilterSlots } from '../../routing/index/filter-slots.ts'
-import { HashSlots } from '../../routing/index/hash-slots.ts'
+import { HashSlots } from '../../core/collections/hash-slots.ts'
 import { TrieLocalIndex } from '../../routing/index/local-index.ts'
 import { shapeOf } from '../../core/filter-shape.ts'
 import { limits } from '../../core/limits.ts'

@@ -68,8 +68,8 @@ describe('session record codec', () => {
   it('round-trips sessions', () => {
     fc.assert(
       fc.property(text, sessions, (key, record) => {
-        assert.deepEqual(decodeSession(key, encodeSession(key, record)), {
-          session: record,
+        assert.deepEqual(decodeSession(key, encodeSession(key, record), 'c'), {
+          session: { clientId: 'c', ...record },
           staged: undefined,
           isOver: false,
         })
@@ -79,7 +79,7 @@ describe('session record codec', () => {
 
   it('round-trips the flag that marks a set of orphaned shared-subscription messages', () => {
     const record = encodeSession('key', session('c'), { isOver: true })
-    assert.equal(decodeSession('key', record).isOver, true)
+    assert.equal(decodeSession('key', record, 'c').isOver, true)
   })
 
   it('round-trips subscriptions', () => {
@@ -121,7 +121,7 @@ describe('session record codec', () => {
 
   it('detects every single-bit change in sample records of several kinds', () => {
     const records: readonly (readonly [Uint8Array, (key: string, record: Uint8Array) => unknown])[] = [
-      [encodeSession('key', session('c')), decodeSession],
+      [encodeSession('key', session('c')), (key, record) => decodeSession(key, record, 'c')],
       [
         encodeSubscription('key', subscription('a')),
         (key: string, record: Uint8Array) => decodeSubscription(key, 'a', record),
@@ -165,7 +165,10 @@ describe('session record codec', () => {
     record[0] = 9
     const end = record.length - 4
     record.writeUInt32BE(crc32(record.subarray(0, end), crc32('key')), end)
-    assert.throws(() => decodeSession('key', record), isCorrupt(/"key".*newer Grapevine \(record version 9/))
+    assert.throws(
+      () => decodeSession('key', record, 'c'),
+      isCorrupt(/"key".*newer Grapevine \(record version 9/),
+    )
   })
 
   it('refuses records with a valid checksum but invalid content', () => {

@@ -38,7 +38,7 @@ const steps = fc.oneof(
   { arbitrary: subscriptions, weight: 2 },
   fc.record({ remove: filters }),
   fc.record({ layout: fc.constantFrom('list', 'rows'), converts: fc.boolean() }),
-  fc.constantFrom('restart', 'share'),
+  fc.constantFrom('restart', 'restart with lists', 'share'),
 )
 
 describe('The stored subscriptions of a session', function () {
@@ -54,6 +54,8 @@ describe('The stored subscriptions of a session', function () {
       for (const step of sequence) {
         const before = store.appended
         if (step === 'restart') await loaded((journal = sessionJournal(store)))
+        else if (step === 'restart with lists')
+          await (journal = sessionJournal(store)).load(() => undefined, Infinity, true)
         else if (step === 'share') journal.shareFilters('c', (source = { ...source, size: expected.size }))
         else if ('layout' in step) {
           const conversion = journal.setLayout(step.layout)
@@ -125,6 +127,16 @@ describe('The stored subscriptions of a session', function () {
       assert.deepEqual(await keys(), [])
     })
     await fc.assert(property, { numRuns: 60 })
+  })
+
+  it('are converted if the session has not been looked up since a restart', async () => {
+    const { journal, store, keys } = open()
+    journal.putSubscription('c', subscription('a'))
+    await keys()
+    const restarted = sessionJournal(store)
+    await restarted.load(() => undefined, Infinity, true)
+    restarted.setLayout('rows').next()
+    assert.deepEqual(await keys(), ['0', '1/a'])
   })
 
   it('are converted while the session is staged', async () => {

@@ -60,7 +60,7 @@ export class ClientDirectory {
     return this.#registry.orphans.count
   }
 
-  /** Returns a live, resumable iterator over all sessions: new ones come last and removed ones are skipped. */
+  /** Returns a live, resumable iterator over all sessions; see `HeldSessions.values`. */
   held(): Iterator<HeldSession, unknown> {
     return this.#registry.sessions.values()
   }

@@ -203,7 +203,9 @@ export class SessionArrivals implements ArrivingSessions {
    * Call before any tail arrives.
    */
   outlived(incarnations: readonly Incarnation[]): void {
-    for (const session of this.#components.held.byId.values())
+    const { cold, loaded } = this.#components.held
+    cold.outlived = incarnations
+    for (const session of loaded.values())
       if (session.departure === undefined) session.outlived = incarnations
   }
 

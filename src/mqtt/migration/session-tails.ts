@@ -55,7 +55,7 @@ export class SessionTails implements ArrivingTails {
     this.#members = new Set(members)
     const back = members.filter(nodeId => !before.has(nodeId))
     if (back.length === 0) return
-    for (const session of this.#components.held.byId.values()) {
+    for (const session of this.#components.held.loaded.values()) {
       if (session.tails.length === 0) continue
       for (const nodeId of back) session.history.awaitPendingForwards(nodeId)
     }

@@ -100,7 +100,7 @@ export class OwnedQueues {
   }
 
   start(): void {
-    for (const clientId of this.#ports.sessions.sessions.keys()) {
+    for (const clientId of this.#ports.sessions.held.loaded.keys()) {
       const name = queueNameOf(clientId)
       if (name !== undefined) this.#known.add(name)
     }

@@ -7,6 +7,7 @@
  */
 import { pause } from '../../../core/backoff.ts'
 import type { ClientId } from '../../../core/ids.ts'
+import type { SessionRecord } from '../../../core/ports/storage/session-journal.ts'
 import type { ConnectionServices } from '../connection/connection-services.ts'
 import type { HeldSessions } from './held-sessions.ts'
 import type { Session } from './session.ts'
@@ -37,7 +38,7 @@ export class DeferredVerification {
   /** Each session is in at most one batch at a time, so that an old result cannot overwrite a newer one. */
   readonly #batches = new Map<Session, Batch>()
   #gathering: Batch | undefined
-  #deferred: Session[] = []
+  #deferred: ClientId[] = []
   #ports: VerificationPorts | undefined
   #isStopped = false
 
@@ -46,13 +47,19 @@ export class DeferredVerification {
     this.#held = held
   }
 
+  /** True if the verification of the next restored session can wait, provided that it has nothing but subscriptions. */
+  mayDefer(record: SessionRecord): boolean {
+    return this.#held.size >= SESSIONS_PER_STEP && this.#staysUnreported(record)
+  }
+
   /** Sets `mayBeStale` on the restored sessions whose verification can wait. The caller verifies all others. */
   defer(ports: VerificationPorts): void {
-    const nowMs = this.#services.timeline.now()
-    const candidates = [...this.#held.byId.values()].filter(session => this.#isHarmless(session, nowMs))
+    const loaded = [...this.#held.loaded.values()]
+    const candidates = loaded.filter(session => this.#isHarmless(session))
+    for (const session of candidates.slice(SESSIONS_PER_STEP)) session.mayBeStale = true
+    const unverified = loaded.filter(({ mayBeStale }) => mayBeStale).map(({ clientId }) => clientId)
+    this.#deferred = unverified.concat(this.#held.cold.clientIds())
     this.#ports = ports
-    this.#deferred = candidates.slice(SESSIONS_PER_STEP)
-    for (const session of this.#deferred) session.mayBeStale = true
   }
 
   /** Verifies a session with `mayBeStale` now, and discards it if it was superseded. Resolves with false if that is still unknown. */
@@ -66,7 +73,7 @@ export class DeferredVerification {
     return batch.isVerified
   }
 
-  /** Verifies all deferred sessions in the background, and keeps retrying while the coordination store is unavailable. */
+  /** Loads and verifies all deferred sessions in the background, and keeps retrying while the coordination store is unavailable. */
   async verifyAll(): Promise<void> {
     const { clock, logger } = this.#services
     const sessions = this.#deferred.length
@@ -74,7 +81,10 @@ export class DeferredVerification {
       await pause(clock, STEP_PAUSE_MS)
       await this.#ports?.backgroundTurn()
       if (this.#isStopped) return
-      const step = this.#deferred.slice(-SESSIONS_PER_STEP).filter(session => this.#isUndecided(session))
+      const step = this.#deferred
+        .slice(-SESSIONS_PER_STEP)
+        .flatMap(clientId => this.#held.get(clientId) ?? [])
+        .filter(({ mayBeStale }) => mayBeStale)
       const results = await Promise.all(new Set(step.map(session => this.verify(session))))
       if (!results.includes(false)) this.#deferred.splice(-SESSIONS_PER_STEP)
     }
@@ -87,11 +97,19 @@ export class DeferredVerification {
   }
 
   /** True if the session, were it stale, would publish and redistribute nothing while it waits for its verification. */
-  #isHarmless(session: Session, nowMs: number): boolean {
-    const { clientId, isPassive, will, disconnectedAtMs = nowMs, expiryIntervalSeconds } = session
-    if (!isPassive || will !== undefined || this.#services.presence?.hasCrashReport(clientId) === true)
-      return false
-    if (session.queuedCount > 0 && session.orphanedMessages().length > 0) return false
+  #isHarmless(session: Session): boolean {
+    if (!session.isPassive || session.will !== undefined || !this.#staysUnreported(session)) return false
+    return session.queuedCount === 0 || session.orphanedMessages().length === 0
+  }
+
+  /** True if neither a crash nor an early expiry has to be reported for the session. */
+  #staysUnreported(
+    session: Pick<SessionRecord, 'clientId' | 'disconnectedAtMs' | 'expiryIntervalSeconds'>,
+  ): boolean {
+    const { timeline, presence } = this.#services
+    const nowMs = timeline.now()
+    const { clientId, disconnectedAtMs = nowMs, expiryIntervalSeconds } = session
+    if (presence?.hasCrashReport(clientId) === true) return false
     return disconnectedAtMs + expiryIntervalSeconds * 1000 > nowMs + LIFETIME_MS_MIN
   }
 

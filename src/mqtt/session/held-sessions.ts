@@ -5,10 +5,12 @@
  */
 import type { ClientId, FencingToken } from '../../../core/ids.ts'
 import type { SessionEnded } from '../../../core/ports/operator/client-events.ts'
+import type { StoredSession } from '../../../core/ports/storage/session-journal.ts'
 import type { StoredWill, LeavingSession, SessionHolder } from '../../../core/ports/session-ownership.ts'
 import { tenantOfClientId } from '../../../core/tenant-names.ts'
 import type { PendingEstablishments } from '../connection/pending-establishments.ts'
 import type { MqttServices } from '../mqtt-services.ts'
+import { ColdSessions } from './cold-sessions.ts'
 import type { OrphanedMessages } from './orphaned-messages.ts'
 import type { Session } from './session.ts'
 import { SessionExpiry } from './session-expiry.ts'
@@ -19,18 +21,14 @@ import { TenantCounter } from '../tenants/tenant-counter.ts'
 /** How long after a session's expiry `endIfOverdue` ends it. `endExpired` normally ends it within a second. */
 const OVERDUE_MS = 2000
 
-type HeldServices = Pick<
-  MqttServices,
-  'ownership' | 'clock' | 'timeline' | 'events' | 'stats' | 'queues' | 'access'
->
-
 export class HeldSessions implements SessionHolder {
-  readonly #services: HeldServices
+  readonly #services: MqttServices
   readonly #wills: WillScheduler
   readonly #orphans: OrphanedMessages
   readonly #pending: PendingEstablishments
   readonly #byId = new Map<ClientId, Session>()
   readonly #expiry: SessionExpiry
+  readonly cold: ColdSessions
   #isServing = false
   #isStopped = false
   queueCount = 0
@@ -39,7 +37,7 @@ export class HeldSessions implements SessionHolder {
   tenantSessionsElsewhere: ReadonlyMap<string, number> = new Map()
 
   constructor(
-    services: HeldServices,
+    services: MqttServices,
     wills: WillScheduler,
     orphans: OrphanedMessages,
     pending: PendingEstablishments,
@@ -48,8 +46,13 @@ export class HeldSessions implements SessionHolder {
     this.#wills = wills
     this.#orphans = orphans
     this.#pending = pending
+    this.cold = new ColdSessions(services, session => {
+      this.#byId.set(session.clientId, session)
+      this.wentOffline(session)
+    })
     this.#expiry = new SessionExpiry(services, {
-      byId: this.#byId,
+      loaded: this.#byId,
+      candidates: beforeMs => (this.cold.earliestExpiryMs < beforeMs ? this.values() : this.#byId.values()),
       mayExpire: () => this.mayExpire,
       expire: session => {
         services.stats.sessionsExpired++
@@ -58,18 +61,42 @@ export class HeldSessions implements SessionHolder {
     })
   }
 
-  /** Live view of all sessions, by client id. */
-  get byId(): ReadonlyMap<ClientId, Session> {
+  /** Live view of the sessions that are not cold. A scan for state that no cold session has uses it instead of `values`. */
+  get loaded(): ReadonlyMap<ClientId, Session> {
     return this.#byId
+  }
+
+  get size(): number {
+    return this.#byId.size + this.cold.size
   }
 
   /** Number of sessions, without those that store a queue partition. */
   get clientCount(): number {
-    return this.#byId.size - this.queueCount
+    return this.size - this.queueCount
+  }
+
+  has(clientId: ClientId): boolean {
+    return this.#byId.has(clientId) || this.cold.has(clientId)
   }
 
   get(clientId: ClientId): Session | undefined {
-    return this.#byId.get(clientId)
+    return this.#byId.get(clientId) ?? this.cold.load(clientId)
+  }
+
+  /** Iterates over all sessions, and loads the cold ones last. It skips removed sessions, and may skip those that are added meanwhile. */
+  *values(): Generator<Session, undefined> {
+    yield* this.#byId.values()
+    for (const clientId of this.cold.clientIds()) {
+      const session = this.get(clientId)
+      if (session !== undefined) yield session
+    }
+  }
+
+  /** Adds a stored session as a cold one. Returns false if it must be loaded at once. */
+  putCold(stored: StoredSession): boolean {
+    if (!this.cold.add(stored)) return false
+    this.tenantSessions.add(tenantOfClientId(stored.session.clientId), 1)
+    return true
   }
 
   /** Adds the session. It replaces any other session with the same client id, which the caller must have removed from routing. */
@@ -147,7 +174,7 @@ export class HeldSessions implements SessionHolder {
   }
 
   surrender(clientId: ClientId, isWillDue = false): void {
-    const session = this.#byId.get(clientId)
+    const session = this.get(clientId)
     if (session === undefined || this.#services.queues?.disown(clientId) === true) return
     this.cancelConnect(clientId)
     if (!isWillDue) this.#wills.cancel(clientId)
@@ -174,7 +201,7 @@ export class HeldSessions implements SessionHolder {
    * Ownership is not released.
    */
   endIfOverdue(clientId: ClientId): void {
-    const session = this.#byId.get(clientId)
+    const session = this.get(clientId)
     if (session?.disconnectedAtMs === undefined || session.departure !== undefined) return
     const offlineMs = this.#services.timeline.now() - session.disconnectedAtMs
     // 0xFFFFFFFF, which means "never", needs no special case: it is 136 years.
@@ -190,21 +217,21 @@ export class HeldSessions implements SessionHolder {
   }
 
   renew(clientId: ClientId, token: FencingToken): void {
-    const session = this.#byId.get(clientId)
+    const session = this.get(clientId)
     if (session !== undefined && !session.isClaimed) session.token = token
   }
 
   expiryOf(clientId: ClientId): number | undefined {
-    return this.#byId.get(clientId)?.expiryIntervalSeconds
+    return this.get(clientId)?.expiryIntervalSeconds
   }
 
   userOf(clientId: ClientId): string | undefined {
-    const username = this.#byId.get(clientId)?.rights.username
+    const username = this.get(clientId)?.rights.username
     return username === undefined ? undefined : this.#services.access.policy.userTag?.(username)
   }
 
   willOf(clientId: ClientId): StoredWill | undefined {
-    const session = this.#byId.get(clientId)
+    const session = this.get(clientId)
     if (session?.will === undefined) return undefined
     const { will, rights, disconnectedAtMs, expiryIntervalSeconds } = session
     const delayMs = Math.min(will.delaySeconds, expiryIntervalSeconds) * 1000
@@ -214,7 +241,7 @@ export class HeldSessions implements SessionHolder {
   }
 
   willPublished(clientId: ClientId): void {
-    const session = this.#byId.get(clientId)
+    const session = this.get(clientId)
     if (session?.will === undefined) return
     this.#wills.cancel(clientId)
     session.client?.closeWithoutWill('its will was published while this node was considered dead')
@@ -246,16 +273,16 @@ export class HeldSessions implements SessionHolder {
 
   /** A live view: a session that is claimed or begins to migrate before the iteration reaches it is skipped. */
   unclaimed(): Iterable<Session> {
-    const byId = this.#byId
+    const values = (): Iterable<Session> => this.values()
     return {
       *[Symbol.iterator]() {
-        for (const session of byId.values()) if (isUnclaimed(session)) yield session
+        for (const session of values()) if (isUnclaimed(session)) yield session
       },
     }
   }
 
   isUnclaimed(clientId: ClientId): boolean {
-    const session = this.#byId.get(clientId)
+    const session = this.get(clientId)
     return session !== undefined && isUnclaimed(session)
   }
 

@@ -48,9 +48,9 @@ export class Reauthorization implements UserListener {
   /** Rechecks everything in one turn, so that a reload is atomic. Returns the number of clients disconnected. */
   all(): number {
     const { held, connections } = this.#components
-    for (const session of held.byId.values()) session.reauthorize()
+    for (const session of held.loaded.values()) session.reauthorize()
     this.#services.index.clearMatchCache()
-    for (const session of held.byId.values()) this.#components.redistributeDenied(session)
+    for (const session of held.loaded.values()) this.#components.redistributeDenied(session)
     return [...connections].filter(connection => !this.#recheck(connection)).length
   }
 
@@ -64,7 +64,7 @@ export class Reauthorization implements UserListener {
 
   *usernames(): Iterable<string> {
     const { held, connections } = this.#components
-    for (const { rights } of held.byId.values()) if (rights.username) yield rights.username
+    for (const { rights } of held.loaded.values()) if (rights.username) yield rights.username
     for (const { session, claimedUsername } of connections)
       if (session === undefined && claimedUsername) yield claimedUsername
   }
@@ -90,7 +90,7 @@ export class Reauthorization implements UserListener {
   async #scan({ isAll, changed, deleted }: PendingChanges): Promise<void> {
     const { held, connections } = this.#components
     const sessions: Session[] = []
-    await this.#inSlices(held.byId.values(), session => {
+    await this.#inSlices(held.values(), session => {
       if (!isAll && !changed.has(session.rights.username ?? '')) return
       session.reauthorize()
       sessions.push(session)

@@ -22,7 +22,9 @@ const SLICE_PAUSE_MS = 10
 const LEAVING_MS = 60 * 60_000
 
 interface ExpiringSessions {
-  readonly byId: ReadonlyMap<ClientId, Session>
+  readonly loaded: ReadonlyMap<ClientId, Session>
+  /** Returns at least the sessions that expire before this time. */
+  candidates(beforeMs: number): Iterator<Session, undefined>
   mayExpire(): boolean
   expire(session: Session): void
 }
@@ -53,7 +55,7 @@ export class SessionExpiry {
     if (this.#pass === undefined && nowMs >= this.#nextScanMs) {
       this.#nextScanMs = nowMs + SCAN_INTERVAL_MS
       this.#due.clear()
-      this.#pass = this.#sessions.byId.values()
+      this.#pass = this.#sessions.candidates(this.#nextScanMs)
     }
     this.#pass ??= this.#due.values()
     if (this.#checkSlice(this.#pass, nowMs)) {
@@ -79,7 +81,7 @@ export class SessionExpiry {
       const atMs = expiresAtMs(session)
       if (atMs > nowMs && atMs < this.#nextScanMs) this.#due.add(session)
       else this.#due.delete(session)
-      if (atMs > nowMs || this.#sessions.byId.get(session.clientId) !== session) continue
+      if (atMs > nowMs || this.#sessions.loaded.get(session.clientId) !== session) continue
       this.#sessions.expire(session)
       expired++
     }

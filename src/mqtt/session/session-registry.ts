@@ -97,7 +97,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   }
 
   get sessionCount(): number {
-    return this.held.byId.size
+    return this.held.size
   }
 
   /** Number of client sessions without a connection. Takes time in proportion to the connections. */
@@ -122,13 +122,13 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
    * still forward messages.
    */
   get haveMigrated(): boolean {
-    if (this.expectsSessions || this.orphans.count > 0) return false
-    return Array.from(this.held.byId.values()).every(({ departure }) => departure?.isGiven === true)
+    if (this.expectsSessions || this.orphans.count > 0 || this.held.cold.size > 0) return false
+    return Array.from(this.held.loaded.values()).every(({ departure }) => departure?.isGiven === true)
   }
 
   /** Live view of all sessions, by client id. */
-  get sessions(): ReadonlyMap<ClientId, Session> {
-    return this.held.byId
+  get sessions(): Pick<HeldSessions, 'size' | 'has' | 'get' | 'values'> {
+    return this.held
   }
 
   /** Live view of all open connections, established or not. */
@@ -156,7 +156,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   /** Starts processing waiting and future CONNECTs, unless `delayConnects` holds them. */
   serve(): void {
     this.held.serve()
-    for (const session of this.sessions.values()) this.#redistributeDenied(session)
+    for (const session of this.held.loaded.values()) this.#redistributeDenied(session)
     this.orphans.serve()
     void this.verification.verifyAll()
     this.#services.scheduler.wake()
@@ -197,6 +197,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
       this.arrivals.restore(stored, stored.staged)
       return
     }
+    if (this.verification.mayDefer(stored.session) && this.held.putCold(stored)) return
     const session = makeSession(stored.session.clientId, stored.session.token, false, this.#services)
     session.restore(stored)
     this.held.put(session)
@@ -208,7 +209,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
 
   /** Returns the stored sessions that this incarnation has not claimed, except those whose verification is deferred. */
   unclaimed(): readonly Session[] {
-    return [...this.held.byId.values()].filter(session => !session.isClaimed && !session.mayBeStale)
+    return [...this.held.loaded.values()].filter(session => !session.isClaimed && !session.mayBeStale)
   }
 
   /** Discards sessions that have ended or that another node now owns. Departing sessions are kept, as their tail is still to be sent. */
@@ -313,7 +314,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   setSuspended(isSuspended: boolean): void {
     this.#watch.setSuspended(isSuspended)
     if (isSuspended) return
-    for (const session of this.held.byId.values()) session.pump()
+    for (const session of this.held.loaded.values()) session.pump()
     this.orphans.wake()
     this.#services.scheduler.wake()
   }
@@ -330,7 +331,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
       connection.disconnect(reason.serverShuttingDown, 'the node is stopping')
     }
     this.#wills.stop()
-    this.#waits.stop(this.held.byId.values())
+    this.#waits.stop(this.held.loaded.values())
     this.orphans.stop()
   }
 

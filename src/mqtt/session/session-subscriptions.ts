@@ -169,6 +169,14 @@ export class SessionSubscriptions {
     this.#addedAtMs = Math.ceil(clock.now())
   }
 
+  /** Takes over the subscriptions that the index holds in `slot` for a cold session (see `ColdSessions`). */
+  restorePacked(slot: number, count: number, addedAtMs: number): void {
+    this.#services.index.setSubscriber(slot, this.#session)
+    this.#slot = slot
+    this.#packedCount = count
+    this.#addedAtMs = addedAtMs
+  }
+
   /** Adds or replaces a subscription. For a journaled session, the caller must await the commit before SUBACK. */
   add(wanted: Omit<SubscriptionRecord, 'fromPosition'>): LocalSubscription {
     const session = this.#session

@@ -480,7 +480,7 @@ export class BrokerQueues implements QueueControl {
 
 /** Returns the declarations that are stored with this node's queue sessions. They may be out of date. */
 function ownDeclarations({ sessions }: MqttBroker): readonly QueueDeclaration[] {
-  return [...sessions.sessions.values()].flatMap(session =>
+  return [...sessions.held.loaded.values()].flatMap(session =>
     session instanceof QueueSession && session.declaredAs !== undefined
       ? [session.declaredAs.part?.of ?? session.declaredAs]
       : [],

@@ -46,7 +46,7 @@ export class TenantPurge {
     if (!held.mayExpire) return []
     const withoutSessions = [...deleting].filter(tenant => held.tenantSessions.of(tenant) === 0)
     let left = withoutSessions.length < deleting.size ? SESSIONS_PER_ROUND : 0
-    for (const session of held.byId.values()) {
+    for (const session of held.values()) {
       if (left === 0) break
       if (session.disconnectedAtMs === undefined || session.departure !== undefined) continue
       if (!deleting.has(tenantOfClientId(session.clientId) ?? '')) continue

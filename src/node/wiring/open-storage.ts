@@ -48,5 +48,6 @@ export async function openStorage({ config, ports, closers }: Startup): Promise<
   })
   const store = new PacedStore(replicated === undefined ? disk : new LingeringStore(replicated, clock))
   closers.add(() => store.close())
-  return { room, disk, replicated, journals: storeJournals(store, logger, disk), boot }
+  const journals = storeJournals(store, logger, { disk, secret: ports.random.uint32() })
+  return { room, disk, replicated, journals, boot }
 }

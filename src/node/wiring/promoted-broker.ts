@@ -13,7 +13,7 @@ import { storeJournals } from '../../storage/store-journals.ts'
 import { BrokerNode } from '../broker-node.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import { continuedTimeline, drainPromotedReplica, noReplicaStores } from '../replication/promoted-replica.ts'
-import type { ResourceMonitor } from '../resource-monitor.ts'
+import { QUERIES_PER_CHECK, type ResourceMonitor } from '../resource-monitor.ts'
 import { Closers } from './closers.ts'
 import type { NodeHooks } from './node-hooks.ts'
 import { openMesh } from './open-mesh.ts'
@@ -135,7 +135,7 @@ async function openBroker(
   )
   closers.add(() => mesh.close())
   const { transport, gossip } = mesh
-  const journals = storeJournals(store, logger)
+  const journals = storeJournals(store, logger, { secret: ports.random.uint32() })
   const replication = new LocalStoreReplication(
     { clock, logger, shedding, store: replicated, transport, places: noReplicaStores },
     // Requiring a replica would stop the failover when the host is the only machine left.
@@ -167,12 +167,16 @@ async function openBroker(
 
 /** Reports the heap as exhausted early, so that loading aborts before the heap is full: a full node drops messages for offline clients. */
 function withHeadroom(monitor: ResourceMonitor): Capacity {
+  let queries = 0
   return {
     get isFull() {
       return monitor.isFull
     },
     get isExhausted() {
-      return !monitor.canLoadReplica()
+      return queries++ % QUERIES_PER_CHECK === 0 && !monitor.canLoadReplica()
+    },
+    get isHeapAmple() {
+      return monitor.isHeapAmple
     },
     get shortage() {
       return monitor.shortage

@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict'
+import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
+import { ClientRules } from '../../../src/auth/client-rules.ts'
+import { MemoryStore } from '../../../src/storage/memory-store.ts'
+import { session, subscription } from '../../contract/session-journal-contract.ts'
+import { sessionJournal } from '../../storage/harnesses.ts'
+import { MqttHarness } from '../support/mqtt-harness.ts'
+
+/** The number of sessions that a node loads before any stays cold. */
+const LOADED_AT_START = 1000
+const EXPIRY_SECONDS = 700
+
+describe('Cold sessions', () => {
+  let harness: MqttHarness
+  const held = () => harness.broker.sessions.held
+
+  beforeEach(async () => {
+    const clock = new VirtualClock()
+    const store = new MemoryStore({ clock })
+    const journal = sessionJournal(store)
+    const others = Array.from({ length: LOADED_AT_START }, (_, i) => `a-${i}`)
+    for (const name of [...others, 'guest', 'reader']) {
+      journal.putSession({ ...session(name), expiryIntervalSeconds: EXPIRY_SECONDS, username: name })
+      journal.putSubscription(name, subscription(`inbox/${name}`))
+    }
+    await clock.advance(1)
+    harness = new MqttHarness({}, store, false)
+  })
+
+  it('are routed under the ACL that is current when they are loaded', async () => {
+    await harness.restore()
+    const judge = ({ username }: { username?: string | undefined }) => username === 'reader' || undefined
+    harness.broker.setAccess({ rules: new ClientRules([{ judge, mayReadSome: () => true }]) })
+    assert.deepEqual(held().cold.clientIds(), ['guest', 'reader'])
+    assert.deepEqual(harness.local.match('inbox/guest'), [])
+    assert.equal(harness.local.match('inbox/reader')[0]?.subscriber, held().get('reader'))
+  })
+
+  it('expire on time even if they are never verified', async () => {
+    await harness.restore()
+    harness.broker.serve('0.0.0')
+    await harness.clock.advance((EXPIRY_SECONDS - 70) * 1000)
+    assert.equal(held().cold.size, 2)
+    await harness.clock.advance(72_000)
+    assert.deepEqual([held().size, harness.local.subscriptionCount], [0, 0])
+  })
+
+  it('are loaded before the node serves if the heap might not hold them', async () => {
+    Object.assign(harness.room, { isHeapAmple: false })
+    await harness.restore()
+    assert.deepEqual([held().cold.size, held().size], [0, LOADED_AT_START + 2])
+  })
+
+  it('fail the start with HEAP_TOO_SMALL if the heap does not hold them', async () => {
+    Object.assign(harness.room, { isHeapAmple: false })
+    Object.defineProperty(harness.room, 'isExhausted', { get: () => held().loaded.has('guest') })
+    await assert.rejects(harness.restore(), { code: 'HEAP_TOO_SMALL' })
+  })
+})
