@@ -165,13 +165,18 @@ export class BrokerNode implements NodeStatusSource {
     this.#phase = 'joining'
     await this.#timeline.resume(this.#ports.timelineMemory)
     if (whenPromoted === undefined) await this.#discardStaleData()
-    const delivered = await this.mqtt.restore(whenPromoted)
+    // Awaited later, so that the interest loads while the node waits for its promotion or for the coordination store.
+    let interestLoaded: Promise<void> | undefined
+    const afterPreload = async (): Promise<void> => {
+      interestLoaded = this.interest.load()
+      await whenPromoted?.()
+    }
+    const delivered = await this.mqtt.restore(whenPromoted && afterPreload)
     if (whenPromoted !== undefined) await this.#discardStaleData()
     this.mqtt.sessions.arrivals.outlived(await this.localRouter.restore())
     await this.forwarder.peers.restore()
     await this.interest.gone.restore()
-    // Awaited later, so that the interest loads while the node waits for the coordination store.
-    const interestLoaded = this.interest.load()
+    interestLoaded ??= this.interest.load()
     for (const id of delivered) this.localRouter.noteDelivered(id)
     const { standIn } = this.#options
     if (standIn !== undefined) this.coordinator.leadership.resign()
