@@ -88,6 +88,8 @@ export class RemoteInterest {
   #isDisposed = false
   /** True while the index may still use the routes that it kept while the peer was offline; see `inheritsRoutes`. */
   #hasInherited = true
+  /** True until the first pull if the index has the Bloom filter of the peer's previous incarnation. */
+  #hasPreviousFilter: boolean
   /** Repairs caused by a checksum mismatch since a digest last agreed. */
   #ineffectiveRepairs = 0
   #digestsToSkip = 0
@@ -101,6 +103,7 @@ export class RemoteInterest {
     this.peer = peer
     this.#components = components
     this.#node = components.index.node(peer.nodeId)
+    this.#hasPreviousFilter = inheritsRoutes
     if (!inheritsRoutes) this.#discardInherited()
   }
 
@@ -192,6 +195,8 @@ export class RemoteInterest {
     const isAhead = digest.sequence < this.#appliedAtDigest
     this.#appliedAtDigest = this.#sequence
     this.#countDigest(digest, due, isAhead)
+    // A restarted or promoted node has mostly the same filters as before, so the first pull need only fetch the segments that differ.
+    if (this.#hasPreviousFilter && this.#hasSizeOf(digest)) this.#generation = digest.generation
     if (this.#digestsToSkip > 0) this.#digestsToSkip--
     else if (!this.#isKnown) this.#pull()
     else if (isAhead) this.#repair('the applied sequence is ahead of its digest')
@@ -234,8 +239,7 @@ export class RemoteInterest {
     if (repair.incarnation !== this.peer.incarnation) return 'a repair of another incarnation'
     if (repair.patternCount > limits.interestPatternsMax) return 'more patterns than the per-node limit'
     const isSameFilter = repair.generation === this.#generation
-    if (isSameFilter && this.#node.checksums.length !== 2 ** (repair.bits - SEGMENT_BITS))
-      return 'a Bloom filter of the wrong size'
+    if (isSameFilter && !this.#hasSizeOf(repair)) return 'a Bloom filter of the wrong size'
     this.#pullProgressMs = this.#components.clock.now()
     this.#incoming = { announced: repair, segments: 0, lastSegment: -1 }
     if (!isSameFilter) {
@@ -385,6 +389,7 @@ export class RemoteInterest {
   #pull(): void {
     const nowMs = this.#components.clock.now()
     if (this.#pullProgressMs !== undefined && nowMs - this.#pullProgressMs < PULL_TIMEOUT_MS) return
+    this.#hasPreviousFilter = false
     this.#incoming = undefined // segments already written stay, so this pull resumes the repair
     const isSent = this.#components.sendPull({
       generation: this.#generation,
@@ -412,6 +417,10 @@ export class RemoteInterest {
     this.#isKnown = known
     this.#node.setKnown(known)
     this.#components.onKnownChanged()
+  }
+
+  #hasSizeOf({ bits }: InterestSummary): boolean {
+    return this.#node.checksums.length === 2 ** (bits - SEGMENT_BITS)
   }
 
   #agreesWith(summary: InterestSummary): boolean {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import type { ClientProfile } from '../../sim/clients/client-profile.ts'
 import { History, payloadOf } from '../../sim/clients/history.ts'
 import { SimClient } from '../../sim/clients/sim-client.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
@@ -17,14 +18,21 @@ describe('The subscription interest of an offline node, as other nodes remember 
   let history: History
   let nodes: readonly [SimNode, SimNode, SimNode, SimNode]
 
-  const client = (clientId: string, home: SimNode): SimClient => {
+  const client = (clientId: string, home: SimNode, profile: Partial<ClientProfile> = {}): SimClient => {
     const { clock, trace } = world
     return new SimClient(
       {
         ...{ clock, trace, history, nodeIds: [home.nodeId] },
         dial: (nodeId, listener) => world.node(nodeId).dial(listener),
       },
-      { clientId, version: 5, cleanStart: false, expirySeconds: 3600, willDelaySeconds: undefined },
+      {
+        clientId,
+        version: 5,
+        cleanStart: false,
+        expirySeconds: 3600,
+        willDelaySeconds: undefined,
+        ...profile,
+      },
       new SeededRandom(1),
     )
   }
@@ -221,6 +229,29 @@ describe('The subscription interest of an offline node, as other nodes remember 
     world.conditions.unblock(hostId, peer.nodeId)
     await until(() => at(peer).coordinator.knownNodes.retired.has(dead.nodeId))
     await until(() => !at(peer).remoteIndex.nodes.has(dead.nodeId))
+  })
+
+  it('is reused when the node returns, so that only the Bloom filter segments that differ are fetched', async () => {
+    const [home, peer] = nodes
+    const device = await subscriber(home, 'wanted/exact', 'wanted/+/wild')
+    const topics = ['wanted/exact', 'wanted/1/wild', 'clean', 'else']
+    const routed = (): string[] => topics.filter(topic => at(peer).remoteIndex.match(topic).length > 0)
+    const segmentsFetchedByRestart = async (): Promise<number> => {
+      const before = at(peer).interest.stats.segmentsReceived
+      kill(home)
+      await restart(home)
+      return at(peer).interest.stats.segmentsReceived - before
+    }
+    assert.deepEqual([await segmentsFetchedByRestart(), routed()], [0, topics.slice(0, 2)])
+    assert.ok(device.isConnected)
+
+    const clean = client('clean', home, { cleanStart: true, expirySeconds: 0 })
+    clean.connect()
+    await world.clock.advance(200)
+    await subscribe(clean, 'clean')
+    assert.deepEqual(routed(), topics.slice(0, 3))
+    clean.dropConnection(false)
+    assert.deepEqual([await segmentsFetchedByRestart(), routed()], [1, topics.slice(0, 2)])
   })
 
   it('is discarded by a node that missed a later incarnation in which subscriptions changed', async () => {
