@@ -74,6 +74,10 @@ export class BrokerProcess {
     return this.#child.exitCode === null && this.#child.signalCode === null
   }
 
+  get pid(): number {
+    return this.#child.pid!
+  }
+
   /** The process's most recent output. */
   get output(): string {
     return this.#output.join('\n')

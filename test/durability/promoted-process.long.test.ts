@@ -69,41 +69,50 @@ describe('The process of a promoted replica', function () {
     await assertFailoverCompletes()
   })
 
-  for (const isStale of [false, true])
-    it(
-      isStale
-        ? 'discards preloaded sessions if the node has returned meanwhile'
-        : 'loads the sessions while the lease runs out',
-      async () => {
-        const lease = { leaseTtlMs: 20_000, standInAfterMs: 20_000 }
-        await Promise.all([boot('a', lease), boot('b', lease)])
-        const host = brokers.get('b')!
-        const clones = () =>
-          readdir(join(dataDir('b'), 'copies/.preload'), { recursive: true }).catch(() => [])
-        const storeSession = async (clientId: string): Promise<void> => {
-          const client = connect('a', { clientId, clean: true })
-          await connected(client)
-          await client.endAsync()
-          // The host suspects only a node that has published where its replica is.
-          await until(async () =>
-            /"at":"b"/.test(await (await fetch(`${host.adminUrl}/cluster/status`)).text()),
-          )
-          await until(async () => (await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) === 1)
-        }
-        if (isStale) {
-          await storeSession('earlier')
-          await brokers.get('a')?.kill()
-          await until(async () => (await clones()).some(file => file.endsWith('LOCK')))
-          await boot('a', lease)
-        }
-        await storeSession('sensor-0')
-        await loseNode('a')
-        await assertFailoverCompletes()
-        assert.match(host.output, /"failover.preloading"/)
-        assert.equal(host.output.includes('"failover.preload-skipped"'), isStale, host.output)
-        await until(async () => (await clones()).length === 0)
-      },
-    )
+  for (const [earlier, title] of [
+    ['nothing', 'loads the sessions while the lease runs out'],
+    ['pause', 'loads the sessions while the lease runs out, also if it was started by an earlier pause'],
+    ['crash', 'discards preloaded sessions if the node has returned meanwhile'],
+  ] as const)
+    it(title, async () => {
+      const isStale = earlier === 'crash'
+      const lease = { leaseTtlMs: 20_000, standInAfterMs: 20_000 }
+      await Promise.all([boot('a', lease), boot('b', lease)])
+      const host = brokers.get('b')!
+      const clones = () => readdir(join(dataDir('b'), 'copies/.preload'), { recursive: true }).catch(() => [])
+      const storeSession = async (clientId: string): Promise<void> => {
+        const client = connect('a', { clientId, clean: true })
+        await connected(client)
+        await client.endAsync()
+        // The host suspects only a node that has published where its replica is.
+        await until(async () =>
+          /"at":"b"/.test(await (await fetch(`${host.adminUrl}/cluster/status`)).text()),
+        )
+        await until(async () => (await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) === 1)
+      }
+      if (isStale) {
+        await storeSession('earlier')
+        await brokers.get('a')?.kill()
+        await until(async () => (await clones()).some(file => file.endsWith('LOCK')))
+        await boot('a', lease)
+      }
+      await storeSession('sensor-0')
+      if (earlier === 'pause') {
+        const children = `/proc/${host.pid}/task/${host.pid}/children`
+        process.kill(brokers.get('a')!.pid, 'SIGSTOP')
+        await until(async () => (await readFile(children, 'utf8')) !== '')
+        // Lets the child find that the node still accepts connections.
+        await pause(3000)
+        process.kill(brokers.get('a')!.pid, 'SIGCONT')
+        await storeSession('later')
+        await pause(1500)
+      }
+      await loseNode('a')
+      await assertFailoverCompletes()
+      assert.match(host.output, /"failover.preloading"/)
+      assert.equal(host.output.includes('"failover.preload-skipped"'), isStale, host.output)
+      await until(async () => (await clones()).length === 0)
+    })
 
   it('serves its sessions through every member when the nodes set mesh.announce', async () => {
     const ports = await freePorts(3)

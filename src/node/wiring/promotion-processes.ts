@@ -15,7 +15,7 @@ import type { HostSettings, Promotion } from './promoted-broker.ts'
 import { deleteClones } from './replica-preload.ts'
 
 export interface PromoteMessage extends HostSettings {
-  /** `suspect` may precede `promote`, and names a replica that is likely to be promoted. */
+  /** `suspect` may precede `promote`, and names a replica that is likely to be promoted. It is sent once per outage. */
   readonly type: 'suspect' | 'promote'
   readonly replica: HostedReplica
   /** The wall clock time at which the host's `Clock.now` was 0. */
@@ -46,6 +46,8 @@ export class PromotionProcesses {
   readonly #logger: Logger
   #spare: PromotionProcess | undefined
   #spareTimeout: Timer | undefined
+  /** The replica that the spare was last told about. */
+  #suspected: HostedReplica | undefined
 
   /** `command`: the Node.js executable, followed by the arguments that make it run `servePromotion`. */
   constructor(
@@ -62,7 +64,11 @@ export class PromotionProcesses {
   /** Starts a child for a failover that may begin soon, because loading the modules and sessions takes seconds. */
   prepare(replica: HostedReplica): void {
     this.#spareTimeout?.cancel()
-    this.#spare ??= this.#startSpare(replica)
+    const last = this.#spare && this.#suspected
+    this.#spare ??= this.#startSpare()
+    if (last?.nodeId !== replica.nodeId || last.heardMs !== replica.heardMs)
+      this.#spare.send(this.#message('suspect', replica))
+    this.#suspected = replica
     this.#spareTimeout = this.#clock.schedule(SPARE_MS, () => this.dismissSpare())
   }
 
@@ -81,11 +87,10 @@ export class PromotionProcesses {
     return child
   }
 
-  #startSpare(replica: HostedReplica): PromotionProcess {
+  #startSpare(): PromotionProcess {
     const child = new PromotionProcess(this.#command, this.#clock)
     const cleanUp = (): Promise<void> => deleteClones(this.#host.config, child.pid ?? 0)
     void child.ended.then(cleanUp, cleanUp)
-    child.send(this.#message('suspect', replica))
     return child
   }
 

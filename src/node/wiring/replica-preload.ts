@@ -46,6 +46,8 @@ export class ReplicaPreload {
   async open(config: NodeConfig, nodeId: NodeId, clock: Clock, closers: Closers): Promise<PromotionStore> {
     const { dataDir } = config.node
     const cloneDir = join(dataDir, CLONES_DIR, String(this.#pid))
+    // An earlier attempt may have left hard links, through which the new clone could overwrite a replica's files.
+    await rm(cloneDir, { recursive: true, force: true })
     const disk = await PreloadStore.open(join(dataDir, REPLICAS_DIR, nodeId), cloneDir, clock)
     let isClosed = false
     let opening: Promise<Store> | undefined

@@ -34,6 +34,8 @@ interface HostChannel {
   send(message: FromPromotionProcess): Promise<void>
   readonly childPid: number
   readonly promotion: Promise<PromoteMessage>
+  /** Resolves with the next `suspect` message that no earlier call has returned. */
+  nextSuspicion(): Promise<PromoteMessage>
   readonly stopRequest: Promise<unknown>
 }
 
@@ -56,40 +58,44 @@ export async function servePromotion(
   await host.send(result)
 }
 
-/** Preloads a suspected node's replica if possible. Otherwise, or if that turns out stale, loads the replica after its promotion. */
+/**
+ * Preloads a suspected node's replica if possible, and otherwise tries again at the next suspicion, as when a node fails soon after a
+ * restart. Without a preload, or if it turns out stale, loads the replica after its promotion.
+ */
 async function promote(first: PromoteMessage, logger: Logger, host: HostChannel): Promise<Incarnation> {
   const attempt = (order: PromoteMessage, preload?: ReplicaPreload): Promise<Incarnation> => {
     const closers = new Closers(logger)
     return run(order, logger, host, closers, preload).finally(() => closers.closeAll())
   }
-  if (await Promise.race([host.promotion.then(() => false), mayPreload(first)])) {
+  const stopped = host.stopRequest.then(() => undefined)
+  const nextOrder = async (): Promise<PromoteMessage> => {
+    const order = await Promise.race([stopped, host.promotion, host.nextSuspicion()])
+    if (order === undefined) throw new Error('the replica host is stopping')
+    return order
+  }
+  for (let order = first; ; order = await nextOrder()) {
+    if (order.type === 'promote') return attempt(order)
+    if (!(await Promise.race([host.promotion.then(() => false), mayPreload(order)]))) continue
     const preload = new ReplicaPreload(
       host.promotion.then(({ replica }) => replica),
       host.childPid,
     )
     try {
-      return await attempt(first, preload)
+      return await attempt(order, preload)
     } catch (error) {
       if (preload.isUsed) throw error
       logger.info('not using preloaded sessions; a failover loads them after the promotion', {
         event: 'failover.preload-skipped',
-        standsInFor: first.replica.nodeId,
+        standsInFor: order.replica.nodeId,
         reason: errorMessage(error),
       })
     }
   }
-  const order = await Promise.race([host.stopRequest.then(() => undefined), host.promotion])
-  if (order === undefined) throw new Error('the replica host is stopping')
-  return attempt(order)
 }
 
 /** With two replicas, the promoted one must open its change log before its first write, which a clone cannot do. */
-async function mayPreload({
-  type,
-  config,
-  replica: { line, addresses = [] },
-}: PromoteMessage): Promise<boolean> {
-  if (type !== 'suspect' || line === undefined || config.sessions.replicationFactor > 2) return false
+async function mayPreload({ config, replica: { line, addresses = [] } }: PromoteMessage): Promise<boolean> {
+  if (line === undefined || config.sessions.replicationFactor > 2) return false
   return !(await isListening(addresses, []))
 }
 
