@@ -3,6 +3,7 @@ import { TopicHasher } from '../../core/interest-hash.ts'
 
 /** Every lookup costs one probe per prefix depth in use. */
 const DEPTHS_MAX = 3
+const SLASH = 0x2f
 
 /**
  * Finds the slot of `PackedSubscriptions` that holds a filter. A filter belongs to at most one slot.
@@ -18,6 +19,10 @@ export class FilterSlots {
   /** The number of entries in `#byPrefix` by their depth, which is the number of levels in the prefix. */
   readonly #depths = new Map<number, number>()
   #size = 0
+  /** The last prefix that `#examine` was given, with its depth and hash. `add` usually follows `hasAny` for the same one. */
+  #prefix: string | undefined
+  #prefixDepth = 0
+  #prefixHash = 0
 
   /** `secret` keeps clients from choosing filters whose hashes collide. `holds` confirms a candidate, since no key is stored here. */
   constructor(secret: number, holds: (slot: number, filter: string) => boolean) {
@@ -43,9 +48,10 @@ export class FilterSlots {
 
   /** True if a slot holds one of the filters `prefix` + suffix. */
   hasAny(prefix: string, suffixes: readonly string[]): boolean {
+    this.#examine(prefix)
     const hasCandidate =
-      (this.#depths.get(depthOf(prefix)) ?? 0) < this.#byPrefix.size ||
-      this.#byPrefix.has(this.#prefixHash(prefix)) ||
+      (this.#depths.get(this.#prefixDepth) ?? 0) < this.#byPrefix.size ||
+      this.#byPrefix.has(this.#prefixHash) ||
       (this.#byFilter.size > 0 &&
         suffixes.some(suffix => this.#byFilter.has(this.#filterHash(prefix, suffix))))
     return hasCandidate && suffixes.some(suffix => this.find(prefix + suffix) !== -1)
@@ -54,9 +60,10 @@ export class FilterSlots {
   /** Adds all filters of a slot, each `prefix` + suffix. No slot may hold any of them yet. */
   add(slot: number, prefix: string, suffixes: readonly string[]): void {
     this.#size += suffixes.length
-    const depth = suffixes.length > 1 ? depthOf(prefix) : 0
+    this.#examine(prefix)
+    const depth = suffixes.length > 1 ? this.#prefixDepth : 0
     if (depth > 0 && (this.#depths.has(depth) || this.#depths.size < DEPTHS_MAX)) {
-      const hash = this.#prefixHash(prefix)
+      const hash = this.#prefixHash
       if (!this.#byPrefix.has(hash)) {
         this.#byPrefix.add(hash, slot)
         this.#depths.set(depth, (this.#depths.get(depth) ?? 0) + 1)
@@ -69,8 +76,9 @@ export class FilterSlots {
   /** Undoes the `add` that had these arguments. */
   delete(slot: number, prefix: string, suffixes: readonly string[]): void {
     this.#size -= suffixes.length
-    if (this.#byPrefix.delete(this.#prefixHash(prefix), slot)) {
-      const depth = depthOf(prefix)
+    this.#examine(prefix)
+    if (this.#byPrefix.delete(this.#prefixHash, slot)) {
+      const depth = this.#prefixDepth
       const left = (this.#depths.get(depth) as number) - 1
       if (left > 0) this.#depths.set(depth, left)
       else this.#depths.delete(depth)
@@ -81,9 +89,19 @@ export class FilterSlots {
         throw new Error(`slot ${slot} is not stored under one of its filters`)
   }
 
-  /** Hashes the complete levels of a prefix, which may end within a level. */
-  #prefixHash(prefix: string): number {
-    return this.#hash(prefix, prefix.lastIndexOf('/') + 1)
+  /** Counts and hashes the complete levels of a prefix, which may end within a level. */
+  #examine(prefix: string): void {
+    if (prefix === this.#prefix) return
+    let depth = 0
+    let end = 0
+    for (let at = 0; at < prefix.length; at++) {
+      if (prefix.charCodeAt(at) !== SLASH) continue
+      depth++
+      end = at + 1
+    }
+    this.#prefix = prefix
+    this.#prefixDepth = depth
+    this.#prefixHash = this.#hash(prefix, end)
   }
 
   #filterHash(prefix: string, suffix: string): number {
@@ -95,12 +113,6 @@ export class FilterSlots {
     this.#hasher.hash(text, end)
     return this.#hasher.high
   }
-}
-
-function depthOf(prefix: string): number {
-  let depth = 0
-  for (let at = 0; at < prefix.length; at++) if (prefix[at] === '/') depth++
-  return depth
 }
 
 /** Returns the index after the slash that ends the first `depth` levels, or 0 if the filter has fewer slashes. */

@@ -15,8 +15,14 @@ import { Session } from './session.ts'
 
 /** The fields of a record that every session has. They are stored as numbers; a record with further fields is kept as it is. */
 const BASIC_FIELDS = 4
-/** Offsets of a session's numbers. `DISCONNECTED_AT` is NaN if the client was connected. */
-const [EPOCH, REVISION, EXPIRY, DISCONNECTED_AT, SUBSCRIPTIONS, STRIDE] = [0, 1, 2, 3, 4, 5]
+/** A session's numbers begin at `slot * STRIDE`, and have these offsets. */
+const STRIDE = 5
+const EPOCH = 0
+const REVISION = 1
+const EXPIRY = 2
+/** NaN if the client was connected. */
+const DISCONNECTED_AT = 3
+const SUBSCRIPTIONS = 4
 
 export class ColdSessions {
   readonly #services: MqttServices
@@ -27,7 +33,7 @@ export class ColdSessions {
   #records: (SessionRecord | undefined)[] = []
   readonly #loadSlot = (slot: number): Session => this.#load(slot)
   /** See `SessionSubscriptions.addedAtMs`. */
-  #addedAtMs = -1
+  readonly #addedAtMs: number
   /** The disconnect time of the clients that were connected when the previous incarnation ended. */
   disconnectedAtMs: number | undefined
   /** See `Session.outlived`. */
@@ -38,6 +44,7 @@ export class ColdSessions {
   constructor(services: MqttServices, onLoaded: (session: Session) => void) {
     this.#services = services
     this.#onLoaded = onLoaded
+    this.#addedAtMs = Math.ceil(services.clock.now())
   }
 
   get size(): number {
@@ -93,7 +100,6 @@ export class ColdSessions {
     numbers[at + DISCONNECTED_AT] = record.disconnectedAtMs ?? NaN
     numbers[at + SUBSCRIPTIONS] = subscriptionCount
     this.#records[slot] = Object.keys(record).length > BASIC_FIELDS ? record : undefined
-    this.#addedAtMs = Math.ceil(this.#services.clock.now())
   }
 
   #load(slot: number): Session {

@@ -40,6 +40,8 @@ export class DeferredVerification {
   #gathering: Batch | undefined
   #deferred: ClientId[] = []
   #ports: VerificationPorts | undefined
+  /** Read once, since reading the clock for every stored session delays the start. */
+  #restoredAtMs: number | undefined
   #isStopped = false
 
   constructor(services: VerificationServices, held: HeldSessions) {
@@ -107,7 +109,7 @@ export class DeferredVerification {
     session: Pick<SessionRecord, 'clientId' | 'disconnectedAtMs' | 'expiryIntervalSeconds'>,
   ): boolean {
     const { timeline, presence } = this.#services
-    const nowMs = timeline.now()
+    const nowMs = (this.#restoredAtMs ??= timeline.now())
     const { clientId, disconnectedAtMs = nowMs, expiryIntervalSeconds } = session
     if (presence?.hasCrashReport(clientId) === true) return false
     return disconnectedAtMs + expiryIntervalSeconds * 1000 > nowMs + LIFETIME_MS_MIN
