@@ -28,7 +28,7 @@ describe('BrokerQueues', () => {
     await clock.advance(100)
 
     const declared = ['queue-0', 'extra'].map(name => ({ ...options, name }))
-    queues.start({ sessions: { sessions: new Map() } } as never, {} as never, declared)
+    queues.start({ sessions: { held: { loaded: new Map() } } } as never, {} as never, declared)
     await clock.advance(100)
     assert.equal(queues.declared().length, limits.queuesMax)
     assert.deepEqual(errors, [{ event: 'queue.limit-reached', queue: 'extra' }])
