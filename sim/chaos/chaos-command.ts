@@ -106,10 +106,10 @@ async function runSeed(
   run: (options: ChaosOptions) => Promise<ChaosResult>,
 ): Promise<SeedRun> {
   const { nodes, minutes, isRoaming, isOperated, copies, copiesMin } = plan
-  const { hasQueues, hasConnectors, hasRetained, hasPowerCuts, keptFaults } = plan
+  const { hasQueues, hasConnectors, hasRetained, hasDevices, hasPowerCuts, keptFaults } = plan
   const options = {
     ...{ seed, nodes, minutes, isRoaming, isOperated, copies, copiesMin },
-    ...{ hasQueues, hasConnectors, hasRetained, hasPowerCuts, keptFaults },
+    ...{ hasQueues, hasConnectors, hasRetained, hasDevices, hasPowerCuts, keptFaults },
   }
   const result = await run(options)
   if (result.violations.length === 0) return { result, failure: undefined }
@@ -178,6 +178,7 @@ function failureOf(
     ...(plan.hasQueues === true ? ['--queues'] : []),
     ...(plan.hasConnectors === true ? ['--connectors'] : []),
     ...(plan.hasRetained === true ? ['--retained'] : []),
+    ...(plan.hasDevices === true ? ['--devices'] : []),
     ...(plan.hasPowerCuts === true ? ['--power-cuts'] : []),
     ...(kept === undefined ? [] : [`--faults ${kept.join(',') || 'none'}`]),
   ]

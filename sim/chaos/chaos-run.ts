@@ -39,6 +39,8 @@ export interface ChaosOptions {
   readonly hasConnectors?: boolean | undefined
   /** Adds long-lived retained messages, short-lived tombstones, and faults that outlast them. */
   readonly hasRetained?: boolean | undefined
+  /** Adds devices that are mostly offline, and makes starting nodes defer the verification of nearly all idle sessions. */
+  readonly hasDevices?: boolean | undefined
   /** Adds power cuts, which lose a machine's latest writes. Needs replication. */
   readonly hasPowerCuts?: boolean | undefined
   /** Indices of the seed's faults to inject; undefined means all. */
@@ -95,6 +97,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
   const history = new History()
   const ownerships = watchOwnerships(world)
   const workload = new Workload(world, history, options.isRoaming)
+  if (options.hasDevices === true) workload.addDevices()
   const work = world.queues.length > 0 ? watchQueues(world) : undefined
   const queueWork =
     work && options.hasQueues === true ? new QueueWorkload(world, work.history, options.isRoaming) : undefined
@@ -214,12 +217,14 @@ function makeWorld({
   hasQueues = false,
   hasConnectors = false,
   hasRetained = false,
+  hasDevices = false,
 }: ChaosOptions): World {
   return new World({
     seed,
     nodes,
     queues: [...(hasQueues ? simulatedQueues : []), ...(hasConnectors ? simulatedConnectors : [])],
     retained: hasRetained ? retainedSettings(seed) : {},
+    verificationStep: hasDevices ? 1 : undefined,
     latency: latencies[seed % latencies.length] as LatencyProfile,
     gossip: { lost: seed % 4 === 0 ? 0.3 : 0.02, doubled: 0.05, delayMs: 10 },
     isDetailed,

@@ -22,6 +22,9 @@ const BRIEF_EXPIRY_SECONDS = 3
 const BRIEF_ONE_IN = 3
 /** A session expiry interval longer than any run. */
 const LONG_SECONDS = 40 * 86_400
+const DEVICES = 36
+const DEVICE_AWAKE_MS_MAX = 5000
+const DEVICE_ASLEEP_MS_MAX = 20_000
 
 interface Publisher {
   readonly client: SimClient
@@ -48,6 +51,7 @@ export class Workload {
   /** Clients that repeatedly disconnect and reconnect at random times, independently of faults. */
   readonly #reconnecting: SimClient[] = []
   readonly #readers: SimClient[] = []
+  readonly #devices: SimClient[] = []
   /** Shared-subscription members whose sessions end repeatedly. */
   readonly #brief: BriefMember[] = []
   /** Decides whether the `#brief` group exists and when its members leave and return, without using up draws of `#random`. */
@@ -76,6 +80,27 @@ export class Workload {
     return this.#publishers.map(({ client }) => client)
   }
 
+  /**
+   * Adds devices with filters of their own, and a publisher of rare commands to them, so that many sessions are cold after a start
+   * (PROTOCOL 7.2). Some also have a common filter or use Clean Start. Call before `start`.
+   */
+  addDevices(): void {
+    for (let i = 0; i < DEVICES; i++) {
+      const device = this.#client(`device-${i}`, { cleanStart: i % 9 === 0 })
+      device.subscribe({ filter: `d/${i}/command`, qos: 1, barrier: 'all' })
+      device.subscribe({ filter: `d/${i}/update/#`, qos: 2, barrier: 'all' })
+      if (i % 4 === 0) device.subscribe({ filter: 'd/all', qos: 1, barrier: 'all' })
+      this.#devices.push(device)
+    }
+    const topic = (): string => {
+      const lot = this.#random.fraction()
+      if (lot < 0.02) return 'd/all'
+      return `d/${this.#random.uint32() % DEVICES}/${lot < 0.5 ? 'command' : 'update/firmware'}`
+    }
+    const client = this.#client('commander', {})
+    this.#publishers.push({ client, qos: 2, intervalMs: 400, topic, isRetainer: false })
+  }
+
   start(): void {
     const { clock } = this.#world
     for (const client of this.clients) clock.schedule(this.#random.fraction() * 3000, () => client.connect())
@@ -83,6 +108,7 @@ export class Workload {
     for (const client of this.#reconnecting) this.#scheduleDisconnect(client)
     for (const client of this.#readers) this.#stallNext(client)
     for (const brief of this.#brief) this.#leaveNext(brief)
+    for (const device of this.#devices) this.#sleepNext(device)
     clock.schedule(LEAVE_AFTER_MIN_MS + this.#random.fraction() * LEAVE_AFTER_JITTER_MS, () =>
       this.#permanentlyLeaving?.dropConnection(false),
     )
@@ -139,6 +165,19 @@ export class Workload {
         this.#world.clock.schedule(awayMs, () => client.connect())
       }
       this.#scheduleDisconnect(client)
+    })
+  }
+
+  /** Disconnects the device after a while, and connects it again after a longer one. */
+  #sleepNext(device: SimClient): void {
+    const { clock } = this.#world
+    clock.schedule(3000 + this.#random.fraction() * DEVICE_AWAKE_MS_MAX, () => {
+      if (this.#isOver) return
+      device.disconnect()
+      clock.schedule(this.#random.fraction() * DEVICE_ASLEEP_MS_MAX, () => {
+        device.connect()
+        this.#sleepNext(device)
+      })
     })
   }
 

@@ -42,6 +42,8 @@ export interface WorldOptions {
   readonly queues?: readonly QueueOptions[]
   readonly presenceEvents?: boolean
   readonly retained?: RetainedSettings
+  /** See `MqttOptions.verificationStep`. */
+  readonly verificationStep?: number | undefined
   /** Maximum number of events; see `VirtualClock`. Ignored if `clock` is given. Default: unlimited. */
   readonly eventsMax?: number
   /** The cluster's name. Simulations with several clusters give each its own name and the same `clock`. */
@@ -97,6 +99,7 @@ export abstract class Environment {
   readonly queues: readonly QueueOptions[]
   readonly presenceEvents: boolean
   readonly retained: RetainedSettings
+  readonly verificationStep: number | undefined
   readonly #seed: number
   readonly #processes: Random
   protected readonly wallOffsets = new Map<NodeId, number>()
@@ -118,6 +121,7 @@ export abstract class Environment {
     queues = [],
     presenceEvents = false,
     retained = {},
+    verificationStep,
     cluster = 'sim',
     clock = new VirtualClock(microtaskDrainer(), eventsMax),
   }: WorldOptions) {
@@ -127,6 +131,7 @@ export abstract class Environment {
     this.queues = queues
     this.presenceEvents = presenceEvents
     this.retained = retained
+    this.verificationStep = verificationStep
     this.mode = mode ?? 'gossip'
     this.#seed = seed
     this.clock = clock

@@ -12,12 +12,18 @@ export type RetainedSettings = Partial<
   Pick<BrokerOptions['mqtt'], 'retainedTombstoneTtlMs' | 'retainedBytesMax'>
 >
 
+/** The settings that differ between runs. */
+interface NodeSettings {
+  readonly mode: SubscriptionMode
+  readonly presenceEvents: boolean
+  readonly retained: RetainedSettings
+  readonly verificationStep: number | undefined
+}
+
 /** Returns the options of a simulated broker. Its session queue and outbox limits are set high, so that no run loses messages to them. */
 export function nodeOptions(
   nodeId: NodeId,
-  mode: SubscriptionMode = 'gossip',
-  presenceEvents = false,
-  retained: RetainedSettings = {},
+  { mode, presenceEvents, retained, verificationStep }: NodeSettings,
 ): BrokerOptions {
   return {
     nodeId,
@@ -69,6 +75,7 @@ export function nodeOptions(
       barrierTimeoutMs: 2000,
       sysIntervalMs: 0,
       presenceEvents,
+      verificationStep,
       suspendHoldMs: 30_000,
     },
   }

@@ -108,7 +108,7 @@ export class SimBroker {
         portMetrics: [],
       },
       {
-        ...nodeOptions(nodeId, world.mode, world.presenceEvents, world.retained),
+        ...nodeOptions(nodeId, world),
         ...{ dataDirId, isRenamed, configuredId, cluster: world.cluster },
         ...(standIn === undefined
           ? { declared: world.queues }

@@ -50,6 +50,8 @@ export interface MqttOptions {
   readonly subackBarrier: BarrierLevel
   /** Timeout of `quorum` and `all` barriers, after which SUBACK carries 0x80 and the subscription is rolled back. */
   readonly barrierTimeoutMs: number
+  /** Stored sessions that a starting node verifies per step; see `DeferredVerification`. Only the simulator sets it. */
+  readonly verificationStep?: number | undefined
   /** Absent means no per-client limits. */
   readonly limits?: ClientLimits
 }

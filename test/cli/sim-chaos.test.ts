@@ -74,6 +74,7 @@ describe('the options of a simulated run', () => {
     connectors: false,
     json: false,
     retained: false,
+    devices: false,
     'power-cuts': false,
     'replication-factor': undefined,
     'in-sync-replicas-min': undefined,

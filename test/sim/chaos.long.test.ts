@@ -13,6 +13,7 @@ describe(`${SEEDS} simulated clusters under faults`, () => {
     copiesMin = 1,
     hasConnectors = false,
     hasRetained = false,
+    hasDevices = false,
   ] of [
     [true, false, false, 1],
     [false, false, false, 2],
@@ -24,15 +25,17 @@ describe(`${SEEDS} simulated clusters under faults`, () => {
     [true, true, true, 3, 2],
     [true, true, false, 2, 1, true],
     [true, true, false, 2, 1, false, true],
+    [true, true, false, 2, 1, false, false, true],
   ] as const) {
     const operated = isOperated ? ', with operator actions' : ''
     const queues = hasQueues ? ', with durable queues' : ''
     const connectors = hasConnectors ? ', with connectors' : ''
     const retained = hasRetained ? ', with long-lived retained messages' : ''
+    const devices = hasDevices ? ', with mostly offline devices' : ''
     const nodeLoss = copies > 1 ? ', with permanent node loss and power cuts' : ''
     const factor = copies === 3 ? ', with a replication factor of 3' : ''
     const waiting = copiesMin > 1 ? ', with acknowledgements that require a replica' : ''
-    it(`keep every invariant with clients that ${isRoaming ? 'roam between nodes' : 'stay on one node'}${operated}${queues}${connectors}${retained}${nodeLoss}${factor}${waiting}`, async function () {
+    it(`keep every invariant with clients that ${isRoaming ? 'roam between nodes' : 'stay on one node'}${operated}${queues}${connectors}${retained}${devices}${nodeLoss}${factor}${waiting}`, async function () {
       this.timeout(0)
       const plan = {
         from: 1,
@@ -44,6 +47,7 @@ describe(`${SEEDS} simulated clusters under faults`, () => {
         hasQueues,
         hasConnectors,
         hasRetained,
+        hasDevices,
         hasPowerCuts: copies > 1,
         copies,
         copiesMin,

@@ -11,6 +11,7 @@ const blocks = [
   { nodes: 3, isRoaming: true, hasQueues: true, copies: 2, from: 1, seeds: 8 },
   { nodes: 3, isRoaming: true, hasPowerCuts: true, copies: 2, from: 1, seeds: 4 },
   { nodes: 3, isRoaming: true, hasRetained: true, minutes: 2, copies: 2, from: 1, seeds: 3 },
+  { nodes: 3, isRoaming: true, isOperated: true, hasDevices: true, copies: 2, from: 1, seeds: 4 },
   // This seed loses two nodes at once, and a host right after its promotion.
   {
     nodes: 5,
@@ -86,8 +87,9 @@ describe('Chaos runs on simulated clusters', () => {
     const queues = block.hasQueues === true ? ', with durable queues' : ''
     const connectors = block.hasConnectors === true ? ', with connectors' : ''
     const retained = block.hasRetained === true ? ', with long-lived retained messages' : ''
+    const devices = block.hasDevices === true ? ', with mostly offline devices' : ''
     const powerCuts = block.hasPowerCuts === true ? ' and power cuts' : ''
-    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${connectors}${retained}${nodeLoss}${powerCuts}`, async function () {
+    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${connectors}${retained}${devices}${nodeLoss}${powerCuts}`, async function () {
       this.timeout(TIMEOUT_MS + 5000)
       const plan = {
         minutes: 1,

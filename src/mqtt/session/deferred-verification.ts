@@ -19,7 +19,7 @@ export interface VerificationPorts {
   backgroundTurn(): Promise<void> | undefined
 }
 
-type VerificationServices = Pick<ConnectionServices, 'clock' | 'timeline' | 'presence' | 'logger'>
+type VerificationServices = Pick<ConnectionServices, 'clock' | 'timeline' | 'presence' | 'logger' | 'options'>
 
 /** Sessions per step of the background pass. The first step is not deferred, so a small node starts fully verified. */
 const SESSIONS_PER_STEP = 1000
@@ -35,6 +35,7 @@ interface Batch {
 export class DeferredVerification {
   readonly #services: VerificationServices
   readonly #held: HeldSessions
+  readonly #stepSize: number
   /** Each session is in at most one batch at a time, so that an old result cannot overwrite a newer one. */
   readonly #batches = new Map<Session, Batch>()
   #gathering: Batch | undefined
@@ -47,18 +48,19 @@ export class DeferredVerification {
   constructor(services: VerificationServices, held: HeldSessions) {
     this.#services = services
     this.#held = held
+    this.#stepSize = services.options.verificationStep ?? SESSIONS_PER_STEP
   }
 
   /** True if the verification of the next restored session can wait, provided that it has nothing but subscriptions. */
   mayDefer(record: SessionRecord): boolean {
-    return this.#held.size >= SESSIONS_PER_STEP && this.#staysUnreported(record)
+    return this.#held.size >= this.#stepSize && this.#staysUnreported(record)
   }
 
   /** Sets `mayBeStale` on the restored sessions whose verification can wait. The caller verifies all others. */
   defer(ports: VerificationPorts): void {
     const loaded = [...this.#held.loaded.values()]
     const candidates = loaded.filter(session => this.#isHarmless(session))
-    for (const session of candidates.slice(SESSIONS_PER_STEP)) session.mayBeStale = true
+    for (const session of candidates.slice(this.#stepSize)) session.mayBeStale = true
     const unverified = loaded.filter(({ mayBeStale }) => mayBeStale).map(({ clientId }) => clientId)
     this.#deferred = unverified.concat(this.#held.cold.clientIds())
     this.#ports = ports
@@ -84,11 +86,11 @@ export class DeferredVerification {
       await this.#ports?.backgroundTurn()
       if (this.#isStopped) return
       const step = this.#deferred
-        .slice(-SESSIONS_PER_STEP)
+        .slice(-this.#stepSize)
         .flatMap(clientId => this.#held.get(clientId) ?? [])
         .filter(({ mayBeStale }) => mayBeStale)
       const results = await Promise.all(new Set(step.map(session => this.verify(session))))
-      if (!results.includes(false)) this.#deferred.splice(-SESSIONS_PER_STEP)
+      if (!results.includes(false)) this.#deferred.splice(-this.#stepSize)
     }
     if (sessions > 0)
       logger.info('verified the ownership of all stored sessions', { event: 'session.verified', sessions })

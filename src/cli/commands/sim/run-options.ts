@@ -52,6 +52,11 @@ export const runOptions = {
     describe:
       'add long-lived retained messages, and shutdowns that outlast tombstones; best with --minutes 2',
   },
+  devices: {
+    type: 'boolean',
+    default: false,
+    describe: 'add mostly offline devices, whose sessions a node loads and verifies while it already serves',
+  },
   'power-cuts': {
     type: 'boolean',
     default: false,
@@ -81,6 +86,7 @@ export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosO
     hasQueues: argv.queues,
     hasConnectors: argv.connectors,
     hasRetained: argv.retained,
+    hasDevices: argv.devices,
     hasPowerCuts,
   }
 }
