@@ -13,7 +13,7 @@ import { compareGossip, readChanges, readPauses, realGossip } from './compare-go
 import { compareForwards } from './compare-forwards.ts'
 import type { Comparison } from './comparison.ts'
 import { readConnections } from './connection-readings.ts'
-import { compareDevices, deviceRuns, readDevices } from './device-readings.ts'
+import { compareDevices, deviceRuns, readDevices, readKeptAlone } from './device-readings.ts'
 import { readRetained } from './retained-readings.ts'
 import { readReplication } from './replication-readings.ts'
 import { compareMemory, idleClients, readIdleClients } from './idle-clients.ts'
@@ -85,8 +85,12 @@ export async function calibrate(lab: Lab, { parts, today }: CalibrationPlan): Pr
   ]
   const named = { measuredOn: today, machine: machineLine() }
   const messages = { ...named, values: valuesOf(readings) }
-  const changes = await inPart('gossip', async () => [await readChanges(lab, messages, gossip)])
-  const constants = { ...named, values: valuesOf([...readings, ...changes]) }
+  // These two are what the models leave unexplained with the constants above.
+  const fitted = [
+    ...(await inPart('gossip', async () => [await readChanges(lab, messages, gossip)])),
+    ...(await inPart('copies', async () => [readKeptAlone(messages, devices)])),
+  ]
+  const constants = { ...named, values: valuesOf([...readings, ...fitted]) }
   const comparisons = [
     ...(await inPart('gossip', () => compareGossip(lab, constants, gossip))),
     ...(await inPart('etcd', () => compareClaims(lab, constants))),
@@ -94,7 +98,7 @@ export async function calibrate(lab: Lab, { parts, today }: CalibrationPlan): Pr
     ...(await inPart('copies', async () => compareDevices(constants, devices))),
     ...(await inPart('clients', async () => compareMemory(constants, idle))),
   ]
-  const failed = [...readings, ...changes].filter(reading => constantOf(reading) === undefined)
+  const failed = [...readings, ...fitted].filter(reading => constantOf(reading) === undefined)
   return { constants, comparisons, unmeasured: failed.map(({ name }) => name) }
 }
 

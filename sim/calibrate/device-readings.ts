@@ -15,6 +15,8 @@ const ACK_DELAY_MS = 50
 const LOW_RATE = 450
 const prompt = { qos: 1, reconnectsPerSecond: 0 } as const
 const stored = { ...prompt, ackDelayMs: ACK_DELAY_MS }
+const WORKLOAD = `256 B to persistent sessions across ${DEVICE_NODES} nodes, ${DEVICE_RATE} messages/s`
+const PROMPT_FLAGS = { 'tls-share': 0, 'stored-share': 0 }
 
 type Variant = 'qos0' | 'prompt' | 'quiet' | 'stored' | 'storedTls'
 export type DeviceRuns = readonly Readonly<Record<Variant, MessageCost>>[]
@@ -60,24 +62,51 @@ export function readDevices(runs: DeviceRuns): Reading[] {
         factor * Math.max(more.fixedRate - less.fixedRate, more.saturated - less.saturated),
     )
   const perNode = DEVICE_RATE / DEVICE_NODES
-  const workload = `256 B to persistent sessions across ${DEVICE_NODES} nodes, ${DEVICE_RATE} messages/s`
   return [
     {
-      name: 'node.cpuUsPerKeptAlone',
-      runs: extra('prompt', 'qos0', 1),
-      how: `${workload}, QoS 1 minus QoS 0`,
+      name: 'node.cpuUsPerKept',
+      runs: runs.map(run => run.prompt.saturated - run.qos0.saturated),
+      how: `256 B to persistent sessions across ${DEVICE_NODES} nodes, at saturation, QoS 1 minus QoS 0`,
     },
     {
       name: 'copy.cpuUsPerMessageAlone',
       runs: extra('stored', 'prompt', perNode / commitsPerSecond(perNode)),
-      how: `${workload}, acknowledged after ${ACK_DELAY_MS} ms minus at once, per commit`,
+      how: `${WORKLOAD}, acknowledged after ${ACK_DELAY_MS} ms minus at once, per commit`,
     },
     {
       name: 'tls.cpuUsPerPacket',
       runs: extra('storedTls', 'stored', 1 / 4),
-      how: `${workload}, TLS minus TCP`,
+      how: `${WORKLOAD}, TLS minus TCP`,
     },
   ]
+}
+
+/** Returns the cost of a turn's first QoS 1 message with which the model, given all other constants, matches the run. */
+export function readKeptAlone(constants: Constants, runs: DeviceRuns): Reading {
+  const name = 'node.cpuUsPerKeptAlone'
+  const messageUsWith = (value: number): number => {
+    const values = { ...constants.values, [name]: { ...constants.values[name], value } }
+    return (1e6 * modelCores({ ...constants, values }, DEVICE_RATE, PROMPT_FLAGS)) / DEVICE_RATE
+  }
+  const without = messageUsWith(0)
+  const weight = messageUsWith(1) - without
+  // If the other constants already explain the run, the batched cost is the lower bound.
+  const batched = constants.values['node.cpuUsPerKept'].value
+  return {
+    name,
+    runs: runs.map(run => Math.max(batched, (run.prompt.fixedRate - without) / weight)),
+    how: `${WORKLOAD}, QoS 1, CPU time in excess of the model without this cost`,
+  }
+}
+
+/** Returns the cores that the capacity model predicts for the whole device cluster. `flags` are those of `sim capacity`. */
+function modelCores(constants: Constants, rate: number, flags: Record<string, number>): number {
+  const given = {
+    ...{ nodes: DEVICE_NODES, clients: rate, 'publishes-per-minute': 60, 'cross-node-share': 1 },
+    ...{ 'reconnect-minutes': 1_000_000, 'churn-per-hour': 0, 'retained-per-client': 0, ...flags },
+  }
+  const plan = capacityPlan(new Map(Object.entries(given).map(([flag, value]) => [flag, String(value)])))
+  return DEVICE_NODES * sumOf(loadOf(plan, constants).profiles[0]?.processor ?? {})
 }
 
 export function compareDevices(constants: Constants, runs: DeviceRuns): Comparison[] {
@@ -86,22 +115,15 @@ export function compareDevices(constants: Constants, runs: DeviceRuns): Comparis
     title: string,
     rate: number,
     flags: Record<string, number>,
-  ): Comparison => {
-    const given = {
-      ...{ nodes: DEVICE_NODES, clients: rate, 'publishes-per-minute': 60, 'cross-node-share': 1 },
-      ...{ 'reconnect-minutes': 1_000_000, 'churn-per-hour': 0, 'retained-per-client': 0, ...flags },
-    }
-    const plan = capacityPlan(new Map(Object.entries(given).map(([flag, value]) => [flag, String(value)])))
-    return {
-      ...{ subject: 'forwarding', unit: 'cores', tolerance: { better: 0.25, worse: 0.25 } },
-      what: `devices across ${DEVICE_NODES} nodes, ${rate}/s, ${title}`,
-      model: DEVICE_NODES * sumOf(loadOf(plan, constants).profiles[0]?.processor ?? {}),
-      real: (rate * median(runs.map(run => run[variant].fixedRate))) / 1e6,
-    }
-  }
+  ): Comparison => ({
+    ...{ subject: 'forwarding', unit: 'cores', tolerance: { better: 0.25, worse: 0.25 } },
+    what: `devices across ${DEVICE_NODES} nodes, ${rate}/s, ${title}`,
+    model: modelCores(constants, rate, flags),
+    real: (rate * median(runs.map(run => run[variant].fixedRate))) / 1e6,
+  })
   return [
     compare('qos0', 'QoS 0', DEVICE_RATE, { 'tls-share': 0, 'acknowledged-share': 0 }),
-    compare('quiet', 'QoS 1', LOW_RATE, { 'tls-share': 0, 'stored-share': 0 }),
+    compare('quiet', 'QoS 1', LOW_RATE, PROMPT_FLAGS),
     compare('storedTls', 'QoS 1, stored, TLS', DEVICE_RATE, {}),
   ]
 }

@@ -68,6 +68,7 @@ const USED: ReadonlySet<ConstantName> = new Set<ConstantName>([
   'node.bytesPerRetained',
   'node.bytesPerQueuedMessage',
   'node.cpuUsPerAppliedChange',
+  'node.cpuUsPerKept',
   'node.cpuUsPerKeptAlone',
   'copy.cpuUsPerMessageAlone',
   'copy.cpuUsPerMessage',

@@ -21,6 +21,7 @@ const EVENTS_PER = { connect: 4, handshake: 2, migration: 8 }
 export interface NodeCpu {
   readonly publishes: number
   readonly deliveries: number
+  /** Forwards and their acceptances. */
   readonly forwards: number
   /** Extra cost of QoS 1 over QoS 0, without disk writes. */
   readonly kept: number
@@ -57,10 +58,10 @@ export function nodeCpu(
   const connects = coordination.connectsPerSecond / nodes
   const moves = coordination.movesPerSecond / nodes
   const retained = retainedTraffic(workload)
+  const turnMs = turnMsAt(traffic.publishes + acknowledgedShare * traffic.deliveries)
+  const arrivals = traffic.publishes + between + acknowledgedShare * (traffic.deliveries + between)
   const events =
-    traffic.publishes +
-    between +
-    acknowledgedShare * (traffic.deliveries + between) +
+    arrivals +
     // Each arrival of a retained message is followed by a commit, and one from a peer by an acknowledgement.
     2 * retained.publishes +
     3 * (retained.forwards + retained.batches) +
@@ -69,10 +70,7 @@ export function nodeCpu(
   const others = {
     publishes: cores(traffic.publishes, values['node.cpuUsPerPublishAlone'].value),
     deliveries: cores(traffic.deliveries, values['node.cpuUsPerDeliveryAlone'].value),
-    kept: cores(
-      (acknowledgedShare * (traffic.publishes + traffic.deliveries)) / 2,
-      values['node.cpuUsPerKeptAlone'].value,
-    ),
+    kept: keptCores((acknowledgedShare * (traffic.publishes + traffic.deliveries)) / 2, turnMs, constants),
     copies: replicationCores(workload, constants),
     durable: durableCores(workload, constants, out.each + into.each),
     retained: retainedCores(workload, constants),
@@ -88,13 +86,23 @@ export function nodeCpu(
     idle: cores(1, values['node.cpuUsIdlePerSecond'].value),
   }
   const bulk = cores(between, out.each + into.each)
-  const turnMs = turnMsAt(traffic.publishes + acknowledgedShare * traffic.deliveries)
+  // At QoS 1, a node also sends an acceptance for each forward that it receives.
   const chunks = settledChunks(
-    { perSecond: between, peers: nodes - 1, arrivals: traffic.publishes + between, turnMs },
+    { perSecond: between * (1 + acknowledgedShare), peers: nodes - 1, arrivals, turnMs },
     out.chunk + into.chunk,
     bulk + sumOf(others),
   )
   return { ...others, forwards: bulk + cores(chunks, out.chunk + into.chunk) }
+}
+
+/** The first QoS 1 message of a turn runs on cold caches and starts the timers and callbacks that the others share. */
+function keptCores(perSecond: number, turnMs: number, { values }: Constants): number {
+  const perTurn = (perSecond * turnMs) / 1000
+  const first = perTurn === 0 ? perSecond : (perSecond * (1 - Math.exp(-perTurn))) / perTurn
+  return (
+    cores(first, values['node.cpuUsPerKeptAlone'].value) +
+    cores(perSecond - first, values['node.cpuUsPerKept'].value)
+  )
 }
 
 /** With Poisson arrivals, the share of events that find the node cold falls exponentially with their rate. */

@@ -51,9 +51,11 @@ export const constantMeanings = {
   'node.bytesPerQueuedMessage':
     'bytes of memory per message queued for a connected client, excluding its payload',
   'node.cpuUsPerAppliedChange': 'µs of CPU to apply one remote change of subscription, decoding included',
-  'node.cpuUsPerKeptAlone':
-    'µs of extra CPU, both nodes together, for QoS 1 over QoS 0: one unbatched message to a persistent session, ' +
+  'node.cpuUsPerKept':
+    'µs of extra CPU, both nodes together, for QoS 1 over QoS 0: one batched message to a persistent session, ' +
     'acknowledged before it is written',
+  'node.cpuUsPerKeptAlone':
+    'µs, the same for the first message of an event loop turn, excluding the encrypted write of its acceptance',
   'copy.cpuUsPerMessageAlone':
     'µs of extra CPU, owner and replica host together, to write and replicate one unbatched message',
   'copy.cpuUsPerMessage':

@@ -22,6 +22,21 @@ describe('the capacity model of a device fleet', () => {
     assert.deepEqual(balancer, { cores: 0, memoryBytes: 0 })
   })
 
+  it('charges a write for each acceptance if a worker has too many peers for frames to share one', () => {
+    const ratio = sticky().processor.forwards / sticky({ 'acknowledged-share': '0' }).processor.forwards
+    assert(ratio > 1.9 && ratio < 2, String(ratio))
+  })
+
+  it('charges a QoS 1 message the batched cost on a busy worker, and the full cost on a quiet one', () => {
+    const { values } = shippedConstants
+    const errorAt = (perMinute: number, name: 'node.cpuUsPerKept' | 'node.cpuUsPerKeptAlone') => {
+      const { kept } = sticky({ 'publishes-per-minute': String(perMinute) }).processor
+      return Math.abs((kept * 1e6) / ((125_000 * perMinute) / 60) / values[name].value - 1)
+    }
+    assert(errorAt(1000, 'node.cpuUsPerKept') < 0.01)
+    assert(errorAt(0.01, 'node.cpuUsPerKeptAlone') < 0.01)
+  })
+
   it('charges offloaded TLS to the load balancers', () => {
     const { processor, memory, balancer } = sticky({ 'tls-offload-share': '1' })
     assert.deepEqual([processor.tls, memory.tls], [0, 0])

@@ -82,6 +82,7 @@ describe('parseConstants', () => {
       'queue.cpuUsPerAppended',
       'queue.cpuUsPerDone',
       'queue.bytesPerHadId',
+      'node.cpuUsPerKept',
       'node.cpuUsPerKeptAlone',
       'copy.cpuUsPerMessage',
       'copy.cpuUsPerMessageAlone',
