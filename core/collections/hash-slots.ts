@@ -32,6 +32,15 @@ export class HashSlots {
     return this.find(hash, '', isAny) !== -1
   }
 
+  /** Returns the number of slots stored under `hash`. */
+  count(hash: number): number {
+    const entries = this.#entries
+    let count = 0
+    for (let i = hash & this.#mask; entries[i * STRIDE + 1] !== 0; i = (i + 1) & this.#mask)
+      if (entries[i * STRIDE] === hash) count++
+    return count
+  }
+
   add(hash: number, slot: number): void {
     if (++this.#size > LOAD_MAX * this.#mask) this.#resize(2 * (this.#mask + 1))
     this.#put(hash, slot + 1)

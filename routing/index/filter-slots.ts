@@ -3,13 +3,15 @@ import { TopicHasher } from '../../core/interest-hash.ts'
 
 /** Every lookup costs one probe per prefix depth in use. */
 const DEPTHS_MAX = 3
+/** Among 125,000 prefixes, a few pairs have the same hash. Storing those by filter would add probes for every other session. */
+const SLOTS_PER_PREFIX_MAX = 2
 const SLASH = 0x2f
 
 /**
  * Finds the slot of `PackedSubscriptions` that holds a filter. A filter belongs to at most one slot.
  *
- * The filters of a device usually begin with levels of its own, such as `devices/7/`. The first slot with such a prefix takes a single
- * table entry for all its filters. Any other slot takes one entry per filter.
+ * The filters of a device usually begin with levels of its own, such as `devices/7/`. The first two slots with such a prefix each take a
+ * single table entry for all their filters. Any other slot takes one entry per filter.
  */
 export class FilterSlots {
   readonly #hasher: TopicHasher
@@ -64,7 +66,7 @@ export class FilterSlots {
     const depth = suffixes.length > 1 ? this.#prefixDepth : 0
     if (depth > 0 && (this.#depths.has(depth) || this.#depths.size < DEPTHS_MAX)) {
       const hash = this.#prefixHash
-      if (!this.#byPrefix.has(hash)) {
+      if (this.#byPrefix.count(hash) < SLOTS_PER_PREFIX_MAX) {
         this.#byPrefix.add(hash, slot)
         this.#depths.set(depth, (this.#depths.get(depth) ?? 0) + 1)
         return
