@@ -20,17 +20,26 @@ export interface Clock {
   schedule(delayMs: number, task: () => void): Timer
   /** Runs `task` every `intervalMs` (> 0), first after one interval, until cancelled. A real clock may defer it by up to 250 ms. */
   repeat(intervalMs: number, task: () => void): Timer
-  /** Runs `task` after the current I/O events are handled. Cheap; meant for flushing once per tick. Not cancellable. */
-  defer(task: () => void): void
+  /**
+   * Runs `task` after the current I/O events are handled. Not cancellable.
+   *
+   * A `flush` task passes on output and does not need to yield: it may overtake other tasks, and may follow the flush that requested it
+   * without I/O or microtasks in between.
+   */
+  defer(task: () => void, kind?: 'flush'): void
   /** Present if the clock may sleep between event loop turns, so that each turn handles more input. */
   readonly coalescing?: InputCoalescing
 }
 
 /** The traffic from which a clock decides whether to sleep. */
 export interface InputCoalescing {
+  /** The current minimum duration of a turn; 0 if the clock does not sleep. */
+  readonly turnMs: number
   /** Input from a client that had been silent. */
   onIsolatedInput(nowMs: number): void
   /** Input from a client that sends continuously, and whose throughput may therefore depend on the broker's response time. */
   onSustainedInput(nowMs: number): void
+  /** A write that waits for others to share its commit. */
+  onDelayedWrite(): void
   onAccepted(): void
 }

@@ -266,7 +266,7 @@ export class ForwardReceiver {
   #scheduleAccept(): void {
     if (this.#isAcceptDue) return
     this.#isAcceptDue = true
-    this.#components.clock.defer(this.#acceptDue)
+    this.#components.clock.defer(this.#acceptDue, 'flush')
   }
 
   readonly #acceptDue = (): void => {

@@ -51,14 +51,15 @@ export function nodeCpu(
   gossip: GossipLoad,
   constants: Constants,
 ): NodeCpu {
-  const { nodes, workers, acknowledgedShare } = workload
+  const { nodes, workers, acknowledgedShare, persistentShare } = workload
   const { values } = constants
   const { out, into } = forwardCosts(constants)
   const between = traffic.forwards + traffic.wasted
   const connects = coordination.connectsPerSecond / nodes
   const moves = coordination.movesPerSecond / nodes
   const retained = retainedTraffic(workload)
-  const turnMs = turnMsAt(traffic.publishes + acknowledgedShare * traffic.deliveries)
+  const acknowledgements = acknowledgedShare * traffic.deliveries
+  const turnMs = turnMsAt(traffic.publishes + acknowledgements, persistentShare * acknowledgements)
   const arrivals = traffic.publishes + between + acknowledgedShare * (traffic.deliveries + between)
   const events =
     arrivals +

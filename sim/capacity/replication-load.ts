@@ -1,5 +1,6 @@
 /** Calculates a node's replication cost. Each node hosts an identical node's replica, so it receives as much as it sends. */
-import { LINGER_MS } from '../../src/storage/lingering-store.ts'
+import { turnMsAt } from '../../core/coalescing-policy.ts'
+import { lingerMsAt } from '../../src/storage/lingering-store.ts'
 import type { Constants } from '../constants/constants.ts'
 import type { Workload } from './capacity-plan.ts'
 import type { CoordinationLoad } from './coordination-load.ts'
@@ -24,7 +25,9 @@ export function storedPerSecond(workload: Workload): number {
 
 /** Returns the commits for this many writes. Each takes the writes that arrive while its first one lingers. */
 export function commitsPerSecond(writesPerSecond: number): number {
-  return writesPerSecond / (1 + (writesPerSecond * LINGER_MS) / 1000)
+  // Each write is assumed to come with one client packet.
+  const lingerMs = lingerMsAt(turnMsAt(writesPerSecond, writesPerSecond))
+  return writesPerSecond / (1 + (writesPerSecond * lingerMs) / 1000)
 }
 
 /** Returns the cores used to replicate messages. The measured cost of a migration already includes its replication. */

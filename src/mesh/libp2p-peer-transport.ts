@@ -208,7 +208,7 @@ export class Libp2pPeerTransport implements PeerTransport {
 
   #markDirty(link: PeerLink): void {
     link.isFlushDue = true
-    if (this.#dirty.push(link) === 1) this.#components.clock.defer(this.#flush)
+    if (this.#dirty.push(link) === 1) this.#components.clock.defer(this.#flush, 'flush')
   }
 
   readonly #flush = (): void => {

@@ -138,7 +138,7 @@ export class LevelStore extends SequencedStore implements Store {
     const group: Group = { operations: [], upTo: this.progress.appended }
     this.#gathering = group
     // Deferred, so that all batches appended in this event-loop turn form one write.
-    if (!this.#isWriting) this.#clock.defer(() => void this.#writeGroups())
+    if (!this.#isWriting) this.#clock.defer(() => void this.#writeGroups(), 'flush')
     return group
   }
 

@@ -4,11 +4,16 @@ import { StoreWrapper } from './commit-progress.ts'
 import { LingerPolicy } from './linger-policy.ts'
 import { mergeOperation } from './write-coalescer.ts'
 
-export const LINGER_MS = 3
+const LINGER_MS = 3
 const LAZY_WRITE_MS = 50
 /** A write of this size has amortized its fixed cost, and does not wait. */
 const OPERATIONS_MAX = 256
 const BYTES_MAX = 256 * 1024
+
+/** A write waits at least two coalesced turns, because only the turn after a delivery can read the PUBACK that cancels it. */
+export function lingerMsAt(turnMs = 0): number {
+  return Math.max(LINGER_MS, 2 * turnMs)
+}
 
 interface HeldBatch {
   readonly sequence: number
@@ -59,7 +64,11 @@ export class LingeringStore extends StoreWrapper implements Store {
     for (const operation of batch) mergeOperation(this.#pending, operation)
     const id = batch.length === 1 ? (batch[0] as StoreOperation) : batch
     if (!this.#held.has(id)) this.#held.set(id, { sequence, sinceMs: nowMs })
-    this.#lingerTimer ??= this.#clock.schedule(LINGER_MS, this.#onLingerTimer)
+    this.#clock.coalescing?.onDelayedWrite()
+    this.#lingerTimer ??= this.#clock.schedule(
+      lingerMsAt(this.#clock.coalescing?.turnMs),
+      this.#onLingerTimer,
+    )
     return sequence
   }
 
@@ -113,7 +122,7 @@ export class LingeringStore extends StoreWrapper implements Store {
   #awaitTurnEnd(): void {
     if (this.#isTurnEndDue) return
     this.#isTurnEndDue = true
-    this.#clock.defer(this.#onTurnEnd)
+    this.#clock.defer(this.#onTurnEnd, 'flush')
   }
 
   readonly #onTurnEnd = (): void => {
@@ -121,7 +130,7 @@ export class LingeringStore extends StoreWrapper implements Store {
     const oldest = this.#oldestHeld
     if (oldest !== undefined && this.#lingerTimer === undefined) {
       const nowMs = this.#clock.now()
-      const leftMs = Math.floor(oldest.sinceMs + LINGER_MS - nowMs)
+      const leftMs = Math.floor(oldest.sinceMs + lingerMsAt(this.#clock.coalescing?.turnMs) - nowMs)
       if (leftMs > 0) {
         this.#lingerTimer = this.#clock.schedule(leftMs, this.#onLingerTimer)
       } else {

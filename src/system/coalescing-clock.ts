@@ -15,8 +15,8 @@ export class CoalescingClock extends SystemClock {
   /** The event loop's total active time when the previous turn ended. */
   #activeMs = 0
 
-  override defer(task: () => void): void {
-    if (!this.coalescing.isActive) return super.defer(task)
+  protected override afterIo(task: () => void): void {
+    if (this.coalescing.turnMs === 0) return super.afterIo(task)
     this.#pendingTasks++
     setImmediate(this.#run, task)
   }

@@ -14,6 +14,9 @@ const SHARED_MS_MAX = 10_000
 /** Tasks whose interval is a multiple of this run only at multiples of it, so that an idle node wakes no more often. */
 const COARSE_TICK_MS = 250
 
+/** A longer chain of flushes continues in the next turn, so that it cannot starve I/O. */
+const FLUSH_ROUNDS_MAX = 3
+
 interface PeriodicTask {
   readonly intervalMs: number
   readonly run: () => void
@@ -25,6 +28,8 @@ export class SystemClock implements Clock {
   readonly #periodic = new Set<PeriodicTask>()
   #ticker: Timer | undefined
   #tickAtMs = Infinity
+  /** Not empty exactly while `#runFlushes` is scheduled or running. */
+  #flushes: (() => void)[] = []
 
   now(): number {
     return performance.now()
@@ -90,8 +95,26 @@ export class SystemClock implements Clock {
     }
   }
 
-  defer(task: () => void): void {
+  defer(task: () => void, kind?: 'flush'): void {
+    if (kind === undefined) this.afterIo(task)
+    else if (this.#flushes.push(task) === 1) this.afterIo(this.#runFlushes)
+  }
+
+  protected afterIo(task: () => void): void {
     setImmediate(task)
+  }
+
+  /** Runs a chain such as commit, acceptance and link write in one event loop turn, instead of one turn per step. */
+  readonly #runFlushes = (): void => {
+    const tasks = this.#flushes
+    let done = 0
+    try {
+      for (let round = 0; round < FLUSH_ROUNDS_MAX; round++)
+        for (const end = tasks.length; done < end;) tasks[done++]?.()
+    } finally {
+      this.#flushes = tasks.slice(done)
+      if (done < tasks.length) this.afterIo(this.#runFlushes)
+    }
   }
 }
 

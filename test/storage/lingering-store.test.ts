@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
+import { CoalescingPolicy } from '../../core/coalescing-policy.ts'
 import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
 import { LingeringStore } from '../../src/storage/lingering-store.ts'
 import { PacedStore } from '../../src/storage/paced-store.ts'
@@ -11,8 +12,7 @@ function putNew(key: string): StoreOperation {
 }
 
 /** Returns a store that has just committed the row `first`, so that it is not idle. */
-async function open() {
-  const clock = new VirtualClock()
+async function open(clock = new VirtualClock()) {
   const disk: SimDisk = new Map()
   const underlying = new SimStore({ clock, disk })
   const store = new LingeringStore(underlying, clock)
@@ -32,6 +32,18 @@ describe('LingeringStore', () => {
       assert.ok(store.appended - store.committed <= 8)
     }
     assert.ok(underlying.appended <= 121, `${underlying.appended} writes`)
+  })
+
+  it('holds a write for two turns while the node coalesces its input', async () => {
+    const clock = new VirtualClock()
+    const coalescing = new CoalescingPolicy(clock)
+    const { underlying, store } = await open(Object.assign(clock, { coalescing }))
+    coalescing.turnMs = 2.25
+    store.append([putNew('a')])
+    await clock.advance(4.4)
+    assert.equal(underlying.appended, 1)
+    await clock.advance(0.2)
+    assert.equal(underlying.appended, 2)
   })
 
   it('hardly slows a writer that waits for each commit', async () => {

@@ -38,6 +38,13 @@ describe('Input coalescing', () => {
     assert.equal(policy.sleepMsAfter(2), 0)
   })
 
+  it('lengthens turns only while many writes are delayed', () => {
+    runDevices(1, () => policy.onDelayedWrite())
+    assert.equal(policy.sleepMsAfter(0), 2.25)
+    runDevices(1, () => nowMs % 10 === 0 && policy.onDelayedWrite())
+    assert.equal(policy.sleepMsAfter(0), 1.5)
+  })
+
   it('does not sleep under light traffic, or after the traffic has ended', () => {
     runDevices(10)
     assert.equal(policy.sleepMsAfter(0), 0)
@@ -73,7 +80,7 @@ describe('Input coalescing', () => {
     const clock = new CoalescingClock()
     const steps: string[] = []
     await new Promise<void>(resolve => {
-      clock.coalescing.isActive = true
+      clock.coalescing.turnMs = 1
       clock.coalescing.sleepMsAfter = () => {
         steps.push('sleep')
         resolve()

@@ -2,6 +2,33 @@ import assert from 'node:assert/strict'
 import { SystemClock } from '../../src/system/system-clock.ts'
 
 describe('SystemClock', () => {
+  it('runs a flush that another flush requests in the same turn, and any other task in the next', async () => {
+    const clock = new SystemClock()
+    const steps: string[] = []
+    await new Promise<void>(resolve => {
+      clock.defer(() => {
+        clock.defer(() => steps.push('task'))
+        clock.defer(() => steps.push('nested flush'), 'flush')
+        clock.defer(resolve)
+      }, 'flush')
+      setImmediate(() => steps.push('end of turn'))
+      clock.defer(() => steps.push('second flush'), 'flush')
+    })
+    assert.deepEqual(steps, ['second flush', 'nested flush', 'end of turn', 'task'])
+  })
+
+  it('spreads a long chain of flushes over several turns', async () => {
+    const clock = new SystemClock()
+    let flushes = 0
+    let inFirstTurn = 0
+    await new Promise<void>(resolve => {
+      const flush = (): void => (++flushes < 100 ? clock.defer(flush, 'flush') : resolve())
+      clock.defer(flush, 'flush')
+      setImmediate(() => (inFirstTurn = flushes))
+    })
+    assert.deepEqual([inFirstTurn, flushes], [3, 100])
+  })
+
   it('never runs a task passed to schedule() before it is due according to now()', async () => {
     const clock = new SystemClock()
     const early = await Promise.all(

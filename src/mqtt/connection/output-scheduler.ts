@@ -28,7 +28,7 @@ export class OutputScheduler {
     this.#dirty.push(connection)
     if (this.#scheduled) return
     this.#scheduled = true
-    this.#clock.defer(this.#flushAll)
+    this.#clock.defer(this.#flushAll, 'flush')
   }
 
   /** Schedules a flush after the journal's next commit. */

@@ -111,7 +111,7 @@ export class ReplicatedStore extends SequencedStore implements Store {
     if (this.#gathering === undefined) {
       this.#gathering = new Map()
       this.#passed = before
-      this.#clock.defer(() => this.settle())
+      this.#clock.defer(() => this.settle(), 'flush')
     }
     for (const operation of operations) this.#gathering.set(operation.key, operation)
   }
