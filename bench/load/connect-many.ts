@@ -1,12 +1,13 @@
 import { LoadConnection, type LoadConnectionOptions } from './load-connection.ts'
 
 /** Concurrent handshakes while a run is set up. */
-const concurrent = 64
+const CONCURRENT = 64
 
 /** Runs `task` for 0 … count−1 with limited concurrency, and returns the results in order. */
 export async function forEachConcurrently<T>(
   count: number,
   task: (index: number) => Promise<T>,
+  concurrent = CONCURRENT,
 ): Promise<T[]> {
   const results = new Array<T>(count)
   let next = 0

@@ -14,6 +14,7 @@ import { compareForwards } from './compare-forwards.ts'
 import type { Comparison } from './comparison.ts'
 import { readConnections } from './connection-readings.ts'
 import { compareDevices, deviceRuns, readDevices, readKeptAlone } from './device-readings.ts'
+import { readReconnects, reconnectRuns } from './reconnect-readings.ts'
 import { readRetained } from './retained-readings.ts'
 import { readReplication } from './replication-readings.ts'
 import { compareMemory, idleClients, readIdleClients } from './idle-clients.ts'
@@ -85,10 +86,11 @@ export async function calibrate(lab: Lab, { parts, today }: CalibrationPlan): Pr
   ]
   const named = { measuredOn: today, machine: machineLine() }
   const messages = { ...named, values: valuesOf(readings) }
-  // These two are what the models leave unexplained with the constants above.
+  // These are what the models leave unexplained with the constants above.
   const fitted = [
     ...(await inPart('gossip', async () => [await readChanges(lab, messages, gossip)])),
     ...(await inPart('copies', async () => [readKeptAlone(messages, devices)])),
+    ...(await inPart('clients', async () => readReconnects(messages, await reconnectRuns(lab)))),
   ]
   const constants = { ...named, values: valuesOf([...readings, ...fitted]) }
   const comparisons = [

@@ -1,7 +1,6 @@
-/** Measures what TLS and workers add to a connection. */
+/** Measures the memory of a TLS connection, and the handover of a connection to a worker. */
 import { connectMany } from '../../bench/load/connect-many.ts'
-import { cpuSecondsOf, nanosecondsOf } from '../../bench/load/cpu-meter.ts'
-import type { LoadConnection, LoadConnectionOptions } from '../../bench/load/load-connection.ts'
+import { nanosecondsOf } from '../../bench/load/cpu-meter.ts'
 import { disconnectPacket } from '../../bench/load/mqtt-packets.ts'
 import { type StartedNode, startWithWorkers } from '../../bench/peers/grapevine.ts'
 import { scoped } from '../../bench/scope.ts'
@@ -18,17 +17,12 @@ export async function readConnections(lab: Lab): Promise<Reading[]> {
   const runs = await repeated(lab, async round => {
     lab.progress(`TLS connections and their handover to workers, run ${round + 1} of ${lab.repetitions}`)
     return {
-      ...(await withDeviceCluster(lab, cluster => tlsCosts(cluster, count))),
+      bytes: await withDeviceCluster(lab, cluster => bytesPerTlsClient(cluster, count)),
       handoverUs: await scoped(lab, async scope => handoverCost(await startWithWorkers(scope, 2), count)),
     }
   })
   const how = `${count} clients after as many others`
   return [
-    {
-      name: 'tls.cpuUsPerHandshake',
-      runs: runs.map(run => run.handshakeUs),
-      how: `${how}, P-256 certificate, TLS minus TCP`,
-    },
     { name: 'tls.bytesPerClient', runs: runs.map(run => run.bytes), how: `${how}, growth of the process` },
     {
       name: 'workers.cpuUsPerHandover',
@@ -38,25 +32,19 @@ export async function readConnections(lab: Lab): Promise<Reading[]> {
   ]
 }
 
-async function tlsCosts({ nodes, certFile }: DeviceCluster, count: number) {
+async function bytesPerTlsClient({ nodes, certFile }: DeviceCluster, count: number): Promise<number> {
   const node = nodes[0] as StartedNode
   const tls = { port: node.tlsPort ?? 0, certFile }
-  const connections: LoadConnection[] = []
-  const connect = async (group: string, more: Partial<LoadConnectionOptions> = {}): Promise<number> => {
+  const connect = (group: string) => {
     const optionsOf = clientsOf(node, { cleanSession: true })(group)
-    const before = cpuSecondsOf(node.pid)
-    connections.push(
-      ...(await connectMany(count, index => ({ ...optionsOf(index), ...more }), subscribeOnce(group))),
-    )
-    return (1e6 * (cpuSecondsOf(node.pid) - before)) / count
+    return connectMany(count, index => ({ ...optionsOf(index), ...tls }), subscribeOnce(group))
   }
-  await connect('warm-up', tls)
-  const plainUs = await connect('plain')
+  const early = await connect('warm-up')
   const [before = NaN] = await settledRss([node])
-  const tlsUs = await connect('tls', tls)
+  const measured = await connect('tls')
   const [after = NaN] = await settledRss([node])
-  await Promise.all(connections.map(connection => connection.close(disconnectPacket)))
-  return { handshakeUs: tlsUs - plainUs, bytes: (after - before) / count }
+  await Promise.all([...early, ...measured].map(connection => connection.close(disconnectPacket)))
+  return (after - before) / count
 }
 
 async function handoverCost(node: StartedNode, count: number): Promise<number> {

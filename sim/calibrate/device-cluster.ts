@@ -20,6 +20,7 @@ export interface MessageCost {
 
 export interface DeviceCluster {
   readonly nodes: readonly StartedNode[]
+  readonly etcdPid: number
   readonly certFile: string
   /** Sends from each device to a subscriber on another node, by default at QoS 0. */
   readonly costOf: (spec: Partial<DeviceSpec>, transport?: 'tls') => Promise<MessageCost>
@@ -62,7 +63,7 @@ export async function withDeviceCluster<T>(
         saturated: perMessage(saturated),
       }
     }
-    return use({ nodes, certFile, costOf })
+    return use({ nodes, etcdPid: broker.pid, certFile, costOf })
   })
 }
 

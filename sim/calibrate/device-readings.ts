@@ -1,12 +1,10 @@
 /** Measures what QoS 1, storage and TLS add to a device's message, and compares the capacity model with whole workloads. */
 import { median } from '../../bench/report/statistics.ts'
-import { capacityPlan } from '../capacity/capacity-plan.ts'
-import { sumOf } from '../capacity/node-load.ts'
 import { commitsPerSecond } from '../capacity/replication-load.ts'
-import { loadOf } from '../capacity/resources.ts'
 import type { Constants } from '../constants/constants.ts'
 import type { Comparison } from './comparison.ts'
 import { DEVICE_NODES, DEVICE_RATE, withDeviceCluster, type MessageCost } from './device-cluster.ts'
+import { clusterCores, fit } from './fit.ts'
 import { repeated, type Lab } from './lab.ts'
 import type { Reading } from './reading.ts'
 
@@ -18,7 +16,7 @@ const stored = { ...prompt, ackDelayMs: ACK_DELAY_MS }
 const WORKLOAD = `256 B to persistent sessions across ${DEVICE_NODES} nodes, ${DEVICE_RATE} messages/s`
 const PROMPT_FLAGS = { 'tls-share': 0, 'stored-share': 0 }
 
-type Variant = 'qos0' | 'prompt' | 'quiet' | 'stored' | 'storedTls'
+type Variant = 'qos0' | 'clean' | 'prompt' | 'quiet' | 'stored' | 'storedTls'
 export type DeviceRuns = readonly Readonly<Record<Variant, MessageCost>>[]
 
 export function deviceRuns(lab: Lab): Promise<DeviceRuns> {
@@ -29,6 +27,8 @@ export function deviceRuns(lab: Lab): Promise<DeviceRuns> {
       return inBothOrders<Variant>({
         storedTls: () => costOf(stored, 'tls'),
         stored: () => costOf(stored),
+        // The baseline without writes. On a busy machine, many PUBACKs of `prompt` are too late to cancel theirs.
+        clean: () => costOf({ qos: 1 }),
         prompt: () => costOf(prompt),
         qos0: () => costOf({}),
         quiet: () => costOf({ ...prompt, ratePerSecond: LOW_RATE }),
@@ -65,13 +65,13 @@ export function readDevices(runs: DeviceRuns): Reading[] {
   return [
     {
       name: 'node.cpuUsPerKept',
-      runs: runs.map(run => run.prompt.saturated - run.qos0.saturated),
-      how: `256 B to persistent sessions across ${DEVICE_NODES} nodes, at saturation, QoS 1 minus QoS 0`,
+      runs: runs.map(run => run.clean.saturated - run.qos0.saturated),
+      how: `256 B to clean sessions across ${DEVICE_NODES} nodes, at saturation, QoS 1 minus QoS 0`,
     },
     {
       name: 'copy.cpuUsPerMessageAlone',
-      runs: extra('stored', 'prompt', perNode / commitsPerSecond(perNode)),
-      how: `${WORKLOAD}, acknowledged after ${ACK_DELAY_MS} ms minus at once, per commit`,
+      runs: extra('stored', 'clean', perNode / commitsPerSecond(perNode)),
+      how: `${WORKLOAD}, acknowledged after ${ACK_DELAY_MS} ms, minus clean sessions, per commit`,
     },
     {
       name: 'tls.cpuUsPerPacket',
@@ -84,29 +84,25 @@ export function readDevices(runs: DeviceRuns): Reading[] {
 /** Returns the cost of a turn's first QoS 1 message with which the model, given all other constants, matches the run. */
 export function readKeptAlone(constants: Constants, runs: DeviceRuns): Reading {
   const name = 'node.cpuUsPerKeptAlone'
-  const messageUsWith = (value: number): number => {
-    const values = { ...constants.values, [name]: { ...constants.values[name], value } }
-    return (1e6 * modelCores({ ...constants, values }, DEVICE_RATE, PROMPT_FLAGS)) / DEVICE_RATE
-  }
-  const without = messageUsWith(0)
-  const weight = messageUsWith(1) - without
+  const messageUs = (candidate: Constants): number =>
+    (1e6 * modelCores(candidate, DEVICE_RATE, PROMPT_FLAGS)) / DEVICE_RATE
   // If the other constants already explain the run, the batched cost is the lower bound.
   const batched = constants.values['node.cpuUsPerKept'].value
   return {
     name,
-    runs: runs.map(run => Math.max(batched, (run.prompt.fixedRate - without) / weight)),
+    runs: runs.map(run => Math.max(batched, fit(constants, name, messageUs, run.prompt.fixedRate))),
     how: `${WORKLOAD}, QoS 1, CPU time in excess of the model without this cost`,
   }
 }
 
-/** Returns the cores that the capacity model predicts for the whole device cluster. `flags` are those of `sim capacity`. */
 function modelCores(constants: Constants, rate: number, flags: Record<string, number>): number {
-  const given = {
-    ...{ nodes: DEVICE_NODES, clients: rate, 'publishes-per-minute': 60, 'cross-node-share': 1 },
-    ...{ 'reconnect-minutes': 1_000_000, 'churn-per-hour': 0, 'retained-per-client': 0, ...flags },
-  }
-  const plan = capacityPlan(new Map(Object.entries(given).map(([flag, value]) => [flag, String(value)])))
-  return DEVICE_NODES * sumOf(loadOf(plan, constants).profiles[0]?.processor ?? {})
+  return clusterCores(constants, {
+    clients: rate,
+    'publishes-per-minute': 60,
+    'cross-node-share': 1,
+    'reconnect-minutes': 1_000_000,
+    ...flags,
+  })
 }
 
 export function compareDevices(constants: Constants, runs: DeviceRuns): Comparison[] {

@@ -4,7 +4,6 @@ import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { AcknowledgementCounter } from '../../bench/load/acknowledgement-counter.ts'
 import { connectMany, forEachConcurrently } from '../../bench/load/connect-many.ts'
-import { cpuSecondsOf } from '../../bench/load/cpu-meter.ts'
 import { LoadConnection, type LoadConnectionOptions } from '../../bench/load/load-connection.ts'
 import { disconnectPacket } from '../../bench/load/mqtt-packets.ts'
 import { PublishBatch, stampBytes } from '../../bench/load/publish-batch.ts'
@@ -19,11 +18,6 @@ import { settledRss } from './settled-rss.ts'
 const GROUP_SIZE = 1500
 const GROUPS = 4
 const MORE_SUBSCRIPTIONS = 10
-const MIGRATING_SESSIONS = 1000
-const MEASURED_MIGRATIONS = 4
-/** Warm-up migrations per session, because cold code costs several times as much. */
-const WARM_UP_MIGRATIONS = 8
-const REST_MS = 2000
 /** A long batch interval for subscription changes, so that their propagation barely affects the measurement. */
 const BATCH_INTERVAL_MS = 200
 /** Enough to outgrow the free pages that the process keeps. */
@@ -34,27 +28,15 @@ const QUEUED_BYTES = 256
 /** Maximum unacknowledged PUBLISH packets while the queues are filled. */
 const WINDOW = 100
 
-/** Measures session costs on a node joined to etcd: disk, queue memory and migration. */
+/** Measures session costs on a node joined to etcd: disk and queue memory. */
 export async function readSessions(lab: Lab): Promise<Reading[]> {
   const kept = await repeated(lab, async round => {
-    lab.progress(`session storage and migration, run ${round + 1} of ${lab.repetitions}`)
-    const move = ({ nodes: [node, other] }: Pair) => cpuPerMigration(lab, node, other)
-    // Measure disk use on a separate pair of nodes, because migrated sessions leave disk space that is reclaimed only later.
+    lab.progress(`session storage, run ${round + 1} of ${lab.repetitions}`)
     const keep = ({ nodes: [node] }: Pair) => bytesOnDisk(lab, node)
-    return {
-      perMove: await withPair(lab, 'local', move, { batchIntervalMs: BATCH_INTERVAL_MS }),
-      ...(await withPair(lab, 'local', keep, { batchIntervalMs: BATCH_INTERVAL_MS, replicationFactor: 1 })),
-    }
+    return withPair(lab, 'local', keep, { batchIntervalMs: BATCH_INTERVAL_MS, replicationFactor: 1 })
   })
   const crowds = `${sized(lab, GROUP_SIZE) * GROUPS} clients in ${GROUPS} groups, by regression`
   return [
-    {
-      name: 'node.cpuUsPerMove',
-      runs: kept.map(({ perMove }) => perMove),
-      how:
-        `${sized(lab, MIGRATING_SESSIONS)} sessions with ${MORE_SUBSCRIPTIONS} subscriptions, each migrated ${MEASURED_MIGRATIONS} ` +
-        `times after warm-up, changes batched for ${BATCH_INTERVAL_MS} ms, minus idle CPU`,
-    },
     {
       name: 'node.bytesPerQueuedMessage',
       runs: kept.map(({ memoryPerQueued }) => memoryPerQueued),
@@ -136,42 +118,6 @@ async function fillQueues(lab: Lab, node: StartedNode): Promise<LoadConnection[]
   return subscribers
 }
 
-/** Measures the CPU per migration by moving sessions back and forth while their clients are still connected. */
-async function cpuPerMigration(lab: Lab, node: StartedNode, other: StartedNode): Promise<number> {
-  const ends = [node, other].map(end => clientsOf(end, { cleanSession: false })('moving'))
-  const count = sized(lab, MIGRATING_SESSIONS)
-  const connections = await connectMany(count, ends[0]!, subscribeOnce('moving'))
-  await subscribeMore(connections)
-  const cpu = (): number => cpuSecondsOf(node.pid) + cpuSecondsOf(other.pid)
-  let at = 0
-  const move = async (): Promise<void> => {
-    at = 1 - at
-    await forEachConcurrently(count, async index => {
-      const before = connections[index]
-      const connection = await LoadConnection.open(ends[at]!(index))
-      if (!connection.isSessionPresent) throw new Error(`session ${index} did not migrate`)
-      connections[index] = connection
-      await before?.close()
-    })
-    // Wait for the old owner to finish the migration and delete the session.
-    await sleep(2 * BATCH_INTERVAL_MS)
-  }
-  for (let i = 0; i < WARM_UP_MIGRATIONS; i++) await move()
-  /** Returns the CPU seconds that both nodes use during `work`, and the elapsed ms. */
-  const spentBy = async (work: () => Promise<void>): Promise<{ seconds: number; ms: number }> => {
-    const [startMs, before] = [performance.now(), cpu()]
-    await work()
-    return { seconds: cpu() - before, ms: performance.now() - startMs }
-  }
-  const rest = await spentBy(() => sleep(REST_MS))
-  const moves = await spentBy(async () => {
-    for (let i = 0; i < MEASURED_MIGRATIONS; i++) await move()
-  })
-  const seconds = moves.seconds - (rest.seconds / rest.ms) * moves.ms
-  await Promise.all(connections.map(connection => connection.close(disconnectPacket)))
-  return (1e6 * seconds) / (count * MEASURED_MIGRATIONS)
-}
-
 /** Returns a filter whose 16-character device id is as incompressible as a real one. */
 function filterOf(crowd: string, index: number): string {
   const device = createHash('sha1').update(`${crowd} ${index}`).digest('hex').slice(0, 16)
@@ -182,7 +128,7 @@ export function subscribeOnce(crowd: string) {
   return (connection: LoadConnection, index: number) => connection.subscribe(filterOf(crowd, index), 0)
 }
 
-async function subscribeMore(connections: readonly LoadConnection[]): Promise<void> {
+export async function subscribeMore(connections: readonly LoadConnection[]): Promise<void> {
   await forEachConcurrently(connections.length, async index => {
     for (let i = 0; i < MORE_SUBSCRIPTIONS; i++)
       await connections[index]?.subscribe(filterOf(`more-${i}`, 1_000_000 + index), 0)

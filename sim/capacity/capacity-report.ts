@@ -254,6 +254,7 @@ function profileSection({ loads, plan }: CapacityResult): Section {
             bytesText(coordination.historyBytes),
           ),
           row('etcd database', ({ coordination }) => bytesText(coordination.databaseBytes)),
+          row('etcd cores', ({ coordination }) => countText(coordination.cores)),
           rate('interest changes', ({ gossip }) => gossip.changesPerSecond),
           rate('interest batches', ({ gossip }) => gossip.batchesPerSecond),
           row('batches sent by', ({ gossip }) => gossip.way),

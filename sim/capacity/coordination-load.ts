@@ -34,6 +34,8 @@ export interface CoordinationLoad {
   readonly historyBytes: number
   readonly databaseBytes: number
   readonly memoryBytes: number
+  /** CPU use of a single etcd server for claims, releases and leases. */
+  readonly cores: number
 }
 
 export interface StoreFigures {
@@ -82,6 +84,10 @@ export function coordinationLoad(
     historyBytes,
     databaseBytes: clients * revisionBytes + historyBytes,
     memoryBytes: clients * values['etcd.bytesPerRecordInMemory'].value,
+    cores:
+      ((claimsPerSecond + releasesPerSecond) * values['etcd.cpuUsPerClaim'].value +
+        nodes * values['etcd.cpuUsPerMemberSecond'].value) /
+      1e6,
   }
 }
 

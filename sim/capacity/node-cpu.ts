@@ -77,7 +77,9 @@ export function nodeCpu(
     retained: retainedCores(workload, constants),
     tls: (nativeTlsShare(workload) * tlsCores(workload, coordination.connectsPerSecond, constants)) / nodes,
     connects:
-      cores(connects - moves, values['node.cpuUsPerConnect'].value) +
+      cores(connects - moves, values['node.cpuUsPerReconnect'].value) +
+      // A clean session is also claimed and subscribed again.
+      cores((connects - moves) * (1 - persistentShare), values['node.cpuUsPerConnect'].value) +
       cores(workers > 1 ? connects : 0, values['workers.cpuUsPerHandover'].value),
     moves:
       cores(moves, values['node.cpuUsPerMove'].value) +

@@ -25,6 +25,8 @@ export const constantMeanings = {
   'etcd.claimsPerSecondBatched': 'claims/s, in nested transactions of up to 120',
   'etcd.putsPerSecond': 'puts/s of small keys, one client with many requests in flight',
   'etcd.watchEventsPerSecond': 'events/s that one watcher receives and decodes',
+  'etcd.cpuUsPerClaim': 'µs of etcd’s CPU to read and claim one migrating session, with few per transaction',
+  'etcd.cpuUsPerMemberSecond': 'µs of etcd’s CPU per second for each idle node or worker',
   'etcd.bytesPerRecordInMemory': 'bytes of etcd’s memory per session record',
   'etcd.bytesPerRecordOnDisk': 'bytes of etcd’s database per session record, one revision',
   'node.cpuUsPerWake': 'µs of CPU to wake an idle process, including cold caches',
@@ -41,6 +43,8 @@ export const constantMeanings = {
   'node.cpuUsPerForwardInAlone': 'µs of CPU at the receiver for one unbatched forward, excluding delivery',
   'node.cpuUsPerConnect':
     'µs of CPU for one CONNECT of a clean session with one subscription, claim included',
+  'node.cpuUsPerReconnect':
+    'µs of CPU to resume a persistent session on its own node and to disconnect, replication included',
   'node.cpuUsPerMove': 'µs of CPU, both nodes together, to migrate one session with ten subscriptions',
   'node.bytesPerIdleClient': 'bytes of resident memory per connected client with one subscription',
   'node.bytesPerSubscription':
@@ -52,10 +56,9 @@ export const constantMeanings = {
     'bytes of memory per message queued for a connected client, excluding its payload',
   'node.cpuUsPerAppliedChange': 'µs of CPU to apply one remote change of subscription, decoding included',
   'node.cpuUsPerKept':
-    'µs of extra CPU, both nodes together, for QoS 1 over QoS 0: one batched message to a persistent session, ' +
-    'acknowledged before it is written',
+    'µs of extra CPU, both nodes together, for QoS 1 over QoS 0: one batched message, without storage',
   'node.cpuUsPerKeptAlone':
-    'µs, the same for the first message of an event loop turn, excluding the encrypted write of its acceptance',
+    'µs, the same for the first message of an event loop turn, to a persistent session, excluding the encrypted write of its acceptance',
   'copy.cpuUsPerMessageAlone':
     'µs of extra CPU, owner and replica host together, to write and replicate one unbatched message',
   'copy.cpuUsPerMessage':

@@ -9,7 +9,7 @@ import {
 
 const names = Object.keys(constantMeanings) as ConstantName[]
 /** Constants that a calibration file may omit, because earlier versions of `sim calibrate` did not measure them. */
-const OPTIONAL = /^((queue|copy|retained|tls|workers)\.|node\.cpuUsPerKept)/
+const OPTIONAL = /^((queue|copy|retained|tls|workers)\.|node\.cpuUsPer(Kept|Reconnect)|etcd\.cpu)/
 
 /**
  * Parses a file written by `sim calibrate`; `source` names it in errors. Throws CONFIG_INVALID listing every missing

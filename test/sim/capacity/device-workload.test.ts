@@ -49,6 +49,16 @@ describe('the capacity model of a device fleet', () => {
     assert.deepEqual([moves(), moves({ workers: '1' }), moves({ 'tls-offload-share': '1' })], [278, 0, 0])
   })
 
+  it('charges etcd for each member and for each migration', () => {
+    const { values } = shippedConstants
+    const idle = sticky({ 'worker-miss-share': '0' }).coordination.cores
+    assert.equal(idle, (80 * values['etcd.cpuUsPerMemberSecond'].value) / 1e6)
+    assert.equal(
+      Math.round((1e6 * (sticky().coordination.cores - idle)) / values['etcd.cpuUsPerClaim'].value),
+      278,
+    )
+  })
+
   it('finds the rate of retained updates that fills each worker’s core', () => {
     const flags = { 'publishes-per-minute': '0', 'network-per-node-mbit': '100000' }
     const perHour = (retainedRateMax(plan(flags), shippedConstants) * 3600) / 10e6
