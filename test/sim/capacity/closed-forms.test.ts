@@ -46,8 +46,8 @@ describe('capacity arithmetic', () => {
     // 10,000 messages of 1,000 B per second per node.
     const [none, half] = [usual({}), usual({ 'acknowledged-share': '0.5' })]
     assert.equal(none.processor.copies, 0)
-    // Each commit takes 16 messages.
-    near(half.processor.copies, (5000 / 16) * (30e-6 + 15 * 10e-6))
+    // Each commit takes its first message, and the 22.5 that arrive in the next 4.5 ms.
+    near(half.processor.copies, (5000 / 23.5) * (30e-6 + 22.5 * 10e-6))
     near(half.traffic.bytesOut - none.traffic.bytesOut, 5000 * 1150)
     assert.equal(usual({ 'acknowledged-share': '1', 'persistent-share': '0' }).processor.copies, 0)
     near(usual({ 'durable-per-second': '50000' }).processor.copies, 0.5)
