@@ -28,6 +28,7 @@ export class EventListeners implements NodeEvents, NodeEventSource {
   readonly #byName = new Map<NodeEventName, Set<AnyListener>>()
   /** Membership events from before `start`, buffered because the program could not have added a listener yet. */
   #early: (() => void)[] | undefined = []
+  #isStarted = false
 
   constructor(nodeId: NodeId, ports: ListenerPorts) {
     this.#nodeId = nodeId
@@ -43,10 +44,15 @@ export class EventListeners implements NodeEvents, NodeEventSource {
 
   /** Schedules delivery of the buffered membership events. Called just before `createNode` resolves. */
   start(): void {
-    this.#ports.clock.defer(() => {
-      for (const emit of this.#early ?? []) emit()
-      this.#early = undefined
-    })
+    this.#isStarted = true
+    this.#ports.clock.defer(() => this.#emitEarly())
+  }
+
+  #emitEarly(): void {
+    const early = this.#early
+    if (early === undefined || !this.#isStarted) return
+    this.#early = undefined
+    for (const emit of early) emit()
   }
 
   on<Name extends NodeEventName>(name: Name, listener: NodeEventListener<Name>): this {
@@ -88,6 +94,8 @@ export class EventListeners implements NodeEvents, NodeEventSource {
   #emit(name: NodeEventName, fields: object): void {
     const listeners = this.#byName.get(name)
     if (listeners === undefined) return
+    // A program that publishes at once must not see its message before the buffered events.
+    this.#emitEarly()
     const atMs = Math.floor(this.#ports.clock.wallNow())
     const event = { event: name, atMs, nodeId: this.#nodeId, ...fields }
     for (const listener of listeners) {
