@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { withValue } from '../../../sim/calibrate/fit.ts'
 import {
   isFigure,
   properties,
@@ -15,7 +16,8 @@ import { runCli } from '../../cli/run-cli.ts'
 const flags = ['spread-nodes=3', 'spread-changes=20', 'simulated-claims=2000']
 const plan = comparePlan(new Map(flags.map(flag => flag.split('=') as [string, string])))
 const options = {
-  constants: shippedConstants,
+  // Fixed, because the calibrated rate lies above or below that of a storm, depending on the machine.
+  constants: withValue(shippedConstants, 'etcd.claimsPerSecondBatched', 23_100),
   threads: 2,
   onProgress: () => {},
   signal: new AbortController().signal,
@@ -62,7 +64,7 @@ describe('sim compare', () => {
     assert.ok(figure(named('all in etcd'), 'clientsMax') < 1.2e6)
   })
 
-  it('shows that batched session claims keep up with a reconnect storm that overloads single claims', () => {
+  it('shows that batched session claims on a fast etcd keep up with a reconnect storm that overloads single claims', () => {
     const { batched, single } = result.simulations
     assert.ok(batched !== undefined && single !== undefined)
     assert.ok(batched.transactions * 5 < single.transactions)
