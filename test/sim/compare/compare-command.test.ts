@@ -16,8 +16,7 @@ import { runCli } from '../../cli/run-cli.ts'
 const flags = ['spread-nodes=3', 'spread-changes=20', 'simulated-claims=2000']
 const plan = comparePlan(new Map(flags.map(flag => flag.split('=') as [string, string])))
 const options = {
-  // Fixed, because the calibrated rate lies above or below that of a storm, depending on the machine.
-  constants: withValue(shippedConstants, 'etcd.claimsPerSecondBatched', 23_100),
+  constants: shippedConstants,
   threads: 2,
   onProgress: () => {},
   signal: new AbortController().signal,
@@ -64,15 +63,23 @@ describe('sim compare', () => {
     assert.ok(figure(named('all in etcd'), 'clientsMax') < 1.2e6)
   })
 
-  it('shows that batched session claims on a fast etcd keep up with a reconnect storm that overloads single claims', () => {
+  it('shows that batched session claims keep up with a reconnect storm that overloads single claims', () => {
     const { batched, single } = result.simulations
     assert.ok(batched !== undefined && single !== undefined)
     assert.ok(batched.transactions * 5 < single.transactions)
     assert.ok(batched.p99Ms < 100 && single.p99Ms > 300, `${batched.p99Ms}, ${single.p99Ms}`)
     const singlesMax = shippedConstants.values['etcd.claimsPerSecondSingle'].value
     assert.ok(Math.abs(single.claims / single.seconds / singlesMax - 1) < 0.05)
-    assert.ok(figure(named('etcd + gossip'), 'claimsWall') > (named('etcd + gossip')?.needed.claims ?? 0))
     assert.ok(figure(named('… single claims'), 'claimsWall') < (named('… single claims')?.needed.claims ?? 0))
+  })
+
+  // The calibrated rate lies above or below that of a storm, depending on the machine.
+  it('sustains the claims of a whole storm on an etcd that commits 23,100 batched claims per second', async function () {
+    this.timeout(60_000)
+    const constants = withValue(shippedConstants, 'etcd.claimsPerSecondBatched', 23_100)
+    const { architectures } = await runCompare(plan, { ...options, constants })
+    const ours = architectures.find(({ name }) => name === 'etcd + gossip')
+    assert.ok(figure(ours, 'claimsWall') > (ours?.needed.claims ?? 0))
   })
 
   it('simulates subscription propagation by gossip and through etcd, each with a P99 of at most 200 ms', () => {
