@@ -14,7 +14,7 @@ import { clientsOf, subscribeMore } from './session-readings.ts'
 
 const CLIENTS = 999
 /**
- * Reconnects in progress in the whole cluster. In a storm of ten million clients, a worker has about ten: 210 per second, of about 50 ms
+ * Reconnects in progress in the whole cluster. In a storm of ten million clients, a worker has about ten: 210 per second, at an assumed 50 ms
  * each. The number matters, because concurrent reconnects share commits and claims.
  */
 const CONCURRENT = 10 * DEVICE_NODES
