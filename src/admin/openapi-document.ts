@@ -1,17 +1,11 @@
 import type { FastifyInstance, RouteOptions } from 'fastify'
+import type { JsonSchema, RouteSchema } from './lazy-schema.ts'
 import { requiredRole } from './required-role.ts'
 
 interface Operation {
   readonly path: string
   readonly method: string
   readonly description: object
-}
-
-interface JsonSchema {
-  readonly description?: string
-  readonly format?: string
-  readonly properties?: Readonly<Record<string, JsonSchema>>
-  readonly required?: readonly string[]
 }
 
 declare module 'fastify' {
@@ -23,36 +17,28 @@ declare module 'fastify' {
   }
 }
 
-/** The parts of a Fastify route schema that the document uses. */
-interface RouteSchema {
-  readonly summary?: string
-  readonly deprecated?: boolean
-  readonly security?: readonly object[]
-  readonly params?: JsonSchema
-  readonly querystring?: JsonSchema
-  readonly body?: JsonSchema
-  readonly response?: Readonly<Record<string, JsonSchema>>
-}
-
 /**
  * Collects the schemas of the documented routes added to `app` from now on. Returns a function that builds the OpenAPI 3.0
  * document.
  */
 export function describeRoutes(app: FastifyInstance, top: Readonly<Record<string, unknown>>): () => object {
-  const operations: Operation[] = []
+  const operations: (() => Operation)[] = []
   app.addHook('onRoute', route => {
     // Routes without a summary are undocumented: the dashboard's files and the proxy to other nodes.
     if ((route.schema as RouteSchema | undefined)?.summary === undefined) return
     // Omit the HEAD route that Fastify adds for every GET.
     for (const method of [route.method].flat())
-      if (method !== 'HEAD') operations.push(describeRoute(route, method))
+      if (method !== 'HEAD') operations.push(() => describeRoute(route, method))
   })
   return () => ({
     openapi: '3.0.3',
     ...top,
     paths: Object.fromEntries(
       Array.from(
-        Map.groupBy(operations, ({ path }) => path),
+        Map.groupBy(
+          operations.map(describe => describe()),
+          ({ path }) => path,
+        ),
         ([path, own]) => [
           path,
           Object.fromEntries(own.map(({ method, description }) => [method, description])),
@@ -64,8 +50,8 @@ export function describeRoutes(app: FastifyInstance, top: Readonly<Record<string
 
 function describeRoute({ url, schema, config = {} }: RouteOptions, method: string): Operation {
   const { summary, deprecated, security, params, querystring, body, response } = (schema ?? {}) as RouteSchema
-  const parameters = [...parametersIn('query', querystring), ...parametersIn('path', params)]
-  const responses = response ?? { 200: {} }
+  const parameters = [...parametersIn('query', querystring?.json), ...parametersIn('path', params?.json)]
+  const responses: Record<string, { readonly json: JsonSchema }> = response ?? { 200: { json: {} } }
   return {
     path: url.replace(/:(\w+)/g, '{$1}'),
     method: method.toLowerCase(),
@@ -73,11 +59,11 @@ function describeRoute({ url, schema, config = {} }: RouteOptions, method: strin
       summary,
       deprecated,
       'x-role': requiredRole(method, { url, config }),
-      ...(body === undefined ? {} : { requestBody: { required: true, content: json(body) } }),
+      ...(body === undefined ? {} : { requestBody: { required: true, content: json(body.json) } }),
       ...(parameters.length === 0 ? {} : { parameters }),
       security,
       responses: Object.fromEntries(
-        Object.entries(responses).map(([status, answer]) => [
+        Object.entries(responses).map(([status, { json: answer }]) => [
           status.toUpperCase(),
           {
             description: answer.description ?? 'Default Response',

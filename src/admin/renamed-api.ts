@@ -3,6 +3,7 @@
  * field names, which every release understands.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { LazySchema, type JsonSchema, type RouteSchema } from './lazy-schema.ts'
 import { sendError } from './route-schemas.ts'
 
 const FORMER_ROUTES = new Map([
@@ -22,14 +23,6 @@ const CURRENT_FIELDS = new Map([
   ['answerMs', 'ackTimeoutMs'],
 ])
 
-interface JsonSchema {
-  readonly properties?: Readonly<Record<string, JsonSchema>>
-  readonly items?: JsonSchema
-  readonly deprecated?: boolean
-  readonly description?: string
-}
-
-type Responses = Readonly<Record<string, JsonSchema>>
 type Fields = Record<string, unknown>
 
 /** Returns the path under which a route was first released. */
@@ -44,14 +37,13 @@ export function serveBothNames(app: FastifyInstance): void {
     // Fastify adds the HEAD route of each GET itself.
     if (former !== undefined && route.method !== 'HEAD')
       app.route({ ...route, url: former, schema: { ...route.schema, deprecated: true } })
-    const { body, response } = (route.schema ?? {}) as { body?: JsonSchema; response?: Responses }
+    const { body, response } = (route.schema ?? {}) as RouteSchema
     if (response === undefined) return
-    const responses = Object.entries(response).map(
-      ([status, schema]) => [status, schemaWithBoth(schema)] as const,
-    )
+    const withBoth = (schema: LazySchema): LazySchema => new LazySchema(() => schemaWithBoth(schema.json))
+    const responses = Object.entries(response).map(([status, schema]) => [status, withBoth(schema)] as const)
     route.schema = {
       ...route.schema,
-      ...(body && { body: schemaWithBoth(body) }),
+      ...(body && { body: withBoth(body) }),
       response: Object.fromEntries(responses),
     }
   })
@@ -62,8 +54,8 @@ export function serveBothNames(app: FastifyInstance): void {
     done()
   })
   app.addHook('preSerialization', ({ routeOptions }, reply, payload, done) => {
-    const responses = routeOptions.schema?.response as Responses | undefined
-    done(null, valueWithBoth(payload, responses?.[reply.statusCode]))
+    const responses = routeOptions.schema?.response as RouteSchema['response']
+    done(null, valueWithBoth(payload, responses?.[reply.statusCode]?.json))
   })
 }
 
@@ -101,7 +93,7 @@ async function copyToFormerFields(request: FastifyRequest, reply: FastifyReply):
 
 /** Returns the renamed fields that the request's body has under their current names. */
 function renamedBodyFields({ body, routeOptions }: FastifyRequest): [former: string, current: string][] {
-  const { properties } = (routeOptions.schema?.body ?? {}) as JsonSchema
+  const properties = (routeOptions.schema?.body as RouteSchema['body'])?.json.properties
   if (properties === undefined || typeof body !== 'object' || body === null) return []
   return [...CURRENT_FIELDS].filter(([former, current]) => former in properties && current in body)
 }

@@ -2,26 +2,20 @@ import type { FastifyReply, FastifySchemaValidationError } from 'fastify'
 import { z } from 'zod'
 import type { ErrorCode } from '../../core/errors.ts'
 import { adminErrorCodes, type AdminErrorCode } from './error-codes.ts'
+import { LazySchema, type JsonSchema } from './lazy-schema.ts'
 import { errorSchema } from './routes/status-schemas.ts'
 
-type JsonSchema = Record<string, unknown>
-
-/** Converted only once, since all routes have it and each conversion delays a node's start. */
-const errorJsonSchema = z.toJSONSchema(errorSchema, { target: 'openapi-3.0' })
-
-/** Converts a zod schema to the JSON Schema that validates and documents a request. */
-export function jsonSchema(schema: z.ZodType): JsonSchema {
-  return z.toJSONSchema(schema, { target: 'openapi-3.0', io: 'input' })
+/** Returns the JSON Schema that validates and documents a request. */
+export function jsonSchema(schema: z.ZodType): LazySchema {
+  return new LazySchema(() => z.toJSONSchema(schema, { target: 'openapi-3.0', io: 'input' }) as JsonSchema)
 }
 
 /** Returns response schemas by status, including the error responses that every route can send. */
-export function responseSchemas(byStatus: Readonly<Record<number, z.ZodType>>): Record<string, JsonSchema> {
+export function responseSchemas(byStatus: Readonly<Record<number, z.ZodType>>): Record<string, LazySchema> {
   return Object.fromEntries(
     Object.entries({ ...byStatus, '4xx': errorSchema, '5xx': errorSchema }).map(([status, schema]) => [
       status,
-      schema === errorSchema
-        ? structuredClone(errorJsonSchema)
-        : z.toJSONSchema(schema, { target: 'openapi-3.0' }),
+      new LazySchema(() => z.toJSONSchema(schema, { target: 'openapi-3.0' }) as JsonSchema),
     ]),
   )
 }

@@ -5,6 +5,7 @@
 import { createRequire } from 'node:module'
 import type * as AjvCompiler from '@fastify/ajv-compiler'
 import type * as SerializerCompiler from '@fastify/fast-json-stringify-compiler'
+import type { LazySchema } from './lazy-schema.ts'
 
 /** Loads the compilers lazily. Fastify calls a serializer synchronously, so `import()` cannot be used. */
 const require = createRequire(import.meta.url)
@@ -14,7 +15,7 @@ const buildValidator: AjvCompiler.BuildCompilerFromPool = (schemas, options) => 
     (require('@fastify/ajv-compiler') as typeof AjvCompiler).AjvCompiler()(schemas, options),
   )
   return route => {
-    const compiled = once(() => compiler()(route))
+    const compiled = once(() => compiler()(withJsonSchema(route)))
     const validate = (value: unknown) => (compiled()(value) ? { value } : { error: compiled().errors })
     // The option is typed for Ajv's own functions, but Fastify documents `{ value }` or `{ error }` for custom validators.
     return validate as unknown as ReturnType<typeof compiled>
@@ -29,7 +30,7 @@ const buildSerializer: SerializerCompiler.SerializerFactory = (schemas, options)
     ),
   )
   return route => {
-    const compiled = once(() => compiler()(route))
+    const compiled = once(() => compiler()(withJsonSchema(route)))
     return (data: unknown) => compiled()(data)
   }
 }
@@ -38,6 +39,10 @@ export const compilersFactory: {
   readonly buildValidator: AjvCompiler.BuildCompilerFromPool
   readonly buildSerializer: SerializerCompiler.SerializerFactory
 } = { buildValidator, buildSerializer }
+
+function withJsonSchema<Route>(route: Route): Route {
+  return { ...route, schema: (route as { schema: LazySchema }).schema.json }
+}
 
 function once<T>(make: () => T): () => T {
   let made: { readonly value: T } | undefined
