@@ -113,8 +113,35 @@ function keepCompiled() {
   module.enableCompileCache(join(caches || join(home, '.cache'), 'grapevine', 'compiled'))
 }
 
+/**
+ * Node.js reads file metadata and package.json for each of several thousand imports, which takes a sixth of the time to load a broker. Our
+ * own modules need neither, and modules of one folder can share their results.
+ */
+function cacheResolution() {
+  if (parseInt(process.versions.node) < 24) return
+  const rootUrl = pathToFileURL(root).href + '/'
+  const ownFolders = /^(core|src|gossip|coordination|routing|dist)\//
+  const formats = { '.ts': 'module-typescript', '.js': 'module' }
+  const results = new Map()
+  module.registerHooks({
+    resolve(specifier, context, nextResolve) {
+      const parent = context.parentURL || ''
+      const isOwn = parent.startsWith(rootUrl) && ownFolders.test(parent.slice(rootUrl.length))
+      const format = formats[specifier.slice(-3)]
+      if (isOwn && specifier.startsWith('.') && format !== undefined)
+        return { url: new URL(specifier, parent).href, format, shortCircuit: true }
+      // `require` has a cache of its own.
+      if (context.importAttributes === undefined) return nextResolve(specifier, context)
+      const key = parent.slice(0, parent.lastIndexOf('/')) + ' ' + specifier
+      if (!results.has(key)) results.set(key, { ...nextResolve(specifier, context), shortCircuit: true })
+      return results.get(key)
+    },
+  })
+}
+
 function runHere() {
   keepCompiled()
+  cacheResolution()
   // A failover waits for this process to start, so it does not load the command line parser.
   const name = process.argv[2] === 'promoted-replica' ? join('commands', 'promoted-replica') : 'main'
   const sources = join(root, 'src', 'cli', name + '.ts')
