@@ -130,8 +130,12 @@ export class LeaderSweep {
     const { deaths, liveness } = this.#context
     if (this.#needsNoScan(note)) return
     const atMs = deaths.graceEndMs(note)
-    if (liveness.isAwaited(note.nodeId)) this.#postponed.set(note, atMs + RECOVERY_MS)
-    else this.#wakeAll(atMs)
+    if (!liveness.isAwaited(note.nodeId)) return this.#wakeAll(atMs)
+    // An earlier incarnation's scan would start during this recovery. If a crash loop keeps postponing it, the census does its work.
+    for (const earlier of this.#postponed.keys())
+      if (earlier.nodeId === note.nodeId && earlier.incarnation < note.incarnation)
+        this.#postponed.delete(earlier)
+    this.#postponed.set(note, atMs + RECOVERY_MS)
   }
 
   /** Makes the buckets of these clients due now, ahead of all others. */

@@ -336,6 +336,24 @@ describe('LeaderDuties', () => {
       })
     }
 
+    it('postpones the scan again if the node restarts twice within a minute', async () => {
+      const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
+      await cluster.own(b, 'clean')
+      while (a.duties.census?.countedAtMs === undefined) await cluster.clock.advance(1000)
+      const before = a.duties.stats.bucketsRead
+      a.awaited.add('b')
+      await b.killAtOnce()
+      await cluster.clock.advance(20_000)
+      const restarted = cluster.create('b')
+      await restarted.join()
+      await cluster.clock.advance(30_000)
+      await restarted.killAtOnce()
+      await cluster.clock.advance(40_000)
+      assert.equal(a.duties.stats.bucketsRead, before)
+      await cluster.clock.advance(2 * MINUTE_MS)
+      assert.deepEqual(clientsOf(cluster), [])
+    })
+
     it('records the death of an unknown incarnation that owns session records, and counts their expiry from then', async () => {
       const gone = { nodeId: 'z', incarnation: 999 }
       await cluster.own(gone, 'quarter', { expiry: 600 })
