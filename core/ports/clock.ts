@@ -16,8 +16,11 @@ export interface Clock {
   wallNow(): number
   /** Whole ms of system suspend that `now` has not counted, from an arbitrary origin; a real clock returns 0 outside Linux. */
   suspendedMs(): number
-  /** Runs `task` once, `delayMs` (≥ 0) from now. Real timers do not keep the process alive. */
-  schedule(delayMs: number, task: () => void): Timer
+  /**
+   * Runs `task` once, `delayMs` (≥ 0) from now. Real timers do not keep the process alive. A `flush` task (see `defer`) is due within a few
+   * milliseconds, so that a clock may poll for it.
+   */
+  schedule(delayMs: number, task: () => void, kind?: 'flush'): Timer
   /** Runs `task` every `intervalMs` (> 0), first after one interval, until cancelled. A real clock may defer it by up to 250 ms. */
   repeat(intervalMs: number, task: () => void): Timer
   /**

@@ -68,6 +68,7 @@ export class LingeringStore extends StoreWrapper implements Store {
     this.#lingerTimer ??= this.#clock.schedule(
       lingerMsAt(this.#clock.coalescing?.turnMs),
       this.#onLingerTimer,
+      'flush',
     )
     return sequence
   }
@@ -128,17 +129,25 @@ export class LingeringStore extends StoreWrapper implements Store {
   readonly #onTurnEnd = (): void => {
     this.#isTurnEndDue = this.#isWriting = false
     const oldest = this.#oldestHeld
-    if (oldest !== undefined && this.#lingerTimer === undefined) {
+    if (oldest === undefined) this.#endPolling()
+    else if (this.#lingerTimer === undefined) {
       const nowMs = this.#clock.now()
       const leftMs = Math.floor(oldest.sinceMs + lingerMsAt(this.#clock.coalescing?.turnMs) - nowMs)
       if (leftMs > 0) {
-        this.#lingerTimer = this.#clock.schedule(leftMs, this.#onLingerTimer)
+        this.#lingerTimer = this.#clock.schedule(leftMs, this.#onLingerTimer, 'flush')
       } else {
         this.#policy.waited(oldest.sinceMs, nowMs)
         this.#write()
       }
     }
     this.#commit()
+  }
+
+  /** A coalescing clock keeps taking turns while the timer runs. For any other clock, reusing the timer is cheaper than cancelling it. */
+  #endPolling(): void {
+    if (this.#lingerTimer === undefined || (this.#clock.coalescing?.turnMs ?? 0) === 0) return
+    this.#lingerTimer.cancel()
+    this.#onLingerTimer()
   }
 
   get #oldestHeld(): HeldBatch | undefined {

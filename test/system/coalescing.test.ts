@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { reportInput } from '../../src/mqtt/connection/input-pattern.ts'
 import { CoalescingClock } from '../../src/system/coalescing-clock.ts'
+import { keepingAlive } from '../../src/system/keep-alive.ts'
 import { CoalescingPolicy } from '../../core/coalescing-policy.ts'
 
 const PUBLISH = Uint8Array.of(0x32)
@@ -90,5 +91,67 @@ describe('Input coalescing', () => {
       clock.defer(() => steps.push('flush'))
     })
     assert.deepEqual(steps, ['flush', 'write', 'sleep'])
+  })
+
+  describe('A flush timer', () => {
+    let clock: CoalescingClock
+    let turns: number
+
+    function sleepFor(sleepMs: number): void {
+      clock.coalescing.turnMs = 1
+      clock.coalescing.sleepMsAfter = () => {
+        turns++
+        return sleepMs
+      }
+    }
+
+    /** Resolves when a timer has run. Rejects if it ran early, or if a cancelled one ran. */
+    async function expectTimer(): Promise<void> {
+      const dueMs = clock.now() + 5
+      let cancelledRuns = 0
+      clock.schedule(1, () => cancelledRuns++, 'flush').cancel()
+      await keepingAlive(new Promise<void>(resolve => clock.schedule(5, resolve, 'flush')))
+      assert.ok(clock.now() >= dueMs)
+      assert.equal(cancelledRuns, 0)
+    }
+
+    beforeEach(() => {
+      clock = new CoalescingClock()
+      turns = 0
+    })
+
+    it('runs without any further input', async () => {
+      sleepFor(1)
+      await expectTimer()
+    })
+
+    it('runs without spinning if the clock stops sleeping', async () => {
+      sleepFor(0)
+      await expectTimer()
+      assert.ok(turns <= 1)
+    })
+
+    it('runs if coalescing begins after the turn’s flush was requested', async () => {
+      clock.defer(() => undefined, 'flush')
+      sleepFor(1)
+      await expectTimer()
+    })
+
+    it('runs during an endless chain of deferred tasks', async () => {
+      sleepFor(1)
+      let isDone = false
+      const step = (): void => {
+        if (!isDone) clock.defer(step)
+      }
+      step()
+      await expectTimer().finally(() => (isDone = true))
+    })
+
+    it('causes no further turn once it is cancelled', async () => {
+      sleepFor(1)
+      clock.schedule(5, () => undefined, 'flush').cancel()
+      for (let i = 0; i < 3; i++) await new Promise(resolve => setImmediate(resolve))
+      assert.equal(turns, 1)
+    })
   })
 })
