@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict'
+import { availableParallelism } from 'node:os'
 import { chaos, describeFailure } from '../../sim/chaos/chaos-command.ts'
 
 /** Short ranges of seeds. chaos.long.test.ts runs 1,000 seeds per configuration. */
 const blocks = [
-  { nodes: 3, isRoaming: false, from: 1, seeds: 4 },
-  { nodes: 3, isRoaming: true, from: 1, seeds: 4 },
+  { nodes: 3, isRoaming: false, from: 1, seeds: 8 },
+  { nodes: 3, isRoaming: true, from: 1, seeds: 8 },
   { nodes: 3, isRoaming: true, from: 1, seeds: 3, keptFaults: [] },
-  { nodes: 3, isRoaming: true, isOperated: true, from: 1, seeds: 4 },
-  { nodes: 3, isRoaming: true, hasQueues: true, copies: 2, from: 1, seeds: 4 },
+  { nodes: 3, isRoaming: true, isOperated: true, from: 1, seeds: 8 },
+  { nodes: 3, isRoaming: true, hasQueues: true, copies: 2, from: 1, seeds: 8 },
   { nodes: 3, isRoaming: true, hasPowerCuts: true, copies: 2, from: 1, seeds: 4 },
   { nodes: 3, isRoaming: true, hasRetained: true, minutes: 2, copies: 2, from: 1, seeds: 3 },
   { nodes: 3, isRoaming: true, isOperated: true, hasDevices: true, copies: 2, from: 1, seeds: 4 },
@@ -94,8 +95,7 @@ describe('Chaos runs on simulated clusters', () => {
         minutes: 1,
         ...block,
         isShrinking: false,
-        // Each further thread would compile the whole broker again, while other test files already use the other cores.
-        threads: 1,
+        threads: availableParallelism(),
         commit: 'this one',
       }
       const { failed, seeds } = await chaos(plan, () => undefined, AbortSignal.timeout(TIMEOUT_MS))
