@@ -23,13 +23,6 @@ import type { Results } from './reporter.ts'
 const SLOWEST_SHOWN = 15
 const JOBS_MAX = 8
 const DEFAULT_GROUPS: readonly Group[] = ['unit', 'simulation', 'integration', 'system']
-/** Simulations run much code briefly, in many new threads, where V8's slow compiler and its helper threads do not repay their CPU time. */
-const SIMULATION_V8_FLAGS = [
-  '--invocation-count-for-turbofan=30000',
-  '--invocation-count-for-maglev=200',
-  '--no-flush-bytecode',
-  '--no-parallel-scavenge',
-]
 
 const options = yargs(process.argv.slice(2))
   .usage('npm test -- [options] [FILE or FOLDER ...]')
@@ -154,7 +147,6 @@ async function runGroup(
   const directory = mkdtempSync(join(tmpdir(), 'grapevine-tests-'))
   const output = join(directory, 'results.json')
   const args = [
-    ...(group === 'simulation' ? SIMULATION_V8_FLAGS : []),
     join(root, 'node_modules/mocha/bin/mocha.js'),
     ...[
       '--exit',
