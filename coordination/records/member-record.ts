@@ -44,6 +44,7 @@ export function decodeMember(
     ...(typeof zone === 'string' && isNodeId(zone) ? { zone } : {}),
     ...(isMemberReplica(copy) ? { copy } : {}),
     ...(typeof standIn === 'string' && isNodeId(standIn) ? { standIn } : {}),
+    ...(typeof fields['protocolLevel'] === 'number' ? { protocolLevel: fields['protocolLevel'] } : {}),
     ...(typeof failoverVersion === 'number' ? { failoverVersion } : {}),
     ...(typeof fields['journalVersion'] === 'number' ? { journalVersion: fields['journalVersion'] } : {}),
     ...(typeof fields['routedGrowth'] === 'number' ? { routedGrowth: fields['routedGrowth'] } : {}),

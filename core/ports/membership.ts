@@ -61,6 +61,8 @@ export interface MemberDescription {
   readonly copy?: MemberReplica
   /** Set on a promoted replica: the member that hosts it in place of the failed node. */
   readonly standIn?: NodeId
+  /** `PROTOCOL_LEVEL` of the member's release; absent for releases up to 0.3.0. */
+  readonly protocolLevel?: number
   /** `FAILOVER_VERSION` of the member's release; absent for release 0.1.0, which counts as version 1. */
   readonly failoverVersion?: number
   /** `JOURNAL_VERSION` of the member's release; absent for releases up to 0.2.0, which count as version 1. */

@@ -1,3 +1,4 @@
+import { LEVEL_SHIFT, PROTOCOL_LEVEL } from '../capabilities.ts'
 import type { Incarnation, NodeId } from '../ids.ts'
 
 /** Each channel has its own bidirectional stream, so that a large snapshot does not block publishes. */
@@ -18,7 +19,7 @@ export function areSiblings(a: Pick<PeerAddress, 'addresses'>, b: Pick<PeerAddre
   return a.addresses.some(address => b.addresses.includes(address))
 }
 
-/** Bit flags for features that a peer may lack, exchanged when a link comes up. */
+/** Bit flags for features that a peer may lack, exchanged when a link comes up. New features go in core/capabilities.ts. */
 export const peerFeatures = {
   /** The node pauses and resumes a publisher for a peer's slow subscriber (the HOLD and GO frames in routing/WIRE.md). */
   hold: 1,
@@ -54,10 +55,13 @@ export const peerFeatures = {
   directory: 16384,
 } as const
 
-export const ownFeatures = Object.values<number>(peerFeatures).reduce((all, bit) => all | bit)
+export const ownFeatures = Object.values<number>(peerFeatures).reduce(
+  (all, bit) => all | bit,
+  PROTOCOL_LEVEL << LEVEL_SHIFT,
+)
 
 export interface PeerListener {
-  /** Called when all channels that the link carries are open in both directions. `features` holds the peer's `peerFeatures` bits. */
+  /** Called when all channels that the link carries are open in both directions. `features` holds the peer's `peerFeatures` bits and protocol level. */
   onPeerUp(peer: PeerAddress, features: number): void
   /** Called when the link is lost; no more frames arrive. Follows every `onPeerUp` unless the transport closes. */
   onPeerDown(peer: PeerAddress): void

@@ -1,5 +1,6 @@
 import { ByteReader } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
+import { LEVEL_SHIFT } from '../../core/capabilities.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { PeerChannel } from '../../core/ports/peer-transport.ts'
 
@@ -24,7 +25,7 @@ export interface Hello {
   readonly incarnation: Incarnation
   readonly cluster: string
   readonly nodeId: NodeId
-  /** The sender's `peerFeatures`; 0 for a version that does not send them. */
+  /** The sender's `peerFeatures` and protocol level; 0 for a version that does not send them. */
   readonly features: number
 }
 
@@ -39,6 +40,7 @@ export function encodeHello(hello: Hello): Uint8Array {
   writer.uint64(hello.incarnation).text(hello.cluster, 1).text(hello.nodeId, 1)
   // Features are little-endian, because older versions read only the first byte of this field.
   writer.uint8(hello.features).uint8(hello.features >> 8)
+  writer.uint8(hello.features >> LEVEL_SHIFT)
   return writer.bytes()
 }
 
@@ -49,8 +51,8 @@ export function decodeHello(frame: Uint8Array): Hello | undefined {
     if (reader.uint8() !== HELLO_TYPE) return undefined
     const linkId = toHex(reader.raw(LINK_ID_BYTES))
     const sender = { incarnation: reader.uint64(), cluster: reader.text(1), nodeId: reader.text(1) }
-    const [low = 0, high = 0] = reader.rest()
-    return { wireVersion, linkId, ...sender, features: low | (high << 8) }
+    const [low = 0, high = 0, level = 0] = reader.rest()
+    return { wireVersion, linkId, ...sender, features: low | (high << 8) | (level << LEVEL_SHIFT) }
   })
 }
 

@@ -5,6 +5,7 @@
  * of its own and knows no adapter: `wiring/` supplies real ports, the simulator simulated ones. Invariant: it begins to serve clients only
  * once it and every current member know each other's interest.
  */
+import { PROTOCOL_LEVEL } from '../../core/capabilities.ts'
 import type { Bans } from '../../coordination/members/bans.ts'
 import type { Coordinator } from '../../coordination/coordinator.ts'
 import type { InterestExchange } from '../../gossip/interest-exchange.ts'
@@ -192,6 +193,7 @@ export class BrokerNode implements NodeStatusSource {
       startedAtMs: clock.wallNow(),
       ...(access.digest === undefined ? {} : { access: access.digest }),
       ...placeOf(this.#options),
+      protocolLevel: PROTOCOL_LEVEL,
       failoverVersion: FAILOVER_VERSION,
       journalVersion: JOURNAL_VERSION,
       routedGrowth: 0,

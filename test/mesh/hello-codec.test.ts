@@ -23,7 +23,7 @@ describe('the codec for the handshake between nodes (hello and ready frames)', (
     fc.assert(
       fc.property(hello, fc.nat(), (hello, at) => {
         const frame = encodeHello(hello)
-        assert.equal(decodeHello(frame.subarray(0, at % (frame.length - 2))), undefined)
+        assert.equal(decodeHello(frame.subarray(0, at % (frame.length - 3))), undefined)
       }),
     )
     fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), bytes => void decodeHello(bytes)))
@@ -33,8 +33,9 @@ describe('the codec for the handshake between nodes (hello and ready frames)', (
     fc.assert(
       fc.property(hello, hello => {
         const frame = encodeHello(hello)
-        assert.deepEqual(decodeHello(frame.subarray(0, -1)), { ...hello, features: hello.features & 0xff })
-        assert.deepEqual(decodeHello(frame.subarray(0, -2)), { ...hello, features: 0 })
+        assert.deepEqual(decodeHello(frame.subarray(0, -1)), { ...hello, features: hello.features & 0xffff })
+        assert.deepEqual(decodeHello(frame.subarray(0, -2)), { ...hello, features: hello.features & 0xff })
+        assert.deepEqual(decodeHello(frame.subarray(0, -3)), { ...hello, features: 0 })
       }),
     )
   })
