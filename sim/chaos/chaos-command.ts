@@ -106,10 +106,11 @@ async function runSeed(
   run: (options: ChaosOptions) => Promise<ChaosResult>,
 ): Promise<SeedRun> {
   const { nodes, minutes, isRoaming, isOperated, copies, copiesMin } = plan
-  const { hasQueues, hasConnectors, hasRetained, hasDevices, hasPowerCuts, keptFaults } = plan
+  const { hasQueues, hasConnectors, hasRetained, hasDevices, hasPowerCuts, hasMachineFaults, keptFaults } =
+    plan
   const options = {
     ...{ seed, nodes, minutes, isRoaming, isOperated, copies, copiesMin },
-    ...{ hasQueues, hasConnectors, hasRetained, hasDevices, hasPowerCuts, keptFaults },
+    ...{ hasQueues, hasConnectors, hasRetained, hasDevices, hasPowerCuts, hasMachineFaults, keptFaults },
   }
   const result = await run(options)
   if (result.violations.length === 0) return { result, failure: undefined }
@@ -180,6 +181,7 @@ function failureOf(
     ...(plan.hasRetained === true ? ['--retained'] : []),
     ...(plan.hasDevices === true ? ['--devices'] : []),
     ...(plan.hasPowerCuts === true ? ['--power-cuts'] : []),
+    ...(plan.hasMachineFaults === true ? ['--machine-faults'] : []),
     ...(kept === undefined ? [] : [`--faults ${kept.join(',') || 'none'}`]),
   ]
   return {

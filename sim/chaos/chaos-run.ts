@@ -43,6 +43,8 @@ export interface ChaosOptions {
   readonly hasDevices?: boolean | undefined
   /** Adds power cuts, which lose a machine's latest writes. Needs replication. */
   readonly hasPowerCuts?: boolean | undefined
+  /** Adds the faults in `machine-faults/`. */
+  readonly hasMachineFaults?: boolean | undefined
   /** Indices of the seed's faults to inject; undefined means all. */
   readonly keptFaults?: readonly number[] | undefined
   readonly isDetailed?: boolean | undefined
@@ -117,6 +119,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
     meanGapMs,
     isOperated: options.isOperated,
     hasPowerCuts: options.hasPowerCuts,
+    hasMachineFaults: options.hasMachineFaults,
     hasLongFaults: options.hasRetained,
     hasNodeLoss: (options.copies ?? 1) > 1,
     hasDoubleLoss: (options.copies ?? 1) > 2,

@@ -6,6 +6,7 @@ import type { GossipFaultRates } from '../world/gossip-network.ts'
 import { CLIENTS, type Site, STORE } from '../world/network-conditions.ts'
 import type { World } from '../world/world.ts'
 import { describeFault, type Fault } from './fault-plan.ts'
+import { machineFaultNamed } from './machine-faults/all-machine-faults.ts'
 
 const SLOW_LINK_MS = 400
 /** Time that nodes are given, after the coordination store is replaced, to record their in-sync replicas again. */
@@ -83,6 +84,8 @@ export class FaultInjector {
         return this.#losePair([fault.node, fault.other])
       case 'burn-promoted':
         return this.#loseWithPromotedReplica(fault.node, fault.atMs)
+      case 'machine':
+        return this.#beginMachineFault(fault)
       case 'disk-full': {
         const { disk } = this.#world.node(fault.node)
         disk.isFull = true
@@ -175,6 +178,21 @@ export class FaultInjector {
     }
   }
 
+  #beginMachineFault({ name, node: nodeId, atMs, durationMs }: Fault & { kind: 'machine' }): () => void {
+    const world = this.#world
+    const node = world.node(nodeId)
+    const end = machineFaultNamed(name).begin({
+      world,
+      node,
+      durationMs,
+      random: world.random(`${name} at ${atMs}`),
+      mayLoseData: () => this.#mayLose(nodeId),
+      expectFailover: () => this.#expectFailover(node.name),
+    })
+    if (end === undefined) world.trace.note(nodeId, `${name} skipped`)
+    return end ?? (() => undefined)
+  }
+
   /** Corrupts a record and crashes the process. The node must not serve clients from the disk while the record is corrupt. */
   #corruptDisk(nodeId: NodeId): () => void {
     const node = this.#world.node(nodeId)
@@ -257,11 +275,15 @@ export class FaultInjector {
     return () => undefined
   }
 
+  #expectFailover(name: NodeId): void {
+    this.#lostNodes.set(name, this.#recordOf(name)?.generation ?? 0)
+  }
+
   /** Returns a function that starts the node again. */
   #destroy(nodeId: NodeId, kind: 'burn' | 'power-cut'): () => void {
     const node = this.#world.node(nodeId)
     const { name } = node
-    this.#lostNodes.set(name, this.#recordOf(name)?.generation ?? 0)
+    this.#expectFailover(name)
     node.shouldRestart = false
     if (kind === 'burn') {
       for (const record of this.#world.nodes.map(other => this.#recordOf(other.name)))

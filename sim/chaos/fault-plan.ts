@@ -1,6 +1,7 @@
 /** Plans a run's faults in advance from its seed and options, as a list that can be printed and minimized. */
 import type { NodeId } from '../../core/ids.ts'
 import type { Random } from '../../core/ports/random.ts'
+import { machineFaultNamed, machineFaults } from './machine-faults/all-machine-faults.ts'
 
 /** A planned fault. Times are virtual ms, and every fault ends. */
 export type Fault = { readonly atMs: number; readonly durationMs: number } & (
@@ -22,6 +23,7 @@ export type Fault = { readonly atMs: number; readonly durationMs: number } & (
     }
   | { readonly kind: 'burn-pair'; readonly node: NodeId; readonly other: NodeId }
   | { readonly kind: 'burn-promoted'; readonly node: NodeId }
+  | { readonly kind: 'machine'; readonly name: string; readonly node: NodeId }
   | { readonly kind: OperatorAction; readonly node: NodeId }
   | {
       readonly kind: 'partition' | 'one-way' | 'slow-link' | 'clogged-link'
@@ -47,7 +49,13 @@ type OperatorAction = 'mode-set' | 'drain' | 'restart' | 'restart-in-place'
 export type FaultKind = Fault['kind']
 
 /** Each fault kind's relative weight and its minimum and maximum duration in ms. A run uses only a random subset of the kinds. */
-const kinds: readonly (readonly [kind: FaultKind, weight: number, fromMs: number, toMs: number])[] = [
+const kinds: readonly (readonly [
+  kind: FaultKind,
+  weight: number,
+  fromMs: number,
+  toMs: number,
+  name?: string,
+])[] = [
   ['kill', 10, 50, 20_000],
   ['kill-all', 1, 50, 3000],
   ['stop', 8, 500, 25_000],
@@ -94,6 +102,12 @@ const doubleLossKinds: typeof kinds = [
 
 const powerCutKinds: typeof kinds = [['power-cut', 25, 200, 10_000]]
 
+function machineKinds(hasReplicas: boolean): typeof kinds {
+  return machineFaults
+    .filter(({ needsReplica }) => hasReplicas || !needsReplica)
+    .map(({ name, weight, durationMs }) => ['machine', weight, durationMs.from, durationMs.to, name])
+}
+
 /** Faults that outlast the tombstones of the retained workload. A run has each at most once, so that the cluster is not always down. */
 const longKinds = [
   { kind: 'absence', startWithinMs: 15_000, fromMs: 60_000, toMs: 110_000 },
@@ -112,6 +126,7 @@ export function planFaults(
     hasDoubleLoss = false,
     hasPowerCuts = false,
     hasLongFaults = false,
+    hasMachineFaults = false,
   }: {
     readonly nodeIds: readonly NodeId[]
     readonly fromMs: number
@@ -124,6 +139,7 @@ export function planFaults(
     readonly hasDoubleLoss?: boolean
     /** Ignored without `hasNodeLoss`: only a replica restores the writes that a power cut loses. */
     readonly hasPowerCuts?: boolean | undefined
+    readonly hasMachineFaults?: boolean | undefined
     readonly hasLongFaults?: boolean | undefined
   },
 ): readonly Fault[] {
@@ -136,12 +152,14 @@ export function planFaults(
     ...(hasNodeLoss ? nodeLossKinds : []),
     ...(hasNodeLoss && hasPowerCuts ? powerCutKinds : []),
     ...(hasDoubleLoss ? doubleLossKinds : []),
+    ...(hasMachineFaults ? machineKinds(hasNodeLoss) : []),
   ]
   const total = allowed.reduce((sum, [, weight]) => sum + weight, 0)
   const gap = (): number => -Math.log(1 - random.fraction()) * meanGapMs
   for (let atMs = fromMs + gap(); atMs < toMs; atMs += gap()) {
     let lot = random.fraction() * total
-    const [kind, , shortestMs, longestMs] = allowed.find(([, weight]) => (lot -= weight) < 0) ?? allowed[0]!
+    const [kind, , shortestMs, longestMs, name] =
+      allowed.find(([, weight]) => (lot -= weight) < 0) ?? allowed[0]!
     const node = nodeIds[random.uint32() % nodeIds.length]
     const others = nodeIds.filter(other => other !== node)
     const other = others[random.uint32() % Math.max(1, others.length)] ?? node
@@ -149,7 +167,7 @@ export function planFaults(
     const durationMs = shortestMs * (longestMs / shortestMs) ** random.fraction()
     // The size of a clock jump ranges from a tenth of a second to four months.
     const byMs = Math.round((random.fraction() < 0.5 ? -1 : 1) * 10 ** (2 + random.fraction() * 8))
-    faults.push({ kind, node, other, byMs, atMs, durationMs } as Fault)
+    faults.push({ kind, node, other, byMs, atMs, durationMs, ...(name !== undefined && { name }) } as Fault)
   }
   for (const long of hasLongFaults ? longKinds : []) {
     const atMs = fromMs + random.fraction() * Math.min(long.startWithinMs, toMs - fromMs)
@@ -185,6 +203,8 @@ export function describeFault(fault: Fault): string {
       return `burn-pair ${fault.node} and ${fault.other}: both lose their disks at once, and are down${lasting}`
     case 'burn-promoted':
       return `burn-promoted ${fault.node}: it loses its disk and is down${lasting}; so does the host that promotes its replica`
+    case 'machine':
+      return `${fault.name} ${fault.node}${lasting}: ${machineFaultNamed(fault.name).effect}`
     case 'shutdown':
       return `shutdown of all nodes${lasting}; ${fault.node} starts first`
     case 'mode-set':

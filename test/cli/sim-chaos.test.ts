@@ -76,6 +76,7 @@ describe('the options of a simulated run', () => {
     retained: false,
     devices: false,
     'power-cuts': false,
+    'machine-faults': false,
     'replication-factor': undefined,
     'in-sync-replicas-min': undefined,
     copies: undefined,

@@ -62,6 +62,11 @@ export const runOptions = {
     default: false,
     describe: 'add power cuts, which lose the latest writes of a machine; needs --replication-factor 2 or 3',
   },
+  'machine-faults': {
+    type: 'boolean',
+    default: false,
+    describe: 'add damaged, outdated and full disks, cloned machines and pauses of the whole cluster',
+  },
   json: JSON_OPTION,
 } as const
 
@@ -88,5 +93,6 @@ export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosO
     hasRetained: argv.retained,
     hasDevices: argv.devices,
     hasPowerCuts,
+    hasMachineFaults: argv['machine-faults'],
   }
 }
