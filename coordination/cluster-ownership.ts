@@ -75,6 +75,7 @@ export class ClusterOwnership {
     const claims = (this.claims = new SessionClaims({
       ...shared,
       ownerLostGraceMs: leaseTtlMs,
+      pausedWithin: presence.pausedWithin,
       mayTakeFrom: (id, incarnation) => peerLeases.mayTakeFrom(id, incarnation),
       isNearlyFull: () => storeSize?.isNearQuota() ?? false,
       isAwaitingOwners: () => awaitedOwners().length > 0,

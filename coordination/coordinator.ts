@@ -175,6 +175,7 @@ export class Coordinator implements SessionOwnership {
           !members().some(({ nodeId: member }) => member === id) && this.#failureStatusOf(id) === 'goes-on',
       },
       failoverGraceMs: leaseTtlMs,
+      pausedWithin: presence.pausedWithin,
       publish: will => this.#publishWill(will),
     }))
     this.leadership = new Leadership(context, {
@@ -279,6 +280,7 @@ export class Coordinator implements SessionOwnership {
         this.peerLeases.mayTakeFrom(id, incarnation),
       isActive: (): boolean => this.presence.isActive(),
       ownIncarnation: (): Incarnation => this.incarnation,
+      pausedWithin: this.presence.pausedWithin,
       isThere,
       failoverAfterMs,
       returnGraceMs: Math.max(leaseTtlMs, failoverAfterMs),

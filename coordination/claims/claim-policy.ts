@@ -34,14 +34,21 @@ export class ClaimPolicy {
   readonly #clock: Clock
   readonly #onOwnerLost: OwnerLostPolicy
   readonly #graceMs: number
+  readonly #pausedWithin: (periodMs: number) => number
   #live = new Set<string>()
   /** When each incarnation was found missing, by `Clock.now`. A death record may backdate it; see `#deadForMs`. */
   readonly #noticed = new Map<string, { readonly atMs: number; readonly wasMember: boolean }>()
 
-  constructor(clock: Clock, onOwnerLost: OwnerLostPolicy, graceMs: number) {
+  constructor(
+    clock: Clock,
+    onOwnerLost: OwnerLostPolicy,
+    graceMs: number,
+    pausedWithin: (periodMs: number) => number = () => 0,
+  ) {
     this.#clock = clock
     this.#onOwnerLost = onOwnerLost
     this.#graceMs = graceMs
+    this.#pausedWithin = pausedWithin
   }
 
   onMembersChanged(members: readonly IncarnationRef[]): void {
@@ -63,11 +70,11 @@ export class ClaimPolicy {
     if (note?.drained === true) return 'nothing-held'
     const deadForMs = this.#deadForMs(incarnationName(owner.node, owner.incarnation), note)
     // Expiry is delayed by the grace period, because nodes notice the failure at different times, and further by a pending failover.
-    const graceMs = isAwaited ? FAILOVER_GRACE_MS + this.#graceMs : this.#graceMs
+    const graceMs = this.#graceMs + this.#pausedWithin(deadForMs) + (isAwaited ? FAILOVER_GRACE_MS : 0)
     const isOver = owner.expiry !== NEVER_EXPIRES && deadForMs > owner.expiry * 1000 + graceMs
     if (isOver) return 'nothing-held'
     if (isAwaited) return 'refuse'
-    return this.#onOwnerLost === 'fresh' && deadForMs >= this.#graceMs ? 'give-up' : 'refuse'
+    return this.#onOwnerLost === 'fresh' && deadForMs >= graceMs ? 'give-up' : 'refuse'
   }
 
   /** Time since the owner died: by this node's monotonic clock if it saw that happen, and otherwise by the death record. */

@@ -48,6 +48,7 @@ interface ClaimsContext
   readonly onOwnerLost: OwnerLostPolicy
   /** How long to wait for a dead owner before its session state may be abandoned. Claims that need no state do not wait. */
   readonly ownerLostGraceMs: number
+  readonly pausedWithin?: Presence['pausedWithin']
   /** True if the store was replaced so recently that owners may not have reclaimed their sessions. */
   readonly isSettling?: () => boolean
   /** True while waiting for nodes that may own sessions whose records were lost when the store was replaced. */
@@ -88,7 +89,7 @@ export class SessionClaims {
     this.#owned = context.owned
     this.#held = context.held
     this.stats = context.owned.stats
-    this.#policy = new ClaimPolicy(clock, onOwnerLost, ownerLostGraceMs)
+    this.#policy = new ClaimPolicy(clock, onOwnerLost, ownerLostGraceMs, context.pausedWithin)
     const self = (): { readonly incarnation: Incarnation; readonly epoch: number } => this.#self
     const memberKey = (): string => keys.member(nodeId, this.#self.incarnation)
     const { stats } = this

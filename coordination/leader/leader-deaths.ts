@@ -44,6 +44,8 @@ interface DeathsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'l
   readonly liveness: Liveness
   /** Time after a death up to which a pending failover extends `graceEndMs`; default 0. See also `FAILOVER_GRACE_MS`. */
   readonly failoverGraceMs?: number
+  /** How long this node was paused during the last `periodMs`, which extends `graceEndMs`; default 0. */
+  readonly pausedWithin?: (periodMs: number) => number
 }
 
 /**
@@ -120,9 +122,10 @@ export class LeaderDeaths {
     const isSucceeded = (this.#context.liveness.liveIncarnation(nodeId) ?? 0) > incarnation
     if (isDrained || isSucceeded) return sinceMs
     // A replicated node's lease is short and may expire during a mere pause, so wait up to `failoverGraceMs` for its failover.
-    const { liveness, timeline, failoverGraceMs = 0 } = this.#context
-    const heldMs = Math.min(sinceMs + failoverGraceMs, timeline.now() + FAILOVER_CHECK_INTERVAL_MS)
-    return Math.max(sinceMs + RETURN_GRACE_MS, liveness.isAwaited(nodeId) ? heldMs : -Infinity)
+    const { liveness, timeline, pausedWithin, failoverGraceMs = 0 } = this.#context
+    const startMs = sinceMs + (pausedWithin?.(timeline.now() - sinceMs) ?? 0)
+    const heldMs = Math.min(startMs + failoverGraceMs, timeline.now() + FAILOVER_CHECK_INTERVAL_MS)
+    return Math.max(startMs + RETURN_GRACE_MS, liveness.isAwaited(nodeId) ? heldMs : -Infinity)
   }
 
   /** Called when an incarnation stops being a member: its key is gone, and it holds no peer lease from this node. */

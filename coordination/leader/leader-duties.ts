@@ -25,6 +25,7 @@ interface DutiesContext extends Omit<CoordinationContext, 'nodeId'> {
   readonly liveness: Liveness
   readonly publish: PublishWill
   readonly failoverGraceMs?: number
+  readonly pausedWithin?: (periodMs: number) => number
 }
 
 /** Poll interval when nothing is due. */

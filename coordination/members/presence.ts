@@ -13,6 +13,7 @@ import type { Timer } from '../../core/ports/clock.ts'
 import type { LeaseStandby } from '../../core/ports/lease-standby.ts'
 import type { MemberDescription } from '../../core/ports/membership.ts'
 import { Backoff } from '../../core/backoff.ts'
+import { PauseDetector } from '../../core/pause-detector.ts'
 import { NodeLease, type NodeLeaseOptions } from './node-lease.ts'
 import { leftMeanwhile, type Registration } from './registration.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
@@ -59,6 +60,7 @@ export class Presence {
   readonly #lease: NodeLease
   #findLost: () => Promise<readonly ClientId[]> = () => Promise.resolve([])
   #peerLeaseCheck: Timer | undefined
+  #pauses: PauseDetector | undefined
   #phase: Phase = 'outside'
   #isSuspended = false
   #suspendedAtMs = 0
@@ -126,6 +128,9 @@ export class Presence {
     return false
   }
 
+  /** Returns for how long this member was paused during the last `periodMs`. That time does not count as another node's absence. */
+  readonly pausedWithin = (periodMs: number): number => this.#pauses?.pausedWithin(periodMs) ?? 0
+
   /** True while the node is serving on peer leases alone. */
   get isOnPeerLeases(): boolean {
     return this.isActive() && !this.#lease.isHeld()
@@ -152,7 +157,11 @@ export class Presence {
     this.#phase = 'active'
     if (this.#context.epoch.isReturning) this.#returnedAtMs = this.#context.clock.now()
     this.#armWatchdog()
-    this.#peerLeaseCheck = this.#context.clock.repeat(PEER_LEASE_CHECK_MS, () => this.#requestPeerLeases())
+    this.#pauses = new PauseDetector(this.#context.clock, PEER_LEASE_CHECK_MS)
+    this.#peerLeaseCheck = this.#context.clock.repeat(PEER_LEASE_CHECK_MS, () => {
+      this.#pauses?.tick()
+      this.#requestPeerLeases()
+    })
     if (this.#earlyReplacement !== undefined) this.onStoreReplaced(this.#earlyReplacement)
   }
 

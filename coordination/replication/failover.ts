@@ -29,6 +29,8 @@ export interface FailoverContext extends CoordinationContext {
   readonly returnGraceMs: number
   mayTakeFrom(nodeId: NodeId, incarnation: Incarnation): boolean
   isActive(): boolean
+  /** How long this node was paused during the last `periodMs`. */
+  pausedWithin(periodMs: number): number
   ownIncarnation(): Incarnation
   isThere: PromotedReplicas['isOwnerRunning']
 }
@@ -75,7 +77,7 @@ export class Failover {
       for (const replica of held) {
         const { nodeId, heardMs = startedMs } = replica
         if (isMember(nodeId)) this.#incarnations.delete(nodeId)
-        else if (!this.#checking.has(nodeId)) void this.#check(replica, clock.now() - heardMs)
+        else if (!this.#checking.has(nodeId)) void this.#check(replica, this.#runningMsSince(heardMs))
       }
       const isIdle = held.every(({ nodeId }) => isMember(nodeId))
       const nextMs = isIdle ? IDLE_CHECK_INTERVAL_MS : FAILURE_CHECK_INTERVAL_MS
@@ -85,6 +87,12 @@ export class Failover {
 
   stop(): void {
     this.#checkTimer?.cancel()
+  }
+
+  /** Leaves out this node's own pauses, during which it could not have heard from the other node. */
+  #runningMsSince(sinceMs: number): number {
+    const elapsedMs = this.#context.clock.now() - sinceMs
+    return elapsedMs - this.#context.pausedWithin(elapsedMs)
   }
 
   async #check(replica: HostedReplica, silentMs: number): Promise<void> {
@@ -154,7 +162,7 @@ export class Failover {
     const seen = this.#incarnations.get(nodeId)
     const begunMs = seen === undefined ? -Infinity : seen.revision === revision ? seen.begunMs : clock.now()
     this.#incarnations.set(nodeId, { revision, begunMs })
-    return clock.now() - begunMs < failoverAfterMs
+    return this.#runningMsSince(begunMs) < failoverAfterMs
   }
 
   async #write(

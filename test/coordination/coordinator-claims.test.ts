@@ -299,6 +299,18 @@ describe('Coordinator: claims', () => {
       assert.equal(b.coordinator.ownership.claims.stats.sessionsLost, 1)
     })
 
+    it('do not count a pause of the claimant toward the grace period', async () => {
+      cluster = new SimCluster(1, 'fresh')
+      const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
+      await claimed(a, 'x', kept)
+      await died(a)
+      b.clock.pause()
+      await cluster.advance(2 * LEASE_TTL_MS)
+      b.clock.resume()
+      await cluster.advance(2000)
+      assert.equal(await refused(b, 'x', kept), 'owner-lost')
+    })
+
     it('wait for a new grace period if the owner rejoined and died again (sessions.onOwnerLost: fresh)', async () => {
       cluster = new SimCluster(1, 'fresh')
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]

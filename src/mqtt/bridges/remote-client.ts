@@ -17,6 +17,7 @@ import { printable } from '../../../core/logging/printable.ts'
 import type { ByteStream } from '../../../core/ports/byte-stream.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Publication } from '../../../core/publication.ts'
+import { PauseDetector } from '../../../core/pause-detector.ts'
 import { BufferPool } from '../connection/buffer-pool.ts'
 import { OUTPUT_CHUNK_BYTES, OutputBuffer } from '../connection/output-buffer.ts'
 import { reason } from '../reason-codes.ts'
@@ -92,6 +93,7 @@ export class RemoteClient {
   readonly #encoder = new PublishEncoder()
   readonly #output = new OutputBuffer(new BufferPool())
   readonly #parser: ReturnType<typeof parser>
+  readonly #processPauses: PauseDetector
   readonly #timer: Timer
   /** The negotiated limits; undefined until CONNACK. */
   #limits: { inflightMax: number; packetBytesMax: number; qosMax: number; canRetain: boolean } | undefined
@@ -124,6 +126,7 @@ export class RemoteClient {
     this.#parser = parser({ protocolVersion: options.version })
     this.#parser.on('packet', packet => this.#onControlPacket(packet))
     this.#parser.on('error', (error: Error) => this.#violation(error.message))
+    this.#processPauses = new PauseDetector(clock, CHECK_INTERVAL_MS)
     this.#timer = clock.repeat(CHECK_INTERVAL_MS, () => this.#checkLiveness())
     stream.listen({
       onData: chunk => this.#onData(chunk),
@@ -375,6 +378,7 @@ export class RemoteClient {
    * alive, because writes succeed on a half-open socket.
    */
   #checkLiveness(): void {
+    this.#processPauses.tick()
     const nowMs = this.#clock.now()
     const isIdleSince = (ms: number): boolean => nowMs - ms >= this.#keepAliveMs - CHECK_INTERVAL_MS
     const isPingDue =
@@ -384,7 +388,7 @@ export class RemoteClient {
       this.#limits === undefined || this.#pings.length + this.#inflight.size + this.#requests.size > 0
     if (!isAwaiting || this.#isPaused) return
     const { timeoutMs } = this.#options
-    if (nowMs - (this.#awaitingSinceMs ??= nowMs) >= timeoutMs)
+    if (this.#processPauses.isTimedOut(nowMs - (this.#awaitingSinceMs ??= nowMs), timeoutMs))
       this.#lose(new RemoteError(`the remote broker has not responded for ${timeoutMs} ms`))
   }
 

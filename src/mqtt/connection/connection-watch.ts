@@ -1,6 +1,7 @@
 /** Closes connections on CONNECT or keep-alive timeout, expired authentication, or a long node suspension. */
 import { limits } from '../../../core/limits.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
+import { PauseDetector } from '../../../core/pause-detector.ts'
 import type { ClientConnection } from './client-connection.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'
@@ -8,15 +9,23 @@ import { reason } from '../reason-codes.ts'
 export class ConnectionWatch {
   readonly #services: Pick<MqttServices, 'clock' | 'options'>
   readonly #connections: ReadonlySet<ClientConnection>
+  readonly #pauses: PauseDetector
   #suspensionTimer: Timer | undefined
 
-  constructor(services: Pick<MqttServices, 'clock' | 'options'>, connections: ReadonlySet<ClientConnection>) {
+  /** The owner calls `check` every `intervalMs`. */
+  constructor(
+    services: Pick<MqttServices, 'clock' | 'options'>,
+    connections: ReadonlySet<ClientConnection>,
+    intervalMs: number,
+  ) {
     this.#services = services
     this.#connections = connections
+    this.#pauses = new PauseDetector(services.clock, intervalMs)
   }
 
   check(): void {
     const { clock } = this.#services
+    this.#pauses.tick()
     const [nowMs, wallMs] = [clock.now(), clock.wallNow()]
     for (const connection of this.#connections) this.#check(connection, nowMs, wallMs)
   }
@@ -41,12 +50,16 @@ export class ConnectionWatch {
   #check(connection: ClientConnection, nowMs: number, wallMs: number): void {
     if (connection.state === 'connected') {
       const { silenceMaxMs } = connection
-      if (silenceMaxMs > 0 && connection.isReading && nowMs - connection.lastReceivedAtMs > silenceMaxMs) {
+      const silentMs = nowMs - connection.lastReceivedAtMs
+      if (silenceMaxMs > 0 && connection.isReading && this.#pauses.isTimedOut(silentMs, silenceMaxMs)) {
         connection.disconnect(reason.keepAliveTimeout, 'keep alive timeout')
       } else if ((connection.grant?.expiresAtMs ?? Infinity) <= wallMs) {
         connection.disconnect(reason.maximumConnectTime, 'the authentication has expired')
       }
-    } else if (nowMs - connection.openedAtMs > limits.connectTimeoutMs && !isBeingChecked(connection)) {
+    } else if (
+      this.#pauses.isTimedOut(nowMs - connection.openedAtMs, limits.connectTimeoutMs) &&
+      !isBeingChecked(connection)
+    ) {
       connection.abandon()
     }
   }

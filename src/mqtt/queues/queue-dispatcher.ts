@@ -18,6 +18,7 @@ import type {
   QueueConsumer,
 } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
+import { PauseDetector } from '../../../core/pause-detector.ts'
 import type { QueuedMessage } from '../session/delivery-queue.ts'
 import type { SessionClient } from '../session/session-client.ts'
 import { DeliveryCounter } from './delivery-counter.ts'
@@ -66,6 +67,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   /** The time at which the current delivery round began. */
   #nowMs = 0
   #mayDeliver = false
+  readonly #processPauses: PauseDetector
   readonly #sweepTimer: Timer
   readonly #onLost: () => void
   readonly #counter: DeliveryCounter
@@ -94,6 +96,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
       pause: () => this.#pause,
     })
     session.onChanged = () => this.#wake()
+    this.#processPauses = new PauseDetector(ports.clock, SWEEP_MS)
     this.#sweepTimer = ports.clock.repeat(SWEEP_MS, () => this.#sweep())
   }
 
@@ -422,6 +425,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   }
 
   #sweep(): void {
+    this.#processPauses.tick()
     const nowMs = this.#ports.clock.now()
     this.monitor.countDrops()
     this.#expire()
@@ -429,11 +433,12 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     for (const consumer of connector === undefined ? this.#consumers.all : []) {
       if (ackTopics === true) {
         for (const item of [...consumer.held.values()])
-          if (nowMs - item.sinceMs >= answerMs) this.#refuse(item, 'again')
+          if (this.#processPauses.isTimedOut(nowMs - item.sinceMs, answerMs)) this.#refuse(item, 'again')
         continue
       }
       const { oldest } = consumer.held
-      if (oldest === undefined || nowMs - consumer.sinceMs < answerMs) continue
+      if (oldest === undefined || !this.#processPauses.isTimedOut(nowMs - consumer.sinceMs, answerMs))
+        continue
       consumer.isSilent = true
       this.#refuse(oldest, 'again')
       this.#requeue(consumer)

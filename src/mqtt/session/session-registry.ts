@@ -78,7 +78,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     const establisher = (this.establisher = new SessionEstablisher(services, connecting))
     const following = { claims, held, orphans, arrivals, establisher, waits, commits }
     this.tails = new SessionTails(services, following)
-    this.#watch = new ConnectionWatch(shared, this.#connections)
+    this.#watch = new ConnectionWatch(shared, this.#connections, SWEEP_INTERVAL_MS)
     this.#reauthorization = new Reauthorization(shared, {
       held,
       wills,

@@ -4,6 +4,7 @@ import type { ReplicaLedger, NamedReplica } from '../../../core/ports/replicatio
 import type { LoadShedding } from '../../../core/ports/load-shedding.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
+import { PAUSE_MS_MIN } from '../../../core/pause-detector.ts'
 import type { ChangeGroup, ReplicatedStore, ReplicationTarget } from './replicated-store.ts'
 import { ReplicaFeed, type EncodedGroup } from './replica-feed.ts'
 import { type ReplicaOrigin, type ReplicaState, encodeBeat, encodeOperations } from './replication-frames.ts'
@@ -275,11 +276,17 @@ export class ReplicaSet implements ReplicationTarget {
     const { clock, store } = this.#context
     const number = this.#lastGroup
     const { sinceMs, unlinked } = this.#lagStart()
-    this.#lagCheck = clock.schedule(Math.max(1, this.#options.lagMs - (clock.now() - sinceMs)), () => {
+    const check = (): void => {
       this.#lagCheck = undefined
       this.#checkLag(number, unlinked)
       store.settle()
       this.#watchLag()
+    }
+    const dueMs = Math.max(clock.now() + 1, sinceMs + this.#options.lagMs)
+    this.#lagCheck = clock.schedule(dueMs - clock.now(), () => {
+      // After a pause of this process, the confirmation may be waiting unread.
+      if (clock.now() - dueMs > PAUSE_MS_MIN) this.#lagCheck = clock.schedule(this.#options.lagMs, check)
+      else check()
     })
   }
 

@@ -5,12 +5,14 @@ import type { Publication } from '../../../core/publication.ts'
 import { RemoteClient } from '../../../src/mqtt/bridges/remote-client.ts'
 import type { RemoteError } from '../../../src/mqtt/bridges/remote-error.ts'
 import { MemoryStream } from '../../../src/mqtt/in-process/memory-stream.ts'
+import { PausableClock } from '../../coordination/support/pausable-clock.ts'
 
 const V5 = { protocolVersion: 5 }
 
 /** A `RemoteClient` on an in-memory stream, whose broker side the test controls. */
 class Script {
   readonly clock = new VirtualClock()
+  readonly clientClock = new PausableClock(this.clock)
   readonly client: RemoteClient
   readonly packets: Packet[] = []
   readonly results: (number | RemoteError)[] = []
@@ -27,7 +29,7 @@ class Script {
     const session = { clientId: 'c', sessionExpirySeconds: 0, keepAliveSeconds: 10 }
     this.client = new RemoteClient(
       own,
-      this.clock,
+      this.clientClock,
       { ...session, version: 5, inflightMax: 100, timeoutMs: 5000 },
       {
         onMessage: (_, acknowledge) => this.acknowledgers.push(acknowledge),
@@ -112,6 +114,17 @@ describe('the MQTT client of bridges and links', () => {
       assert.ok(script.packets.filter(({ cmd }) => cmd === 'pingreq').length >= round)
       await script.reply({ cmd: 'pingresp' })
     }
+    assert.equal(script.lost, undefined)
+  })
+
+  it('does not count a pause of its own process against the remote broker', async () => {
+    const script = await Script.connected()
+    await script.publish('1')
+    await script.clock.advance(1000)
+    script.clientClock.pause()
+    await script.clock.advance(60_000)
+    script.clientClock.resume()
+    await script.clock.advance(1000)
     assert.equal(script.lost, undefined)
   })
 
