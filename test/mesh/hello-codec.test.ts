@@ -9,7 +9,7 @@ const hello = fc.record(
     incarnation: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
     cluster: fc.string({ maxLength: 60 }),
     nodeId: fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/),
-    features: fc.nat(0xffff),
+    features: fc.nat(0xff_ffff),
   },
   { noNullPrototype: true },
 )
