@@ -4,12 +4,14 @@
  *   test/compat/surfaces/<commit>.json   commands, configuration, admin routes, exports, metrics and log events
  *   test/compat/data/<commit>/           the data directory of `grapevine dev`
  *   test/compat/clusters/<commit>/       data directories, etcd keys and backups of a cluster with queues, connectors, workers and replicas
+ *   test/compat/backups/<commit>/        the backup of a cluster with managed etcd, three replicas, users, tenants and rules
  */
 import { execFileSync } from 'node:child_process'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { format, resolveConfig } from 'prettier'
 import {
+  clusterBackups,
   clusterDirectories,
   dataDirectories,
   surfaceFile,
@@ -17,6 +19,7 @@ import {
   type Release,
 } from '../test/compat/released.ts'
 import { writeStoredCluster } from '../test/compat/stored-cluster.ts'
+import { writeClusterBackup } from '../test/compat/stored-managed.ts'
 import { writeStoredMesh } from '../test/compat/stored-mesh.ts'
 
 const commit = execFileSync('git', ['rev-parse', 'HEAD'], { encoding: 'utf8' }).trim()
@@ -32,6 +35,7 @@ console.log(`wrote ${file}`)
 for (const [parent, write] of [
   [dataDirectories, writeStoredMesh],
   [clusterDirectories, writeStoredCluster],
+  [clusterBackups, writeClusterBackup],
 ] as const) {
   const directory = join(parent, name)
   await rm(directory, { recursive: true, force: true })

@@ -4,7 +4,7 @@ import { currentSurface, type OpenApi, type Surface } from './surface.ts'
 import { served } from '../support/served-metrics.ts'
 
 /** The released commits, oldest first. scripts/take-baseline.ts writes the fixtures of each. */
-export const releases = ['b931cbb', 'cd82b21', '114a115'] as const
+export const releases = ['b931cbb', 'cd82b21', '114a115', '54f231d'] as const
 
 export interface Release {
   /** The commit's full hash. */
@@ -16,6 +16,8 @@ export interface Release {
 export const dataDirectories = join(import.meta.dirname, 'data')
 /** One etcd cluster fixture for each release that supports queues, workers and replicas; see stored-cluster.ts. */
 export const clusterDirectories = join(import.meta.dirname, 'clusters')
+/** The result of `grapevine backup --all`, for each release that has it; see stored-managed.ts. */
+export const clusterBackups = join(import.meta.dirname, 'backups')
 
 export function surfaceFile(release: string): string {
   return join(import.meta.dirname, 'surfaces', `${release}.json`)

@@ -43,7 +43,7 @@ export async function adminRequest(
 
 export async function tryResume({ mqttPort }: NodeAddress, clientId: string) {
   const client = await RawClient.open(mqttPort, 5)
-  const properties = { sessionExpiryInterval: 86_400 }
+  const properties = { sessionExpiryInterval: 0xffff_ffff }
   const { sessionPresent, reasonCode = 0 } = await client.connect({ clientId, clean: false, properties })
   return { client, sessionPresent, reasonCode }
 }

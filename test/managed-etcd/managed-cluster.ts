@@ -38,12 +38,7 @@ export function eachWithCluster(use: (cluster: ManagedCluster) => void): void {
   let cluster: ManagedCluster
   before(() => assert.ifError(spawnSync('etcd', ['--version']).error))
   beforeEach(async () => {
-    cluster = new ManagedCluster(
-      await mkdtemp(join(tmpdir(), 'grapevine-managed-')),
-      await freePortRange(2 * NODES.length),
-    )
-    const hosts = NODES.map(nodeId => ({ nodeId, host: '127.0.0.1' }))
-    await createCertificates(cluster.path('certs'), hosts, Date.now())
+    cluster = await ManagedCluster.create()
     use(cluster)
   })
   afterEach(function () {
@@ -53,10 +48,13 @@ export function eachWithCluster(use: (cluster: ManagedCluster) => void): void {
 
 /** Nodes with a managed etcd and mTLS on loopback. A node runs as a `grapevine` process, or as only a supervisor in this process. */
 export class ManagedCluster {
-  /** These three apply from a node's next start. `etcd` overrides keys of `coordination.etcd`. */
+  /** These apply from a node's next start. `etcd` overrides keys of `coordination.etcd`. */
   voters: readonly string[] = VOTERS
   etcd: object = {}
   workers = 1
+  /** Replaces whole sections of the configuration. */
+  sections: object = {}
+  program = grapevine
   readonly #directory: string
   readonly #firstPort: number
   readonly #processes = new Map<string, ChildProcess>()
@@ -66,6 +64,16 @@ export class ManagedCluster {
   constructor(directory: string, firstPort: number) {
     this.#directory = directory
     this.#firstPort = firstPort
+  }
+
+  static async create(): Promise<ManagedCluster> {
+    const cluster = new ManagedCluster(
+      await mkdtemp(join(tmpdir(), 'grapevine-managed-')),
+      await freePortRange(2 * NODES.length),
+    )
+    const hosts = NODES.map(nodeId => ({ nodeId, host: '127.0.0.1' }))
+    await createCertificates(cluster.path('certs'), hosts, Date.now())
+    return cluster
   }
 
   path(...names: string[]): string {
@@ -113,7 +121,7 @@ export class ManagedCluster {
   }
 
   async launch(id: string, command = ['start']): Promise<void> {
-    const args = [grapevine, ...command, '--config', await this.configFile(id)]
+    const args = [this.program, ...command, '--config', await this.configFile(id)]
     const child = spawn(process.execPath, args, { env: cleanEnvironment() })
     this.#append(id, '\nlaunched\n')
     for (const stream of [child.stdout, child.stderr])
@@ -208,6 +216,7 @@ export class ManagedCluster {
       // A ten-second lease, so that a busy machine causes no failover.
       sessions: { onStop: 'keep', failoverAfterMs: 10_000 },
       log: { level: 'info', format: 'json' },
+      ...this.sections,
     }
   }
 }
