@@ -7,6 +7,8 @@ import type { History } from './history.ts'
 
 export interface ClientProfile {
   readonly clientId: string
+  /** Absent for an anonymous client. */
+  readonly username?: string | undefined
   readonly version: 4 | 5
   readonly cleanStart: boolean
   /** Session Expiry Interval; 0 ends the session with the connection. */

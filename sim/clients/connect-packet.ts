@@ -1,4 +1,5 @@
 import type { IConnectPacket } from 'mqtt-packet'
+import { PASSWORD } from '../world/sim-users.ts'
 import type { ClientProfile } from './client-profile.ts'
 import type { WillRecord } from './history.ts'
 
@@ -8,7 +9,7 @@ export const RECEIVE_MAX = 10
 const KEEP_ALIVE_SECONDS = 30
 
 export function connectPacket(
-  { clientId, cleanStart, expirySeconds, version }: ClientProfile,
+  { clientId, username, cleanStart, expirySeconds, version }: ClientProfile,
   will: WillRecord | undefined,
 ): IConnectPacket {
   const isVersion5 = version === 5
@@ -17,6 +18,7 @@ export function connectPacket(
     protocolId: 'MQTT',
     protocolVersion: version,
     clientId,
+    ...(username !== undefined && { username, password: Buffer.from(PASSWORD) }),
     clean: cleanStart,
     keepalive: KEEP_ALIVE_SECONDS,
     ...(isVersion5 && { properties: { sessionExpiryInterval: expirySeconds, receiveMaximum: RECEIVE_MAX } }),

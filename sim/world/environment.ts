@@ -6,6 +6,7 @@
  * do not shift the sequence of another.
  */
 import type { NodeId } from '../../core/ids.ts'
+import type { RuleSource } from '../../core/ports/access-policy.ts'
 import type { CompileRules } from '../../core/ports/rules.ts'
 import type { ConnectorAdapters } from '../../core/ports/connectors.ts'
 import type { QueueOptions } from '../../core/ports/queues.ts'
@@ -19,6 +20,7 @@ import { microtaskDrainer } from './ambient.ts'
 import { openingIds } from './crash-disk.ts'
 import { GossipNetwork, type GossipFaultRates } from './gossip-network.ts'
 import type { IncarnationLeases } from './lease-log.ts'
+import { RequestNetwork } from './member-requests.ts'
 import { MeshNetwork } from './mesh-network.ts'
 import { type LatencyProfile, NetworkConditions } from './network-conditions.ts'
 import type { RetainedSettings } from './node-options.ts'
@@ -40,6 +42,8 @@ export interface WorldOptions {
   readonly copiesMin?: number
   /** Durable queues that every node declares. Default: none. */
   readonly queues?: readonly QueueOptions[]
+  /** Enables the directory and tenants. `acls` apply besides the roles, like an ACL file or an `authorize` hook. */
+  readonly users?: { readonly acls: readonly RuleSource[] } | undefined
   readonly presenceEvents?: boolean
   readonly retained?: RetainedSettings
   /** See `MqttOptions.verificationStep`. */
@@ -60,6 +64,7 @@ export abstract class Environment {
   readonly availability: StoreAvailability = { isDown: false, isElecting: false }
   readonly mesh: MeshNetwork
   readonly gossip: GossipNetwork
+  readonly requests: RequestNetwork
   abstract readonly nodes: readonly { recordPermanentEnd(name: NodeId): void }[]
   /** Uncaught exceptions and unhandled rejections in production code. */
   readonly uncaughtErrors: string[] = []
@@ -97,6 +102,7 @@ export abstract class Environment {
   readonly copies: number
   readonly copiesMin: number
   readonly queues: readonly QueueOptions[]
+  readonly users: WorldOptions['users']
   readonly presenceEvents: boolean
   readonly retained: RetainedSettings
   readonly verificationStep: number | undefined
@@ -119,6 +125,7 @@ export abstract class Environment {
     copies = 1,
     copiesMin = 1,
     queues = [],
+    users,
     presenceEvents = false,
     retained = {},
     verificationStep,
@@ -129,6 +136,7 @@ export abstract class Environment {
     this.copies = copies
     this.copiesMin = copiesMin
     this.queues = queues
+    this.users = users
     this.presenceEvents = presenceEvents
     this.retained = retained
     this.verificationStep = verificationStep
@@ -141,6 +149,7 @@ export abstract class Environment {
     this.#processes = this.random('processes')
     const context = { clock: this.clock, conditions: this.conditions, trace: this.trace }
     this.mesh = new MeshNetwork({ ...context, random: this.random('mesh') })
+    this.requests = new RequestNetwork(context)
     this.gossip = new GossipNetwork(this.clock, this.conditions, this.random('gossip'), gossip)
     this.storeContext = {
       ...context,

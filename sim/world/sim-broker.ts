@@ -23,6 +23,7 @@ import { LeaseLog } from './lease-log.ts'
 import type { MeshTransport } from './mesh-network.ts'
 import { nodeOptions, RESTART_GRACE_MS } from './node-options.ts'
 import type { ProcessClock } from './process-clock.ts'
+import { simulatedUsers } from './sim-users.ts'
 import { StoreClient } from './store-client.ts'
 
 export interface SimBrokerOptions {
@@ -101,6 +102,8 @@ export class SimBroker {
         ...(copy && { timelineMemory: continuedTimeline(journals.timelineMemory, copy, clock) }),
         room: unlimitedCapacity,
         access: {},
+        ...(world.users && simulatedUsers(random, world.users.acls)),
+        requests: world.requests.member(transport),
         connectors: standIn === undefined ? world.connectors : undefined,
         compileRules: world.compileRules,
         coordinationStore: guard,

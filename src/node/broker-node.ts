@@ -45,6 +45,7 @@ import { assembleMqtt } from './assembly/mqtt-parts.ts'
 import { assembleOperator } from './assembly/operator-parts.ts'
 import { assembleRouting } from './assembly/routing-parts.ts'
 import type { BrokerConnectors } from './connectors/broker-connectors.ts'
+import { BrokerDirectory } from './directory/broker-directory.ts'
 import type { OfflineNodes } from './offline-nodes.ts'
 import type { BrokerControl } from './operator/broker-control.ts'
 import type { BrokerQueues } from './queues/broker-queues.ts'
@@ -94,6 +95,7 @@ export class BrokerNode implements NodeStatusSource {
   readonly configuredQueues: ConfiguredQueues
   readonly connectors: BrokerConnectors
   readonly rules: BrokerRules | undefined
+  readonly directory: BrokerDirectory | undefined
   readonly #links: InboundLinks
   readonly #ports: BrokerPorts
   readonly #timeline: Timeline
@@ -146,6 +148,7 @@ export class BrokerNode implements NodeStatusSource {
 
     const isServing = (): boolean => this.#phase === 'serving'
     const parts = { ...cluster, ...routing, ...mqtt }
+    this.directory = ports.users && new BrokerDirectory(ports.users, ports, options, parts)
     const operator = assembleOperator(ports, options, parts, isServing)
     this.control = operator.control
     this.routing = operator.inspector
@@ -164,6 +167,7 @@ export class BrokerNode implements NodeStatusSource {
   async start({ mqttAddress, adminUrl }: BrokerAddresses, whenPromoted?: () => Promise<void>): Promise<void> {
     const { transport, clock, access } = this.#ports
     this.#phase = 'joining'
+    if (this.directory !== undefined) await this.directory.load()
     await this.#timeline.resume(this.#ports.timelineMemory)
     if (whenPromoted === undefined) await this.#discardStaleData()
     // Awaited later, so that the interest loads while the node waits for its promotion or for the coordination store.
@@ -335,6 +339,7 @@ export class BrokerNode implements NodeStatusSource {
     this.bans.close()
     this.connectors.stop()
     this.rules?.stop()
+    this.directory?.stop()
     this.queues.stop()
     this.configuredQueues.stop()
     this.#links.stop()

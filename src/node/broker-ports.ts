@@ -1,4 +1,5 @@
 import type { OwnerLostPolicy } from '../../coordination/claims/claim-policy.ts'
+import type { DirectoryCache } from '../../coordination/directory/directory-cache.ts'
 import type { RestartNotice } from '../../coordination/replication/restart-notice.ts'
 import type { ForwarderOptions } from '../../routing/forward/peer-forwarder.ts'
 import type { SharedStrategy } from '../../routing/index/shared-tickets.ts'
@@ -13,6 +14,8 @@ import type { Gossip } from '../../core/ports/gossip.ts'
 import type { LeaseStandby } from '../../core/ports/lease-standby.ts'
 import type { LoadShedding } from '../../core/ports/load-shedding.ts'
 import type { Logger } from '../../core/ports/logger.ts'
+import type { MemberRequests } from '../../core/ports/member-requests.ts'
+import type { TenantRegistry } from '../../core/ports/tenants.ts'
 import type { NodeEvents } from '../../core/ports/operator/node-events.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
@@ -53,6 +56,8 @@ export interface BrokerPorts {
   readonly seenJournal: SeenJournal
   readonly timelineMemory: TimelineMemory
   readonly access: AccessPolicy
+  /** Without it, the broker does not follow the directory. A promoted replica in its host's process relies on the host for that. */
+  readonly users?: UserPorts | undefined
   /** Absent on a promoted replica, which migrates connector partitions without running their senders. */
   readonly connectors?: ConnectorAdapters | undefined
   /** Without it, the broker neither loads nor applies rules. */
@@ -76,6 +81,17 @@ export interface BrokerPorts {
   readonly heapBytes?: () => number
   readonly transport: PeerTransport
   readonly gossip: Gossip
+  readonly requests: MemberRequests
+}
+
+/** The state that `BrokerPorts.access` reads, and that the broker keeps current. */
+export interface UserPorts {
+  /** The value of `auth.directory`. */
+  readonly isEnabled: boolean
+  readonly cache: DirectoryCache
+  readonly tenants: TenantRegistry
+  /** Present with `auth.postgres`. `refresh` rereads a user's row, and resolves when it is in effect. */
+  readonly rows?: { refresh(name: string): Promise<void> } | undefined
 }
 
 export type BasePorts = Pick<BrokerPorts, 'clock' | 'random' | 'logger'>

@@ -1,17 +1,8 @@
-import type { TenantCounts, TenantQuotas, TenantReport, TenantToken } from '../tenants.ts'
+import type { TenantQuotas, TenantToken } from '../tenants.ts'
 import type { RecordEditor, Written } from './record-editor.ts'
 
-/** Resolves with undefined if the member does not respond. */
-export type AskForReport = (
-  member: string,
-  sessionsElsewhere: TenantCounts,
-) => Promise<TenantReport | undefined>
-
-/** The periodic exchange that counts the tenants' sessions and completes deletions. The admin API carries its requests. */
+/** The periodic exchange that counts the tenants' sessions and completes deletions. */
 export interface TenantCensus {
-  start(ask: AskForReport): void
-  /** Handles the leader's request. */
-  report(sessionsElsewhere: TenantCounts): TenantReport
   usageOf(tenant: string): { readonly sessions: number; readonly retained: number }
 }
 

@@ -1,5 +1,5 @@
 /** Administration of the directory. Every method may fail with a `DirectoryRefusal`, and writes also as `Directory.write` does. */
-import type { Directory, RoleRecord, UserRecord } from '../directory.ts'
+import type { Directory, DirectoryHead, RoleRecord, UserRecord } from '../directory.ts'
 import type { RecordEditor, Written } from './record-editor.ts'
 import type { TenantControl } from './tenant-control.ts'
 
@@ -13,6 +13,19 @@ export interface NamedUser extends UserRecord {
   readonly name: string
 }
 
+/** A message from the member that handles an admin request to all members. An empty one only asks for their sequence numbers. */
+export interface DirectoryNotice {
+  readonly head?: DirectoryHead | undefined
+  /** A user to reread from PostgreSQL. */
+  readonly refresh?: string
+}
+
+export interface MemberSequence {
+  readonly nodeId: string
+  /** The latest change that the member has applied; null if it did not respond. */
+  readonly sequence: number | null
+}
+
 export interface UserControl {
   readonly directory: Directory
   /** The value of `auth.directory` on this node. */
@@ -23,8 +36,10 @@ export interface UserControl {
   }
   readonly roles: RecordEditor<RoleRecord>
   readonly tenants: TenantControl
-  /** Present with `auth.postgres`. Rereads the user's row on this member, and resolves when it is in effect. */
-  readonly refresh: ((name: string) => Promise<void>) | undefined
+  /** True with `auth.postgres`. */
+  readonly hasPostgres: boolean
+  /** Sends the notice to all members, and waits for a limited time until they have put it into effect. */
+  notify(notice: DirectoryNotice): Promise<MemberSequence[]>
   /** Returns the members that serve clients, with each worker separately. */
   memberIds(): readonly string[]
 }

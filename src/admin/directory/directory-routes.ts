@@ -1,7 +1,4 @@
-import { setTimeout as delay } from 'node:timers/promises'
-import type { DirectoryHead } from '../../../core/ports/directory.ts'
-import type { UserControl } from '../../../core/ports/operator/users.ts'
-import type { Caller } from '../callers.ts'
+import type { DirectoryNotice, UserControl } from '../../../core/ports/operator/users.ts'
 import { sendError } from '../route-schemas.ts'
 import {
   batchSchema,
@@ -16,59 +13,33 @@ import {
   userInputSchema,
   userSchema,
   type Confirmation,
-  type DirectoryView,
 } from './directory-schemas.ts'
 import { addRecordRoutes, pageOf, writeOptions, type DirectoryApi } from './record-routes.ts'
 import { addTenantRoutes } from '../tenants/tenant-routes.ts'
 import type { AdminApi } from '../admin-api.ts'
 
-/** A message from the member that handles an admin request to all members. */
-interface Notice {
-  readonly head?: DirectoryHead | undefined
-  /** A user to reread from PostgreSQL. */
-  readonly refresh?: string
-}
-
-const NOTICE_URL = '/api/v1/directory/notice'
-const CONFIRM_TIMEOUT_MS = 2000
-/** No HTTP client can obtain `isWorker`, so it proves that a member sent the notice. */
-const MEMBER: Caller = { name: 'directory', role: 'operator', from: '', isWorker: true }
 const USER_DEFAULTS = { roles: [], acl: [], clientIds: [], superuser: false, disabled: false }
 
 /** Adds the routes for users, roles and tenants. */
 export function addDirectoryRoutes(admin: AdminApi, control: UserControl): void {
-  const broadcast = (body: Notice): Promise<DirectoryView['members']> => {
-    const late = delay(CONFIRM_TIMEOUT_MS, undefined, { ref: false })
-    const request = { method: 'POST', url: NOTICE_URL, body, caller: MEMBER }
-    return Promise.all(
-      control.memberIds().map(async member => {
-        const response = await Promise.race([admin.askMember(member, request), late])
-        return { nodeId: member, sequence: response?.status === 200 ? Number(response.body) : null }
-      }),
+  const notify = async (body: DirectoryNotice): Promise<Confirmation> => {
+    const pending = (await control.notify(body)).flatMap(member =>
+      member.sequence === null ? member.nodeId : [],
     )
-  }
-  const notify = async (body: Notice): Promise<Confirmation> => {
-    const pending = (await broadcast(body)).flatMap(member => (member.sequence === null ? member.nodeId : []))
     return { nodeId: admin.nodeId(), enabled: control.isEnabled, pending }
   }
-  // The sender has audited the request that caused the notice.
-  admin.server.post<{ Body: Notice }>(
-    NOTICE_URL,
-    { config: { isReadOnly: true } },
-    async ({ caller, body }, reply) => {
-      if (caller?.isWorker !== true) return sendError(reply, 'FORBIDDEN', 'only members may use this route')
-      if (body.head !== undefined) await control.directory.receive(body.head)
-      if (body.refresh !== undefined) await control.refresh?.(body.refresh)
-      return control.directory.cache.sequence
-    },
-  )
+  // The broker serves these paths to members. Only the requests of HTTP clients arrive here.
+  for (const url of ['/api/v1/directory/notice', '/api/v1/directory/census'])
+    admin.server.post(url, { config: { isReadOnly: true } }, (_request, reply) =>
+      sendError(reply, 'FORBIDDEN', 'only members may use this route'),
+    )
   admin.get(
     '/api/v1/directory',
     'Show the state of the directory on each member',
     { response: directorySchema },
     async () => ({
       tenants: control.tenants.isEnforced(),
-      members: control.isEnabled || control.directory.cache.sequence > 0 ? await broadcast({}) : [],
+      members: control.isEnabled || control.directory.cache.sequence > 0 ? await control.notify({}) : [],
     }),
   )
 
@@ -92,7 +63,7 @@ export function addDirectoryRoutes(admin: AdminApi, control: UserControl): void 
     'Make all members reread a user from PostgreSQL',
     { params: nameSchema, response: confirmationSchema },
     async ({ params }, reply) =>
-      control.refresh === undefined
+      !control.hasPostgres
         ? sendError(
             reply,
             'BAD_REQUEST',

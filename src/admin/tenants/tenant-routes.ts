@@ -1,11 +1,10 @@
 import { z } from 'zod'
 import { DirectoryRefusal } from '../../../core/ports/directory.ts'
 import type { TenantControl } from '../../../core/ports/operator/tenant-control.ts'
-import type { TenantCounts, TenantQuotas, TenantReport } from '../../../core/ports/tenants.ts'
+import type { TenantQuotas } from '../../../core/ports/tenants.ts'
 import type { Caller } from '../callers.ts'
 import { confirmationSchema, roleSchema, type PageView } from '../directory/directory-schemas.ts'
 import { addRecordRoutes, writeOptions, type DirectoryApi } from '../directory/record-routes.ts'
-import { sendError } from '../route-schemas.ts'
 
 const quota = (what: string) => z.int().min(0).max(1_000_000_000).describe(`${what}; 0 sets no quota.`)
 const role = z.enum(['viewer', 'operator'])
@@ -36,10 +35,9 @@ export type TokenView = z.output<typeof tokenSchema>
 
 const DEFAULTS = { sessionsMax: 0, usersMax: 0, retainedMax: 0, publishesPerSecond: 0, deleting: false }
 const TOKEN_URL = '/api/v1/tenants/:tenant/tokens/:name'
-const CENSUS_URL = '/api/v1/directory/census'
 const LEADER: Caller = { name: 'leader', role: 'operator', from: '', isWorker: true }
 
-/** Adds the routes for tenants and their tokens, and starts the census. */
+/** Adds the routes for tenants and their tokens. */
 export function addTenantRoutes(api: DirectoryApi, { editor, census }: TenantControl): void {
   addRecordRoutes(api, {
     kind: 'tenants',
@@ -83,24 +81,6 @@ export function addTenantRoutes(api: DirectoryApi, { editor, census }: TenantCon
       return { ...(await api.confirm(head)), name }
     },
   )
-
-  api.server.post<{ Body: { readonly sessions: TenantCounts } }>(
-    CENSUS_URL,
-    { config: { isReadOnly: true } },
-    (request, reply) =>
-      request.caller?.isWorker === true
-        ? census.report(request.body.sessions)
-        : sendError(reply, 'FORBIDDEN', 'only members may use this route'),
-  )
-  census.start(async (member, sessions) => {
-    const response = await api.askMember(member, {
-      method: 'POST',
-      url: CENSUS_URL,
-      body: { sessions },
-      caller: LEADER,
-    })
-    return response?.status === 200 ? (JSON.parse(response.body) as TenantReport) : undefined
-  })
 }
 
 /** Guards the first tenant. Once it exists, a node without `auth.directory` cannot start. */

@@ -6,10 +6,13 @@ import { errorMessage } from '../../../core/errors.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
-import type { AskForReport, TenantCensus } from '../../../core/ports/operator/tenant-control.ts'
+import type { TenantCensus } from '../../../core/ports/operator/tenant-control.ts'
 import type { TenantCounts, TenantReport } from '../../../core/ports/tenants.ts'
 import { TenantCounter } from '../../mqtt/tenants/tenant-counter.ts'
 import { TenantPurge, type PurgeContext } from './tenant-purge.ts'
+
+/** Resolves with undefined if the member does not respond. */
+type AskForReport = (member: string, sessionsElsewhere: TenantCounts) => Promise<TenantReport | undefined>
 
 const ROUND_INTERVAL_MS = 2000
 
@@ -47,6 +50,7 @@ export class ClusterCensus implements TenantCensus {
     this.#timer?.cancel()
   }
 
+  /** Handles the leader's request. */
   report(sessionsElsewhere: TenantCounts): TenantReport {
     const { held } = this.#context.broker.mqtt.sessions
     held.tenantSessionsElsewhere = new Map(sessionsElsewhere)
@@ -62,7 +66,7 @@ export class ClusterCensus implements TenantCensus {
   async #round(ask: AskForReport): Promise<void> {
     const { coordinator, forwarder } = this.#context.broker
     const before = coordinator.members
-    // A promoted replica has no admin API.
+    // A promoted replica of release 0.3.0 serves no requests.
     const members = before.filter(({ standIn }) => standIn === undefined).map(({ nodeId }) => nodeId)
     const totals = new TenantCounter()
     for (const member of members)

@@ -13,11 +13,16 @@ import {
 import type { TenantRegistry } from '../../../core/ports/tenants.ts'
 import { brokerMessage } from '../../mqtt/own-publications.ts'
 import { sources } from '../../mqtt/publish-origin.ts'
-import type { BrokerNode } from '../broker-node.ts'
+import type { ClusterParts } from '../assembly/cluster-parts.ts'
+import type { MqttParts } from '../assembly/mqtt-parts.ts'
+import type { RoutingParts } from '../assembly/routing-parts.ts'
 
 export interface PurgeContext {
   readonly clock: Clock
-  readonly broker: Pick<BrokerNode, 'coordinator' | 'forwarder' | 'mqtt' | 'queues'>
+  readonly broker: Pick<
+    ClusterParts & RoutingParts & MqttParts,
+    'coordinator' | 'forwarder' | 'mqtt' | 'queues'
+  >
   readonly directory: Directory
   readonly tenants: TenantRegistry
 }

@@ -67,8 +67,8 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const access = await readAccess()
     const storage = await openStorage(startup)
     membership = await openMembership(startup, storage)
-    const opened = await openBroker(startup, access, storage, membership, stores.metrics)
-    const users = await openDirectory(startup, stores, membership, opened)
+    const opened = await openBroker(startup, access, storage, membership, stores)
+    const users = await openDirectory(startup, stores, opened)
     await hooks.attach(opened.broker, closers)
     hooks.listenTo(opened.events)
     await openListeners(startup, opened)
@@ -105,7 +105,7 @@ async function openAdmin(
   startup: Startup,
   { disk }: NodeStorage,
   { coordination: { coordinationStore }, identity: { nodeId, configuredId }, isTrial }: NodeMembership,
-  { broker, mesh }: OpenBroker,
+  { broker, directory }: OpenBroker,
   files: FileReload,
   users: UserControl,
 ): Promise<string> {
@@ -138,7 +138,7 @@ async function openAdmin(
     topics: broker.topics,
     messages: broker.messages,
     stories: broker.history,
-    others: mesh.questions,
+    others: directory.requests.admin,
     logger,
     parseProxyHeader,
     workers: worker?.workers,

@@ -7,7 +7,6 @@ import { connectorQueue } from '../../../core/connector-queue.ts'
 import { limits } from '../../../core/limits.ts'
 import type { AccessPolicy } from '../../../core/ports/access-policy.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
-import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import { EventListeners } from '../../embedding/event-listeners.ts'
 import { NodeMessaging } from '../../embedding/node-messaging.ts'
 import type { Listener } from '../../listeners/listener.ts'
@@ -18,6 +17,7 @@ import { Webhooks } from '../../webhooks/webhooks.ts'
 import { BrokerNode } from '../broker-node.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
 import { webhookLossFile } from '../data-dir.ts'
+import type { BrokerDirectory } from '../directory/broker-directory.ts'
 import { LoadShedder } from '../load-shedder.ts'
 import { standaloneMesh, type Mesh } from '../mesh.ts'
 import { listenerMetrics } from '../metrics/listener-metrics.ts'
@@ -26,9 +26,11 @@ import type { NodeMembership } from './open-membership.ts'
 import type { NodeReplication } from './open-replication.ts'
 import type { NodeStorage } from './open-storage.ts'
 import type { Startup } from './startup.ts'
+import type { UserStores } from './user-stores.ts'
 
 export interface OpenBroker {
   readonly broker: BrokerNode
+  readonly directory: BrokerDirectory
   readonly mesh: Mesh
   readonly replication: NodeReplication | undefined
   readonly events: EventListeners
@@ -44,7 +46,7 @@ export async function openBroker(
   access: AccessPolicy,
   { room, replicated, journals }: NodeStorage,
   { isStandalone, isTrial, coordination, leaseStandby, restartNotice, identity }: NodeMembership,
-  accessMetrics: readonly Metric[],
+  users: UserStores,
 ): Promise<OpenBroker> {
   const { config, components, ports, closers } = startup
   const { clock, logger } = ports
@@ -79,9 +81,9 @@ export async function openBroker(
   const listeners: Listener[] = []
   const broker: BrokerNode = new BrokerNode(
     {
-      ...{ ...shared, ...journals, restartNotice, leaseStandby, events, access },
+      ...{ ...shared, ...journals, restartNotice, leaseStandby, events, access, users },
       ...{ replication: replication?.storeReplication, promotedReplicas: replication?.promotedReplicas },
-      ...{ transport: mesh.transport, gossip: mesh.gossip },
+      ...{ transport: mesh.transport, gossip: mesh.gossip, requests: mesh.questions },
       ...(spanExporter && { spanExporter }),
       connectors: {
         types: connectorTypes,
@@ -95,7 +97,7 @@ export async function openBroker(
         storeMetrics(coordination.coordinationStore, coordination.storeSize),
         meshMetrics(mesh),
         webhooks.metrics,
-        accessMetrics,
+        users.metrics,
         listenerMetrics(listeners),
         replication?.metrics ?? [],
       ].flat(),
@@ -107,7 +109,16 @@ export async function openBroker(
   const ready = broker.configuredQueues.ready
   const messaging = new NodeMessaging(broker.mqtt, { ...ports, ready })
   closers.add(() => messaging.close())
-  return { broker, mesh, replication, events, messaging, webhooks, listeners }
+  return {
+    broker,
+    directory: broker.directory as BrokerDirectory,
+    mesh,
+    replication,
+    events,
+    messaging,
+    webhooks,
+    listeners,
+  }
 }
 
 async function openWebhooks({ config, ports, closers }: Startup, isTrial: boolean): Promise<Webhooks> {

@@ -22,7 +22,7 @@ import { replicationOptions } from './replication-options.ts'
 
 export type PromotionPorts = Pick<
   BrokerPorts,
-  'clock' | 'random' | 'logger' | 'shedding' | 'coordinationStore' | 'storeSize' | 'storeRefusal'
+  'clock' | 'random' | 'logger' | 'shedding' | 'coordinationStore' | 'storeSize' | 'storeRefusal' | 'users'
 > & {
   readonly room: ResourceMonitor
   /** For the wills that the promoted replica publishes. */
@@ -145,7 +145,7 @@ async function openBroker(
   const rules = ports.accessRules()
   const broker = new BrokerNode(
     {
-      ...{ ...ports, ...journals, transport, gossip, replication },
+      ...{ ...ports, ...journals, transport, gossip, replication, requests: mesh.questions },
       timelineMemory: continuedTimeline(journals.timelineMemory, replica, clock),
       room: withHeadroom(ports.room),
       compileRules,

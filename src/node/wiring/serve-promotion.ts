@@ -2,7 +2,6 @@
 import { writeFile } from 'node:fs/promises'
 // Preloads the etcd client while the child is idle, so that loading it does not delay the failover.
 import '../../../coordination/etcd/etcd-coordination-store.ts'
-import { DirectoryFollower } from '../../../coordination/directory/directory-follower.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { postponesFailover } from '../../../coordination/replication/restart-notice.ts'
 import { HookRules, type AccessHooks } from '../../auth/access-hooks.ts'
@@ -131,26 +130,14 @@ async function run(
   const line = replica.line && { ...replica.line, heardMs: replica.line.heardMs + offsetMs }
   const stores = new UserStores(config, ports)
   closers.add(() => stores.rows?.close())
-  if (config.auth.directory) {
-    const context = {
-      ...ports,
-      store: coordination.coordinationStore,
-      keys: new CoordinationKeys(options.cluster),
-    }
-    const follower = new DirectoryFollower(
-      { ...context, mayRepair: () => Promise.resolve(false) },
-      stores.cache,
-    )
-    closers.add(() => follower.close())
-    await follower.start()
-  }
+  const users = stores.isEnabled ? stores : undefined
   const hooks = await NodeHooks.loadForFailover(config, ports)
   hooks.stopWith(closers)
   const rules = await loadRules(config.auth.aclFile, hooks.access, stores, logger)
   const broker = new PromotedBroker(
     { config, options },
     { ...replica, line },
-    { ...ports, ...coordination, room, shedding, hooks, accessRules: () => rules },
+    { ...ports, ...coordination, room, shedding, hooks, users, accessRules: () => rules },
     preload,
   )
   const progress = clock.repeat(PROGRESS_INTERVAL_MS, () => {

@@ -8,7 +8,7 @@ import { UserListeners } from '../../auth/directory/user-listeners.ts'
 import { PostgresCredentials } from '../../auth/postgres/postgres-credentials.ts'
 import { RowCache } from '../../auth/postgres/row-cache.ts'
 import type { NodeConfig } from '../../config/schema.ts'
-import type { BasePorts } from '../broker-ports.ts'
+import type { BasePorts, UserPorts } from '../broker-ports.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import { metricBuilders } from '../metrics/metric-builders.ts'
 import { openUserLookup } from './open-postgres-users.ts'
@@ -16,7 +16,8 @@ import { DirectoryTenants } from '../../auth/tenants/directory-tenants.ts'
 import { assertWithinTenants } from '../../auth/tenants/tenant-constraints.ts'
 
 /** The parts of access control that outlive a reload. Creating them does no I/O. */
-export class UserStores {
+export class UserStores implements UserPorts {
+  readonly isEnabled: boolean
   /** Kept current even without `auth.directory`, so that users can be imported before the key is set. */
   readonly cache = new DirectoryCache()
   readonly tenants: DirectoryTenants
@@ -28,6 +29,7 @@ export class UserStores {
 
   constructor(config: NodeConfig, ports: BasePorts) {
     const { directory, postgres } = config.auth
+    this.isEnabled = directory
     const listeners = new UserListeners()
     this.tenants = new DirectoryTenants(this.cache, config.auth.tenants)
     const users = () => this.cache.names('users')

@@ -1,0 +1,88 @@
+/** A broker's users, roles and tenants: follows the stored directory, confirms changes with the members, and runs the tenant census. */
+import { ClusterDirectory } from '../../../coordination/directory/cluster-directory.ts'
+import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { GrapevineError } from '../../../core/errors.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type { DirectoryNotice, MemberSequence } from '../../../core/ports/operator/users.ts'
+import { peerFeatures } from '../../../core/ports/peer-transport.ts'
+import type { BrokerOptions, BrokerPorts, UserPorts } from '../broker-ports.ts'
+import { ClusterCensus } from '../tenants/cluster-census.ts'
+import type { PurgeContext } from '../tenants/tenant-purge.ts'
+import { DirectoryRequests } from './directory-requests.ts'
+
+type Parts = PurgeContext['broker']
+
+export class BrokerDirectory {
+  readonly records: ClusterDirectory
+  readonly census: ClusterCensus
+  readonly requests: DirectoryRequests
+  readonly #users: UserPorts
+  readonly #coordinator: Parts['coordinator']
+  #loaded: Promise<void> | undefined
+
+  constructor(users: UserPorts, ports: BrokerPorts, options: BrokerOptions, broker: Parts) {
+    const { coordinator } = broker
+    this.#users = users
+    this.#coordinator = coordinator
+    const outdated = new Set<NodeId>()
+    ports.transport.addPeerListener({
+      onPeerUp: ({ nodeId }, features) => {
+        if ((features & peerFeatures.directory) === 0) outdated.add(nodeId)
+      },
+      onPeerDown: ({ nodeId }) => outdated.delete(nodeId),
+    })
+    const context = { ...ports, store: ports.coordinationStore, keys: new CoordinationKeys(options.cluster) }
+    this.records = new ClusterDirectory({ ...context, epoch: coordinator.epoch, outdated }, users.cache)
+    this.census = new ClusterCensus({ ...ports, broker, directory: this.records, tenants: users.tenants })
+    this.requests = new DirectoryRequests(
+      { ...ports, ...options },
+      { notice: notice => this.#apply(notice), census: async ({ sessions }) => this.census.report(sessions) },
+    )
+  }
+
+  /** Reads the directory and keeps following it. Restored sessions need it for their users' rights. Idempotent. */
+  load(): Promise<void> {
+    return (this.#loaded ??= this.#load())
+  }
+
+  stop(): void {
+    this.census.stop()
+    this.records.follower.close()
+  }
+
+  /** Returns the members that serve clients, with each worker separately. */
+  memberIds(): readonly NodeId[] {
+    return this.#coordinator.members
+      .filter(({ standIn }) => standIn === undefined)
+      .map(({ nodeId }) => nodeId)
+  }
+
+  /** See `UserControl.notify`. */
+  notify(notice: DirectoryNotice): Promise<MemberSequence[]> {
+    return Promise.all(
+      this.memberIds().map(async nodeId => ({
+        nodeId,
+        sequence: (await this.requests.ask(nodeId, 'notice', notice)) ?? null,
+      })),
+    )
+  }
+
+  async #load(): Promise<void> {
+    const { cache, tenants, isEnabled } = this.#users
+    await this.records.follower.start()
+    if (tenants.active.size > 0 && !isEnabled)
+      throw new GrapevineError(
+        'CONFIG_INVALID',
+        'the cluster has tenants, which this node would not isolate; set auth.directory and auth.tenants',
+      )
+    this.census.start((member, sessions) => this.requests.ask(member, 'census', { sessions }))
+    // The first read starts a scan of all sessions, which would load the cold ones if it ran during their restore.
+    await cache.settled
+  }
+
+  async #apply({ head, refresh }: DirectoryNotice): Promise<number> {
+    if (head !== undefined) await this.records.receive(head)
+    if (refresh !== undefined) await this.#users.rows?.refresh(refresh)
+    return this.records.cache.sequence
+  }
+}
