@@ -382,7 +382,10 @@ export const configSchema = z.strictObject({
     .prefault({}),
   log: z
     .strictObject({
-      level: z.enum(['debug', 'info', 'warn', 'error']).default('info').describe('minimum log level'),
+      level: z
+        .enum(['debug', 'info', 'warn', 'error'])
+        .default('info')
+        .describe('minimum log level; the audit log is written at every level'),
       format: z
         .enum(['auto', 'json', 'pretty'])
         .default('auto')

@@ -8,21 +8,12 @@ export class LogLevel {
   current: LogLevelName
   /** End of a temporary level, in wall clock ms. */
   untilMs: number | undefined
-  /** False if `log.level` hides the audit log. `set` has no effect on it, so that an admin request cannot switch off its own record. */
-  isAudited = false
   readonly #listeners = new Set<(level: LogLevelName) => void>()
   #permanent: LogLevelName
   #timer: NodeJS.Timeout | undefined
 
   constructor(level: LogLevelName) {
     this.current = this.#permanent = level
-    this.configure(level)
-  }
-
-  /** Applies `log.level`. */
-  configure(level: LogLevelName): void {
-    this.set(level)
-    this.isAudited = this.includes('info')
   }
 
   /** With `seconds`, the last level that was set without a duration returns after that time. */

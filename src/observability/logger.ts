@@ -87,7 +87,7 @@ class PinoAdapter implements Logger {
   }
 
   info(message: string, fields: LogFields = {}): void {
-    const isAudit = this.level.isAudited && fields['event'] === 'admin.audit'
+    const isAudit = fields['event'] === 'admin.audit'
     if (isAudit || this.level.includes('info')) this.#pino.info(fields, message)
   }
 

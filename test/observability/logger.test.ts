@@ -25,6 +25,16 @@ describe('createLogger', () => {
     return { logger, lines }
   }
 
+  it('writes the audit log at every level', () => {
+    for (const level of ['warn', 'error'] as const) {
+      const { logger, lines } = collect({ level, format: 'json' })
+      logger.info('link up', { event: 'link.up' })
+      logger.child({}).info('admin order', { event: 'admin.audit' })
+      assert.equal(lines.length, 1)
+      assert.match(lines[0] ?? '', /admin\.audit/)
+    }
+  })
+
   it('writes one JSON object per line, merging logger, child and call fields', () => {
     const { logger, lines } = collect({ level: 'info', format: 'json', fields: { node: 'node-0' } })
     logger.child({ peer: 'node-1' }).warn('link down', { event: 'link.down', attempts: 3 })

@@ -13,7 +13,7 @@ export async function openConfigReload(
   const { ConfigReload } = await import('../../config/config-reload.ts')
   const config = new ConfigReload(configOrigin, {
     setLimits: limits => broker.mqtt.sessions.setLimits(limits),
-    setLogLevel: level => logLevelOf(logger)?.configure(level),
+    setLogLevel: level => logLevelOf(logger)?.set(level),
   })
   // A restarted worker is given the configuration from the node's start, and has missed the reloads since then.
   if (worker !== undefined)
