@@ -6,7 +6,14 @@ import * as crypto from 'node:crypto'
 import { promisify } from 'node:util'
 import { fromBase64 } from './scram/scram-verifier.ts'
 
-export type PasswordHash = MosquittoHash | Sha256Hash | { readonly type: 'bcrypt'; readonly text: string }
+export type PasswordHash =
+  MosquittoHash | Sha256Hash | ForeignHash | { readonly type: 'bcrypt'; readonly text: string }
+
+/** The hash of another broker, in `auth.postgres`. It does not say how the salt was applied. */
+type ForeignHash = { readonly digest: string; readonly key: Buffer } & (
+  | { readonly type: 'foreign-digest'; readonly salt: Buffer }
+  | { readonly type: 'foreign-pbkdf2'; readonly salt: string; readonly iterations: number }
+)
 
 interface Sha256Hash {
   readonly type: 'sha256'
@@ -95,7 +102,20 @@ export async function hashPassword(password: string, iterations: number): Promis
 export async function isPasswordOf(hash: PasswordHash, password: Uint8Array): Promise<boolean> {
   if (hash.type === 'sha256') return matchesSha256(hash, password)
   if (hash.type === 'bcrypt') return (await import('@node-rs/bcrypt')).verify(password, hash.text)
+  if (hash.type === 'foreign-digest' || hash.type === 'foreign-pbkdf2') return matchesForeign(hash, password)
   return crypto.timingSafeEqual(await keyOf(hash, password), hash.key)
+}
+
+async function matchesForeign(hash: ForeignHash, password: Uint8Array): Promise<boolean> {
+  const { digest, key } = hash
+  if (hash.type === 'foreign-digest') {
+    const inputs = [Buffer.concat([password, hash.salt]), Buffer.concat([hash.salt, password]), password]
+    return inputs.some(input => crypto.timingSafeEqual(crypto.hash(digest, input, 'buffer'), key))
+  }
+  for (const salt of [Buffer.from(hash.salt, 'base64'), Buffer.from(hash.salt)])
+    if (crypto.timingSafeEqual(await pbkdf2(password, salt, hash.iterations, key.length, digest), key))
+      return true
+  return false
 }
 
 export function matchesSha256({ salt, isSaltFirst, key }: Sha256Hash, password: Uint8Array): boolean {

@@ -116,10 +116,9 @@ export const authSchema = z.strictObject({
       url: z.string().optional().describe(`database with users: ${POSTGRES_URL_FORMAT}`),
       query: z
         .string()
-        .regex(/\$1\b/, 'expected a query with a condition like username = ANY($1)')
         .optional()
         .describe(
-          'query for the user names in the array $1; returns username, password_hash, and optionally roles, client_ids, acl, superuser and disabled',
+          'query for one user (username = $1), or for a batch (username = ANY($1), with the column username); returns password_hash, and optionally salt, roles, client_ids, acl, superuser and disabled',
         ),
       passwordFile: path
         .optional()

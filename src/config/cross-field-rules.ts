@@ -5,6 +5,7 @@ import { votersOf } from './etcd-voters.ts'
 import { entryFaults, givenSources, listenerFaults, type ConfigFault } from './listener-rules.ts'
 import type { NodeConfig } from './schema.ts'
 import { postgresUrlFault } from '../postgres/postgres-url.ts'
+import { parseUserQuery } from '../postgres/user-query.ts'
 
 const WORKERS_NODE_ID_LENGTH_MAX = 60
 
@@ -102,6 +103,8 @@ function postgresFaults({ auth: { directory, postgres } }: NodeConfig): ConfigFa
     return [{ path, message: 'needs auth.directory: true, because the directory holds the roles' }]
   if ((tls?.certFile === undefined) !== (tls?.keyFile === undefined))
     return [{ path: 'auth.postgres.tls.keyFile', message: 'certFile and keyFile go together' }]
+  const parsed = parseUserQuery(query ?? '')
+  if (typeof parsed === 'string') return [{ path: 'auth.postgres.query', message: parsed }]
   const message = postgresUrlFault(url, tls !== undefined)
   return message === undefined ? [] : [{ path, message }]
 }

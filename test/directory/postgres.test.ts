@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { hash } from 'node:crypto'
+import { hash, pbkdf2Sync } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import pg from 'pg'
 import { PostgresServer } from '../../bench/peers/postgres-server.ts'
@@ -156,6 +156,99 @@ describe('users in PostgreSQL', () => {
     assert.equal(await loginCode(await start(configOf('tls', await load({ tls: {} }))), 'ann'), 0x89)
   })
 
+  for (const query of [
+    `${QUERY} LIMIT 1`,
+    `${QUERY} FETCH FIRST ROW ONLY`,
+    'SELECT password_hash FROM devices WHERE username = ${username} LIMIT 1',
+    "select password_hash as password, '' as salt from devices where username = '%u' limit 1",
+    "SELECT password_hash AS secret FROM devices WHERE username = $1::varchar AND '$1;' <> $$'$2$$ LIMIT 1; -- it's $2",
+    "WITH found AS (SELECT * FROM devices WHERE username = '${username}') SELECT * FROM found",
+  ])
+    it(`keeps all other users connected through a refresh with ${query}`, async () => {
+      await server.query("INSERT INTO devices (username) VALUES ('cid')")
+      const node = await startNode({ query, refreshMs: 100 })
+      const [ann, bob, cid] = [await login(node, 'ann'), await login(node, 'bob'), await login(node, 'cid')]
+      await updateAnn('password_hash = NULL')
+      await assertRevoked(ann)
+      for (const client of [bob, cid]) await client.settle()
+      assert.equal(await loginCode(node, "' OR ''='"), 0x87)
+    })
+
+  it('compares a name with a column of another type', async () => {
+    const id = hash('md5', 'ann')
+    const node = await startNode({
+      query: 'SELECT password_hash FROM devices WHERE md5(username)::uuid = $1',
+    })
+    assert.deepEqual(await Promise.all([id, 'ann'].map(name => loginCode(node, name))), [0, 0x87])
+  })
+
+  it('verifies the hashes of EMQX and mosquitto-go-auth', async () => {
+    const salt = 'c2FsdHNhbHQx'
+    const key = (bytes: Buffer | string, digest: string, length: number) =>
+      pbkdf2Sync(PASSWORD, bytes, 10, length, digest).toString('base64')
+    const decoded = Buffer.from(salt, 'base64')
+    const hashes = [
+      hash('sha256', PASSWORD + salt),
+      hash('sha256', salt + PASSWORD).toUpperCase(),
+      hash('sha256', PASSWORD),
+      ...['md5', 'sha1', 'sha512'].map(digest => hash(digest, PASSWORD + salt)),
+      `PBKDF2$sha512$10$${salt}$${key(decoded, 'sha512', 64)}`,
+      `PBKDF2$sha256$10$${salt}$${key(salt, 'sha256', 24)}`,
+      `$pbkdf2-sha512$i=10,l=32$${salt}$${key(decoded, 'sha512', 32).replaceAll('=', '')}`,
+    ]
+    const invalid = [PASSWORD, `PBKDF2$sha512$10$${salt}$`, `PBKDF2$sha512$10$${salt}$=`]
+    const query = `SELECT password_hash, '${salt}' AS salt FROM devices WHERE username = $1`
+    const node = await startNode({ query })
+    for (const [index, text] of [...hashes, ...invalid].entries()) {
+      await server.query(`INSERT INTO devices VALUES ('u${index}', '${text}')`)
+      assert.equal(await loginCode(node, `u${index}`), hashes.includes(text) ? 0 : 0x87, text)
+      assert.equal(await loginCode(node, `u${index}`, { password: Buffer.from(text) }), 0x87, text)
+    }
+  })
+
+  it("verifies EMQX's plain and PBKDF2 passwords with the documented conversions", async () => {
+    for (const [stored, expression] of [
+      [PASSWORD, "encode(sha256(convert_to(password_hash, 'UTF8')), 'hex')"],
+      [
+        pbkdf2Sync(PASSWORD, 'salt', 4096, 64, 'sha256').toString('hex'),
+        "concat_ws('$', 'PBKDF2', 'sha256', 4096, salt, encode(decode(password_hash, 'hex'), 'base64'))",
+      ],
+    ] as const) {
+      await updateAnn(`password_hash = '${stored}'`)
+      const node = await startNode({
+        query: `SELECT ${expression} FROM devices, lower('salt') AS salt WHERE username = $1`,
+      })
+      assert.equal(await loginCode(node, 'ann'), 0)
+      await node.stop()
+    }
+  })
+
+  it('reads is_superuser only from a single-user query', async () => {
+    for (const name of ['$1', 'ANY($1)']) {
+      const query = `SELECT *, (username = 'ann')::int AS is_superuser FROM devices WHERE username = ${name}`
+      const node = await startNode({ query })
+      assert.equal(await mayPublish(await login(node, 'ann'), 't'), name === '$1')
+      assert.equal(await mayPublish(await login(node, 'bob'), 't'), false)
+      await node.stop()
+    }
+  })
+
+  it('accepts the NULL role of an outer join, and base64 with line breaks', async () => {
+    const salt = 's'.repeat(100)
+    await updateAnn(`roles = '{NULL}',
+      password_hash = '$sha256$prefix$' || encode('${salt}', 'base64') || '$${hash('sha256', salt + PASSWORD)}'`)
+    assert.equal(await loginCode(await startNode(), 'ann'), 0)
+  })
+
+  it('disconnects the users of a deleted role', async () => {
+    const node = await startNode()
+    await change(node, 'PUT', 'roles/beta', { acl: [] })
+    await updateAnn("roles = '{beta}'")
+    const ann = await login(node, 'ann')
+    await change(node, 'DELETE', 'roles/beta')
+    await assertRevoked(ann)
+  })
+
   it('never writes', async () => {
     const node = await startNode({ query: 'DELETE FROM devices WHERE username = ANY($1) RETURNING *' })
     assert.equal(await loginCode(node, 'ann'), 0x89)
@@ -168,6 +261,12 @@ describe('users in PostgreSQL', () => {
       [{ postgres: { url, query: QUERY } }, /needs auth.directory/],
       [{ directory: true, postgres: { url } }, /url and query go together/],
       [{ directory: true, postgres: { url, query: 'SELECT 1' } }, /ANY\(\$1\)/],
+      [
+        { directory: true, postgres: { url, query: QUERY + ' AND id = ${clientid}' } },
+        /\$\{clientid\} is not/,
+      ],
+      [{ directory: true, postgres: { url, query: "SELECT '%u', '%c'" } }, /'%c' is not/],
+      [{ directory: true, postgres: { url, query: `${QUERY}; COMMIT` } }, /one statement/],
       [{ directory: true, postgres: { url: url.replace('@', ':secret@'), query: QUERY } }, /passwordFile/],
     ] as const)
       assert.throws(() => parseConfig({ auth }), expected)

@@ -52,12 +52,15 @@ export class DirectoryUsers implements UserRegistry {
     return this.faultIn(this.recordsOf(client, own), client)
   }
 
-  /** The user of an unknown or deleted tenant counts as disabled. */
+  /** The user of an unknown or deleted tenant counts as disabled, and so does a user with a role that its namespace lacks. */
   faultIn(records: readonly UserRecord[], client: AccessClient): UserFault | undefined {
     const tenant = this.tenants.isEnforced ? tenantOfName(client.username) : undefined
     if (tenant !== undefined && !this.tenants.active.has(tenant)) return 'disabled'
     const local = tenant === undefined ? client : localClient(tenant, client)
     if (local === undefined || records.some(({ disabled }) => disabled)) return 'disabled'
+    const isUsable = (role: string): boolean =>
+      this.role(role) !== undefined && (!this.tenants.isEnforced || tenantOfName(role) === tenant)
+    if (!records.every(({ roles = [] }) => roles.every(isUsable))) return 'disabled'
     return records.every(({ clientIds = [] }) => allowsClientId(clientIds, local)) ? undefined : 'client-id'
   }
 

@@ -7,9 +7,10 @@ import type { DirectoryReader } from '../../../core/ports/directory.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import { DatabaseUser } from '../directory/listed-user.ts'
 import { nameFault } from '../directory/record-faults.ts'
-import { parseStoredHash, type PasswordHash } from '../password-hash.ts'
+import type { PasswordHash } from '../password-hash.ts'
 import { refused, UNKNOWN, type PasswordVerifier } from '../password-verifier.ts'
 import type { CachedRow, RowCache } from './row-cache.ts'
+import { parseRowHash } from './user-row.ts'
 
 interface Parts {
   readonly clock: Clock
@@ -114,7 +115,7 @@ export class PostgresCredentials implements CredentialSource {
     if (typeof user === 'string') return invalid(user)
     const role = user.roles?.find(name => !directory.names('roles').includes(name))
     if (role !== undefined) return invalid(`the role ${JSON.stringify(role)} is not defined`)
-    const hash = parseStoredHash(user.passwordHash ?? '')
+    const hash = parseRowHash(user.passwordHash ?? '')
     if (typeof hash === 'string') return invalid(hash)
     this.#decoy = hash
     const mark = new DatabaseUser(user)

@@ -3,9 +3,9 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { UserRecord } from '../../../core/ports/directory.ts'
 import type { DatabaseUser } from '../directory/listed-user.ts'
-import { userRecordFault } from '../directory/record-faults.ts'
 import type { UserListeners } from '../directory/user-listeners.ts'
-import { NAMES_PER_QUERY, RowReader, type ReaderPorts, type Row } from './row-reader.ts'
+import { NAMES_PER_QUERY, RowReader, type ReaderPorts } from './row-reader.ts'
+import { userOfRows } from './user-row.ts'
 
 export interface CachedRow {
   /** Undefined if there is no row with a password, and a string if the row is invalid. The object is replaced only when the row changes. */
@@ -34,7 +34,9 @@ export class RowCache {
     this.#ports = ports
     this.#listeners = listeners
     this.#refreshMs = refreshMs
-    this.reader = new RowReader(ports, (name, rows) => this.#store(name, userOf(rows)))
+    this.reader = new RowReader(ports, (name, rows) =>
+      this.#store(name, typeof rows === 'string' ? rows : userOfRows(rows)),
+    )
   }
 
   start(): void {
@@ -102,21 +104,4 @@ export class RowCache {
     for (const name of unused.slice(0, -UNUSED_ROWS_KEPT)) this.#rows.delete(name)
     this.#evictAbove = this.#rows.size + UNUSED_ROWS_KEPT
   }
-}
-
-function userOf(rows: readonly Row[] | string): CachedRow['user'] {
-  if (typeof rows === 'string') return rows
-  if (rows.length > 1) return 'the query returns several rows for this name'
-  const column = (name: string): unknown => rows[0]?.[name] ?? undefined
-  if (column('password_hash') === undefined) return undefined
-  const user = {
-    passwordHash: column('password_hash'),
-    roles: column('roles'),
-    acl: column('acl'),
-    clientIds: column('client_ids'),
-    superuser: column('superuser'),
-    disabled: column('disabled'),
-  }
-  // Roles are checked at each login, because they change independently of the row.
-  return userRecordFault(user, () => true) ?? (user as UserRecord)
 }

@@ -118,7 +118,7 @@ export function handleConnect(
     const userFault = userFaultOf(connection)
     if (userFault === 'disabled')
       return refuse(reason.notAuthorized, 'authentication failed', {
-        inLog: 'the user is disabled, or its tenant does not exist',
+        inLog: 'the user is disabled, or its tenant or one of its roles does not exist',
       })
     if (userFault === 'client-id')
       return refuse(reason.clientIdentifierNotValid, 'the user may not use this client id')
