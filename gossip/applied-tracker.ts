@@ -21,6 +21,7 @@ interface Batch {
 
 interface Wait {
   readonly level: AppliedLevel
+  readonly timeoutMs: number
   readonly done: (isApplied: boolean) => void
   /** The sequence that members must apply; undefined until the awaited changes have been numbered. */
   sequence: number | undefined
@@ -36,7 +37,7 @@ export class AppliedTracker {
   readonly #unlinked = new Set<NodeId>()
   /** Pending route barriers in insertion order. `#endReached` stops at the first one that is not reached. */
   readonly #waits = { settled: new Set<Wait>(), quorum: new Set<Wait>(), all: new Set<Wait>() }
-  /** Barriers whose subscription changes have no sequence number yet, including those that have timed out. */
+  /** Barriers whose subscription changes have no sequence number yet. Their timeouts have not started. */
   #unnumbered: Wait[] = []
   #isAdvanceDue = false
   #unseen = 0
@@ -95,7 +96,7 @@ export class AppliedTracker {
   /** Makes the barriers that have no sequence yet wait for `sequence`, which must cover all changes so far. */
   numberWaits(sequence: number): void {
     if (this.#unnumbered.length === 0) return
-    for (const wait of this.#unnumbered) wait.sequence = sequence
+    for (const wait of this.#unnumbered) this.#begin(wait, sequence)
     this.#unnumbered = []
     this.#advanceSoon()
   }
@@ -108,13 +109,19 @@ export class AppliedTracker {
     done: (isApplied: boolean) => void,
   ): void {
     const waits = this.#waits[level]
-    const wait: Wait = { level, done, sequence, timer: undefined, isOver: false }
+    const wait: Wait = { level, timeoutMs, done, sequence, timer: undefined, isOver: false }
     if (waits.size >= limits.barrierWaitsMax) return this.#end(wait, false)
     // With no member to wait for, even a change without a sequence number counts as applied.
     if ((sequence ?? Number.MAX_SAFE_INTEGER) <= this.#appliedBy(level)) return this.#end(wait, true)
     waits.add(wait)
     if (sequence === undefined) this.#unnumbered.push(wait)
-    wait.timer = this.#clock.schedule(timeoutMs, () => this.#end(wait, false))
+    else this.#begin(wait, sequence)
+  }
+
+  /** The timeout starts only when the awaited changes have been sent, because the batch interval may be longer than the timeout. */
+  #begin(wait: Wait, sequence: number): void {
+    wait.sequence = sequence
+    wait.timer = this.#clock.schedule(wait.timeoutMs, () => this.#end(wait, false))
   }
 
   /** True if every sent batch whose first change was made by `timeMs` has reached level `all` (see `RouteBarrier.whenApplied`). */

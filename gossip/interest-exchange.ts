@@ -182,6 +182,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     if (this.#self !== undefined) throw new Error('the interest exchange was started twice')
     this.#self = { nodeId, incarnation }
     this.#local.start(nodeId, incarnation)
+    this.#tracker.numberWaits(this.#local.sequence)
   }
 
   added(filter: string): void {
@@ -204,8 +205,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   whenApplied(level: AppliedLevel, timeoutMs: number, done: (isApplied: boolean) => void): void {
     if (this.#local.hasPending) this.#local.scheduleFlush()
     const sequence = this.#local.hasPending ? undefined : this.#local.sequence
-    // Extend the timeout by as much as the batch interval was lengthened, so that peers get their usual time to apply the change.
-    this.#tracker.wait(level, sequence, timeoutMs + (sequence === undefined ? this.#churnDelayMs : 0), done)
+    this.#tracker.wait(level, sequence, timeoutMs, done)
   }
 
   migrating<T>(step: () => T): T {
@@ -297,6 +297,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     for (const { digests } of this.#members.values()) digests.stop()
     this.feeds.stop()
     this.#local.stop()
+    this.#tracker.numberWaits(this.#local.sequence + 1) // the pending batch is never sent, so its barriers time out
     this.#reports.stop()
     for (const nodeId of this.#members.keys()) this.#sender.cancel(nodeId)
   }

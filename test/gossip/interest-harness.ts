@@ -179,7 +179,7 @@ export class InterestNode {
         clock: world.clock,
         logger: this.logger,
       },
-      { cluster: CLUSTER, batchIntervalMs: 20, digestIntervalMs: 1000 },
+      { cluster: CLUSTER, batchIntervalMs: world.batchIntervalMs, digestIntervalMs: 1000 },
     )
     for (const filter of new Set(filters)) this.subscribe(filter)
     this.exchange.start(nodeId, incarnation)
@@ -228,6 +228,8 @@ export class InterestWorld {
   readonly clock = new VirtualClock()
   readonly network = new SimPeerNetwork(this.clock)
   readonly bus = new SimGossipBus(this.clock)
+  /** Applies to the nodes that join afterwards. */
+  batchIntervalMs = 20
   readonly #nodes: InterestNode[] = []
   /** Exact filters that `seen` looks up, because a Bloom filter's contents cannot be enumerated. */
   readonly mentioned = new Set<string>()

@@ -40,6 +40,26 @@ describe('a route barrier (the wait until other members have applied a subscript
     for (const node of nodes.slice(1)) assert.deepEqual(node.seen('node-0'), ['new'])
   })
 
+  for (const level of ['settled', 'quorum', 'all'] as const) {
+    it(`at level \`${level}\` starts its timeout when its own batch is sent`, async () => {
+      world.batchIntervalMs = 300
+      await cluster(2)
+      a.subscribe('first batch')
+      await world.advance(1)
+      a.subscribe('second batch')
+      const reached = barrier(level, 100)
+      await world.advance(350)
+      assert.deepEqual(reached, [true])
+      deafen(1)
+      a.subscribe('third batch')
+      const missed = barrier(level, 100)
+      await world.advance(300)
+      assert.deepEqual(missed, [])
+      await world.advance(100)
+      assert.deepEqual(missed, [false])
+    })
+  }
+
   it('waits for lagging members at level `all`, but only for a majority at level `quorum`', async () => {
     await cluster(5)
     deafen(3, 4)
