@@ -214,7 +214,7 @@ export const limits = {
   offlineInterestBytesMax: 32 * 1024 * 1024,
   /** Pending waits per barrier level, such as those of SUBACKs; a further one ends at once, as if it had timed out. */
   barrierWaitsMax: 250_000,
-  /** How long a SUBACK waits at the `settled` barrier before it is sent without every node's confirmation. */
+  /** How long the `settled` barrier waits for confirmations once the subscription's batch has been sent. SUBACK then follows anyway. */
   settledMs: 200,
 
   /** Size of a value in the coordination store; larger writes are refused. */
@@ -263,6 +263,8 @@ export const limits = {
   transferMs: 20_000,
   /** Previous owners from which a migrated session still accepts queued messages; beyond it the oldest is dropped. */
   tailMarksMax: 8,
+  /** Longest wait of a migrated session for older messages that a live member holds; newer ones then overtake them (counted). */
+  tailWaitMs: 30_000,
   /** Ids kept per session to deduplicate messages that arrive both directly and from an old owner; beyond it duplicates are possible. */
   tailIdsMax: 65_536,
   /** Like `tailIdsMax`, for all sessions of a node together. */

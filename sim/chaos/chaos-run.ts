@@ -182,7 +182,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
     permanentEnds: world.permanentEnds,
     clockAheadMs: clockAheadOf(faults),
     downtimeErrorMs: world.downtimeErrorMs,
-    tailsLate: world.tailsLate,
+    lateTails: world.lateTails.all,
     repairsMs: world.repairsMs,
     endMs: clock.now(),
   }

@@ -1,5 +1,6 @@
 import type { QueueOptions } from '../../core/ports/queues.ts'
 import type { History, PublishRecord } from '../clients/history.ts'
+import type { LateTail } from '../world/late-tails.ts'
 import type { IncarnationLeases } from '../world/lease-log.ts'
 import type { StoredMessage } from '../world/sim-destination.ts'
 
@@ -78,8 +79,8 @@ export interface Outcome {
   readonly clockAheadMs: number
   /** Largest error a node may have made in measuring its downtime. */
   readonly downtimeErrorMs: number
-  /** By client id: when a node first logged that the migrated session may receive messages out of order. */
-  readonly tailsLate: ReadonlyMap<string, number>
+  /** The migration tails that a session stopped waiting for. */
+  readonly lateTails: readonly LateTail[]
   /** Times at which a node began to resynchronize its view of a peer's subscriptions. */
   readonly repairsMs: readonly number[]
   /** The period of each planned fault or congestion, and each time a peer was marked as lagging, extended by an allowance for recovery. */

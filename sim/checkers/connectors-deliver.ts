@@ -3,7 +3,7 @@ import { queueOfPartition } from '../../core/queue-partitions.ts'
 import { payloadOf, type PublishRecord } from '../clients/history.ts'
 import type { StoredMessage } from '../world/sim-destination.ts'
 import { seconds, type Checker, type Outcome, type Violation } from './checker.ts'
-import { isDelayedByUnreachableNode, sessionsOf } from './order.ts'
+import { isDelayedByUnreachableNode, isInLateTail, sessionsOf } from './order.ts'
 
 /** True for the messages that the simulated destinations reject permanently. */
 export function isPoison(payload: string): boolean {
@@ -13,7 +13,7 @@ export function isPoison(payload: string): boolean {
 /**
  * Invariant 23: every acknowledged message sent after all nodes route to a connector reaches its destination, unless the
  * destination rejects it (`isPoison`). A message keeps its topic and QoS, and has a unique id that stays the same on redelivery.
- * Messages first arrive in order per publisher session and topic. As in `inOrder`, `Outcome.tailsLate` and
+ * Messages first arrive in order per publisher session and topic. As in `inOrder`, `isInLateTail` and
  * `isDelayedByUnreachableNode` exempt some deliveries from that order.
  */
 export const connectorsDeliver: Checker = outcome => {
@@ -69,22 +69,24 @@ function* outOfOrder(
 ): Iterable<Finding> {
   const isPartition = (clientId: string): boolean => queueOfPartition(queueNameOf(clientId) ?? '') === name
   const partitions = [...new Set(outcome.ownerships.map(({ clientId }) => clientId))].filter(isPartition)
-  const lateMs = Math.min(...partitions.map(clientId => outcome.tailsLate.get(clientId) ?? Infinity))
   const sessions = sessionsOf(outcome.connectors?.history.connections ?? [], outcome.permanentEnds)
   const seen = new Set<string>()
-  const latest = new Map<string, number>()
+  const latest = new Map<string, { readonly sequence: number; readonly atMs: number }>()
   for (const { payload, topic, atMs } of stored) {
     const publish = due.get(payload)
-    if (publish === undefined || seen.has(payload) || atMs >= lateMs) continue
+    if (publish === undefined || seen.has(payload)) continue
     seen.add(payload)
     const [first] = publish.sends
     const stream = `${publish.publisher} ${first && sessions.get(first.connection)} ${topic}`
-    const before = latest.get(stream) ?? 0
-    if (before < publish.sequence) latest.set(stream, publish.sequence)
-    else if (!partitions.some(clientId => isDelayedByUnreachableNode(publish, clientId, atMs, outcome)))
+    const before = latest.get(stream) ?? { sequence: 0, atMs }
+    const isExempt = (clientId: string): boolean =>
+      isInLateTail(publish, clientId, before.atMs, outcome) ||
+      isDelayedByUnreachableNode(publish, clientId, atMs, outcome)
+    if (before.sequence < publish.sequence) latest.set(stream, { sequence: publish.sequence, atMs })
+    else if (!partitions.some(isExempt))
       yield {
         atMs,
-        detail: `${payload} (${topic}) first arrived after ${payloadOf(publish.publisher, before)}`,
+        detail: `${payload} (${topic}) first arrived after ${payloadOf(publish.publisher, before.sequence)}`,
       }
   }
 }

@@ -17,13 +17,13 @@ import {
 
 /**
  * Invariant 5: messages with the same publisher, topic and QoS first reach a session in the order sent; at QoS 0, only
- * within one subscriber connection. Exempt: clients that ever had a shared subscription; deliveries from a client's
- * `Outcome.tailsLate` time onwards; retained deliveries; reads from abandoned sockets; messages sent outside an active
+ * within one subscriber connection. Exempt: clients that ever had a shared subscription; messages for which
+ * `isInLateTail` holds; retained deliveries; reads from abandoned sockets; messages sent outside an active
  * subscription; messages for which `isDelayedByUnreachableNode` holds; resent or redelivered messages that may have expired;
  * and messages from a publisher's new session on another node, which cannot know of the old session's pending forwards.
  */
 export const inOrder: Checker = outcome => {
-  const { history, tailsLate, downtimeErrorMs, permanentEnds } = outcome
+  const { history, downtimeErrorMs, permanentEnds } = outcome
   const publishes = new Map<string, PublishRecord>()
   for (const publish of history.publishes)
     publishes.set(payloadOf(publish.publisher, publish.sequence), publish)
@@ -46,7 +46,6 @@ export const inOrder: Checker = outcome => {
   } of history.deliveries) {
     const publish = publishes.get(payload)
     if (publish === undefined || isRetained || sharers.has(clientId)) continue
-    if (atMs >= (tailsLate.get(clientId) ?? Infinity)) continue
     // Skip messages read from an abandoned socket: their order relative to those on the client's next connection is arbitrary.
     if (connection.abandonedMs !== undefined && atMs >= connection.abandonedMs) continue
     const session = connection.expirySeconds === 0 || qos === 0 ? `#${connection.number}` : clientId
@@ -66,6 +65,7 @@ export const inOrder: Checker = outcome => {
     const stream = `${session} ${origin} ${publish.topic} ${publish.qos} ${qos}`
     const before = latest.get(stream)
     if (before !== undefined && before.sequence > publish.sequence) {
+      if (isInLateTail(publish, clientId, before.cameMs, outcome)) continue
       if (isDelayedByUnreachableNode(publish, clientId, atMs, outcome)) continue
       if (isDuplicateFlagged && mayHaveExpired(publish, { downtimeErrorMs: 0, endMs: before.cameMs }))
         continue
@@ -82,6 +82,24 @@ export const inOrder: Checker = outcome => {
     latest.set(stream, { ...publish, cameMs: atMs })
   }
   return violations
+}
+
+/**
+ * True if the session had stopped waiting for this message when a later one overtook it at `overtakenMs`: the message was already on its
+ * way when the wait ended, or arrived in the tail that was no longer awaited.
+ */
+export function isInLateTail(
+  { publisher, sequence, sends: [first] }: PublishRecord,
+  clientId: string,
+  overtakenMs: number,
+  { lateTails }: Outcome,
+): boolean {
+  return lateTails
+    .filter(tail => tail.clientId === clientId && tail.atMs <= overtakenMs)
+    .some(
+      ({ atMs, payloads }) =>
+        (first?.atMs ?? Infinity) <= atMs || payloads.has(payloadOf(publisher, sequence)),
+    )
 }
 
 /**

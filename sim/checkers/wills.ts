@@ -114,8 +114,16 @@ function wasDisconnectKnown({ faultPeriods }: Outcome, readMs: number, gotMs: nu
   if (gotMs <= readMs) return false
   return !faultPeriods.some(
     ({ fromMs, toMs }) =>
-      fromMs <= readMs + DISCONNECT_RECORDED_MS && toMs >= readMs && gotMs <= toMs + AFTER_FAULT_MS,
+      fromMs <= readMs + DISCONNECT_RECORDED_MS &&
+      toMs >= readMs &&
+      gotMs <= endOfFaults(faultPeriods, toMs) + AFTER_FAULT_MS,
   )
+}
+
+/** Returns the first time from `startMs` on at which no fault is active. Overlapping faults count as one. */
+function endOfFaults(faultPeriods: readonly Span[], startMs: number): number {
+  const active = faultPeriods.find(({ fromMs, toMs }) => fromMs <= startMs && toMs > startMs)
+  return active === undefined ? startMs : endOfFaults(faultPeriods, active.toMs)
 }
 
 /** The will delay, or the session expiry interval if that is shorter [MQTT-3.1.2-8]. */

@@ -21,6 +21,7 @@ import { openingIds } from './crash-disk.ts'
 import { GossipNetwork, type GossipFaultRates } from './gossip-network.ts'
 import type { IncarnationLeases } from './lease-log.ts'
 import { RequestNetwork } from './member-requests.ts'
+import { LateTails } from './late-tails.ts'
 import { MeshNetwork } from './mesh-network.ts'
 import { type LatencyProfile, NetworkConditions } from './network-conditions.ts'
 import type { RetainedSettings } from './node-options.ts'
@@ -75,8 +76,7 @@ export abstract class Environment {
   /** Nodes that served clients from a damaged disk. */
   readonly servedDamaged: { readonly nodeId: NodeId; readonly atMs: number }[] = []
   readonly storeReplacedMs: number[] = []
-  /** By client id, when a node first logged that the migrated session may receive messages out of order (`TAIL_LATE`). */
-  readonly tailsLate = new Map<string, number>()
+  readonly lateTails = new LateTails({ now: () => this.clock.now() })
   /** Times at which a node marked a peer as lagging. */
   readonly peerLagTimesMs: number[] = []
   /** Times at which a node began to resynchronize its view of a peer's subscriptions. */

@@ -118,6 +118,7 @@ export class SimBroker {
           : { standIn, standInMachine: transport.nodeId }),
       },
     )
+    world.lateTails.observe(this.broker.mqtt.sessions.tails)
     if (standIn !== undefined) {
       world.onPromoted(this.broker)
       logActions(this.broker, leaseLog)

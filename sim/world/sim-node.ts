@@ -12,7 +12,6 @@ import type { HostedReplica, PromotedReplicas } from '../../core/ports/replicati
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import { REPAIRING } from '../../gossip/remote-interest.ts'
 import { MEMBER_LAGGING } from '../../routing/forward/lagging-peers.ts'
-import { TAIL_LATE } from '../../src/mqtt/migration/arrival-waits.ts'
 import { StoreEpochMemory } from '../../src/storage/store-epoch-memory.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
 import { drainPromotedReplica, noReplicaStores } from '../../src/node/replication/promoted-replica.ts'
@@ -455,11 +454,8 @@ class TraceLogger implements Logger {
 
   debug(message: string, given?: LogFields | (() => LogFields)): void {
     const fields = typeof given === 'function' ? given() : given
-    const clientId = fields?.['clientId']
-    const { tailsLate, clock } = this.#world
     this.#recordLaggingPeer(message)
-    if (message === TAIL_LATE && typeof clientId === 'string' && !tailsLate.has(clientId))
-      tailsLate.set(clientId, clock.now())
+    if (fields?.['event'] === 'session.tail-late') this.#world.lateTails.add(fields)
     this.#world.trace.detail(this.#nodeId, this.#line('debug', message, fields))
   }
 

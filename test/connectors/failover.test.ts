@@ -45,7 +45,7 @@ describe('A connector in a simulated cluster', function () {
     assert.deepEqual([opens.length, stored.length], [openCount, storedCount])
   })
 
-  it('resumes sending after it migrates while a third node is down; its wait for the old owner times out and is counted', async () => {
+  it('resumes sending after it migrates while a third node is down, once that node’s lease has expired', async () => {
     stage = await new ConnectorStage(3, SINK_LIMITS, 1).start()
     const owner = stage.ownerOf('out')
     const [next, third] = stage.world.nodes.filter(node => node !== owner) as [SimNode, SimNode]
@@ -55,10 +55,9 @@ describe('A connector in a simulated cluster', function () {
     owner.drain()
     await stage.pass(1)
     await stage.send(2)
-    assert.equal(next.broker?.mqtt.stats.tailsLate, 0)
-    await stage.pass(4)
+    await stage.pass(12)
     assert.deepEqual([stage.status.queue.nodeId, stage.received], [next.nodeId, upTo(4)])
-    assert.equal(next.broker?.mqtt.stats.tailsLate, 1)
+    assert.equal(next.broker?.mqtt.stats.tailsLate, 0)
   })
 
   it('keeps the topic, id and order of queued messages when its partition count changes', async () => {

@@ -139,19 +139,23 @@ describe('Invariant checkers of chaos runs', () => {
     finds(run, 'order')
   })
 
-  it('the order checker exempts a migrated session only after its new owner stopped waiting for the old owner’s last messages', () => {
-    const { run, publisher, subscriber } = wellBehaved()
-    const second = run.publish(publisher, 2, 40)
-    const third = run.publish(publisher, 3, 45)
-    run.deliver(subscriber, third, 50)
-    run.deliver(subscriber, second, 60)
-    for (const excused of [new Map([['other', 0]]), new Map([['sub', 61]])]) {
-      run.outcome = { ...run.outcome, tailsLate: excused }
-      finds(run, 'order')
-    }
-    run.outcome = { ...run.outcome, tailsLate: new Map([['sub', 55]]) }
-    finds(run)
-  })
+  for (const [when, clientId, atMs, payloads, isExempt] of [
+    ['it was on its way when the session stopped waiting', 'sub', 48, [], true],
+    ['it arrived in a tail that was no longer awaited', 'sub', 35, ['pub-2'], true],
+    ['the session had stopped waiting only for other messages', 'sub', 35, ['pub-1'], false],
+    ['the session was still waiting', 'sub', 55, ['pub-2'], false],
+    ['another session had stopped waiting', 'other', 48, ['pub-2'], false],
+  ] as const) {
+    it(`the order checker ${isExempt ? 'exempts' : 'reports'} an overtaken message if ${when}`, () => {
+      const { run, publisher, subscriber } = wellBehaved()
+      const second = run.publish(publisher, 2, 40)
+      run.deliver(subscriber, run.publish(publisher, 3, 45), 50)
+      run.deliver(subscriber, second, 60)
+      run.outcome = { ...run.outcome, lateTails: [{ clientId, atMs, payloads: new Set(payloads) }] }
+      if (isExempt) finds(run)
+      else finds(run, 'order')
+    })
+  }
 
   it('the order checker ignores a resent message if the client resubscribed between the two sends', () => {
     const { run, publisher, subscriber } = wellBehaved()
@@ -539,6 +543,18 @@ describe('Invariant checkers of chaos runs', () => {
       run.outcome = { ...run.outcome, faultPeriods: [{ fromMs: 8000, toMs: 30_000 }] }
       finds(run)
       run.outcome = { ...run.outcome, faultPeriods: [{ fromMs: 15_000, toMs: 30_000 }] }
+      finds(run, 'wills')
+    })
+
+    it('allows a will after a chain of overlapping faults that began before the DISCONNECT, but not if the chain is broken', () => {
+      const { run, lost, watcher, will } = withWill()
+      Object.assign(lost, { disconnectSentMs: 9000, disconnectReadMs: 9010, closedMs: 9000 })
+      run.deliver(watcher, will, 130_000, { payload: 'will:mortal:2' })
+      const first = { fromMs: 8000, toMs: 30_000 }
+      const last = { fromMs: 55_000, toMs: 80_000 }
+      run.outcome = { ...run.outcome, faultPeriods: [last, first, { fromMs: 29_000, toMs: 56_000 }] }
+      finds(run)
+      run.outcome = { ...run.outcome, faultPeriods: [last, first, { fromMs: 31_000, toMs: 56_000 }] }
       finds(run, 'wills')
     })
 

@@ -109,6 +109,11 @@ const scripted: readonly (readonly [bug: PlantedBug, scene: FaultScene, ...compl
     'the client of a failed node starts clean and then resumes',
     /^wills: .* had not arrived/m,
   ],
+  [
+    'a DISCONNECT is treated as a lost connection',
+    'a client disconnects shortly before overlapping faults',
+    /^wills: .* arrived though the broker read the DISCONNECT/m,
+  ],
 ]
 
 /** Bugs that need the retained workload, each with the faults of its seed that expose it. */

@@ -56,6 +56,11 @@ export interface TailMark {
    * wait behind those. Each later tail that the node also owes gets a range too, whether or not `isPassed` is set.
    */
   readonly heldAt?: number
+  /**
+   * On the last tail only: this node's watermarks up to which `SessionRecord.gaps` is complete. Stored, but not migrated. Absent if the
+   * session's routes never left this node, and in records of release 0.3.0.
+   */
+  readonly seen?: readonly MessageId[]
 }
 
 export interface StagedOrigin {

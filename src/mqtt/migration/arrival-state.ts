@@ -28,8 +28,8 @@ export class SessionArrival {
    * Filled with nodes that send directly or rejoin (`awaitPendingForwards`), and from `TailMark.owing` on activation or restart.
    */
   readonly senders = new Set<NodeId>()
-  /** The node that the session came from, and this node's watermarks at that time. Cleared by `SessionHistory.widenGaps`. */
-  start: { readonly from: NodeId; readonly seen: readonly MessageId[] } | undefined
+  /** True while `ArrivalWaits` checks periodically whether the wait for tails must end. */
+  isWaitLimited = false
   /** Starts the timeout of a wait in which new messages are held for a node's pending forwards to a previous owner. */
   readonly onHeld: () => void
   readonly #budget: IdBudget

@@ -2,11 +2,11 @@
  * Controls how long a migrated session waits for its tails: the messages that its previous owners still forward. Direct
  * messages (routed straight to this node) are held until those owners have caught up.
  *
- * The wait times out after `HOLD_MS`; the remaining tail is then delivered out of order, which is counted. It does not time out while a
- * long queue is still arriving, or if `Session.waitsForTails` (but see `ORDERED_HOLD_MS`). Message ids are remembered until the last
- * tail has ended, and some for `REMEMBER_MS` longer.
+ * A session waits while the holders of its older messages are members, up to `limits.tailWaitMs` (PROTOCOL 5.8). Afterwards the remaining
+ * tail is delivered out of order, which is counted. Message ids are remembered until the last tail has ended, and some for `REMEMBER_MS`
+ * longer.
  */
-import type { ClientId } from '../../../core/ids.ts'
+import type { ClientId, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { KnownRecord, StagedOrigin, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import type { MqttServices } from '../mqtt-services.ts'
@@ -17,30 +17,29 @@ import {
   awaitsPendingForwards,
   directFrom,
   withoutWaits,
-  heldAt,
+  isAwaited,
   heldFrom,
   awaitedBacklogPosition,
 } from './tail-marks.ts'
 
-/** Logged when a session may receive messages out of order. */
-export const TAIL_LATE =
-  'migrated session may receive messages out of order: those of a previous owner are late'
+const CHECK_INTERVAL_MS = 1000
 /**
- * How long messages routed directly to this node wait for the session's previous owners to forward earlier ones. The wait is renewed while
- * a long queue is still arriving. A session that `waitsForTails` ignores this timeout and keeps waiting.
+ * Shorter limits than `limits.tailWaitMs`. `absentMs` applies once the holder has left the cluster, and covers a quick restart or failover.
+ * `fullMs` applies if holding more messages could cause drops.
  */
-const HOLD_MS = 2000
-/** Timeout for an ordered queue without a connector that is waiting for a node's pending forwards to a previous owner. */
-const ORDERED_HOLD_MS = 10_000
+const GRACE = { absentMs: 5000, fullMs: 2000 }
+const ORDERED_QUEUE_GRACE = { absentMs: 10_000, fullMs: 10_000 }
 /** How long message ids above the deduplication watermarks are remembered after the last migration tail has ended. */
 const REMEMBER_MS = 60_000
 /** Timeout of one wait for all nodes to apply a migrated session's routes. The old owner keeps its routes until a wait succeeds. */
 const BARRIER_MS = 5000
 const BARRIER_PAUSE_MS = 500
 
-type WaitServices = Pick<MqttServices, 'barrier' | 'clock' | 'journal' | 'logger' | 'stats'>
+type WaitServices = Pick<MqttServices, 'barrier' | 'clock' | 'journal' | 'logger' | 'router' | 'stats'>
 
 export class ArrivalWaits {
+  /** The other cluster members; undefined until the first membership update. */
+  peers: ReadonlySet<NodeId> | undefined
   readonly #services: WaitServices
   readonly #commits: CommitWaiters
   readonly #budget: IdBudget = { left: limits.tailIdsTotalMax }
@@ -66,11 +65,7 @@ export class ArrivalWaits {
   /** Starts deduplicating by message id. `known`: ids to remember besides those of the queued messages in memory. */
   remember(session: Session, known: readonly KnownRecord[]): SessionArrival {
     session.arrival?.end()
-    const arrival = new SessionArrival(this.#budget, () => {
-      if (session.waitsForTails)
-        this.#after(ORDERED_HOLD_MS, arrival, () => this.#abandonWait(session, awaitsPendingForwards))
-      else this.#after(HOLD_MS, arrival, () => this.#abandonWait(session, mark => mark.heldAt !== undefined))
-    })
+    const arrival: SessionArrival = new SessionArrival(this.#budget, () => this.#limitWait(session, arrival))
     for (const publication of known) arrival.isRepeated(publication)
     for (const { publication } of session.queue.waitingFrom(0))
       if (publication !== undefined) arrival.isRepeated(publication)
@@ -84,20 +79,44 @@ export class ArrivalWaits {
     if (last === undefined) return
     session.queue.holdFrom = heldFrom(session.tails)
     session.queue.skipTo(directFrom(last))
-    let restAt = awaitedBacklogPosition(session.tails)
-    const release = (): void => {
-      const before = restAt
-      restAt = awaitedBacklogPosition(session.tails)
-      if (restAt !== undefined && restAt !== before) {
-        this.#after(HOLD_MS, arrival, release) // a long queue is still making progress
+    for (const { owing = [] } of session.tails) for (const nodeId of owing) arrival.senders.add(nodeId)
+    this.#limitWait(session, arrival)
+  }
+
+  /** Checks the session's wait periodically until it ends. Checks are counted, so that a pause of this process does not use up the wait. */
+  #limitWait(session: Session, arrival: SessionArrival): void {
+    if (arrival.isWaitLimited) return
+    arrival.isWaitLimited = true
+    let backlogPosition = awaitedBacklogPosition(session.tails)
+    let waitedMs = 0
+    let absentMs = 0
+    const check = (): void => {
+      const awaited = session.tails.filter(session.waitsForTails ? awaitsPendingForwards : isAwaited)
+      if (awaited.length === 0) {
+        arrival.isWaitLimited = false
         return
       }
-      if (!session.waitsForTails) this.#abandonWait(session, mark => mark.isPassed !== true)
+      const before = backlogPosition
+      backlogPosition = awaitedBacklogPosition(session.tails)
+      const isBacklogArriving = backlogPosition !== undefined && backlogPosition !== before
+      waitedMs = isBacklogArriving ? 0 : waitedMs + CHECK_INTERVAL_MS
+      const absent = awaited.filter(mark => !this.#hasLiveHolder(mark))
+      absentMs = absent.length === 0 ? 0 : absentMs + CHECK_INTERVAL_MS
+      const grace = session.waitsForTails ? ORDERED_QUEUE_GRACE : GRACE
+      if (waitedMs >= (session.canHoldMore ? limits.tailWaitMs : grace.fullMs))
+        this.#abandonWait(session, awaited)
+      else if (absentMs >= grace.absentMs) this.#abandonWait(session, absent)
+      this.#after(CHECK_INTERVAL_MS, arrival, check)
     }
-    this.#after(HOLD_MS, arrival, release)
-    for (const { owing = [] } of session.tails) for (const nodeId of owing) arrival.senders.add(nodeId)
-    if (session.waitsForTails ? session.tails.some(awaitsPendingForwards) : heldAt(session.tails) < Infinity)
-      arrival.onHeld()
+    this.#after(CHECK_INTERVAL_MS, arrival, check)
+  }
+
+  /** True if the previous owner is a member, and so is one of the nodes whose pending forwards it awaits, if there are any. */
+  #hasLiveHolder({ from, owing }: TailMark): boolean {
+    const { peers } = this
+    if (peers === undefined) return true
+    const isMember = (nodeId: NodeId): boolean => peers.has(nodeId) || nodeId === this.#services.router.self
+    return peers.has(from) && (owing?.some(isMember) ?? true)
   }
 
   /** Applies `changed` to each of `session.tails`. After the commit, releases the messages that no longer have to wait. */
@@ -109,10 +128,17 @@ export class ArrivalWaits {
     this.#commits.whenCommitted(() => releaseHeld(session))
   }
 
-  /** Counts and logs that the session may receive messages out of order. */
-  late(clientId: ClientId): void {
-    this.#services.stats.tailsLate++
-    this.#services.logger.debug(TAIL_LATE, { event: 'session.tail-late', clientId })
+  /** Counts and logs that newer messages may overtake those of these tails. */
+  late(clientId: ClientId, tails: readonly TailMark[]): void {
+    const { stats, logger } = this.#services
+    stats.tailsLate++
+    for (const { from, token } of tails)
+      logger.debug('migrated session may receive messages out of order: those of a previous owner are late', {
+        event: 'session.tail-late',
+        clientId,
+        from,
+        revision: token.revision,
+      })
   }
 
   /**
@@ -156,11 +182,9 @@ export class ArrivalWaits {
     if (!this.#isStopped) arrival.until(this.#services.clock.schedule(ms, task))
   }
 
-  /** Stops waiting for the selected tails, whose timeout has elapsed. */
-  #abandonWait(session: Session, isSelected: (mark: TailMark) => boolean): void {
-    if (!session.tails.some(isSelected)) return
-    this.late(session.clientId)
-    this.change(session, mark => (isSelected(mark) ? withoutWaits(mark) : mark))
+  #abandonWait(session: Session, tails: readonly TailMark[]): void {
+    this.late(session.clientId, tails)
+    this.change(session, mark => (tails.includes(mark) ? withoutWaits(mark) : mark))
   }
 }
 

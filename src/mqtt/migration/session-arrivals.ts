@@ -128,14 +128,13 @@ export class SessionArrivals implements ArrivingSessions {
       // cover them although the session never received them, so the watermarks from before it left apply.
       session.history.floors = replaced?.history.floors
       session.history.loosenTails()
-      if (own.isPassed !== true || own.owing !== undefined) waits.late(clientId)
+      if (own.isPassed !== true || own.owing !== undefined) waits.late(clientId, [own])
     }
     const isRouted = own !== undefined && replaced?.departure?.isWithdrawn !== true
     const seen = isRouted ? undefined : router.seenUpTo()
     this.#openGaps(session, staged, seen)
     closeFinishedTails(session.queue, marks)
     const arrival = waits.remember(session, known)
-    arrival.start = seen && { from: staged.origin.nodeId, seen }
     journal.atomically(() => {
       // The replaced session's queue is not merged into the arriving one, so its shared-subscription messages are redistributed.
       if (own === undefined && replaced !== undefined) orphans.add(replaced, replaced.orphanedMessages())
@@ -172,6 +171,7 @@ export class SessionArrivals implements ArrivingSessions {
     if (seen !== undefined) gaps.open(origin.nodeId, record.floors ?? [], seen)
     for (const id of record.beyond ?? []) gaps.fill(id)
     session.history.gaps = gaps.isEmpty ? undefined : gaps
+    if (seen !== undefined) session.history.trackGapsFrom(seen)
   }
 
   /** Takes over the client's pending forwards before it can publish on this node. */

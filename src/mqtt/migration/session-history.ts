@@ -108,32 +108,58 @@ export class SessionHistory {
     return this.#hadWills.some(seen => seen.number === number && seen.incarnation === incarnation)
   }
 
-  /**
-   * Adds gaps for the messages that have passed this node since the session arrived. A sender that did not know the new routes yet may have
-   * addressed one only to the previous owner, and died before sending it. This node's watermark then covers a message that never came.
-   * The `flushed` incarnations have delivered everything to that owner.
-   */
-  widenGaps(flushed?: ReadonlySet<Incarnation>): void {
-    const { arrival, floors } = this
-    if (arrival?.start === undefined) return
-    const { from, seen } = arrival.start
-    arrival.start = undefined
-    const added = new IngressGaps()
-    const unflushed = this.#services.router.seenUpTo().filter(id => flushed?.has(id.incarnation) !== true)
-    added.open(from, seen, unflushed)
-    added.shrink(from, floors?.list() ?? [])
-    for (const id of floors?.beyond() ?? []) added.fill(id)
-    if (!added.isEmpty) (this.gaps ??= new IngressGaps()).add(added)
+  /** Sets `TailMark.seen`. The caller stores the record. */
+  trackGapsFrom(seen: readonly MessageId[]): void {
+    const last = this.tails.at(-1)
+    if (last !== undefined) this.tails = this.tails.with(-1, { ...last, seen })
   }
 
-  /** Narrows the gaps when the tail of `from` has ended, by its final watermarks and the messages that arrived directly. */
-  narrowGaps(from: NodeId, floors: readonly MessageId[]): void {
+  /** Brings `gaps` up to date for a snapshot. Tracking continues, because the migration may be aborted. */
+  widenGaps(): void {
+    const last = this.tails.at(-1)
+    if (last?.seen === undefined) return
+    const seen = this.#services.router.seenUpTo()
+    this.#addGaps(last.from, last.seen, seen)
+    this.trackGapsFrom(seen)
+  }
+
+  /**
+   * Removes a completed tail, and applies its owner's `final` watermarks. The `flushed` incarnations have delivered everything to that
+   * owner, but perhaps not to earlier owners.
+   */
+  endTail(mark: TailMark, final: readonly MessageId[], flushed: ReadonlySet<Incarnation>): void {
+    const earlier = this.tails[this.tails.indexOf(mark) - 1]
+    this.tails = this.tails.filter(other => other !== mark)
+    const isUnflushed = ({ incarnation }: MessageId): boolean => !flushed.has(incarnation)
+    if (mark.seen !== undefined) {
+      this.#addGaps(mark.from, mark.seen, this.#services.router.seenUpTo().filter(isUnflushed))
+      this.trackGapsFrom(mark.seen)
+    }
+    this.gaps?.shrink(mark.from, final)
+    if (mark.isLoose !== true) {
+      this.#addGaps((earlier ?? mark).from, [], earlier === undefined ? final.filter(isUnflushed) : final)
+      this.floors ??= new DedupWatermarks()
+      this.floors.raise(final)
+    }
     const { gaps } = this
     if (gaps === undefined) return
-    gaps.shrink(from, floors)
     if (this.tails.length === 0)
       for (const { id } of this.arrival?.known() ?? []) if (gaps.has(id)) gaps.fill(id)
     if (gaps.isEmpty) this.gaps = undefined
+  }
+
+  /**
+   * Adds gaps for the messages between two sets of an owner's watermarks, unless `floors` covers them. A sender that did not know that
+   * owner's routes yet may have addressed a message only to an earlier owner, and died before sending it. The watermark then covers a
+   * message that never came.
+   */
+  #addGaps(from: NodeId, above: readonly MessageId[], upTo: readonly MessageId[]): void {
+    const { floors } = this
+    const added = new IngressGaps()
+    added.open(from, above, upTo)
+    added.shrink(from, floors?.list() ?? [])
+    for (const id of floors?.beyond() ?? []) added.fill(id)
+    if (!added.isEmpty) (this.gaps ??= new IngressGaps()).add(added)
   }
 
   /** Removes a received message from the ranges that the session may have missed (`gaps`). */

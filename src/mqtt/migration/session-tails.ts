@@ -17,7 +17,6 @@ import type { HeldSessions } from '../session/held-sessions.ts'
 import type { OrphanedMessages } from '../session/orphaned-messages.ts'
 import type { Session } from '../session/session.ts'
 import { type ArrivalWaits, releaseHeld } from './arrival-waits.ts'
-import { DedupWatermarks } from './dedup-watermarks.ts'
 import type { SessionArrivals } from './session-arrivals.ts'
 import { withoutWaits, markOf } from './tail-marks.ts'
 import { TailMerger } from './tail-merger.ts'
@@ -35,8 +34,6 @@ interface TailComponents {
 export class SessionTails implements ArrivingTails {
   readonly #services: Pick<MqttServices, 'journal' | 'room'>
   readonly #components: TailComponents
-  /** The other cluster members; undefined until the first membership update. */
-  #members: ReadonlySet<NodeId> | undefined
   #liveIncarnations: ReadonlySet<Incarnation> = new Set()
 
   constructor(services: Pick<MqttServices, 'journal' | 'room'>, components: TailComponents) {
@@ -51,8 +48,9 @@ export class SessionTails implements ArrivingTails {
    */
   setMembers(members: readonly NodeId[], liveIncarnations: readonly Incarnation[]): void {
     this.#liveIncarnations = new Set(liveIncarnations)
-    const before = this.#members ?? new Set(members)
-    this.#members = new Set(members)
+    const { waits } = this.#components
+    const before = waits.peers ?? new Set(members)
+    waits.peers = new Set(members)
     const back = members.filter(nodeId => !before.has(nodeId))
     if (back.length === 0) return
     for (const session of this.#components.held.loaded.values()) {
@@ -79,7 +77,7 @@ export class SessionTails implements ArrivingTails {
     if (session.arrival !== undefined) waits.awaitRoutes(session, session.arrival)
     const kept = this.#follow(session, mark, entries)
     if (end === 'caught-up') this.#caughtUp(session, kept, unflushed)
-    else if (end === 'complete') this.#end(session, kept, from, floors)
+    else if (end === 'complete') this.#end(session, kept, floors)
     return { position: kept.position, isRouted }
   }
 
@@ -123,12 +121,8 @@ export class SessionTails implements ArrivingTails {
     if (isAwaited && session.waitsForTails) session.arrival?.onHeld()
   }
 
-  #end(session: Session, mark: TailMark, from: StagedOrigin, floors: readonly MessageId[]): void {
-    const { history } = session
-    history.tails = session.tails.filter(other => other !== mark)
-    if (history.arrival?.start?.from === from.nodeId) history.widenGaps(this.#liveIncarnations)
-    history.narrowGaps(from.nodeId, floors)
-    if (mark.isLoose !== true) (history.floors ??= new DedupWatermarks()).raise(floors)
+  #end(session: Session, mark: TailMark, floors: readonly MessageId[]): void {
+    session.history.endTail(mark, floors, this.#liveIncarnations)
     this.#services.journal.putSession(session.record())
     // Commit first: after a restart with the old `tails`, messages already sent would count as never sent.
     this.#components.commits.whenCommitted(() => releaseHeld(session))

@@ -42,13 +42,18 @@ export function heldFrom(tails: Tails): number {
   return Math.min(awaited === undefined ? Infinity : positionAfterTail(awaited), endOfGap(heldAt(tails)))
 }
 
+/** True if newer messages are held for this tail. */
+export function isAwaited({ isPassed, heldAt: gap }: TailMark): boolean {
+  return isPassed !== true || gap !== undefined
+}
+
 /** True if the previous owner has sent its backlog, and delivery waits only for other nodes' pending forwards to it. */
 export function awaitsPendingForwards({ isPassed, owing, heldAt: gap }: TailMark): boolean {
   return gap !== undefined || (isPassed !== true && owing !== undefined)
 }
 
 /** Returns the first queue position reserved for the pending forwards of a returning node, or Infinity. */
-export function heldAt(tails: Tails): number {
+function heldAt(tails: Tails): number {
   return Math.min(...tails.map(mark => mark.heldAt ?? Infinity))
 }
 

@@ -130,6 +130,13 @@ export class Session extends SessionDelivery implements LocalDelivery {
     return false
   }
 
+  /** False once holding more messages for a migration tail could cause drops: the queue is half full, or the node is short of space. */
+  get canHoldMore(): boolean {
+    const { options, room } = this.services
+    const { size, byteCount } = this.queue
+    return !room.isFull && size < options.queueMessagesMax / 2 && byteCount < options.queueBytesMax / 2
+  }
+
   /** See `LocalDelivery.partitionRoute`. */
   get partitionRoute(): string | undefined {
     return undefined

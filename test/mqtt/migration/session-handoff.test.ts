@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { limits } from '../../../core/limits.ts'
 import { until } from '../../contract/harness.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'
 import { MigrationCluster, textsOf, type MigrationNode } from '../../support/migration-cluster.ts'
@@ -83,7 +84,7 @@ describe('A session whose owner is partitioned from the node that its client con
     const record = cluster.recordOf('x')
     assert.deepEqual([record?.node, record?.how, record?.from], ['b', 'moved', 'c'])
     c.publish('t/1', 'live')
-    await cluster.advance(1000)
+    await cluster.advance(limits.tailWaitMs) // the unreachable first owner may hold older messages
     assert.equal(textsOf(client).at(-1), 'live')
     assert.deepEqual(questions(), [])
   })

@@ -11,6 +11,9 @@ import {
 } from '../../support/migration-cluster.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'
 
+/** Long enough for a migrated session to stop waiting for a live previous owner. */
+const AFTER_TAIL_WAIT_MS = limits.tailWaitMs + 1000
+
 const range = (count: number, from = 0): string[] =>
   Array.from({ length: count }, (_, index) => `${from + index}`)
 
@@ -295,7 +298,7 @@ describe('Migration and node failure: a session', function () {
       await cluster.advance(ACCEPT_TIMEOUT_MS + 100)
       assert.equal(outcome.isAccepted, true) // it is in the outbox of c
       const again = acknowledging(b.dial('x'))
-      await cluster.advance(20_000)
+      await cluster.advance(limits.tailWaitMs + 20_000)
       assert.equal(presentOf(again), true)
       c.publish('t/1', 'direct', 2)
       await cluster.advance(1000)
@@ -305,7 +308,7 @@ describe('Migration and node failure: a session', function () {
       assert.deepEqual([textsOf(again), isGoneFrom(a)], [['direct', 'late'], true])
     })
 
-    it('receives messages in flight to its old owner before newer ones, if the delay is under two seconds', async () => {
+    it('receives messages in flight to its old owner before newer ones', async () => {
       const client = acknowledging(await subscriber(a, 2))
       client.vanish()
       c.gate.hold('a')
@@ -374,7 +377,7 @@ describe('Migration and node failure: a session', function () {
       const again = acknowledging(b.dial('x'))
       await cluster.advance(500)
       c.publish('t/1', '0', 2)
-      await cluster.advance(1000)
+      await cluster.advance(limits.tailWaitMs - 1000)
       assert.deepEqual(textsOf(again), [])
       await cluster.advance(1000)
       assert.deepEqual([textsOf(again), b.broker.stats.tailsLate], [['0'], 1])
@@ -541,8 +544,8 @@ describe('Migration and node failure: a session', function () {
         assert.equal(b.broker.stats.tailsLate, 0)
       })
 
-      it('waits at most two seconds for the message from the outbox, and does not delay later messages again', async () => {
-        await cluster.advance(1100)
+      it('waits at most 30 seconds for the message from the outbox, and does not delay later messages again', async () => {
+        await cluster.advance(limits.tailWaitMs - 900)
         assert.deepEqual([textsOf(client), b.broker.stats.tailsLate], [['meanwhile', '1'], 1])
         c.publish('t/1', '2', 2)
         await cluster.advance(100)
@@ -695,7 +698,7 @@ describe('Migration and node failure: a session', function () {
       c.gate.hold('a')
       c.publish('t/1', 'late', 2)
       const there = acknowledging(b.dial('x'))
-      await cluster.advance(3000)
+      await cluster.advance(AFTER_TAIL_WAIT_MS)
       c.publish('t/1', 'once', 2)
       await cluster.advance(2 * ACCEPT_TIMEOUT_MS)
       assert.deepEqual(textsOf(there), ['once'])
@@ -715,7 +718,7 @@ describe('Migration and node failure: a session', function () {
       c.gate.hold('a')
       c.publish('t/1', 'late', 2)
       acknowledging(b.dial('x')).vanish()
-      await cluster.advance(3000)
+      await cluster.advance(AFTER_TAIL_WAIT_MS)
       c.publish('t/1', 'once', 2)
       await cluster.advance(2 * ACCEPT_TIMEOUT_MS)
       const there = acknowledging(c.dial('x'))
@@ -832,7 +835,7 @@ describe('Migration and node failure: a session', function () {
         await subscriberAway()
         c.gate.hold('a') // keeps a's migration tail open
         const there = acknowledging(b.dial('x'))
-        await cluster.advance(3000)
+        await cluster.advance(AFTER_TAIL_WAIT_MS)
         a.publish('t/1', '0', 2)
         await cluster.advance(100)
         assert.deepEqual(textsOf(there), ['0'])
@@ -867,7 +870,7 @@ describe('Migration and node failure: a session', function () {
         await subscriberAway()
         c.gate.hold('a')
         let again = acknowledging(b.dial('x'))
-        await cluster.advance(3000)
+        await cluster.advance(AFTER_TAIL_WAIT_MS)
         again.send({ cmd: 'unsubscribe', messageId: 3, unsubscriptions: ['t/#'] })
         await cluster.advance(1000)
         c.publish('t/1', 'unwanted', 2)
@@ -1147,7 +1150,7 @@ describe('Migration and node failure: a session', function () {
       c.gate.hold('a')
       await publishedLate(c, 'late')
       const there = acknowledging(b.dial('x'))
-      await cluster.advance(5000)
+      await cluster.advance(AFTER_TAIL_WAIT_MS)
       c.publish('t/1', 'both', 2) // also routed to a, whose migration tail is still open
       await cluster.advance(5000)
       const back = acknowledging(a.dial('x'))
@@ -1181,7 +1184,7 @@ describe('Migration and node failure: a session', function () {
         c.gate.hold('a') // keeps a's migration tail open
         await publishedLate(c, 'late')
         const there = acknowledging(b.dial('x'))
-        await cluster.advance(5000)
+        await cluster.advance(AFTER_TAIL_WAIT_MS)
         b.gate.hold('a')
         await publishedLate(from === 'its own node' ? b : c, 'once')
         assert.deepEqual(textsOf(there), ['once'])
@@ -1230,8 +1233,13 @@ describe('Migration and node failure: a session', function () {
       })
     }
 
-    for (const when of ['before', 'after']) {
-      it(`receives a retransmission that was lost on its old route, if it migrates again ${when} the tail has ended`, async () => {
+    for (const [when, isRestarted] of [
+      ['before', false],
+      ['after', false],
+      ['before', true],
+      ['after', true],
+    ] as const) {
+      it(`receives a retransmission that was lost on its old route, if it migrates again ${when} the tail has ended${isRestarted ? ', from a restarted owner' : ''}`, async () => {
         const d = await cluster.boot('d', new Map())
         acknowledging(await subscriber(c, 2))
         const [publisher, other] = [a.dial('p'), a.dial('q')]
@@ -1245,6 +1253,10 @@ describe('Migration and node failure: a session', function () {
         other.send(publishOf('direct', false))
         await cluster.advance(100)
         await cluster.kill(a)
+        if (isRestarted) {
+          await cluster.kill(b)
+          b = await cluster.restart(b)
+        }
         if (when === 'after') a = await cluster.restart(a)
         await cluster.advance(5000)
         assert.equal(isGoneFrom(c), when === 'after')
@@ -1262,6 +1274,38 @@ describe('Migration and node failure: a session', function () {
           await cluster.advance(1000)
         }
         assert.deepEqual([...textsOf(there), ...textsOf(again)], ['direct', 'lost'])
+      })
+    }
+
+    for (const second of ['completes', 'is aborted']) {
+      it(`receives a retransmission that was lost on its first route after a second migration that ${second}`, async () => {
+        const d = await cluster.boot('d', new Map())
+        acknowledging(await subscriber(c, 2))
+        const [publisher, other] = [a.dial('p'), a.dial('q')]
+        await cluster.advance(20)
+        a.gate.hold('c')
+        b.routeDelayMs = d.routeDelayMs = 4000
+        b.dial('x')
+        await cluster.advance(100)
+        const { departures, sessions } = b.broker.sessions
+        if (second === 'completes') d.dial('x')
+        else departures.freeze('x', sessions.get('x')!.token, 'd', () => departures.thaw('x'))
+        await cluster.advance(2500)
+        publisher.send(publishOf('lost', false))
+        await cluster.advance(2000)
+        other.send(publishOf('direct', false))
+        await cluster.advance(100)
+        await cluster.kill(a)
+        a = await cluster.restart(a)
+        const last = acknowledging(d.dial('x'))
+        await cluster.advance(90_000)
+        for (const [clientId, text] of Object.entries({ p: 'lost', q: 'direct' })) {
+          const repeating = a.dial(clientId)
+          await cluster.advance(100)
+          repeating.send(publishOf(text, true))
+          await cluster.advance(1000)
+        }
+        assert.deepEqual(textsOf(last), ['direct', 'lost'])
       })
     }
 
@@ -1839,7 +1883,7 @@ describe('Migration and node failure: a session', function () {
       c.gate.hold('a')
       c.publish('t/1', 'held', 2) // blocked by the hold, which also keeps a's migration tail open
       const there = acknowledging(b.dial('x'))
-      await cluster.advance(3000)
+      await cluster.advance(AFTER_TAIL_WAIT_MS)
       fire(b)
       await cluster.advance(100)
       assert.deepEqual(textsOf(there), ['gone'])

@@ -160,6 +160,23 @@ const scenes = {
     })
     await scene.pass(90)
   },
+
+  async 'a client disconnects shortly before overlapping faults'(scene) {
+    const watcher = await scene.connect('will-watch', 'node-1')
+    watcher.subscribe({ filter: 'w/+', qos: 2, barrier: 'all' })
+    const client = await scene.connect('x', 'node-0', { willDelaySeconds: 10 })
+    client.disconnect()
+    await scene.pass(2)
+    await scene.during(async () => {
+      scene.world.node('node-2').stop()
+      await scene.during(async () => {
+        scene.world.node('node-0').crash('killed')
+        await scene.pass(5)
+      })
+      scene.world.node('node-2').continue(false)
+      await scene.pass(30)
+    })
+  },
 } satisfies Record<string, (scene: Scene) => Promise<void>>
 
 export type FaultScene = keyof typeof scenes

@@ -27,7 +27,7 @@ export class OutcomeBuilder {
     permanentEnds: [],
     clockAheadMs: 0,
     downtimeErrorMs: 0,
-    tailsLate: new Map(),
+    lateTails: [],
     repairsMs: [],
     endMs: 100_000,
   }

@@ -1,0 +1,43 @@
+/** Records which messages a migrated session stopped waiting for. Only they may be overtaken (PROTOCOL 5.7). */
+import type { Clock } from '../../core/ports/clock.ts'
+import type { LogFields } from '../../core/ports/logger.ts'
+import type { ArrivingTails } from '../../core/ports/session-ownership.ts'
+import { unpadded } from '../clients/history.ts'
+
+export interface LateTail {
+  readonly clientId: string
+  /** When the session stopped waiting. */
+  readonly atMs: number
+  /** The messages that arrived in this tail afterwards. */
+  readonly payloads: Set<string>
+}
+
+export class LateTails {
+  readonly all: LateTail[] = []
+  readonly #clock: Pick<Clock, 'now'>
+  /** By client id, previous owner and the revision of its token. */
+  readonly #payloads = new Map<string, Set<string>>()
+
+  constructor(clock: Pick<Clock, 'now'>) {
+    this.#clock = clock
+  }
+
+  /** Takes the fields of the log event `session.tail-late`. */
+  add({ clientId, from, revision }: LogFields): void {
+    const key = JSON.stringify([clientId, from, revision])
+    const payloads = this.#payloads.get(key) ?? new Set()
+    this.#payloads.set(key, payloads)
+    this.all.push({ clientId: clientId as string, atMs: this.#clock.now(), payloads })
+  }
+
+  /** Watches the tail frames that one broker receives. */
+  observe(tails: ArrivingTails): void {
+    const take = tails.take.bind(tails)
+    tails.take = (clientId, from, frame) => {
+      const payloads = this.#payloads.get(JSON.stringify([clientId, from.nodeId, from.token.revision]))
+      for (const { publication } of frame.entries)
+        payloads?.add(unpadded(Buffer.from(publication.payload).toString()))
+      return take(clientId, from, frame)
+    }
+  }
+}
