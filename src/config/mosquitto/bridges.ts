@@ -1,4 +1,5 @@
 /** Converts `connection` blocks to connectors. An unconvertible bridge is safe to omit, so it causes a warning, not an error. */
+import { hostname } from 'node:os'
 import { connectorSchema } from '../../connectors/connector-types.ts'
 import { isStateTopic } from '../../connectors/mqtt-types.ts'
 import { errorMessage } from '../../../core/errors.ts'
@@ -82,7 +83,7 @@ class BridgeConverter {
     const isRoundRobin = this.#take('round_robin', boolean) === true
     const isLocalClean = this.#take('local_cleansession', boolean) ?? isClean
     const isLazy = this.#startType() === 'lazy'
-    const clientId = this.#take('remote_clientid', String)
+    const clientId = this.#take('remote_clientid', String) ?? this.#defaultClientId()
     const topics = bridgeTopics(this.#topics, (at, text) => this.notes.push([at, text]))
     const queues = isLocalClean ? 'none' : queuesQos0 || isLazy ? undefined : 'qos1'
     const connector = {
@@ -105,12 +106,6 @@ class BridgeConverter {
       notifications: this.#notifications(clientId),
       topics,
     }
-    // Mosquitto's default client id is HOSTNAME.NAME, although its man page says name.hostname.
-    if (connector.clientId === undefined)
-      this.notes.push([
-        this.#at,
-        'the client id changes; set clientId to HOSTNAME.NAME to keep the remote session and the state topic',
-      ])
     const isImporting = topics.some(({ direction }) => direction !== 'out')
     if (isImporting && isVersion5 && !isClean && expiry === undefined)
       this.notes.push([
@@ -136,13 +131,22 @@ class BridgeConverter {
     return type
   }
 
-  #notifications(clientId: string | undefined): object | undefined {
+  /** Mosquitto's default is HOSTNAME.NAME, although its man page says name.hostname. */
+  #defaultClientId(): string {
+    this.notes.push([
+      this.#at,
+      "clientId has this machine's host name and must be unique for each site; if Mosquitto ran elsewhere, set clientId to HOSTNAME.NAME of that machine",
+    ])
+    return `${hostname()}.${this.#at.value ?? this.name}`
+  }
+
+  #notifications(clientId: string): object | undefined {
     const isOn = this.#take('notifications', boolean) ?? true
     const localOnly = this.#take('notifications_local_only', boolean) || undefined
     const directive = this.#options.get('notification_topic')
     const topic = this.#take('notification_topic', String)
     if (!isOn) return undefined
-    if (isStateTopic(topic ?? bridgeStateTopic(clientId ?? this.name))) return { topic, localOnly }
+    if (isStateTopic(topic ?? bridgeStateTopic(clientId))) return { topic, localOnly }
     const text =
       'the bridge publishes no state, because clients may not publish to its topic; set notifications.topic'
     this.notes.push([directive ?? this.#at, text])

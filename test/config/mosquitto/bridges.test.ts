@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { hostname } from 'node:os'
 import { configSchema } from '../../../src/config/schema.ts'
 import { connectorSchema } from '../../../src/connectors/connector-types.ts'
 import { convertText, nested } from './conversion.ts'
@@ -16,7 +17,7 @@ describe('bridges converted from a mosquitto.conf', () => {
     assert.deepEqual(connectors, [
       {
         ...{ name: 'up', type: 'mqtt', urls: ['mqtt://cloud:1883', 'mqtt://[::1]:1884'] },
-        ...{ protocolVersion: '3.1.1', bridgeFlag: true, keepAlive: 60 },
+        ...{ clientId: `${hostname()}.up`, protocolVersion: '3.1.1', bridgeFlag: true, keepAlive: 60 },
         ...{ preferFirstUrl: true, relay: true, queueWhileOffline: 'qos1', notifications: {} },
         topics: [{ filter: 'a/#', direction: 'out', qos: 0 }],
       },
