@@ -63,11 +63,15 @@ export interface RuleSource {
   /** False if this source lets a subscription with this filter read no topic. A source that cannot tell returns true. */
   mayReadSome(client: AccessClient, filter: string): boolean
   /** Applies the rules that concern a subscription's filter itself, which a check on delivery cannot enforce. */
-  judgeFilter?(filter: string, client: AccessClient): FilterVerdict
+  judgeFilter?(filter: string, client: AccessClient, group?: string): FilterVerdict
+  mayUnsubscribe?(filter: string, client: AccessClient, group?: string): boolean
 }
 
-/** An ACL's decision on a subscription filter. `if-readable` accepts it if some rule source's `mayReadSome` does. */
-export type FilterVerdict = 'accepted' | 'refused' | 'if-readable'
+/**
+ * An ACL's decision on a subscription filter. `if-readable` accepts it if some rule source's `mayReadSome` does, and
+ * `if-readable-elsewhere` if that of another source does.
+ */
+export type FilterVerdict = 'accepted' | 'refused' | 'if-readable' | 'if-readable-elsewhere'
 
 /** Rules that stay with a client's session. Only `AccessRules` interprets them. */
 export interface PerClientAcl {
@@ -93,7 +97,8 @@ export interface ClientRights {
   /** False if a subscription to this filter, given without `$share/…`, may read no topic. For a wildcard filter, true is no guarantee. */
   mayReadSome(filter: string): boolean
   /** False if a subscription to this filter, given without `$share/…`, must be refused although its topics may be readable. */
-  maySubscribe(filter: string): boolean
+  maySubscribe(filter: string, group?: string): boolean
+  mayUnsubscribe?(filter: string, group?: string): boolean
 }
 
 /** Why an authenticated client may not be connected: its user is disabled or deleted, or may not use the client id. */

@@ -65,11 +65,18 @@ export class CachedRights implements ClientRights {
     return this.#sources.some(source => source.mayReadSome(this.#client, filter))
   }
 
-  maySubscribe(filter: string): boolean {
-    const verdicts = this.#sources.map(source => source.judgeFilter?.(filter, this.#client))
+  maySubscribe(filter: string, group?: string): boolean {
+    const verdicts = this.#sources.map(source => source.judgeFilter?.(filter, this.#client, group))
     if (verdicts.includes('refused')) return false
-    if (!verdicts.includes('if-readable')) return true
-    return this.#sources.some(source => source.mayReadSome(this.#client, filter))
+    if (!verdicts.includes('if-readable') && !verdicts.includes('if-readable-elsewhere')) return true
+    return this.#sources.some(
+      (source, index) =>
+        verdicts[index] !== 'if-readable-elsewhere' && source.mayReadSome(this.#client, filter),
+    )
+  }
+
+  mayUnsubscribe(filter: string, group?: string): boolean {
+    return this.#sources.every(source => source.mayUnsubscribe?.(filter, this.#client, group) !== false)
   }
 
   #decide(access: Access, topic: string, qos: QoS, isRetained: boolean): boolean {

@@ -81,6 +81,7 @@ describe('grapevine users import', function () {
       { acltype: 'publishClientSend', topic: 'a/%u', priority: 2, allow: true },
     ]
     const file = {
+      defaultACLAccess: { publishClientReceive: true, unsubscribe: true },
       clients: [{ username: 'ann', clientid: 'lamp', disabled: true }],
       groups: [{ groupname: 'all', roles: [{ rolename: 'anonymous' }], clients: [{ username: 'ann' }] }],
       roles: [{ rolename: 'anonymous', acls }],
@@ -92,13 +93,59 @@ describe('grapevine users import', function () {
       disabled: true,
     })
     const acl = [
-      allow('a/${username}', 'publish'),
-      { ...allow('#', 'publish'), permission: 'deny' },
-      { ...allow('a/secret', 'subscribe'), permission: 'deny' },
-      allow('a/#', 'subscribe'),
+      allow('a/${username}', 'publishClientSend'),
+      { ...allow('#', 'publishClientSend'), permission: 'deny' },
+      allow('#', 'publishClientReceive'),
+      { ...allow('a/secret', 'publishClientReceive'), permission: 'deny' },
+      allow('a/#', 'subscribePattern'),
     ]
     assert.deepEqual([...roles], [['dynsec-anonymous', { acl }]])
-    assert.match([...notes].join(), /stricter/)
+    assert.match([...notes].join(), /placeholders/)
+  })
+
+  for (const [form, csv] of Object.entries({
+    'another letter case': `User ID,PASSWORD_HASH,Salt\nann,${SALTED},salt`,
+    'stray spaces': `user_id, password_hash, salt\n ann\u00a0, "${SALTED}" , salt \n`,
+    'a delimiter hint and empty columns': `sep=;\nuser_id;password_hash;salt;;\nann;${SALTED};salt;\n;;;;\n`,
+    'plain passwords': `user_id,password\nann,${PASSWORD}`,
+  }))
+    it(`reads a CSV file with ${form}`, async () => {
+      const source = csv.includes(SALTED) ? SHA256 : ({ format: 'emqx' } as const)
+      await assertVerifies((await read(csv, source)).users.get('ann'))
+    })
+
+  it('names a column that it ignores', async () => {
+    const { notes } = await read(`user_id,password_hash,slat\nann,${SALTED},salt`, SHA256)
+    assert.match([...notes].join(), /"slat" was ignored/)
+  })
+
+  it('refuses an ACL file only if it would decide differently', async () => {
+    const source = { format: 'mosquitto', acl: path('acl') } as const
+    await writeFile(source.acl, 'pattern deny a/%u/secret\nuser ann\ntopic a/bob/#\n')
+    await read('', source)
+    await writeFile(source.acl, 'pattern deny a/%u/secret\nuser ann\ntopic a/#\n')
+    await assert.rejects(read('', source), /"a\/#" of user "ann" overrides/)
+    await writeFile(source.acl, 'pattern a/%u\nuser x/y\ntopic b\n')
+    await assert.rejects(read('', source), /grants nothing to "x\/y"/)
+  })
+
+  it("refuses tenants' users where tenants are not enforced", async () => {
+    const source = await start(configOf('a', { auth: { directory: true, tenants: true } }))
+    await api(source, 'PUT', 'tenants/acme', {})
+    await api(source, 'PUT', 'users/acme:admin', { superuser: true })
+    const exported = (await runCli(['users', 'export', '--admin', source.adminUrl])).stdout
+    const target = await start(configOf('b', { auth: { directory: true } }))
+    for (const [file, code] of [
+      [exported, 2],
+      ['{"users":[{"name":"acme:admin","superuser":true}]}', 2],
+      ['{"users":[{"name":"00:1b:44:11:3a:b7"}]}', 0],
+      ['{"tenants":false,"users":[{"name":"urn:lamp"}]}', 0],
+    ] as const) {
+      await writeFile(path('input'), file)
+      const args = ['users', 'import', path('input'), '--format', 'grapevine', '--admin', target.adminUrl]
+      assert.equal((await runCli(args)).code, code, file)
+    }
+    assert.equal((await api(target, 'GET', 'users/acme:admin')).status, 404)
   })
 
   it("reads EMQX's CSV with a BOM, CRLF, semicolons and quotes", async () => {
@@ -140,7 +187,8 @@ describe('grapevine users import', function () {
     ['', { format: 'mosquitto' }, /no users/],
     ['{\n"clients": [] []', DYNSEC, /line 2: the file is not valid JSON/],
     [{ clients: [null] }, DYNSEC, /entry 1 of clients/],
-    [{ defaultACLAccess: { publishClientReceive: false } }, DYNSEC, /must be true/],
+    [`user_id,password_hash,namespace\na,${SALTED},acme`, SHA256, /line 2: .* leave its namespace/],
+    ['user_id,password_hash,salt,Salt', SHA256, /salt occurs twice/],
     [{ clients: [{ username: 'a', clientid: 'a*' }] }, DYNSEC, /allows other ids/],
     [{ users: [{ name: 'a', disable: true }] }, { format: 'grapevine' }, /not a known field/],
   ] as const)

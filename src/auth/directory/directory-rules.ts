@@ -61,12 +61,12 @@ export class DirectoryRules implements AccessRules {
     // A missing role may have had denials.
     if (roles.includes(undefined)) return NO_RIGHTS
     const common = client.username === undefined ? 'anonymous' : 'authenticated'
-    const sources = [
-      this.users.role(tenant === undefined ? common : fullName(tenant, common)),
-      ...roles,
+    const acls = [
       ...records.map(({ acl }) => acl && new SharedAcl(acl)),
-      granted instanceof ClientAcl ? granted : undefined,
-    ].filter(source => source !== undefined)
+      ...roles,
+      this.users.role(tenant === undefined ? common : fullName(tenant, common)),
+    ].filter(acl => acl !== undefined)
+    const sources = SharedAcl.combine(acls).concat(granted instanceof ClientAcl ? granted : [])
     if (tenant !== undefined) return tenantRights(tenant, client, sources, this.#sources)
     const all = [...this.#sources, ...sources]
     return isEnforced ? rootRights(client, all) : new CachedRights(all, client)

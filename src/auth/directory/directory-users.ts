@@ -2,7 +2,6 @@
 import type {
   AccessClient,
   Grant,
-  RuleSource,
   UserFault,
   UserListener,
   UserRegistry,
@@ -78,7 +77,7 @@ export class DirectoryUsers implements UserRegistry {
   }
 
   /** Returns undefined if the role is not defined. */
-  role(name: string): RuleSource | undefined {
+  role(name: string): SharedAcl | undefined {
     if (!this.#roles.has(name)) {
       const record = this.#directory.get('roles', name)
       if (record !== undefined) this.#roles.set(name, new SharedAcl(record.acl))

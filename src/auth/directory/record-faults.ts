@@ -4,6 +4,7 @@ import { errorMessage } from '../../../core/errors.ts'
 import { directoryLimits, type RoleRecord, type UserRecord } from '../../../core/ports/directory.ts'
 import { ClientAcl } from '../client-acl.ts'
 import { parseStoredHash } from '../password-hash.ts'
+import { dynsecRuleFault, isDynsecRule } from './dynsec-acl.ts'
 
 type Unchecked<Fields> = { readonly [Key in keyof Fields]?: unknown }
 
@@ -49,12 +50,13 @@ function hashFault(text: unknown): string | undefined {
 /** Stricter than the ACL of a token: a misspelt field or placeholder would silently change what a rule allows. */
 function aclFault(acl: unknown): string | undefined {
   if (!Array.isArray(acl)) return 'acl must be a list of rules'
+  const ordinary = acl.filter(rule => !isDynsecRule(rule))
   try {
-    ClientAcl.parse(acl, { clientId: 'client', username: 'user' })
+    ClientAcl.parse(ordinary, { clientId: 'client', username: 'user' })
   } catch (error) {
     return errorMessage(error)
   }
-  for (const rule of acl as { topic?: string; topics?: string[] }[]) {
+  for (const rule of ordinary as { topic?: string; topics?: string[] }[]) {
     const field = Object.keys(rule).find(key => !RULE_FIELDS.includes(key))
     if (field !== undefined) return `an ACL rule has the unknown field ${JSON.stringify(field)}`
     const topics = [rule.topic ?? [], rule.topics ?? []].flat()
@@ -62,7 +64,7 @@ function aclFault(acl: unknown): string | undefined {
     if (topic !== undefined)
       return `the topic ${JSON.stringify(topic)} has a placeholder other than \${username} and \${clientid}`
   }
-  return undefined
+  return acl.filter(isDynsecRule).map(dynsecRuleFault).find(Boolean)
 }
 
 function sizeFault(record: object): string | undefined {

@@ -1,14 +1,23 @@
 import type { Access, AccessClient, FilterVerdict, RuleSource } from '../../../core/ports/access-policy.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { ClientAcl } from '../client-acl.ts'
+import { DynsecAcl, isDynsecRule, type DynsecRule } from './dynsec-acl.ts'
 
 /** The ACL of a role or user. Placeholders are resolved for each decision, so that sessions share the rules instead of copying them. */
 export class SharedAcl implements RuleSource {
+  readonly #dynsecRules: readonly DynsecRule[]
   readonly #entries: readonly unknown[]
   #template: ((client: AccessClient) => ClientAcl) | undefined
 
   constructor(entries: readonly unknown[]) {
-    this.#entries = entries
+    this.#dynsecRules = entries.filter(isDynsecRule)
+    this.#entries = this.#dynsecRules.length === 0 ? entries : entries.filter(entry => !isDynsecRule(entry))
+  }
+
+  /** Returns the sources for a client with these ACLs, whose dynsec rules form one list in this order. */
+  static combine(acls: readonly SharedAcl[]): readonly RuleSource[] {
+    const lists = acls.map(acl => acl.#dynsecRules).filter(list => list.length > 0)
+    return lists.length === 0 ? acls : [...acls, new DynsecAcl(lists)]
   }
 
   judge(

@@ -1,65 +1,101 @@
-/**
- * Reads the file of Mosquitto's dynamic security plugin. There the first matching role decides, and here any denial wins, so the result
- * can be stricter.
- */
-import type { ClientRule } from '../client-acl.ts'
+/** Reads the file of Mosquitto's dynamic security plugin. Priorities become the order of a user's roles and of a role's rules. */
+import { BROKER_ROOTS, DYNSEC_ACTIONS, type DynsecRule } from '../directory/dynsec-acl.ts'
 import {
   entriesOf,
   fieldsOf,
+  literalTopic,
   parseJson,
-  patternTopic,
   type Fields,
   type ImportedRecords,
 } from './imported-records.ts'
 
-/** In the order of the resulting rules. The plugin checks literal subscriptions before patterns, whatever their priority. */
-const ACL_TYPES = ['publishClientSend', 'publishClientReceive', 'subscribeLiteral', 'subscribePattern']
+/** Holds `defaultACLAccess`, as the last role of a user. */
+const DEFAULTS_ROLE = 'dynsec-defaults'
+const USUAL_DEFAULTS: DynsecRule[] = [{ permission: 'allow', action: 'publishClientReceive' }]
+const PLACEHOLDERS = new Map([
+  ['%u', '${username}'],
+  ['%c', '${clientid}'],
+])
+
+/** Roles at their position in the plugin's order: highest priority first, then by name. */
+interface Ranked {
+  readonly name: unknown
+  readonly priority: unknown
+  readonly roles: readonly unknown[]
+}
 
 export function fromDynsec(records: ImportedRecords, text: string): void {
   const file = fieldsOf(parseJson(text), 'the file')
-  checkDefaults(fieldsOf(file['defaultACLAccess'] ?? {}, 'defaultACLAccess'))
-  const rulesByRole = new Map<unknown, readonly ClientRule[]>()
-  for (const [place, role] of entriesOf(file['roles'], 'roles')) {
-    const rules = rulesOf(place, role, records.notes)
-    records.addRole(place, roleNameOf(role), rules)
-    rulesByRole.set(roleNameOf(role), rules)
-  }
+  const rulesByRole = addRoles(records, file)
+  if (rulesByRole.has(DEFAULTS_ROLE))
+    throw new Error(`the role name ${DEFAULTS_ROLE} is reserved; rename that role`)
+  const rulesOfAll = (roles: readonly unknown[]): DynsecRule[] =>
+    roles.flatMap(role => rulesByRole.get(role) ?? [])
   const rolesOf = (place: string, holder: Fields): unknown[] =>
-    entriesOf(holder['roles'], `the roles in ${place}`).map(([, role]) => {
-      if (rulesByRole.has(roleNameOf(role))) return roleNameOf(role)
-      throw new Error(`${place}: the file does not define the role ${JSON.stringify(role['rolename'])}`)
-    })
+    inOrder(
+      entriesOf(holder['roles'], `the roles in ${place}`).map(([, role]) => {
+        if (!rulesByRole.has(roleNameOf(role)))
+          throw new Error(`${place}: the file does not define the role ${JSON.stringify(role['rolename'])}`)
+        return { name: role['rolename'], priority: role['priority'], roles: [roleNameOf(role)] }
+      }),
+    )
 
-  const rolesFromGroups = new Map<unknown, unknown[]>()
+  const groupsByUser = new Map<unknown, Ranked[]>()
+  let anonymousRoles: unknown[] = []
   for (const [place, group] of entriesOf(file['groups'], 'groups')) {
+    const name = group['groupname']
     const roles = rolesOf(place, group)
-    for (const [, { username }] of entriesOf(group['clients'], `the clients in ${place}`))
-      rolesFromGroups.set(username, [...(rolesFromGroups.get(username) ?? []), ...roles])
-    if (file['anonymousGroup'] === undefined || group['groupname'] !== file['anonymousGroup']) continue
-    const rules = roles.flatMap(role => rulesByRole.get(role) ?? [])
-    if (roles.length > 1)
-      rules.sort((a, b) => Number(b.permission === 'deny') - Number(a.permission === 'deny'))
-    records.addRole(place, 'anonymous', rules)
+    for (const [, { username, priority }] of entriesOf(group['clients'], `the clients in ${place}`))
+      groupsByUser.set(username, [...(groupsByUser.get(username) ?? []), { name, priority, roles }])
+    if (name !== undefined && name === file['anonymousGroup']) anonymousRoles = roles
   }
+
+  const defaults = defaultRules(fieldsOf(file['defaultACLAccess'] ?? {}, 'defaultACLAccess'))
+  if (defaults.length > 0) {
+    records.addRole('defaultACLAccess', DEFAULTS_ROLE, defaults)
+    const summary = defaults.map(({ permission, action }) => `${permission} ${action}`).join(', ')
+    records.notes.add(`defaultACLAccess became ${DEFAULTS_ROLE}, the last role of every user: ${summary}`)
+  }
+  if (anonymousRoles.length > 0 || defaults.some(({ permission }) => permission === 'allow'))
+    records.addRole('anonymousGroup', 'anonymous', [...rulesOfAll(anonymousRoles), ...defaults])
 
   for (const [place, client] of entriesOf(file['clients'], 'clients')) {
     const { username, clientid = '', disabled } = client
     if (typeof clientid === 'string' && /\*$|\$\{/.test(clientid))
       throw new Error(`${place}: the client id would become a pattern that allows other ids`)
+    const roles = [...rolesOf(place, client), ...inOrder(groupsByUser.get(username) ?? [])]
+    // Without any dynsec rule, a SUBSCRIBE would succeed, although nothing is delivered.
+    if (defaults.length > 0 || rulesOfAll(roles).length === 0) {
+      if (!records.roles.has(DEFAULTS_ROLE))
+        records.addRole('defaultACLAccess', DEFAULTS_ROLE, USUAL_DEFAULTS)
+      roles.push(DEFAULTS_ROLE)
+    }
     records.addUser(place, username, {
       passwordHash: hashOf(client),
-      roles: [...rolesOf(place, client), ...(rolesFromGroups.get(username) ?? [])],
+      roles,
       clientIds: clientid === '' ? [] : [clientid],
       disabled,
     })
   }
 }
 
-function checkDefaults(defaults: Fields): void {
-  const supported = { publishClientSend: false, subscribe: false, publishClientReceive: true }
-  for (const [type, value] of Object.entries(supported))
-    if ((defaults[type] ?? value) !== value)
-      throw new Error(`defaultACLAccess.${type} must be ${value}; express the default as rules of a role`)
+function inOrder(entries: readonly Ranked[]): unknown[] {
+  const priorityOf = ({ priority }: Ranked): number => (typeof priority === 'number' ? priority : -1)
+  const bytesOf = ({ name }: Ranked): Buffer => Buffer.from(String(name))
+  return entries
+    .toSorted((a, b) => priorityOf(b) - priorityOf(a) || bytesOf(a).compare(bytesOf(b)))
+    .flatMap(({ roles }) => roles)
+}
+
+/** Returns a rule for each default that differs from what applies when no rule matches. The plugin reads a missing default as false. */
+function defaultRules(defaults: Fields): DynsecRule[] {
+  const rules: DynsecRule[] = []
+  if (defaults['publishClientSend'] === true) rules.push({ permission: 'allow', action: 'publishClientSend' })
+  if (defaults['publishClientReceive'] !== true)
+    rules.push({ permission: 'deny', action: 'publishClientReceive' })
+  if (defaults['subscribe'] === true) rules.push({ permission: 'allow', action: 'subscribePattern' })
+  if (defaults['unsubscribe'] !== true) rules.push({ permission: 'deny', action: 'unsubscribePattern' })
+  return rules
 }
 
 /** Renames the roles whose names would make them apply to every client. */
@@ -71,10 +107,42 @@ function hashOf({ encoded_password: encoded, password, salt, iterations }: Field
   return encoded ?? (password === undefined ? undefined : ['$7', iterations, salt, password].join('$'))
 }
 
-function rulesOf(rolePlace: string, role: Fields, notes: Set<string>): ClientRule[] {
+/** Returns the rules of each role by its name. */
+function addRoles(records: ImportedRecords, file: Fields): Map<unknown, readonly DynsecRule[]> {
+  const roles = entriesOf(file['roles'], 'roles').map(([place, role]) => ({
+    place,
+    role,
+    rules: rulesOf(place, role),
+  }))
+  const topics = roles.flatMap(({ rules }) => rules.map(({ topic }) => topic))
+  const isVersion21 = 'changeIndex' in file || roles.some(({ role }) => 'allowwildcardsubs' in role)
+  if (!isVersion21 && topics.some(topic => topic.includes('${')))
+    records.notes.add('%c and %u became placeholders, as in Mosquitto 2.1; version 2.0 reads them literally')
+  const named = topics.flatMap(topic => /^\$[^/{][^/]*/.exec(topic) ?? [])
+  const roots = [...new Set(['$SYS', '$share', ...named])].filter(root => !BROKER_ROOTS.includes(root))
+  return new Map(
+    roles.map(({ place, role, rules }) => {
+      const acl = isVersion21 ? rules : rules.flatMap(rule => asInVersion20(rule, roots))
+      records.addRole(place, roleNameOf(role), acl)
+      return [roleNameOf(role), acl]
+    }),
+  )
+}
+
+/** In Mosquitto 2.0, a pattern's leading wildcard also covers filters that begin with `$`. */
+function asInVersion20(rule: Required<DynsecRule>, roots: readonly string[]): DynsecRule[] {
+  const { permission, action, topic } = rule
+  if (!action.endsWith('Pattern')) return [rule]
+  if (topic === '#' || topic === '+/#') return [{ permission, action }]
+  if (!topic.startsWith('+')) return [rule]
+  return [rule, ...roots.map(root => ({ permission, action, topic: root + topic.slice(1) }))]
+}
+
+function rulesOf(rolePlace: string, role: Fields): Required<DynsecRule>[] {
   if (role['allowwildcardsubs'] === false)
     throw new Error(`${rolePlace}: allowwildcardsubs: false has no equivalent, so the role would allow more`)
-  const acls = entriesOf(role['acls'], `the acls in ${rolePlace}`).flatMap(([place, acl]) => {
+  const literals = new Map<string, boolean>()
+  const acls = entriesOf(role['acls'], `the acls in ${rolePlace}`).map(([place, acl]) => {
     const { acltype: type, topic, priority = 0, allow = false } = acl
     if (
       typeof type !== 'string' ||
@@ -83,27 +151,25 @@ function rulesOf(rolePlace: string, role: Fields, notes: Set<string>): ClientRul
       typeof allow !== 'boolean'
     )
       throw new Error(`${place}: acltype, topic, priority or allow is missing or has the wrong type`)
-    if (type.startsWith('unsubscribe')) {
-      if (!allow) notes.add('unsubscribe ACLs were left out: a client can always unsubscribe')
-      return []
-    }
-    if (!ACL_TYPES.includes(type)) throw new Error(`${place}: unknown acltype ${JSON.stringify(type)}`)
-    if (!allow)
-      notes.add('stricter: a denial now overrides other roles, and also filters wider subscriptions')
-    if (/%[cu]/.test(topic))
-      notes.add('%c and %u were converted to placeholders, which grant nothing to a name with /, + or #')
-    // Receiving is allowed by default, so such a rule grants nothing that a subscribe rule does not.
-    return type === 'publishClientReceive' && allow ? [] : [{ type, topic, priority, allow }]
+    const action = DYNSEC_ACTIONS.find(known => known.toLowerCase() === type.toLowerCase())
+    if (action === undefined) throw new Error(`${place}: unknown acltype ${JSON.stringify(type)}`)
+    if (!action.endsWith('Literal')) return { action, topic: withPlaceholders(topic), priority, allow }
+    if (literals.get(action + topic) === !allow)
+      throw new Error(
+        `${place}: ${action} both allows and denies ${JSON.stringify(topic)}, and Mosquitto ignores their priorities; remove one`,
+      )
+    literals.set(action + topic, allow)
+    return { action, topic: literalTopic(topic), priority, allow }
   })
-  acls.sort(
-    (a, b) =>
-      ACL_TYPES.indexOf(a.type) - ACL_TYPES.indexOf(b.type) ||
-      b.priority - a.priority ||
-      Number(a.allow) - Number(b.allow),
-  )
-  return acls.map(({ type, topic, allow }) => ({
-    permission: allow ? 'allow' : 'deny',
-    action: type === 'publishClientSend' ? 'publish' : 'subscribe',
-    topic: type === 'subscribeLiteral' ? `eq ${topic}` : patternTopic(topic),
-  }))
+  return acls
+    .sort(
+      (a, b) =>
+        DYNSEC_ACTIONS.indexOf(a.action) - DYNSEC_ACTIONS.indexOf(b.action) || b.priority - a.priority,
+    )
+    .map(({ action, topic, allow }) => ({ permission: allow ? 'allow' : 'deny', action, topic }))
+}
+
+function withPlaceholders(topic: string): string {
+  const levels = literalTopic(topic).split('/')
+  return levels.map(level => PLACEHOLDERS.get(level) ?? level).join('/')
 }

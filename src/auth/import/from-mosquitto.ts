@@ -1,6 +1,7 @@
 /** Reads Mosquitto's password file and ACL file. */
 import { forEachAclRule, type AclLine } from '../acl-file.ts'
 import type { ClientRule } from '../client-acl.ts'
+import { overlap } from '../filter-relations.ts'
 import { literalTopic, patternTopic, type ImportedRecords } from './imported-records.ts'
 
 const ACTIONS = { read: 'subscribe', write: 'publish', readwrite: 'all', deny: 'all' } as const
@@ -25,8 +26,6 @@ export async function fromMosquitto(
   ]
   if (anonymous.length > 0) records.addRole('the anonymous rules of the ACL file', 'anonymous', anonymous)
   if (patterns.length > 0) records.addRole('the patterns of the ACL file', 'authenticated', rulesOf(patterns))
-  if (patterns.some(({ permission }) => permission === 'deny'))
-    records.notes.add('stricter: "pattern deny" now also overrides the topic lines of a user')
   if (patterns.some(({ filter }) => filter.includes('%c')))
     records.notes.add('stricter: %c grants nothing to a client id that contains /')
 
@@ -46,6 +45,29 @@ export async function fromMosquitto(
   for (const [name, own] of byUser)
     if (name !== undefined && !records.users.has(name))
       records.addUser(`user ${JSON.stringify(name)} of the ACL file`, name, { acl: rulesOf(own) })
+  for (const name of records.users.keys()) assertSameDecisions(name, byUser.get(name) ?? [], patterns)
+}
+
+/** Mosquitto checks a user's own lines before the patterns, and lets `%u` span several levels. Roles do neither. */
+function assertSameDecisions(name: string, own: readonly AclLine[], patterns: readonly AclLine[]): void {
+  const user = JSON.stringify(name)
+  for (const { permission, filter } of patterns) {
+    const pattern = JSON.stringify(filter)
+    if (permission !== 'deny') {
+      if (!filter.includes('%u') || !name.includes('/')) continue
+      throw new Error(
+        `the pattern ${pattern} grants nothing to ${user} here, because the name has a /; rename the user, or use topic lines`,
+      )
+    }
+    const levels = filter.replaceAll('%u', () => name).split('/')
+    const denied = levels.map(level => (level.includes('%c') ? '+' : level))
+    const allowed = own.find(line => line.permission !== 'deny' && overlap(line.filter.split('/'), denied))
+    if (allowed !== undefined)
+      throw new Error(
+        `in Mosquitto the topic ${JSON.stringify(allowed.filter)} of user ${user} overrides the denied pattern ${pattern}, ` +
+          'but here the denial would win; narrow one of them, or keep the file as auth.aclFile',
+      )
+  }
 }
 
 /** Denials come first, because in Mosquitto they win in any position. */

@@ -14,6 +14,8 @@ export class ImportedRecords {
   readonly roles = new Map<string, RoleRecord>()
   /** The ways in which the result differs from the original. */
   readonly notes = new Set<string>()
+  /** The reason why the cluster must enforce tenants, if it must. */
+  needsTenants: string | undefined
   readonly #places = new Map<string, string>()
   readonly #clusterRoles: ReadonlySet<string>
   readonly #extraRoles: readonly string[]

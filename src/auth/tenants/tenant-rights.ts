@@ -76,11 +76,16 @@ class InTenant implements RuleSource {
     return local !== undefined && this.#source.mayReadSome(local.client, local.topic)
   }
 
-  judgeFilter(filter: string, client: AccessClient): FilterVerdict {
+  judgeFilter(filter: string, client: AccessClient, group?: string): FilterVerdict {
     const local = this.#localize(client, filter)
     return local === undefined
       ? 'refused'
-      : (this.#source.judgeFilter?.(local.topic, local.client) ?? 'accepted')
+      : (this.#source.judgeFilter?.(local.topic, local.client, group) ?? 'accepted')
+  }
+
+  mayUnsubscribe(filter: string, client: AccessClient, group?: string): boolean {
+    const local = this.#localize(client, filter)
+    return local === undefined || this.#source.mayUnsubscribe?.(local.topic, local.client, group) !== false
   }
 
   #localize(full: AccessClient, fullTopic: string): { client: AccessClient; topic: string } | undefined {

@@ -57,10 +57,12 @@ export function addImportOptions(yargs: Argv<AdminArguments>): Argv<ImportArgume
 
 /** Prints JSON with one record per line. */
 export async function exportUsers(argv: AdminArguments): Promise<void> {
-  const { roles, users } = await fetchContents(adminClient(argv))
+  const client = adminClient(argv)
+  const { roles, users } = await fetchContents(client)
+  const tenants = (await fetchTenants(client)) !== undefined
   const lines = (records: readonly object[]): string =>
     records.map(record => `\n${JSON.stringify(record)}`).join()
-  console.log(`{"roles":[${lines(roles)}\n],"users":[${lines(users)}\n]}`)
+  console.log(`{"tenants":${tenants},"roles":[${lines(roles)}\n],"users":[${lines(users)}\n]}`)
 }
 
 export async function importUsers(argv: ImportArguments): Promise<void> {
@@ -71,7 +73,13 @@ export async function importUsers(argv: ImportArguments): Promise<void> {
   let records: ImportedRecords
   let writes: Contents
   try {
-    records = await readImport(argv, new Set(existing.roles.map(({ name }) => name)))
+    const bar = progressBar('hashing passwords')
+    const roles = new Set(existing.roles.map(({ name }) => name))
+    records = await readImport(argv, roles, share => bar.show(share)).finally(() => bar.close())
+    if (tenants === undefined && records.needsTenants !== undefined)
+      throw new Error(
+        `${records.needsTenants}, but the cluster has no tenants; set auth.tenants and create them first`,
+      )
     writes = planWrites(records, existing, overwrite)
     assertFits(existing, writes)
     const changes = (['roles', 'users'] as const).flatMap(kind =>

@@ -23,6 +23,7 @@ export interface ImportSource {
 export async function readImport(
   source: ImportSource,
   clusterRoles: ReadonlySet<string>,
+  onProgress: (share: number) => void = () => undefined,
 ): Promise<ImportedRecords> {
   const { file, format, acl, role = [] } = source
   if (acl !== undefined && format !== 'mosquitto') throw new Error('--acl is only for --format mosquitto')
@@ -36,7 +37,7 @@ export async function readImport(
   const records = new ImportedRecords(clusterRoles, role)
   if (format === 'mosquitto') await fromMosquitto(records, text, acl)
   else if (format === 'dynsec') fromDynsec(records, text)
-  else if (format === 'emqx') fromEmqx(records, text, emqxHashOf(source))
+  else if (format === 'emqx') await fromEmqx(records, text, emqxHashOf(source), onProgress)
   else fromGrapevine(records, text)
   if (records.users.size + records.roles.size === 0) throw new Error('the file has no users or roles')
   if ((format === 'emqx' || format === 'mosquitto') && acl === undefined && role.length === 0)
@@ -46,10 +47,8 @@ export async function readImport(
   return records
 }
 
-function emqxHashOf({ hash, 'salt-position': position }: ImportSource): EmqxHash {
+function emqxHashOf({ hash, 'salt-position': position }: ImportSource): EmqxHash | undefined {
   if (hash === 'bcrypt' && position === undefined) return hash
   if (hash === 'sha256' && position !== undefined) return position
-  throw new Error(
-    'the file does not name its algorithm; give --hash bcrypt, or --hash sha256 with --salt-position',
-  )
+  return undefined
 }

@@ -214,7 +214,7 @@ function refusalOf(connection: SubscribingConnection, session: Session, text: st
     return reason.topicFilterInvalid
   if (group !== undefined && !options.sharedAvailable) return reason.sharedSubscriptionsNotSupported
   if (hasWildcard(filter) && !options.wildcardAvailable) return reason.wildcardSubscriptionsNotSupported
-  if (!session.rights.maySubscribe(filter)) return reason.notAuthorized
+  if (!session.rights.maySubscribe(filter, group)) return reason.notAuthorized
   if (!session.rights.mayReadSome(filter)) {
     if (options.refuseUnreadable) return reason.notAuthorized
     refused.unreadable(connection, text)
@@ -271,6 +271,8 @@ export function handleUnsubscribe(
   if (fault !== undefined) return fault
   const codes = unsubscriptions.map(given => {
     const filter = connection.tenant === undefined ? given : fullFilter(connection.tenant, given)
+    const parsed = parseFilter(filter)
+    if (parsed && !session.rights.mayUnsubscribe(parsed.filter, parsed.group)) return reason.notAuthorized
     if (!session.subscriptions.remove(filter) && services.queues?.unsubscribe(session, filter) !== true)
       return reason.noSubscriptionExisted
     connection.pendingRetained?.unsubscribed(filter)

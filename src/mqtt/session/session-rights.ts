@@ -118,8 +118,12 @@ export class SessionRights {
     return this.#rights === undefined || this.#rights.mayReadSome(filter)
   }
 
-  maySubscribe(filter: string): boolean {
-    return this.#rights === undefined || this.#rights.maySubscribe(filter)
+  maySubscribe(filter: string, group?: string): boolean {
+    return this.#rights === undefined || this.#rights.maySubscribe(filter, group)
+  }
+
+  mayUnsubscribe(filter: string, group?: string): boolean {
+    return this.#rights?.mayUnsubscribe?.(filter, group) !== false
   }
 }
 

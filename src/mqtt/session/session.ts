@@ -80,8 +80,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
     this.#setRights(SessionRights.of(this.clientId, this.services.access.policy, username, ownRules))
     // Delivery checks only topics, so subscriptions that the client's own ACL now refuses must be removed.
     if (typeof ownRules === 'object')
-      for (const [text, { filter }] of [...this.subscriptions]) {
-        if (this.rights.maySubscribe(filter)) continue
+      for (const [text, { filter, group }] of [...this.subscriptions]) {
+        if (this.rights.maySubscribe(filter, group)) continue
         this.subscriptions.remove(text)
         this.attachedClient?.pendingRetained?.unsubscribed(text)
       }
