@@ -8,6 +8,8 @@ export const PROTOCOL_LEVEL = 1
 const capabilities = {
   /** The member applies subscribe rules and receive rules of a role separately. */
   receiveRules: 1,
+  /** A member that is low on space defers forwards, instead of accepting and dropping them. */
+  defersForwards: 1,
 } as const
 
 export type Capability = keyof typeof capabilities

@@ -11,6 +11,7 @@ import { limits } from '../core/limits.ts'
 import type {
   LocalDelivery,
   LocalIndex,
+  LocalMatch,
   LocalSubscription,
   SharedGroup,
   SharedTarget,
@@ -21,7 +22,7 @@ import { isReserved, type MessageId, type Publication } from '../core/publicatio
 import { eligibility, type Eligibility } from '../core/shared-members.ts'
 import { topicMatches } from '../core/topic.ts'
 import { everyGroup, isEveryGroup, isExcluded } from './index/every-group.ts'
-import { SharedDispatchLog } from './forward/shared-dispatch-log.ts'
+import { isSame, SharedDispatchLog } from './forward/shared-dispatch-log.ts'
 import { SeenMessages } from './forward/seen-messages.ts'
 import type { SharedTickets } from './index/shared-tickets.ts'
 import { TracePoint } from './trace/trace-point.ts'
@@ -43,6 +44,16 @@ export const QUEUES = '$queue/'
 
 export function isForQueue({ group }: SharedTarget): boolean {
   return group === QUEUES
+}
+
+/** True if only an offline member of the group could take the publication. */
+export function addsToGroupBacklog(group: SharedGroup, publication: Publication): boolean {
+  const member = group.peek(undefined, eligibility.any, publication)
+  return member !== undefined && addsToBacklog(member, publication)
+}
+
+function addsToBacklog({ qos, subscriber }: LocalMatch, publication: Publication): boolean {
+  return qos > 0 && subscriber.addsToBacklog?.(publication) === true
 }
 
 export class LocalRouter {
@@ -93,6 +104,17 @@ export class LocalRouter {
   /** Called when the node has joined, after `restore`. */
   start(incarnation: Incarnation): void {
     this.#seenJournal.begin(incarnation)
+  }
+
+  /** True if a full node would store the publication for an offline client or a queue; false if it would refuse it for that target. */
+  addsToBacklog(publication: Publication, target?: SharedTarget): boolean {
+    const { topic } = publication
+    if (target === undefined) return this.#index.match(topic).some(match => addsToBacklog(match, publication))
+    if (isForQueue(target)) return !this.#isQueueFull(publication) && this.addsToBacklog(publication)
+    if ((target.among ?? eligibility.any) !== eligibility.any) return false
+    return this.groups(topic)
+      .filter(group => (isEveryGroup(target) ? !isExcluded(group, target) : isSame(group, target)))
+      .some(group => addsToGroupBacklog(group, publication))
   }
 
   /** Delivers to all local subscribers and to one local member of each shared subscription. */
@@ -282,13 +304,16 @@ export class LocalRouter {
    * not on this node), or undefined if the publication has no id, or if the queue is full and the id is not in `#seen`.
    */
   offerToQueue(publication: Publication, sender: Sender | undefined): number | undefined {
-    const { id, topic } = publication
-    const isFull = this.#index.match(topic).some(({ subscriber }) => !subscriber.hasRoomFor(publication))
-    if (id === undefined || (isFull && !this.#seen.has(id))) return undefined
+    const { id } = publication
+    if (id === undefined || (this.#isQueueFull(publication) && !this.#seen.has(id))) return undefined
     const before = this.journal.appended
     const matchCount = this.deliverOnce(publication, id, sender)
     const { appended } = this.journal
     return matchCount === DUPLICATE || appended > before ? appended : 0
+  }
+
+  #isQueueFull(publication: Publication): boolean {
+    return this.#index.match(publication.topic).some(({ subscriber }) => !subscriber.hasRoomFor(publication))
   }
 
   #deliverToOne(

@@ -24,7 +24,7 @@ import type {
 import { isReserved, type MessageId, type Publication } from '../core/publication.ts'
 import { eligibility } from '../core/shared-members.ts'
 import { everyGroupBut, isEveryGroup } from './index/every-group.ts'
-import { DUPLICATE, type LocalRouter, isForQueue } from './local-router.ts'
+import { addsToGroupBacklog, DUPLICATE, type LocalRouter, isForQueue } from './local-router.ts'
 import { interestedIn, type IsForPart } from './interested-nodes.ts'
 import { isSame, type SharedDispatch } from './forward/shared-dispatch-log.ts'
 import { CountingAcceptance } from '../core/counting-acceptance.ts'
@@ -34,7 +34,10 @@ import { QueueOffers } from './queue-offers.ts'
 import type { MatchedGroup, SharedGroups } from './index/shared-groups.ts'
 
 type RouterRemote = Pick<RemoteIndex, 'match' | 'matchParts' | 'matchShared' | 'unknownNodes'>
-type RouterForwarder = Pick<Forwarder, 'forward' | 'forwardToGroup' | 'members' | 'takeOver' | 'hasQueues'>
+type RouterForwarder = Pick<
+  Forwarder,
+  'forward' | 'forwardToGroup' | 'members' | 'takeOver' | 'hasQueues' | 'isSpooling'
+>
 
 const NO_DISPATCHES: readonly SharedDispatch[] = []
 
@@ -99,6 +102,20 @@ export class MeshRouter implements PublishRouter {
   #withOwn(others: readonly MessageId[]): readonly MessageId[] {
     const { last } = this.#ids
     return last === undefined ? others : [last, ...others.filter(id => id.incarnation !== last.incarnation)]
+  }
+
+  addsToBacklog(publication: Publication): boolean {
+    const { topic } = publication
+    const isSpooling = (nodeId: NodeId): boolean => this.#forwarder.isSpooling(nodeId)
+    if (this.#local.addsToBacklog(publication) || this.#remote.match(topic).some(isSpooling)) return true
+    // Every partition of a queue counts, because the choice may depend on the id, which is not assigned yet.
+    if (this.#remote.matchParts(topic).some(({ members }) => [...members.keys()].some(isSpooling)))
+      return true
+    return [...this.#local.groups(topic), ...(this.#remote.matchShared(topic) ?? [])].some(target => {
+      const { local, remote } = this.#matched(topic, target)
+      if (remote !== undefined && ![...remote.members.keys()].every(isSpooling)) return false
+      return local === undefined || addsToGroupBacklog(local, publication)
+    })
   }
 
   publish(publication: Publication, acceptance: Acceptance | undefined): void {

@@ -2,6 +2,10 @@
 export interface Capacity {
   /** True if the heap or disk is nearly full. Read it for each item to be stored, so that a burst is detected as it arrives. */
   readonly isFull: boolean
+  /** True if a full node has also used the part of its reserve that is meant for messages from other nodes. */
+  readonly isCritical: boolean
+  /** Call for each item that is stored without reading `isFull`, so that a large fan-out is detected too. */
+  noteStored?(): void
   /** True if there is not even enough memory to accept another client or to load data from disk. */
   readonly isExhausted: boolean
   /** False if the heap would not hold four times the data that it has now. Counts as true if absent. */
@@ -20,4 +24,9 @@ export interface Resources {
   freeDiskBytes(): Promise<number | undefined>
 }
 
-export const unlimitedCapacity: Capacity = { isFull: false, isExhausted: false, shortage: undefined }
+export const unlimitedCapacity: Capacity = {
+  isFull: false,
+  isCritical: false,
+  isExhausted: false,
+  shortage: undefined,
+}

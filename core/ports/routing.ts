@@ -54,6 +54,8 @@ export interface LocalDelivery {
    * that it must not refuse, such as one for another partition.
    */
   hasRoomFor(publication: Publication): boolean
+  /** True if a delivery at QoS ≥ 1 would stay on this node indefinitely: the client is offline, or this is a durable queue. */
+  addsToBacklog?(publication: Publication): boolean
   /** True if the ACL lets the client receive this topic. If absent, all topics are allowed. */
   mayRead?(topic: string): boolean
   /** True for an offline session whose identity is unknown, so that the ACL may deny a topic that `mayRead` allows. */
@@ -325,6 +327,8 @@ export interface Forwarder {
   ): void
   /** Live members, excluding this node. Valid until the next change; must not be modified. */
   readonly members: readonly NodeId[]
+  /** True if forwards to that node go to its outbox, because it is lagging or offline. */
+  isSpooling(nodeId: NodeId): boolean
   /** True if that node is linked and supports rejecting publications to durable queues. */
   hasQueues(nodeId: NodeId): boolean
   /**
@@ -349,6 +353,8 @@ export interface Forwarder {
 
 /** Routing entry point for messages published on this node. */
 export interface PublishRouter {
+  /** True if `publish` would store this QoS ≥ 1 publication here: for an offline client, in a durable queue, or in an outbox. */
+  addsToBacklog(publication: Publication): boolean
   /** Routes synchronously to local subscribers and peers. `acceptance` is undefined if and only if QoS is 0. */
   publish(publication: Publication, acceptance: Acceptance | undefined): void
   /**

@@ -3,11 +3,13 @@
  *
  * It creates their queues and decides what happens to them when membership changes. Peers are never removed, so that
  * sequences continue if one returns. Invariant: unless a former member left holding no sessions or was forgotten, its QoS ≥ 1
- * messages are redispatched (see `canRedispatch`) or kept, as far as its outbox and this node have space. If more than
+ * messages are redispatched (see `canRedispatch`) or kept, as far as its outbox has space. If more than
  * `limits.offlineNodesMax` nodes are offline, one is forgotten, but only if its outbox is empty.
  */
+import { supports } from '../../core/capabilities.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
+import type { Member } from '../../core/ports/membership.ts'
 import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import { isQueueOffer } from '../queue-offers.ts'
@@ -18,6 +20,8 @@ import type { OutgoingForward } from './outgoing-forwards.ts'
 import { Outbox } from './outbox.ts'
 import { PeerQueue, type OutboxLimits, type PeerQueueComponents, type Undelivered } from './peer-queue.ts'
 
+export type ForwardMember = PeerAddress & Pick<Member, 'health' | 'protocolLevel'>
+
 interface PeersComponents extends Omit<PeerQueueComponents, 'limits' | 'onSpooling'> {
   readonly outboxJournal: OutboxJournal
   readonly stats: ForwarderStats
@@ -25,7 +29,7 @@ interface PeersComponents extends Omit<PeerQueueComponents, 'limits' | 'onSpooli
 
 /** Callbacks to the forwarder, which sends the queued publications. All but `onRefilled` are called synchronously. */
 export interface ForwardPeersListener {
-  /** Called when more of a peer's outbox has been read (some of it may have expired), a handover has freed space, or HOLDs time out. */
+  /** Called when more of a peer's outbox has been read (some of it may have expired), a handover has freed space, or a pause has ended. */
   onRefilled(peer: ForwardPeer): void
   /** Called when a queue stops being full. */
   onRoom(): void
@@ -96,15 +100,19 @@ export class ForwardPeers {
   }
 
   /** Replaces the members. A departed one is marked offline, or forgotten if it left holding no sessions and its queue is all in memory. */
-  setMembers(members: readonly PeerAddress[]): void {
+  setMembers(members: readonly ForwardMember[]): void {
     const now = new Set(members.map(({ nodeId }) => nodeId))
     this.#members = [...now]
     for (const peer of this.#byId.values()) {
       if (peer.presence === 'member' && !now.has(peer.nodeId)) this.#onGone(peer)
     }
-    for (const { nodeId, incarnation } of members) {
+    for (const member of members) {
+      const { nodeId, incarnation } = member
       const peer = this.#byId.get(nodeId) ?? this.#add(nodeId, incarnation)
       if (peer.joined(incarnation)) this.#offline.delete(nodeId)
+      const wasWithheld = peer.wouldDrop
+      peer.wouldDrop = member.health !== undefined && !supports(member, 'defersForwards')
+      if (wasWithheld && !peer.wouldDrop) peer.onRefilled()
     }
   }
 

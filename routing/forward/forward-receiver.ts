@@ -6,6 +6,7 @@
 import type { ClientId, Incarnation, NodeId } from '../../core/ids.ts'
 import { evictOldest } from '../../core/collections/evict-oldest.ts'
 import { limits } from '../../core/limits.ts'
+import type { Capacity } from '../../core/ports/capacity.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { PlainPacketReader } from '../../core/ports/plain-packet-reader.ts'
 import { peerFeatures, type PeerAddress, type PeerTransport } from '../../core/ports/peer-transport.ts'
@@ -23,6 +24,7 @@ import {
   traceContextOf,
   type ForwardedPublish,
 } from '../wire/forward-codec.ts'
+import { DeferredForwards, type DeferredForward } from './deferred-forwards.ts'
 import { IncomingForwards } from './incoming-forwards.ts'
 import { DUPLICATE, type LocalRouter, type Sender } from '../local-router.ts'
 
@@ -33,6 +35,7 @@ export interface ReceiverComponents {
   readonly local: LocalRouter
   readonly packets: PlainPacketReader
   readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
+  readonly room: Pick<Capacity, 'isCritical'>
   readonly clock: Clock
   readonly timeline: Pick<Timeline, 'now'>
 }
@@ -42,6 +45,7 @@ const NO_SENDER: Sender = { nodeId: undefined, incarnation: 0 }
 
 interface Source {
   readonly incoming: IncomingForwards
+  readonly deferred: DeferredForwards
   /** True once the peer has been told on this link which sequence was last accepted (RESUME). */
   isGreeted: boolean
   /** Sequences of refused publications; the oldest are evicted. */
@@ -58,6 +62,8 @@ export class ForwardReceiver {
     received: 0,
     /** QoS ≥ 1 retransmissions after a link loss, which were not delivered again. */
     duplicates: 0,
+    /** QoS ≥ 1 publications that had to wait because this node was low on space. */
+    deferred: 0,
     /** Publications that had expired on arrival. */
     expired: 0,
     /** QoS ≥ 1 publications refused because no local member of the shared subscription could take them, or the durable queue was full. */
@@ -94,7 +100,9 @@ export class ForwardReceiver {
   greet(nodeId: NodeId, incarnation: Incarnation): void {
     let sender = this.#senders.get(nodeId)
     if (sender?.incoming.incarnation !== incarnation) {
+      sender?.deferred.clear()
       sender = {
+        deferred: new DeferredForwards(this.#components.clock, forward => this.#takeDeferred(forward)),
         incoming: new IncomingForwards(incarnation),
         isGreeted: false,
         reportedAccepted: 0,
@@ -117,22 +125,57 @@ export class ForwardReceiver {
 
   linkDown(nodeId: NodeId, incarnation: Incarnation): void {
     const sender = this.#senders.get(nodeId)
-    if (sender?.incoming.incarnation === incarnation) sender.isGreeted = false
+    if (sender?.incoming.incarnation !== incarnation) return
+    sender.isGreeted = false
+    sender.deferred.clear()
+  }
+
+  stop(): void {
+    for (const { deferred } of this.#senders.values()) deferred.clear()
   }
 
   /** Handles a PUBLISH frame. Returns false if it is malformed or `greet` was never called for the peer. */
   take(from: PeerAddress, frame: Uint8Array, publisher: ClientId): boolean {
-    const { nodeId } = from
-    const { timeline, journal } = this.#components
-    const nowMs = expires(frame) ? timeline.now() : 0
+    const nowMs = expires(frame) ? this.#components.timeline.now() : 0
     const decoded = decodePublish(frame, nowMs, publisher)
-    const sender = this.#senders.get(nodeId)
+    const sender = this.#senders.get(from.nodeId)
     if (decoded === undefined || sender === undefined) return false
+    if (decoded.sequence > 0 && (sender.deferred.count > 0 || this.#lacksSpace(decoded, nowMs))) {
+      this.stats.deferred++
+      // Copy the frame, because the transport may reuse its buffer.
+      sender.deferred.add({ from, frame: new Uint8Array(frame), publisher, arrivedMs: nowMs })
+    } else this.#takeDecoded(from, sender, frame, decoded, nowMs)
+    return true
+  }
+
+  #lacksSpace({ publication, target }: ForwardedPublish, nowMs: number): boolean {
+    const { room, local } = this.#components
+    if (!room.isCritical || (publication.expiresAtMs ?? Infinity) <= nowMs) return false
+    return local.addsToBacklog(publication, target)
+  }
+
+  #takeDeferred({ from, frame, publisher, arrivedMs }: DeferredForward): boolean {
+    const nowMs = this.#components.timeline.now()
+    const decoded = decodePublish(frame, arrivedMs, publisher)!
+    if (this.#lacksSpace(decoded, nowMs)) return false
+    this.#takeDecoded(from, this.#senders.get(from.nodeId)!, frame, decoded, nowMs)
+    return true
+  }
+
+  #takeDecoded(
+    from: PeerAddress,
+    sender: Source,
+    frame: Uint8Array,
+    decoded: ForwardedPublish,
+    nowMs: number,
+  ): void {
+    const { nodeId } = from
+    const { journal } = this.#components
     const { incoming } = sender
     const { sequence, publication } = decoded
     if (sequence > 0 && !incoming.isNew(sequence)) {
       this.stats.duplicates++
-      return true
+      return
     }
     this.stats.received++
     const isExpired = publication.expiresAtMs !== undefined && publication.expiresAtMs <= nowMs
@@ -146,14 +189,13 @@ export class ForwardReceiver {
       : isExpired
         ? 0
         : this.#deliver(from, decoded)
-    if (sequence === 0) return true
+    if (sequence === 0) return
     if (this.backPressure?.isDue === true && this.#supportsHold.has(nodeId))
       this.backPressure.hold(new RemotePublisher(this.#components.transport, nodeId, sequence))
     if (storeSequence === undefined) this.#refuse(sender, sequence)
     incoming.delivered(sequence, storeSequence ?? 0, journal.committed)
     this.#unanswered.set(nodeId, sender)
     if (storeSequence === undefined || incoming.accepted === sequence) this.#scheduleAccept()
-    return true
   }
 
   /** Delivers a PACKETS frame. Returns false at the first malformed packet, or if `greet` was never called for the peer. */

@@ -19,7 +19,6 @@ import type {
   Forwarder,
   SharedTarget,
 } from '../../core/ports/routing.ts'
-import type { Capacity } from '../../core/ports/capacity.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { PlainPacket, Publication } from '../../core/publication.ts'
 import { isForQueue } from '../local-router.ts'
@@ -35,7 +34,7 @@ import {
   stampPublish,
 } from '../wire/forward-codec.ts'
 import type { ForwardPeer } from './forward-peer.ts'
-import { ForwardPeers } from './forward-peers.ts'
+import { ForwardPeers, type ForwardMember } from './forward-peers.ts'
 import { newForwarderStats } from './forwarder-stats.ts'
 import { FlushRounds } from './flush-rounds.ts'
 import { ForwardReceiver, type ReceiverComponents } from './forward-receiver.ts'
@@ -55,7 +54,6 @@ export interface ForwarderComponents extends ReceiverComponents {
   readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted'>
   readonly outboxJournal: OutboxJournal
   readonly logger: Logger
-  readonly room: Capacity
 }
 
 export type ForwarderOptions = OutboxLimits
@@ -171,7 +169,7 @@ export class PeerForwarder implements Forwarder {
   }
 
   /** Replaces the members (see `ForwardPeers.setMembers`) and sends RESUME to each linked one that has not had it on its current link. */
-  setMembers(members: readonly PeerAddress[]): void {
+  setMembers(members: readonly ForwardMember[]): void {
     this.peers.setMembers(members)
     for (const { nodeId } of members) this.#greet(nodeId)
     this.#flushes.changed()
@@ -190,6 +188,7 @@ export class PeerForwarder implements Forwarder {
   stop(): void {
     this.#isStopped = true
     this.peers.stop()
+    this.#receiver.stop()
     this.#flushes.stop()
   }
 
@@ -205,6 +204,11 @@ export class PeerForwarder implements Forwarder {
     attempt: number,
   ): void {
     this.#forwardTo(nodeId, publication, target, acceptance, attempt)
+  }
+
+  isSpooling(nodeId: NodeId): boolean {
+    const peer = this.#byId.get(nodeId)
+    return peer !== undefined && peer.presence !== 'forgotten' && peer.queue.isDurable
   }
 
   hasQueues(nodeId: NodeId): boolean {
@@ -315,7 +319,7 @@ export class PeerForwarder implements Forwarder {
   #sendWaiting(peer: ForwardPeer): void {
     if (this.#isStopped) return
     if (peer.presence === 'forgotten') this.peers.empty(peer)
-    else if (peer.isResumed) this.#send(peer)
+    else if (peer.isResumed && !peer.wouldDrop) this.#send(peer)
   }
 
   #send(peer: ForwardPeer): void {

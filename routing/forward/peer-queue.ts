@@ -12,7 +12,6 @@ import { errorMessage } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import type { Capacity } from '../../core/ports/capacity.ts'
 import type { OutboxRecord } from '../../core/ports/storage/outbox-journal.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
 import type { MessageId } from '../../core/publication.ts'
@@ -37,7 +36,6 @@ export interface PeerQueueComponents {
   readonly clock: Clock
   readonly timeline: Pick<Timeline, 'now'>
   readonly logger: Logger
-  readonly room: Capacity
   readonly limits: OutboxLimits
   readonly stats: Pick<ForwarderStats, 'stored' | 'outboxDropped' | 'outboxExpired'>
   /** Time from queueing to acceptance, for publications that did not use an outbox. */
@@ -116,7 +114,7 @@ export class PeerQueue {
   }
 
   /**
-   * Queues a publication, or drops it if the peer is offline and there is no space. `attempt` counts earlier dispatches; `publisher` is the
+   * Queues a publication, or drops it if the peer is offline and its outbox is full. `attempt` counts earlier dispatches; `publisher` is the
    * client whose message order must be kept.
    */
   add(
@@ -128,11 +126,7 @@ export class PeerQueue {
   ): void {
     if (!this.#isDurable) {
       this.#outgoing.add(frame, expiresAtMs, acceptance, this.#components.clock.now(), attempt, publisher)
-    } else if (
-      this.#held.length === 0 &&
-      this.#outgoing.firstUnstored === undefined &&
-      this.#canStore(frame)
-    ) {
+    } else if (this.#held.length === 0 && this.#outgoing.firstUnstored === undefined && this.#fits(frame)) {
       this.#store({ frame, expiresAtMs, acceptance, publisher })
     } else if (this.#isOffline) {
       this.#components.stats.outboxDropped++
@@ -343,11 +337,6 @@ export class PeerQueue {
   #hasRoom(): boolean {
     const { count, byteCount } = this.#outgoing
     return count < limits.outboxWindowMessagesMax && byteCount < limits.outboxWindowBytesMax
-  }
-
-  /** True if the outbox can take a newly added frame. For an offline peer, this node must also not be short of memory or disk. */
-  #canStore(frame: Uint8Array): boolean {
-    return this.#fits(frame) && !(this.#isOffline && this.#components.room.isFull)
   }
 
   #fits(frame: Uint8Array): boolean {

@@ -25,6 +25,7 @@ import { LateTails } from './late-tails.ts'
 import { MeshNetwork } from './mesh-network.ts'
 import { type LatencyProfile, NetworkConditions } from './network-conditions.ts'
 import type { RetainedSettings } from './node-options.ts'
+import { SimCapacity } from './sim-capacity.ts'
 import type { StoreAvailability, StoreClientContext } from './store-client.ts'
 import { Trace } from './trace.ts'
 
@@ -106,6 +107,7 @@ export abstract class Environment {
   readonly presenceEvents: boolean
   readonly retained: RetainedSettings
   readonly verificationStep: number | undefined
+  readonly #capacities = new Map<NodeId, SimCapacity>()
   readonly #seed: number
   readonly #processes: Random
   protected readonly wallOffsets = new Map<NodeId, number>()
@@ -170,6 +172,13 @@ export abstract class Environment {
   /** Returns a random generator for a new process. */
   processRandom(): SeededRandom {
     return new SeededRandom(this.#processes.uint32())
+  }
+
+  /** Returns the free space of the node's machine, which outlasts its processes. */
+  capacityOf(nodeId: NodeId): SimCapacity {
+    const capacity = this.#capacities.get(nodeId) ?? new SimCapacity()
+    this.#capacities.set(nodeId, capacity)
+    return capacity
   }
 
   /** Returns the offset of the node's wall clock, in ms. */

@@ -5,7 +5,6 @@ import { StoreGuard } from '../../coordination/store/store-guard.ts'
 import { StoreSize } from '../../coordination/store/store-size.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import { unlimitedCapacity } from '../../core/ports/capacity.ts'
 import type { Store } from '../../core/ports/storage/store.ts'
 import type {
   HostedReplica,
@@ -100,7 +99,7 @@ export class SimBroker {
         },
         ...journals,
         ...(copy && { timelineMemory: continuedTimeline(journals.timelineMemory, copy, clock) }),
-        room: unlimitedCapacity,
+        room: world.capacityOf(transport.nodeId),
         access: {},
         ...(world.users && simulatedUsers(random, world.users.acls)),
         requests: world.requests.member(transport),

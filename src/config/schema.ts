@@ -345,7 +345,7 @@ export const configSchema = z.strictObject({
       freeBytesMin: integer(0, 2 ** 50)
         .default(268_435_456)
         .describe(
-          'minimum free disk space; below it, the node refuses new retained messages and persistent sessions, and drops messages for offline clients; 0 disables the check',
+          'minimum free disk space; below it, the node refuses new retained messages, persistent sessions, and messages for offline clients and queues; 0 disables the check',
         ),
     })
     .prefault({}),

@@ -97,17 +97,14 @@ export class MqttBroker {
       stats,
       options,
     })
-    const { router, journal, queues } = ports
     const { slow, retained } = this
     const ingress = (this.ingress = new PublishIngress({
+      ...shared,
       access: this.#access,
       options,
       stats,
-      router,
-      journal,
       slow,
       retained,
-      queues,
     }))
     this.publications = new OwnPublications({
       ...shared,

@@ -41,6 +41,8 @@ export interface MqttStats {
   publishesOverLimit: number
   /** Messages to a durable queue's topic that were refused because the queue was full or did not exist. */
   publishesUnqueued: number
+  /** Messages refused because the node was low on disk or memory. */
+  publishesNoSpace: number
   /** PUBLISH packets to reserved `$SYS` topics or denied by the ACL, and wills that it denies at CONNECT or when they are due. */
   publishesDenied: number
   /** Queued messages dropped because the ACL no longer lets their client read them. */
@@ -80,6 +82,7 @@ export function newMqttStats(): MqttStats {
     publishersSlowed: 0,
     publishesOverLimit: 0,
     publishesUnqueued: 0,
+    publishesNoSpace: 0,
     publishesDenied: 0,
     droppedDenied: 0,
     queued: { messages: 0, bytes: 0 },

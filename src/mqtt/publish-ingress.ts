@@ -19,7 +19,7 @@ import type { MqttServices } from './mqtt-services.ts'
 import { sources, type PublishOrigin, type PublishSource } from './publish-origin.ts'
 import { refusals, type Refusal } from './publish-refusals.ts'
 import { reason } from './reason-codes.ts'
-import type { RetainedMessages } from './retained/retained-messages.ts'
+import { SpaceAdmission, type AdmissionServices } from './space-admission.ts'
 import { packetType } from './wire/packet-types.ts'
 import { property, walkProperties } from './wire/properties.ts'
 import { PublishEncoder } from './wire/publish-encoder.ts'
@@ -29,11 +29,8 @@ export interface QueueTopics {
   intercept(origin: PublishOrigin, message: Publication): Refusal | 'handled' | undefined
 }
 
-interface IngressServices extends Pick<
-  MqttServices,
-  'access' | 'options' | 'stats' | 'router' | 'journal' | 'slow'
-> {
-  readonly retained: RetainedMessages
+interface IngressServices
+  extends AdmissionServices, Pick<MqttServices, 'access' | 'options' | 'journal' | 'slow'> {
   readonly queues?: QueueTopics | undefined
 }
 
@@ -46,10 +43,12 @@ export class PublishIngress {
   rules: CompiledRules | undefined
   hook: PublishHook | undefined
   readonly #services: IngressServices
+  readonly #space: SpaceAdmission
   readonly #encoder = new PublishEncoder()
 
   constructor(services: IngressServices) {
     this.#services = services
+    this.#space = new SpaceAdmission(services)
   }
 
   /** Checks a message that did not arrive as a packet for the faults that decoding would find, then calls `admit`. */
@@ -119,6 +118,7 @@ export class PublishIngress {
     { message, copies }: RuleOutput,
     slot: AcknowledgementSlot | undefined,
   ): Refusal | undefined {
+    if (slot !== undefined && copies.some(copy => this.#space.refuses(origin, copy))) return refusals.noSpace
     const refusal = message && this.#publishFinal(origin, message, slot)
     if (refusal !== undefined || (slot?.reasonCode ?? 0) !== 0) return refusal
     this.#publishCopies(origin, copies, slot)
@@ -155,6 +155,7 @@ export class PublishIngress {
     message: Publication,
     slot: AcknowledgementSlot | undefined,
   ): Refusal | undefined {
+    if (slot !== undefined && this.#space.refuses(origin, message)) return refusals.noSpace
     if (message.retain || message.topic.charCodeAt(0) === DOLLAR) {
       const outcome = this.#screen(origin, message, slot)
       if (outcome !== undefined) return outcome === 'handled' ? undefined : outcome
@@ -172,6 +173,7 @@ export class PublishIngress {
     isResync: boolean,
     slot: AcknowledgementSlot,
   ): Refusal | undefined {
+    if (this.#space.refuses(origin, message)) return refusals.noSpace
     const outcome = this.#screen(origin, message, slot)
     if (outcome !== undefined) return outcome === 'handled' ? undefined : outcome
     const { retained, journal } = this.#services
@@ -207,7 +209,10 @@ export class PublishIngress {
 
   #route(origin: PublishOrigin, message: Publication, slot: AcknowledgementSlot | undefined): void {
     const { router, slow } = this.#services
-    router.publish(message, message.qos === 0 ? undefined : (slot ?? unobserved))
+    // A rule can derive a QoS 1 message from an unacknowledged one. Without space, only connected subscribers receive it.
+    if (slot === undefined && this.#space.refuses(origin, message))
+      router.publish({ ...message, qos: 0 }, undefined)
+    else router.publish(message, message.qos === 0 ? undefined : (slot ?? unobserved))
     if (slot !== undefined && slow.isDue) slow.hold(slot, origin.session)
   }
 

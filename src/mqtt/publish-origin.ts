@@ -19,17 +19,19 @@ export interface PublishSource {
   readonly retainRefusal: 'never' | 'capacity' | 'update' | 'always'
   /** When a full or unknown queue may refuse a message. Otherwise a full queue drops its oldest one. */
   readonly queueRefusal: 'never' | 'unretained' | 'always'
+  /** True if no publisher could retry a message, so it is stored even while the node is low on disk or memory. */
+  readonly usesReserve?: true
   /** True if a message does not pass the operator's rules and hook. */
   readonly skipsPipeline?: true
 }
 
 /**
- * MQTT 3 clients and wills cannot be told of a refusal. Links and bridges retry after one, so refusing them at a configured limit would
- * block all their messages until an operator raises it.
+ * Wills cannot be refused, and an MQTT 3 client only by disconnecting it. Such clients, links and bridges retry, so refusing them at a
+ * configured limit would block all their messages until an operator raises it.
  */
 export const sources = {
   client: { kind: 'client', message: 'new', retainRefusal: 'update', queueRefusal: 'unretained' },
-  mqtt3Client: { kind: 'client', message: 'new', retainRefusal: 'never', queueRefusal: 'never' },
+  mqtt3Client: { kind: 'client', message: 'new', retainRefusal: 'capacity', queueRefusal: 'never' },
   link: {
     kind: 'link',
     skipsPipeline: true,
@@ -51,7 +53,7 @@ export const sources = {
     retainRefusal: 'always',
     queueRefusal: 'always',
   },
-  will: { kind: 'will', message: 'stored', retainRefusal: 'never', queueRefusal: 'never' },
+  will: { kind: 'will', usesReserve: true, message: 'stored', retainRefusal: 'never', queueRefusal: 'never' },
   /** A queue's message that returns to its original topic. */
   republish: {
     kind: 'queue',
@@ -71,6 +73,7 @@ export const sources = {
   /** Presence events, resize markers and the interest of cluster links. */
   broker: {
     kind: 'broker',
+    usesReserve: true,
     skipsPipeline: true,
     message: 'internal',
     retainRefusal: 'never',

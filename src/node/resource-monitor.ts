@@ -19,6 +19,7 @@ export const QUERIES_PER_CHECK = 64
 /** The heap is full at this fraction of its limit, after subtracting `HEAP_RESERVE_BYTES` for the young generation and the collector. */
 const HEAP_FULL = 0.85
 const HEAP_RECOVERED = 0.75
+const HEAP_CRITICAL = 0.9
 const HEAP_EXHAUSTED = 0.95
 /** At or above this fraction of the heap, `canLoadReplica` forces a garbage collection to measure the live size. */
 const HEAP_PROMOTION_CHECK = 0.8
@@ -27,6 +28,10 @@ const HEAP_COLLECTIBLE = 0.02
 const HEAP_RESERVE_BYTES = 32 * 1024 * 1024
 /** The disk stops counting as full when this multiple of `freeBytesMin` is free. */
 const DISK_RECOVERED = 1.25
+/** A shortage is critical below this fraction of the space that was free when it began. The rest is for draining and compaction. */
+const DISK_CRITICAL = 0.75
+/** A shortage is always critical below this much free space, or half of `freeBytesMin` if that is less. */
+const DISK_CRITICAL_BYTES = 32 * 1024 * 1024
 /** The disk is not checked again before it could be full at this write rate, for up to `DISK_PAUSE_MS_MAX`. */
 const DISK_BYTES_PER_MS = 4 * 1024 * 1024
 const DISK_PAUSE_MS_MAX = 2000
@@ -44,12 +49,15 @@ export class ResourceMonitor implements Capacity {
   #timer: Timer | undefined
   #queries = 0
   #isHeapFull = false
+  #isHeapCritical = false
   #isExhausted = false
   /** Fraction of the heap in use after the last collection that `#checkHeap` forced; 0 while the heap is not exhausted. */
   #collectedShare = 0
   /** A promoted replica did not fit. The data it loaded is garbage and must not make the heap count as full. */
   #hasReplicaGarbage = false
   #isDiskFull = false
+  /** The free space below which the current disk shortage is critical. */
+  #criticalBytes = 0
   #diskCheckAtMs = 0
   #freeBytes: number | undefined
 
@@ -76,6 +84,14 @@ export class ResourceMonitor implements Capacity {
   get isFull(): boolean {
     if (++this.#queries >= QUERIES_PER_CHECK) this.#checkHeap()
     return this.#isHeapFull || this.#isDiskFull
+  }
+
+  get isCritical(): boolean {
+    return this.#isHeapCritical || (this.#isDiskFull && (this.#freeBytes ?? 0) < this.#criticalBytes)
+  }
+
+  noteStored(): void {
+    if (++this.#queries >= QUERIES_PER_CHECK) this.#checkHeap()
   }
 
   get isExhausted(): boolean {
@@ -135,6 +151,7 @@ export class ResourceMonitor implements Capacity {
       this.#components.resources.collectGarbage()
       share = this.#collectedShare = this.#heapShare()
     }
+    this.#isHeapCritical = share >= HEAP_CRITICAL
     this.#isExhausted = share >= HEAP_EXHAUSTED
     if (!this.#isExhausted) this.#collectedShare = 0
     const isFull = share >= (this.#isHeapFull ? HEAP_RECOVERED : HEAP_FULL)
@@ -157,6 +174,8 @@ export class ResourceMonitor implements Capacity {
     const isFull = this.#freeBytes < this.#freeBytesMin * (this.#isDiskFull ? DISK_RECOVERED : 1)
     if (isFull === this.#isDiskFull) return
     this.#isDiskFull = isFull
+    const floorBytes = Math.min(DISK_CRITICAL_BYTES, this.#freeBytesMin / 2)
+    this.#criticalBytes = Math.max(floorBytes, this.#freeBytes * DISK_CRITICAL)
     this.#logChange()
   }
 
@@ -169,7 +188,7 @@ export class ResourceMonitor implements Capacity {
       })
     else
       logger.warn(
-        'not storing new data: retained messages, persistent sessions and messages for offline clients are refused or dropped',
+        'not storing new data: retained messages, persistent sessions and messages for offline clients and queues are refused, or wait on other nodes',
         { event: 'storage.full', shortage },
       )
   }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { IPublishPacket } from 'mqtt-packet'
 import type { MemoryClient } from './support/memory-stream.ts'
+import type { CompiledRules } from '../../core/ports/rules.ts'
 import { wholeOf } from '../../core/retained-entry.ts'
 import { publication } from '../routing/support/forwarding-node.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
@@ -32,6 +33,15 @@ describe('a node that is out of space', () => {
     publish(topic, payload, { retain: true, ...more })
   const retained = (): string[] =>
     harness.broker.retained.match('#').map(message => `${message.topic}=${String(wholeOf(message)?.payload)}`)
+  const payloadsOf = (client: MemoryClient): string[] =>
+    client.of('publish').map(({ payload }) => String(payload))
+  const backlog = async (): Promise<string[]> => payloadsOf(await harness.connect('away', durable))
+
+  async function subscribeOffline(filter: string): Promise<void> {
+    const away = await harness.connect('away', durable)
+    await harness.subscribe(away, filter)
+    away.vanish()
+  }
 
   it('refuses a new retained message with 0x97 at QoS 1 and 2, and does not deliver it', async () => {
     const subscriber = await harness.connect('subscriber')
@@ -45,17 +55,41 @@ describe('a node that is out of space', () => {
     assert.deepEqual(subscriber.of('publish'), [])
   })
 
-  it('delivers a new retained message from an MQTT 3.1.1 client, but does not retain it and counts it as refused', async () => {
-    const subscriber = await harness.connect('subscriber')
-    await harness.subscribe(subscriber, '#')
+  it('disconnects an MQTT 3.1.1 client without acknowledging its new retained message', async () => {
     publisher = await harness.connect('older', {}, 4)
     harness.room.isFull = true
     await retain('a', '1')
-    assert.equal(publisher.of('puback').length, 1)
-    assert.equal(subscriber.of('publish').length, 1)
-    assert.deepEqual(retained(), [])
-    assert.equal(harness.broker.stats.retainedRefused, 1)
+    assert.deepEqual([publisher.of('puback'), publisher.isClosed, retained()], [[], true, []])
   })
+
+  for (const qos of [1, 2] as const)
+    it(`acknowledges only the earlier messages of an MQTT 3.1.1 client at QoS ${qos}, and accepts the rest when they are resent`, async () => {
+      await subscribeOffline('a')
+      const here = await harness.connect('here')
+      await harness.subscribe(here, '#')
+      const send = async (topics: Record<number, string>): Promise<unknown[]> => {
+        for (const [id, topic] of Object.entries(topics))
+          publisher.send({
+            cmd: 'publish',
+            topic,
+            payload: id,
+            messageId: Number(id),
+            qos,
+            dup: false,
+            retain: false,
+          })
+        await harness.settle()
+        return publisher.of(qos === 1 ? 'puback' : 'pubrec').map(packet => packet.messageId)
+      }
+      publisher = await harness.connect('older', { clean: false }, 4)
+      harness.room.isFull = true
+      assert.deepEqual(await send({ 1: 'b', 2: 'a', 3: 'b' }), [1])
+      assert.deepEqual([publisher.isClosed, payloadsOf(here)], [true, ['1']])
+      harness.room.isFull = false
+      publisher = await harness.connect('older', { clean: false }, 4)
+      assert.deepEqual(await send({ 2: 'a', 3: 'b' }), [2, 3])
+      assert.deepEqual(await backlog(), ['2'])
+    })
 
   it('still replaces and deletes retained messages, unless the replacement is much larger', async () => {
     await retain('a', '1')
@@ -95,28 +129,52 @@ describe('a node that is out of space', () => {
     assert.equal((await harness.connect('known', durable)).of('connack')[0]?.sessionPresent, true)
   })
 
-  it('drops messages for offline clients and still serves connected ones', async () => {
-    const away = await harness.connect('away', durable)
-    await harness.subscribe(away, '#')
+  it('refuses messages for offline clients with 0x97, and still serves connected ones', async () => {
+    await subscribeOffline('a')
     await publish('a', 'before')
-    away.vanish()
     const here = await harness.connect('here', durable)
     await harness.subscribe(here, '#')
     Object.assign(harness.room, { isFull: true, shortage: 'the disk is full' })
-    await publish('a', 'meanwhile')
-    assert.equal(harness.broker.stats.droppedQueueFull, 1)
-    assert.match(
-      harness.warnings.at(-1)?.message ?? '',
-      /until this node has free disk and memory: the disk is full/,
+    await publish('a', 'refused')
+    await publish('b', 'live')
+    await publish('a', 'at most once', { qos: 0 })
+    assert.deepEqual(
+      publisher.of('puback').map(({ reasonCode = 0 }) => reasonCode),
+      [0, 0x97, 0],
     )
-    assert.equal(here.of('publish').length, 1)
+    assert.equal(harness.broker.stats.publishesNoSpace, 1)
+    assert.match(harness.warnings.at(-1)?.message ?? '', /refusing messages .*: the disk is full/)
+    assert.deepEqual(payloadsOf(here), ['live', 'at most once'])
     harness.room.isFull = false
     await publish('a', 'after')
-    const back = await harness.connect('away', durable)
-    assert.deepEqual(
-      back.of('publish').map(({ payload }) => String(payload)),
-      ['before', 'after'],
-    )
+    assert.deepEqual(await backlog(), ['before', 'after'])
+  })
+
+  it('refuses a message whose copy from a rule needs space, and does not store the copy of a QoS 0 message', async () => {
+    await subscribeOffline('copy')
+    const here = await harness.connect('here')
+    await harness.subscribe(here, '#')
+    const run: CompiledRules['run'] = (_, message) => ({
+      message,
+      copies: [{ ...publication('copied', 1), topic: 'copy' }],
+    })
+    harness.broker.ingress.rules = { run } as CompiledRules
+    harness.room.isFull = true
+    await publish('a', 'refused')
+    assert.equal(publisher.of('puback')[0]?.reasonCode, 0x97)
+    await publish('a', 'live', { qos: 0 })
+    assert.deepEqual([payloadsOf(here), await backlog()], [['live', 'copied'], []])
+  })
+
+  it('stores wills and deletions of retained messages for offline clients', async () => {
+    await subscribeOffline('a')
+    const will = { topic: 'a', payload: Buffer.from('will'), qos: 1, retain: false } as const
+    const dying = await harness.connect('dying', { will })
+    harness.room.isFull = true
+    await retain('a', '')
+    dying.vanish()
+    await harness.settle()
+    assert.deepEqual(await backlog(), ['', 'will'])
   })
 
   it('reports no space in the session of an offline client, so that shared subscriptions prefer other members', async () => {
@@ -131,7 +189,7 @@ describe('a node that is out of space', () => {
     assert.deepEqual(hasRoom(), [false, true])
   })
 
-  it('drops the oldest queued message to store a new one if queues.sessionDrop is "oldest"', async () => {
+  it('keeps the oldest queued message even if queues.sessionDrop is "oldest"', async () => {
     harness = new MqttHarness({ queueDrop: 'oldest' })
     publisher = await harness.connect('publisher')
     const away = await harness.connect('away', durable)
@@ -143,7 +201,7 @@ describe('a node that is out of space', () => {
     const back = await harness.connect('away', durable)
     assert.deepEqual(
       back.of('publish').map(({ payload }) => String(payload)),
-      ['2', '3', '4'],
+      ['1', '2', '3'],
     )
   })
 })

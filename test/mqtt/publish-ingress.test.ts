@@ -169,7 +169,11 @@ describe('PublishIngress', function () {
       { topic: 'limited/old', retain: true },
       [...unanswered, ...retrying, ...queues],
     ],
-    ['a retained message on a full node', { topic: 'short', retain: true }, [...unanswered, ...queues]],
+    [
+      'a retained message on a full node',
+      { topic: 'short', retain: true },
+      ['will', 'failedNodeWill', ...queues],
+    ],
   ]
 
   for (const [title, fields, expected] of checks)

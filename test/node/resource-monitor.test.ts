@@ -79,6 +79,25 @@ describe('ResourceMonitor', () => {
     assert.equal(room.isFull, false)
   })
 
+  it('is critical at 90 % heap usage, or once a quarter of the disk space left at the start of the shortage is used', async () => {
+    const states: boolean[] = []
+    for (const step of [
+      [860, 1000],
+      [910, 1000],
+      [100, 80],
+      [100, 61],
+      [100, 59],
+      [100, 70],
+      [100, 200],
+      [100, 3],
+    ] as const) {
+      ;[heapMib, freeMib] = step
+      await clock.advance(250)
+      states.push(room.isCritical)
+    }
+    assert.deepEqual(states, [false, true, false, false, true, false, false, true])
+  })
+
   it('keeps its state when free disk space cannot be read', async () => {
     freeMib = 10
     await clock.advance(250)

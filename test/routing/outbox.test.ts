@@ -291,21 +291,15 @@ describe('the outbox of a peer', () => {
     assert.equal(a.kept, 0)
   })
 
-  it('drops and counts messages for an offline peer while this node is out of space', async () => {
+  it('spools messages for a member of release 0.3.0 while it reports a shortage, because it would drop them', async () => {
     await meet()
-    a.know()
-    publish(a, ['1'])
-    a.room.isFull = true
-    const acceptance = new CountedAcceptance()
-    publish(a, ['2'], acceptance)
-    assert.equal(acceptance.outstanding, 0)
-    a.room.isFull = false
-    publish(a, ['3'])
-    assert.equal(a.forwarder.stats.outboxDropped, 1)
-    await clock.advance(10)
-    a.know(b)
+    a.forwarder.setMembers([{ ...b.address, health: 'the disk is full' }])
+    publish(a, ['1', '2'])
+    await clock.advance(10_000)
+    assert.deepEqual([b.received, a.kept], [[], 2])
+    a.forwarder.setMembers([b.address])
     await clock.advance(1000)
-    assert.deepEqual(b.received, ['1', '3'])
+    assert.deepEqual([b.received, a.kept], [['1', '2'], 0])
   })
 
   it('does not send messages that expired while stored', async () => {

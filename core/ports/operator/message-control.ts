@@ -16,7 +16,7 @@ export interface OperatorMessage {
  *
  * With the other outcomes nothing was published. `not-serving`: the node is not serving or is suspended. `too-large`: above the size limit
  * for clients. `not-retained`: retained messages are disabled. `no-room`: no space for another retained message. `topicFault`: why the
- * topic is invalid or reserved. `refusal`: why a rule or hook refused the message.
+ * topic is invalid or reserved. `refusal`: why a rule or hook refused the message. `no-space`: the node is low on disk or memory.
  */
 export type PublishOutcome =
   | 'accepted'
@@ -25,6 +25,7 @@ export type PublishOutcome =
   | 'too-large'
   | 'not-retained'
   | 'no-room'
+  | 'no-space'
   | 'no-queue'
   | { readonly topicFault: string }
   | { readonly refusal: string }

@@ -41,6 +41,10 @@ const REFUSALS: Readonly<
     'NO_ROOM',
     'no space for another retained message; check retained.messagesMax, retained.bytesMax and free disk space',
   ],
+  'no-space': [
+    'NO_ROOM',
+    'the node is low on disk space or memory and cannot store the message: see grapevine status',
+  ],
   'no-queue': ['NOT_QUEUED', 'the durable queue is full, or not declared: see grapevine queues'],
 }
 

@@ -8,7 +8,7 @@ import { printable } from '../../../core/logging/printable.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { DriverContext, ImportCounters } from '../../../core/ports/connectors.ts'
 import { queuedBytes, type Publication } from '../../../core/publication.ts'
-import type { LocalPublisher, Refusal } from '../../../core/ports/local-publisher.ts'
+import type { LocalPublisher } from '../../../core/ports/local-publisher.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import { brokerMessage } from '../own-publications.ts'
 import { reason } from '../reason-codes.ts'
@@ -98,7 +98,7 @@ export class BridgeImporter {
     this.#addWaiting(byteCount)
     if (message.retain) this.#waitingValues.set(localTopic, message)
     const previous = this.#last
-    const settled = this.#publish(local).then(
+    const settled = this.#local.publish(local).then(
       async refusal => {
         this.#addWaiting(-byteCount)
         if (this.#waitingValues.get(localTopic) === message) this.#waitingValues.delete(localTopic)
@@ -129,14 +129,6 @@ export class BridgeImporter {
     if (this.#isEnded) return
     this.close()
     this.#owner.onLost(error)
-  }
-
-  async #publish(message: Publication): Promise<Refusal | undefined> {
-    const refusal = await this.#local.publish(message)
-    if (refusal !== refusals.retainedFull) return refusal
-    // A limit on retained messages is lasting, so waiting for space would block every other message.
-    this.#dropped.note(describe(message, 'it was delivered but not retained, for lack of space'))
-    return await this.#local.publish({ ...message, retain: false })
   }
 
   #localCopy(message: Publication, topic: string): Publication {

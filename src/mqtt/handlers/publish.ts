@@ -18,6 +18,8 @@ import type { PublishOrigin } from '../publish-origin.ts'
 import type { PublishThrottle } from '../connection/publish-throttle.ts'
 import type { LinkReceiver } from '../bridges/link-receiver.ts'
 
+const NO_RESPONSE = new Uint8Array()
+
 export interface PublishingConnection
   extends SessionConnection, Closable, ClientIdentity, Pick<PublishOrigin, 'source' | 'rights'> {
   readonly link: LinkReceiver | undefined
@@ -27,7 +29,7 @@ export interface PublishingConnection
   topicAliases: Map<number, string> | undefined
   readonly services: Pick<
     ConnectionServices,
-    'decoder' | 'ingress' | 'journal' | 'options' | 'ownership' | 'refused' | 'stats' | 'timeline'
+    'clock' | 'decoder' | 'ingress' | 'journal' | 'options' | 'ownership' | 'refused' | 'stats' | 'timeline'
   >
 }
 
@@ -303,7 +305,22 @@ function route(connection: PublishingConnection, publication: Publication, slot:
     link === undefined
       ? services.ingress.publish(connection, publication, slot)
       : link.publish(publication, slot)
-  if (refusal !== undefined) slot.fail(refusal.reasonCode)
+  if (refusal === undefined) return
+  slot.fail(refusal.reasonCode)
+  const lacksSpace = refusal === refusals.noSpace || refusal === refusals.retainedFull
+  if (lacksSpace && connection.version < 5) disconnectUnacknowledged(connection, slot)
+}
+
+/**
+ * Refuses a message in MQTT 3, which has no negative acknowledgement. The earlier messages are acknowledged first; otherwise the client
+ * would resend them, and subscribers would get duplicates, with every attempt.
+ */
+function disconnectUnacknowledged(connection: PublishingConnection, slot: AcknowledgementSlot): void {
+  const { reasonCode, detail } = refusals.noSpace
+  slot.bytes = NO_RESPONSE
+  slot.afterwards = () => connection.services.clock.defer(() => connection.disconnect(reasonCode, detail))
+  // This hold is never released, so that no later message overtakes the refused one.
+  connection.openSlot(0, 0, NO_RESPONSE).hold()
 }
 
 function publicationOf(

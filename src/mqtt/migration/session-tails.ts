@@ -73,6 +73,7 @@ export class SessionTails implements ArrivingTails {
     const mark = session && markOf(session.tails, from)
     if (session === undefined || mark === undefined) return 'gone'
     if (session.departure !== undefined) return 'later'
+    if (entries.length > 0 && this.#lacksSpace(session)) return 'later'
     const isRouted = session.arrival?.isRouted ?? true
     if (session.arrival !== undefined) waits.awaitRoutes(session, session.arrival)
     const kept = this.#follow(session, mark, entries)
@@ -92,6 +93,12 @@ export class SessionTails implements ArrivingTails {
   async adopt(clientId: ClientId, expiryIntervalSeconds: number, offeredBy: NodeId): Promise<boolean> {
     if (this.#services.room.isFull) return false
     return this.#components.establisher.claimUnattended(clientId, expiryIntervalSeconds, offeredBy)
+  }
+
+  /** True if a tail must stay on the previous owner. A durable queue takes one frame whenever its consumers have emptied it. */
+  #lacksSpace(session: Session): boolean {
+    if (!this.#services.room.isCritical) return false
+    return session.isClient ? !session.isConnected : session.queuedCount > 0
   }
 
   /** Merges a tail's messages into the session's queue. Returns `mark`, advanced to the next position expected from `mark.from`. */

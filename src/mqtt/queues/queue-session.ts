@@ -44,7 +44,7 @@ const POSITIONS = 1_000_000
 /**
  * The session that stores one partition of a durable queue; its client is a dispatcher. It keeps matching messages, including QoS 0. When
  * it is full it drops the oldest, unless it can refuse the new one (`hasRoomFor`). While the node's heap or disk is nearly full, the
- * session takes no new messages.
+ * session drops new QoS 0 messages; others are refused or deferred before they reach it.
  */
 export class QueueSession extends Session {
   /** Shared with `#declaration`, which is created before `this` exists. */
@@ -270,6 +270,12 @@ export class QueueSession extends Session {
     return !this.#queueServices.room.isFull && super.hasRoomFor(publication)
   }
 
+  override addsToBacklog(publication: Publication): boolean {
+    if (this.departure !== undefined || isResizeMarkerTopic(publication.topic)) return false
+    // A message has no id before it is routed, and may then belong to any partition.
+    return publication.id === undefined || this.#isForThisPartition(publication)
+  }
+
   /** True for an old partition that a resize has removed and whose session has yet to be ended. */
   get #isReplaced(): boolean {
     if (this.declaredAs === undefined || this.#declaration() !== undefined) return false
@@ -388,7 +394,7 @@ export class QueueSession extends Session {
   ): void {
     const { timeline, room, stats } = this.#queueServices
     const { id } = publication
-    if (room.isFull) {
+    if (room.isFull && publication.qos === 0) {
       stats.droppedQueueFull++
       this.droppedCount++
       return

@@ -108,10 +108,15 @@ export abstract class SessionDelivery {
   }
 
   hasRoomFor(publication: Publication): boolean {
-    if (this.attachedClient === undefined && this.services.room.isFull) return false // see `#makeRoom`
+    if (this.attachedClient === undefined && this.services.room.isFull) return false
     const { queueMessagesMax, queueBytesMax } = this.services.options
     const byteCount = this.existingQueue?.byteCount ?? 0
     return this.queuedCount < queueMessagesMax && byteCount + queuedBytes(publication) <= queueBytesMax
+  }
+
+  /** False while the session is migrating away, because its messages then pass to the new owner. */
+  addsToBacklog(_publication: Publication): boolean {
+    return this.attachedClient === undefined && this.departure === undefined
   }
 
   /** True if the queue is far enough below its limits for publishers under backpressure to resume. */
@@ -238,9 +243,9 @@ export abstract class SessionDelivery {
   #makeRoom(queue: DeliveryQueue, byteCount: number): boolean {
     const { slow, room, stats, options } = this.services
     const { queueMessagesMax, queueBytesMax, queueDrop } = options
-    // While the node is short of disk or memory, an offline client's queue counts as full. A connected client's has only its own limits.
-    let isNodeFull = this.client === undefined && room.isFull
-    while (isNodeFull || queue.size >= queueMessagesMax || queue.byteCount + byteCount > queueBytesMax) {
+    // A shortage of disk or memory is handled before routing (PROTOCOL 1.7). By now the message may have been acknowledged.
+    if (this.attachedClient === undefined) room.noteStored?.()
+    while (queue.size >= queueMessagesMax || queue.byteCount + byteCount > queueBytesMax) {
       const isWithinExcess =
         queue.size < queueMessagesMax + limits.sessionExcessMessagesMax &&
         queue.byteCount + byteCount <= queueBytesMax + limits.sessionExcessBytesMax
@@ -250,7 +255,6 @@ export abstract class SessionDelivery {
       // In-flight messages cannot be dropped.
       if (queueDrop === 'newest' || queue.waitingCount === 0) return false
       this.#forget(queue.dropNext())
-      isNodeFull = false
     }
     return true
   }

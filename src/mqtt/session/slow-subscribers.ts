@@ -11,7 +11,6 @@
 import type { ClientEvents } from '../../../core/ports/operator/client-events.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
-import type { Capacity } from '../../../core/ports/capacity.ts'
 import type { BackPressure, HeldPublisher } from '../../../core/ports/routing.ts'
 import { limits } from '../../../core/limits.ts'
 import { printable } from '../../../core/logging/printable.ts'
@@ -50,7 +49,6 @@ interface SlowSubscribersComponents {
   readonly clock: Clock
   readonly logger: Logger
   readonly events?: ClientEvents | undefined
-  readonly room: Pick<Capacity, 'isFull' | 'shortage'>
 }
 
 export class SlowSubscribers implements BackPressure {
@@ -128,13 +126,10 @@ export class SlowSubscribers implements BackPressure {
     const backlog = this.#backlogOf(subscriber)
     if (backlog.dropped++ > 0) return
     const { client, queuedCount: queued } = subscriber
-    const { events, room } = this.#components
-    const isNodeFull = client === undefined && room.isFull
-    const until = isNodeFull ? 'the node has free disk and memory' : 'the client catches up'
-    events?.record({
+    this.#components.events?.record({
       kind: 'dropping',
       clientId: subscriber.clientId,
-      detail: `${queued} messages are queued; messages are dropped until ${until}`,
+      detail: `${queued} messages are queued; messages are dropped until the client catches up`,
     })
     const clientId = named(subscriber.clientId)
     const nowMs = this.#components.clock.now()
@@ -147,11 +142,6 @@ export class SlowSubscribers implements BackPressure {
       return
     }
     const { logger } = this.#components
-    if (isNodeFull) {
-      const what = 'dropping messages for an offline client until this node has free disk and memory'
-      logger.warn(`${what}: ${room.shortage ?? ''}`, { event: 'session.no-space', clientId, queued })
-      return
-    }
     if (client === undefined) {
       logger.warn(
         'the session of an offline client is full: dropping messages until it catches up; reconnect the client, shorten its session expiry, or raise queues.sessionBytesMax',

@@ -107,6 +107,11 @@ export function nodeMetrics(
       () => stats.publishesUnqueued,
     ),
     counter(
+      'mqtt_publishes_no_space',
+      'QoS 1 and 2 messages refused because this node was low on disk space or memory.',
+      () => stats.publishesNoSpace,
+    ),
+    counter(
       'mqtt_publishes_denied',
       'PUBLISH packets and wills denied by the ACL.',
       () => stats.publishesDenied,

@@ -19,6 +19,7 @@ import type { RetainedMessages } from '../../mqtt/retained/retained-messages.ts'
 import { Listings } from './listings.ts'
 import { widenedForWalk } from './topic-sampler.ts'
 import { sources } from '../../mqtt/publish-origin.ts'
+import { isQueueFilter } from '../../../core/queue-names.ts'
 import { refusals, type Refusal } from '../../mqtt/publish-refusals.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
 import type { Page } from '../../../core/ports/operator/page.ts'
@@ -66,7 +67,7 @@ export class OperatorMessages implements MessageControl {
     const outcome = await Promise.race([
       publications
         .publishAndWait(message, { source: isDeletion ? sources.adminDeletion : sources.admin })
-        .then(outcomeOf),
+        .then(refusal => outcomeOf(refusal, topic)),
       late.promise,
     ])
     timer.cancel()
@@ -121,7 +122,7 @@ export class OperatorMessages implements MessageControl {
   }
 }
 
-function outcomeOf(refusal: Refusal | undefined): PublishOutcome {
+function outcomeOf(refusal: Refusal | undefined, topic: string): PublishOutcome {
   switch (refusal) {
     case undefined:
       return 'accepted'
@@ -129,6 +130,8 @@ function outcomeOf(refusal: Refusal | undefined): PublishOutcome {
       return 'not-retained'
     case refusals.retainedFull:
       return 'no-room'
+    case refusals.noSpace:
+      return isQueueFilter(topic) ? 'no-queue' : 'no-space'
     case refusals.queueFull:
     case refusals.queueUnknown:
       return 'no-queue'

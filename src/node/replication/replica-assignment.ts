@@ -78,10 +78,13 @@ export class ReplicaAssignment {
   choose({ self, candidates, turn, otherHost, isNeeded }: HostChoice): void {
     const takenMachine = otherHost && machineOf(otherHost)
     const usable = this.#failed.without(candidates.filter(member => machineOf(member) !== takenMachine))
+    // A replica would use up the reserve of a host that is low on space, and might not be promotable there.
+    const withSpace = usable.filter(({ health }) => health === undefined)
+    const preferred = withSpace.length > 0 ? withSpace : usable
     const next =
       otherHost === undefined
-        ? chooseReplicaHost(self, usable, turn)
-        : chooseHostBeside(self, otherHost, usable, turn)
+        ? chooseReplicaHost(self, preferred, turn)
+        : chooseHostBeside(self, otherHost, preferred, turn)
     const present = usable.find(({ nodeId }) => nodeId === this.#host?.nodeId)
     const nowMs = this.#clock.now()
     if (present !== undefined) this.#hostSeenMs = nowMs
@@ -89,7 +92,10 @@ export class ReplicaAssignment {
     const isWaitedFor = !isNeeded && nowMs - this.#hostSeenMs < HOST_OFFLINE_MS
     const mayStay = !this.#mustMove && (present !== undefined || isWaitedFor)
     const isUrgent =
-      next !== undefined && present !== undefined && isBetterHost(self, next, present, otherHost)
+      next !== undefined &&
+      present !== undefined &&
+      (!preferred.includes(present) ||
+        (next.health === undefined && isBetterHost(self, next, present, otherHost)))
     const isDue = isUrgent || nowMs - this.#hostPreferredMs >= REBALANCE_AFTER_MS
     if (this.#host !== undefined && mayStay && !isDue) return
     this.#host = next

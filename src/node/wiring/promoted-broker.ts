@@ -165,13 +165,17 @@ async function openBroker(
   return broker
 }
 
-/** Reports the heap as exhausted early, so that loading aborts before the heap is full: a full node drops messages for offline clients. */
+/** Reports the heap as exhausted early, so that loading aborts before the heap is full: a full node refuses messages for offline clients. */
 function withHeadroom(monitor: ResourceMonitor): Capacity {
   let queries = 0
   return {
     get isFull() {
       return monitor.isFull
     },
+    get isCritical() {
+      return monitor.isCritical
+    },
+    noteStored: () => monitor.noteStored(),
     get isExhausted() {
       return queries++ % QUERIES_PER_CHECK === 0 && !monitor.canLoadReplica()
     },

@@ -158,18 +158,18 @@ describe('retained values of a bridge in a simulated cluster', () => {
     assert.deepEqual([...new Set(here.received)], ['fleet/busy=a', 'fleet/busy=b'])
   })
 
-  it('do not stop the bridge when the disk of this node is nearly full', async () => {
+  it('wait on the remote broker while the disk of this node is nearly full', async () => {
     await start({ direction: 'in' })
     there.publish('fleet/a', 1, RETAIN)
     await regions.pass(1)
-    Object.assign(plant.brokers[0]?.mqtt.retained.limits ?? assert.fail('no node runs'), {
-      exceedsCapacity: () => true,
-    })
+    const { limits } = plant.brokers[0]?.mqtt.retained ?? assert.fail('no node runs')
+    limits.exceedsCapacity = () => true
     there.publish('fleet/b', 2, RETAIN)
-    there.publish('fleet/c', 3)
     await regions.pass(2)
-    assert.deepEqual(here.received.toSorted(), ['fleet/a=1', 'fleet/b=2', 'fleet/c=3'])
-    assert.deepEqual([plant.retained(), plant.statuses[0]?.failures], [[['fleet/a=1']], 0])
+    assert.deepEqual(here.received, ['fleet/a=1'])
+    limits.exceedsCapacity = () => false
+    await regions.pass(30)
+    assertRetained('fleet/a=1', 'fleet/b=2')
   })
 
   it('reach an empty second broker, and are not replaced by older ones on the return to the first', async () => {

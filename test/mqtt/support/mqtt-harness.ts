@@ -119,6 +119,10 @@ export class SteeredForwarder implements Forwarder {
     if (this.full.has(nodeId)) acceptance?.onFull?.()
   }
 
+  isSpooling(): boolean {
+    return false
+  }
+
   hasQueues(): boolean {
     return true
   }
