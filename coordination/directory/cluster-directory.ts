@@ -20,6 +20,8 @@ interface DirectoryContext extends Omit<CoordinationContext, 'nodeId'> {
   readonly epoch: Pick<ClusterEpoch, 'current' | 'isCurrent' | 'isSettling' | 'awaited'>
   /** The linked members whose release has no directory. An unreachable member does not block writes, so that revocation still works. */
   readonly outdated: ReadonlySet<NodeId>
+  /** Throws a `DirectoryRefusal` if a member could not apply the changes. */
+  readonly assertSupported?: (changes: readonly DirectoryChange[]) => void
 }
 
 /** How long a write may wait for earlier writes, and retry after conflicts with other members. */
@@ -74,6 +76,7 @@ export class ClusterDirectory implements Directory {
       const changes = plan()
       if (changes.length === 0) return this.cache.head
       this.cache.assertFits(changes)
+      this.#context.assertSupported?.(changes)
       const head = await this.#commit(changes, headRevision)
       if (head !== undefined) return head
     }

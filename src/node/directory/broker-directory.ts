@@ -9,6 +9,7 @@ import type { BrokerOptions, BrokerPorts, UserPorts } from '../broker-ports.ts'
 import { ClusterCensus } from '../tenants/cluster-census.ts'
 import type { PurgeContext } from '../tenants/tenant-purge.ts'
 import { DirectoryRequests } from './directory-requests.ts'
+import { assertRolesSupported } from './supported-roles.ts'
 
 type Parts = PurgeContext['broker']
 
@@ -32,7 +33,15 @@ export class BrokerDirectory {
       onPeerDown: ({ nodeId }) => outdated.delete(nodeId),
     })
     const context = { ...ports, store: ports.coordinationStore, keys: new CoordinationKeys(options.cluster) }
-    this.records = new ClusterDirectory({ ...context, epoch: coordinator.epoch, outdated }, users.cache)
+    this.records = new ClusterDirectory(
+      {
+        ...context,
+        epoch: coordinator.epoch,
+        outdated,
+        assertSupported: changes => assertRolesSupported(changes, coordinator.members),
+      },
+      users.cache,
+    )
     this.census = new ClusterCensus({ ...ports, broker, directory: this.records, tenants: users.tenants })
     this.requests = new DirectoryRequests(
       { ...ports, ...options },
