@@ -1,6 +1,6 @@
 import { execFile, spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { cp, mkdir, mkdtemp, open, rm, writeFile } from 'node:fs/promises'
+import { cp, mkdir, mkdtemp, open, rm, statfs, writeFile } from 'node:fs/promises'
 import { request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -35,6 +35,8 @@ interface Running extends LabNode {
 export interface LabOptions {
   /** Number of etcd members, on hosts `etcd`, `etcd1` and so on. Default: 1. With 0, the nodes are the voters of a managed etcd. */
   readonly etcdMembers?: number
+  /** `node.workers` of every node. */
+  readonly workers?: number
   /** Disk size in bytes for selected nodes, by node id. */
   readonly smallDisks?: Readonly<Record<string, number>>
   /** Path of the checkout that each node runs until `upgrade` is called for it. Default: this repository. */
@@ -81,7 +83,7 @@ export class ClusterLab {
   static async start(
     nodeCount: number,
     extra: Readonly<Record<string, object>> = {},
-    { etcdMembers = 1, smallDisks = {}, software = here }: LabOptions = {},
+    { etcdMembers = 1, smallDisks = {}, software = here, workers }: LabOptions = {},
   ): Promise<ClusterLab> {
     const nodeIds = Array.from({ length: nodeCount }, (_, index) => `n${index}`)
     const etcdHosts = Array.from({ length: etcdMembers }, (_, index) =>
@@ -94,7 +96,7 @@ export class ClusterLab {
       for (const [nodeId, bytes] of Object.entries(smallDisks)) await lab.#mountDisk(nodeId, bytes)
       for (const { host, proxy } of lab.#etcd) await lab.#openProxy(host, [proxy, String(ETCD_PORT)])
       await lab.startEtcd()
-      for (const nodeId of nodeIds) await lab.#prepare(nodeId, software, nodeIds)
+      for (const nodeId of nodeIds) await lab.#prepare(nodeId, software, nodeIds, workers)
       if (etcdMembers === 0) await lab.#initManagedEtcd()
       await Promise.all(nodeIds.map(nodeId => lab.startNode(nodeId)))
       return lab
@@ -238,13 +240,15 @@ export class ClusterLab {
     return leader.host
   }
 
-  /** Fills the disk of a node listed in `smallDisks`. Returns a function that frees the space. */
-  async fillDisk(nodeId: string): Promise<() => Promise<void>> {
+  /** Fills the disk of a node listed in `smallDisks`, except for `leftBytes`. Returns a function that frees all filled space. */
+  async fillDisk(nodeId: string, leftBytes = 0): Promise<() => Promise<void>> {
     const file = join(this.#directory, nodeId, 'filler')
-    const handle = await open(file, 'w')
+    const handle = await open(file, 'a')
     const block = Buffer.alloc(64 * 1024)
+    const { bavail, bsize } = await statfs(file)
     try {
-      for (;;) await handle.write(block)
+      if (leftBytes > 0) await handle.write(Buffer.alloc(bavail * bsize - leftBytes))
+      else for (;;) await handle.write(block)
     } catch {
       // The disk is full.
     }
@@ -294,14 +298,19 @@ export class ClusterLab {
     }
   }
 
-  async #prepare(nodeId: string, software: string, nodeIds: readonly string[]): Promise<void> {
+  async #prepare(
+    nodeId: string,
+    software: string,
+    nodeIds: readonly string[],
+    workers?: number,
+  ): Promise<void> {
     const mqtt = join(this.#directory, `${nodeId}.mqtt`)
     const admin = join(this.#directory, `${nodeId}.admin`)
     this.#nodes.set(nodeId, { nodeId, mqtt, admin, child: undefined, output: [], software })
     const { coordination, ...extra } = this.#extra
     const address = this.network.address(nodeId)
     const config = {
-      node: { id: nodeId, cluster: 'lab', dataDir: join(this.#directory, nodeId) },
+      node: { id: nodeId, cluster: 'lab', dataDir: join(this.#directory, nodeId), workers },
       mqtt: { host: '127.0.0.1', port: labPorts.mqtt },
       mesh: { host: address, port: labPorts.mesh },
       coordination: {
@@ -313,9 +322,9 @@ export class ClusterLab {
       auth: { anonymous: true },
       log: { level: 'info', format: 'json' },
       ...extra,
-      // Allow the node to use all of a small disk.
+      // By default, allow the node to use all of a small disk.
       ...(this.#smallDisks.includes(join(this.#directory, nodeId)) && {
-        storage: { ...extra['storage'], freeBytesMin: 0 },
+        storage: { freeBytesMin: 0, ...extra['storage'] },
       }),
     }
     await writeFile(this.#configFile(nodeId), stringify(config))
