@@ -1,7 +1,8 @@
+import { lowSpace } from './low-space.ts'
 import type { MachineFault } from './machine-fault.ts'
 
 /** The faults that `--machine-faults` adds, one file each. */
-export const machineFaults: readonly MachineFault[] = []
+export const machineFaults: readonly MachineFault[] = [lowSpace]
 
 export function machineFaultNamed(name: string): MachineFault {
   const fault = machineFaults.find(candidate => candidate.name === name)
