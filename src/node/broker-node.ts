@@ -305,7 +305,7 @@ export class BrokerNode implements NodeStatusSource {
       }),
       this.control.readiness(),
       ...this.configuredQueues.readiness(),
-      ...workersReadiness(this.#options, this.coordinator.members),
+      ...workersReadiness(this.#options, this.coordinator.members, this.#ports.awaitedWorkers?.()),
     ]
   }
 

@@ -38,6 +38,8 @@ export interface BrokerPorts {
   readonly random: Random
   readonly logger: Logger
   readonly room: Capacity
+  /** Returns the workers beyond `node.workers` that have data and have not started yet, so that their sessions cannot be resumed. */
+  readonly awaitedWorkers?: (() => readonly NodeId[]) | undefined
   readonly shedding?: LoadShedding | undefined
   readonly store: Store
   readonly journal: SessionJournal

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import type { ConfigOrigin } from '../config/config-reload.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { workerCount } from '../config/worker-count.ts'
+import type { NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { SiblingOptions } from '../mesh/sibling-sockets.ts'
@@ -37,19 +38,28 @@ export async function hasWorkers(config: NodeConfig): Promise<boolean> {
   return workerCount(config) > 1 || (await formerWorkers(config)).length > 0
 }
 
-/** Starts draining the given workers. The handle's `stop` interrupts their drains and stops them. */
+interface Retirement {
+  /** Resolves once each worker serves or has failed to start. */
+  readonly started: Promise<unknown>
+  /** Interrupts the drains and stops the workers. */
+  stop(): Promise<void>
+}
+
+/** Starts draining the given workers. `onServing` is called once a worker's sessions can be resumed. */
 export function retireWorkers(
   config: NodeConfig,
   indices: readonly number[],
   { clock, logger, coordinationSocket }: WorkersPorts,
   siblings: SiblingOptions,
   socketDir: string,
-): { stop(): Promise<void> } {
+  onServing: (worker: NodeId) => void,
+): Retirement {
   const children = new Set<ChildProcess>()
   const retiring = indices.map(index => {
     const own = workerConfig(retiringConfig(config), index, socketDir)
     const { id, dataDir } = own.node
     let isEmpty = false
+    const started = Promise.withResolvers<void>()
     const processes = startNodeProcesses({
       // With only its own id in `workers`, the retiring worker treats the others as another machine and drains to them.
       orders: [{ config: own, coordinationSocket, siblings, workers: [id] }],
@@ -57,7 +67,11 @@ export function retireWorkers(
       logger,
       drainTimeoutMs: DRAIN_TIMEOUT_MS,
       onListening: (_, child) => void children.add(child),
-      onReady: () => void processes.stop().then(end, end),
+      onReady: () => {
+        onServing(id)
+        started.resolve()
+        void processes.stop().then(end, end)
+      },
       onDrained: () => {
         isEmpty = true
       },
@@ -88,17 +102,19 @@ export function retireWorkers(
       })
     }
     processes.failed.catch((error: unknown) => {
+      started.resolve()
       logger.error('a former worker failed to start; its sessions remain in its data directory', {
         event: 'worker.retirement-failed',
         worker: id,
         error: String(error),
       })
     })
-    return processes
+    return { processes, started: started.promise }
   })
   return {
+    started: Promise.all(retiring.map(({ started }) => started)),
     stop: async () => {
-      const stopped = retiring.map(processes => processes.stop())
+      const stopped = retiring.map(({ processes }) => processes.stop())
       // Another SIGTERM abandons the drain until the next start. Keep sending it, because a worker ignores signals that arrive within
       // `SIGNAL_DEBOUNCE_MS` of the first.
       const timer = clock.repeat(SIGNAL_INTERVAL_MS, () => children.forEach(child => child.kill('SIGTERM')))

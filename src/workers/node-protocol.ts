@@ -12,6 +12,8 @@ export interface ToNodeProcess {
   readonly coordinationSocket?: string | undefined
   /** Set for a worker: the ids of all workers of its node, beginning with the node's id. A retiring worker gets only its own id. */
   readonly workers?: readonly NodeId[]
+  /** Set for a worker: the former workers that had data when the node started. `FormerWorkersUpdate` supersedes it. */
+  readonly awaitedWorkers?: readonly NodeId[]
   /** Set for a worker: how it reaches the other workers. */
   readonly siblings?: SiblingOptions
 }
@@ -29,6 +31,11 @@ export interface HandedClient {
 /** The IPC message that gives a worker the secret from which it derives its TLS session ticket keys. */
 export interface TicketSecret {
   readonly ticketSecret: Uint8Array
+}
+
+/** The IPC message that tells a worker which former workers do not hand over their sessions yet. */
+export interface FormerWorkersUpdate {
+  readonly awaitedWorkers: readonly NodeId[]
 }
 
 /** IPC messages from a node or worker process to its parent. */

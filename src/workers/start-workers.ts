@@ -15,7 +15,7 @@ import { serveCoordination } from './host-coordination.ts'
 import { checkWorkerResources } from './worker-resources.ts'
 import { openAcceptors } from './open-acceptors.ts'
 import { startNodeProcesses } from './node-processes.ts'
-import type { TicketSecret } from './node-protocol.ts'
+import type { FormerWorkersUpdate, TicketSecret } from './node-protocol.ts'
 import type { NodeEndpoints } from './running-nodes.ts'
 import { createRuntimeDirectory, removeStaleRuntimeDirectories } from './runtime-directory.ts'
 import { WorkerDispatcher } from './worker-dispatcher.ts'
@@ -24,7 +24,7 @@ import { workerConfig, workerId } from '../config/worker-plan.ts'
 export interface WorkersNode {
   /** Resolves with the node's public endpoints once every worker is listening. */
   readonly listening: Promise<NodeEndpoints>
-  /** Resolves once every worker is ready. */
+  /** Resolves once every worker is ready, and every former worker serves its sessions or has failed to start. */
   readonly ready: Promise<void>
   /** Rejects on a fatal failure; never resolves. */
   readonly failed: Promise<never>
@@ -72,26 +72,31 @@ export async function startWorkers(
     closers.push(async () => acceptors.close())
 
     const ids = Array.from({ length: count }, (_, index) => workerId(node.id, index))
+    const former = await formerWorkers(config)
+    let awaitedWorkers = former.map(index => workerId(node.id, index))
     const listening = Promise.withResolvers<NodeEndpoints>()
     const ready = Promise.withResolvers<void>()
     const notReady = new Set(ids)
     const children = new Map<string, ChildProcess>()
     let tickets: TicketSecret = { ticketSecret: randomBytes(32) }
-    // A send error is ignored: the worker has exited, and its successor receives the secret when it listens.
-    const sendTicketSecret = (child: ChildProcess): void => void child.send(tickets, () => undefined)
+    // A send error is ignored: the worker has exited, and its successor receives both messages when it listens.
+    const send = (child: ChildProcess, message: TicketSecret | FormerWorkersUpdate): void =>
+      void child.send(message, () => undefined)
     const processes = startNodeProcesses({
       orders: ids.map((_, index) => ({
         config: workerConfig(acceptors.config, index, runtime.shortPath),
         coordinationSocket: socket,
         configOrigin,
         workers: ids,
+        awaitedWorkers,
         siblings,
       })),
       clock,
       logger,
       drainTimeoutMs: sessions.drainTimeoutMs,
       onListening: ({ nodeId }, child) => {
-        sendTicketSecret(child)
+        send(child, tickets)
+        send(child, { awaitedWorkers })
         dispatcher.open(ids.indexOf(nodeId), child)
         children.set(nodeId, child)
         const first = processes.nodes.get(node.id)
@@ -104,7 +109,7 @@ export async function startWorkers(
       },
       onTlsReloaded: () => {
         tickets = { ticketSecret: randomBytes(32) }
-        for (const child of children.values()) sendTicketSecret(child)
+        for (const child of children.values()) send(child, tickets)
       },
       onDied: nodeId => dispatcher.close(ids.indexOf(nodeId)),
     })
@@ -118,27 +123,24 @@ export async function startWorkers(
           error: String(error),
         }),
       )
-    const former = await formerWorkers(config)
-    if (former.length > 0) {
-      void ready.promise.then(() => {
-        if (stopping !== undefined) return
-        const retiring = retireWorkers(
-          config,
-          former,
-          { clock, logger, coordinationSocket: socket },
-          siblings,
-          runtime.shortPath,
-        )
-        closers.push(() => retiring.stop())
-      })
+    const onFormerServing = (worker: string): void => {
+      awaitedWorkers = awaitedWorkers.filter(other => other !== worker)
+      for (const child of children.values()) send(child, { awaitedWorkers })
     }
+    const allReady = ready.promise.then(async () => {
+      if (former.length === 0 || stopping !== undefined) return
+      const ports = { clock, logger, coordinationSocket: socket }
+      const retiring = retireWorkers(config, former, ports, siblings, runtime.shortPath, onFormerServing)
+      closers.push(() => retiring.stop())
+      await retiring.started
+    })
     const signalAll = (signal: NodeJS.Signals): void => {
       for (const child of children.values()) child.kill(signal)
     }
     let stopping: Promise<void> | undefined
     return {
       listening: listening.promise,
-      ready: ready.promise,
+      ready: allReady,
       failed: processes.failed,
       reload: () => signalAll('SIGHUP'),
       abandonDrain: () => {

@@ -281,6 +281,18 @@ describe('a node with workers', function () {
     }
   })
 
+  it('is not ready after the worker count is lowered until the sessions of the removed worker can be resumed', async () => {
+    await start(2)
+    for (const name of names(10)) await connectClient(name, false)
+    await node.stop()
+    node = new NodeProcess(dataDir)
+    await node.until(() => node.adminUrl !== '')
+    while (!(await node.ask<{ ready: boolean }>('/ready')).ready) await delay(10)
+    await Promise.all(names(10).map(name => connectClient(name, false)))
+    await untilRetired(node, 1)
+    assert.equal((await node.ask<{ ready: boolean }>('/ready')).ready, true)
+  })
+
   it('runs without a usable TMPDIR, also in a deep data directory, and leaves no socket directory behind', async () => {
     const deep = join(dataDir, 'deep'.repeat(30))
     const socketDirs = async (): Promise<string[]> =>

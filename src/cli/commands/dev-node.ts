@@ -3,7 +3,7 @@ import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import type { NodeComponents } from '../../node/wiring/startup.ts'
 import { connectHostedCoordination } from '../../node/wiring/hosted-coordination.ts'
 import { createLogger } from '../../observability/logger.ts'
-import type { FromNodeProcess, ToNodeProcess } from '../../workers/node-protocol.ts'
+import type { FormerWorkersUpdate, FromNodeProcess, ToNodeProcess } from '../../workers/node-protocol.ts'
 import { hasWorkers } from '../../workers/former-workers.ts'
 import { ParentSockets } from '../../workers/parent-sockets.ts'
 import { runNode, type NodeEvents } from '../run-node.ts'
@@ -67,14 +67,24 @@ const events: NodeEvents = {
 async function componentsOf({
   config,
   workers,
+  awaitedWorkers = [],
   siblings,
   coordinationSocket,
 }: ToNodeProcess): Promise<NodeComponents> {
+  process.on('message', (message: Partial<FormerWorkersUpdate>) => {
+    awaitedWorkers = message.awaitedWorkers ?? awaitedWorkers
+  })
   const store = coordinationSocket && (await connectHostedCoordination(coordinationSocket))
   return {
     ...(workers === undefined
       ? {}
-      : { worker: { workers, sockets: new ParentSockets(workers.indexOf(config.node.id), notifyParent) } }),
+      : {
+          worker: {
+            workers,
+            awaitedWorkers: () => awaitedWorkers,
+            sockets: new ParentSockets(workers.indexOf(config.node.id), notifyParent),
+          },
+        }),
     ...(store ? { coordinationStore: store } : {}),
     ...(siblings === undefined ? {} : { siblings }),
   }

@@ -114,12 +114,18 @@ function names(members: readonly Member[]): string {
   return members.map(({ nodeId }) => nodeId).join(', ')
 }
 
-/** The first worker reports readiness for the whole node, so it waits for the other workers. */
+/** The first worker reports readiness for the whole node, so it waits for the other workers, including former ones that hold sessions. */
 export function workersReadiness(
   { nodeId, configuredId = nodeId, workers = [] }: BrokerOptions,
   members: readonly Member[],
+  awaitedWorkers: readonly string[] = [],
 ): ReadinessCheck[] {
-  if (workers.length < 2 || workers[0] !== configuredId) return []
+  if (workers[0] !== configuredId) return []
+  if (awaitedWorkers.length > 0) {
+    const detail = `waiting for former workers to start and hand over their sessions: ${awaitedWorkers.join(', ')}`
+    return [{ name: 'workers', ok: false, detail }]
+  }
+  if (workers.length < 2) return []
   const missing = workers.slice(1).filter(worker => findConfigured(members, worker)?.state !== 'ready')
   const detail =
     missing.length === 0 ? `all ${workers.length} are serving` : `not serving: ${missing.join(', ')}`

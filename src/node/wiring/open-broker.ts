@@ -91,6 +91,7 @@ export async function openBroker(
         readSecret: file => readSecret(config.node.secretsDir, file),
       },
       compileRules,
+      awaitedWorkers: worker?.awaitedWorkers,
       portMetrics: [
         room.metrics,
         shedding.metrics,

@@ -43,5 +43,7 @@ export interface NodeComponents {
 interface WorkerParts {
   /** Ids of all workers; the first has the node's id and serves its admin interface. A retiring worker gets only its own id. */
   readonly workers: readonly NodeId[]
+  /** See `BrokerPorts.awaitedWorkers`. */
+  readonly awaitedWorkers: () => readonly NodeId[]
   readonly sockets: HandedSockets
 }
