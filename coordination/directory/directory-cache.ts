@@ -1,15 +1,15 @@
 /** A member's copy of the directory. Records stay JSON text until they are used, which takes a fraction of the memory of objects. */
-import {
-  directoryFull,
-  directoryLimits,
-  type DirectoryChange,
-  type DirectoryEvent,
-  type DirectoryHead,
-  type DirectoryListener,
-  type DirectoryReader,
-  type RecordKind,
-  type StoredRecord,
+import type {
+  DirectoryChange,
+  DirectoryEvent,
+  DirectoryHead,
+  DirectoryListener,
+  DirectoryReader,
+  RecordKind,
+  StoredRecord,
 } from '../../core/ports/directory.ts'
+import { DirectoryUsage } from '../../core/directory-usage.ts'
+import { tenantOfName } from '../../core/tenant-names.ts'
 
 /** Records as JSON text, by `<kind>/<name>`. Kinds that only a later release knows are kept too, so that a repair preserves them. */
 export type RecordTexts = Map<string, string>
@@ -20,18 +20,21 @@ const REVOCATION_BYTES = 32
 export class DirectoryCache implements DirectoryReader {
   /** The last write that the cache includes; undefined while the directory has never been written. */
   head: DirectoryHead | undefined
-  bytes = 0
   /** Resolves when the listeners have put all changes so far into effect. */
   settled: Promise<void> = Promise.resolve()
   /** A further check of `assertFits`, for rules that span records. */
   constraint: ((changes: readonly DirectoryChange[]) => void) | undefined
   readonly #texts: RecordTexts = new Map()
-  readonly #counts = new Map<RecordKind, number>()
+  readonly #usage = new DirectoryUsage()
   readonly #sortedNames = new Map<RecordKind, readonly string[]>()
   readonly #listeners: DirectoryListener[] = []
 
   get sequence(): number {
     return this.head?.sequence ?? 0
+  }
+
+  get bytes(): number {
+    return this.#usage.total.bytes
   }
 
   get<Kind extends RecordKind>(kind: Kind, name: string): StoredRecord<Kind> | undefined {
@@ -40,7 +43,7 @@ export class DirectoryCache implements DirectoryReader {
   }
 
   count(kind: RecordKind): number {
-    return this.#counts.get(kind) ?? 0
+    return this.#usage.total[kind]
   }
 
   names(kind: RecordKind): readonly string[] {
@@ -56,25 +59,17 @@ export class DirectoryCache implements DirectoryReader {
 
   assertFits(changes: readonly DirectoryChange[]): void {
     this.constraint?.(changes)
-    const counts = new Map(this.#counts)
-    let { bytes } = this
+    const added = new DirectoryUsage()
     for (const change of changes) {
-      const { kind } = change
       const path = pathOf(change)
-      const before = this.#texts.get(path)
+      // In a cluster without tenants, a colon in a name has no meaning.
+      const tenant = this.count('tenants') > 0 ? tenantOfName(change.name) : undefined
       const after = textOf(change, this.sequence + 1)
-      bytes += sizeOf(path, after) - sizeOf(path, before)
-      if (before !== undefined || after === undefined) continue
-      const count = (counts.get(kind) ?? 0) + 1
-      const countMax = directoryLimits.records[kind]
-      if (count > countMax) throw directoryFull(`${countMax} ${kind}`)
-      counts.set(kind, count)
+      added.change(change.kind, tenant, sizeOf(path, this.#texts.get(path)), sizeOf(path, after))
     }
-    const { totalBytes } = directoryLimits
     const isRevocation =
-      bytes - this.bytes <= REVOCATION_BYTES && changes.every(change => this.#revokes(change))
-    if (bytes > Math.max(totalBytes, this.bytes) && !isRevocation)
-      throw directoryFull(`${totalBytes / 2 ** 20} MiB`)
+      added.total.bytes <= REVOCATION_BYTES && changes.every(change => this.#revokes(change))
+    if (!isRevocation) this.#usage.assertRoomFor(added)
   }
 
   #revokes({ kind, name, record }: DirectoryChange): boolean {
@@ -112,12 +107,11 @@ export class DirectoryCache implements DirectoryReader {
 
   #set(path: string, text: string | undefined): void {
     const before = this.#texts.get(path)
-    this.bytes += sizeOf(path, text) - sizeOf(path, before)
+    const { kind, name } = parsePath(path)
+    this.#usage.change(kind, tenantOfName(name), sizeOf(path, before), sizeOf(path, text))
     if (text === undefined) this.#texts.delete(path)
     else this.#texts.set(path, text)
     if ((before === undefined) === (text === undefined)) return
-    const { kind } = parsePath(path)
-    this.#counts.set(kind, this.count(kind) + (text === undefined ? -1 : 1))
     this.#sortedNames.delete(kind)
   }
 

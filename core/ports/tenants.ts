@@ -9,6 +9,14 @@ export interface TenantQuotas {
   readonly publishesPerSecond?: number | undefined
 }
 
+/** The part of a cluster-wide limit that a tenant may use, out of what the other tenants and the root namespace leave free. */
+export const TENANT_SHARE = 0.8
+
+/** `own` is the tenant's usage, and `total` that of the cluster, which includes it. */
+export function exceedsShare(own: number, total: number, limit: number): boolean {
+  return own > TENANT_SHARE * (limit - (total - own))
+}
+
 export interface TenantToken {
   readonly name: string
   readonly role: 'viewer' | 'operator'
@@ -17,6 +25,8 @@ export interface TenantToken {
 }
 
 export interface TenantRecord extends TenantQuotas {
+  /** See `StoredRecord`. */
+  readonly createdAtMs?: number | undefined
   readonly tokens?: readonly TenantToken[] | undefined
   /** Set from the deletion until no node has any of the tenant's data. The record keeps the name reserved meanwhile. */
   readonly deleting?: boolean | undefined

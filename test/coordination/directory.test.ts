@@ -114,7 +114,8 @@ describe('ClusterDirectory', () => {
     const put = (name: string, record: UserRecord) => member.write(() => [{ kind: 'users', name, record }])
     const names = ['ann', 'bob', 'cay']
     for (const name of names) await settled(add(member, name))
-    member.cache.bytes = directoryLimits.totalBytes
+    const { cache } = member
+    cache.replace(cache.head!, cache.snapshot().set('roles/filler', ' '.repeat(directoryLimits.totalBytes)))
     for (const name of names) await settled(put(name, { disabled: true }))
     await settled(remove(member, 'bob'))
     await settled(assert.rejects(put('ann', { disabled: true, superuser: true }), { reason: 'full' }))

@@ -2,13 +2,10 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Argv } from 'yargs'
 import { batches, jsonBytes } from '../../../core/collections/batches.ts'
 import { errorMessage } from '../../../core/errors.ts'
+import { DirectoryUsage } from '../../../core/directory-usage.ts'
+import { tenantOfName } from '../../../core/tenant-names.ts'
 import { counted } from '../../../core/plural.ts'
-import {
-  directoryFull,
-  directoryLimits,
-  DirectoryRefusal,
-  type RoleRecord,
-} from '../../../core/ports/directory.ts'
+import { directoryLimits, DirectoryRefusal, type RoleRecord } from '../../../core/ports/directory.ts'
 import type { NamedUser } from '../../../core/ports/operator/users.ts'
 import type { Confirmation, DirectoryView, RoleView } from '../../admin/directory/directory-schemas.ts'
 import type { ImportedRecords } from '../../auth/import/imported-records.ts'
@@ -37,7 +34,7 @@ interface Contents {
 /** Half of the admin server's limit for a request body. */
 const REQUEST_BYTES_MAX = 512 * 1024
 /** Upper bound on what a stored record adds to its exported form. */
-const RECORD_OVERHEAD_BYTES = 20
+const RECORD_OVERHEAD_BYTES = 48
 
 export function addImportOptions(yargs: Argv<AdminArguments>): Argv<ImportArguments> {
   return withLists(yargs, ['role'])
@@ -81,7 +78,7 @@ export async function importUsers(argv: ImportArguments): Promise<void> {
         `${records.needsTenants}, but the cluster has no tenants; set auth.tenants and create them first`,
       )
     writes = planWrites(records, existing, overwrite)
-    assertFits(existing, writes)
+    assertFits(existing, writes, tenants !== undefined)
     const changes = (['roles', 'users'] as const).flatMap(kind =>
       writes[kind].map(({ name, ...record }) => ({ kind, name, record, place: records.placeOf(kind, name) })),
     )
@@ -141,15 +138,18 @@ function planWrites(records: ImportedRecords, existing: Contents, overwrite: boo
 }
 
 /** The node checks each request too, but a refusal there would leave the import half done. */
-function assertFits(existing: Contents, writes: Contents): void {
-  const { records, totalBytes } = directoryLimits
-  let bytes = 0
+function assertFits(existing: Contents, writes: Contents, hasTenants: boolean): void {
+  const [usage, added] = [new DirectoryUsage(), new DirectoryUsage()]
+  const sizeOf = (record: object): number => jsonBytes(record) + RECORD_OVERHEAD_BYTES
   for (const kind of ['users', 'roles'] as const) {
-    const merged = new Map([...existing[kind], ...writes[kind]].map(record => [record.name, record]))
-    if (merged.size > records[kind]) throw directoryFull(`${records[kind]} ${kind}`)
-    for (const record of merged.values()) bytes += jsonBytes(record) + RECORD_OVERHEAD_BYTES
+    const sizes = new Map(existing[kind].map(record => [record.name, sizeOf(record)]))
+    for (const [name, size] of sizes) usage.change(kind, tenantOfName(name), 0, size)
+    for (const record of writes[kind]) {
+      const tenant = hasTenants ? tenantOfName(record.name) : undefined
+      added.change(kind, tenant, sizes.get(record.name) ?? 0, sizeOf(record))
+    }
   }
-  if (bytes > totalBytes) throw directoryFull(`${totalBytes / 2 ** 20} MiB`)
+  usage.assertRoomFor(added)
 }
 
 /** Resolves with the confirmation of the last write, which covers the earlier ones. */

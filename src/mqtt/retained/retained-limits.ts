@@ -3,6 +3,7 @@ import { limits } from '../../../core/limits.ts'
 import { printable } from '../../../core/logging/printable.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { RetainedEntry, RetainedIndex } from '../../../core/ports/retained.ts'
+import { exceedsShare } from '../../../core/ports/tenants.ts'
 import { isTombstone, payloadBytesOf } from '../../../core/retained-entry.ts'
 import { tenantOfTopic } from '../../../core/tenant-names.ts'
 import type { MqttServices } from '../mqtt-services.ts'
@@ -16,18 +17,21 @@ const GROWTH_BYTES = 4096
 
 export class RetainedLimits {
   readonly tenantMessages = new TenantCounter()
+  readonly #tenantBytes = new TenantCounter()
   readonly #index: RetainedIndex
   readonly #services: LimitServices
   readonly #log: ThrottledLog
   /** Unlike the index's size, this excludes the node's own `$SYS` statistics. */
   #messageCount = 0
+  /** The tenants' payloads that only other nodes store. They count towards a share, or a tenant could fill those nodes through this one. */
+  #absentBytes = 0
 
   constructor(index: RetainedIndex, services: LimitServices) {
     this.#index = index
     this.#services = services
     this.#log = new ThrottledLog(services.clock, (topic, count) =>
       services.logger.warn(
-        'retained messages were not stored: this node is at retained.messagesMax or retained.bytesMax, or short of memory or disk, or a tenant is at its retainedMax; raise the limit or delete retained messages',
+        'retained messages were not stored: this node is at retained.messagesMax or retained.bytesMax, or short of memory or disk, or a tenant is at its retainedMax or its share of these limits; raise the limit or delete retained messages',
         { event: 'retained.limit-reached', topic: printable(topic, limits.loggedNameLengthMax), count },
       ),
     )
@@ -36,7 +40,11 @@ export class RetainedLimits {
   /** True if a message from this node can be retained. The configured limits never prevent a deletion, or an update that is no larger. */
   hasRoomFor(topic: string, payloadBytes: number, propertyBytes: number): boolean {
     if (payloadBytes === 0) return true
-    if (this.exceedsCapacity(topic, payloadBytes) || this.#exceedsTenantQuota(topic)) return false
+    if (
+      this.exceedsCapacity(topic, payloadBytes) ||
+      this.#exceedsTenantQuota(topic, payloadBytes + propertyBytes)
+    )
+      return false
     const { retainedMessagesMax, retainedBytesMax } = this.#services.options
     const hasBytes = this.#index.byteCount < retainedBytesMax
     if (hasBytes && this.#messageCount < retainedMessagesMax) return true
@@ -55,7 +63,9 @@ export class RetainedLimits {
   /** True if the message cannot be retained, and either its topic would keep an older one or its tenant is at its quota. */
   blocksUpdate(topic: string, payloadBytes: number, propertyBytes: number): boolean {
     if (this.hasRoomFor(topic, payloadBytes, propertyBytes)) return false
-    return this.#index.get(topic) !== undefined || this.#exceedsTenantQuota(topic)
+    return (
+      this.#index.get(topic) !== undefined || this.#exceedsTenantQuota(topic, payloadBytes + propertyBytes)
+    )
   }
 
   /** Called when a topic's entry changes. */
@@ -63,17 +73,29 @@ export class RetainedLimits {
     const added = messageCount(after) - messageCount(before)
     this.#messageCount += added
     const tenant = tenantOfTopic(topic)
-    if (tenant !== undefined) this.tenantMessages.add(tenant, added)
+    if (tenant === undefined) return
+    this.tenantMessages.add(tenant, added)
+    this.#tenantBytes.add(tenant, clusterBytes(after) - clusterBytes(before))
+    this.#absentBytes += (after?.absentBytes ?? 0) - (before?.absentBytes ?? 0)
   }
 
-  #exceedsTenantQuota(topic: string): boolean {
+  /** Checks the tenant's `retainedMax` and its share of the configured limits. `bytes` are those of the payload and the properties. */
+  #exceedsTenantQuota(topic: string, bytes: number): boolean {
     const tenant = tenantOfTopic(topic)
     if (tenant === undefined) return false
     const quotas = this.#services.access?.policy.rules?.tenants?.active.get(tenant)
-    return (
-      this.tenantMessages.of(tenant) >= (quotas?.retainedMax ?? Infinity) &&
-      this.#index.get(topic) === undefined
-    )
+    if (quotas === undefined) return false
+    const { retainedMessagesMax, retainedBytesMax } = this.#services.options
+    const count = this.tenantMessages.of(tenant) + 1
+    const isCountFull =
+      count > (quotas.retainedMax ?? Infinity) ||
+      exceedsShare(count, this.#messageCount + 1, retainedMessagesMax)
+    const size = Buffer.byteLength(topic) + bytes
+    const totalBytes = this.#index.byteCount + this.#absentBytes + size
+    const areBytesFull = exceedsShare(this.#tenantBytes.of(tenant) + size, totalBytes, retainedBytesMax)
+    if (!isCountFull && !areBytesFull) return false
+    const known = this.#index.get(topic) as RetainedEntry | undefined
+    return known === undefined || (areBytesFull && size > clusterBytes(known))
   }
 
   /** Counts and logs a message that was not retained. */
@@ -85,4 +107,10 @@ export class RetainedLimits {
 
 function messageCount(entry: RetainedEntry | undefined): number {
   return entry === undefined || isTombstone(entry) ? 0 : 1
+}
+
+/** Returns the size of a message, wherever its payload is stored. */
+function clusterBytes(entry: RetainedEntry | undefined): number {
+  if (entry === undefined || isTombstone(entry)) return 0
+  return Buffer.byteLength(entry.topic) + payloadBytesOf(entry) + (entry.properties?.length ?? 0)
 }
