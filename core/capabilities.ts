@@ -10,6 +10,8 @@ const capabilities = {
   dynsecRules: 1,
   /** A member that is low on space defers forwards, instead of accepting and dropping them. */
   defersForwards: 1,
+  /** The member reads the identity stamp of a migrating session. */
+  identityStamps: 1,
 } as const
 
 export type Capability = keyof typeof capabilities

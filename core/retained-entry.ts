@@ -65,6 +65,19 @@ export function tombstoneOf({ topic, qos, stamp }: RetainedEntry): RetainedEntry
   return { topic, qos, retain: true, publisher: '', stamp, ...empty }
 }
 
+/** No publication has this origin, because incarnations begin at 1. */
+const ERASURE_ORIGIN = 0
+
+/** Returns the tombstone for a deleted tenant's message. Every member computes the same one, and any later message wins over it. */
+export function erasureOf(entry: RetainedEntry): RetainedEntry {
+  return { ...tombstoneOf(entry), stamp: { time: entry.stamp.time + 1, origin: ERASURE_ORIGIN } }
+}
+
+/** An erasure stays inside the cluster: no subscriber, bridge or link receives it. */
+export function isErasure(entry: RetainedEntry): boolean {
+  return entry.stamp.origin === ERASURE_ORIGIN && isTombstone(entry)
+}
+
 /** Positive when `a` wins over `b`. */
 export function compareStamps(a: RetainedStamp, b: RetainedStamp): number {
   return a.time - b.time || a.origin - b.origin

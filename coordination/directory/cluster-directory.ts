@@ -73,7 +73,7 @@ export class ClusterDirectory implements Directory {
       if (!(await this.#isEpochCurrent()) || epoch.isSettling(REPAIR_GRACE_MS) || epoch.awaited.length > 0)
         continue
       const headRevision = await this.follower.synchronize()
-      const changes = plan()
+      const changes = plan().map(change => this.#withCreationTime(change))
       if (changes.length === 0) return this.cache.head
       this.cache.assertFits(changes)
       this.#context.assertSupported?.(changes)
@@ -86,6 +86,15 @@ export class ClusterDirectory implements Directory {
         ? 'the directory is busy or being repaired; try again'
         : `the coordination store was replaced, and the directory is read-only until ${epoch.awaited.join(', ')} return; for a permanently lost node, run grapevine nodes forget`,
     )
+  }
+
+  #withCreationTime(change: DirectoryChange): DirectoryChange {
+    const { kind, name, record } = change
+    if (record === undefined || kind === 'roles') return change
+    const current = this.cache.get(kind, name)
+    const createdAtMs =
+      current === undefined ? Math.floor(this.#context.clock.wallNow()) : current.createdAtMs
+    return { kind, name, record: { ...record, createdAtMs } }
   }
 
   /** Resolves with undefined if another writer came first. */

@@ -8,6 +8,7 @@ export const partKind = {
   known: 6,
   debt: 7,
   identity: 8,
+  stamp: 9,
 } as const
 
 export const tailFlag = { loose: 1, passed: 2, held: 4 } as const

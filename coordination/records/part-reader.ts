@@ -106,7 +106,10 @@ export class PartReader extends ByteReader {
     this.uint8()
     const username = this.text(4)
     const rules = this.text(4)
-    return rules === '' ? { username } : { grant: { username, rules } }
+    const identity = rules === '' ? { username } : { grant: { username, rules } }
+    if (this.buffer[this.at] !== partKind.stamp) return identity
+    this.uint8()
+    return { ...identity, stamp: this.text(4) }
   }
 
   ids(): MessageId[] {

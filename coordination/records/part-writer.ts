@@ -80,6 +80,13 @@ export class PartWriter extends ByteWriter {
     this.text(grant?.rules ?? '', 4)
   }
 
+  /** Writes the identity stamp, if any. It must directly follow `identity`, and the receiver must support `identityStamps`. */
+  stamp({ stamp }: StoredIdentity): void {
+    if (stamp === undefined) return
+    this.uint8(partKind.stamp)
+    this.text(stamp, 4)
+  }
+
   /** Writes a count and the message ids. Throws if there are more than 65,535. */
   ids(ids: readonly MessageId[]): void {
     this.uint16(ids.length)

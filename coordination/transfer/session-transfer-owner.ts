@@ -6,6 +6,7 @@
  * `DepartingSessions.isLeaving` has become false. Invariant: a session is thawed only after its record is
  * rewritten, and its state is deleted only when the new owner has it on disk or no node can need it.
  */
+import { linkSupports } from '../../core/capabilities.ts'
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
@@ -62,8 +63,8 @@ export class TransferOwner {
   readonly #migrations = new Map<ClientId, Migration>()
   readonly #tails = new Map<ClientId, TransferTail>()
   readonly #tailPorts: TailPorts
-  /** Linked nodes that have `peerFeatures.identity`. */
-  readonly #identityReaders = new Set<NodeId>()
+  /** The features of the linked nodes. */
+  readonly #features = new Map<NodeId, number>()
 
   constructor(
     ports: Omit<TailPorts, 'turns' | 'done'> & { readonly transport: PeerTransport },
@@ -132,12 +133,12 @@ export class TransferOwner {
   }
 
   onPeerUp(nodeId: NodeId, features: number): void {
-    if ((features & peerFeatures.identity) !== 0) this.#identityReaders.add(nodeId)
+    this.#features.set(nodeId, features)
   }
 
   /** Called when a link goes down: uses the ownership records to settle the migrations to that node. */
   onPeerDown(nodeId: NodeId): void {
-    this.#identityReaders.delete(nodeId)
+    this.#features.delete(nodeId)
     for (const move of [...this.#migrations.values()]) {
       if (move.to === nodeId && move.phase !== 'resolving') this.#resolve(move)
     }
@@ -206,7 +207,9 @@ export class TransferOwner {
     this.#wait(move, 'sending', limits.transferMs)
     this.#beginFrame(move)
     move.writer.session(session)
-    if (this.#identityReaders.has(move.to)) move.writer.identity(session)
+    const features = this.#features.get(move.to) ?? 0
+    if ((features & peerFeatures.identity) !== 0) move.writer.identity(session)
+    if (linkSupports(features, 'identityStamps')) move.writer.stamp(session)
     this.#send(move)
   }
 

@@ -46,6 +46,8 @@ export interface AccessClient {
   readonly clientId: ClientId
   /** Undefined for an anonymous client. */
   readonly username: string | undefined
+  /** The identity stamp of the client's session, if it has one; see `IdentityStamps`. */
+  readonly stamp?: string | undefined
 }
 
 export interface RuleSource {
@@ -118,8 +120,23 @@ export interface UserListener {
   usernames(): Iterable<string>
 }
 
+/** True if a session's client has been offline since before this wall clock time, which has passed. */
+export type WasOfflineAt = (wallMs: number) => boolean
+
+/** An identity stamp records which holder of a user or tenant name a session belongs to. It is stored and migrates with the session. */
+export interface IdentityStamps {
+  /** Returns the client's stamp, extended by the records that it does not cover yet. Undefined if no record applies. */
+  update(client: AccessClient, own: Grant['rules'], wasOfflineAt?: WasOfflineAt): string | undefined
+  /**
+   * `deleted`: the stamped user or tenant no longer exists. `other`: the name has another holder in this member's cache, which is older
+   * than the stamp. In both cases the session has no rights and must not be resumed.
+   */
+  standingOf(client: AccessClient): 'current' | 'deleted' | 'other'
+}
+
 /** User records that change while the node runs. A record applies to its name, whichever source authenticated the client. */
 export interface UserRegistry {
+  readonly stamps: IdentityStamps
   /** Returns the grant to use for a new login. Its rules note whether the user has a record, so that a deletion revokes them. */
   mark(username: string | undefined, grant: Grant | undefined): Grant | undefined
   faultOf(client: AccessClient, own: Grant['rules']): UserFault | undefined
@@ -145,10 +162,19 @@ export interface ListenerAuth {
   readonly credentials?: CredentialSource | undefined
 }
 
+export interface FileNames {
+  /** The users that each file authenticates, by the file's configuration key. */
+  readonly logins: ReadonlyMap<string, ReadonlyMap<string, unknown>>
+  /** The users that have rules in the ACL file, and the tenants whose topics it names. */
+  readonly acl: { hasUser(name: string): boolean; readonly tenants: ReadonlySet<string> } | undefined
+}
+
 /** The authentication sources and ACLs, replaced atomically on reload. */
 export interface AccessPolicy {
   /** For comparing nodes: a hash of the user and ACL files, `auth.anonymous`, `auth.order` and `auth.refuseUnreadable`. */
   readonly digest?: string
+  /** What the files under `auth` name, so that the deletion of a user or tenant can point to them. */
+  readonly fileNames?: FileNames
   /** The methods available for enhanced authentication (MQTT 5 section 4.12). */
   readonly methods?: readonly AuthenticationMethod[]
   /** Used by the listeners that are not in `entries`. If absent, they do not check user names and passwords. */

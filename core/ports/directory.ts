@@ -30,7 +30,11 @@ export interface DirectoryRecords {
 export type RecordKind = keyof DirectoryRecords
 
 /** `revision` is the sequence number of the write that last changed the record. */
-export type StoredRecord<Kind extends RecordKind> = DirectoryRecords[Kind] & { readonly revision: number }
+export type StoredRecord<Kind extends RecordKind> = DirectoryRecords[Kind] & {
+  readonly revision: number
+  /** The writer's wall clock at the creation. It tells apart the holders of one name. Absent if release 0.3.0 wrote the record. */
+  readonly createdAtMs?: number | undefined
+}
 
 export const directoryLimits = {
   records: { users: 100_000, roles: 1000, tenants: 1000 } satisfies Record<RecordKind, number>,
@@ -75,6 +79,8 @@ export type DirectoryListener = (events: readonly DirectoryEvent[]) => Promise<v
 
 /** This member's cache. Reads make no store request, and keep working while the store is unreachable. */
 export interface DirectoryReader {
+  /** Undefined while the directory has never been written. */
+  readonly head: DirectoryHead | undefined
   readonly sequence: number
   get<Kind extends RecordKind>(kind: Kind, name: string): StoredRecord<Kind> | undefined
   /** Returns the names in ascending order. */

@@ -168,10 +168,10 @@ export interface QueueControl {
   /** The queues and partitions that are open on this node. */
   here(): readonly QueueStatus[]
   /**
-   * Creates a queue. Refusals: `exists` (a queue has that name), `full` (`limits.queuesMax` is reached), or the list of members that are
-   * not known to support the partitions or connector that it needs.
+   * Creates a queue. Refusals: `exists` (a queue has that name), `full` (`limits.queuesMax` is reached), `no-tenant`, or the list of
+   * members that are not known to support the partitions or connector that it needs.
    */
-  declare(options: QueueOptions): Promise<'declared' | 'exists' | 'full' | readonly NodeId[]>
+  declare(options: QueueOptions): Promise<'declared' | 'exists' | 'full' | 'no-tenant' | readonly NodeId[]>
   /**
    * Changes the number of partitions; the old ones remain until they are drained. Returns `same` if the number is unchanged, `busy`
    * if an earlier resize is still draining or the cluster's resize numbers are used up, or a list of members as `declare` does.

@@ -9,6 +9,7 @@
  */
 import type { Hash } from 'node:crypto'
 import type { Access, AccessClient, RuleSource } from '../../core/ports/access-policy.ts'
+import { tenantOfTopic } from '../../core/tenant-names.ts'
 import { hasWildcard, levelsMatch, topicFilterFault } from '../../core/topic.ts'
 import { forEachAuthLine, lineError, type AuthFile } from './auth-file.ts'
 import { allows, TopicRules, type Permission } from './topic-rules.ts'
@@ -26,11 +27,18 @@ export interface AclLine extends Pattern {
 }
 
 export class AclFile implements RuleSource {
+  /** The tenants whose topics the rules name. */
+  readonly tenants: ReadonlySet<string>
   /** The `topic` rules of each user. The key undefined is for anonymous clients. */
   readonly #rulesByUser: ReadonlyMap<string | undefined, TopicRules>
   readonly #patterns: readonly Pattern[]
 
-  constructor(rulesByUser: ReadonlyMap<string | undefined, TopicRules>, patterns: readonly Pattern[]) {
+  constructor(
+    rulesByUser: ReadonlyMap<string | undefined, TopicRules>,
+    patterns: readonly Pattern[],
+    tenants: ReadonlySet<string>,
+  ) {
+    this.tenants = tenants
     this.#rulesByUser = rulesByUser
     // Sort deny patterns first, so that they take precedence.
     this.#patterns = [...patterns].sort(
@@ -41,6 +49,10 @@ export class AclFile implements RuleSource {
   /** True if the file has no `topic` or `pattern` rules, and so allows nothing. */
   get isEmpty(): boolean {
     return this.#rulesByUser.size === 0 && this.#patterns.length === 0
+  }
+
+  hasUser(name: string): boolean {
+    return this.#rulesByUser.has(name)
   }
 
   judge(client: AccessClient, access: Access, topic: string): boolean | undefined {
@@ -93,7 +105,10 @@ export async function loadAclFile(path: string, digest?: Hash): Promise<AclFile>
   const file = { path, what: 'the ACL file', key: 'auth.aclFile', digest }
   const rulesByUser = new Map<string | undefined, TopicRules>()
   const patterns: Pattern[] = []
+  const tenants = new Set<string>()
   await forEachAclRule(file, ({ filter, permission, isPattern, user }) => {
+    const tenant = tenantOfTopic(filter)
+    if (tenant !== undefined) tenants.add(tenant)
     if (isPattern) {
       patterns.push({ filter, permission })
       return
@@ -102,7 +117,7 @@ export async function loadAclFile(path: string, digest?: Hash): Promise<AclFile>
     if (rules === undefined) rulesByUser.set(user, (rules = new TopicRules()))
     rules.add(filter, permission)
   })
-  return new AclFile(rulesByUser, patterns)
+  return new AclFile(rulesByUser, patterns, tenants)
 }
 
 /** Rejects like `loadAclFile`. */

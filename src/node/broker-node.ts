@@ -169,6 +169,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#phase = 'joining'
     if (this.directory !== undefined) await this.directory.load()
     await this.#timeline.resume(this.#ports.timelineMemory)
+    const storedAtMs = clock.wallNow() - this.#timeline.downtimeMs
     if (whenPromoted === undefined) await this.#discardStaleData()
     // Awaited later, so that the interest loads while the node waits for its promotion or for the coordination store.
     let interestLoaded: Promise<void> | undefined
@@ -178,6 +179,7 @@ export class BrokerNode implements NodeStatusSource {
     }
     const delivered = await this.mqtt.restore(whenPromoted && afterPreload)
     if (whenPromoted !== undefined) await this.#discardStaleData()
+    this.directory?.restored(storedAtMs)
     this.mqtt.sessions.arrivals.outlived(await this.localRouter.restore())
     await this.forwarder.peers.restore()
     await this.interest.gone.restore()

@@ -47,7 +47,7 @@ const SESSION_BYTES = 29
 /** Fields stored as JSON after the fixed part: the identity, migration and deduplication state, a `QueueMark`, the orphaned-messages flag. */
 type Marks = Pick<
   SessionRecord,
-  'username' | 'grant' | 'departure' | 'tails' | 'floors' | 'beyond' | 'gaps' | 'hadWills' | 'queue'
+  'username' | 'grant' | 'stamp' | 'departure' | 'tails' | 'floors' | 'beyond' | 'gaps' | 'hadWills' | 'queue'
 > &
   Pick<StoredSession, 'staged'> & { readonly isOver?: true }
 
@@ -56,10 +56,11 @@ export function encodeSession(
   record: Omit<SessionRecord, 'clientId'>,
   { staged, isOver }: Pick<Loose<Marks>, 'staged' | 'isOver'> = {},
 ): Uint8Array {
-  const { username, grant, departure, tails, floors, beyond, gaps, hadWills, queue } = record
+  const { username, grant, stamp, departure, tails, floors, beyond, gaps, hadWills, queue } = record
   const found: Loose<Marks> = {
     username,
     grant,
+    stamp,
     departure,
     tails,
     floors,

@@ -245,8 +245,14 @@ describe('users in PostgreSQL', () => {
     await change(node, 'PUT', 'roles/beta', { acl: [] })
     await updateAnn("roles = '{beta}'")
     const ann = await login(node, 'ann')
-    await change(node, 'DELETE', 'roles/beta')
+    assert.match(String((await change(node, 'DELETE', 'roles/beta'))['references']), /auth.postgres/)
     await assertRevoked(ann)
+  })
+
+  it('refuses to delete a record that locks out a user with a row', async () => {
+    const node = await startNode()
+    await change(node, 'PUT', 'users/ann', { disabled: true })
+    assert.match((await api(node, 'DELETE', 'users/ann')).error?.message ?? '', /password in auth.postgres/)
   })
 
   it('never writes', async () => {

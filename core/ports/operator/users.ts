@@ -1,5 +1,5 @@
 /** Administration of the directory. Every method may fail with a `DirectoryRefusal`, and writes also as `Directory.write` does. */
-import type { Directory, DirectoryHead, RoleRecord, UserRecord } from '../directory.ts'
+import type { Directory, DirectoryHead, RecordKind, RoleRecord, UserRecord } from '../directory.ts'
 import type { RecordEditor, Written } from './record-editor.ts'
 import type { TenantControl } from './tenant-control.ts'
 
@@ -26,6 +26,13 @@ export interface MemberSequence {
   readonly sequence: number | null
 }
 
+/** Something that names a user, role or tenant, and that the deletion of that record leaves in place. */
+export interface NameReference {
+  readonly description: string
+  /** True if it would let the deleted user log in, or give access to the next tenant of the name. */
+  readonly blocksDeletion: boolean
+}
+
 export interface UserControl {
   readonly directory: Directory
   /** The value of `auth.directory` on this node. */
@@ -36,6 +43,8 @@ export interface UserControl {
   }
   readonly roles: RecordEditor<RoleRecord>
   readonly tenants: TenantControl
+  /** Searches the cluster's settings, and the files and configuration of this node. */
+  referencesTo(kind: RecordKind, name: string): Promise<NameReference[]>
   /** True with `auth.postgres`. */
   readonly hasPostgres: boolean
   /** Sends the notice to all members, and waits for a limited time until they have put it into effect. */

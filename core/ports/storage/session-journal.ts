@@ -80,7 +80,7 @@ export interface QueueMark {
 }
 
 /** Who the session's client is, as far as that is known. */
-export type StoredIdentity = Pick<SessionRecord, 'username' | 'grant'>
+export type StoredIdentity = Pick<SessionRecord, 'username' | 'grant' | 'stamp'>
 
 /** The durable state of a session, apart from its subscriptions and messages. */
 export interface SessionRecord {
@@ -103,6 +103,8 @@ export interface SessionRecord {
    * 0.2.0 ignore this field. If they saw the user name, they would apply only the global ACL, which may deny what those rules allow.
    */
   readonly grant?: { readonly username: string; readonly rules: string }
+  /** See `IdentityStamps`. Releases up to 0.3.0 ignore this field, and drop it when they rewrite the record. */
+  readonly stamp?: string
   /** Present while the session is migrating away. */
   readonly departure?: DepartureMark
   /** Present while previous owners are still sending migration tails. */

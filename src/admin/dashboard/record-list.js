@@ -54,7 +54,7 @@ export class RecordList {
   /** @param {'PUT' | 'PATCH' | 'DELETE'} method @param {string} name @param {object} [body] */
   async write(method, name, body) {
     /** @type {WrittenView} */
-    const { secret, pending } = await ask(`api/v1/${this.kind}/${encodeURIComponent(name)}`, {
+    const { secret, pending, references } = await ask(`api/v1/${this.kind}/${encodeURIComponent(name)}`, {
       method,
       ...(body && { body }),
     })
@@ -63,6 +63,9 @@ export class RecordList {
       ...(secret === undefined
         ? []
         : [element('p', {}, 'Copy its secret now. It is not shown again.'), element('pre', {}, secret)]),
+      references === undefined
+        ? ''
+        : element('p', { class: 'warn' }, `The name is still referred to by: ${references.join('; ')}.`),
       pending.length === 0
         ? ''
         : element('p', { class: 'warn' }, `Not yet in effect on ${pending.join(', ')}.`),

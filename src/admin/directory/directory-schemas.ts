@@ -25,6 +25,10 @@ export const conditionSchema = z.strictObject({
     .describe('Write only if the record has this revision; 0 if it must not exist.'),
 })
 
+export const deletionSchema = conditionSchema.extend({
+  force: z.boolean().optional().describe('Delete a user or tenant although other objects refer to it.'),
+})
+
 export const pageQuerySchema = z.strictObject({
   prefix: z.string().optional().describe('Only names that begin with this text.'),
   next: z.string().optional().describe('The `next` of the previous page.'),
@@ -58,6 +62,10 @@ export const writtenSchema = confirmationSchema
     name,
     revision,
     secret: z.string().optional().describe('The generated secret. It is not shown again.'),
+    references: z
+      .array(z.string())
+      .optional()
+      .describe('After a deletion, or the creation of a tenant: the other objects that refer to the name.'),
   })
   .describe('The change is durable, and in effect on all members that are not pending.')
 

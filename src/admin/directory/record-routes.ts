@@ -8,12 +8,13 @@ import {
   type RecordKind,
   type StoredRecord,
 } from '../../../core/ports/directory.ts'
-import type { UserControl } from '../../../core/ports/operator/users.ts'
+import type { NameReference, UserControl } from '../../../core/ports/operator/users.ts'
 import type { RecordEditor, Written } from '../../../core/ports/operator/record-editor.ts'
 import type { AdminErrorCode } from '../error-codes.ts'
 import { sendError } from '../route-schemas.ts'
 import {
   conditionSchema,
+  deletionSchema,
   nameSchema,
   pageQuerySchema,
   pageSchema,
@@ -41,9 +42,11 @@ interface RecordRoutes<Kind extends RecordKind, Input> {
   readonly view: (record: StoredRecord<Kind>, name: string) => object
 }
 
+const REFERENCES_LISTED_MAX = 50
 const PAGE_BYTES_MAX = 512 * 1024
 /** Audited besides the fields of a record's view. */
 const AUDITED_FIELDS = [
+  'force',
   'generate',
   'users',
   'overwrite',
@@ -63,12 +66,18 @@ export function addRecordRoutes<Kind extends RecordKind, Input>(
   const url = `/api/v1/${kind}/:name`
   const params = nameSchema
   const writeSpec = { params, response: writtenSchema, ...writeOptions(viewSchema, unknownCode) }
-  const confirmed = async (name: string, { head, secret }: Written): Promise<WrittenView> => ({
+  const confirmed = async (
+    name: string,
+    { head, secret }: Written,
+    references: readonly NameReference[],
+  ): Promise<WrittenView> => ({
     ...(await api.confirm(head)),
     name,
     revision: head?.sequence ?? 0,
     secret,
+    references: references.length === 0 ? undefined : listed(references),
   })
+  const exists = (name: string): boolean => api.control.directory.cache.get(kind, name) !== undefined
 
   const listSchema = pageSchema.extend({ [kind]: z.array(viewSchema) })
   api.get(
@@ -90,16 +99,43 @@ export function addRecordRoutes<Kind extends RecordKind, Input>(
       url,
       summary,
       { ...writeSpec, body },
-      async ({ params: { name }, body: { revision, ...input } }) =>
-        confirmed(name, await editor.put(name, input as Input, { revision, isPatch })),
+      async ({ params: { name }, body: { revision, ...input } }) => {
+        const isNewTenant = kind === 'tenants' && !exists(name)
+        const written = await editor.put(name, input as Input, { revision, isPatch })
+        const references = isNewTenant ? await api.control.referencesTo(kind, name) : []
+        return confirmed(
+          name,
+          written,
+          references.filter(({ blocksDeletion }) => blocksDeletion),
+        )
+      },
     )
   }
   api.delete(
     url,
     `Delete a ${noun}`,
-    { ...writeSpec, query: conditionSchema },
-    async ({ params: { name }, query }) => confirmed(name, await editor.delete(name, query)),
+    { ...writeSpec, query: kind === 'roles' ? (conditionSchema as typeof deletionSchema) : deletionSchema },
+    async ({ params: { name }, query: { revision, force } }) => {
+      const references = await api.control.referencesTo(kind, name)
+      if (force !== true && exists(name)) assertDeletable(kind, name, references)
+      return confirmed(name, await editor.delete(name, { revision }), references)
+    },
   )
+}
+
+function assertDeletable(kind: RecordKind, name: string, references: readonly NameReference[]): void {
+  const blocking = listed(references.filter(({ blocksDeletion }) => blocksDeletion)).join(', ')
+  if (blocking === '') return
+  const fault =
+    kind === 'users'
+      ? `the user ${JSON.stringify(name)} could still log in with ${blocking}; remove it there first, lock the user out with grapevine users update --disable`
+      : `these refer to the tenant ${name}, and would apply to the next tenant of that name: ${blocking}; change or delete them first`
+  throw new DirectoryRefusal('conflict', `nothing was deleted: ${fault}, or use --force (force=true)`)
+}
+
+function listed(references: readonly NameReference[]): string[] {
+  const shown = references.slice(0, REFERENCES_LISTED_MAX).map(({ description }) => description)
+  return shown.length < references.length ? [...shown, `${references.length - shown.length} more`] : shown
 }
 
 /** Returns the route options that keep secrets out of the audit log, and turn a `DirectoryRefusal` into its error response. */

@@ -132,6 +132,12 @@ export function addQueueRoutes(api: AdminApi, queues: QueueControl): void {
         )
       if (outcome === 'full')
         return sendError(reply, 'QUEUES_MAX', 'there are too many queues; delete some first')
+      if (outcome === 'no-tenant')
+        return sendError(
+          reply,
+          'TENANT_UNKNOWN',
+          'the name before the colon is not a tenant; create it with grapevine tenants set',
+        )
       if (outcome !== 'declared') return reply.code(409).send(partitionsUnknown(outcome))
       const view = await whenRouted(name, caller)
       return view === undefined

@@ -28,7 +28,7 @@ export interface Scope {
 
 const record: Scope = {
   names: { name: fullName, roles: fullName, prefix: fullName, next: fullName },
-  others: ['limit', 'revision', 'password', 'generate', 'acl', 'clientIds', 'superuser', 'disabled'],
+  others: ['limit', 'revision', 'force', 'password', 'generate', 'acl', 'clientIds', 'superuser', 'disabled'],
   response: { name: localName, roles: localName, next: localName },
 }
 

@@ -8,6 +8,7 @@ import type {
 } from '../../../core/ports/access-policy.ts'
 import type { DirectoryEvent, DirectoryReader, UserRecord } from '../../../core/ports/directory.ts'
 import { tenantOfName } from '../../../core/tenant-names.ts'
+import { DirectoryStamps } from './directory-stamps.ts'
 import { DatabaseUser, grantedBySource, LISTED, ListedUser } from './listed-user.ts'
 import { SharedAcl } from './shared-acl.ts'
 import type { UserListeners } from './user-listeners.ts'
@@ -24,6 +25,7 @@ const ASSIGNED_ID = /^auto-[0-9a-f]{24}$/
 
 export class DirectoryUsers implements UserRegistry {
   readonly tenants: DirectoryTenants
+  readonly stamps: DirectoryStamps
   readonly #directory: DirectoryReader
   readonly #roles = new Map<string, SharedAcl>()
   readonly #listeners: UserListeners
@@ -39,6 +41,7 @@ export class DirectoryUsers implements UserRegistry {
     this.#rows = rows
     this.#directory = directory
     this.tenants = tenants
+    this.stamps = new DirectoryStamps(directory, tenants)
     directory.watch(events => this.#onEvents(events))
   }
 
@@ -53,6 +56,7 @@ export class DirectoryUsers implements UserRegistry {
 
   /** The user of an unknown or deleted tenant counts as disabled, and so does a user with a role that its namespace lacks. */
   faultIn(records: readonly UserRecord[], client: AccessClient): UserFault | undefined {
+    if (this.stamps.standingOf(client) !== 'current') return 'disabled'
     const tenant = this.tenants.isEnforced ? tenantOfName(client.username) : undefined
     if (tenant !== undefined && !this.tenants.active.has(tenant)) return 'disabled'
     const local = tenant === undefined ? client : localClient(tenant, client)

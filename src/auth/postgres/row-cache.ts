@@ -67,6 +67,11 @@ export class RowCache {
     return undefined
   }
 
+  /** Asks the database. Resolves with undefined if it fails. */
+  async hasUser(name: string): Promise<boolean | undefined> {
+    return (await this.reader.readNow(name)) ? typeof this.get(name)?.user === 'object' : undefined
+  }
+
   /** Resolves when the user's current row is in effect. Until then, the cached row serves no login. */
   async refresh(name: string): Promise<void> {
     const cached = this.#rows.get(name)

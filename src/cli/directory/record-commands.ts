@@ -17,6 +17,12 @@ export function addRecordCommands<View>(
   renderOne: (view: View) => string,
 ): Argv<AdminArguments> {
   const noun = kind.slice(0, -1)
+  const force = {
+    type: 'boolean',
+    describe: `delete the ${noun} although other objects refer to it`,
+  } as const
+  const deleteOptions = (options: Argv<AdminArguments>): ReturnType<typeof withName> =>
+    withName(kind === 'roles' ? options : options.option('force', force))
   return yargs
     .command(
       ['list', '$0'],
@@ -31,8 +37,9 @@ export function addRecordCommands<View>(
       const path = recordPath(kind, argv.name)
       printResult(argv, await adminClient(argv).ask<View>({ path, mark: 'revision' }), renderOne)
     })
-    .command('delete <name>', `Delete a ${noun}`, withName, async argv => {
-      const written = await writeRecord(argv, 'DELETE', recordPath(kind, argv.name))
+    .command('delete <name>', `Delete a ${noun}`, deleteOptions, async argv => {
+      const query = argv['force'] === true ? '?force=true' : ''
+      const written = await writeRecord(argv, 'DELETE', recordPath(kind, argv.name) + query)
       printResult(argv, written, () => `deleted ${noun} ${printableName(argv.name)}`)
     })
 }

@@ -44,6 +44,8 @@ export async function writeRecord(argv: AdminArguments, method: Method, path: st
   const request = { method, path, ...(body && { body }), mark: 'pending', timeoutMs: WRITE_TIMEOUT_MS }
   const written = await adminClient(argv).ask<WrittenView>(request)
   reportConfirmation(written)
+  if (written.references !== undefined)
+    say(`the name is still referred to by: ${written.references.join('; ')}`)
   return written
 }
 

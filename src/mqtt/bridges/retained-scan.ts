@@ -9,7 +9,7 @@ import type { DriverContext } from '../../../core/ports/connectors.ts'
 import type { ConnectorDefinition } from '../../../core/ports/queues.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { Publication } from '../../../core/publication.ts'
-import { isTombstone, payloadBytesOf } from '../../../core/retained-entry.ts'
+import { isErasure, isTombstone, payloadBytesOf } from '../../../core/retained-entry.ts'
 import { levelsMatch } from '../../../core/topic.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { encodeUserProperty, userPropertiesNamed, withoutUserProperty } from '../wire/properties.ts'
@@ -142,7 +142,7 @@ export class RetainedScan {
   }
 
   #isWanted(entry: RetainedEntry): boolean {
-    if (isTombstone(entry) && !this.#options.withTombstones) return false
+    if (isErasure(entry) || (isTombstone(entry) && !this.#options.withTombstones)) return false
     if (this.#options.examine?.(entry) === false) return false
     if (!this.#includesRemote && hasCrossed('link', entry)) return false
     const levels = entry.topic.split('/')

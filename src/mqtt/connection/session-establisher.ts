@@ -251,8 +251,11 @@ export class SessionEstablisher {
     const { journal } = this.#services
     this.#held.endIfOverdue(clientId)
     const held = this.#held.get(clientId)
+    const isInherited = held !== undefined && held.standing !== 'current'
+    if (isInherited) held.reauthorize() // denies the former user's will
     // A session with expiry interval 0 ends with its old connection [MQTT-3.1.2-23].
-    const isPresent = held !== undefined && isResumable && !cleanStart && held.expiryIntervalSeconds > 0
+    const isPresent =
+      held !== undefined && isResumable && !isInherited && !cleanStart && held.expiryIntervalSeconds > 0
     if (held !== undefined) this.#held.replaceClient(held)
     // Checked after the claim, which brings an existing session here.
     else if (this.#isTenantFull(connection.tenant)) this.#refuse(request, 'tenant-full')

@@ -26,7 +26,9 @@ import { RETAINED_BUCKETS } from '../../../core/retained-buckets.ts'
 import { publisherKeyOf, RetainedOrigins } from '../../../core/retained-origin.ts'
 import {
   compareStamps,
+  erasureOf,
   isAbsent,
+  isErasure,
   isTombstone,
   payloadBytesOf,
   tombstoneOf,
@@ -204,7 +206,7 @@ export class RetainedMessages implements RetainedReplica {
     const isVisible = !isTombstone(entry) || this.get(entry.topic) !== undefined
     if (!this.apply(entry, !isFromBatch)) return false
     // The checksum is unchanged if the entry only supplied a missing payload.
-    if (isVisible && checksum !== this.checksum)
+    if (isVisible && !isErasure(entry) && checksum !== this.checksum)
       for (const listener of this.unroutedListeners) listener(entry)
     return true
   }
@@ -423,6 +425,12 @@ export class RetainedMessages implements RetainedReplica {
     } else {
       this.#index.set(entry)
     }
+  }
+
+  /** Deletes a message without publishing the deletion; see `erasureOf`. Anti-entropy takes it to members that do not erase it themselves. */
+  erase(topic: string): void {
+    const entry = this.entryOf(topic)
+    if (entry !== undefined && !isTombstone(entry)) this.#store(erasureOf(entry))
   }
 
   discard(topic: string): void {

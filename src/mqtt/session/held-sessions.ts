@@ -29,6 +29,8 @@ export class HeldSessions implements SessionHolder {
   readonly #byId = new Map<ClientId, Session>()
   readonly #expiry: SessionExpiry
   readonly cold: ColdSessions
+  /** Sessions that `Reauthorization` has yet to end because their user was deleted, or whose new identity stamp it has yet to store. */
+  readonly unsettled = new Set<Session>()
   #isServing = false
   #isStopped = false
   queueCount = 0
@@ -145,6 +147,7 @@ export class HeldSessions implements SessionHolder {
   wentOffline(session: Session): void {
     session.compact()
     this.#expiry.watch(session)
+    if (session.rights.isStampUnsaved || session.standing === 'deleted') this.unsettled.add(session)
   }
 
   /** Cancels a pending CONNACK, because of a takeover, a later CONNECT or the end of the session. */

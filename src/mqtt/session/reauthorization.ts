@@ -29,6 +29,7 @@ interface PendingChanges {
 
 const SCAN_INTERVAL_MS = 100
 const SLICE_MS = 10
+const SESSIONS_PER_SWEEP = 5000
 
 export class Reauthorization implements UserListener {
   readonly #services: Services
@@ -69,6 +70,15 @@ export class Reauthorization implements UserListener {
       if (session === undefined && claimedUsername) yield claimedUsername
   }
 
+  /** Works off `HeldSessions.unsettled`. Call every second while sessions may expire. */
+  sweep(): void {
+    let left = SESSIONS_PER_SWEEP
+    for (const session of this.#components.held.unsettled) {
+      if (left-- === 0) return
+      this.#settle(session)
+    }
+  }
+
   stop(): void {
     this.#isStopped = true
     this.#unwatch?.()
@@ -102,10 +112,25 @@ export class Reauthorization implements UserListener {
     await this.#inSlices(sessions, session => {
       if (held.get(session.clientId) !== session) return
       this.#components.redistributeDenied(session)
-      if (session.disconnectedAtMs === undefined || session.departure !== undefined) return
-      this.#discardDeniedWill(session)
-      if (deleted.has(session.rights.username ?? '') && held.mayExpire) held.endOwned(session, 'deleted')
+      if (session.disconnectedAtMs !== undefined && session.departure === undefined)
+        this.#discardDeniedWill(session)
+      if (held.mayExpire) this.#settle(session, deleted.has(session.rights.username ?? ''))
+      else if (session.rights.isStampUnsaved || session.standing === 'deleted') held.unsettled.add(session)
     })
+  }
+
+  /** Ends the offline session of a deleted user, or stores a new identity stamp. A departing session is left to its next owner. */
+  #settle(session: Session, sawDeletion = false): void {
+    const { held } = this.#components
+    held.unsettled.delete(session)
+    if (held.get(session.clientId) !== session || session.departure !== undefined) return
+    if (session.disconnectedAtMs !== undefined && (sawDeletion || session.standing === 'deleted')) {
+      session.reauthorize() // denies its will
+      held.endOwned(session, 'deleted')
+    } else if (session.rights.isStampUnsaved) {
+      session.rights.isStampUnsaved = false
+      session.saveRecord()
+    }
   }
 
   async #inSlices<Item>(items: Iterable<Item>, visit: (item: Item) => void): Promise<void> {
@@ -127,7 +152,8 @@ export class Reauthorization implements UserListener {
       connection.throttle = PublishThrottle.of(connection, connection.throttle)
     if (will !== undefined && session !== undefined && this.#discardDeniedWill(session))
       connection.will = undefined
-    if (isStillAuthenticated(connection) && userFaultOf(connection) === undefined) return true
+    const isCurrent = session === undefined || session.standing === 'current'
+    if (isCurrent && isStillAuthenticated(connection) && userFaultOf(connection) === undefined) return true
     connection.disconnect(
       reason.notAuthorized,
       'the user was removed, or its credentials are no longer valid',

@@ -341,5 +341,6 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     if (!this.held.mayExpire) return
     this.orphans.wake()
     this.held.endExpired()
+    this.#reauthorization.sweep()
   }
 }

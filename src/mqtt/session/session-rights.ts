@@ -5,12 +5,24 @@
  * release 0.2.0 or earlier stored or handed over may have no identity; its queued messages are then checked when the client reconnects.
  */
 import type { ClientId } from '../../../core/ids.ts'
-import type { AccessPolicy, ClientRights, Grant, PerClientAcl } from '../../../core/ports/access-policy.ts'
+import type {
+  AccessPolicy,
+  ClientRights,
+  Grant,
+  PerClientAcl,
+  WasOfflineAt,
+} from '../../../core/ports/access-policy.ts'
 import type { StoredIdentity } from '../../../core/ports/storage/session-journal.ts'
 import type { QoS } from '../../../core/qos.ts'
 
 /** A string is `any` for a superuser, or else a stored ACL that the node cannot evaluate and only passes on. */
 type OwnRules = PerClientAcl | string | undefined
+
+interface Identity {
+  readonly username: string | undefined
+  readonly given: OwnRules
+  readonly stamp: string | undefined
+}
 
 export class SessionRights {
   /** The rights of a session whose identity is not known yet. They restrict nothing. */
@@ -24,8 +36,18 @@ export class SessionRights {
   readonly #ownRules: OwnRules
   /** Undefined if the client is unrestricted or its identity is unknown. */
   readonly #rights: ClientRights | undefined
+  /** See `IdentityStamps`. */
+  readonly stamp: string | undefined
+  /** True if `stamp` has changed without a login, until `Reauthorization` has stored it. */
+  isStampUnsaved = false
 
-  private constructor(username: string | undefined, ownRules: OwnRules, rights: ClientRights | undefined) {
+  private constructor(
+    username: string | undefined,
+    ownRules: OwnRules,
+    rights: ClientRights | undefined,
+    stamp?: string,
+  ) {
+    this.stamp = stamp
     this.#username = username
     this.#ownRules = ownRules
     this.#rights = rights
@@ -38,40 +60,53 @@ export class SessionRights {
     username: string,
     ownRules: Grant['rules'],
   ): SessionRights {
-    const rights = rules?.rightsOf({ clientId, username: username || undefined }, ownRules)
+    const client = { clientId, username: username || undefined }
+    const rights = rules?.rightsOf(client, ownRules)
     if (username === '' && ownRules === undefined && rights === undefined) return SessionRights.#anonymous
-    return new SessionRights(username, ownRules, rights)
+    return new SessionRights(username, ownRules, rights, rules?.users?.stamps.update(client, ownRules))
   }
 
   /** Computes the permissions of a stored or migrated session. */
   static restore(
     clientId: ClientId,
     policy: AccessPolicy,
-    { username, grant }: StoredIdentity,
+    { username, grant, stamp }: StoredIdentity,
+    wasOfflineAt?: WasOfflineAt,
   ): SessionRights {
-    return SessionRights.#recompute(clientId, policy, grant?.username ?? username, grant?.rules)
+    return SessionRights.#recompute(
+      clientId,
+      policy,
+      { username: grant?.username ?? username, given: grant?.rules, stamp },
+      wasOfflineAt,
+    )
   }
 
   /** Unlike `of`, this keeps the identity for `record` even if no ACL applies here, because one may apply on the next owner. */
   static #recompute(
     clientId: ClientId,
     { rules }: AccessPolicy,
-    username: string | undefined,
-    given: OwnRules,
+    { username, given, stamp: known }: Identity,
+    wasOfflineAt: WasOfflineAt | undefined,
   ): SessionRights {
     const client = { clientId, username: username || undefined }
     if (username === undefined)
       return rules?.rightsOf(client, undefined) ? SessionRights.#unverified : SessionRights.unidentified
-    if (typeof given !== 'string' || given === 'any')
-      return new SessionRights(username, given, rules?.rightsOf(client, given))
-    const own = rules?.restoreAcl(given)
-    return new SessionRights(username, own ?? given, own && rules?.rightsOf(client, own))
+    const own = typeof given !== 'string' || given === 'any' ? given : rules?.restoreAcl(given)
+    if (own === undefined && given !== undefined) return new SessionRights(username, given, undefined, known)
+    const stamp = rules?.users?.stamps.update({ ...client, stamp: known }, own, wasOfflineAt) ?? known
+    const rights = rules?.rightsOf(stamp === undefined ? client : { ...client, stamp }, own)
+    const next = new SessionRights(username, own, rights, stamp)
+    next.isStampUnsaved = stamp !== known
+    return next
   }
 
   /** Returns the same client's permissions under the current ACL. */
-  reauthorized(clientId: ClientId, policy: AccessPolicy): SessionRights {
+  reauthorized(clientId: ClientId, policy: AccessPolicy, wasOfflineAt?: WasOfflineAt): SessionRights {
     if (this === SessionRights.#anonymous) return SessionRights.of(clientId, policy, '', undefined)
-    return SessionRights.#recompute(clientId, policy, this.#username, this.#ownRules)
+    const identity = { username: this.#username, given: this.#ownRules, stamp: this.stamp }
+    const next = SessionRights.#recompute(clientId, policy, identity, wasOfflineAt)
+    if (this.isStampUnsaved) next.isStampUnsaved = true
+    return next
   }
 
   /** True if these permissions were computed for this user ('' if anonymous) and this client-specific ACL. */
@@ -101,8 +136,9 @@ export class SessionRights {
     const username = this.#username
     const own = this.#ownRules
     if (username === undefined || this === SessionRights.#anonymous) return {}
-    if (own === undefined) return { username }
-    return { grant: { username, rules: typeof own === 'string' ? own : own.serialize() } }
+    const stamp = this.stamp === undefined ? undefined : { stamp: this.stamp }
+    if (own === undefined) return { username, ...stamp }
+    return { grant: { username, rules: typeof own === 'string' ? own : own.serialize() }, ...stamp }
   }
 
   mayRead(topic: string): boolean {

@@ -4,7 +4,8 @@
  * Its outgoing messages are in `SessionDelivery`. A session does not talk to other nodes or encode packets.
  */
 import type { ClientId, FencingToken, Incarnation } from '../../../core/ids.ts'
-import type { Grant } from '../../../core/ports/access-policy.ts'
+import { STAMP_AHEAD_MS_MAX } from '../../../core/hybrid-clock.ts'
+import type { Grant, IdentityStamps } from '../../../core/ports/access-policy.ts'
 import type { LocalDelivery, SharedTarget } from '../../../core/ports/routing.ts'
 import type {
   QueuedRecord,
@@ -91,7 +92,24 @@ export class Session extends SessionDelivery implements LocalDelivery {
 
   /** Recomputes the permissions after an ACL reload. The caller must invalidate the index's match cache. */
   reauthorize(): void {
-    this.#setRights(this.#rights.reauthorized(this.clientId, this.services.access.policy))
+    this.#setRights(
+      this.#rights.reauthorized(this.clientId, this.services.access.policy, atMs => this.#wasOfflineAt(atMs)),
+    )
+  }
+
+  /** Whether the session's user and tenant still hold their names. Unlike `rights`, this follows the directory without delay. */
+  get standing(): ReturnType<IdentityStamps['standingOf']> {
+    const { username, stamp } = this.#rights
+    const stamps = this.services.access.policy.rules?.users?.stamps
+    return stamps?.standingOf({ clientId: this.clientId, username, stamp }) ?? 'current'
+  }
+
+  /** See `WasOfflineAt`. The time is from another node's clock. */
+  #wasOfflineAt(wallMs: number): boolean {
+    const { timeline, clock } = this.services
+    if (this.disconnectedAtMs === undefined) return false
+    const earliestMs = wallMs - STAMP_AHEAD_MS_MAX
+    return timeline.wallAt(this.disconnectedAtMs) < earliestMs && earliestMs <= clock.wallNow()
   }
 
   #setRights(rights: SessionRights): void {
@@ -195,7 +213,11 @@ export class Session extends SessionDelivery implements LocalDelivery {
         if ('publication' in entry && entry.target === undefined && entry.position >= departure.nextPosition)
           this.recordWill(entry.publication)
     }
-    this.#setRights(SessionRights.restore(this.clientId, this.services.access.policy, stored.session))
+    this.#setRights(
+      SessionRights.restore(this.clientId, this.services.access.policy, stored.session, atMs =>
+        this.#wasOfflineAt(atMs),
+      ),
+    )
   }
 
   /** Sets or clears the session's will, in the journal too if the session is journaled. */

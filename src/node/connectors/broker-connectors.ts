@@ -130,7 +130,7 @@ export class BrokerConnectors implements ConnectorControl {
     const outcome = await this.#queues.declare(connectorQueue(definition))
     if (outcome === 'declared') return 'created'
     if (outcome === 'exists') return conflict('another request has just created this name; try again')
-    if (outcome !== 'full') return unsupported(outcome)
+    if (typeof outcome !== 'string') return unsupported(outcome)
     return { refusal: 'full', message: 'there are too many queues and connectors; delete some first' }
   }
 

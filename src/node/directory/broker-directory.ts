@@ -7,6 +7,7 @@ import type { DirectoryNotice, MemberSequence } from '../../../core/ports/operat
 import { peerFeatures } from '../../../core/ports/peer-transport.ts'
 import type { BrokerOptions, BrokerPorts, UserPorts } from '../broker-ports.ts'
 import { ClusterCensus } from '../tenants/cluster-census.ts'
+import { RetainedPurge } from '../tenants/retained-purge.ts'
 import type { PurgeContext } from '../tenants/tenant-purge.ts'
 import { DirectoryRequests } from './directory-requests.ts'
 import { assertRolesSupported } from './supported-roles.ts'
@@ -19,6 +20,8 @@ export class BrokerDirectory {
   readonly requests: DirectoryRequests
   readonly #users: UserPorts
   readonly #coordinator: Parts['coordinator']
+  readonly #retainedPurge: RetainedPurge
+  #isStopped = false
   #loaded: Promise<void> | undefined
 
   constructor(users: UserPorts, ports: BrokerPorts, options: BrokerOptions, broker: Parts) {
@@ -42,7 +45,14 @@ export class BrokerDirectory {
       },
       users.cache,
     )
-    this.census = new ClusterCensus({ ...ports, broker, directory: this.records, tenants: users.tenants })
+    this.#retainedPurge = new RetainedPurge(ports.clock, broker.mqtt.retained, users.tenants)
+    this.census = new ClusterCensus({
+      ...ports,
+      broker,
+      directory: this.records,
+      tenants: users.tenants,
+      retainedPurge: this.#retainedPurge,
+    })
     this.requests = new DirectoryRequests(
       { ...ports, ...options },
       { notice: notice => this.#apply(notice), census: async ({ sessions }) => this.census.report(sessions) },
@@ -54,7 +64,17 @@ export class BrokerDirectory {
     return (this.#loaded ??= this.#load())
   }
 
+  /** Call once the retained messages are restored. `storedAtMs` is the wall clock time at which the node's store was last in use. */
+  restored(storedAtMs: number): void {
+    this.#retainedPurge.eraseInherited(storedAtMs)
+    this.#users.cache.watch(async events => {
+      if (!this.#isStopped && events.some(({ kind }) => kind === 'tenants'))
+        this.#retainedPurge.eraseInherited(0)
+    })
+  }
+
   stop(): void {
+    this.#isStopped = true
     this.census.stop()
     this.records.follower.close()
   }

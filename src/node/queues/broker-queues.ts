@@ -311,6 +311,9 @@ export class BrokerQueues implements QueueControl {
   }
 
   async declare(options: QueueOptions): ReturnType<QueueControl['declare']> {
+    const tenant = tenantOfName(options.name)
+    if (tenant !== undefined && this.#mqtt?.access.rules?.tenants?.active.has(tenant) !== true)
+      return 'no-tenant'
     const unable = this.#incompatibleMembers(options)
     if (unable.length > 0) return unable
     const outcome = await this.#declare(options)

@@ -1,21 +1,12 @@
 /** Removes the data of deleted tenants. Every step can be repeated, so a new leader continues where the last one stopped. */
-import { pause } from '../../../core/backoff.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import { directoryLimits, type Directory, type DirectoryChange } from '../../../core/ports/directory.ts'
-import {
-  dollarPrefix,
-  fullTopic,
-  namesIn,
-  tenantOfClientId,
-  tenantOfName,
-  tenantOfTopic,
-} from '../../../core/tenant-names.ts'
+import { namesIn, tenantOfClientId, tenantOfName } from '../../../core/tenant-names.ts'
 import type { TenantRegistry } from '../../../core/ports/tenants.ts'
-import { brokerMessage } from '../../mqtt/own-publications.ts'
-import { sources } from '../../mqtt/publish-origin.ts'
 import type { ClusterParts } from '../assembly/cluster-parts.ts'
 import type { MqttParts } from '../assembly/mqtt-parts.ts'
 import type { RoutingParts } from '../assembly/routing-parts.ts'
+import type { RetainedPurge } from './retained-purge.ts'
 
 export interface PurgeContext {
   readonly clock: Clock
@@ -25,11 +16,11 @@ export interface PurgeContext {
   >
   readonly directory: Directory
   readonly tenants: TenantRegistry
+  readonly retainedPurge: RetainedPurge
 }
 
 /** Bounds the time for which one round of the census blocks the event loop. */
 const SESSIONS_PER_ROUND = 2000
-const RETAINED_PER_BATCH = 500
 
 export class TenantPurge {
   readonly #context: PurgeContext
@@ -43,12 +34,13 @@ export class TenantPurge {
     this.#onError = onError
   }
 
-  /** Ends some of this member's sessions. Returns the deleted tenants of which it had nothing left. */
+  /** Ends some of this member's sessions, and erases its retained messages. Returns the deleted tenants of which it had nothing left. */
   purgeMember(): readonly string[] {
     const { sessions, retained } = this.#context.broker.mqtt
     const { held } = sessions
     const { deleting } = this.#context.tenants
     if (!held.mayExpire) return []
+    for (const tenant of deleting) void this.#context.retainedPurge.eraseDeleted(tenant, () => held.mayExpire)
     const withoutSessions = [...deleting].filter(tenant => held.tenantSessions.of(tenant) === 0)
     let left = withoutSessions.length < deleting.size ? SESSIONS_PER_ROUND : 0
     for (const session of held.values()) {
@@ -90,27 +82,8 @@ export class TenantPurge {
           .map(name => ({ kind, name }))
       while (this.#mayRemove(tenant) && batch().length > 0) await write(batch)
     }
-    await this.#removeRetained(tenant)
     if (releasesName && namesOf('users').length + namesOf('roles').length === 0)
       await write(() => [{ kind: 'tenants', name: tenant }])
-  }
-
-  async #removeRetained(tenant: string): Promise<void> {
-    const { retained, publications } = this.#context.broker.mqtt
-    let steps = 0
-    const batch: Promise<unknown>[] = []
-    for (const filter of [fullTopic(tenant, '#'), `${dollarPrefix(tenant)}#`, '$queue/#', '$stream/#'])
-      for (const message of retained.walk(filter)) {
-        if (!this.#mayRemove(tenant) || retained.limits.tenantMessages.of(tenant) === 0) return
-        if (message !== undefined && tenantOfTopic(message.topic) === tenant)
-          batch.push(
-            publications.publishAndWait(brokerMessage(message.topic, '', 1, true), {
-              source: sources.broker,
-            }),
-          )
-        if (++steps % RETAINED_PER_BATCH === 0)
-          await Promise.all([...batch.splice(0), pause(this.#context.clock, 0)])
-      }
   }
 
   /** Checked before each step: under another leader, the name may already belong to a new tenant. */

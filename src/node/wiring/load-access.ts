@@ -56,11 +56,19 @@ export async function loadAccess(
   }
   await readPostgresSecrets(config) // reports an unreadable file now, instead of at the first login
   if (hooks.authorize !== undefined) rules.push(new HookRules(hooks.authorize, logger))
-  if (auth.scram.file !== undefined) methods.push(await loadScram(auth.scram.file, digest, ports))
-  if (auth.passwordFile !== undefined)
-    sources.passwordFile = new PasswordUsers(await loadPasswords(auth.passwordFile, digest), stores.verifier)
-  if (auth.aclFile !== undefined) {
-    const acl = await loadAclFile(auth.aclFile, digest)
+  const logins = new Map<string, ReadonlyMap<string, unknown>>()
+  if (auth.scram.file !== undefined) {
+    const options = await loadScram(auth.scram.file, digest, ports)
+    logins.set('auth.scram.file', options.verifiers)
+    methods.push(new ScramSha256(options))
+  }
+  if (auth.passwordFile !== undefined) {
+    const hashes = await loadPasswords(auth.passwordFile, digest)
+    logins.set('auth.passwordFile', hashes)
+    sources.passwordFile = new PasswordUsers(hashes, stores.verifier)
+  }
+  const acl = auth.aclFile === undefined ? undefined : await loadAclFile(auth.aclFile, digest)
+  if (acl !== undefined) {
     if (acl.isEmpty)
       logger.warn(
         'the ACL file has no rules, so it allows no client to publish or receive; add rules, or remove auth.aclFile',
@@ -87,6 +95,7 @@ export async function loadAccess(
   }
   return {
     digest: digest.digest('hex').slice(0, 16),
+    fileNames: { logins, acl },
     methods,
     ...(credentials && { credentials }),
     entries,
@@ -108,7 +117,7 @@ function comparedSettings(auth: NodeConfig['auth']): unknown[] {
   return [anonymous, order.filter(name => name !== 'directory' && name !== 'postgres'), refuseUnreadable]
 }
 
-async function loadScram(file: string, digest: Hash, { random, logger }: BasePorts): Promise<ScramSha256> {
+async function loadScram(file: string, digest: Hash, { random, logger }: BasePorts) {
   let stored: Uint8Array | undefined
   const verifiers = await loadScramVerifiers(file, digest, secret => (stored = secret))
   if (stored === undefined && verifiers.size > 0)
@@ -116,7 +125,7 @@ async function loadScram(file: string, digest: Hash, { random, logger }: BasePor
       'the SCRAM file has no unknown-user-secret line, so the salts of unknown users change with every change of a user, which can reveal which users exist; add the line, for example by setting a password with grapevine passwd --scram',
       { event: 'auth.scram-secret-missing', file },
     )
-  return new ScramSha256({ verifiers, random, probeSecret: stored ?? (await deriveProbeSecret(verifiers)) })
+  return { verifiers, random, probeSecret: stored ?? (await deriveProbeSecret(verifiers)) }
 }
 
 /** Imports `jose` only if JWT authentication is configured. */

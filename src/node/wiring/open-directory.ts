@@ -1,5 +1,7 @@
 import type { UserControl } from '../../../core/ports/operator/users.ts'
 import { RoleEditor, UserEditor } from '../../auth/directory/record-editors.ts'
+import { givenSources } from '../../config/listener-rules.ts'
+import { findReferences } from '../directory/name-references.ts'
 import type { OpenBroker } from './open-broker.ts'
 import type { Startup } from './startup.ts'
 import type { UserStores } from './user-stores.ts'
@@ -15,6 +17,16 @@ export async function openDirectory(
   await opened.directory.load()
   rows?.start()
   closers.add(() => rows?.close())
+  const given = givenSources(config)
+  const sources = {
+    broker: opened.broker,
+    directory: directory.cache,
+    configuredQueues: config.queues.declared.map(({ name }) => name),
+    externalSources: (['jwt', 'postgres', 'http'] as const)
+      .filter(name => given[name] !== undefined)
+      .map(name => `auth.${name}`),
+    database: rows,
+  }
   return {
     directory,
     isEnabled: config.auth.directory,
@@ -26,6 +38,7 @@ export async function openDirectory(
       isEnforced: () => tenants.isEnforced,
       findToken: text => tenants.findToken(text),
     },
+    referencesTo: (kind, name) => findReferences(sources, kind, name),
     hasPostgres: rows !== undefined,
     notify: notice => opened.directory.notify(notice),
     memberIds: () => opened.directory.memberIds(),
