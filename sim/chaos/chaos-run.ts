@@ -280,12 +280,13 @@ async function readRetained(world: World, filter: string): Promise<readonly Read
 
 function droppedOf(world: World): Record<string, number> {
   const sum: Record<string, number> = { droppedQueueFull: 0, retainedRefused: 0 }
-  for (const { broker } of world.nodes) {
+  for (const { broker, nodeId } of world.nodes) {
     if (broker === undefined) continue
     // Ignore `droppedQueueFull` in runs with the durable queue workload, whose queue `few` overflows by design.
     if (world.queues.every(({ connector }) => connector !== undefined))
       sum['droppedQueueFull'] = (sum['droppedQueueFull'] ?? 0) + broker.mqtt.stats.droppedQueueFull
-    if (world.retained.retainedBytesMax === undefined)
+    // A full node counts the retained messages of its peers that it fetches later. Invariant 10 checks that it does.
+    if (world.retained.retainedBytesMax === undefined && !world.capacityOf(nodeId).hadShortage)
       sum['retainedRefused'] = (sum['retainedRefused'] ?? 0) + broker.mqtt.stats.retainedRefused
   }
   return sum

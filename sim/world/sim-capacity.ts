@@ -4,6 +4,8 @@ import type { Capacity } from '../../core/ports/capacity.ts'
 export class SimCapacity implements Capacity {
   /** `low`: below `storage.freeBytesMin`. `critical`: see `Capacity.isCritical`. */
   level: 'ample' | 'low' | 'critical' = 'ample'
+  /** True once a fault has made the machine full. */
+  hadShortage = false
   readonly isExhausted = false
 
   get isFull(): boolean {

@@ -11,6 +11,7 @@ export const lowSpace: MachineFault = {
     const capacity = world.capacityOf(node.nodeId)
     if (capacity.isFull) return undefined
     capacity.level = 'low'
+    capacity.hadShortage = true
     const worsening = world.clock.schedule(
       (random.fraction() * durationMs) / 2,
       () => (capacity.level = 'critical'),
