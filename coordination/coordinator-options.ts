@@ -33,8 +33,10 @@ export interface CoordinatorOptions extends NodeLeaseOptions {
   readonly isCopied?: boolean | undefined
   readonly cluster: string
   readonly nodeId: NodeId
-  /** Id of the data directory this process has locked. An earlier incarnation on it is deregistered without waiting. */
+  /** Id of the data directory this process has locked. An earlier incarnation on it with the same `lockId` is deregistered without waiting. */
   readonly dataDirId?: string | undefined
+  /** See `MemberDescription.lockId`. */
+  readonly lockId?: string | undefined
   /** True if `nodeId` is not the id last used with this data directory (the configured id for a new one); see `resolveNodeId`. */
   readonly isRenamed?: boolean | undefined
   /** What happens to a dead node's session state when the client connects to another node. */

@@ -102,7 +102,7 @@ export class Coordinator implements SessionOwnership {
 
   constructor(ports: CoordinatorPorts, options: CoordinatorOptions) {
     const { transport, clock, logger, storeSize, epochMemory: memory = NO_EPOCH_MEMORY } = ports
-    const { cluster, nodeId, dataDirId, isRenamed = false } = options
+    const { cluster, nodeId, dataDirId, lockId, isRenamed = false } = options
     const { leaseTtlMs, failoverAfterMs = leaseTtlMs, initialMode = 'gossip' } = options
     const lease = options.isCopied === true ? shortened(options, failoverAfterMs) : options
     this.renewIntervalMs = lease.renewIntervalMs
@@ -124,7 +124,7 @@ export class Coordinator implements SessionOwnership {
       isRenamed,
     }))
     const { title } = replication
-    const registration = (this.#registration = new Registration({ ...context, title, dataDirId }))
+    const registration = (this.#registration = new Registration({ ...context, title, dataDirId, lockId }))
     const terms = { peerLeaseMs: leaseTtlMs, askedMs: lease.leaseTtlMs, marginMs: lease.leaseMarginMs }
     const isOver = (id: NodeId, incarnation: Incarnation): boolean => this.knownNodes.isOver(id, incarnation)
     const peerLeases = (this.peerLeases = new PeerLeases({ ...context, epoch, registration, isOver }, terms))

@@ -12,6 +12,8 @@ const capabilities = {
   defersForwards: 1,
   /** The member reads the identity stamp of a migrating session. */
   identityStamps: 1,
+  /** As a replica host, the member reports a replica's position, and sets aside a replica that is newer than its node. */
+  replicaPositions: 1,
 } as const
 
 export type Capability = keyof typeof capabilities

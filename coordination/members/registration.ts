@@ -3,11 +3,11 @@
  *
  * Invariant, unless the store was replaced: a member key is created only for the node's newest incarnation, and only when no other is
  * registered. The incarnation key is rewritten first (its revision gives the incarnation), then the member key is created in a
- * transaction that finds the incarnation key unchanged. An earlier incarnation on this data directory cannot be running, because this
- * process holds the directory's lock, so that incarnation's member key is removed without waiting.
+ * transaction that finds the incarnation key unchanged. An earlier incarnation that held this process's lock on the data
+ * directory cannot be running, so its member key is removed without waiting.
  */
 import { GrapevineError } from '../../core/errors.ts'
-import type { Incarnation, NodeId } from '../../core/ids.ts'
+import type { Incarnation } from '../../core/ids.ts'
 import type {
   CoordinationCompare,
   CoordinationEntry,
@@ -15,7 +15,7 @@ import type {
   CoordinationTransactionResult,
 } from '../../core/ports/coordination-store.ts'
 import type { MemberDescription } from '../../core/ports/membership.ts'
-import { Backoff, pause } from '../../core/backoff.ts'
+import { Backoff } from '../../core/backoff.ts'
 import {
   decodeIncarnation,
   encodeIncarnation,
@@ -25,15 +25,19 @@ import {
 import type { StartWrites, DiskAuthority } from '../replication/disk-authority.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { decodeReplicaRecord } from '../records/replica-record.ts'
-import { decodeMember, encodeMember } from '../records/member-record.ts'
+import { encodeMember } from '../records/member-record.ts'
 import { entryOf, isAtRevision, isPresent, newNonce, resultOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
+import {
+  type EarlierProcessContext,
+  findRunningIncarnations,
+  nodeIdTaken,
+  waitForEarlierProcess,
+} from './earlier-process.ts'
 
-interface RegistrationContext extends CoordinationContext {
+interface RegistrationContext extends CoordinationContext, EarlierProcessContext {
   /** Decides whether an incarnation may start from the data on this disk. */
   readonly title: Pick<DiskAuthority, 'begin'>
-  /** Id of the data directory this process has locked, if any. */
-  readonly dataDirId?: string | undefined
 }
 
 /** A compare-and-swap of the incarnation key, made when leaving the cluster. */
@@ -41,11 +45,6 @@ interface LeaveWrite {
   readonly compare: CoordinationCompare
   readonly operation: CoordinationOperation
 }
-
-/** Poll interval while waiting for the previous incarnation's lease to expire. */
-const POLL_MS = 250
-/** Extra wait beyond the lease TTL, because etcd expires leases somewhat late. */
-const EXPIRY_SLACK_MS = 3000
 
 export class Registration {
   readonly #context: RegistrationContext
@@ -85,8 +84,12 @@ export class Registration {
   }
 
   describe(description: MemberDescription): void {
-    const { dataDirId } = this.#context
-    this.#description = dataDirId === undefined ? description : { ...description, dataDirId }
+    const { dataDirId, lockId } = this.#context
+    this.#description = {
+      ...description,
+      ...(dataDirId !== undefined && { dataDirId }),
+      ...(lockId !== undefined && { lockId }),
+    }
   }
 
   /** True for this node's consecutive earlier incarnations on this data directory. A promoted replica counts as the same directory. */
@@ -96,37 +99,16 @@ export class Registration {
   }
 
   /**
-   * Waits up to a lease TTL (plus slack) until no incarnation of this node is registered, then allocates a new one.
+   * Waits up to a lease TTL (plus slack) until no incarnation of this node is running, then allocates a new one.
    * Throws NODE_ID_TAKEN, COORDINATION_UNAVAILABLE if it should be retried, or COORDINATION_CLOSED.
    */
   async allocate(leaseTtlMs: number, epoch: number): Promise<void> {
-    const { clock, logger, nodeId } = this.#context
-    const endMs = clock.now() + leaseTtlMs + EXPIRY_SLACK_MS
-    let hasWarned = false
-    for (;;) {
+    do {
+      await waitForEarlierProcess(this.#context, leaseTtlMs, () => this.#isStopped)
       if (this.#isStopped) throw leftMeanwhile()
-      const others = await this.#othersRegistered()
-      if (others.length === 0) {
-        await this.#claimIncarnation(epoch)
-        // Check again: an earlier incarnation may have registered just before the incarnation key was rewritten, but cannot any more.
-        if ((await this.#othersRegistered()).length === 0) return
-        continue
-      }
-      if (clock.now() >= endMs) throw nodeIdTaken(nodeId)
-      if (!hasWarned) {
-        logger.info(
-          'an earlier incarnation of this node is still registered; waiting for its lease to expire',
-          {
-            event: 'node.still-registered',
-            nodeId,
-            memberKeys: others,
-            waitMsMax: leaseTtlMs + EXPIRY_SLACK_MS,
-          },
-        )
-      }
-      hasWarned = true
-      await pause(clock, POLL_MS)
-    }
+      await this.#claimIncarnation(epoch)
+      // Check again: an earlier incarnation may have registered just before the incarnation key was rewritten, but cannot any more.
+    } while ((await findRunningIncarnations(this.#context)).length > 0)
   }
 
   /**
@@ -192,11 +174,17 @@ export class Registration {
   }
 
   #ending(how: Pick<IncarnationRecord, 'overUpTo' | 'isRetired' | 'hasMoved'>): LeaveWrite {
-    const { keys, nodeId, random, dataDirId } = this.#context
+    const { keys, nodeId, random } = this.#context
     const key = keys.incarnation(nodeId)
     const sameDirSince = this.#sameDirSince > 0 ? this.#sameDirSince : undefined
     const incarnation = this.#incarnation
-    const value = encodeIncarnation({ nonce: newNonce(random), dataDirId, sameDirSince, incarnation, ...how })
+    const value = encodeIncarnation({
+      nonce: newNonce(random),
+      ...this.#location,
+      sameDirSince,
+      incarnation,
+      ...how,
+    })
     return {
       compare: isAtRevision(key, this.#claimRevision),
       operation: { type: 'put', key, value },
@@ -246,28 +234,10 @@ export class Registration {
     }
   }
 
-  /** Revokes this node id's registrations made from this data directory, and returns the remaining member keys. */
-  async #othersRegistered(): Promise<string[]> {
-    const { store, keys, nodeId, dataDirId, logger } = this.#context
-    const { entries } = await store.range(keys.membersOf(nodeId))
-    const others: string[] = []
-    for (const { key, value, leaseId } of entries) {
-      const isOurs = dataDirId !== undefined && decodeMember(nodeId, 1, value)?.dataDirId === dataDirId
-      if (isOurs) {
-        // Revoking the lease deletes all its keys, including leadership.
-        await store.revokeLease(leaseId)
-        logger.info(
-          'deregistered an earlier incarnation of this node: it used this data directory and is no longer running',
-          {
-            event: 'node.stale-registration-removed',
-            key,
-          },
-        )
-      } else {
-        others.push(key)
-      }
-    }
-    return others
+  /** The fields of the incarnation record that say where this process runs. */
+  get #location(): Pick<IncarnationRecord, 'dataDirId' | 'lockId' | 'addresses'> {
+    const { dataDirId, lockId } = this.#context
+    return { dataDirId, lockId, addresses: this.#description?.addresses }
   }
 
   async #claimIncarnation(epoch: number): Promise<void> {
@@ -279,7 +249,7 @@ export class Registration {
     const sameDirSince = isSameDir ? previous.sameDirSince : undefined
     const nonce = newNonce(random)
     const overUpTo = previous?.overUpTo ?? 0
-    const value = encodeIncarnation({ nonce, epoch, dataDirId, sameDirSince, overUpTo })
+    const value = encodeIncarnation({ nonce, epoch, ...this.#location, sameDirSince, overUpTo })
     const beginning = await this.#context.title.begin(epoch)
     const revision = await this.#putIncarnation(key, before, value, nonce, beginning)
     this.#claimRevision = revision
@@ -293,7 +263,7 @@ export class Registration {
    * later incarnation. Otherwise (for example, the store was replaced or the node was retired) rewrites it for this incarnation.
    */
   async #claimAgain(found: CoordinationEntry | undefined): Promise<void> {
-    const { keys, nodeId, random, dataDirId } = this.#context
+    const { keys, nodeId, random } = this.#context
     const incarnation = this.#incarnation
     if (found !== undefined && (decodeIncarnation(found, 1)?.incarnation ?? Infinity) > incarnation) {
       throw await this.#taken()
@@ -301,7 +271,7 @@ export class Registration {
     const nonce = newNonce(random)
     const sameDirSince = this.#sameDirSince > 0 ? this.#sameDirSince : undefined
     const overUpTo = this.#overUpTo
-    const value = encodeIncarnation({ nonce, incarnation, dataDirId, sameDirSince, overUpTo })
+    const value = encodeIncarnation({ nonce, incarnation, ...this.#location, sameDirSince, overUpTo })
     this.#claimRevision = await this.#putIncarnation(keys.incarnation(nodeId), found, value, nonce)
   }
 
@@ -346,12 +316,5 @@ export function leftMeanwhile(): GrapevineError {
   return new GrapevineError(
     'COORDINATION_CLOSED',
     'the node left the cluster before it had joined; it is stopping',
-  )
-}
-
-export function nodeIdTaken(nodeId: NodeId): GrapevineError {
-  return new GrapevineError(
-    'NODE_ID_TAKEN',
-    `another live process of this cluster has the node id ${nodeId}; node ids must be unique: stop the other process, or give this one a different node.id`,
   )
 }

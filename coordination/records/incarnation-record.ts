@@ -1,6 +1,7 @@
 import type { Incarnation } from '../../core/ids.ts'
 import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 import { encodeRecord, parseRecord } from './json-record.ts'
+import { isAddressList } from './member-record.ts'
 
 /** Value of a node's incarnation key: describes the node's newest incarnation. */
 export interface IncarnationRecord {
@@ -11,6 +12,9 @@ export interface IncarnationRecord {
   /** Used instead of deriving the incarnation from the mod revision. Set by a rewrite for an existing incarnation, or a data import. */
   readonly incarnation?: Incarnation | undefined
   readonly dataDirId?: string | undefined
+  /** The incarnation's `MemberDescription.lockId` and mesh addresses, which are needed after its member key has expired. */
+  readonly lockId?: string | undefined
+  readonly addresses?: readonly string[] | undefined
   /** First of the consecutive incarnations on `dataDirId`; a promoted replica counts as the same directory. Default: this incarnation. */
   readonly sameDirSince?: Incarnation | undefined
   /** Incarnations up to and including this number have ended, for example because the node was drained or its data was imported. */
@@ -44,6 +48,8 @@ export function decodeIncarnation(
       nonce: string
       incarnation: Incarnation
       dataDirId: string | undefined
+      lockId: string | undefined
+      addresses: readonly string[]
       sameDirSince: Incarnation
       overUpTo: Incarnation
       isRetired: boolean
@@ -54,7 +60,7 @@ export function decodeIncarnation(
   | undefined {
   const fields = parseRecord(value)
   if (fields === undefined || typeof fields['nonce'] !== 'string') return undefined
-  const { nonce, dataDirId } = fields
+  const { nonce, dataDirId, lockId, addresses } = fields
   const given = typeof fields['epoch'] === 'number' ? fields['epoch'] : epoch
   const { incarnation = incarnationAt(given, modRevision) } = fields
   const { sameDirSince = incarnation } = fields
@@ -64,6 +70,8 @@ export function decodeIncarnation(
     nonce,
     incarnation: incarnation as Incarnation,
     dataDirId: typeof dataDirId === 'string' ? dataDirId : undefined,
+    lockId: typeof lockId === 'string' ? lockId : undefined,
+    addresses: isAddressList(addresses) ? addresses : [],
     sameDirSince: sameDirSince as Incarnation,
     overUpTo: Number(overUpTo),
     isRetired: fields['isRetired'] === true,

@@ -38,6 +38,9 @@ export class CoordinationKeys {
   /** Prefix of the replica records, one per node. */
   readonly copies: string
   readonly kicks: string
+  /** Prefixes of the leased keys of `position-query.ts`. A replica's name follows. */
+  readonly positionQueries: string
+  readonly positionReports: string
   /** Prefix of the durable queue declarations, keyed by name, and of the resize counter `#growth`. */
   readonly queues: string
   /** Prefix of the directory's records, which continue with `<kind>/<name>`, and of its head. */
@@ -65,6 +68,8 @@ export class CoordinationKeys {
     this.restoring = `${this.#root}restoring/`
     this.bans = `${this.#root}bans/`
     this.copies = `${this.#root}copies/`
+    this.positionQueries = `${this.#root}position-queries/`
+    this.positionReports = `${this.#root}position-reports/`
     this.kicks = `${this.#root}kicks/`
     this.queues = `${this.#root}queues/`
     this.directory = `${this.#root}directory/`

@@ -6,6 +6,7 @@ import type {
   MemberLoad,
   MemberState,
 } from '../../core/ports/membership.ts'
+import { isStorePosition } from '../../core/store-position.ts'
 import { encodeRecord, isFields, parseRecord } from './json-record.ts'
 
 const STATES: readonly MemberState[] = ['joining', 'ready', 'draining']
@@ -32,9 +33,13 @@ export function decodeMember(
   const known = STATES.find(candidate => candidate === state)
   if (known === undefined) return undefined
   const { dataDirId, claimedEpoch, health, access, machine, zone, copy, standIn, failoverVersion } = fields
+  const { lockId, gaps, replicasSetAside } = fields
   return {
     ...{ nodeId, incarnation, peerId, addresses, state: known, version, mqttAddress, adminUrl, startedAtMs },
     ...(typeof dataDirId === 'string' ? { dataDirId } : {}),
+    ...(typeof lockId === 'string' ? { lockId } : {}),
+    ...(Array.isArray(gaps) && gaps.every(isStorePosition) ? { gaps } : {}),
+    ...(typeof replicasSetAside === 'number' ? { replicasSetAside } : {}),
     ...(typeof claimedEpoch === 'number' ? { claimedEpoch } : {}),
     ...(isLoad(fields['load']) ? { load: fields['load'] } : {}),
     ...(typeof health === 'string' ? { health } : {}),
@@ -72,7 +77,7 @@ function isSyncState(value: unknown): boolean {
   )
 }
 
-function isAddressList(value: unknown): value is string[] {
+export function isAddressList(value: unknown): value is string[] {
   return (
     Array.isArray(value) && value.length <= ADDRESSES_MAX && value.every(item => typeof item === 'string')
   )

@@ -24,7 +24,7 @@ export async function requestFailover(
   const replicaHost = await ask()
   if (replicaHost === undefined) return
   logger.warn(
-    'this machine went down while the node was running; waiting for failover to its replica, which may have newer data',
+    'this disk may lack acknowledged writes that its replica has; recovering from the replica through a failover',
     { event: 'failover.requested', keeper: replicaHost },
   )
   const endMs = clock.now() + waitMaxMs

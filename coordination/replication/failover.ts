@@ -136,7 +136,7 @@ export class Failover {
     const isNamed = record.copies.some(({ name }) => name === replica.name)
     if (!isNamed || record.epoch !== epoch.current || awayMs < failoverAfterMs || isBeginning) return false
     if (last === undefined || latest === undefined || latest.isRetired || !latest.mindsCopies) return false
-    if (latest.hasMoved && silentMs < MIGRATED_RETURN_GRACE_MS && !this.#context.isReplaced(nodeId))
+    if (latest.hasMoved && awayMs < MIGRATED_RETURN_GRACE_MS && !this.#context.isReplaced(nodeId))
       return false
     if (awayMs !== Infinity && postponesFailover(notice)) return false
     if (record.promotedBy !== undefined && (await this.#isPromoterRegistered(record))) return false

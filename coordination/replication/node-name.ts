@@ -4,13 +4,13 @@ import type { PrimaryDiskMark } from '../../core/ports/storage/epoch-memory.ts'
 import { decodeReplicaRecord, predatesDiskMark } from '../records/replica-record.ts'
 import { decodeIncarnation } from '../records/incarnation-record.ts'
 import { decodeMember } from '../records/member-record.ts'
-import { nodeIdTaken } from '../members/registration.ts'
+import { nodeIdTaken } from '../members/earlier-process.ts'
 import { withRetries } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 type NodeNameContext = Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'>
 
-interface Subject {
+export interface NameHistory {
   /** The configured node id. */
   readonly nodeId: NodeId
   readonly disk: string
@@ -18,6 +18,9 @@ interface Subject {
   readonly lastName: NodeId
   /** Epoch and generation of the replica record that last listed this disk; see `EpochMark`. */
   readonly title: PrimaryDiskMark | undefined
+}
+
+interface Subject extends NameHistory {
   /** How long to wait for a pending or running failover to free the configured id. */
   readonly patienceMs: number
   readonly onWaiting?: () => void
@@ -58,9 +61,10 @@ export async function resolveNodeId(
   }
 }
 
-async function findAvailableName(
+/** Returns the id that `resolveNodeId` would choose now, without waiting. */
+export async function findAvailableName(
   { store, keys }: NodeNameContext,
-  { nodeId, disk, lastName, title }: Pick<Subject, 'nodeId' | 'disk' | 'lastName' | 'title'>,
+  { nodeId, disk, lastName, title }: NameHistory,
 ): Promise<AvailableName> {
   const { entries } = await store.range(keys.copies)
   const records = new Map(

@@ -1,4 +1,5 @@
 /** Replication state in the coordination store: the authoritative disk, the in-sync replicas, and failover. */
+import type { CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import type { EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
 import type { HostedReplica } from '../../core/ports/replication/store-replication.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
@@ -6,6 +7,7 @@ import type { Registration } from '../members/registration.ts'
 import { withRetries } from '../store/store-calls.ts'
 import { ReplicaRecordWriter } from './replica-record-writer.ts'
 import { ReplicaRecordWatcher } from './replica-record-watcher.ts'
+import { reportPositions } from './position-query.ts'
 import { DiskAuthority } from './disk-authority.ts'
 import { Failover, type FailoverContext } from './failover.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
@@ -30,6 +32,7 @@ export class ReplicationCoordinator {
   readonly #disk: string | undefined
   #record: ReplicaRecordWriter | undefined
   #failover: Failover | undefined
+  #positionQueries: CoordinationWatch | undefined
 
   constructor(context: ReplicationContext) {
     this.#context = context
@@ -63,6 +66,7 @@ export class ReplicationCoordinator {
   ): void {
     this.#failover = new Failover({ ...this.#context, ...checks }, held, onSucceeded)
     this.#failover.start()
+    this.#positionQueries = reportPositions(this.#context, held)
   }
 
   /** Called when this node has claimed all its sessions in the current store epoch: at startup, and after the store was replaced. */
@@ -74,5 +78,6 @@ export class ReplicationCoordinator {
     this.records.close()
     this.#record?.stop()
     this.#failover?.stop()
+    this.#positionQueries?.close()
   }
 }

@@ -11,7 +11,7 @@ import type { NodeId } from '../../core/ids.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 import { decodeReplicaRecord } from '../records/replica-record.ts'
-import { resultOf } from '../store/store-calls.ts'
+import { isAtRevision, resultOf } from '../store/store-calls.ts'
 import { encodeRecord, parseRecord } from '../records/json-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
@@ -70,6 +70,20 @@ export class RestartNotice {
         if (last !== before) store.keepAlive(leaseId).catch(() => undefined)
       })
       this.#written = { leaseId, renewals }
+    })
+  }
+
+  /** Adds a start that failed before `announceStart` to an existing notice, without extending it. */
+  async countFailedStart(nodeId: NodeId): Promise<void> {
+    const { store, keys } = this.#context
+    await this.#attempt(async () => {
+      const { entry } = await store.get(keys.restarting(nodeId))
+      if (entry === undefined) return
+      const { key, leaseId, modRevision } = entry
+      const put = { type: 'put', key, value: encodeRestartNotice(startsOf(entry) + 1), leaseId } as const
+      resultOf(
+        await store.transact({ compare: [isAtRevision(key, modRevision)], success: [put], failure: [] }),
+      )
     })
   }
 

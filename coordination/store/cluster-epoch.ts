@@ -295,7 +295,7 @@ function contentOf({ epoch, claimedEpoch = epoch, owners = [], title, growth = 0
 }
 
 /** Returns 0 if there is no entry. Throws if the value is not an epoch, which means something else uses the key. */
-function decodeEpoch(entry: CoordinationEntry | undefined): number {
+export function decodeEpoch(entry: CoordinationEntry | undefined): number {
   if (entry === undefined) return 0
   const { key, value } = entry
   const epoch = Number(new TextDecoder().decode(value))

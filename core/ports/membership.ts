@@ -1,4 +1,5 @@
 import type { NodeId } from '../ids.ts'
+import type { HistoryGap } from '../store-position.ts'
 import type { PeerAddress } from './peer-transport.ts'
 
 /** `joining`: not accepting clients yet. `ready`: serving. `draining`: accepting no new clients; also used by a promoted replica. */
@@ -38,11 +39,17 @@ export interface MemberDescription {
   readonly adminUrl: string
   /** When the broker started to join, in wall clock ms. */
   readonly startedAtMs: number
-  /**
-   * Identifies the data directory and its host; for a promoted replica, it is `HostedReplica.disk`. The directory is locked, so an earlier
-   * incarnation with the same value has exited.
-   */
+  /** Identifies the data directory and its host; for a promoted replica, it is `HostedReplica.disk`. A cloned machine has the same value. */
   readonly dataDirId?: string
+  /**
+   * Identifies the lock on the data directory until the machine reboots, so an earlier incarnation with the same value has exited. Absent
+   * without etcd, for a promoted replica, and for releases up to 0.3.0.
+   */
+  readonly lockId?: string
+  /** Where this node's data may lack writes that a replica has, oldest first. */
+  readonly gaps?: readonly HistoryGap[]
+  /** Number of replicas that this member has set aside and that an operator has not deleted yet. */
+  readonly replicasSetAside?: number
   /** The `FencingToken.epoch` in which this node last claimed all its sessions; absent if not reported. */
   readonly claimedEpoch?: number
   /** Updated at most every 15 s, and only after a significant change. A change of load alone triggers no membership notification. */

@@ -69,6 +69,12 @@ groups:
         annotations:
           summary: one of the two replicas of {{ $labels.instance }} is lagging or missing; its sessions are on two disks instead of three
           runbook: A replica is lagging
+      - alert: GrapevineReplicaSetAside
+        expr: grapevine_replicas_set_aside > 0
+        labels: { severity: warning }
+        annotations:
+          summary: a node started from a disk that was older than its replica on {{ $labels.instance }}; acknowledged messages may be missing
+          runbook: A replica was set aside
       - alert: GrapevineStandsIn
         expr: grapevine_promoted_replicas > 0
         labels: { severity: warning }

@@ -86,6 +86,12 @@ export class CrashDisk {
     }
   }
 
+  /** Replaces the contents of a disk that no process has open. */
+  rollBack(entries: ReadonlyMap<string, Uint8Array>): void {
+    this.entries.clear()
+    for (const [key, value] of entries) this.entries.set(key, value)
+  }
+
   /** Simulates a process crash: a random prefix of the uncommitted batches reaches the disk. */
   crash(): void {
     const pending = this.#store?.takePending() ?? []

@@ -5,6 +5,9 @@ import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 /** The value of `sessions.failoverAfterMs`: the lease TTL of a replicated node, and the silence after which its failover can begin. */
 export const FAILOVER_AFTER_MS = 3000
 
+/** The value of `coordination.leaseTtlMs`. */
+export const LEASE_TTL_MS = 10_000
+
 /** The value of `sessions.restartGraceMs`, short enough to expire within a simulated run. */
 export const RESTART_GRACE_MS = 15_000
 
@@ -32,7 +35,7 @@ export function nodeOptions(
     dataDirId: `disk-of-${nodeId}`,
     coordination: {
       store: 'etcd',
-      leaseTtlMs: 10_000,
+      leaseTtlMs: LEASE_TTL_MS,
       renewIntervalMs: 2500,
       leaseMarginMs: 1500,
       failoverAfterMs: FAILOVER_AFTER_MS,

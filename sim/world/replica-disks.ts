@@ -1,6 +1,6 @@
 import type { NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
-import type { ReplicaStores } from '../../core/ports/replication/replica-stores.ts'
+import type { ReplicaArchive, ReplicaStores } from '../../core/ports/replication/replica-stores.ts'
 import type { Random } from '../../core/ports/random.ts'
 import type { Store } from '../../core/ports/storage/store.ts'
 import { CrashDisk, openingIds } from './crash-disk.ts'
@@ -11,6 +11,15 @@ export class ReplicaDisks {
   readonly #nextOpening: () => string
   readonly #disks = new Map<NodeId, CrashDisk>()
   #isFull = false
+  /** The rows of each replica that was set aside, by name. */
+  readonly setAside = new Map<string, ReadonlyMap<string, Uint8Array>>()
+  readonly archive: ReplicaArchive = {
+    add: (nodeId, name) => {
+      if (this.#isFull) return Promise.reject(new Error('no space left on the simulated disk'))
+      this.setAside.set(name, new Map(this.of(nodeId)?.entries))
+      return Promise.resolve(name)
+    },
+  }
 
   constructor(random: Random, nextOpening = openingIds()) {
     this.#random = random

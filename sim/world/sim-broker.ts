@@ -31,6 +31,7 @@ export interface SimBrokerOptions {
   readonly logger: Logger
   readonly store: Store
   readonly dataDirId: string
+  readonly lockId?: string
   readonly isRenamed?: boolean
   /** The configured node id. Set only if `nodeId` has a suffix, which a node takes if it rejoins before its failover has ended. */
   readonly configuredId?: NodeId | undefined
@@ -111,7 +112,7 @@ export class SimBroker {
       },
       {
         ...nodeOptions(nodeId, world),
-        ...{ dataDirId, isRenamed, configuredId, cluster: world.cluster },
+        ...{ dataDirId, lockId: options.lockId, isRenamed, configuredId, cluster: world.cluster },
         ...(standIn === undefined
           ? { declared: world.queues }
           : { standIn, standInMachine: transport.nodeId }),

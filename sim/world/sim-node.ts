@@ -2,17 +2,10 @@
  * A node of the simulated cluster: a persistent disk and a sequence of processes. Each process runs the production
  * `BrokerNode` on simulated ports and is restarted by a supervisor when it ends.
  */
-import { requestFailover } from '../../coordination/replication/failover-request.ts'
-import { resolveNodeId } from '../../coordination/replication/node-name.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
-import type { LogFields, Logger } from '../../core/ports/logger.ts'
 import type { HostedReplica, PromotedReplicas } from '../../core/ports/replication/store-replication.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
-import { REPAIRING } from '../../gossip/remote-interest.ts'
-import { MEMBER_LAGGING } from '../../routing/forward/lagging-peers.ts'
-import { StoreEpochMemory } from '../../src/storage/store-epoch-memory.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
 import { drainPromotedReplica, noReplicaStores } from '../../src/node/replication/promoted-replica.ts'
 import { GuardedReplicaStores } from '../../src/storage/replication/guarded-replica-stores.ts'
@@ -24,7 +17,8 @@ import { ReplicaDisks } from './replica-disks.ts'
 import { CrashDisk } from './crash-disk.ts'
 import { ProcessClock } from './process-clock.ts'
 import { SimBroker, type SimBrokerOptions } from './sim-broker.ts'
-import { StoreClient } from './store-client.ts'
+import { CHANGE_LOG_ENTRIES, SimStartup, type StartConditions } from './sim-startup.ts'
+import { TraceLogger } from './trace-logger.ts'
 
 const RESTART_MS = 1000
 /** Time allowed for a broker to persist a jump of its wall clock. If it exits sooner, it may miscalculate its downtime on restart. */
@@ -32,10 +26,12 @@ const CLOCK_SAVED_MS = 2000
 /** Maximum drain time during a graceful shutdown. */
 const DRAIN_MS = 10_000
 const DRAIN = { ratePerSecond: 100, isForced: false }
-/** How long a starting node waits for its own failover to end, before it joins under its configured id plus a suffix. */
-const NAME_TIMEOUT_MS = 5000
 const REPLICATION = { lagMs: 1000, backlogBytesMax: 100_000, changesBytesMax: 100_000 }
-const CHANGE_LOG_ENTRIES = 32
+
+export interface DiskSnapshot {
+  readonly entries: ReadonlyMap<string, Uint8Array>
+  readonly lastName: NodeId
+}
 
 /** The state of one process, from start to exit. */
 interface SimProcess {
@@ -56,12 +52,13 @@ export class SimNode {
   #lostMachines = 0
   /** Changes with every power cut, like a boot id. */
   #machineRun = ''
-  /** True from a power cut until the next broker is launched. */
-  #mayLackWrites = false
+  #mounts = 0
+  /** Applies until the next broker is launched. */
+  nextStart: StartConditions = {}
   readonly #world: Environment
   #process: SimProcess | undefined
   /** A starting process that is still determining its member name, which gets a suffix if the node's failover does not end in time. */
-  #settling: { readonly clock: ProcessClock; readonly store: StoreClient } | undefined
+  #settling: SimStartup | undefined
   #name: NodeId
   /** The name last used to join from this disk, or the configured id before the first join. */
   #lastName: NodeId
@@ -143,36 +140,25 @@ export class SimNode {
 
   /** Determines the node's member name, then launches the broker. */
   #resolveNodeId(clock: ProcessClock): void {
-    const store = new StoreClient(this.#world.storeContext, this.nodeId, clock)
-    const settling = { clock, store }
+    const { nodeId, diskId: dataDirId } = this
+    const settling = new SimStartup(this.#world, clock, {
+      site: nodeId,
+      nodeId,
+      dataDirId,
+      lockId: this.#lockId,
+    })
     this.#settling = settling
-    const random = this.#world.processRandom()
     const done = (next: () => void): void =>
       clock.deliver(() => {
-        store.crash()
+        settling.store.crash()
         if (this.#settling !== settling) return
         this.#settling = undefined
         next()
       })
-    const context = { store, clock, random, keys: new CoordinationKeys(this.#world.cluster) }
-    const logger = new TraceLogger(this.#world, this.nodeId, {})
-    const memory = new StoreEpochMemory(this.#disk.open(clock), logger)
-    const settled = memory.load().then(async mark => {
-      // After a power cut, a real node eventually stops waiting for its failover and starts from a disk that may lack its last writes.
-      // The checkers would report that loss, so this node waits indefinitely.
-      const request = { nodeId: this.#lastName, disk: this.diskId, waitMaxMs: Infinity }
-      if (this.#mayLackWrites) await requestFailover({ ...context, logger }, request)
-      return resolveNodeId(context, {
-        ...{ nodeId: this.nodeId, disk: this.diskId, patienceMs: NAME_TIMEOUT_MS },
-        ...{ lastName: this.#lastName, title: mark?.title },
-      })
-    })
-    // `openChangeLog` writes to the store directly, so it must finish before `SimBroker` adds a `PacedStore`, which no write may bypass.
-    const opened = settled.then(async name => {
-      if (this.#settling !== settling) throw new Error('the process has ended')
-      const replicated = new ReplicatedStore(this.#disk.open(clock), clock)
-      await replicated.openChangeLog({ entriesMax: CHANGE_LOG_ENTRIES, machineRun: this.#machineRun })
-      return { name, replicated }
+    const opened = settling.run(this.#disk, {
+      ...this.nextStart,
+      lastName: this.#lastName,
+      machineRun: this.#machineRun,
     })
     opened.then(
       ({ name, replicated }) => done(() => this.#launch(clock, name, replicated)),
@@ -190,11 +176,15 @@ export class SimNode {
     return `disk-of-${this.nodeId}${this.#lostMachines === 0 ? '' : `-${this.#lostMachines}`}`
   }
 
+  get #lockId(): string {
+    return `${this.diskId} ${this.#mounts}`
+  }
+
   #launch(clock: ProcessClock, name: NodeId, replicated?: ReplicatedStore): void {
     const { trace } = this.#world
     if (name !== this.nodeId) trace.note(this.nodeId, `joins as ${name}`)
     this.#name = name
-    this.#mayLackWrites = false
+    this.nextStart = {}
     const logger = new TraceLogger(this.#world, this.nodeId, {})
     const transport = this.#world.mesh.transport(this.nodeId, clock)
     const own = { clock, logger, transport, dataDirId: this.diskId, isRenamed: name !== this.#lastName }
@@ -203,6 +193,7 @@ export class SimNode {
     const main = new SimBroker(this.#world, {
       ...own,
       nodeId: name,
+      lockId: this.#lockId,
       configuredId: name === this.nodeId ? undefined : this.nodeId,
       ...(replication ?? { store: this.#disk.open(clock) }),
     })
@@ -240,7 +231,7 @@ export class SimNode {
   ): Pick<SimBrokerOptions, 'replication' | 'promotedReplicas'> & { readonly store: ReplicatedStore } {
     const disks = this.#replicaDisks.places(clock)
     const places = new GuardedReplicaStores(disks)
-    const context = { store, places, transport, clock, logger }
+    const context = { store, places, archive: this.#replicaDisks.archive, transport, clock, logger }
     const settings = { ...REPLICATION, machineRun: this.#machineRun, replicaCount: this.#world.copies - 1 }
     const replication = new LocalStoreReplication(context, {
       ...settings,
@@ -330,15 +321,33 @@ export class SimNode {
     this.crash('power cut')
     this.recordPermanentEnd(this.#name)
     this.#machineRun = String(this.#processCount)
-    this.#mayLackWrites = true
+    this.remount()
+    // A real node eventually stops waiting for its failover. The checkers would report the loss of its last writes, so this one does not.
+    this.nextStart = { mayLackWrites: true, waitMaxMs: Infinity }
+  }
+
+  /** Gives the data directory another lock, as a reboot does. Call while the node is down. */
+  remount(): void {
+    this.#mounts++
+  }
+
+  /** Copies the node's own store, without the replicas that it hosts. */
+  snapshot(): DiskSnapshot {
+    return { entries: new Map(this.#disk.entries), lastName: this.#lastName }
+  }
+
+  /** Ends the process and puts the snapshot in place of the node's own store. */
+  rollBack({ entries, lastName }: DiskSnapshot): void {
+    this.crash('disk rolled back')
+    this.#disk.rollBack(entries)
+    this.#lastName = lastName
   }
 
   /** Kills the process (SIGKILL). Records `why` in the trace if the process had launched its broker. */
   crash(why: string): void {
     const process = this.#process
     if (this.#settling !== undefined) {
-      this.#settling.clock.kill()
-      this.#settling.store.crash()
+      this.#settling.kill()
       this.#disk.crash()
       this.#settling = undefined
       this.#bootLater()
@@ -437,52 +446,6 @@ export class SimNode {
     process.sockets.add(socket)
     process.clock.deliver(() => process.broker.accept(socket.stream))
     return socket
-  }
-}
-
-/** Writes a node's log to the trace, and records the times of certain log messages in the `World`. */
-class TraceLogger implements Logger {
-  readonly #world: Environment
-  readonly #nodeId: NodeId
-  readonly #fields: LogFields
-
-  constructor(world: Environment, nodeId: NodeId, fields: LogFields) {
-    this.#world = world
-    this.#nodeId = nodeId
-    this.#fields = fields
-  }
-
-  debug(message: string, given?: LogFields | (() => LogFields)): void {
-    const fields = typeof given === 'function' ? given() : given
-    this.#recordLaggingPeer(message)
-    if (fields?.['event'] === 'session.tail-late') this.#world.lateTails.add(fields)
-    this.#world.trace.detail(this.#nodeId, this.#line('debug', message, fields))
-  }
-
-  info(message: string, fields?: LogFields): void {
-    if (message === REPAIRING) this.#world.repairsMs.push(this.#world.clock.now())
-    this.#world.trace.note(this.#nodeId, this.#line('info', message, fields))
-  }
-
-  warn(message: string, fields?: LogFields): void {
-    this.#recordLaggingPeer(message)
-    this.#world.trace.note(this.#nodeId, this.#line('warn', message, fields))
-  }
-
-  error(message: string, fields?: LogFields): void {
-    this.#world.trace.note(this.#nodeId, this.#line('ERROR', message, fields))
-  }
-
-  child(fields: LogFields): Logger {
-    return new TraceLogger(this.#world, this.#nodeId, { ...this.#fields, ...fields })
-  }
-
-  #recordLaggingPeer(message: string): void {
-    if (message === MEMBER_LAGGING) this.#world.peerLagTimesMs.push(this.#world.clock.now())
-  }
-
-  #line(level: string, message: string, fields: LogFields = {}): string {
-    return `${level}: ${message} ${JSON.stringify({ ...this.#fields, ...fields })}`
   }
 }
 

@@ -199,6 +199,7 @@ export class BrokerNode implements NodeStatusSource {
       startedAtMs: clock.wallNow(),
       ...(access.digest === undefined ? {} : { access: access.digest }),
       ...placeOf(this.#options),
+      gaps: this.#ports.replication?.gaps ?? [],
       protocolLevel: PROTOCOL_LEVEL,
       failoverVersion: FAILOVER_VERSION,
       journalVersion: JOURNAL_VERSION,

@@ -106,6 +106,8 @@ export interface BrokerOptions {
   readonly version: string
   /** Id of the data directory that this process has locked; for a promoted replica, its `HostedReplica.disk`. */
   readonly dataDirId?: string
+  /** See `MemberDescription.lockId`. */
+  readonly lockId?: string | undefined
   /**
    * Configured ids of all workers of this node. The first has the node's id and represents the node. Absent without workers.
    * A retiring worker gets only its own id.

@@ -11,6 +11,8 @@ const MARKER_FILE = 'grapevine.json'
 const NAME_FILE = 'joined-as'
 /** Holds the machine's boot id while a replicated store is open and may have acknowledged writes that are not yet on disk. */
 const RUN_FILE = 'machine-run'
+/** Created by an operator, to make the next start use this directory even if its replica is newer. */
+const DISCARD_FILE = 'discard-replica'
 /** Holds the number of undelivered events of each webhook. */
 const WEBHOOK_LOSS_FILE = 'webhook-losses'
 /** Holds the names of the queues and connectors that the configuration had at the last start. */
@@ -99,9 +101,8 @@ export async function contentsOf(dir: string): Promise<string[]> {
 }
 
 /**
- * Returns an id for this directory on this machine; a copy with another host name, path or marker inode gets a different id. The caller
- * must hold the directory's lock, which proves that an earlier process with the same id has ended. Throws DATA_DIR_FOREIGN or
- * DATA_DIR_UNWRITABLE.
+ * Returns an id for this directory on this machine; a copy with another host name, path or marker inode gets a different id. A cloned
+ * machine gets the same; see `lockId`. Throws DATA_DIR_FOREIGN or DATA_DIR_UNWRITABLE.
  */
 export async function dataDirId(dir: string): Promise<string> {
   const marker = (await readMarker(dir)) ?? {}
@@ -117,6 +118,25 @@ export async function dataDirId(dir: string): Promise<string> {
   } catch (error) {
     throw unusable(dir, error)
   }
+}
+
+/** Identifies the lock of the open store during this `boot` of the machine. No two running processes get the same id. */
+export async function lockId(dir: string, boot: string | undefined): Promise<string> {
+  const { dev, ino } = await stat(join(dir, 'store', 'LOCK'), { bigint: true })
+  return createHash('sha256')
+    .update(`${boot ?? randomUUID()} ${dev} ${ino}`)
+    .digest('hex')
+    .slice(0, 16)
+}
+
+/** True if an operator has created the file `discard-replica`. Throws DATA_DIR_UNWRITABLE. */
+export async function discardsReplica(dir: string): Promise<boolean> {
+  return (await unlessMissing(dir, stat(join(dir, DISCARD_FILE)))) !== undefined
+}
+
+/** Creates or deletes the file `discard-replica`. Throws DATA_DIR_UNWRITABLE. */
+export function setDiscardsReplica(dir: string, isDiscarded: boolean): Promise<void> {
+  return writeNote(dir, DISCARD_FILE, isDiscarded ? '' : undefined)
 }
 
 /** Returns the member id under which the node last joined, by default `nodeId`. Throws DATA_DIR_UNWRITABLE. */
@@ -143,6 +163,11 @@ export async function wasLeftOpen(dir: string, run: string | undefined): Promise
  */
 export function saveOpenBootId(dir: string, run: string | undefined): Promise<void> {
   return writeNote(dir, RUN_FILE, run)
+}
+
+/** Makes `wasLeftOpen` true, so that the node recovers from its replica before it joins again. Throws DATA_DIR_UNWRITABLE. */
+export function markIncomplete(dir: string): Promise<void> {
+  return writeNote(dir, RUN_FILE, 'incomplete')
 }
 
 /** Returns accessors for the file that counts undelivered webhook events. Both throw DATA_DIR_UNWRITABLE. */

@@ -1,4 +1,4 @@
-import { copyFile, link, mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises'
+import { constants, copyFile, link, mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { nextFileNumber } from './level-log-check.ts'
 
@@ -15,8 +15,10 @@ export async function cloneLevel(from: string, to: string): Promise<void> {
   await mkdir(to, { recursive: true })
   for (const file of await readdir(from)) {
     const isTable = file.endsWith('.ldb') && Number.parseInt(file, 10) < firstUnused
-    if (isTable) await link(join(from, file), join(to, file))
-    else if (file.endsWith('.log')) await copyFile(join(from, file), join(to, file))
+    const copy = (): Promise<void> => copyFile(join(from, file), join(to, file), constants.COPYFILE_EXCL)
+    // Some file systems have no hard links.
+    if (isTable) await link(join(from, file), join(to, file)).catch(copy)
+    else if (file.endsWith('.log')) await copy()
   }
   if ((await stat(join(from, manifestFile))).size !== manifest.length)
     throw new Error(`${from} was compacted while it was being cloned`)

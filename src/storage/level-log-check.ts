@@ -1,4 +1,4 @@
-import { access, readFile } from 'node:fs/promises'
+import { access, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { errorMessage, systemErrorCode } from '../../core/errors.ts'
 import { parseLog, type LogContent } from './level-log.ts'
@@ -53,6 +53,14 @@ export async function findLogDamage(
     tornBefore ??= damaged(file, log.brokenAt)
   }
   return undefined
+}
+
+/** True if the newest log ends in an incomplete write, which opening the database discards. Never rejects. */
+export async function hasTornLog(dir: string): Promise<boolean> {
+  const logs = (await readdir(dir).catch((): string[] => [])).filter(file => LOG_FILE.test(file))
+  const newest = logs.sort((a, b) => numberOf(a) - numberOf(b)).at(-1)
+  if (newest === undefined) return false
+  return (await readLog(dir, newest).catch(() => undefined))?.brokenAt !== undefined
 }
 
 /** Returns the lowest number that a database which opens with this manifest may give to a new file. */

@@ -37,6 +37,7 @@ const kinds = {
   'retained coverage': 17,
   'retained checkpoint': 18,
   'subscription list': 21,
+  'disk position': 30,
 } as const
 type Kind = keyof typeof kinds
 

@@ -10,3 +10,9 @@ export interface ReplicaStores {
   /** Deletes a replica store, which must be closed. */
   delete(nodeId: NodeId): Promise<void>
 }
+
+/** Keeps the replicas that were set aside because they were newer than their node's disk. */
+export interface ReplicaArchive {
+  /** Copies a hosted replica, which may be open but must not be written meanwhile, and returns the copy's path. Idempotent. */
+  add(nodeId: NodeId, name: string): Promise<string>
+}

@@ -1,4 +1,6 @@
 import type { Incarnation, NodeId } from '../../ids.ts'
+import type { HistoryGap, StorePosition } from '../../store-position.ts'
+import type { Member } from '../membership.ts'
 import type { ReplicaLedger } from './replica-ledger.ts'
 import type { Store } from '../storage/store.ts'
 
@@ -8,6 +10,8 @@ export interface HostedReplica {
   readonly name: string
   /** Identifies the replica's storage location, regardless of its state. */
   readonly disk: string
+  /** Undefined if the replica's rows may have been altered. */
+  readonly position?: StorePosition | undefined
   /** `Clock.now` when this process last received a replication frame from the replicated node; undefined if it never has. */
   readonly heardMs?: number | undefined
   /** The replicated node's last reported `Timeline` time (`atMs`), and when the report arrived (`heardMs`). */
@@ -28,6 +32,10 @@ export interface StoreReplication {
   readonly replicaCount: number
   /** The hosts of the replicas that hold every acknowledged write and keep up with new ones. */
   readonly inSyncHosts: readonly NodeId[]
+  /** See `MemberDescription.gaps`. */
+  readonly gaps: readonly HistoryGap[]
+  /** Sets aside the hosted replicas that are newer than these members' data. Call before their links come up. */
+  setMembers(members: readonly Member[]): void
   /** Rows compared so far in a full resync with that host; 0 if none is running, as during a resync of changed rows only. */
   rowsCompared(host: NodeId): number
   /** Opens the hosted replicas that are not open yet. Call before links come up; it may be called again later. */

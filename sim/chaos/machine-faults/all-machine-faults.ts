@@ -1,8 +1,10 @@
+import { clone } from './clone.ts'
 import { lowSpace } from './low-space.ts'
 import type { MachineFault } from './machine-fault.ts'
+import { lostLogTail, olderDisk } from './outdated-disk.ts'
 
 /** The faults that `--machine-faults` adds, one file each. */
-export const machineFaults: readonly MachineFault[] = [lowSpace]
+export const machineFaults: readonly MachineFault[] = [lostLogTail, olderDisk, clone, lowSpace]
 
 export function machineFaultNamed(name: string): MachineFault {
   const fault = machineFaults.find(candidate => candidate.name === name)

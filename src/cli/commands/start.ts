@@ -2,7 +2,8 @@ import { votersOf } from '../../config/etcd-voters.ts'
 import { originOf } from '../../config/config-reload.ts'
 import { loadConfig } from '../../config/load-config.ts'
 import { workerCount } from '../../config/worker-count.ts'
-import { workerConfig } from '../../config/worker-plan.ts'
+import { workerConfig, workerIndices } from '../../config/worker-plan.ts'
+import { discardsReplica, setDiscardsReplica } from '../../node/data-dir.ts'
 import { writeEarlyRestartNotice } from '../../node/wiring/early-restart-notice.ts'
 import { createLogger } from '../../observability/logger.ts'
 import { hasWorkers } from '../../workers/former-workers.ts'
@@ -26,6 +27,9 @@ export const startCommand = defineCommand({
     const configOrigin = await originOf(sources, loaded.config)
     const { config } = await withStoredNodeId(loaded)
     const logger = createLogger(config.log)
+    if (await discardsReplica(config.node.dataDir))
+      for (const index of await workerIndices(config.node.dataDir))
+        await setDiscardsReplica(workerConfig(config, index, '').node.dataDir, true)
     const run = (await hasWorkers(config)) ? (await import('../run-workers.ts')).runWorkers : runNode
     const serve = (): Promise<number> =>
       run(

@@ -28,6 +28,7 @@ export function assembleCluster(ports: BrokerPorts, options: BrokerOptions): Clu
       cluster: options.cluster,
       nodeId,
       dataDirId: options.dataDirId,
+      lockId: options.lockId,
       isRenamed: options.isRenamed,
       initialMode: options.routing.mode,
     },

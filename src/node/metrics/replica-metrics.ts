@@ -38,12 +38,18 @@ export function ownReplicaMetrics(copy: () => MemberReplica | undefined, replica
 export function hostedReplicaMetrics(
   replication: Pick<StoreReplication, 'held'>,
   promotedReplicas: { readonly nodes: readonly unknown[]; readonly sessionCount: number },
+  replicasSetAside: () => number,
 ): Metric[] {
   return [
     gauge(
       'replicas_hosted',
       'Complete replicas of other nodes that this node hosts.',
       () => replication.held().length,
+    ),
+    gauge(
+      'replicas_set_aside',
+      'Replicas in `set-aside/` of the data directory. Each was newer than the disk that its node started from.',
+      replicasSetAside,
     ),
     gauge(
       'promoted_replicas',

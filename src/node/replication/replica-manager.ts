@@ -89,6 +89,7 @@ export class ReplicaManager {
 
   setMembers(members: readonly Member[]): void {
     this.#members = members
+    this.#ports.replication.setMembers(members)
     if (this.#ledger === undefined) return
     this.#choose()
     for (const assignment of this.#assignments)

@@ -18,11 +18,12 @@ import { parseProxyHeader } from '../../listeners/proxy-header.ts'
 import { createLogger } from '../../observability/logger.ts'
 import { keepingAlive } from '../../system/keep-alive.ts'
 import { SystemRandom } from '../../system/system-random.ts'
-import { saveJoinedName } from '../data-dir.ts'
+import { saveJoinedName, setDiscardsReplica } from '../data-dir.ts'
 import { FileReload } from '../file-reload.ts'
 import type { GrapevineNode } from '../grapevine-node.ts'
 import { RunningNode } from '../running-node.ts'
 import { Closers } from './closers.ts'
+import { countFailedStart } from './failed-start.ts'
 import { isFailedOver } from './joining-name.ts'
 import { listenerOptions } from './listener-options.ts'
 import { loadAccess } from './load-access.ts'
@@ -57,15 +58,19 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
   const logger: Logger = (components.logger ?? createLogger(config.log)).child({ node: config.node.id })
   const ports = { clock: brokerClock(config.mqtt.coalesceInput), random: new SystemRandom(), logger }
   const closers = new Closers(logger)
-  const hooks = await NodeHooks.load(config, ports, components)
+  const failEarly = async (error: unknown): Promise<never> => {
+    if (components.coordinationStore === undefined) await countFailedStart(config, ports, error)
+    throw error
+  }
+  const hooks = await NodeHooks.load(config, ports, components).catch(failEarly)
   hooks.stopWith(closers)
   const startup = { config, components, ports, closers, hooks }
   let membership: NodeMembership | undefined
   try {
     const stores = new UserStores(config, ports)
     const readAccess = (): Promise<AccessPolicy> => loadAccess(config, ports, hooks.access, stores)
-    const access = await readAccess()
-    const storage = await openStorage(startup)
+    const access = await readAccess().catch(failEarly)
+    const storage = await openStorage(startup).catch(failEarly)
     membership = await openMembership(startup, storage)
     const opened = await openBroker(startup, access, storage, membership, stores)
     const users = await openDirectory(startup, stores, opened)
@@ -160,6 +165,7 @@ async function joinCluster(
   const urls = listeners.map(({ url }) => url)
   await broker.start({ mqttAddress, adminUrl })
   if (identity.isRenamed) await saveJoinedName(dataDir, nodeId, identity.nodeId)
+  await setDiscardsReplica(dataDir, false)
   replication?.begin(broker.coordinator)
   logger.info('node joined', {
     event: 'node.started',

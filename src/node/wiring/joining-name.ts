@@ -1,4 +1,3 @@
-import { requestFailover } from '../../../coordination/replication/failover-request.ts'
 import { resolveNodeId } from '../../../coordination/replication/node-name.ts'
 import { decodeReplicaRecord } from '../../../coordination/records/replica-record.ts'
 import { decodeMember } from '../../../coordination/records/member-record.ts'
@@ -22,15 +21,12 @@ export async function joiningName(
   {
     ownDirId,
     isWorker,
-    mayLackWrites,
     ...past
   }: {
     readonly ownDirId: string
     readonly lastName: NodeId
     readonly title: PrimaryDiskMark | undefined
     readonly isWorker: boolean
-    /** True if the disk may lack acknowledged writes because the machine went down while the replicated store was open. */
-    readonly mayLackWrites: boolean
   },
 ): Promise<Pick<BrokerOptions, 'nodeId' | 'configuredId'>> {
   const { store, logger } = context
@@ -44,8 +40,6 @@ export async function joiningName(
   // With default settings, a running replica host normally begins a failover within two lease TTLs of the failure. It waits longer if the
   // node has a restart notice or had migrated all its sessions.
   const failoverMs = 2 * coordination.leaseTtlMs
-  if (mayLackWrites)
-    await requestFailover({ ...context, keys }, { nodeId: past.lastName, disk, waitMaxMs: failoverMs })
   const name = await settle(failoverMs, () => {
     logger.info(
       'waiting to join: another process of this node may still be running, or its failover is in progress',

@@ -7,10 +7,13 @@ import type { Startup } from './startup.ts'
 const TRIAL =
   'this cluster was restored with --trial, so its connectors and webhooks are stopped; to run them, restore the backup again without --trial'
 
+const SET_ASIDE =
+  'has set aside a replica that was newer than the disk its node started from, so acknowledged messages may be missing; see "A replica was set aside" in the runbook'
+
 /** Logs the ways in which the node departs from its configuration, and returns a function that lists them for `grapevine status`. */
 export async function watchWarnings(
   { config, components: { worker }, ports: { logger } }: Startup,
-  { queues, rules }: BrokerNode,
+  { queues, rules, coordinator }: BrokerNode,
   isTrial: boolean,
 ): Promise<() => StatusWarning[]> {
   // All workers have the same configuration, and the first one responds for the node.
@@ -28,6 +31,9 @@ export async function watchWarnings(
   queues.onKnown(() => drift.check())
   return () => [
     ...trial,
+    ...coordinator.members
+      .filter(({ replicasSetAside = 0 }) => replicasSetAside > 0)
+      .map(({ nodeId }) => ({ name: 'replica', detail: `${nodeId} ${SET_ASIDE}` })),
     ...drift.warnings().map(detail => ({ name: 'configuration', detail })),
     ...(rules?.warnings() ?? []).map(detail => ({ name: 'rules', detail })),
   ]

@@ -1,9 +1,19 @@
 import { waitForRestores } from '../../../coordination/members/pending-restores.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { checkDisk } from '../../../coordination/replication/disk-check.ts'
 import { RestartNotice } from '../../../coordination/replication/restart-notice.ts'
+import { systemErrorCode } from '../../../core/errors.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { LeaseStandby } from '../../../core/ports/lease-standby.ts'
-import { dataDirId, lastJoinedName, saveOpenBootId, wasLeftOpen } from '../data-dir.ts'
+import { isMeshAnswering } from '../../mesh/is-listening.ts'
+import {
+  dataDirId,
+  discardsReplica,
+  lastJoinedName,
+  lockId,
+  saveOpenBootId,
+  wasLeftOpen,
+} from '../data-dir.ts'
 import { joiningName } from './joining-name.ts'
 import { guardCoordination, openCoordination } from './open-coordination.ts'
 import type { NodeStorage } from './open-storage.ts'
@@ -23,11 +33,12 @@ export interface NodeMembership {
     readonly nodeId: NodeId
     readonly configuredId: NodeId | undefined
     readonly dataDirId: string
+    readonly lockId: string | undefined
     readonly isRenamed: boolean
   }
 }
 
-/** Connects to the coordination store, postpones failover while the node starts, and determines the member id to join under. */
+/** Connects to the coordination store, postpones failover while the node starts, checks the disk, and determines the member id to join under. */
 export async function openMembership(
   { config, components, ports, closers }: Startup,
   { disk, replicated, journals, boot }: NodeStorage,
@@ -53,15 +64,36 @@ export async function openMembership(
   closers.add(() => restartNotice?.stopRenewing())
   await restartNotice?.announceStart(lastName, ownDirId, () => disk.rowsRead)
   const { title } = (await journals.epochMemory.load()) ?? {}
+  const { store: storeKind, leaseTtlMs } = config.coordination
+  const held = { dataDirId: ownDirId, lockId: storeKind === 'etcd' ? await lockId(dataDir, boot) : undefined }
+  if (storeKind === 'etcd') {
+    const start = {
+      disk: ownDirId.split('.')[0] ?? '',
+      lastName,
+      title,
+      position: replicated?.position?.atStart,
+      mayLackWrites: await wasLeftOpen(dataDir, boot),
+      discardsReplica: await discardsReplica(dataDir),
+      leaseTtlMs,
+      waitMaxMs: 2 * leaseTtlMs,
+    }
+    try {
+      const outcome = await checkDisk({ ...context, ...held, nodeId: id, isMeshAnswering }, start)
+      if (outcome === 'unconfirmed') replicated?.position?.addGap()
+    } catch (error) {
+      // A refused clone must not postpone the failover of the running node.
+      if (systemErrorCode(error) === 'NODE_ID_TAKEN') await restartNotice?.withdraw()
+      throw error
+    }
+  }
   const { nodeId, configuredId } = isStandalone
     ? { nodeId: id }
     : await joiningName(context, config, {
         ...{ ownDirId, lastName, title },
         isWorker: components.worker !== undefined,
-        mayLackWrites: await wasLeftOpen(dataDir, boot),
       })
   const mayLoseWrites = replicated !== undefined && config.storage.sync !== 'always'
   await saveOpenBootId(dataDir, mayLoseWrites ? boot : undefined)
-  const identity = { nodeId, configuredId, dataDirId: ownDirId, isRenamed: nodeId !== lastName }
+  const identity = { nodeId, configuredId, ...held, isRenamed: nodeId !== lastName }
   return { isStandalone, isTrial, coordination, leaseStandby, restartNotice, identity }
 }

@@ -17,10 +17,12 @@ import { GuardedReplicaStores } from '../../storage/replication/guarded-replica-
 import { LocalPromotedReplicas } from './local-promoted-replicas.ts'
 import { PromotedBroker, type PromotionPorts } from './promoted-broker.ts'
 import { PromotionProcesses } from './promotion-processes.ts'
-import { deleteClones, openReplicaStores } from './replica-preload.ts'
+import { deleteClones, openReplicaArchive, openReplicaStores } from './replica-preload.ts'
 import { replicationOptions } from './replication-options.ts'
 
 const LOCKED_RETRY_MS = 1000
+/** The archive is listed periodically, because an operator deletes its entries. */
+const ARCHIVE_CHECK_MS = 2000
 
 export interface NodeReplication {
   readonly storeReplication: StoreReplication
@@ -59,8 +61,9 @@ export async function openReplication(
   const reopen = (): void => {
     if (!isClosed) replication.restore().catch(() => undefined)
   }
+  const archive = openReplicaArchive(config)
   const replication = new LocalStoreReplication(
-    { ...ports, store, places: hosted, transport },
+    { ...ports, store, places: hosted, archive, transport },
     await replicationOptions(config, ports.random),
   )
   const host = { config, options }
@@ -72,19 +75,32 @@ export async function openReplication(
     onSuperseded: reopen,
   })
   let unneeded: ReplicaCleanup | undefined
+  let replicasSetAside = 0
+  const reportArchive = async ({ presence }: Coordinator): Promise<void> => {
+    const before = replicasSetAside
+    replicasSetAside = (await archive.list()).length
+    if (replicasSetAside !== before) presence.describe({ replicasSetAside })
+  }
+  let archiveCheck: Timer | undefined
   let suspicion: Timer | undefined
   return {
     storeReplication: replication,
     promotedReplicas,
     // Exported even if this node is not replicated itself, because it can still host and promote the replicas of others.
-    metrics: hostedReplicaMetrics(replication, promotedReplicas),
+    metrics: hostedReplicaMetrics(replication, promotedReplicas, () => replicasSetAside),
     begin: coordinator => {
       const { nodeId, cluster } = options
       const keys = new CoordinationKeys(cluster)
       unneeded = new ReplicaCleanup({
-        ...{ ...ports, nodeId, keys, coordinator, replication, promotedReplicas, places },
+        ...{ ...ports, nodeId, keys, coordinator, promotedReplicas, places },
+        replication: {
+          held: () => replication.held(),
+          release: replica =>
+            replication.isSettingAside(replica.nodeId) ? undefined : replication.release(replica),
+        },
         store: ports.coordinationStore,
       })
+      archiveCheck = clock.repeat(ARCHIVE_CHECK_MS, () => void reportArchive(coordinator))
       if (children === undefined) return
       const owners = { nodeId, clock, held: () => replication.held(), members: () => coordinator.members }
       const isLinked = (owner: string): boolean => transport.isUp(owner)
@@ -93,6 +109,7 @@ export async function openReplication(
     close: async () => {
       isClosed = true
       unneeded?.stop()
+      archiveCheck?.cancel()
       suspicion?.cancel()
       children?.dismissSpare()
       await promotedReplicas.close()

@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { limits } from '../../../core/limits.ts'
+import { hasTornLog } from '../../storage/level-log-check.ts'
 import { LevelStore } from '../../storage/level-store.ts'
 import { LingeringStore } from '../../storage/lingering-store.ts'
 import { PacedStore } from '../../storage/paced-store.ts'
@@ -8,7 +9,7 @@ import { storeJournals, type StoreJournals } from '../../storage/store-journals.
 import { bootId, machineRun } from '../../system/boot-id.ts'
 import { heapShare } from '../../config/heap-share.ts'
 import { SystemResources } from '../../system/system-resources.ts'
-import { claimDataDir, saveOpenBootId, wasLeftOpen } from '../data-dir.ts'
+import { claimDataDir, markIncomplete, saveOpenBootId, wasLeftOpen } from '../data-dir.ts'
 import { ResourceMonitor } from '../resource-monitor.ts'
 import type { Startup } from './startup.ts'
 
@@ -33,8 +34,9 @@ export async function openStorage({ config, ports, closers }: Startup): Promise<
   )
   await room.start()
   closers.add(() => room.stop())
-  const disk = await LevelStore.open({ dir: join(dataDir, 'store'), ...config.storage, clock })
   const isReplicated = config.coordination.store === 'etcd' && config.sessions.replicationFactor > 1
+  const isTorn = isReplicated && (await hasTornLog(join(dataDir, 'store')))
+  const disk = await LevelStore.open({ dir: join(dataDir, 'store'), ...config.storage, clock })
   const replicated = isReplicated ? new ReplicatedStore(disk, clock) : undefined
   const boot = await bootId()
   closers.add(async () => {
@@ -42,9 +44,11 @@ export async function openStorage({ config, ports, closers }: Startup): Promise<
     // Keep an earlier boot's unclean-shutdown marker for the next start, if this start failed before `openMembership` handled it.
     if (!(await wasLeftOpen(dataDir, boot))) await saveOpenBootId(dataDir, undefined)
   })
+  if (isTorn) await markIncomplete(dataDir)
   await replicated?.openChangeLog({
     machineRun: await machineRun(config.storage.sync),
     entriesMax: limits.changeLogEntriesMax,
+    keepsPosition: true,
   })
   const store = new PacedStore(replicated === undefined ? disk : new LingeringStore(replicated, clock))
   closers.add(() => store.close())

@@ -156,6 +156,7 @@ async function openBroker(
       ...options,
       nodeId,
       dataDirId: disk,
+      lockId: undefined,
       isRenamed: false,
       standIn: hostOptions.nodeId,
       standInMachine: workers?.[0] ?? configuredId,

@@ -6,6 +6,7 @@ import type { NodeId } from '../../../core/ids.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
 import type { Store } from '../../../core/ports/storage/store.ts'
+import { LocalReplicaArchive } from '../../storage/replication/local-replica-archive.ts'
 import { LocalReplicaStores } from '../../storage/replication/local-replica-stores.ts'
 import { PreloadStore } from '../../storage/replication/preload-store.ts'
 import type { Closers } from './closers.ts'
@@ -22,6 +23,10 @@ export interface PromotionStore {
 
 export function openReplicaStores({ node, storage }: NodeConfig, clock: Clock): LocalReplicaStores {
   return new LocalReplicaStores(join(node.dataDir, REPLICAS_DIR), { ...storage, clock })
+}
+
+export function openReplicaArchive({ node: { dataDir } }: NodeConfig): LocalReplicaArchive {
+  return new LocalReplicaArchive(join(dataDir, REPLICAS_DIR), join(dataDir, 'set-aside'))
 }
 
 /** Deletes the clone that a process left behind, or without `pid` all clones. Never rejects. */

@@ -46,6 +46,8 @@ const KEYS_AT = RUN_AT + RUN_LENGTH
 export class ChangeLog {
   /** Identifies this opening of the store, within which sequences are unique. */
   readonly run: string
+  /** The newest intact entry that `load` found, even if the log then started again. */
+  readonly lastLoaded: Pick<Entry, 'run' | 'sequence'> | undefined
   readonly #entriesMax: number
   /** By index, oldest first; the indexes are consecutive. Not an array, because `shift` copies it during V8's incremental marking. */
   readonly #entries: Map<number, Entry>
@@ -57,7 +59,14 @@ export class ChangeLog {
   #changed: string[] | undefined = []
   #changedLength = 0
 
-  private constructor(run: string, entriesMax: number, entries: Entry[], obsolete: string[]) {
+  private constructor(
+    run: string,
+    entriesMax: number,
+    entries: Entry[],
+    obsolete: string[],
+    last: Entry | undefined,
+  ) {
+    this.lastLoaded = last
     this.run = run
     this.#entriesMax = entriesMax
     this.#entries = new Map(entries.map(entry => [entry.index, entry]))
@@ -87,7 +96,9 @@ export class ChangeLog {
       entries.length === rows.length &&
       last.index === (entries[0] as Entry).index + entries.length - 1
     const run = runOf(current, machineRun)
-    return isComplete ? new ChangeLog(run, entriesMax, entries, []) : new ChangeLog(run, entriesMax, [], rows)
+    return isComplete
+      ? new ChangeLog(run, entriesMax, entries, [], last)
+      : new ChangeLog(run, entriesMax, [], rows, last)
   }
 
   /** Call for each replicated key before its change is appended. */

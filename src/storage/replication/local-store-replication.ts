@@ -1,8 +1,13 @@
+import { linkSupports } from '../../../core/capabilities.ts'
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
 import type { ReplicaLedger } from '../../../core/ports/replication/replica-ledger.ts'
 import { type PeerAddress, peerFeatures, type PeerTransport } from '../../../core/ports/peer-transport.ts'
 import type { Store } from '../../../core/ports/storage/store.ts'
 import type { HostedReplica, StoreReplication } from '../../../core/ports/replication/store-replication.ts'
+import type { Member } from '../../../core/ports/membership.ts'
+import type { ReplicaArchive } from '../../../core/ports/replication/replica-stores.ts'
+import { type HistoryGap, holdsLostWrites, type StorePosition } from '../../../core/store-position.ts'
+import { NewerReplicas } from './newer-replicas.ts'
 import type { ReplicatedStore } from './replicated-store.ts'
 import { decodeReplicationFrame } from './replication-frames.ts'
 import { ReplicaHost, type ReplicaHostContext } from './replica-host.ts'
@@ -14,6 +19,8 @@ type LocalStoreReplicationContext = ReplicaHostContext &
     readonly transport: PeerTransport
     /** This node's replicated store; undefined if replication is off. */
     readonly store: ReplicatedStore | undefined
+    /** Absent on a promoted replica, which hosts no replicas. */
+    readonly archive?: ReplicaArchive
   }
 
 /** Dispatches replication frames to `ReplicaHost` (other nodes' replicas) or `ReplicaSet` (this node's replicas). */
@@ -24,6 +31,10 @@ export class LocalStoreReplication implements StoreReplication {
   /** Nodes that did not support replication when their link last came up. */
   readonly #withoutReplication = new Set<NodeId>()
   readonly #honoringRestarts = new Set<NodeId>()
+  readonly #newer: NewerReplicas | undefined
+  /** One object for each link that is up. */
+  readonly #links = new Map<NodeId, { readonly canSetAside: boolean }>()
+  #incarnation: Incarnation = 0
   #withheld: readonly NodeId[] = []
   /** Nodes in `#withheld` whose link is up, which `#own` has not been told. */
   readonly #unusedLinks = new Set<NodeId>()
@@ -33,10 +44,11 @@ export class LocalStoreReplication implements StoreReplication {
     context: LocalStoreReplicationContext,
     options: Omit<ReplicaSetOptions, 'incarnation'> & ReplicaOptions,
   ) {
-    const { transport } = context
+    const { transport, archive } = context
     this.#context = context
     this.#options = options
     this.#host = new ReplicaHost(context, options)
+    this.#newer = archive && new NewerReplicas({ ...context, archive, held: () => this.held() })
     transport.onFrame('copies', (from, bytes) => {
       if (!this.#take(from, bytes))
         transport.disconnect(from.nodeId, 'invalid or unexpected replication frame')
@@ -49,6 +61,7 @@ export class LocalStoreReplication implements StoreReplication {
         }
         this.#withoutReplication.delete(peer.nodeId)
         if ((features & peerFeatures.restartNotice) !== 0) this.#honoringRestarts.add(peer.nodeId)
+        this.#links.set(peer.nodeId, { canSetAside: linkSupports(features, 'replicaPositions') })
         this.#host.linkUp(peer)
         if (this.#withheld.includes(peer.nodeId)) this.#unusedLinks.add(peer.nodeId)
         else this.#own?.linkUp(peer.nodeId)
@@ -56,6 +69,7 @@ export class LocalStoreReplication implements StoreReplication {
       onPeerDown: peer => {
         this.#honoringRestarts.delete(peer.nodeId)
         this.#unusedLinks.delete(peer.nodeId)
+        this.#links.delete(peer.nodeId)
         this.#host.linkDown(peer)
         this.#own?.linkDown(peer.nodeId)
       },
@@ -78,6 +92,19 @@ export class LocalStoreReplication implements StoreReplication {
     return this.#own?.inSyncHosts ?? []
   }
 
+  get gaps(): readonly HistoryGap[] {
+    return this.#context.store?.position?.gaps ?? []
+  }
+
+  setMembers(members: readonly Member[]): void {
+    this.#newer?.setMembers(members)
+  }
+
+  /** True while that node's replica must not be deleted, because it has yet to be set aside. */
+  isSettingAside(nodeId: NodeId): boolean {
+    return this.#newer?.pending(nodeId) !== undefined
+  }
+
   rowsCompared(host: NodeId): number {
     return this.#own?.rowsCompared(host) ?? 0
   }
@@ -89,6 +116,8 @@ export class LocalStoreReplication implements StoreReplication {
   begin(incarnation: Incarnation, ledger: ReplicaLedger, timeline: { now(): number }): void {
     const { store } = this.#context
     if (store === undefined) return
+    this.#incarnation = incarnation
+    store.position?.begin(incarnation)
     this.#own = new ReplicaSet(
       { ...this.#context, store, ledger, timeline },
       { ...this.#options, incarnation },
@@ -133,6 +162,7 @@ export class LocalStoreReplication implements StoreReplication {
   }
 
   async close(): Promise<void> {
+    this.#newer?.stop()
     await this.#host.close()
   }
 
@@ -140,8 +170,10 @@ export class LocalStoreReplication implements StoreReplication {
     const frame = decodeReplicationFrame(bytes)
     if (frame === undefined) return false
     switch (frame.type) {
+      case 'ask':
+        return this.#onAsk(from)
       case 'state':
-        this.#own?.onState(from.nodeId, frame, frame.origin)
+        if (this.#mayResync(from.nodeId, frame)) this.#own?.onState(from.nodeId, frame, frame.origin)
         return true
       case 'need':
         this.#own?.onNeed(from.nodeId, frame.keys)
@@ -149,5 +181,27 @@ export class LocalStoreReplication implements StoreReplication {
       default:
         return this.#host.take(from, frame)
     }
+  }
+
+  /** Delays the response, and with it the resync, while the replica is being set aside. */
+  #onAsk(owner: PeerAddress): boolean {
+    const pending = this.#newer?.pending(owner.nodeId)
+    if (pending === undefined) return this.#host.take(owner, { type: 'ask' })
+    const link = this.#links.get(owner.nodeId)
+    void pending.then(() => {
+      if (this.#links.get(owner.nodeId) === link) this.#onAsk(owner)
+    })
+    return true
+  }
+
+  /** False, with a logged error, for a replica that is newer than this node's data and whose host cannot set it aside. */
+  #mayResync(host: NodeId, replica: StorePosition): boolean {
+    if (replica.incarnation === this.#incarnation || this.#links.get(host)?.canSetAside === true) return true
+    if (!holdsLostWrites(replica, { incarnation: this.#incarnation, gaps: this.gaps })) return true
+    this.#context.logger.error(
+      'the replica is newer than the disk that this node started from, so acknowledged messages may be missing, and it is not resynced; upgrade its host, which then sets it aside',
+      { event: 'replica.newer', at: host },
+    )
+    return false
   }
 }

@@ -57,9 +57,9 @@ export class ReplicaHost {
   held(): readonly HostedReplica[] {
     const { clock } = this.#context
     const clockChangeMs = Math.max(0, Math.floor(clock.wallNow() - clock.now() - this.#startWallOffsetMs))
-    const replicas = Array.from(this.#open, ([nodeId, { name, disk }]) => {
+    const replicas = Array.from(this.#open, ([nodeId, { name, disk, position }]) => {
       const heard = { heardMs: this.#heardMs.get(nodeId), line: this.#timelines.get(nodeId) }
-      return { nodeId, name, disk, ...heard, clockChangeMs, addresses: this.#addresses.get(nodeId) }
+      return { nodeId, name, disk, position, ...heard, clockChangeMs, addresses: this.#addresses.get(nodeId) }
     })
     return replicas.filter(({ name }) => name !== '')
   }

@@ -2,6 +2,7 @@ import { errorMessage } from '../../../core/errors.ts'
 import type { Incarnation } from '../../../core/ids.ts'
 import type { Random } from '../../../core/ports/random.ts'
 import type { Store, StoreOperation } from '../../../core/ports/storage/store.ts'
+import type { StorePosition } from '../../../core/store-position.ts'
 import { inheritedChangeLog } from './change-log.ts'
 import { RecentGroups } from './recent-groups.ts'
 import { ReplicaResync } from './replica-resync.ts'
@@ -96,6 +97,12 @@ export class Replica {
   /** The random name by which the coordination store's replica record identifies this replica; empty while it is incomplete. */
   get name(): string {
     return this.#state.name
+  }
+
+  /** Undefined while the replica is incomplete or distrusted. */
+  get position(): StorePosition | undefined {
+    const { incarnation, number } = this.#state
+    return incarnation === 0 ? undefined : { incarnation, number }
   }
 
   linked(link: OwnerLink): void {

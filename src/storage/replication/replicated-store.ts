@@ -3,6 +3,7 @@ import type { Store, StoreOperation, StorePage } from '../../../core/ports/stora
 import { SequencedStore } from '../commit-progress.ts'
 import { RETAINED_PREFIX } from '../store-retained-journal.ts'
 import { ChangeLog, type ChangeLogOptions } from './change-log.ts'
+import { PositionRecord } from './position-record.ts'
 import { isReplicated } from './replicated-keys.ts'
 
 /** A group of replicated changes: the last operation on each key since the previous group. */
@@ -34,6 +35,7 @@ export class ReplicatedStore extends SequencedStore implements Store {
   readonly #store: Store
   readonly #clock: Pick<Clock, 'defer'>
   #changeLog: ChangeLog | undefined
+  #position: PositionRecord | undefined
   #target: ReplicationTarget | undefined
   #gathering: Map<string, StoreOperation> | undefined
   /** Sequence of the last batch before the changes now being gathered. */
@@ -50,19 +52,31 @@ export class ReplicatedStore extends SequencedStore implements Store {
   }
 
   /** Call before the first write. Without a change log, every start compares all rows with the replica. */
-  async openChangeLog(options: ChangeLogOptions): Promise<void> {
+  async openChangeLog(options: ChangeLogOptions & { readonly keepsPosition?: boolean }): Promise<void> {
     const store = this.#store
     if (store.openings === undefined || store.addWriteTrailer === undefined) return
     const log = await ChangeLog.load(store, store.openings, options)
+    if (options.keepsPosition === true) this.#position = await PositionRecord.load(store, log)
     if (this.appended > 0) throw new Error('a write preceded the change log')
     this.#changeLog = log
     // Entries without keys for retained messages would double the cost of small writes, and push useful entries out of the log.
     store.addWriteTrailer((upTo, group) => {
       const isRetainedOnly = !log.hasChanges && group.every(({ key }) => key.startsWith(RETAINED_PREFIX))
-      return isRetainedOnly ? [] : log.nextEntry(upTo)
+      return isRetainedOnly ? [] : this.#withPosition(log.nextEntry(upTo))
     })
     // Records this opening even if the start fails before it writes anything.
     this.append(log.nextEntry(0))
+  }
+
+  #withPosition(operations: StoreOperation[]): StoreOperation[] {
+    const row = this.#position?.takeWrite()
+    if (row !== undefined) operations.push(row)
+    return operations
+  }
+
+  /** Set by `openChangeLog` with `keepsPosition`, which is for a node's own store. */
+  get position(): PositionRecord | undefined {
+    return this.#position
   }
 
   get changeLog(): Pick<ChangeLog, 'run' | 'since'> | undefined {
@@ -146,6 +160,9 @@ export class ReplicatedStore extends SequencedStore implements Store {
 
   /** Closes without waiting for replicas; unconfirmed batches may be on the local disk only. */
   close(): Promise<void> {
+    this.#position?.end(this.appended)
+    const row = this.#position?.takeWrite()
+    if (row !== undefined && this.#closed === undefined && !this.progress.hasFailed) this.append([row])
     this.progress.close()
     this.#closed ??= this.#store.close()
     return this.#closed

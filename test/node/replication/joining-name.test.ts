@@ -58,7 +58,6 @@ describe('A starting node', () => {
       lastName,
       title,
       isWorker,
-      mayLackWrites: false,
     })
   }
 

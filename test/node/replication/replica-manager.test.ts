@@ -11,6 +11,7 @@ const MINUTE_MS = 60_000
 
 /** Fake replication for node `b`; the test controls the state of the replica. */
 class FakeReplication implements StoreReplication {
+  readonly gaps = []
   readonly isReplicated = true
   readonly isRequired = false
   readonly replicaCount = 1
@@ -36,6 +37,7 @@ class FakeReplication implements StoreReplication {
   rowsCompared = (): number => this.rows
   requireReplica = (): void => undefined
   restore = (): Promise<void> => Promise.resolve()
+  setMembers(): void {}
   withholdFrom = (): void => undefined
   lacksReplication = (): boolean => false
   honorsRestartNotice = (): boolean => true
