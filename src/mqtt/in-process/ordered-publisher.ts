@@ -32,6 +32,7 @@ export class OrderedPublisher implements LocalPublisher {
   #next = 0
   /** The outcome of an asynchronous `onPublish` call for the message at `#next`. */
   #hookVerdict: HookVerdict | 'pending' | undefined
+  #isYielding = false
   #suspension: Timer | undefined
   #error: GrapevineError | undefined
 
@@ -113,12 +114,24 @@ export class OrderedPublisher implements LocalPublisher {
     return (this.#hookVerdict = 'pending')
   }
 
+  /**
+   * Lets a bridge close this publisher before a later message overtakes the one that it will retry. Scheduling a flush is not enough:
+   * flushes can follow each other before any promise callback runs.
+   */
+  #yieldTurn(): void {
+    this.#isYielding = true
+    this.#services.clock.defer(() => {
+      this.#isYielding = false
+      this.#pending.scheduleFlush()
+    })
+  }
+
   #publishWaiting(isSuspended: boolean): void {
     const { journal, options } = this.#services
     const pending = this.#pending
     const { slots } = pending
     let byteCount = 0
-    while (byteCount < BYTES_PER_TURN && !pending.isPeerFull) {
+    while (byteCount < BYTES_PER_TURN && !pending.isPeerFull && !this.#isYielding) {
       const next = this.#waiting[this.#next]
       if (next === undefined) break
       const { message, outcome } = next
@@ -135,8 +148,7 @@ export class OrderedPublisher implements LocalPublisher {
       }
       if (isPublication(verdict)) pending.add(verdict, false, settle)
       else settle(verdict === 'dropped' ? undefined : verdict)
-      // End the turn, so that a bridge can close this publisher before a later message overtakes the one that it will retry.
-      if (verdict === refusals.hookBusy) byteCount = BYTES_PER_TURN
+      if (verdict === refusals.hookBusy) this.#yieldTurn()
     }
     if (byteCount >= BYTES_PER_TURN) pending.scheduleFlush()
     // Remove published entries in bulk, because `shift` would copy a long array for every message.
