@@ -65,6 +65,9 @@ export class KafkaServer {
       'log.dirs': join(directory, 'data'),
       'offsets.topic.replication.factor': 1,
       'offsets.topic.num.partitions': 1,
+      'transaction.state.log.replication.factor': 1,
+      'transaction.state.log.min.isr': 1,
+      'transaction.state.log.num.partitions': 1,
       'group.initial.rebalance.delay.ms': 0,
       ...(security && securitySettings(security)),
     }
@@ -88,6 +91,10 @@ export class KafkaServer {
     })
     await server.start()
     return new KafkaServer({ plain, sasl, mtls, proxied, controller }, libs, directory, server)
+  }
+
+  get dataDirectory(): string {
+    return join(this.#directory, 'data')
   }
 
   addBroker(): Promise<KafkaServer> {

@@ -31,7 +31,14 @@ export class ConnectorNode {
     this.#directory = directory
   }
 
-  static async start(cluster: string, acl = 'pattern readwrite #'): Promise<ConnectorNode> {
+  static async start(
+    cluster: string,
+    acl = 'pattern readwrite #',
+    components: Parameters<typeof createNode>[1] = {
+      logger: silentLogger,
+      access: { authenticate: () => true },
+    },
+  ): Promise<ConnectorNode> {
     const directory = await mkdtemp(join(tmpdir(), 'grapevine-connector-'))
     await writeFile(join(directory, 'password'), 'secret')
     await writeFile(join(directory, 'acl'), acl)
@@ -42,7 +49,7 @@ export class ConnectorNode {
       auth: { anonymous: true, aclFile: join(directory, 'acl') },
       queues: { declared: [{ name: 'rejected' }] },
     })
-    const node = await createNode(config, { logger: silentLogger, access: { authenticate: () => true } })
+    const node = await createNode(config, components)
     await node.whenReady()
     return new ConnectorNode(node, directory)
   }

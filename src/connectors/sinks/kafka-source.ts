@@ -13,9 +13,12 @@ import type {
 } from '../../../core/ports/connectors.ts'
 import { BridgeImporter } from '../../mqtt/bridges/bridge-importer.ts'
 import { markCrossed } from '../../mqtt/bridges/loop-marker.ts'
-import { recordMapper, type SourceRecord } from '../source-mapping.ts'
+import { recordMapper } from '../source-mapping.ts'
 import { connectionOptions } from './kafka-connection.ts'
 import { describeError } from './kafka-errors.ts'
+import { FETCH_WAIT_MS } from './kafka-fetch.ts'
+import { KafkaGroup, type KnownTopics } from './kafka-group.ts'
+import { describeOffset, KafkaReader, type PartitionEntry } from './kafka-reader.ts'
 import type { KafkaSourceDefinition } from './sink-schemas.ts'
 
 const BATCH_RECORDS_MAX = 1000
@@ -30,13 +33,21 @@ const NO_OUTPUT: Omit<Destination, 'close'> = {
   send: () => Promise.resolve({ outcome: 'reject', error: 'a source sends no messages' }),
 }
 
-type Stream = kafka.MessagesStream<Buffer, Buffer, Buffer, Buffer>
+interface Connection {
+  readonly reader: KafkaReader
+  readonly importer: BridgeImporter
+  /** Aborted, with a description as the reason, when the importer has closed. */
+  readonly ended: AbortSignal
+}
 
 export class KafkaSource implements ConnectorDriver {
   readonly imports = { imported: 0, importsDropped: 0 }
   readonly #definition: KafkaSourceDefinition
   readonly #context: DriverContext
   readonly #messageOf: ReturnType<typeof recordMapper>
+  readonly #knownTopics: KnownTopics = new Map()
+  /** After a batch has failed, this many entries are published one at a time, so that further retries repeat only the failing record. */
+  #singlesLeft = 0
 
   constructor(definition: KafkaSourceDefinition, context: DriverContext) {
     this.#definition = definition
@@ -45,25 +56,26 @@ export class KafkaSource implements ConnectorDriver {
   }
 
   async open(events: DestinationEvents): Promise<Destination> {
-    const { topics, start } = this.#definition
+    const { topics } = this.#definition
     const context = this.#context
     const describe = (error: unknown): string => describeError(error, topics.join(' or '))
     const lose = (error: unknown): void => events.lost(describe(error))
-    const consumer = await this.#createConsumer()
+    const { consumer, fetchPool } = await this.#createClients()
     consumer.on('error', lose)
+    const ending = new AbortController()
     const importer = new BridgeImporter(
       { ...context, openPublisher: () => context.openPublisher('kafka') },
       {
         counters: this.imports,
         propertiesOf: message => markCrossed('kafka', message),
         setPaused: () => {}, // `#consume` waits for each batch
-        onLost: error => events.lost(error),
+        onLost: error => ending.abort(error),
       },
     )
-    let stream: Stream | undefined
     const close = (): void => {
       importer.close()
-      stream?.destroy()
+      ending.abort('the source was closed')
+      fetchPool.close().catch(() => undefined)
       // If leaving the group fails, the client keeps its connections open.
       consumer
         .close(true)
@@ -71,13 +83,15 @@ export class KafkaSource implements ConnectorDriver {
         .catch(() => undefined)
     }
     try {
-      const ends = await consumer.listOffsets({ topics })
-      if (context.isTest) return { ...NO_OUTPUT, close }
+      if (context.isTest) {
+        await consumer.listOffsets({ topics })
+        return { ...NO_OUTPUT, close }
+      }
       await importer.connected
-      if (start === 'latest') await commitStart(consumer, ends)
-      // A partition that was added later, or whose offset has passed Kafka's retention, is read from its oldest record.
-      stream = await consumer.consume({ topics, mode: 'committed', fallbackMode: 'earliest' })
-      this.#consume(stream, importer).catch(lose)
+      const group = new KafkaGroup(consumer, this.#definition, this.#knownTopics, context.logger)
+      await group.refresh()
+      const reader = new KafkaReader({ consumer, group, fetchPool, counters: this.imports, context })
+      this.#consume({ reader, importer, ended: ending.signal }).catch(lose)
       return { ...NO_OUTPUT, close }
     } catch (error) {
       close()
@@ -85,86 +99,93 @@ export class KafkaSource implements ConnectorDriver {
     }
   }
 
-  async #createConsumer(): Promise<kafka.Consumer> {
+  async #createClients(): Promise<{ consumer: kafka.Consumer; fetchPool: kafka.ConnectionPool }> {
     const { name, timeoutMs, groupId = `grapevine-${this.#context.cluster}-${name}` } = this.#definition
-    const { seeds, ...connection } = await connectionOptions(this.#definition, this.#context)
-    return new kafka.Consumer({
-      ...connection,
-      groupId,
-      bootstrapBrokers: [...seeds],
-      connectTimeout: Math.ceil(timeoutMs / 3),
-      sessionTimeout: SESSION_TIMEOUT_MS,
-      rebalanceTimeout: REBALANCE_TIMEOUT_MS,
-      autocommit: false,
-      maxBytes: BATCH_BYTES_MAX,
-      maxWaitTime: 1000,
-      highWaterMark: 16,
-    })
-  }
-
-  /** Runs until the stream fails or is destroyed. */
-  async #consume(stream: Stream, importer: BridgeImporter): Promise<never> {
-    const acknowledgements: Promise<void>[] = []
-    const offsets = new Map<string, kafka.CommitOptionsPartition>()
-    let byteCount = 0
-    for await (const record of stream) {
-      const { topic, partition, offset, leaderEpoch } = record
-      acknowledgements.push(this.#import(record, importer))
-      offsets.set(`${topic}:${partition}`, { topic, partition, offset: offset + 1n, leaderEpoch })
-      byteCount += record.value?.length ?? 0
-      if (
-        stream.readableLength > 0 &&
-        acknowledgements.length < BATCH_RECORDS_MAX &&
-        byteCount < BATCH_BYTES_MAX
-      )
-        continue
-      await Promise.all(acknowledgements.splice(0))
-      if (!this.#context.isOwner()) break
-      await commitAssigned(stream.consumer, [...offsets.values()])
-      offsets.clear()
-      byteCount = 0
+    const { seeds, clientId, ...security } = await connectionOptions(this.#definition, this.#context)
+    const connection = { ...security, connectTimeout: Math.ceil(timeoutMs / 3) }
+    return {
+      consumer: new kafka.Consumer({
+        ...connection,
+        clientId,
+        groupId,
+        bootstrapBrokers: [...seeds],
+        sessionTimeout: SESSION_TIMEOUT_MS,
+        rebalanceTimeout: REBALANCE_TIMEOUT_MS,
+      }),
+      fetchPool: new kafka.ConnectionPool(clientId, {
+        ...connection,
+        requestTimeout: timeoutMs + FETCH_WAIT_MS,
+      }),
     }
-    throw new Error('the consumer has stopped')
   }
 
-  /** Never resolves if the importer closes first. */
-  #import(record: SourceRecord & kafka.TopicWithPartitionAndOffset, importer: BridgeImporter): Promise<void> {
-    return new Promise(acknowledge => {
+  /** Runs until the connection fails or is closed. */
+  async #consume(connection: Connection): Promise<never> {
+    for (;;) {
+      const batch: PartitionEntry[] = []
+      let byteCount = 0
       try {
-        const message = this.#messageOf(record)
-        importer.import(message, message.topic, acknowledge)
+        for await (const entry of connection.reader.poll()) {
+          batch.push(entry)
+          byteCount += entry.byteCount ?? 0
+          if (this.#singlesLeft === 0 && batch.length < BATCH_RECORDS_MAX && byteCount < BATCH_BYTES_MAX)
+            continue
+          await this.#publishAndCommit(batch.splice(0), connection)
+          byteCount = 0
+        }
       } catch (error) {
-        const { topic, partition, offset } = record
-        importer.skip(
-          acknowledge,
-          `${topic}, partition ${partition}, offset ${offset}: ${errorMessage(error)}`,
-        )
+        // The records before one that cannot be read are still due.
+        if (batch.length > 0) await this.#publishAndCommit(batch, connection)
+        throw error
       }
-    })
+      await this.#publishAndCommit(batch, connection)
+    }
   }
-}
 
-/** Commits the end of each topic that the group has never read. Otherwise every reconnect before the first commit would skip records. */
-async function commitStart(consumer: kafka.Consumer, ends: kafka.Offsets): Promise<void> {
-  consumer.topics.trackAll(...ends.keys())
-  await consumer.joinGroup({})
-  const topics = Array.from(ends, ([topic, offsets]) => ({ topic, partitions: [...offsets.keys()] }))
-  const committed = await consumer.listCommittedOffsets({ topics })
-  const offsets = [...ends]
-    .filter(([topic]) => committed.get(topic)?.some(offset => offset >= 0n) !== true)
-    .flatMap(([topic, all]) =>
-      all.map((offset, partition) => ({ topic, partition, offset, leaderEpoch: -1 })),
-    )
-  if (offsets.length > 0) await consumer.commit({ offsets })
-}
+  /** If an entry fails, commits those before it and throws. */
+  async #publishAndCommit(batch: readonly PartitionEntry[], connection: Connection): Promise<void> {
+    const { reader, ended } = connection
+    ended.throwIfAborted()
+    const count = batch.length === 0 ? 0 : await this.#publish(batch, connection)
+    for (const { position, offset, leaderEpoch } of batch.slice(0, count)) {
+      position.offset = offset + 1n
+      position.leaderEpoch = leaderEpoch
+    }
+    this.#singlesLeft = Math.max(this.#singlesLeft, batch.length) - count
+    if (this.#context.isOwner()) await reader.commit()
+    else if (batch.length > 0) throw new Error('this node may have lost the connector’s partition')
+    const failed = batch[count]
+    if (failed !== undefined)
+      throw new Error(`cannot publish ${describeOffset(failed)}: ${String(ended.reason)}`)
+  }
 
-/** After a rebalance, a commit for another member's partition could move its offset back. */
-async function commitAssigned(
-  consumer: kafka.Consumer,
-  all: readonly kafka.CommitOptionsPartition[],
-): Promise<void> {
-  const offsets = all.filter(({ topic, partition }) =>
-    consumer.assignments?.some(own => own.topic === topic && own.partitions.includes(partition)),
-  )
-  if (offsets.length > 0) await consumer.commit({ offsets })
+  /** Returns the number of leading entries that were acknowledged. */
+  async #publish(batch: readonly PartitionEntry[], { importer, ended }: Connection): Promise<number> {
+    const pending = new Set(batch.keys())
+    const { promise: finished, resolve } = Promise.withResolvers<void>()
+    const finish = (): void => resolve()
+    ended.addEventListener('abort', finish)
+    for (const [index, entry] of batch.entries())
+      this.#import(entry, importer, () => {
+        pending.delete(index)
+        if (pending.size === 0) finish()
+      })
+    await finished
+    ended.removeEventListener('abort', finish)
+    const [firstPending = batch.length] = pending
+    return firstPending
+  }
+
+  #import(entry: PartitionEntry, importer: BridgeImporter, acknowledge: () => void): void {
+    const { position, record, fault } = entry
+    const drop = (reason: string): void => importer.skip(acknowledge, `${describeOffset(entry)}: ${reason}`)
+    if (fault !== undefined) return drop(fault)
+    if (record === undefined) return acknowledge()
+    try {
+      const message = this.#messageOf({ topic: position.topic, ...record })
+      importer.import(message, message.topic, acknowledge)
+    } catch (error) {
+      drop(errorMessage(error))
+    }
+  }
 }
