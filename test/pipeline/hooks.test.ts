@@ -253,6 +253,13 @@ describe('hooks', function () {
     assert.equal(await published, '$tenant/acme/acme/raw/a')
   })
 
+  it('cannot move a root message into a tenant', async () => {
+    await start({ publishFilters, onPublish: ({ payload }) => ({ topic: String(payload) }) })
+    await node.publish({ topic: 'raw/a', payload: 'root' })
+    for (const payload of ['$tenant/acme/a', '$queue/acme:q/a'])
+      await assert.rejects(node.publish({ topic: 'raw/a', payload }), /onPublish hook failed/)
+  })
+
   it('keep the node from starting if they are invalid', async () => {
     for (const [hooks, message] of [
       [{ authorise: () => false }, /unknown key authorise/],

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
+import { recordMapper } from '../../src/connectors/source-mapping.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { inProcessNodes, type StartedNode } from '../data-tools/in-process-nodes.ts'
 import {
@@ -149,6 +150,29 @@ describe('tenants on one node', function () {
     await assertReceives(acme, ['moved=x', 'any=acme,u,t'])
     await assertReceives(beta, ['t=x', 'any=beta,u,t', 'any=beta,u,$queue/q/a'])
     await assertReceives(root, ['t=x', 'root=,u,t'])
+  })
+
+  it('are not entered by a root rule that takes its topic from the message', async () => {
+    const rules = [
+      { name: 'move', filters: ['move'], rewrite: '${json.to}' },
+      { name: 'copy', filters: ['copy'], republish: { topic: '${json.to}' } },
+    ]
+    await change(node, 'PUT', 'rules', { rules })
+    await addQueue(node, 'acme:q')
+    const [member, root] = [await login(node, 'acme:u'), await login(node, 'u')]
+    for (const filter of ['#', '$queue/q']) await member.subscribe(filter, { qos: 1 })
+    await root.subscribe('t')
+    for (const to of ['$tenant/acme/t', '$queue/acme:q/t', 't'])
+      for (const { name } of rules) await publish(root, name, JSON.stringify({ to }))
+    await assertReceives(root, ['t={"to":"t"}', 't={"to":"t"}'])
+    await publish(member, '$queue/q/last', 'x')
+    await assertReceives(member, ['last=x'])
+  })
+
+  it('are not entered by a Kafka record that chooses its topic', () => {
+    const map = recordMapper({ mqttTopic: '${key}/acme/t', qos: 1, retain: false }, 128)
+    const record = { topic: 'k', key: Buffer.from('$tenant'), value: undefined, headers: new Map() }
+    assert.throws(() => map(record), /begins with \$/)
   })
 
   it('have quotas that affect no other tenant', async () => {

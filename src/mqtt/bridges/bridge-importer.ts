@@ -90,7 +90,8 @@ export class BridgeImporter {
     if (qos === 0 && this.#waitingBytes > DROP_BYTES)
       return this.skip(acknowledge, describe(message, 'too many messages are waiting'))
     if (localTopic === undefined) {
-      const fault = 'no inbound topic matches; the remote session has an older subscription'
+      const fault =
+        'no inbound topic matches; the remote session has an older subscription, or the topic leads into a tenant that no entry names'
       return this.skip(acknowledge, describe(message, fault))
     }
     const local = this.#localCopy(message, localTopic)

@@ -1,5 +1,6 @@
 /** Maps topics between this cluster and the remote broker, according to a bridge's `topics`. The first entry that matches applies. */
 import type { BridgeTopic } from '../../../core/ports/bridges.ts'
+import { TENANT_PREFIX, tenantOfTopic } from '../../../core/tenant-names.ts'
 import { filtersOverlap, isSharedFilter, levelsMatch } from '../../../core/topic.ts'
 
 /** One direction of a `BridgeTopic`: topics that match `filter` have the prefix `from` replaced with `to`. */
@@ -68,7 +69,15 @@ function mappingsOf(topics: readonly BridgeTopic[], wanted: 'in' | 'out'): Mappi
 
 function find(mappings: readonly Mapping[], topic: string): Mapping | undefined {
   const levels = topic.split('/')
-  return mappings.find(one => levelsMatch(one.levels, levels))
+  return mappings.find(one => levelsMatch(one.levels, levels) && mayLeadTo(one, apply(one, topic)))
+}
+
+/** The publisher chooses the levels that wildcards match. They may select a tenant only if the entry names it, or all below `$tenant/`. */
+function mayLeadTo(mapping: Mapping, target: string): boolean {
+  const tenant = tenantOfTopic(target)
+  if (tenant === undefined) return true
+  const filter = apply(mapping, mapping.levels.join('/'))
+  return filter.startsWith(TENANT_PREFIX) || tenantOfTopic(filter) === tenant
 }
 
 function apply({ from, to }: Mapping, topic: string): string {
