@@ -14,7 +14,7 @@ import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 import { isAbsent, isAtRevision, newNonce, resultOf } from '../store/store-calls.ts'
 import { pathOf, textOf, type DirectoryCache } from './directory-cache.ts'
 import { DirectoryFollower } from './directory-follower.ts'
-import { readDirectory, recordOperation, rewriteDirectory } from './stored-directory.ts'
+import { decodeHead, readDirectory, recordOperation, rewriteDirectory } from './stored-directory.ts'
 
 interface DirectoryContext extends Omit<CoordinationContext, 'nodeId'> {
   readonly epoch: Pick<ClusterEpoch, 'current' | 'isCurrent' | 'isSettling' | 'awaited'>
@@ -51,6 +51,13 @@ export class ClusterDirectory implements Directory {
   async receive(head: DirectoryHead): Promise<void> {
     if (!this.cache.advance(head) && this.cache.sequence <= head.sequence) await this.follower.synchronize()
     await this.cache.settled
+  }
+
+  /** Puts every stored change into effect. It does not wait for the repair of a store that has lost data. */
+  async catchUp(): Promise<void> {
+    const { store, keys } = this.#context
+    const head = decodeHead((await store.get(keys.directoryHead)).entry?.value)
+    if (head !== undefined) await this.receive(head)
   }
 
   async #write(

@@ -59,6 +59,7 @@ export class Presence {
   readonly #peerLeases: PresencePeerLeases
   readonly #lease: NodeLease
   #findLost: () => Promise<readonly ClientId[]> = () => Promise.resolve([])
+  #catchUp: (() => Promise<void>) | undefined
   #peerLeaseCheck: Timer | undefined
   #pauses: PauseDetector | undefined
   #phase: Phase = 'outside'
@@ -92,6 +93,11 @@ export class Presence {
   /** Sets the function that finds the lost sessions, called after re-registering and before resuming. */
   findLostBy(findLost: () => Promise<readonly ClientId[]>): void {
     this.#findLost = findLost
+  }
+
+  /** Sets a step that must succeed after each registration, before the node acts. It reads changes that only members were told of. */
+  catchUpBy(catchUp: () => Promise<void>): void {
+    this.#catchUp = catchUp
   }
 
   /**
@@ -148,6 +154,7 @@ export class Presence {
         if (this.#phase === 'left') throw leftMeanwhile()
         if (!this.#lease.isHeld()) await this.#lease.grant()
         if (this.#lease.leaseId !== undefined) await this.#registration.register(this.#lease.leaseId)
+        if (this.#catchUp !== undefined) await this.#catchUp()
       })
       if (this.#phase === 'left') throw leftMeanwhile()
     } catch (error) {
@@ -293,6 +300,7 @@ export class Presence {
     const leaseId = this.#lease.leaseId
     if (leaseId === undefined) return false
     await this.#registration.register(leaseId)
+    if (this.#catchUp !== undefined) await this.#catchUp()
     const lost = await this.#findLost()
     if (this.#phase !== 'recovering') return true
     // If the lease was lost again meanwhile, the results are invalid.

@@ -59,6 +59,12 @@ export class UnseenIncarnations {
     return [...this.#incarnations]
   }
 
+  get nodeIds(): readonly NodeId[] {
+    return this.list
+      .filter(name => name !== UNKNOWN_INCARNATIONS)
+      .map(name => name.slice(0, name.lastIndexOf('/')))
+  }
+
   start(): void {
     this.#set(new Set([UNKNOWN_INCARNATIONS]))
     this.#pollSoon()

@@ -1,6 +1,8 @@
 /** A broker's users, roles and tenants: follows the stored directory, confirms changes with the members, and runs the tenant census. */
 import { ClusterDirectory } from '../../../coordination/directory/cluster-directory.ts'
+import type { CoordinationContext } from '../../../coordination/coordination-context.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { decodeMember } from '../../../coordination/records/member-record.ts'
 import { GrapevineError } from '../../../core/errors.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { DirectoryNotice, MemberSequence } from '../../../core/ports/operator/users.ts'
@@ -18,6 +20,7 @@ export class BrokerDirectory {
   readonly records: ClusterDirectory
   readonly census: ClusterCensus
   readonly requests: DirectoryRequests
+  readonly #context: CoordinationContext
   readonly #users: UserPorts
   readonly #coordinator: Parts['coordinator']
   readonly #retainedPurge: RetainedPurge
@@ -35,10 +38,11 @@ export class BrokerDirectory {
       },
       onPeerDown: ({ nodeId }) => outdated.delete(nodeId),
     })
-    const context = { ...ports, store: ports.coordinationStore, keys: new CoordinationKeys(options.cluster) }
+    const keys = new CoordinationKeys(options.cluster)
+    this.#context = { ...ports, store: ports.coordinationStore, keys, nodeId: options.nodeId }
     this.records = new ClusterDirectory(
       {
-        ...context,
+        ...this.#context,
         epoch: coordinator.epoch,
         outdated,
         assertSupported: changes => assertRolesSupported(changes, coordinator.members),
@@ -53,6 +57,8 @@ export class BrokerDirectory {
       tenants: users.tenants,
       retainedPurge: this.#retainedPurge,
     })
+    if (users.isEnabled) coordinator.presence.catchUpBy(() => this.records.catchUp())
+    this.census = new ClusterCensus({ ...ports, broker, directory: this.records, tenants: users.tenants })
     this.requests = new DirectoryRequests(
       { ...ports, ...options },
       { notice: notice => this.#apply(notice), census: async ({ sessions }) => this.census.report(sessions) },
@@ -86,14 +92,45 @@ export class BrokerDirectory {
       .map(({ nodeId }) => nodeId)
   }
 
-  /** See `UserControl.notify`. */
-  notify(notice: DirectoryNotice): Promise<MemberSequence[]> {
+  /**
+   * See `UserControl.notify`. A node that registered before a change is asked to confirm it, and one that registers later catches up
+   * before it acts, so no node serves without a change that all have confirmed.
+   */
+  async notify(notice: DirectoryNotice): Promise<MemberSequence[]> {
+    const known = this.memberIds()
+    const responses = this.#askEach(known, notice)
+    if (notice.head === undefined) return responses
+    const serving = await this.#readServingNodes().catch(() => undefined)
+    // Without the list, this member cannot confirm that the change is in effect everywhere.
+    if (serving === undefined)
+      return (await responses).map(member =>
+        member.nodeId === this.#context.nodeId ? { ...member, sequence: null } : member,
+      )
+    const others = await this.#askEach(
+      serving.filter(nodeId => !known.includes(nodeId)),
+      notice,
+    )
+    return [...(await responses), ...others]
+  }
+
+  #askEach(members: readonly NodeId[], notice: DirectoryNotice): Promise<MemberSequence[]> {
     return Promise.all(
-      this.memberIds().map(async nodeId => ({
+      members.map(async nodeId => ({
         nodeId,
         sequence: (await this.requests.ask(nodeId, 'notice', notice)) ?? null,
       })),
     )
+  }
+
+  /** Unlike `memberIds`, this includes members that a lagging watch has not reported, and unknown nodes that serve on peer leases. */
+  async #readServingNodes(): Promise<NodeId[]> {
+    const { store, keys } = this.#context
+    const registered = (await store.range(keys.members)).entries.flatMap(({ key, value }) => {
+      const name = keys.parseMember(key)
+      const member = name && decodeMember(name.nodeId, name.incarnation, value)
+      return member === undefined || member.standIn !== undefined ? [] : member.nodeId
+    })
+    return [...new Set([...registered, ...this.#coordinator.unseen.nodeIds])]
   }
 
   async #load(): Promise<void> {
