@@ -52,6 +52,11 @@ export function queueBase(name: string): string {
   return name.split(GROUP_MARK, 1)[0] as string
 }
 
+/** Returns the topic to which a client needs read access, in order to consume the queue or to read it as a stream. */
+export function aclTopicOf(name: string): string {
+  return PREFIX + queueBase(name)
+}
+
 /** Returns the acknowledgement that a PUBLISH to `topic` stands for, or undefined for an ordinary message. */
 export function topicAckOf(topic: string): 'ack' | 'nack' | 'reject' | undefined {
   if (!topic.startsWith(PREFIX)) return undefined

@@ -349,7 +349,7 @@ export class LocalRouter {
     for (const member of this.#leaving) {
       const isServed = served.some(({ group, filter }) => group === member.group && filter === member.filter)
       if (isServed || isExcluded(member, target) || !topicMatches(member.filter, publication.topic)) continue
-      if (member.subscriber.mayRead?.(publication.topic) === false) continue
+      if (member.subscriber.mayRead?.(publication.topic, member.group) === false) continue
       served.push(member)
       const { id, qos } = publication
       if (id !== undefined) {

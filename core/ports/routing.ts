@@ -56,8 +56,8 @@ export interface LocalDelivery {
   hasRoomFor(publication: Publication): boolean
   /** True if a delivery at QoS ≥ 1 would stay on this node indefinitely: the client is offline, or this is a durable queue. */
   addsToBacklog?(publication: Publication): boolean
-  /** True if the ACL lets the client receive this topic. If absent, all topics are allowed. */
-  mayRead?(topic: string): boolean
+  /** True if the ACL lets the client receive this topic, through the shared subscription `group` if given. If absent, all topics are allowed. */
+  mayRead?(topic: string, group?: string): boolean
   /** True for an offline session whose identity is unknown, so that the ACL may deny a topic that `mayRead` allows. */
   readonly isUnverified?: boolean
   /**

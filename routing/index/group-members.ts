@@ -129,7 +129,7 @@ export class GroupMembers implements SharedGroup {
     if (unverified !== -1) return unverified
     for (let i = 0; i < count; i++) {
       const index = (first + i) % count
-      if (mayRead((this.#members[index] as LocalSubscription).subscriber, publication?.topic)) return index
+      if (mayRead(this.#members[index] as LocalSubscription, publication?.topic)) return index
     }
     return -1
   }
@@ -173,15 +173,16 @@ export class GroupMembers implements SharedGroup {
 }
 
 /** True if the member may read the message and has queue space for it or, for a delivery at QoS 0, is connected. */
-function hasRoom({ qos, subscriber }: LocalSubscription, publication: Publication | undefined): boolean {
+function hasRoom(member: LocalSubscription, publication: Publication | undefined): boolean {
   if (publication === undefined) return true
-  if (!mayRead(subscriber, publication.topic)) return false
+  if (!mayRead(member, publication.topic)) return false
+  const { qos, subscriber } = member
   if (publication.qos === 0 || qos === 0) return subscriber.isConnected
   return subscriber.hasRoomFor(publication)
 }
 
-function mayRead(subscriber: LocalDelivery, topic: string | undefined): boolean {
-  return topic === undefined || (subscriber.mayRead?.(topic) ?? true)
+function mayRead({ subscriber, group }: LocalSubscription, topic: string | undefined): boolean {
+  return topic === undefined || (subscriber.mayRead?.(topic, group) ?? true)
 }
 
 function insert(members: LocalSubscription[], member: LocalSubscription): void {

@@ -50,7 +50,8 @@ export class TailMerger {
     // Mark the message as received; otherwise a publisher's retransmission could be delivered again.
     if (publication.id !== undefined && wanted === 'ordinary') session.history.fillGap(publication.id)
     if (!isRepeated) {
-      if (entry.target !== undefined && !session.mayRead(publication.topic)) this.left.push(entry)
+      if (entry.target !== undefined && !session.mayRead(publication.topic, entry.target.group))
+        this.left.push(entry)
       // A will that was queued before the migration is already among the session's recorded wills.
       else if (wanted !== 'ordinary' || session.recordWill(publication)) session.addTail(entry, this.#gap)
       // A message with RETAIN needs no record: the index has it by the time that retained messages are sent.

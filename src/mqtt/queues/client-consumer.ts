@@ -9,7 +9,7 @@ import type {
   QueueConsumer,
 } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
-import { deliveredTopic, type QueueFilter } from '../../../core/queue-names.ts'
+import { aclTopicOf, deliveredTopic, type QueueFilter } from '../../../core/queue-names.ts'
 import { reason } from '../reason-codes.ts'
 import type { Session } from '../session/session.ts'
 import type { SessionClient } from '../session/session-client.ts'
@@ -29,6 +29,8 @@ export class ClientConsumer implements QueueConsumer, DeliveryOwner {
   readonly client: SessionClient
   readonly subscriptionIdentifiers: readonly number[]
   readonly start: StreamStart | undefined
+  readonly #session: Session
+  readonly #aclTopic: string
   readonly #filter: QueueFilter
   readonly #deliveries: SessionDeliveries
   readonly #attachment: QueueAttachment
@@ -44,6 +46,8 @@ export class ClientConsumer implements QueueConsumer, DeliveryOwner {
     this.nodeId = connector.nodeId
     this.client = client
     this.subscriptionIdentifiers = subscriptionIdentifiers
+    this.#session = session
+    this.#aclTopic = aclTopicOf(filter.name)
     this.#filter = filter
     this.#deliveries = session.queueDeliveries =
       session.queueDeliveries instanceof SessionDeliveries
@@ -55,11 +59,17 @@ export class ClientConsumer implements QueueConsumer, DeliveryOwner {
     this.#attachment = connector.connect(filter.name, this)
   }
 
+  /** Checked for each message, because closing one revoked consumer can pass its messages to another that is not closed yet. */
+  get isPermitted(): boolean {
+    return this.#session.mayRead(this.#aclTopic)
+  }
+
   canAccept(): boolean {
-    return this.client.canSendAcknowledged() && this.#deliveries.hasRoom
+    return this.isPermitted && this.client.canSendAcknowledged() && this.#deliveries.hasRoom
   }
 
   deliver(delivery: Delivery): boolean {
+    if (!this.isPermitted) return false
     const messageId = delivery.needsTopicAck === true ? messageIdOf(delivery) : undefined
     const publication = this.#withProperties(delivery)
     this.#deliveries.deliver({ owner: this, delivery, publication, messageId })
@@ -70,7 +80,7 @@ export class ClientConsumer implements QueueConsumer, DeliveryOwner {
     this.#attachment.settle(delivery, outcomeOf(reasonCode))
   }
 
-  /** Called when the connection or the subscription ends. */
+  /** Called when the connection, the subscription or the permission ends. */
   close(): void {
     this.#attachment.close()
     this.#deliveries.end(this)

@@ -1,7 +1,7 @@
-/** The MQTT layer's port to durable queues. It attaches a consumer for each queue subscription of a connected client. */
+/** The MQTT layer's port to durable queues. It attaches a consumer for each permitted queue subscription of a connected client. */
 import type { ClientId } from '../../../core/ids.ts'
 import type { QueueConnector, QueueDeclarations } from '../../../core/ports/queues.ts'
-import { parseQueueFilter, queueNameOf } from '../../../core/queue-names.ts'
+import { aclTopicOf, parseQueueFilter, queueNameOf } from '../../../core/queue-names.ts'
 import type { QueuePort } from '../queue-port.ts'
 import type { Session } from '../session/session.ts'
 import type { SessionClient } from '../session/session-client.ts'
@@ -64,7 +64,12 @@ export class ClientQueues implements QueuePort {
     const client = session?.client
     const active = this.#active.get(clientId) ?? new Map<string, ClientConsumer>()
     for (const [text, consumer] of active) {
-      if (client === consumer.client && session?.subscriptions.get(text) !== undefined) continue
+      if (
+        client === consumer.client &&
+        consumer.isPermitted &&
+        session?.subscriptions.get(text) !== undefined
+      )
+        continue
       active.delete(text)
       consumer.close()
     }
@@ -72,7 +77,7 @@ export class ClientQueues implements QueuePort {
     if (session !== undefined && client !== undefined && !this.#held.has(clientId)) {
       for (const [text, { subscriptionIdentifiers }] of session.subscriptions) {
         const filter = parseQueueFilter(text)
-        if (filter === undefined || active.has(text)) continue
+        if (filter === undefined || active.has(text) || !session.mayRead(aclTopicOf(filter.name))) continue
         active.set(text, new ClientConsumer(session, client, filter, subscriptionIdentifiers, connector))
       }
     }

@@ -1,10 +1,10 @@
 /** Handles SUBSCRIBE and UNSUBSCRIBE for `$queue/…` and `$stream/…`. `QueuePort` describes the functions. */
 import type { QueueDeclarations } from '../../../core/ports/queues.ts'
 import {
+  aclTopicOf,
   isStreamFilter,
   isQueueFilter,
   parseQueueFilter,
-  queueBase,
   withOption,
   withoutOption,
 } from '../../../core/queue-names.ts'
@@ -52,7 +52,7 @@ export function refusalOf(
   // An MQTT 3.1.1 message cannot carry the id needed to acknowledge it by topic.
   const cannotAcknowledge = queue.ackTopics === true && wanted.sinceMs === undefined && version < 5
   if (qos === 0 || nl || cannotAcknowledge) return reason.implementationSpecificError
-  if (!session.mayRead(`$queue/${queueBase(queue.name)}`)) return reason.notAuthorized
+  if (!session.mayRead(aclTopicOf(queue.name))) return reason.notAuthorized
   return session.subscriptions.get(topic) !== undefined || session.subscriptions.hasRoomFor(topic)
     ? undefined
     : reason.quotaExceeded

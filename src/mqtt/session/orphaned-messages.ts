@@ -88,7 +88,7 @@ export class OrphanedMessages {
         target !== undefined &&
         publication !== undefined &&
         (qos < 2 || !duplicate) &&
-        !session.mayRead(publication.topic),
+        !session.mayRead(publication.topic, target.group),
     )
     if (denied.length === 0) return
     const { journal } = this.#services

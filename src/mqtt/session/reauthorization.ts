@@ -10,7 +10,7 @@ import type { Session } from './session.ts'
 import type { WillScheduler } from './will-scheduler.ts'
 import { PublishThrottle } from '../connection/publish-throttle.ts'
 
-type Services = Pick<MqttServices, 'clock' | 'index' | 'access'>
+type Services = Pick<MqttServices, 'clock' | 'queues' | 'access'>
 
 interface Components {
   readonly held: HeldSessions
@@ -50,8 +50,7 @@ export class Reauthorization implements UserListener {
   all(): number {
     const { held, connections } = this.#components
     for (const session of held.loaded.values()) session.reauthorize()
-    this.#services.index.clearMatchCache()
-    for (const session of held.loaded.values()) this.#components.redistributeDenied(session)
+    for (const session of held.loaded.values()) this.#reassign(session)
     return [...connections].filter(connection => !this.#recheck(connection)).length
   }
 
@@ -105,13 +104,12 @@ export class Reauthorization implements UserListener {
       session.reauthorize()
       sessions.push(session)
     })
-    if (sessions.length > 0) this.#services.index.clearMatchCache()
     await this.#inSlices(connections, connection => {
       if (isAll || changed.has(connection.username ?? '')) this.#recheck(connection)
     })
     await this.#inSlices(sessions, session => {
       if (held.get(session.clientId) !== session) return
-      this.#components.redistributeDenied(session)
+      this.#reassign(session)
       if (session.disconnectedAtMs !== undefined && session.departure === undefined)
         this.#discardDeniedWill(session)
       if (held.mayExpire) this.#settle(session, deleted.has(session.rights.username ?? ''))
@@ -131,6 +129,12 @@ export class Reauthorization implements UserListener {
       session.rights.isStampUnsaved = false
       session.saveRecord()
     }
+  }
+
+  /** Gives other clients the messages of shared subscriptions and queues that the session has lost, and resumes queues that it has regained. */
+  #reassign(session: Session): void {
+    this.#components.redistributeDenied(session)
+    if (session.isConnected && session.isClient) this.#services.queues?.subscriptionsChanged(session.clientId)
   }
 
   async #inSlices<Item>(items: Iterable<Item>, visit: (item: Item) => void): Promise<void> {

@@ -63,7 +63,7 @@ export abstract class SessionDelivery {
   abstract get client(): SessionClient | undefined
   abstract get tails(): readonly TailMark[]
   protected abstract get isDormant(): boolean
-  abstract mayRead(topic: string): boolean
+  abstract mayRead(topic: string, group?: string): boolean
   abstract get history(): SessionHistory
 
   /** The delivery queue, created on first use. Exposed for migration, durable queues and inspection. */
@@ -287,9 +287,11 @@ export abstract class SessionDelivery {
       if (publication === undefined) {
         client.sendRelease(packetIdOf(message.position))
         queue.markSent()
-      } else if (message.position < this.reauthorizeBelow && !this.mayRead(publication.topic)) {
-        this.services.stats.droppedDenied++
-        this.#forget(queue.dropNext())
+      } else if (
+        message.position < this.reauthorizeBelow &&
+        !this.mayRead(publication.topic, message.target?.group)
+      ) {
+        this.#dropDenied(message, client)
       } else if (!(message.duplicate && this.isClient) && this.isExpired(publication)) {
         // Drop it [MQTT-3.3.2-5], unless it is a retransmission to a client [MQTT-4.3.3-7]. A durable queue always sends a new PUBLISH.
         this.services.stats.droppedExpired++
@@ -302,6 +304,15 @@ export abstract class SessionDelivery {
         this.#forget(queue.dropNext())
       }
     }
+  }
+
+  /** A QoS 2 message that the client may have needs a PUBREL, or the next message with its packet identifier would pass for a duplicate. */
+  #dropDenied({ qos, duplicate, position }: QueuedMessage, client: SessionClient): void {
+    this.services.stats.droppedDenied++
+    if (qos < 2 || !duplicate) return this.#forget(this.queue.dropNext())
+    this.queue.markSent()
+    this.release(packetIdOf(position))
+    client.sendRelease(packetIdOf(position))
   }
 
   /**

@@ -6,13 +6,15 @@
 import type { ClientId, FencingToken, Incarnation } from '../../../core/ids.ts'
 import { STAMP_AHEAD_MS_MAX } from '../../../core/hybrid-clock.ts'
 import type { Grant, IdentityStamps } from '../../../core/ports/access-policy.ts'
-import type { LocalDelivery, SharedTarget } from '../../../core/ports/routing.ts'
+import type { LocalDelivery, LocalSubscription, SharedTarget } from '../../../core/ports/routing.ts'
 import type {
   QueuedRecord,
   SessionRecord,
   StoredSession,
   TailMark,
 } from '../../../core/ports/storage/session-journal.ts'
+import { isQueueFilter } from '../../../core/queue-names.ts'
+import { topicMatches } from '../../../core/topic.ts'
 import { ClientPublications } from '../connection/client-publications.ts'
 import type { SessionArrival } from '../migration/arrival-state.ts'
 import type { QueueDeliveries, SessionClient } from './session-client.ts'
@@ -44,6 +46,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
   /** The will of the current connection, or of the last one while its delay runs. */
   will: Will | undefined
   #rights = SessionRights.unidentified
+  /** The subscriptions that SUBSCRIBE would now refuse, if any. They deliver nothing until the rights allow them again. */
+  #refused: ReadonlyMap<string, LocalSubscription> | undefined
   /** The durable-queue messages that the client holds; undefined until it consumes from a queue. */
   queueDeliveries: QueueDeliveries | undefined
 
@@ -76,25 +80,24 @@ export class Session extends SessionDelivery implements LocalDelivery {
 
   /** Sets the identity of the connecting client and its own ACL, if any. An empty username means anonymous. */
   identify(username = '', ownRules?: Grant['rules']): void {
-    if (this.#rights.isForIdentity(username, ownRules)) return
+    if (this.#rights.isForIdentity(username, ownRules)) return this.#reviewSubscriptions()
     const wasLimited = this.rights.isLimited
     this.#setRights(SessionRights.of(this.clientId, this.services.access.policy, username, ownRules))
-    // Delivery checks only topics, so subscriptions that the client's own ACL now refuses must be removed.
-    if (typeof ownRules === 'object')
-      for (const [text, { filter, group }] of [...this.subscriptions]) {
-        if (this.rights.maySubscribe(filter, group)) continue
-        this.subscriptions.remove(text)
-        this.attachedClient?.pendingRetained?.unsubscribed(text)
-      }
+    this.#reviewSubscriptions()
+    // A login with another identity does not inherit the subscriptions that it may not make.
+    for (const text of this.#refused?.keys() ?? []) this.subscriptions.remove(text)
     if ((wasLimited || this.rights.isLimited) && this.subscriptions.size > 0)
       this.services.index.clearMatchCache()
   }
 
-  /** Recomputes the permissions after an ACL reload. The caller must invalidate the index's match cache. */
+  /** Recomputes the permissions after a change to the users or ACLs. */
   reauthorize(): void {
     this.#setRights(
       this.#rights.reauthorized(this.clientId, this.services.access.policy, atMs => this.#wasOfflineAt(atMs)),
     )
+    // Packed subscriptions are slow to read. They are reviewed when the client connects, before its backlog is sent.
+    if (!this.isPassive) this.#reviewSubscriptions()
+    this.services.index.clearMatchCache()
   }
 
   /** Whether the session's user and tenant still hold their names. Unlike `rights`, this follows the directory without delay. */
@@ -112,6 +115,19 @@ export class Session extends SessionDelivery implements LocalDelivery {
     return timeline.wallAt(this.disconnectedAtMs) < earliestMs && earliestMs <= clock.wallNow()
   }
 
+  #reviewSubscriptions(): void {
+    const { rights } = this
+    const refused = rights.isLimited
+      ? [...this.subscriptions].filter(
+          ([, { filter, group }]) => !isQueueFilter(filter) && !rights.maySubscribe(filter, group),
+        )
+      : []
+    if (refused.length === 0 && this.#refused === undefined) return
+    this.#refused = refused.length === 0 ? undefined : new Map(refused)
+    this.reauthorizeBelow = this.existingQueue?.nextPosition ?? 0
+    this.services.index.clearMatchCache()
+  }
+
   #setRights(rights: SessionRights): void {
     this.#rights = rights
     this.reauthorizeBelow = this.existingQueue?.nextPosition ?? 0
@@ -121,8 +137,27 @@ export class Session extends SessionDelivery implements LocalDelivery {
     return this.#rights
   }
 
-  mayRead(topic: string): boolean {
-    return this.rights.mayRead(topic)
+  /**
+   * The authorization point for everything that is sent to the client: live, retained and queued messages, and retransmissions. `group`
+   * is that of a shared subscription. For a durable queue or stream, `topic` is its `aclTopicOf`.
+   */
+  mayRead(topic: string, group?: string): boolean {
+    if (!this.#rights.mayRead(topic)) return false
+    return this.#refused === undefined || !this.#matchesOnly(this.#refused, topic, group)
+  }
+
+  /** True if one of the `refused` subscriptions matches the topic, and no other does. */
+  #matchesOnly(
+    refused: ReadonlyMap<string, LocalSubscription>,
+    topic: string,
+    group: string | undefined,
+  ): boolean {
+    const matches = (subscription: LocalSubscription): boolean =>
+      subscription.group === group && topicMatches(subscription.filter, topic)
+    if (![...refused.values()].some(matches)) return false
+    return [...this.subscriptions].every(
+      ([text, subscription]) => refused.has(text) || !matches(subscription),
+    )
   }
 
   get isUnverified(): boolean {

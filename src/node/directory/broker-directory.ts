@@ -58,7 +58,6 @@ export class BrokerDirectory {
       retainedPurge: this.#retainedPurge,
     })
     if (users.isEnabled) coordinator.presence.catchUpBy(() => this.records.catchUp())
-    this.census = new ClusterCensus({ ...ports, broker, directory: this.records, tenants: users.tenants })
     this.requests = new DirectoryRequests(
       { ...ports, ...options },
       { notice: notice => this.#apply(notice), census: async ({ sessions }) => this.census.report(sessions) },

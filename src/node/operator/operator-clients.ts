@@ -101,9 +101,9 @@ export class OperatorClients implements ClientControl {
       const { clientId, isConnected: connected } = session
       if (queueNameOf(clientId) !== undefined || session.departure?.isGiven === true) continue
       // A copy, because the subscriptions may be packed or unpacked between two pages.
-      for (const [text, { filter, qos }] of [...session.subscriptions])
+      for (const [text, { filter, group, qos }] of [...session.subscriptions])
         yield levelsMatch(filter.split('/'), levels)
-          ? { clientId, filter: text, qos, connected, denied: !session.rights.mayRead(topic) }
+          ? { clientId, filter: text, qos, connected, denied: !session.mayRead(topic, group) }
           : undefined
     }
   }
