@@ -105,11 +105,11 @@ async function runSeed(
   seed: number,
   run: (options: ChaosOptions) => Promise<ChaosResult>,
 ): Promise<SeedRun> {
-  const { nodes, minutes, isRoaming, isOperated, copies, copiesMin } = plan
+  const { nodes, minutes, isRoaming, isOperated, copies, copiesMin, hasUsers } = plan
   const { hasQueues, hasConnectors, hasRetained, hasDevices, hasPowerCuts, hasMachineFaults, keptFaults } =
     plan
   const options = {
-    ...{ seed, nodes, minutes, isRoaming, isOperated, copies, copiesMin },
+    ...{ seed, nodes, minutes, isRoaming, isOperated, copies, copiesMin, hasUsers },
     ...{ hasQueues, hasConnectors, hasRetained, hasDevices, hasPowerCuts, hasMachineFaults, keptFaults },
   }
   const result = await run(options)
@@ -180,6 +180,7 @@ function failureOf(
     ...(plan.hasConnectors === true ? ['--connectors'] : []),
     ...(plan.hasRetained === true ? ['--retained'] : []),
     ...(plan.hasDevices === true ? ['--devices'] : []),
+    ...(plan.hasUsers === true ? ['--users'] : []),
     ...(plan.hasPowerCuts === true ? ['--power-cuts'] : []),
     ...(plan.hasMachineFaults === true ? ['--machine-faults'] : []),
     ...(kept === undefined ? [] : [`--faults ${kept.join(',') || 'none'}`]),

@@ -20,6 +20,7 @@ import { QueueWorkload, simulatedQueues } from './queue-workload.ts'
 import { watchQueues } from './queue-watch.ts'
 import { retainedSettings, RetainedWorkload } from './retained-workload.ts'
 import { waitForQuiescence, SETTLE_STEP_MS } from './quiescence.ts'
+import { NAMESPACES, userQueues, UserWorkload } from './user-workload.ts'
 import { Workload } from './workload.ts'
 
 export interface ChaosOptions {
@@ -41,6 +42,8 @@ export interface ChaosOptions {
   readonly hasRetained?: boolean | undefined
   /** Adds devices that are mostly offline, and makes starting nodes defer the verification of nearly all idle sessions. */
   readonly hasDevices?: boolean | undefined
+  /** Adds users and tenants, whose access an operator revokes and restores. */
+  readonly hasUsers?: boolean | undefined
   /** Adds power cuts, which lose a machine's latest writes. Needs replication. */
   readonly hasPowerCuts?: boolean | undefined
   /** Adds the faults in `machine-faults/`. */
@@ -108,6 +111,10 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
       ? new ConnectorWorkload(world, work.routedMs, options.isRoaming)
       : undefined
   const retainedWork = options.hasRetained === true ? new RetainedWorkload(world) : undefined
+  const namespaces =
+    options.hasUsers === true
+      ? NAMESPACES.map(tenant => new UserWorkload(world, tenant, options.isRoaming))
+      : []
   const chaosMs = options.minutes * 60_000
   const random = world.random('faults')
   const meanGapMs = MEAN_GAPS_MS[random.uint32() % MEAN_GAPS_MS.length] as number
@@ -131,6 +138,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
   queueWork?.start()
   connectorWork?.start()
   retainedWork?.start()
+  for (const namespace of namespaces) namespace.start()
   const { unsettled, retained } = await withinEventBudget(async () => {
     await clock.advance(QUIET_MS)
     world.backUpStore()
@@ -141,10 +149,11 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
     queueWork?.windDown()
     connectorWork?.windDown()
     retainedWork?.windDown()
+    for (const namespace of namespaces) namespace.windDown()
     const unsettled = await waitForQuiescence(
       world,
-      [workload, queueWork, connectorWork, retainedWork],
-      [history, work?.history, retainedWork?.history],
+      [workload, queueWork, connectorWork, retainedWork, ...namespaces],
+      [history, work?.history, retainedWork?.history, ...namespaces.map(namespace => namespace.history)],
     )
     return { unsettled, retained: unsettled.length === 0 ? await readRetained(world, 'r/#') : [] }
   })
@@ -158,6 +167,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
     work,
     connectors: connectorWork?.outcome,
     longLived,
+    namespaces,
     uncaughtErrors: world.uncaughtErrors,
     unsettled,
     dropped: droppedOf(world),
@@ -221,11 +231,17 @@ function makeWorld({
   hasConnectors = false,
   hasRetained = false,
   hasDevices = false,
+  hasUsers = false,
 }: ChaosOptions): World {
   return new World({
     seed,
     nodes,
-    queues: [...(hasQueues ? simulatedQueues : []), ...(hasConnectors ? simulatedConnectors : [])],
+    queues: [
+      ...(hasQueues ? simulatedQueues : []),
+      ...(hasConnectors ? simulatedConnectors : []),
+      ...(hasUsers ? userQueues : []),
+    ],
+    users: hasUsers ? { acls: [] } : undefined,
     retained: hasRetained ? retainedSettings(seed) : {},
     verificationStep: hasDevices ? 1 : undefined,
     latency: latencies[seed % latencies.length] as LatencyProfile,
@@ -283,7 +299,7 @@ function droppedOf(world: World): Record<string, number> {
   for (const { broker, nodeId } of world.nodes) {
     if (broker === undefined) continue
     // Ignore `droppedQueueFull` in runs with the durable queue workload, whose queue `few` overflows by design.
-    if (world.queues.every(({ connector }) => connector !== undefined))
+    if (world.queues.every(({ name }) => name !== 'few'))
       sum['droppedQueueFull'] = (sum['droppedQueueFull'] ?? 0) + broker.mqtt.stats.droppedQueueFull
     // A full node counts the retained messages of its peers that it fetches later. Invariant 10 checks that it does.
     if (world.retained.retainedBytesMax === undefined && !world.capacityOf(nodeId).hadShortage)

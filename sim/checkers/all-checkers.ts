@@ -1,3 +1,4 @@
+import { revocationHolds, tenantsAreIsolated } from './access.ts'
 import { acknowledgedMeansKept } from './acknowledged-means-kept.ts'
 import { backToBaseline } from './back-to-baseline.ts'
 import type { Checker, Outcome, Violation } from './checker.ts'
@@ -43,6 +44,8 @@ const checkers: Readonly<Record<string, Checker>> = {
   registered: isRegistered,
   'work-is-done': workIsDone,
   'connectors-deliver': connectorsDeliver,
+  'revocation-holds': revocationHolds,
+  'tenants-isolated': tenantsAreIsolated,
   'damage-detected': damageIsDetected,
   'back-to-baseline': backToBaseline,
   'comes-to-rest': comesToRest,

@@ -33,6 +33,24 @@ export interface RetainedOutcome {
   readonly values: readonly ReadonlyMap<string, string>[]
 }
 
+/** A revocation that every member confirmed. */
+export interface Revocation {
+  readonly how: string
+  readonly requestedMs: number
+  readonly confirmedMs: number
+  /** The configured ids of the members. */
+  readonly confirmedBy: readonly string[]
+  /** When the operator began to restore the access. */
+  readonly untilMs: number
+}
+
+/** The data recorded for a tenant or the root namespace (`--users`). The revocations apply to all of its subscribers. */
+export interface NamespaceOutcome {
+  readonly tenant: string | undefined
+  readonly history: History
+  readonly revocations: readonly Revocation[]
+}
+
 /** The data recorded for durable queues, in runs with `--queues` or `--connectors`. */
 export interface QueueOutcome {
   readonly queues: readonly QueueOptions[]
@@ -57,6 +75,7 @@ export interface Outcome {
   /** The outcome for durable queues; absent if the run has none. */
   readonly work?: QueueOutcome | undefined
   readonly connectors?: ConnectorOutcome | undefined
+  readonly namespaces?: readonly NamespaceOutcome[]
   /** The outcome of the retained workload; absent if the run has none. */
   readonly longLived?: RetainedOutcome | undefined
   /** Uncaught exceptions and unhandled rejections. */

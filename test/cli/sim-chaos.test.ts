@@ -77,6 +77,7 @@ describe('the options of a simulated run', () => {
     devices: false,
     'power-cuts': false,
     'machine-faults': false,
+    users: false,
     'replication-factor': undefined,
     'in-sync-replicas-min': undefined,
     copies: undefined,

@@ -45,6 +45,8 @@ const complaints: readonly (readonly [checker: string, bug: PlantedBug, complain
     /node-. and node-. .*deliver from the same queue /,
   ],
   ['work-is-done', 'disks lose committed writes', /was never completed in /],
+  ['revocation-holds', 'queue consumers are authorized only when they attach', /^user-queue .* \(role /],
+  ['tenants-isolated', 'root clients bypass the ACL', /of acme received publisher-/],
   ['connectors-deliver', 'a connector loses messages', /never arrived/],
   ['connectors-deliver', 'a connector reorders messages', /first arrived after/],
   ['wills', 'a DISCONNECT is treated as a lost connection', /arrived though the broker read the DISCONNECT/],
@@ -169,6 +171,8 @@ function optionsFor(checker: string, bug: PlantedBug): ChaosOptions {
     return { seed: 18, nodes: 3, minutes: 1, isRoaming: true, hasQueues: true, keptFaults }
   if (checker === 'connectors-deliver')
     return { seed: 1, nodes: 3, minutes: 1, isRoaming: true, hasConnectors: true, keptFaults }
+  if (checker === 'revocation-holds' || checker === 'tenants-isolated')
+    return { seed: 1, nodes: 3, minutes: 1, isRoaming: true, hasUsers: true, keptFaults }
   const seed = bug === 'offline group members are treated as connected' ? 1 : 2
   return { seed, nodes: 3, minutes: 1, isRoaming: false, keptFaults }
 }

@@ -8,6 +8,7 @@ import { PeerLeaseRequester } from '../../../coordination/peer-leases/peer-lease
 import { ClientConnection } from '../../../src/mqtt/connection/client-connection.ts'
 import { MissedDeletions } from '../../../core/retained-coverage.ts'
 import { RetainedDelivery } from '../../../src/mqtt/retained/retained-delivery.ts'
+import { ClientConsumer } from '../../../src/mqtt/queues/client-consumer.ts'
 import { KeyOrder } from '../../../src/mqtt/queues/key-order.ts'
 import { HeldSessions } from '../../../src/mqtt/session/held-sessions.ts'
 import { SessionSubscriptions } from '../../../src/mqtt/session/session-subscriptions.ts'
@@ -391,6 +392,13 @@ export const plantedBugs = {
   'a connector reorders messages': misdeliverToSender('delay'),
   'keys of an ordered queue are ignored': forgetKeys,
   'several nodes deliver from one queue': inBrokers(openEverywhere),
+  'queue consumers are authorized only when they attach': () =>
+    Object.defineProperty(ClientConsumer.prototype, 'isPermitted', { value: true }),
+  'root clients bypass the ACL': inBrokers(({ mqtt }) => {
+    const rules = mqtt.access.rules!
+    const rightsOf = rules.rightsOf.bind(rules)
+    rules.rightsOf = (client, own) => (client.username?.includes(':') ? rightsOf(client, own) : undefined)
+  }),
   'production code throws': throwOnce,
 } satisfies Record<string, Plant>
 

@@ -57,6 +57,11 @@ export const runOptions = {
     default: false,
     describe: 'add mostly offline devices, whose sessions a node loads and verifies while it already serves',
   },
+  users: {
+    type: 'boolean',
+    default: false,
+    describe: 'add users and tenants, whose access an operator revokes and restores',
+  },
   'power-cuts': {
     type: 'boolean',
     default: false,
@@ -92,6 +97,7 @@ export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosO
     hasConnectors: argv.connectors,
     hasRetained: argv.retained,
     hasDevices: argv.devices,
+    hasUsers: argv.users,
     hasPowerCuts,
     hasMachineFaults: argv['machine-faults'],
   }
