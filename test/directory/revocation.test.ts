@@ -218,6 +218,18 @@ describe('revocation', function () {
     assert.deepEqual(counts(), [6, 3, 3])
   })
 
+  it('stops a refused shared subscription beside a permitted one to the same topics', async () => {
+    const scene = await new Scene().start(1)
+    const { world } = scene
+    const client = await world.subscribe('c', 'node-0', 't/#', { username: 'ann' })
+    client.subscribe({ filter: 't/#', group: 'g', qos: 1, barrier: 'all' })
+    await world.subscribe('permitted', 'node-1', '$share/g/t/#', { username: 'admin' })
+    await setRole([{ permission: 'allow', action: 'subscribeLiteral', topic: 't/#' }])(scene)
+    await scene.publish(4)
+    await world.clock.advance(500)
+    assert.deepEqual([world.receivedBy('c').length, world.receivedBy('permitted').length], [4, 4])
+  })
+
   it('releases the packet identifier of a QoS 2 message that it may not resend', async () => {
     const scene = await new Scene().start(1)
     const { world } = scene
