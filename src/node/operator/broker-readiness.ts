@@ -122,7 +122,7 @@ export function workersReadiness(
 ): ReadinessCheck[] {
   if (workers[0] !== configuredId) return []
   if (awaitedWorkers.length > 0) {
-    const detail = `waiting for former workers to start and hand over their sessions: ${awaitedWorkers.join(', ')}`
+    const detail = `waiting for former workers to start and hand over their sessions: ${awaitedWorkers.join(', ')}; if one logs worker.retirement-failed, fix the error that it names`
     return [{ name: 'workers', ok: false, detail }]
   }
   if (workers.length < 2) return []
