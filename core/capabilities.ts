@@ -6,6 +6,8 @@ export const PROTOCOL_LEVEL = 1
 
 /** The protocol level that introduced each capability. */
 const capabilities = {
+  /** The member compiles the expressions and JSON Schemas that version 0.3.0 refuses. */
+  extendedSyntax: 1,
   /** The member reads ACL rules with the semantics of Mosquitto's dynamic security plugin. */
   dynsecRules: 1,
   /** A member that is low on space defers forwards, instead of accepting and dropping them. */

@@ -172,6 +172,8 @@ export interface DriverContext {
 export interface ConnectorType<Definition extends ConnectorDefinition = ConnectorDefinition> {
   /** True if the driver uses `ConnectorMessage.publisher`. Nodes forward client ids only while such a connector exists. */
   readonly needsPublisher?: boolean
+  /** True if a member needs the capability `extendedSyntax` to compile the definition's expressions. */
+  hasExtendedSyntax?(definition: Definition): boolean
   /** Imports the driver's module on demand. Must not connect. */
   createDriver(definition: Definition, context: DriverContext): Promise<ConnectorDriver>
 }

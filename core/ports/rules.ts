@@ -87,6 +87,10 @@ export interface RuleExplanation {
 /** A compiled list of rules. Its methods are synchronous and do not throw. */
 export interface CompiledRules {
   readonly counters: readonly RuleCounters[]
+  /** The parts of the rules that have no effect, such as a misspelt keyword in a schema. */
+  readonly warnings: readonly string[]
+  /** Returns the names of the rules that need the capability `extendedSyntax`. */
+  withExtendedSyntax(): readonly string[]
   /** Returns undefined, without allocating, if no rule matches the topic. Does not modify `message`. */
   run(origin: MessageOrigin, message: Publication): RuleOutput | Refusal | undefined
   /** Changes no counter. */
@@ -122,7 +126,7 @@ export interface RuleRefusal {
 export interface RuleControl {
   /** The list that this node applies. */
   readonly list: RuleList
-  readonly compiled: Pick<CompiledRules, 'counters' | 'test'>
+  readonly compiled: Pick<CompiledRules, 'counters' | 'warnings' | 'test'>
   /** `hook` is true if the `onPublish` hook gets the message first. */
   explain(topic: string): RuleExplanation & { readonly hook: boolean }
   /** Replaces the list with valid rules. With `revision`, only if the stored list has that revision. */

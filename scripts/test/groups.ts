@@ -25,7 +25,7 @@ const BROKER_PROCESSES = /\/((broker|dev|node)-process|cluster-lab)\.ts'/
 const SIMULATED_CLUSTER =
   /\/(sim\/(world|chaos)\/.*|migration-cluster\.ts|sim-cluster\.ts|sim-leaders\.ts|mode-world\.ts)'/
 const REAL_SERVICES =
-  /'node:child_process'|\b(createNode|createMeshHost|createLibp2p|PostgresServer\.start)\(|\/bench\/run-bench\.ts'/
+  /'node:child_process'|\b(createNode|createMeshHost|createLibp2p|(Postgres|Influx)Server\.start)\(|\/bench\/run-bench\.ts'/
 const REAL_TIME = /\bnew SystemClock\(|\/calibrate\/lab\.ts'/
 const STARTS_ETCD = /\bstartPrivateEtcd\w*\(|RealMesh\.start\((?![^)]*'shared')/
 
@@ -58,6 +58,8 @@ function groupOf(path: string, own: string, all: string): Group {
 function isUsed(program: Program, sources: ReadonlyMap<string, string>): boolean {
   if (programs[program] === 'postgresql')
     return [...sources.values()].some(source => source.includes('PostgresServer.start('))
+  if (program === 'influxd')
+    return [...sources.values()].some(source => source.includes('InfluxServer.start('))
   const runs = new RegExp(`(\\(\\s*'${program}',|^\\s*'${program}',$|\\b${program}\\.launch\\()`, 'm')
   if (program !== 'etcd') return [...sources.values()].some(source => runs.test(source))
   // Exclude private-etcd.ts and real-mesh.ts: they can start etcd, but are also imported by tests that do not.

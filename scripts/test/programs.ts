@@ -14,6 +14,7 @@ export const programs = {
   mosquitto_pub: 'mosquitto-clients',
   mosquitto_sub: 'mosquitto-clients',
   haproxy: 'haproxy',
+  influxd: 'influxdb',
   initdb: 'postgresql',
   postgres: 'postgresql',
   pgbouncer: 'pgbouncer',

@@ -93,18 +93,18 @@ export class HttpCaller {
     return (await this.postForHeaders(body, headers)).status
   }
 
-  /** Like `post`, but returns the response headers too. */
+  /** Like `post`, but returns the response headers too, and the body if it arrives promptly. */
   postForHeaders(
     body: Buffer,
     headers: Readonly<Record<string, string>>,
-  ): Promise<{ readonly status: number; readonly headers: IncomingHttpHeaders }> {
+  ): Promise<{ readonly status: number; readonly headers: IncomingHttpHeaders; readonly text: string }> {
     return this.#timed(async signal => {
       const response = await this.#send({ body, headers }, signal)
       const discardMs = Math.min(DISCARD_MS_MAX, this.#options.timeoutMs / 10)
       const timer = this.#clock.schedule(discardMs, () => response.destroy())
-      await textOf(response).catch(() => undefined)
+      const text = await textOf(response).catch(() => '')
       timer.cancel()
-      return { status: response.statusCode ?? 0, headers: response.headers }
+      return { status: response.statusCode ?? 0, headers: response.headers, text }
     })
   }
 

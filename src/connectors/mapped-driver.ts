@@ -8,6 +8,7 @@ import type {
   SendResult,
   SendVerdict,
 } from '../../core/ports/connectors.ts'
+import { needsExtendedSyntax } from '../pipeline/expression.ts'
 import { Mapping, type MappedDefinition, type MappedMessage } from './mapping.ts'
 
 export function withMapping(definition: MappedDefinition, driver: ConnectorDriver): ConnectorDriver {
@@ -21,6 +22,10 @@ export function withMapping(definition: MappedDefinition, driver: ConnectorDrive
     return { ...destination, send: batch => sendMapped(mapping, destination, batch) }
   }
   return driver
+}
+
+export function hasExtendedSyntax(definition: MappedDefinition): boolean {
+  return needsExtendedSyntax(() => new Mapping(definition).compiler)
 }
 
 async function sendMapped(

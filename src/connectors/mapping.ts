@@ -6,11 +6,12 @@ import type { Publication } from '../../core/publication.ts'
 import { Compiler, type Evaluate } from '../pipeline/expression.ts'
 import { expressionKeys } from '../pipeline/expression-keys.ts'
 import { isDeletion, MESSAGE_VARIABLES, MessageScope } from '../pipeline/scope.ts'
-import { payloadTemplate, textTemplate, type PayloadTemplate } from '../pipeline/template.ts'
+import { payloadTemplate, textTemplate, valueTemplate, type PayloadTemplate } from '../pipeline/template.ts'
+import { LineFormat } from './lines.ts'
 
-const VARIABLES = { ...MESSAGE_VARIABLES, id: 'string' }
+const VARIABLES = { ...MESSAGE_VARIABLES, id: 'string', nowMicros: 'int' }
 /** These variables have no value until the message is enqueued. */
-const QUEUE_VARIABLES = ['id', 'now', 'time']
+const QUEUE_VARIABLES = ['id', 'now', 'nowMicros', 'time']
 
 export const mappingValues = expressionKeys(VARIABLES)
 
@@ -25,14 +26,16 @@ export interface MappedDefinition extends ConnectorDefinition {
   readonly where?: string | undefined
   readonly payload?: PayloadTemplate | undefined
   readonly columns?: Readonly<Record<string, string>> | undefined
+  readonly url?: string
   readonly topic?: string
   readonly topics?: readonly unknown[] | undefined
   readonly key?: string | undefined
   readonly format?: 'envelope' | 'lines' | undefined
 }
 
-/** With `columns`, the payload is the row as a JSON object. */
 export interface MappedMessage extends ConnectorMessage {
+  /** The values of `columns`, by name. */
+  readonly row?: ReadonlyMap<string, unknown> | undefined
   readonly kafkaTopic?: string | undefined
   readonly kafkaKey?: string | undefined
 }
@@ -41,25 +44,35 @@ class MappingScope extends MessageScope<ConnectorMessage> {
   get id(): string {
     return this.message.id
   }
+
+  get nowMicros(): bigint {
+    return BigInt(this.message.enqueuedUs)
+  }
 }
 
 export class Mapping {
+  readonly compiler = new Compiler(VARIABLES)
   readonly #definition: MappedDefinition
   readonly #where: Evaluate<boolean> | undefined
   readonly #whereReadsPayload: boolean
   readonly #whereNeedsQueue: boolean
   readonly #payload: Evaluate<string> | undefined
+  readonly #columns: (readonly [name: string, valueOf: Evaluate<unknown>])[] | undefined
+  readonly #lines: LineFormat | undefined
   readonly #kafkaTopic: Evaluate<string> | undefined
   readonly #kafkaKey: Evaluate<string> | undefined
 
   constructor(definition: MappedDefinition) {
-    const { where, columns, payload = columns, topic, key } = definition
-    const compiler = new Compiler(VARIABLES)
+    const { where, columns, payload, topic, key, format, url = '' } = definition
+    const { compiler } = this
     this.#definition = definition
     if (where !== undefined) this.#where = compiler.condition(where)
     this.#whereReadsPayload = compiler.readsPayload
     this.#whereNeedsQueue = QUEUE_VARIABLES.some(name => compiler.reads.has(name))
     if (payload !== undefined) this.#payload = payloadTemplate(compiler, payload)
+    if (columns !== undefined)
+      this.#columns = Object.entries(columns).map(([name, text]) => [name, valueTemplate(compiler, text)])
+    if (format === 'lines') this.#lines = new LineFormat(url, payload)
     if (topic !== undefined) this.#kafkaTopic = textTemplate(compiler, topic)
     if (key !== undefined) this.#kafkaKey = textTemplate(compiler, key)
   }
@@ -79,11 +92,9 @@ export class Mapping {
     const { id, topic, qos, retain, stamp, enqueuedUs, properties, expiresInMs, publisher } = message
     const scope = new MappingScope(message, clientIdOf(message), enqueuedUs / 1000)
     if (!this.#selects(scope)) return undefined
-    const { format, topics } = this.#definition
+    const { topics } = this.#definition
     const template = this.#isBridgedDeletion(scope) ? undefined : this.#payload
     const payload = template === undefined ? message.payload : Buffer.from(template(scope))
-    if (format === 'lines' && (payload.includes(0x0a) || payload.includes(0x0d)))
-      throw new Error('the line contains a line break')
     const kafkaTopic = this.#kafkaTopic?.(scope)
     if (kafkaTopic !== undefined && topics?.includes(kafkaTopic) === false)
       throw new Error(`the Kafka topic ${kafkaTopic.slice(0, 249)} is not listed in topics`)
@@ -91,7 +102,8 @@ export class Mapping {
     return {
       id,
       topic,
-      payload,
+      payload: this.#lines?.encode(payload, enqueuedUs) ?? payload,
+      row: this.#columns && new Map(this.#columns.map(([name, valueOf]) => [name, valueOf(scope)])),
       qos,
       retain,
       stamp,

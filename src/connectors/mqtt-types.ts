@@ -4,7 +4,7 @@ import { limits } from '../../core/limits.ts'
 import { bridgeStateTopic, type BridgeTopic, type Dial } from '../../core/ports/bridges.ts'
 import { hasWildcard, isReservedTopic, topicFilterFault, topicNameFault } from '../../core/topic.ts'
 import { commonKeys, defineConnectorType, passwordFile, tlsFiles } from './common-keys.ts'
-import { withMapping } from './mapped-driver.ts'
+import { hasExtendedSyntax, withMapping } from './mapped-driver.ts'
 import { mappingKeys } from './mapping.ts'
 
 const mqttString = z
@@ -213,6 +213,7 @@ function outboundFilters(topics: readonly BridgeTopic[]): string[] {
 const dial: Dial = async (...args) => (await import('./dial.ts')).dial(...args)
 
 export const bridgeType = defineConnectorType(bridgeSchema, {
+  hasExtendedSyntax,
   createDriver: async (definition, context) =>
     withMapping(
       definition,

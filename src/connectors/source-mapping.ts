@@ -5,7 +5,7 @@ import type { QoS } from '../../core/qos.ts'
 import { brokerMessage } from '../mqtt/own-publications.ts'
 import { withUserProperties } from '../mqtt/wire/properties.ts'
 import { isMqttString } from '../mqtt/wire/utf8.ts'
-import { Compiler } from '../pipeline/expression.ts'
+import { Compiler, needsExtendedSyntax } from '../pipeline/expression.ts'
 import { PAYLOAD_VARIABLES, PayloadScope } from '../pipeline/scope.ts'
 import { checkTopic, topicTemplate } from '../pipeline/template.ts'
 
@@ -62,6 +62,14 @@ export function recordMapper(
     const properties = withUserProperties(undefined, scope.textHeaders)
     return { ...brokerMessage(topic, '', qos as QoS, retain), payload: record.value ?? EMPTY, properties }
   }
+}
+
+export function hasExtendedTopicSyntax({ mqttTopic }: { readonly mqttTopic: string }): boolean {
+  return needsExtendedSyntax(() => {
+    const compiler = new Compiler(RECORD_VARIABLES)
+    topicTemplate(compiler, mqttTopic)
+    return compiler
+  })
 }
 
 function fitsProperty(bytes: Buffer): boolean {

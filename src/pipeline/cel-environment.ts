@@ -1,28 +1,27 @@
-/** Sets up the CEL library, which is loaded when the first expression is compiled. */
-import { createRequire } from 'node:module'
+/** Declares the variables and functions of expressions. */
 import type * as Cel from '@marcbachmann/cel-js'
+import { registerConversions } from './cel-conversions.ts'
+import { cel, type Engine } from './cel-library.ts'
 import type { Variables } from './scope.ts'
 
-const require = createRequire(import.meta.url)
 const NODES_MAX = 200
 const environments = new WeakMap<Variables, Cel.Environment>()
-let library: typeof Cel | undefined
-
-/** The parts of the library's type checker and evaluator that the macros below use. */
-interface Engine {
-  getType(name: string): unknown
-  debugType(value: unknown): unknown
-  debugTypeDeep(value: unknown): unknown
-}
-
-export function cel(): typeof Cel {
-  return (library ??= require('@marcbachmann/cel-js') as typeof Cel)
-}
 
 export function environmentOf(variables: Variables): Cel.Environment {
   let environment = environments.get(variables)
   if (environment !== undefined) return environment
-  environment = new (cel().Environment)({
+  environment = baseEnvironment(variables)
+  const evaluator = evaluatorOf(environment)
+  // The original caches a type for every nesting of lists and maps that it meets, so payloads could exhaust the heap.
+  evaluator.debugTypeDeep = value => evaluator.debugType(value)
+  registerConversions(environment, evaluator.registry)
+  environments.set(variables, environment)
+  return environment
+}
+
+/** Returns an environment with the library's own conversions, as in version 0.3.0. */
+export function baseEnvironment(variables: Variables): Cel.Environment {
+  const environment = new (cel().Environment)({
     enableOptionalTypes: true,
     homogeneousAggregateLiterals: false,
     limits: { maxAstNodes: NODES_MAX },
@@ -34,8 +33,6 @@ export function environmentOf(variables: Variables): Cel.Environment {
     'lpString(string): string',
     (text: string) => `"${text.replace(/["\\]/g, '\\$&')}"`,
   )
-  useShallowTypes(environment)
-  environments.set(variables, environment)
   return environment
 }
 
@@ -57,16 +54,10 @@ function lineProtocolTag(text: string): string {
   return text.replace(/[,= ]/g, '\\$&')
 }
 
-/**
- * Replaces a method of the library's evaluator, which only a macro can reach. The original caches a type for every nesting of lists and maps
- * that it meets, so payloads could exhaust the heap.
- */
-function useShallowTypes(environment: Cel.Environment): void {
-  const evaluate = (evaluator: Engine): boolean => {
-    evaluator.debugTypeDeep = value => evaluator.debugType(value)
-    return true
-  }
-  const typeCheck = (checker: Engine): unknown => checker.getType('bool')
-  environment.registerFunction('adapt(ast): bool', () => ({ async: false, typeCheck, evaluate }))
-  environment.evaluate('adapt(0)')
+/** Only a macro can reach the library's evaluator. */
+function evaluatorOf(environment: Cel.Environment): Engine {
+  const evaluate = (evaluator: Engine): Engine => evaluator
+  const typeCheck = (checker: Engine): unknown => checker.getType('dyn')
+  environment.registerFunction('evaluator(ast): dyn', () => ({ async: false, typeCheck, evaluate }))
+  return environment.evaluate('evaluator(0)') as Engine
 }

@@ -22,15 +22,15 @@ export function compiled<Schema extends z.ZodType>(
 }
 
 export function expressionKeys(variables: Variables) {
-  const compiler = new Compiler(variables)
+  const compiler = (): Compiler => new Compiler(variables)
   return {
-    condition: compiled(source, value => compiler.condition(value)),
-    text: compiled(source, value => textTemplate(compiler, value)),
-    topic: compiled(source, value => topicTemplate(compiler, value)),
+    condition: compiled(source, value => compiler().condition(value)),
+    text: compiled(source, value => textTemplate(compiler(), value)),
+    topic: compiled(source, value => topicTemplate(compiler(), value)),
     payload: compiled(z.unknown() as z.ZodType<PayloadTemplate, PayloadTemplate>, value => {
       if (typeof value !== 'string' && !isPlainObject(value))
         throw new Error('expected a string or a mapping')
-      payloadTemplate(compiler, value)
+      payloadTemplate(compiler(), value)
     }),
   }
 }

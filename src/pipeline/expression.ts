@@ -2,8 +2,12 @@
 import type { ASTNode } from '@marcbachmann/cel-js'
 import { errorMessage } from '../../core/errors.ts'
 import { printable } from '../../core/logging/printable.ts'
+import { isBaselineExpression } from './baseline-syntax.ts'
 import { environmentOf } from './cel-environment.ts'
+import { nodesOf } from './cel-library.ts'
+import { compareExactly, relaxTypes } from './cel-operators.ts'
 import type { PayloadScope, Variables } from './scope.ts'
+import { EPOCH_UNITS } from './time-values.ts'
 
 const FUNCTIONS = [
   'has',
@@ -11,9 +15,18 @@ const FUNCTIONS = [
   'type',
   'bool',
   'int',
+  'uint',
   'double',
   'string',
+  'bytes',
+  'dyn',
   'timestamp',
+  'duration',
+  'epoch',
+  'base64',
+  'hex',
+  'fromBase64',
+  'fromHex',
   'hasValue',
   'or',
   'orValue',
@@ -38,13 +51,19 @@ export class Compiler {
   /** The variables that the expressions compiled so far read. */
   readonly reads = new Set<string>()
   readonly #variables: Variables
+  readonly #sources = new Set<string>()
 
   constructor(variables: Variables) {
     this.#variables = variables
   }
 
   get readsPayload(): boolean {
-    return this.reads.has('json') || this.reads.has('text')
+    return this.reads.has('json') || this.reads.has('text') || this.reads.has('payload')
+  }
+
+  /** True if version 0.3.0 can compile all the expressions compiled so far. */
+  isBaseline(): boolean {
+    return [...this.#sources].every(source => isBaselineExpression(source, this.#variables))
   }
 
   expression(source: string): Evaluate<unknown> {
@@ -64,12 +83,17 @@ export class Compiler {
   #compile(source: string): { evaluate: Evaluate<unknown>; type: string } {
     try {
       const parsed = environmentOf(this.#variables).parse(source)
-      for (const node of nodesOf(parsed.ast)) {
+      const nodes = nodesOf(parsed.ast)
+      for (const node of nodes) {
         checkCost(node)
+        checkUnit(node)
+        relaxTypes(node)
         if (node.op === 'id') this.reads.add(node.args)
       }
       const { error, type = 'dyn' } = parsed.check()
       if (error !== undefined) throw error
+      nodes.forEach(compareExactly)
+      this.#sources.add(source)
       const evaluate: Evaluate<unknown> = scope => {
         try {
           return parsed(scope) as unknown
@@ -84,9 +108,21 @@ export class Compiler {
   }
 }
 
+/** True unless version 0.3.0 can compile the expressions. `compile` throws for a stored definition from a later version. */
+export function needsExtendedSyntax(compile: () => Compiler): boolean {
+  try {
+    return !compile().isBaseline()
+  } catch {
+    return true
+  }
+}
+
 function checkCost(node: ASTNode): void {
   if ((node.op === 'call' || node.op === 'rcall') && !FUNCTIONS.includes(node.args[0]))
     throw new Error(`the function ${node.args[0]} is not available; use ${FUNCTIONS.join(', ')}`)
+  // Each encoding makes its input longer, so nested ones would grow exponentially.
+  if (isEncoding(node) && nodesOf(node).slice(1).some(isEncoding))
+    throw new Error('calls of base64 and hex cannot be nested')
   // Both searches take quadratic time if a publisher chooses both operands.
   if (node.op === 'rcall' && node.args[0] === 'contains' && node.args[2][0]?.op !== 'value')
     throw new Error('the argument of contains must be a string literal')
@@ -98,11 +134,15 @@ function isJsonVariable({ op, args }: ASTNode): boolean {
   return op === 'id' && args === 'json'
 }
 
-/** Returns the node and all nodes below it. */
-function nodesOf(node: ASTNode): ASTNode[] {
-  if (node.op === 'value') return [node]
-  const children = ([node.args] as unknown[]).flat(2).filter(argument => typeof argument === 'object')
-  return [node, ...(children as ASTNode[]).flatMap(nodesOf)]
+function isEncoding(node: ASTNode): boolean {
+  return node.op === 'rcall' && ['base64', 'hex'].includes(node.args[0])
+}
+
+function checkUnit(node: ASTNode): void {
+  if (node.op !== 'call' || !['timestamp', 'epoch'].includes(node.args[0])) return
+  const [, unit] = node.args[1]
+  if (unit?.op === 'value' && !EPOCH_UNITS.includes(unit.args as string))
+    throw new Error(`the unit of ${node.args[0]} must be one of ${EPOCH_UNITS.join(', ')}`)
 }
 
 /** The library's `message` spans several lines, and its `summary` may quote a part of the payload. */

@@ -34,7 +34,10 @@ export function networkClientId({ clientId = '' }: MessageOrigin): string {
 }
 
 /** `dropped` and a refusal end the message's processing. Throws for an evaluation error. */
-export type Action = (scope: RuleScope) => 'applied' | 'passed' | 'dropped' | Refusal
+export interface Action {
+  (scope: RuleScope): 'applied' | 'passed' | 'dropped' | Refusal
+  readonly warnings?: readonly string[]
+}
 
 export function compileAction(rule: Rule, compiler: Compiler, limits: MessageLimits): Action {
   const { name, reject, schema, rewrite, stamp, republish } = rule
@@ -65,15 +68,16 @@ export function ruleRefusal(
 }
 
 function schemaAction(name: string, schema: NonNullable<Rule['schema']>): Action {
-  const violationOf = compileSchema(schema)
-  return scope => {
+  const { violationOf, warnings } = compileSchema(schema)
+  const validate: Action = scope => {
     try {
-      const violation = violationOf(scope.document)
+      const violation = violationOf(scope)
       return violation === undefined ? 'passed' : ruleRefusal(name, 'payload-invalid', violation)
     } catch (error) {
       return ruleRefusal(name, 'payload-invalid', errorMessage(error))
     }
   }
+  return Object.assign(validate, { warnings })
 }
 
 function stampAction(stamp: NonNullable<Rule['stamp']>, compiler: Compiler, limits: MessageLimits): Action {

@@ -8,7 +8,7 @@ import { compileSchema } from './json-schema.ts'
 import { MESSAGE_VARIABLES } from './scope.ts'
 
 export const RULES_MAX = 200
-const LIST_BYTES_MAX = 64 * 1024
+const LIST_BYTES_MAX = 256 * 1024
 
 export const RULE_VARIABLES = { ...MESSAGE_VARIABLES, user: 'string', source: 'string', tenant: 'string' }
 

@@ -44,6 +44,14 @@ class RuleSet implements CompiledRules {
     this.counters = this.#rules.map(({ counters }) => counters)
   }
 
+  get warnings(): string[] {
+    return this.#rules.flatMap(rule => rule.warnings)
+  }
+
+  withExtendedSyntax(): string[] {
+    return this.#rules.filter(rule => !rule.isBaseline()).map(({ name }) => name)
+  }
+
   run(origin: MessageOrigin, message: Publication): RuleOutput | Refusal | undefined {
     const tenant = tenantOfTopic(message.topic)
     const first = this.#next(localTopicOf(tenant, message.topic), tenant ?? '', 0)

@@ -3,8 +3,9 @@ import { isUtf8 } from 'node:buffer'
 import type { Publication } from '../../core/publication.ts'
 import { propertiesOf } from '../mqtt/wire/message-properties.ts'
 import { asBuffer } from '../mqtt/wire/utf8.ts'
+import { withExactNumbers } from './exact-number.ts'
 
-/** Parsing blocks the event loop, so a larger payload is not read as text or JSON. */
+/** Parsing blocks the event loop, so a larger payload is not read. */
 const READABLE_BYTES_MAX = 1024 * 1024
 const JSON_DEPTH_MAX = 64
 /** JSON may escape any letter of a name. */
@@ -13,7 +14,7 @@ const MAY_NAME_CONSTRUCTOR = /constructor"|\\u00[67]/
 /** CEL types, by variable name. */
 export type Variables = Readonly<Record<string, string>>
 
-export const PAYLOAD_VARIABLES: Variables = { size: 'int', text: 'string', json: 'dyn' }
+export const PAYLOAD_VARIABLES: Variables = { size: 'int', payload: 'bytes', text: 'string', json: 'dyn' }
 
 export const MESSAGE_VARIABLES: Variables = {
   ...PAYLOAD_VARIABLES,
@@ -32,6 +33,7 @@ export class PayloadScope {
   #text: string | undefined
   /** The parsed payload, or the error, which is kept so that no payload is parsed twice. */
   #document: unknown
+  #exactDocument: unknown
   #json: unknown
 
   constructor(payload: Uint8Array) {
@@ -42,11 +44,15 @@ export class PayloadScope {
     return BigInt(this.#payload.length)
   }
 
+  get payload(): Buffer {
+    if (this.#payload.length > READABLE_BYTES_MAX)
+      throw new Error(`a payload above ${READABLE_BYTES_MAX} bytes cannot be read as bytes, text or JSON`)
+    return asBuffer(this.#payload)
+  }
+
   get text(): string {
     if (this.#text !== undefined) return this.#text
-    if (this.#payload.length > READABLE_BYTES_MAX)
-      throw new Error(`a payload above ${READABLE_BYTES_MAX} bytes cannot be read as text or JSON`)
-    const text = asBuffer(this.#payload).toString()
+    const text = this.payload.toString()
     if (text.includes('\ufffd') && !isUtf8(this.#payload)) throw new Error('the payload is not UTF-8')
     return (this.#text = text)
   }
@@ -64,9 +70,16 @@ export class PayloadScope {
     return this.#document
   }
 
+  /** Like `document`, with an `ExactNumber` for each number that a double cannot hold. */
+  get exactDocument(): unknown {
+    return (this.#exactDocument ??= withExactNumbers(this.document, this.text))
+  }
+
   /** The CEL library reads an object's `constructor` to find its type, so a document with such a field is converted to maps. */
   get json(): unknown {
-    return (this.#json ??= MAY_NAME_CONSTRUCTOR.test(this.text) ? withMaps(this.document) : this.document)
+    return (this.#json ??= MAY_NAME_CONSTRUCTOR.test(this.text)
+      ? withMaps(this.exactDocument)
+      : this.exactDocument)
   }
 }
 

@@ -1,9 +1,13 @@
 /** Templates: strings with `${EXPRESSION}` placeholders, and maps of them that produce JSON. */
 import { limits } from '../../core/limits.ts'
 import { topicNameFault } from '../../core/topic.ts'
-import { cel } from './cel-environment.ts'
+import { asBuffer } from '../mqtt/wire/utf8.ts'
+import { wellFormed } from './cel-conversions.ts'
+import { cel } from './cel-library.ts'
+import { ExactNumber } from './exact-number.ts'
 import type { Compiler, Evaluate } from './expression.ts'
 import { isPlainObject } from './scope.ts'
+import { Duration, Timestamp } from './time-values.ts'
 
 /** Only these placeholders may add levels to a topic. Otherwise a client id such as `a/b` could reach another client's topics. */
 const MULTI_LEVEL = /^(topic|key|tail\(\d+\))$/
@@ -23,7 +27,7 @@ export function textTemplate(compiler: Compiler, template: string): Evaluate<str
 /** The caller checks each result with `checkTopic`, against its own limit on levels. */
 export function topicTemplate(compiler: Compiler, template: string): Evaluate<string> {
   const parts = split(template)
-  checkTopic(parts.map(part => (typeof part === 'string' ? part : 'x')).join(''), Infinity)
+  checkTopic(literalText(template), Infinity)
   return concatenate(
     parts.map(part => {
       if (typeof part === 'string') return part
@@ -36,6 +40,13 @@ export function topicTemplate(compiler: Compiler, template: string): Evaluate<st
       }
     }),
   )
+}
+
+/** Returns the template with a letter in place of each placeholder. */
+export function literalText(template: string): string {
+  return split(template)
+    .map(part => (typeof part === 'string' ? part : 'x'))
+    .join('')
 }
 
 export function checkTopic(topic: string, levelsMax: number): void {
@@ -52,7 +63,10 @@ export function payloadTemplate(compiler: Compiler, template: PayloadTemplate): 
 }
 
 function jsonParts(compiler: Compiler, template: unknown): (string | Evaluate<string>)[] {
-  if (typeof template === 'string') return [jsonValue(compiler, template)]
+  if (typeof template === 'string') {
+    const evaluate = valueTemplate(compiler, template)
+    return [scope => toJson(evaluate(scope))]
+  }
   if (typeof template !== 'object' || template === null) return [toJson(template)]
   const isList = Array.isArray(template)
   const members = Object.entries(template).flatMap(([name, value], index) => [
@@ -63,11 +77,11 @@ function jsonParts(compiler: Compiler, template: unknown): (string | Evaluate<st
 }
 
 /** A string that consists of one placeholder keeps the type of its value. */
-function jsonValue(compiler: Compiler, template: string): Evaluate<string> {
+export function valueTemplate(compiler: Compiler, template: string): Evaluate<unknown> {
   const [first, second] = split(template)
   const isSingle = typeof first === 'object' && second === undefined
   const evaluate = isSingle ? compiler.expression(first.source) : textTemplate(compiler, template)
-  return scope => toJson(evaluate(scope))
+  return scope => unwrap(evaluate(scope))
 }
 
 function placeholder(compiler: Compiler, source: string): Evaluate<string> {
@@ -75,6 +89,8 @@ function placeholder(compiler: Compiler, source: string): Evaluate<string> {
   return scope => {
     const value = unwrap(evaluate(scope))
     if (value === null) throw new Error(`${source}: the value is null or absent`)
+    if (value instanceof Uint8Array)
+      throw new Error(`${source}: convert bytes with string(), .base64() or .hex()`)
     return typeof value === 'string' ? value : toJson(value)
   }
 }
@@ -86,21 +102,24 @@ function concatenate(parts: readonly (string | Evaluate<string>)[]): Evaluate<st
       text += typeof part === 'string' ? part : part(scope)
       if (text.length > limits.packetBytesMax) throw new Error('the result of a template is too large')
     }
-    return text
+    return wellFormed(text)
   }
 }
 
-/** Converts an absent optional value to null, and a timestamp to ISO 8601. */
+/** Converts an absent optional value to null, and a timestamp or duration to a string. */
 function unwrap(value: unknown): unknown {
   if (typeof value !== 'object') return value
   if (value instanceof cel().Optional) return value.hasValue() ? unwrap(value.value()) : null
-  return value instanceof Date ? value.toISOString() : value
+  if (value instanceof cel().UnsignedInt) return value.value
+  if (value instanceof Duration) return String(value)
+  return value instanceof Timestamp ? value.toJSON() : value
 }
 
-/** Unlike `JSON.stringify`, this encodes CEL's integers and maps, and does not turn an infinite number into null. */
-function toJson(given: unknown): string {
+/** Unlike `JSON.stringify`, this encodes CEL's integers, bytes and maps, and does not turn an infinite number into null. */
+export function toJson(given: unknown): string {
   const value = unwrap(given)
-  if (typeof value === 'bigint') return String(value)
+  if (typeof value === 'bigint' || value instanceof ExactNumber) return String(value)
+  if (value instanceof Uint8Array) return `"${asBuffer(value).toString('base64')}"`
   if (typeof value === 'number' && !Number.isFinite(value)) throw new Error('a number is not finite')
   if (typeof value !== 'object' || value === null) return JSON.stringify(value)
   if (Array.isArray(value)) return `[${value.map(toJson).join()}]`

@@ -58,6 +58,10 @@ export class ConnectorNode {
     return Number(this.node.mqttAddress.split(':').at(-1))
   }
 
+  writeSecret(file: string, text: string): Promise<void> {
+    return writeFile(join(this.#directory, file), text)
+  }
+
   async apply(name: string, keys: object): Promise<void> {
     const response = await fetch(`${this.node.adminUrl}/api/v1/connectors/${name}`, {
       ...{ method: 'PUT', headers: { 'content-type': 'application/json' } },

@@ -6,6 +6,7 @@ import type { IPublishPacket } from 'mqtt'
 import { parse } from 'yaml'
 import type { DryRun } from '../../core/ports/rules.ts'
 import type { RulesView } from '../../src/admin/routes/rule-schemas.ts'
+import { renderRevision } from '../../src/cli/views/rules-view.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 import { codeBlock } from './code-block.ts'
@@ -50,6 +51,12 @@ describe('rules in a cluster', function () {
   beforeEach(() => apply(parse(EXAMPLE) as object))
   afterEach(() => mesh.endClients())
   after(() => mesh.close())
+
+  it('are applied with a warning if a schema has a misspelt keyword', async () => {
+    const rules = [{ name: 'valid', filters: ['t'], schema: { requierd: ['a'] } }]
+    const view = (await request(0, 'PUT', 'rules', { rules })) as RulesView
+    assert.match(renderRevision(view), /^warning: rule valid: requierd at # is ignored/m)
+  })
 
   it('act on every node and at every QoS as a dry run predicts, and replace forged stamps', async () => {
     const next = await subscribe()

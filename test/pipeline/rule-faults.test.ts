@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { LEVEL_SHIFT } from '../../core/capabilities.ts'
 import { ownFeatures, peerFeatures } from '../../core/ports/peer-transport.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { compileRules } from '../../src/pipeline/rule-set.ts'
@@ -82,6 +83,21 @@ describe('rules in a simulated cluster', function () {
       assert.deepEqual(JSON.parse(new TextDecoder().decode((await read).entry?.value)), latest)
       assert.deepEqual(first.broker?.rules?.list, latest)
     })
+
+  it('are refused while a member runs 0.3.0 only if that version cannot compile them', async () => {
+    const extended = [{ name: 'seconds', filters: ['a'], stamp: { at: '${int(timestamp(time))}' } }]
+    assert.partialDeepStrictEqual(await apply(extended), { revision: 2 })
+    stage.world.mesh.features.set(first.nodeId, ownFeatures % 2 ** LEVEL_SHIFT)
+    first.crash('downgrade')
+    await stage.pass(15)
+    assert.match(String(second.broker?.rules?.warnings()), /cannot compile these rules: seconds/)
+    assert.partialDeepStrictEqual(await apply(), { revision: 3 })
+    assert.deepEqual(await apply([...RULES, ...extended]), {
+      refusal: 'unsupported',
+      message: `these rules need version 0.4.0 on every member: seconds; upgrade ${first.nodeId} first`,
+    })
+    assert.deepEqual(second.broker?.rules?.warnings(), [])
+  })
 
   it('cannot be applied while an older node is a member, and a warning names it', async () => {
     stage.world.mesh.features.set(first.nodeId, ownFeatures & ~peerFeatures.pipeline)

@@ -35,12 +35,6 @@ const message = (fields: Partial<Publication> = {}): Publication => ({
 
 describe('rules', () => {
   it('are refused if they are invalid or could run for long', () => {
-    const doubling = Object.fromEntries(
-      Array.from({ length: 30 }, (_, at) => [
-        `d${at}`,
-        { allOf: Array(2).fill({ $ref: `#/$defs/d${at + 1}` }) },
-      ]),
-    )
     for (const [rule, error] of [
       [{}, /exactly one/],
       [{ drop: true, reject: 'error' }, /exactly one/],
@@ -49,14 +43,10 @@ describe('rules', () => {
       [{ stamp: { 'grapevine-via': 'x' } }, /must not begin/],
       [{ rewrite: 'a/+' }, /wildcard/],
       [{ schema: {}, onError: 'skip' }, /cannot be skipped/],
-      [{ schema: { requierd: ['a'] } }, /unknown keyword/],
-      [{ schema: { items: { uniqueItems: true } } }, /uniqueItems/],
-      [{ schema: { $async: true } }, /async/],
-      [{ schema: { $ref: 'other.json' } }, /must have the form/],
+      [{ schema: { $ref: 'other.json' } }, /remote reference other.json/],
       [{ schema: { $ref: '#/$defs/missing' } }, /name a definition/],
-      [{ schema: { $defs: { a: { items: { $ref: '#/$defs/a' } } } } }, /recursive/],
-      [{ schema: { $defs: { ...doubling, d30: {} } } }, /more than 2000/],
-      [{ schema: { description: 'x'.repeat(70_000) } }, /exceeds 65536/],
+      [{ schema: { allOf: Array.from({ length: 2000 }, () => ({})) } }, /more than 2000/],
+      [{ schema: { description: 'x'.repeat(270_000) } }, /exceeds 262144/],
     ] as const)
       assert.throws(() => rulesSchema.parse(named([rule])), error)
     assert.throws(
@@ -158,7 +148,7 @@ describe('rules', () => {
     const long = Array<number>(60_000).fill(0)
     for (const [schema, document] of [
       [{ items: code }, long],
-      [{ not: { contains: code } }, long],
+      [{ not: { contains: code } }, long.map(() => 100)],
       [{ items: { enum: values } }, long],
       [{ additionalProperties: code }, Object.fromEntries(long.entries())],
     ] as const)

@@ -47,6 +47,7 @@ export function addRuleRoutes(api: AdminApi, routing: RoutingControl, control: R
       revision,
       rules: rules.map(rule => ruleView(rule, counters.get(rule.name) ?? [])),
       pending: [...behind, ...silent, ...outdated],
+      warnings: [...control.compiled.warnings],
       silent,
       outdated,
     }

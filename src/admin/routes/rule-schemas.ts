@@ -30,6 +30,10 @@ export const rulesViewSchema = z
     revision,
     rules: z.array(countersSchema.extend({ action: z.string(), filters: z.array(z.string()), definition })),
     pending: z.array(z.string()).describe('Members that are not known to apply this revision.'),
+    warnings: z
+      .array(z.string())
+      .optional()
+      .describe('Parts of schemas that are not enforced, such as unknown keywords.'),
     ...coverageShape,
   })
   .describe('The rules in order, with the totals of all nodes.')

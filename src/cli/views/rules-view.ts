@@ -21,7 +21,14 @@ export function renderRules(view: RulesView): string {
   return [...table([HEADER, ...rows]), '', renderRevision(view)].join('\n')
 }
 
-export function renderRevision({ revision, rules, pending, silent, outdated }: RulesView): string {
+export function renderRevision({
+  revision,
+  rules,
+  pending,
+  silent,
+  outdated,
+  warnings = [],
+}: RulesView): string {
   const causeOf = (member: string): string => {
     if (outdated.includes(member)) return 'runs an older release and applies no rules'
     return silent.includes(member) ? 'did not respond' : 'still applies an earlier revision'
@@ -29,6 +36,7 @@ export function renderRevision({ revision, rules, pending, silent, outdated }: R
   return [
     `revision ${revision}, ${counted(rules.length, 'rule')}`,
     ...pending.map(member => `pending: ${member} ${causeOf(member)}`),
+    ...warnings.map(warning => `warning: ${warning}`),
   ].join('\n')
 }
 

@@ -23,6 +23,7 @@ const REJECTED: readonly number[] = [400, 413, 422]
 /** Statuses after which the sink reconnects, which reads its secrets again. */
 const UNAUTHORIZED: readonly number[] = [401, 403]
 const TIMED_OUT: readonly number[] = [408, 504]
+const RESPONSE_LENGTH_MAX = 16_384
 const NEWLINE = Buffer.from('\n')
 
 export async function open(sink: HttpSink, context: DriverContext): Promise<Destination> {
@@ -41,14 +42,14 @@ export async function open(sink: HttpSink, context: DriverContext): Promise<Dest
         : Buffer.from(JSON.stringify({ cluster, connector, messages: batch.map(messageView) }))
     const id = `msg_${asBuffer(random.bytes(16)).toString('hex')}`
     const signature = key === undefined ? {} : signatureHeaders(key, id, clock.wallNow(), body)
-    const { status, headers } = await caller.postForHeaders(body, signature).catch((error: unknown) => {
+    const { status, headers, text } = await caller.postForHeaders(body, signature).catch((error: unknown) => {
       throw new Error(`${caller.name} ${errorMessage(error)}`, { cause: error })
     })
     if (status >= 200 && status < 300) return undefined
     const retryAfterMs = retryAfterOf(headers, clock.wallNow())
     return {
       outcome: outcomeOf(status, retryAfterMs),
-      error: `${caller.name} responded ${batch.length === 0 ? 'to an empty batch ' : ''}with ${explain(status)}`,
+      error: `${caller.name} responded ${batch.length === 0 ? 'to an empty batch ' : ''}with ${explain(status, text)}`,
       ...(retryAfterMs !== undefined && { retryAfterMs }),
       ...(TIMED_OUT.includes(status) && { isTimeout: true }),
     }
@@ -138,7 +139,10 @@ function messageView(message: ConnectorMessage): object {
   }
 }
 
-function explain(status: number): string {
+/** The sender removes secrets from the result and shortens it. The response to a refused login is left out, as it may quote part of one. */
+function explain(status: number, body: string): string {
   if (UNAUTHORIZED.includes(status)) return `HTTP ${status}; check authorizationFile and secretFile`
-  return status >= 300 && status < 400 ? `HTTP ${status}; redirects are not followed` : `HTTP ${status}`
+  if (status >= 300 && status < 400) return `HTTP ${status}; redirects are not followed`
+  const detail = body.slice(0, RESPONSE_LENGTH_MAX).trim()
+  return detail === '' ? `HTTP ${status}` : `HTTP ${status}: ${detail}`
 }

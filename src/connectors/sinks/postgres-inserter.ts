@@ -7,9 +7,9 @@
 import pg from 'pg'
 import type { ConnectorMessage } from '../../../core/ports/connectors.ts'
 import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
-import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { clientIdOf } from './message-fields.ts'
 import { isIdKey, readTable, replayKeyOf, type Layout, type Table } from './postgres-table.ts'
+import { encodeRows, ValueError } from './postgres-values.ts'
 
 const BYTEA_OID = 17
 const TEXT_OID = 25
@@ -84,9 +84,9 @@ export class Inserter {
 
   async #insert(batch: readonly ConnectorMessage[], conflictClause: string): Promise<boolean> {
     const client = this.#client
-    const values = this.#layout.isMapped ? [rowsOf(batch)] : columnsOf(batch)
     const insert = async (): Promise<number> =>
-      (await client.query(`${this.#statement} ${conflictClause}`, values)).rowCount ?? 0
+      (await client.query(`${this.#statement} ${conflictClause}`, await this.#parametersOf(batch)))
+        .rowCount ?? 0
     const isComplete = (count: number): boolean => count >= batch.length || conflictClause !== ''
     if (this.#begin === undefined) {
       if (isComplete(await insert())) return true
@@ -102,11 +102,24 @@ export class Inserter {
       await client.query(isStored ? 'COMMIT' : 'ROLLBACK')
       if (isStored || this.#countsWrites) return isStored
     } catch (error) {
-      if (error instanceof pg.DatabaseError) await client.query('ROLLBACK').catch(() => undefined)
+      if (error instanceof pg.DatabaseError || error instanceof ValueError)
+        await client.query('ROLLBACK').catch(() => undefined)
       throw error
     }
     this.#countsWrites = true
     return this.#insert(batch, conflictClause)
+  }
+
+  async #parametersOf(batch: readonly ConnectorMessage[]): Promise<unknown[]> {
+    const { templates, filled } = this.#layout
+    if (templates === undefined) return columnsOf(batch)
+    if (batch.length === 0) return ['[]']
+    // The types are read for each batch, because a column may have been altered. This query needs no SELECT privilege.
+    const columns = filled.map(
+      name => `(NULL::${this.table?.rowType ?? this.#name}).${pg.escapeIdentifier(name)}`,
+    )
+    const { fields } = await this.#client.query(`SELECT ${columns.join()}`)
+    return [encodeRows(batch, fields, templates)]
   }
 
   /** A counter of the rows that this session has written to any table. It is not reset during a transaction. */
@@ -137,12 +150,10 @@ function conflictClauseOf(table: Table, layout: Layout): string | undefined {
 /** The table's row type converts each JSON value to the type of its column. */
 function mappedStatement(name: string, table: Table | undefined, { filled }: Layout): string {
   const columns = filled.map(pg.escapeIdentifier).join()
-  return `INSERT INTO ${name} (${columns}) SELECT ${columns} FROM jsonb_populate_recordset(NULL::${table?.rowType ?? name}, $1)`
-}
-
-/** The mapping has replaced each payload with the row as a JSON object. */
-function rowsOf(batch: readonly ConnectorMessage[]): string {
-  return `[${batch.map(({ payload }) => asBuffer(payload).toString()).join()}]`
+  const type = table?.rowType ?? name
+  // With NULL instead of this row of nulls, PostgreSQL would check the domains of the unmapped columns too, and NOT NULL would fail.
+  const emptyRow = `ROW((NULL::${type}).*)::${type}`
+  return `INSERT INTO ${name} (${columns}) SELECT ${columns} FROM jsonb_populate_recordset(${emptyRow}, $1)`
 }
 
 function fixedStatement(name: string, table: Table | undefined): string {

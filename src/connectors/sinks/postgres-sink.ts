@@ -10,6 +10,7 @@ import { connectPostgres, describePostgresError } from '../../postgres/postgres-
 import { readTls } from '../read-tls.ts'
 import { Inserter } from './postgres-inserter.ts'
 import { faultsOf, layoutOf, type Layout } from './postgres-table.ts'
+import { ValueError } from './postgres-values.ts'
 import type { PostgresSink } from './sink-schemas.ts'
 
 const limits = { batchMessagesMax: 1000, batchBytesMax: 4 * 1024 * 1024, batchesMax: 1, inflightMax: 1000 }
@@ -93,12 +94,13 @@ function failureOf(cause: unknown, layout: Layout, error: string): SendResult {
 
 /** True if the error is attributed to a row's content. For other errors, the sender finds out whether a row is the cause. */
 function isCausedByRow(error: unknown, { isMapped, filled }: Layout): boolean {
-  if (!(error instanceof pg.DatabaseError)) return false
+  if (!(error instanceof pg.DatabaseError)) return error instanceof ValueError
   const { code = '', column = '', constraint, routine } = error
   // Class 22 means invalid data in a row, except 2200H (a sequence is exhausted), which any row would cause.
   if (code.startsWith('22')) return code !== '2200H'
-  // A NOT NULL violation is the table's fault, unless the mapping supplied the null.
-  if (code === '23502') return isMapped && filled.includes(column)
+  // A NOT NULL violation is the table's fault, unless the mapping supplied the null. The violation of a domain names no column, and
+  // `domain_check_input` shows that a mapped value was being parsed.
+  if (code === '23502') return isMapped && (filled.includes(column) || routine === 'domain_check_input')
   // Class 23: constraint violations. A missing table partition (no constraint name) is the table's fault.
   // A trigger's RAISE (`exec_stmt_raise`) may have no constraint name either, but is attributed to the row.
   if (code.startsWith('23')) return constraint !== undefined || routine === 'exec_stmt_raise'

@@ -7,6 +7,8 @@ const ID_LENGTH_MAX = 80
 /** The columns that the sink fills. */
 export interface Layout {
   readonly isMapped: boolean
+  /** The mapping's templates, by column. */
+  readonly templates?: Readonly<Record<string, string>>
   readonly filled: readonly string[]
   /** The columns whose values are the same in a replay. */
   readonly stable: readonly string[]
@@ -19,7 +21,7 @@ export function layoutOf(columns: Readonly<Record<string, string>> | undefined):
     return { isMapped: false, filled: FIXED_COLUMNS, stable: FIXED_COLUMNS.slice(0, 6), id: 'id' }
   const filled = Object.keys(columns)
   const id = filled.find(name => /^\$\{\s*id\s*\}$/.test(columns[name] ?? ''))
-  return { isMapped: true, filled, stable: filled, id }
+  return { isMapped: true, templates: columns, filled, stable: filled, id }
 }
 
 interface Column {

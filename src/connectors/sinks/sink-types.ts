@@ -6,7 +6,8 @@ import type {
   DriverContext,
 } from '../../../core/ports/connectors.ts'
 import { defineConnectorType } from '../common-keys.ts'
-import { withMapping } from '../mapped-driver.ts'
+import { hasExtendedSyntax, withMapping } from '../mapped-driver.ts'
+import { hasExtendedTopicSyntax } from '../source-mapping.ts'
 import {
   kafkaSchema,
   kafkaSourceSchema,
@@ -34,6 +35,7 @@ export const sinkTypes = [
     sink(() => import('./http-sink.ts')),
   ),
   defineConnectorType(kafkaSourceSchema, {
+    hasExtendedSyntax: hasExtendedTopicSyntax,
     async createDriver(definition, context) {
       checkKafkaRuntime()
       return new (await import('./kafka-source.ts')).KafkaSource(definition, context)
@@ -50,6 +52,7 @@ function sink<Definition extends KafkaSink | PostgresSink | HttpSink>(
 ): ConnectorType<Definition> {
   return {
     needsPublisher: true,
+    hasExtendedSyntax,
     async createDriver(definition, context) {
       const driver = await load()
       return withMapping(definition, { open: events => driver.open(definition, context, events) })

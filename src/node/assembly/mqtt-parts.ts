@@ -127,8 +127,13 @@ export function assembleMqtt(
   })
   const { compileRules } = ports
   const unsupported = (): readonly string[] => queues.lacking(peerFeatures.pipeline)
+  const withBaselineSyntax = (): readonly string[] => queues.lacking('extendedSyntax')
   const rules =
-    compileRules && new BrokerRules({ ...ports, compileRules, ingress: mqtt.ingress, unsupported }, options)
+    compileRules &&
+    new BrokerRules(
+      { ...ports, compileRules, ingress: mqtt.ingress, unsupported, withBaselineSyntax },
+      options,
+    )
   return {
     clientEvents: events,
     ...{ retainedPlacement, retainedBatches, retainedSync },

@@ -1,4 +1,5 @@
 /** Runs the connectors whose partitions this node owns, and applies and tests connector definitions. */
+import type { Capability } from '../../../core/capabilities.ts'
 import { connectorFeature, connectorQueue, hasMapping } from '../../../core/connector-queue.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import { isLink, LINK_TO_ITSELF } from '../../../core/ports/bridges.ts'
@@ -29,11 +30,14 @@ export class BrokerConnectors implements ConnectorControl {
   readonly #ports: ConnectorPorts
   /** The connector partitions open on this node, by partition name. In a trial, none is running. */
   readonly #partitions = new Map<string, RunningConnector | undefined>()
+  /** Finding a requirement compiles the definition's expressions, and placement asks for it repeatedly. */
+  readonly #requirements = new WeakMap<ConnectorDefinition, number | Capability>()
 
   constructor(queues: BrokerQueues, ports: ConnectorPorts) {
     this.#queues = queues
     this.#ports = ports
     queues.onPartitionChanged = (name, dispatcher) => this.#reconcile(name, dispatcher)
+    queues.requirementOf = definition => this.#requirementOf(definition)
   }
 
   stop(): void {
@@ -68,7 +72,7 @@ export class BrokerConnectors implements ConnectorControl {
   async apply(definition: ConnectorDefinition, revision?: number): ReturnType<ConnectorControl['apply']> {
     const { name, partitions } = definition
     if (isLink(definition) && name === this.#ports.context.cluster) return conflict(LINK_TO_ITSELF)
-    const older = this.#queues.lacking(connectorFeature(definition))
+    const older = this.#queues.lacking(this.#requirementOf(definition))
     if (older.length > 0) return unsupported(older)
     let isChanged = false
     const outcome = await this.#queues.change<ConnectorRefusal>(name, current => {
@@ -122,6 +126,16 @@ export class BrokerConnectors implements ConnectorControl {
     )
     for (const driver of drivers) driver.resync?.()
     return drivers.length
+  }
+
+  #requirementOf(definition: ConnectorDefinition): number | Capability {
+    let requirement = this.#requirements.get(definition)
+    if (requirement === undefined) {
+      const isExtended = this.#ports.adapters.types.get(definition.type)?.hasExtendedSyntax?.(definition)
+      requirement = isExtended === true ? 'extendedSyntax' : connectorFeature(definition)
+      this.#requirements.set(definition, requirement)
+    }
+    return requirement
   }
 
   async #create(definition: ConnectorDefinition, revision?: number): ReturnType<ConnectorControl['apply']> {

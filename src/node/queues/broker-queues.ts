@@ -4,6 +4,7 @@ import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeOwnership, type StoredOwnership } from '../../../coordination/records/session-record.ts'
 import { QueueChannel } from '../../../coordination/transfer/queue-channel.ts'
+import { linkSupports, type Capability } from '../../../core/capabilities.ts'
 import { connectorFeature } from '../../../core/connector-queue.ts'
 import { GrapevineError } from '../../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
@@ -80,6 +81,8 @@ export class BrokerQueues implements QueueControl {
   onPartitionChanged: (name: string, dispatcher: QueueDispatcher | undefined) => void = () => undefined
   /** Called when `isReady` may have become true. */
   onReady: () => void = () => undefined
+  /** Returns the feature or capability that a member needs to run a connector. */
+  requirementOf: (connector: NonNullable<QueueOptions['connector']>) => number | Capability = connectorFeature
   readonly #ports: QueuePorts
   readonly #keys: CoordinationKeys
   /** The features that each peer advertised when its link last came up. */
@@ -307,7 +310,7 @@ export class BrokerQueues implements QueueControl {
 
   #canOwn(member: NodeId, { connector }: QueueDeclaration): boolean {
     if (connector === undefined || member === this.#ports.nodeId) return true
-    return this.#supports(member, connectorFeature(connector))
+    return this.#supports(member, this.requirementOf(connector))
   }
 
   async declare(options: QueueOptions): ReturnType<QueueControl['declare']> {
@@ -368,16 +371,17 @@ export class BrokerQueues implements QueueControl {
   #incompatibleMembers({ name, partitions = 1, connector }: QueueOptions): readonly NodeId[] {
     // An older owner would subscribe a tenant's queue to topics of the root namespace.
     if (tenantOfName(name) !== undefined) return this.lacking(peerFeatures.directory)
-    if (connector !== undefined) return this.lacking(connectorFeature(connector))
+    if (connector !== undefined) return this.lacking(this.requirementOf(connector))
     return partitions === 1 ? [] : this.lacking(peerFeatures.partitions)
   }
 
-  #supports(nodeId: NodeId, feature: number): boolean {
-    return ((this.#features.get(nodeId) ?? 0) & feature) > 0
+  #supports(nodeId: NodeId, feature: number | Capability): boolean {
+    const features = this.#features.get(nodeId) ?? 0
+    return typeof feature === 'number' ? (features & feature) > 0 : linkSupports(features, feature)
   }
 
   /** Returns the other members that are not known to support the feature. */
-  lacking(feature: number): readonly NodeId[] {
+  lacking(feature: number | Capability): readonly NodeId[] {
     const { nodeId, coordinator } = this.#ports
     const others = coordinator.members.filter(member => member.nodeId !== nodeId)
     return others.map(member => member.nodeId).filter(member => !this.#supports(member, feature))

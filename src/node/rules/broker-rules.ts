@@ -32,6 +32,8 @@ interface RulePorts extends Pick<
   readonly ingress: PublishIngress
   /** Returns the other members that are not known to apply rules. */
   readonly unsupported: () => readonly NodeId[]
+  /** Returns the other members that are not known to have the capability `extendedSyntax`. */
+  readonly withBaselineSyntax: () => readonly NodeId[]
 }
 
 export class BrokerRules implements RuleControl {
@@ -80,6 +82,12 @@ export class BrokerRules implements RuleControl {
       const message = `rules cannot be applied while a member is unreachable or runs an older release (${members.join(', ')}); reconnect or upgrade it first`
       return { refusal: 'unsupported', message }
     }
+    const older = this.#ports.withBaselineSyntax()
+    const extended = older.length === 0 ? [] : this.#compiledFrom(rules).withExtendedSyntax()
+    if (extended.length > 0) {
+      const message = `these rules need version 0.4.0 on every member: ${extended.join(', ')}; upgrade ${older.join(', ')} first`
+      return { refusal: 'unsupported', message }
+    }
     return this.#record.update(() => {
       if (revision === undefined || revision === this.list.revision) return rules
       const message = `the rules have revision ${this.list.revision}, not ${revision}; review them and try again`
@@ -101,9 +109,14 @@ export class BrokerRules implements RuleControl {
   }
 
   warnings(): string[] {
-    const { unsupported, transport } = this.#ports
+    const { unsupported, withBaselineSyntax, transport } = this.#ports
     const older = this.list.rules.length === 0 ? [] : unsupported().filter(member => transport.isUp(member))
     const warnings = older.map(member => `${member} runs an older release and applies no rules; upgrade it`)
+    for (const member of withBaselineSyntax().filter(one => transport.isUp(one) && !older.includes(one))) {
+      const names = this.compiled.withExtendedSyntax().join(', ')
+      if (names !== '')
+        warnings.push(`${member} runs an older release and cannot compile these rules: ${names}; upgrade it`)
+    }
     return this.#hasDrift === true ? [DRIFT, ...warnings] : warnings
   }
 
@@ -129,6 +142,16 @@ export class BrokerRules implements RuleControl {
     this.list = list
     this.compiled = this.#install(this.compiled)
     logger.info('rules loaded', { event: 'rule.loaded', revision: list.revision, count: list.rules.length })
+    for (const warning of this.compiled.warnings)
+      logger.warn('a part of a schema is not enforced', { event: 'rule.not-enforced', warning })
+  }
+
+  #compiledFrom(rules: readonly RuleDefinition[]): CompiledRules {
+    const { clock, logger, compileRules } = this.#ports
+    // `seed` retries the current list every second.
+    return rules === this.list.rules
+      ? this.compiled
+      : compileRules(rules, { clock, logger, limits: this.#options.mqtt })
   }
 
   #install(previous: CompiledRules | undefined): CompiledRules {

@@ -8,6 +8,7 @@ import { readSecret } from '../../connectors/secret-files.ts'
 import { errorMessage, systemErrorCode } from '../../../core/errors.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import { readTlsFiles } from '../../listeners/tls-files.ts'
+import { compileRules } from '../../pipeline/rule-set.ts'
 import { SystemClock } from '../../system/system-clock.ts'
 import { SystemRandom } from '../../system/system-random.ts'
 import { tlsOptions } from './listener-options.ts'
@@ -36,6 +37,8 @@ export async function fileFaults(config: NodeConfig, logger: Logger): Promise<st
   const { certFile, keyFile, ...tls } = mqtt.tls
   const uses: Promise<unknown>[] = []
   const clock = new SystemClock()
+  for (const warning of compileRules(config.rules, { clock, logger, limits: mqtt }).warnings)
+    logger.warn('a part of a schema is not enforced', { event: 'rule.not-enforced', warning })
   if (certFile !== undefined && keyFile !== undefined)
     uses.push(readTlsFiles({ ...tls, certFile, keyFile }, { clock, logger }))
   for (const tls of mqtt.listeners.map(tlsOptions)) if (tls) uses.push(readTlsFiles(tls, { clock, logger }))

@@ -2,6 +2,7 @@
 import { errorMessage } from '../../../../core/errors.ts'
 import { topicMatches } from '../../../../core/topic.ts'
 import { Mapping, type MappedDefinition } from '../../../connectors/mapping.ts'
+import { toJson } from '../../../pipeline/template.ts'
 
 interface Sample {
   readonly topic: string
@@ -17,7 +18,7 @@ interface Preview {
 }
 
 export function previewMapping(definition: MappedDefinition, { topic, payload, clientId }: Sample): Preview {
-  const { name, filters, columns } = definition
+  const { name, filters } = definition
   if (!filters.some(filter => topicMatches(filter, topic)))
     return { name, outcome: 'skipped', reason: 'no filter matches' }
   try {
@@ -39,11 +40,19 @@ export function previewMapping(definition: MappedDefinition, { topic, payload, c
       topic: mapped.kafkaTopic,
       key: mapped.kafkaKey ?? topic,
     }
-    const record = columns === undefined ? { ...kafka, payload: text } : (JSON.parse(text) as object)
+    const record = mapped.row === undefined ? { ...kafka, payload: text } : printableRow(mapped.row)
     return { name, outcome: 'mapped', record }
   } catch (error) {
     return { name, outcome: 'rejected', reason: errorMessage(error) }
   }
+}
+
+/** Returns an object that `JSON.stringify` prints with all the digits of its numbers. */
+function printableRow(row: ReadonlyMap<string, unknown>): object {
+  const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => object }
+  return JSON.parse(toJson(row), (_name, value: unknown, { source = '' }: { source?: string } = {}) =>
+    typeof value === 'number' && String(value) !== source ? rawJSON(source) : value,
+  ) as object
 }
 
 export function renderPreviews(previews: readonly Preview[]): string {

@@ -96,7 +96,7 @@ async function test(argv: RulesArguments): Promise<DryRun> {
   const limits = configSchema.parse({}).mqtt
   const fault = topicNameFault(topic, limits.topicLevelsMax)
   if (fault !== undefined) throw new GrapevineError('TOPIC_INVALID', `the topic ${fault}`)
-  return compileRules(await loadRules(file), { clock: new SystemClock(), logger: console, limits }).test(
-    sample,
-  )
+  const rules = compileRules(await loadRules(file), { clock: new SystemClock(), logger: console, limits })
+  for (const warning of rules.warnings) process.stderr.write(`warning: ${warning}\n`)
+  return rules.test(sample)
 }
