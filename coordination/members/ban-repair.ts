@@ -3,6 +3,7 @@
  *
  * A lifted ban leaves no record, so only the store's epoch tells a lost ban from one that was lifted while this node's watch was down.
  */
+import { batches } from '../../core/collections/batches.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { CoordinationEntry, CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
@@ -10,6 +11,8 @@ import { isAtRevision, resultOf } from '../store/store-calls.ts'
 
 const RETRY_MS = 250
 const WRITES_PER_TRANSACTION = 50
+/** A ban's key may be long and is sent twice. etcd refuses requests above 1.5 MiB by default. */
+const KEY_BYTES_PER_TRANSACTION = 512 * 1024
 
 /** A ban that this node knew, and that the store lacks or has with an earlier end. */
 interface MissingBan {
@@ -83,7 +86,9 @@ export class BanRepair {
       ban.onLifted?.()
     }
     while (this.missing.size > 0) {
-      const batch = [...this.missing].slice(0, WRITES_PER_TRANSACTION)
+      const [batch = []] = batches(this.missing, WRITES_PER_TRANSACTION, KEY_BYTES_PER_TRANSACTION, ([key]) =>
+        Buffer.byteLength(key),
+      )
       resultOf(await store.transact({ compare: [], success: batch.map(putIfUnchanged), failure: [] }))
       for (const [key, ban] of batch) if (this.missing.get(key) === ban) this.missing.delete(key)
       // The watch may have added entries, which have not been judged yet.

@@ -14,12 +14,14 @@ import type { CoordinationEntry, CoordinationStore } from '../../core/ports/coor
 import type { ConnectorDefinition } from '../../core/ports/queues.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
+import { batches } from '../../core/collections/batches.ts'
 
 /** The effect of merging imported settings into a coordination store. */
 export interface SettingsPlan {
   readonly writes: readonly {
     readonly key: string
-    readonly value: Uint8Array
+    /** Undefined deletes the key. */
+    readonly value: Uint8Array | undefined
     readonly atRevision: number
   }[]
   /** Imported queues that the target store has deleted, or whose name it uses for a different queue. */
@@ -35,6 +37,13 @@ export interface SettingsPlan {
 /** Key suffix of the cluster-wide queue resize counter, which is stored under the prefix of the queues. */
 const GROWTH = '#growth'
 const WRITES_PER_TRANSACTION = 50
+/** etcd refuses requests above 1.5 MiB by default, and each key is sent twice. */
+const BYTES_PER_TRANSACTION = 512 * 1024
+
+/** The key prefixes of the settings that are copied as they are. The directory and the subscription mode have their own protocols. */
+export function settingPrefixes({ bans, queues, rules }: CoordinationKeys): Record<string, string> {
+  return { bans, queues, rules }
+}
 
 export async function readSettings(store: CoordinationStore, keys: CoordinationKeys): Promise<StorePage> {
   const { entries: directory } = await store.range(keys.directory)
@@ -42,13 +51,9 @@ export async function readSettings(store: CoordinationStore, keys: CoordinationK
 }
 
 async function readEntries(store: CoordinationStore, keys: CoordinationKeys): Promise<CoordinationEntry[]> {
-  const [bans, queues, ...single] = await Promise.all([
-    store.range(keys.bans),
-    store.range(keys.queues),
-    store.get(keys.mode),
-    store.get(keys.rules),
-  ])
-  return [...bans.entries, ...queues.entries, ...single.flatMap(({ entry }) => entry ?? [])]
+  const ranges = await Promise.all(Object.values(settingPrefixes(keys)).map(prefix => store.range(prefix)))
+  const { entry: mode } = await store.get(keys.mode)
+  return ranges.flatMap(({ entries }) => entries).concat(mode ?? [])
 }
 
 /** Returns the names of the declared queues, each with its connector if it is a connector's backlog. */
@@ -131,12 +136,16 @@ function settledMode(value: Uint8Array | undefined): ReturnType<typeof decodeMod
 }
 
 /** Applies the plan's writes. Rejects with COORDINATION_UNAVAILABLE, also if a key has changed since the plan was made. */
-export async function writeSettings(store: CoordinationStore, { writes }: SettingsPlan): Promise<void> {
-  for (let at = 0; at < writes.length; at += WRITES_PER_TRANSACTION) {
-    const batch = writes.slice(at, at + WRITES_PER_TRANSACTION)
+export async function writeSettings(
+  store: CoordinationStore,
+  { writes }: Pick<SettingsPlan, 'writes'>,
+): Promise<void> {
+  const bytesOf = ({ key, value }: (typeof writes)[number]): number =>
+    Buffer.byteLength(key) + (value?.length ?? 0)
+  for (const batch of batches(writes, WRITES_PER_TRANSACTION, BYTES_PER_TRANSACTION, bytesOf)) {
     const outcome = await store.transact({
       compare: batch.map(({ key, atRevision }) => isAtRevision(key, atRevision)),
-      success: batch.map(({ key, value }) => ({ type: 'put', key, value })),
+      success: batch.map(({ key, value }) => (value ? { type: 'put', key, value } : { type: 'delete', key })),
       failure: [],
     })
     if (!resultOf(outcome).succeeded)
