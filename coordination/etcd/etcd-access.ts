@@ -28,6 +28,8 @@ export interface EtcdAccess {
     readonly certChain?: Buffer
   }
   readonly auth?: { readonly username: string; readonly password: string }
+  /** Updates `tls` from the files, unless they are unusable. Never rejects. */
+  readonly refresh?: () => Promise<void>
 }
 
 type FileKey = 'caFile' | 'certFile' | 'keyFile' | 'passwordFile'
@@ -59,6 +61,26 @@ export async function readEtcdAccess(
     )
   }
   return { ...auth, tls: { rootCertificate, certChain, privateKey } }
+}
+
+/** Like `readEtcdAccess`, for a long-lived client: each new connection uses the PEM files as they are at that time. */
+export async function followEtcdAccess(
+  files: EtcdAccessFiles,
+  endpoints: readonly string[],
+): Promise<EtcdAccess> {
+  const refresh = async (): Promise<void> => {
+    const renewed = await readEtcdAccess({ ...files, passwordFile: undefined }, endpoints).catch(
+      () => undefined,
+    )
+    if (renewed?.tls !== undefined) access.tls = renewed.tls
+  }
+  const access = { ...(await readEtcdAccess(files, endpoints)), refresh }
+  return access
+}
+
+export function certificatesOf(bundle: Buffer | undefined): X509Certificate[] {
+  const blocks = bundle?.toString().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []
+  return blocks.map(pem => new X509Certificate(pem))
 }
 
 async function readPassword(path: string): Promise<string> {

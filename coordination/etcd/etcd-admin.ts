@@ -85,6 +85,10 @@ export class EtcdAdmin {
     await this.#client(url).cluster.memberPromote({ ID: id }, this.#within())
   }
 
+  async updatePeerUrl(url: string, id: string, peerUrl: string): Promise<void> {
+    await this.#client(url).cluster.memberUpdate({ ID: id, peerURLs: [peerUrl] }, this.#within())
+  }
+
   async remove(url: string, id: string): Promise<void> {
     await this.#client(url).cluster.memberRemove({ ID: id }, this.#within())
   }

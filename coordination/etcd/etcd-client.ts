@@ -1,10 +1,11 @@
 import { isIP } from 'node:net'
-import type { ConnectionOptions } from 'node:tls'
+import { createSecureContext, type ConnectionOptions } from 'node:tls'
 import { castGrpcError, Etcd3, type IOptions } from 'etcd3'
 import type {
   CoordinationStoreStatus,
   CoordinationTransactionResult,
 } from '../../core/ports/coordination-store.ts'
+import type { EtcdAccess } from './etcd-access.ts'
 import { decodeStatusResponse } from './status-response.ts'
 import { decodeTxnResponse } from './txn-response.ts'
 
@@ -15,7 +16,13 @@ interface PoolInternals {
 }
 
 interface CredentialsInternals {
-  _createSecureConnector?: (...args: unknown[]) => { readonly connectionOptions?: ConnectionOptions }
+  _createSecureConnector?: (...args: unknown[]) => SecureConnector
+}
+
+interface SecureConnector {
+  readonly connectionOptions?: ConnectionOptions
+  /** grpc-js awaits this before each connection attempt. */
+  waitForReady(): Promise<void>
 }
 
 const EMPTY = Buffer.alloc(0)
@@ -28,11 +35,15 @@ export class EtcdClient extends Etcd3 {
   readonly #callOptions: CallOptions
 
   /** `callOptions` apply to every call. */
-  constructor(options: Omit<IOptions, 'defaultCallOptions'>, callOptions: CallOptions) {
+  constructor(
+    options: Omit<IOptions, 'defaultCallOptions'>,
+    callOptions: CallOptions,
+    access: EtcdAccess = {},
+  ) {
     super({ ...options, defaultCallOptions: callOptions })
     this.#callOptions = callOptions
     for (const host of (this.pool as unknown as PoolInternals).hosts)
-      omitIpServerName(host.channelCredentials)
+      adaptConnectors(host.channelCredentials, access)
   }
 
   /** Sends a transaction encoded by `encodeTxnRequest`. Rejects with etcd3's error types. */
@@ -75,17 +86,28 @@ export class EtcdClient extends Etcd3 {
   }
 }
 
-/**
- * grpc-js sends an IP address as the TLS server name and has no option to omit it. Node.js 24 warns of that, and later versions throw.
- * Without a server name, the certificate is verified against `host`, which is the same address.
- */
-function omitIpServerName(credentials: CredentialsInternals): void {
+function adaptConnectors(credentials: CredentialsInternals, access: EtcdAccess): void {
   const create = credentials._createSecureConnector?.bind(credentials)
   if (create === undefined) return
   credentials._createSecureConnector = (...args) => {
     const connector = create(...args)
     const options = connector.connectionOptions
-    if (options?.servername !== undefined && isIP(options.servername) !== 0) delete options.servername
+    if (options === undefined) return connector
+    omitIpServerName(options)
+    // etcd3 accepts only fixed certificates.
+    connector.waitForReady = async () => {
+      await access.refresh?.()
+      const { rootCertificate: ca, certChain: cert, privateKey: key } = access.tls ?? {}
+      options.secureContext = createSecureContext({ ca, cert, key })
+    }
     return connector
   }
+}
+
+/**
+ * grpc-js sends an IP address as the TLS server name and has no option to omit it. Node.js 24 warns of that, and later versions throw.
+ * Without a server name, the certificate is verified against `host`, which is the same address.
+ */
+function omitIpServerName(options: ConnectionOptions): void {
+  if (options.servername !== undefined && isIP(options.servername) !== 0) delete options.servername
 }

@@ -45,15 +45,14 @@ const TOKEN_EXPIRED = 'etcdserver: the auth token expired'
 export class EtcdEndpoint {
   readonly url: string
   readonly client: EtcdClient
-  readonly #auth: EtcdAccess['auth']
-  readonly #tls: EtcdAccess['tls']
+  readonly #access: EtcdAccess
   #token: string | undefined
   #asking: Promise<void> | undefined
 
-  constructor(url: string, { tls, auth }: EtcdAccess) {
+  constructor(url: string, access: EtcdAccess) {
+    const { tls } = access
     this.url = url
-    this.#auth = auth
-    this.#tls = tls
+    this.#access = access
     this.client = new EtcdClient(
       {
         hosts: url.replace(/\/$/, ''),
@@ -62,16 +61,17 @@ export class EtcdEndpoint {
         faultHandling: { global: noPolicy, host: () => noPolicy },
       },
       { interceptors: [this.#addHeaders()] },
+      access,
     )
   }
 
   get target(): EtcdTarget {
-    return { url: this.url, tls: this.#tls, token: this.#token }
+    return { url: this.url, tls: this.#access.tls, token: this.#token }
   }
 
   /** Obtains an auth token if credentials are configured and none is cached. Await it before every call. */
   authenticate(deadline: number): Promise<void> {
-    const auth = this.#auth
+    const { auth } = this.#access
     if (auth === undefined || this.#token !== undefined) return Promise.resolve()
     this.#asking ??= this.client.auth
       .authenticate({ name: auth.username, password: auth.password }, { deadline })

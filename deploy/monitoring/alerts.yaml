@@ -94,6 +94,20 @@ groups:
         annotations:
           summary: a TLS certificate of {{ $labels.instance }} expires within a week
           runbook: A TLS certificate expires
+      - alert: GrapevineEtcdCertificateExpires
+        expr: grapevine_etcd_certificate_expires_seconds > 0 and grapevine_etcd_certificate_expires_seconds - time() < 14 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: the etcd certificate of {{ $labels.instance }} or its CA expires within two weeks
+          runbook: An etcd certificate expires
+      - alert: GrapevineEtcdMemberDown
+        expr: max without (instance, worker) (grapevine_etcd_members_unhealthy) > 0
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} members of the managed etcd are down; another failure may end its quorum'
+          runbook: A member of the managed etcd is down
       - alert: GrapevineMessagesLost
         expr: sum by (instance, cause) (increase(grapevine_messages_dropped_total{cause=~"session_full|outbox_full"}[5m])) > 0
         labels: { severity: warning }

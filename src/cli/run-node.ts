@@ -87,7 +87,7 @@ async function createWhenEtcdAnswers(
     try {
       return await createTunedNode(config, components)
     } catch (error) {
-      if (config.coordination.store !== 'etcd' || !isEtcdDown(error)) throw error
+      if (config.coordination.store !== 'etcd' || !isEtcdDown(error, config)) throw error
       if (performance.now() - warnedAtMs >= ETCD_WARNING_INTERVAL_MS) {
         warnedAtMs = performance.now()
         components.logger.warn('etcd is unreachable; the node starts as soon as it answers', {
@@ -103,8 +103,11 @@ async function createWhenEtcdAnswers(
 }
 
 /** True if etcd is unreachable or fails temporarily. False for a refusal that an operator has to fix, such as a wrong password. */
-function isEtcdDown(error: unknown): error is GrapevineError {
-  if (!(error instanceof GrapevineError) || ('isStanding' in error && error.isStanding === true)) return false
+function isEtcdDown(error: unknown, { coordination }: NodeConfig): error is GrapevineError {
+  if (!(error instanceof GrapevineError)) return false
+  // The voters compact a managed etcd that is full, which they can do only while they run.
+  const isManaged = coordination.etcd.managed.voters.length > 0
+  if (!isManaged && 'isStanding' in error && error.isStanding === true) return false
   return error.code === 'ETCD_UNREACHABLE' || error.code === 'COORDINATION_UNAVAILABLE'
 }
 

@@ -1,4 +1,5 @@
 import type { ChildProcess } from 'node:child_process'
+import { resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
@@ -25,6 +26,7 @@ export function etcdCommand(
   self: Voter,
   dataDir: string,
   { peers, token }: Bootstrap,
+  overrides: Readonly<Record<string, string | boolean>> = {},
 ): string[] {
   const bound = (url: string): string => url.replace(`//${self.host}:`, `//${bindHost(self)}:`)
   const isSecure = caFile !== undefined
@@ -54,9 +56,12 @@ export function etcdCommand(
     'peer-trusted-ca-file': caFile,
     'peer-cert-file': certFile,
     'peer-key-file': keyFile,
+    ...overrides,
   }
   const given = Object.entries(flags).filter(([, value]) => value !== undefined)
-  return [managed.program, ...given.map(([flag, value]) => `--${flag}=${String(value)}`)]
+  // etcd may run in another working directory.
+  const program = managed.program.includes('/') ? resolve(managed.program) : managed.program
+  return [program, ...given.map(([flag, value]) => `--${flag}=${String(value)}`)]
 }
 
 /** One run of etcd, whose output goes to the node's log. */
@@ -71,11 +76,17 @@ export class EtcdProcess {
   #lastLine = ''
   #fatalLine: string | undefined
 
-  constructor(command: readonly string[], clock: Clock, logger: Logger) {
+  constructor(command: readonly string[], clock: Clock, logger: Logger, cwd?: string) {
     this.#clock = clock
     this.#logger = logger
     // Before 3.6, etcd keeps ten times as many Raft entries in memory. Unlike a flag, a variable is ignored once etcd drops it.
-    const child = spawnGuarded(command, { ...etcdEnvironment(), ETCD_SNAPSHOT_COUNT: '10000' }, 'pipe')
+    const child = spawnGuarded(
+      command,
+      { ...etcdEnvironment(), ETCD_SNAPSHOT_COUNT: '10000' },
+      'pipe',
+      0,
+      cwd,
+    )
     this.#child = child
     this.exited = new Promise(resolve => {
       child.once('error', error => resolve(error.message))
@@ -84,7 +95,10 @@ export class EtcdProcess {
       )
     })
     if (child.stderr) createInterface({ input: child.stderr }).on('line', line => this.#log(line))
-    logger.info('started the etcd member', { event: 'etcd.member-started', etcdPid: child.pid })
+  }
+
+  get pid(): number | undefined {
+    return this.#child.pid
   }
 
   async stop(): Promise<void> {

@@ -32,11 +32,13 @@ export function spawnGuarded(
   env: NodeJS.ProcessEnv,
   stderr: 'pipe' | number,
   graceSeconds = 0,
+  cwd?: string,
 ): ChildProcess {
   const guard = `exec 3<&0; (read -r _ <&3; kill -0 $$ && sleep ${graceSeconds}; kill -9 0) 2>/dev/null & exec "$@" 3<&- </dev/null`
   return spawn('/bin/sh', ['-c', guard, 'etcd-guard', ...command], {
     detached: true,
     stdio: ['pipe', 'ignore', stderr],
     env,
+    cwd,
   })
 }

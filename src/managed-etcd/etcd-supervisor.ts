@@ -1,3 +1,4 @@
+import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { pause } from '../../core/backoff.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
@@ -6,11 +7,12 @@ import type { NodeConfig } from '../config/schema.ts'
 import { SystemClock } from '../system/system-clock.ts'
 import { SystemRandom } from '../system/system-random.ts'
 import { statusOf } from './etcd-status.ts'
-import { LocalMember, type MemberContext } from './local-member.ts'
+import { LocalMember } from './local-member.ts'
 import { Maintenance } from './maintenance.ts'
+import type { MemberContext } from './member-context.ts'
 import { MemberDirectory } from './member-directory.ts'
 import { ownVoter } from './operator-commands.ts'
-import { checkVoter } from './preflight.ts'
+import { checkVoter, untilCertificateValid } from './preflight.ts'
 import { hasQuorumWithout, openEtcdAdmin, takeSurvey, type Survey } from './survey.ts'
 
 const HEALTHY_INTERVAL_MS = 3000
@@ -28,9 +30,9 @@ export class EtcdSupervisor {
   readonly #maintenance: Maintenance
   /** The current problems, each with the time at which it is next logged. */
   #problems = new Map<string, number>()
-  #isStopping = false
+  readonly #stopping = new AbortController()
 
-  /** Resolves without waiting for etcd. Rejects if the node is not a voter, or its program, certificate or directory is unusable. */
+  /** Waits for a valid certificate, but not for etcd. Rejects if the node is not a voter, or its program, certificate or directory is unusable. */
   static async start(config: NodeConfig, logger: Logger): Promise<EtcdSupervisor> {
     const ports = {
       clock: new SystemClock(),
@@ -38,16 +40,18 @@ export class EtcdSupervisor {
       logger: logger.child({ node: config.node.id }),
     }
     const self = ownVoter(config)
+    await untilCertificateValid(config, ports)
     await checkVoter(config, ports.clock.wallNow())
     const directory = new MemberDirectory(config)
     await directory.open()
     const admin = await openEtcdAdmin(config, ports.clock)
-    return new EtcdSupervisor({ ...ports, etcd: config.coordination.etcd, self, directory, admin })
+    const keys = new CoordinationKeys(config.node.cluster)
+    return new EtcdSupervisor({ ...ports, etcd: config.coordination.etcd, keys, self, directory, admin })
   }
 
-  private constructor(context: MemberContext) {
-    this.#context = context
-    this.#member = new LocalMember(context)
+  private constructor(context: Omit<MemberContext, 'signal'>) {
+    this.#context = { ...context, signal: this.#stopping.signal }
+    this.#member = new LocalMember(this.#context)
     this.#maintenance = new Maintenance(context.admin, context.etcd.quotaBytes, context.clock, context.logger)
     void this.#supervise()
   }
@@ -55,7 +59,7 @@ export class EtcdSupervisor {
   /** Stops the member within ten seconds. Call it after the broker has stopped, which needs etcd to release its leases. */
   async stop(handoverMs = HANDOVER_MS): Promise<void> {
     const { admin, clock } = this.#context
-    this.#isStopping = true
+    this.#stopping.abort()
     await Promise.race([this.#handOver(), pause(clock, handoverMs)])
     await this.#member.close()
     admin.close()
@@ -65,7 +69,7 @@ export class EtcdSupervisor {
     const { self, clock } = this.#context
     for (;;) {
       const survey = await this.#survey()
-      if (this.#isStopping) return
+      if (this.#stopping.signal.aborted) return
       const problems = [...statusOf(survey).warnings]
       await this.#member.reconcile(survey).catch((error: unknown) => problems.push(errorMessage(error)))
       const { cluster, healthy } = survey

@@ -1,28 +1,15 @@
 import { randomUUID } from 'node:crypto'
-import type { EtcdAdmin, MemberReport } from '../../coordination/etcd/etcd-admin.ts'
+import type { MemberReport } from '../../coordination/etcd/etcd-admin.ts'
 import { faultReason } from '../../coordination/etcd/etcd-faults.ts'
 import { Backoff } from '../../core/backoff.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { Random } from '../../core/ports/random.ts'
-import type { Voter } from '../config/etcd-voters.ts'
-import type { NodeConfig } from '../config/schema.ts'
 import { etcdCommand, EtcdProcess, type Bootstrap } from './etcd-process.ts'
 import { hexId } from './etcd-status.ts'
-import type { MemberDirectory, MemberIdentity, MemberRequest } from './member-directory.ts'
+import { ForcedRecovery } from './forced-recovery.ts'
+import type { MemberContext } from './member-context.ts'
+import type { MemberIdentity, MemberRequest } from './member-directory.ts'
 import { refusalOf } from './operator-commands.ts'
 import { isMemberOf, isResponding, majorityOf, votingMembers, type Survey } from './survey.ts'
 import { assertPortsFree } from './voter-ports.ts'
-
-export interface MemberContext {
-  readonly etcd: NodeConfig['coordination']['etcd']
-  readonly self: Voter
-  readonly directory: MemberDirectory
-  readonly admin: EtcdAdmin
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
-}
 
 const RESTART_DELAY_FIRST_MS = 500
 const RESTART_DELAY_MAX_MS = 30_000
@@ -39,6 +26,7 @@ const RIVAL_WAIT_MS = 6000
 export class LocalMember {
   readonly #context: MemberContext
   readonly #backoff: Backoff
+  readonly #recovery: ForcedRecovery
   #process: EtcdProcess | undefined
   #nextStartMs = -Infinity
   /** Since when every survey has preferred this member's cluster. */
@@ -47,6 +35,7 @@ export class LocalMember {
 
   constructor(context: MemberContext) {
     this.#context = context
+    this.#recovery = new ForcedRecovery(context, () => this.#stop())
     this.#backoff = new Backoff(context.clock, context.random, RESTART_DELAY_FIRST_MS, RESTART_DELAY_MAX_MS)
   }
 
@@ -59,6 +48,8 @@ export class LocalMember {
     const { directory, self, clock } = this.#context
     const isPreferred = survey.healthy.some(({ url }) => url === self.clientUrl)
     this.#preferredSinceMs = isPreferred ? Math.min(this.#preferredSinceMs, clock.now()) : Infinity
+    if (directory.hasRecoveredData) await directory.installRecoveredData()
+    await this.#recovery.contribute(survey)
     const request = await directory.readRequest()
     if (request !== undefined) return this.#carryOut(request, survey)
     const identity = await directory.readIdentity()
@@ -88,18 +79,20 @@ export class LocalMember {
     if (!this.isRunning) await assertPortsFree(self)
     // The command has checked this too, but possibly long ago.
     const reason = await refusalOf(request, survey, self, directory)
-    await directory.saveRequest(undefined)
-    if (reason !== undefined)
-      return logger.warn('ignored a grapevine etcd command', {
-        event: 'etcd.request-ignored',
-        request,
-        reason,
-      })
+    if (reason !== undefined) {
+      logger.warn('ignored a grapevine etcd command', { event: 'etcd.request-ignored', request, reason })
+      return directory.saveRequest(undefined)
+    }
     logger.info('carrying out a grapevine etcd command', { event: 'etcd.request-accepted', request })
     await this.#stop()
-    await directory.setDataAside()
-    await directory.saveIdentity({ isForced: request === 'init --force' })
     this.#nextStartMs = -Infinity
+    if (request === 'init --force') {
+      await this.#recovery.prepareCluster()
+      return directory.saveRequest(undefined)
+    }
+    await directory.saveRequest(undefined)
+    await directory.setDataAside()
+    await directory.saveIdentity({ isForced: request === 'init --force --empty' })
     if (request !== 'join --force')
       this.#start({ peers: [{ name: self.nodeId, peerUrl: self.peerUrl }], token: randomUUID() })
   }
@@ -157,6 +150,9 @@ export class LocalMember {
     this.#backoff.reset()
     if (identity.memberId !== own.memberId)
       await directory.saveIdentity({ ...identity, clusterId: own.clusterId, memberId: own.memberId })
+    // A member can regain its quorum at a new address, through the connections that it opens itself.
+    if (own.members.some(({ id, peerUrl }) => id === own.memberId && peerUrl !== self.peerUrl))
+      await admin.updatePeerUrl(own.url, own.memberId, self.peerUrl)
     const hasMajority = votingMembers(own).length >= majorityOf(voters.length)
     const mayRunAlone = identity.isForced === true && clock.now() - this.#preferredSinceMs >= RIVAL_WAIT_MS
     if (!own.isFormed && (hasMajority || mayRunAlone)) await admin.markFormed(own.url)
@@ -167,6 +163,7 @@ export class LocalMember {
     const { etcd, self, directory, clock, logger } = this.#context
     const started = new EtcdProcess(etcdCommand(etcd, self, directory.dataPath, bootstrap), clock, logger)
     this.#process = started
+    logger.info('started the etcd member', { event: 'etcd.member-started', etcdPid: started.pid })
     void started.exited.then(reason => {
       if (this.#process !== started) return
       this.#process = undefined

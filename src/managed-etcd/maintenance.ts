@@ -41,7 +41,8 @@ export class Maintenance {
       if (leader.isFull && healthy.every(({ sizeBytes }) => sizeBytes < this.#quotaBytes * DISARM_SHARE)) {
         await this.#admin.disarmNoSpace(leader.url)
         this.#logger.info('etcd has free space again; disarmed NOSPACE', { event: 'etcd.alarm-disarmed' })
-      } else if (healthy.length === leader.members.length) await this.#defragmentOne(leader, healthy)
+      } else if (leader.isFull || healthy.length === leader.members.length)
+        await this.#defragmentOne(leader, healthy)
       this.#nextRunMs = -Infinity
     } catch (error) {
       this.#nextRunMs = this.#clock.now() + RETRY_MS
@@ -56,11 +57,13 @@ export class Maintenance {
     const sample = this.#sample
     if (sample !== undefined && this.#clock.now() - sample.atMs < SHORT_HISTORY_MS) return
     this.#sample = { revision, atMs: this.#clock.now() }
-    if (sample === undefined || (!isFull && sizeBytes < this.#quotaBytes * SHORT_HISTORY_SHARE)) return
-    await this.#admin.compact(url, sample.revision).catch((error: unknown) => {
+    // A full etcd accepts no writes, so its history is not worth prolonging the outage.
+    const target = isFull ? revision : sample?.revision
+    if (target === undefined || (!isFull && sizeBytes < this.#quotaBytes * SHORT_HISTORY_SHARE)) return
+    await this.#admin.compact(url, target).catch((error: unknown) => {
       if (!faultReason(error).includes('has been compacted')) throw error
     })
-    this.#compactedRevision = sample.revision
+    this.#compactedRevision = target
   }
 
   /** Defragmentation blocks a member, so the leader hands over its leadership and leaves its own turn to its successor. */

@@ -1,12 +1,12 @@
 import { existsSync } from 'node:fs'
-import { mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { access, constants, mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { parseRecord } from '../../coordination/records/json-record.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import { MANAGED_ETCD_DIR } from '../../core/ports/managed-etcd.ts'
 import type { NodeConfig } from '../config/schema.ts'
 
-const REQUESTS = ['init', 'init --force', 'join --force'] as const
+const REQUESTS = ['init', 'init --force', 'init --force --empty', 'join --force'] as const
 /** A `grapevine etcd` command that waits in the directory until the supervisor carries it out, once. */
 export type MemberRequest = (typeof REQUESTS)[number]
 
@@ -38,14 +38,21 @@ export class MemberDirectory {
     return existsSync(join(this.dataPath, 'member', 'wal'))
   }
 
+  /** True if a forced recovery has prepared a new cluster, whose data `installRecoveredData` has yet to put in place. */
+  get hasRecoveredData(): boolean {
+    return existsSync(`${this.dataPath}.recovered`)
+  }
+
   /** Creates the directory, or checks that it is this node's. Throws DATA_DIR_UNWRITABLE or DATA_DIR_FOREIGN. */
   async open(): Promise<void> {
-    await mkdir(this.#path, { recursive: true }).catch((error: unknown) => {
-      throw new GrapevineError(
-        'DATA_DIR_UNWRITABLE',
-        `cannot create the etcd directory (${errorMessage(error)}); check node.dataDir or coordination.etcd.managed.dataDir`,
-      )
-    })
+    await mkdir(this.#path, { recursive: true })
+      .then(() => access(this.#path, constants.W_OK))
+      .catch((error: unknown) => {
+        throw new GrapevineError(
+          'DATA_DIR_UNWRITABLE',
+          `cannot write to the etcd directory (${errorMessage(error)}); check node.dataDir or coordination.etcd.managed.dataDir, its owner and, under systemd, ReadWritePaths`,
+        )
+      })
     await this.readIdentity()
   }
 
@@ -78,6 +85,26 @@ export class MemberDirectory {
     if (!existsSync(this.dataPath)) return
     await rm(`${this.dataPath}.old`, { recursive: true, force: true })
     await rename(this.dataPath, `${this.dataPath}.old`)
+  }
+
+  /** Passes `use` an unused path on this disk, and deletes whatever is there afterwards. */
+  async withScratch<T>(use: (path: string) => Promise<T>): Promise<T> {
+    const path = `${this.dataPath}.scratch`
+    const remove = (): Promise<void> => rm(path, { recursive: true, force: true })
+    await remove()
+    return use(path).finally(remove)
+  }
+
+  commitRecoveredData(path: string): Promise<void> {
+    return rename(path, `${this.dataPath}.recovered`)
+  }
+
+  /** Replaces the member's data with the recovered data. Safe to repeat after a crash. etcd must not be running. */
+  async installRecoveredData(): Promise<void> {
+    await this.saveRequest(undefined)
+    await this.setDataAside()
+    await this.saveIdentity({ isForced: true })
+    await rename(`${this.dataPath}.recovered`, this.dataPath)
   }
 
   async #read(name: string): Promise<string | undefined> {

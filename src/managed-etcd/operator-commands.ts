@@ -40,12 +40,12 @@ export async function refusalOf(
       : `the other voters have no quorum without ${self.nodeId}, so its data is kept; start them first`
   if (survey.cluster !== undefined)
     return `an etcd cluster with a quorum is already running at ${survey.cluster.url}; the other voters join it when they start`
-  if (request === 'init --force') {
+  if (request !== 'init') {
     const unusable = [...survey.faults].find(([, { name }]) => name !== 'learner' && NEEDS_OPERATOR.has(name))
     return unusable && `cannot tell whether ${unusable[0]} has a quorum: ${unusable[1].reason}`
   }
   const remedy =
-    'if a majority of the voters has permanently lost its data, use --force on one surviving voter'
+    'if a majority of the voters has permanently lost its data or changed its address, use --force on one surviving voter'
   if (hasData) return `${self.nodeId} already has etcd data; start the voters, or ${remedy}`
   const listening = await Promise.all(survey.voters.map(isListening))
   const found = survey.voters[listening.indexOf(true)]

@@ -1,5 +1,5 @@
 /** Asks all voters for their state. Every decision about a managed etcd is made from such a survey. */
-import { readEtcdAccess } from '../../coordination/etcd/etcd-access.ts'
+import { followEtcdAccess } from '../../coordination/etcd/etcd-access.ts'
 import { EtcdAdmin, type EtcdMember, type MemberReport } from '../../coordination/etcd/etcd-admin.ts'
 import { etcdFault, type EtcdFault } from '../../coordination/etcd/etcd-faults.ts'
 import type { Clock } from '../../core/ports/clock.ts'
@@ -22,7 +22,7 @@ export async function openEtcdAdmin(
   { coordination: { etcd } }: NodeConfig,
   clock: Clock,
 ): Promise<EtcdAdmin> {
-  return new EtcdAdmin(await readEtcdAccess(etcd, etcd.endpoints), () => clock.wallNow())
+  return new EtcdAdmin(await followEtcdAccess(etcd, etcd.endpoints), () => clock.wallNow())
 }
 
 /** Never rejects. */

@@ -19,6 +19,8 @@ export interface FileReloadParts {
   readonly loadAccess: () => Promise<AccessPolicy>
   readonly listeners: readonly Reloadable[]
   readonly webhooks: Reloadable
+  /** Applying returns the configuration keys whose files need a restart. */
+  readonly etcd: { reload(): Promise<() => string[]> }
   readonly broker: { setAccess(policy: AccessPolicy): number }
   readonly logger: Logger
 }
@@ -43,16 +45,18 @@ export class FileReload {
   }
 
   async #run(): Promise<Reloaded> {
-    const { configFile, loadAccess, listeners, webhooks, broker, logger } = this.#parts
+    const { configFile, loadAccess, listeners, webhooks, etcd, broker, logger } = this.#parts
     try {
-      const [policy, applyConfig, ...certificates] = await Promise.all([
+      const [policy, applyConfig, applyEtcd, ...certificates] = await Promise.all([
         loadAccess(),
         configFile?.reload(),
+        etcd.reload(),
         webhooks.reload(),
         ...listeners.map(listener => listener.reload()),
       ])
       for (const apply of certificates) apply()
       const reloaded = { ...applyConfig?.(), disconnected: broker.setAccess(policy) }
+      for (const key of applyEtcd()) reloaded.needsRestart = [...new Set(reloaded.needsRestart).add(key)]
       logger.info('reloaded users, ACLs and certificates', { event: 'reload.complete', ...reloaded })
       return reloaded
     } catch (error) {

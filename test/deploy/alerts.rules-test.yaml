@@ -28,6 +28,21 @@ tests:
           - { labels: '{alertname="GrapevineCopyBehind",instance="a",worker="1"}', value: 1 }
           - { labels: '{alertname="GrapevineCopyBehind",instance="b"}', value: 1 }
 
+  - name: the etcd alerts fire once for a dead member, and only for a certificate that expires soon
+    interval: 1m
+    input_series:
+      - { series: 'grapevine_etcd_members_unhealthy{job="grapevine",instance="a"}', values: 1+0x12 }
+      - { series: 'grapevine_etcd_members_unhealthy{job="grapevine",instance="b"}', values: 1+0x12 }
+      - { series: 'grapevine_etcd_certificate_expires_seconds{instance="a"}', values: 86400+0x12 }
+      - { series: 'grapevine_etcd_certificate_expires_seconds{instance="b"}', values: 8640000+0x12 }
+      - { series: 'grapevine_etcd_certificate_expires_seconds{instance="c"}', values: 0+0x12 }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="GrapevineEtcdMemberDown"}', value: 1 }
+          - { labels: '{alertname="GrapevineEtcdCertificateExpires",instance="a"}', value: 1 }
+
   - name: GrapevineMemberMissing fires for a node that is down, even while its promoted replicas are members
     interval: 1m
     input_series:

@@ -96,6 +96,12 @@ describe('deployment', function () {
       assert.deepEqual([delay('exited', '1'), delay('killed', 'KILL'), delay('exited', '0')], ['10', '', ''])
     })
 
+    it('the unit can write to the etcd disk that the manual recommends, and starts without it', async () => {
+      const manual = await readFile(join(deploy, '../docs/DEPLOY.md'), 'utf8')
+      const [, path] = /`coordination.etcd.managed.dataDir: (\S+)`/.exec(manual) ?? assert.fail()
+      assert.equal(await setting('ReadWritePaths'), `-${path!}`)
+    })
+
     it('the unit has OOMPolicy=continue, so that the OOM kill of one worker does not stop the service', async () => {
       assert.equal(await setting('OOMPolicy'), 'continue')
     })

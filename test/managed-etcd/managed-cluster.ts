@@ -5,6 +5,9 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { resultOf } from '../../coordination/store/store-calls.ts'
+import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { EtcdMemberStatus, ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
 import { parseConfig } from '../../src/config/parse-config.ts'
@@ -12,14 +15,18 @@ import type { NodeConfig } from '../../src/config/schema.ts'
 import { createCertificates } from '../../src/managed-etcd/create-certificates.ts'
 import { EtcdSupervisor } from '../../src/managed-etcd/etcd-supervisor.ts'
 import type { MemberRequest } from '../../src/managed-etcd/member-directory.ts'
-import { readEtcdStatus, submitRequest } from '../../src/managed-etcd/operator-commands.ts'
+import { ownVoter, readEtcdStatus, submitRequest } from '../../src/managed-etcd/operator-commands.ts'
+import { connectEtcd } from '../../src/node/wiring/open-coordination.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
+import { SystemRandom } from '../../src/system/system-random.ts'
 import { cleanEnvironment, grapevine, runCli } from '../cli/run-cli.ts'
 import type { NodeAddress } from '../data-tools/sample-data.ts'
 import { freePortRange } from '../support/free-port-range.ts'
+import { silentLogger } from '../support/silent-logger.ts'
 
 export const VOTERS = ['a', 'b', 'c'] as const
 const NODES = [...VOTERS, 'd', 'e']
+export const keys = new CoordinationKeys('grapevine')
 export const clock = new SystemClock()
 
 /** Polls until `check` passes; throws its last failure after two minutes. */
@@ -52,6 +59,8 @@ export class ManagedCluster {
   voters: readonly string[] = VOTERS
   etcd: object = {}
   workers = 1
+  /** The nodes that use their second address. */
+  moved: readonly string[] = []
   /** Replaces whole sections of the configuration. */
   sections: object = {}
   program = grapevine
@@ -69,7 +78,7 @@ export class ManagedCluster {
   static async create(): Promise<ManagedCluster> {
     const cluster = new ManagedCluster(
       await mkdtemp(join(tmpdir(), 'grapevine-managed-')),
-      await freePortRange(2 * NODES.length),
+      await freePortRange(4 * NODES.length),
     )
     const hosts = NODES.map(nodeId => ({ nodeId, host: '127.0.0.1' }))
     await createCertificates(cluster.path('certs'), hosts, Date.now())
@@ -146,6 +155,38 @@ export class ManagedCluster {
     })
   }
 
+  /** Connects to one voter's member, even before brokers may use it. Retries until `use` succeeds. */
+  withStore<T>(id: string, use: (store: CoordinationStore) => Promise<T>): Promise<T> {
+    const config = this.config(id)
+    const { etcd } = config.coordination
+    const direct = {
+      ...etcd,
+      endpoints: [ownVoter(config).clientUrl],
+      managed: { ...etcd.managed, voters: [] },
+    }
+    const coordination = { ...config.coordination, etcd: direct }
+    const ports = { clock, random: new SystemRandom(), logger: silentLogger }
+    return eventually(async () => {
+      const { coordinationStore, close } = await connectEtcd({ ...config, coordination }, ports)
+      return use(coordinationStore).finally(close)
+    })
+  }
+
+  async put(id: string, values: Record<string, string>): Promise<void> {
+    const success = Object.entries(values).map(
+      ([key, text]) => ({ type: 'put', key, value: Buffer.from(text) }) as const,
+    )
+    await this.withStore(id, async store =>
+      resultOf(await store.transact({ compare: [], success, failure: [] })),
+    )
+  }
+
+  /** Returns the brokers' keys with their values. */
+  async dump(id: string): Promise<Record<string, string>> {
+    const { entries } = await this.withStore(id, store => store.range('/grapevine/'))
+    return Object.fromEntries(entries.map(({ key, value }) => [key, Buffer.from(value).toString()]))
+  }
+
   status(): Promise<ManagedEtcdStatus> {
     return readEtcdStatus(this.config('a'), clock)
   }
@@ -203,7 +244,9 @@ export class ManagedCluster {
 
   #settings(id: string): object {
     const certs = this.path('certs', this.voters.includes(id) ? `voters/${id}` : 'client')
-    const voters = this.voters.map(name => `${name}=127.0.0.1:${this.#firstPort + 2 * NODES.indexOf(name)}`)
+    const portOf = (name: string): number =>
+      this.#firstPort + 4 * NODES.indexOf(name) + (this.moved.includes(name) ? 2 : 0)
+    const voters = this.voters.map(name => `${name}=127.0.0.1:${portOf(name)}`)
     const files = { caFile: `${certs}/ca.pem`, certFile: `${certs}/node.pem`, keyFile: `${certs}/node.key` }
     return {
       node: { id, dataDir: this.path(id), workers: this.workers },

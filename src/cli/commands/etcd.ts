@@ -44,22 +44,37 @@ const certsCommand: Subcommand<{ dir: string }> = {
   },
 }
 
-const initCommand: Subcommand<{ force: boolean }> = {
+const initCommand: Subcommand<{ force: boolean; empty: boolean }> = {
   command: 'init',
   describe: 'Create the etcd cluster; run it once, on one voter',
   builder: yargs =>
-    addConfigOptions(yargs).option(
-      'force',
-      flag(
-        'replace an etcd whose quorum is permanently lost with an empty one; the lost voters must be wiped or off for good',
-      ),
-    ),
-  handler: async argv => {
-    await submit(argv, argv.force ? 'init --force' : 'init', 'creates the etcd cluster')
-    if (argv.force)
-      console.log(
-        'warning: the lost nodes will not fail over; their sessions and queue partitions return only from a backup',
+    addConfigOptions(yargs)
+      .option(
+        'force',
+        flag(
+          'replace an etcd whose quorum is permanently lost with a new one that has its settings; the lost voters must be wiped or off for good',
+        ),
       )
+      .option('empty', flag('with --force: do not recover the settings from the voters’ disks')),
+  handler: async argv => {
+    if (argv.empty && !argv.force) throw new UsageError('--empty requires --force')
+    if (!argv.force) return submit(argv, 'init', 'creates the etcd cluster')
+    const { MemberDirectory } = await import('../../managed-etcd/member-directory.ts')
+    const { hasData } = new MemberDirectory(await managedConfig(argv))
+    await submit(argv, argv.empty ? 'init --force --empty' : 'init --force', 'creates the etcd cluster')
+    if (argv.empty)
+      console.log(
+        'warning: users, tenants, rules, queues and bans return only from running nodes or a backup',
+      )
+    else
+      console.log(
+        hasData
+          ? 'warning: users, tenants, rules, queues and bans are recovered from the surviving voters, but the last changes may be missing; start all of them before you change a setting'
+          : 'warning: this voter has no etcd data; users, tenants, rules, queues and bans are missing until a surviving voter runs',
+      )
+    console.log(
+      'warning: the lost nodes will not fail over; their sessions and queue partitions return only from a backup',
+    )
   },
 }
 

@@ -24,6 +24,7 @@ import type { GrapevineNode } from '../grapevine-node.ts'
 import { RunningNode } from '../running-node.ts'
 import { Closers } from './closers.ts'
 import { countFailedStart } from './failed-start.ts'
+import { EtcdMonitor } from './etcd-monitor.ts'
 import { isFailedOver } from './joining-name.ts'
 import { listenerOptions } from './listener-options.ts'
 import { loadAccess } from './load-access.ts'
@@ -72,15 +73,24 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const access = await readAccess().catch(failEarly)
     const storage = await openStorage(startup).catch(failEarly)
     membership = await openMembership(startup, storage)
-    const opened = await openBroker(startup, access, storage, membership, stores)
+    const etcd = await EtcdMonitor.open(startup)
+    const opened = await openBroker(startup, access, storage, membership, stores, etcd)
     const users = await openDirectory(startup, stores, opened)
     await hooks.attach(opened.broker, closers)
     hooks.listenTo(opened.events)
     await openListeners(startup, opened)
     const { broker, listeners, webhooks } = opened
     const configFile = await openConfigReload(startup, broker)
-    const files = new FileReload({ configFile, loadAccess: readAccess, listeners, webhooks, broker, logger })
-    const adminUrl = await openAdmin(startup, storage, membership, opened, files, users)
+    const files = new FileReload({
+      configFile,
+      loadAccess: readAccess,
+      listeners,
+      webhooks,
+      etcd,
+      broker,
+      logger,
+    })
+    const adminUrl = await openAdmin(startup, storage, membership, opened, files, users, etcd)
     return await joinCluster(startup, membership, opened, files, adminUrl)
   } catch (error) {
     const mustRetry = membership !== undefined && (await isCausedByFailover(error, config, membership))
@@ -113,6 +123,7 @@ async function openAdmin(
   { broker, directory }: OpenBroker,
   files: FileReload,
   users: UserControl,
+  etcd: EtcdMonitor,
 ): Promise<string> {
   const { config, components, ports, closers } = startup
   const { worker, siblings } = components
@@ -135,7 +146,7 @@ async function openAdmin(
     connectors: broker.connectors,
     rules: broker.rules,
     source: broker,
-    warnings: await watchWarnings(startup, broker, isTrial),
+    warnings: await watchWarnings(startup, broker, etcd, isTrial),
     control: broker.control,
     rebalancing: broker.control.rebalancing,
     routing: broker.routing,

@@ -2,6 +2,7 @@ import type { StatusWarning } from '../../admin/admin-server.ts'
 import { swapDeclaredNames } from '../data-dir.ts'
 import type { BrokerNode } from '../broker-node.ts'
 import { ConfigDrift } from './config-drift.ts'
+import type { EtcdMonitor } from './etcd-monitor.ts'
 import type { Startup } from './startup.ts'
 
 const TRIAL =
@@ -14,6 +15,7 @@ const SET_ASIDE =
 export async function watchWarnings(
   { config, components: { worker }, ports: { logger } }: Startup,
   { queues, rules, coordinator }: BrokerNode,
+  etcd: EtcdMonitor,
   isTrial: boolean,
 ): Promise<() => StatusWarning[]> {
   // All workers have the same configuration, and the first one responds for the node.
@@ -34,6 +36,7 @@ export async function watchWarnings(
     ...coordinator.members
       .filter(({ replicasSetAside = 0 }) => replicasSetAside > 0)
       .map(({ nodeId }) => ({ name: 'replica', detail: `${nodeId} ${SET_ASIDE}` })),
+    ...etcd.warnings().map(detail => ({ name: 'etcd certificate', detail })),
     ...drift.warnings().map(detail => ({ name: 'configuration', detail })),
     ...(rules?.warnings() ?? []).map(detail => ({ name: 'rules', detail })),
   ]

@@ -27,6 +27,7 @@ import type { NodeReplication } from './open-replication.ts'
 import type { NodeStorage } from './open-storage.ts'
 import type { Startup } from './startup.ts'
 import type { UserStores } from './user-stores.ts'
+import type { EtcdMonitor } from './etcd-monitor.ts'
 
 export interface OpenBroker {
   readonly broker: BrokerNode
@@ -47,6 +48,7 @@ export async function openBroker(
   { room, replicated, journals }: NodeStorage,
   { isStandalone, isTrial, coordination, leaseStandby, restartNotice, identity }: NodeMembership,
   users: UserStores,
+  etcd: EtcdMonitor,
 ): Promise<OpenBroker> {
   const { config, components, ports, closers } = startup
   const { clock, logger } = ports
@@ -99,6 +101,7 @@ export async function openBroker(
         meshMetrics(mesh),
         webhooks.metrics,
         users.metrics,
+        etcd.metrics,
         listenerMetrics(listeners),
         replication?.metrics ?? [],
       ].flat(),

@@ -13,6 +13,9 @@ import type { SharedCoordination } from './shared-coordination.ts'
 
 type OpenedCoordination = SharedCoordination & { readonly leaseStandby?: LeaseStandby }
 
+/** How often the certificates are read for the lease renewal thread, which connects while the event loop cannot read them. */
+const REFRESH_INTERVAL_MS = 10_000
+
 /** Opens the configured coordination store. An embedded one keeps its data in `store`, unless workers have ever shared it. */
 export function openCoordination(
   config: NodeConfig,
@@ -30,18 +33,23 @@ export async function connectEtcd(
   ports: BasePorts,
 ): Promise<OpenedCoordination> {
   const { EtcdCoordinationStore } = await import('../../../coordination/etcd/etcd-coordination-store.ts')
-  const { readEtcdAccess } = await import('../../../coordination/etcd/etcd-access.ts')
+  const { followEtcdAccess } = await import('../../../coordination/etcd/etcd-access.ts')
+  const access = await followEtcdAccess(etcd, etcd.endpoints)
   const coordinationStore = await EtcdCoordinationStore.connect({
     ...etcd,
     isManaged: etcd.managed.voters.length > 0,
-    access: await readEtcdAccess(etcd, etcd.endpoints),
+    access,
     probeKey: new CoordinationKeys(cluster).epoch,
     ...ports,
   })
+  const refreshing = access.tls && ports.clock.repeat(REFRESH_INTERVAL_MS, () => void access.refresh?.())
   return {
     coordinationStore,
     leaseStandby: coordinationStore.leaseStandby,
-    close: () => coordinationStore.close(),
+    close: () => {
+      refreshing?.cancel()
+      return coordinationStore.close()
+    },
   }
 }
 
