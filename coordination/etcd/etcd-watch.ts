@@ -1,3 +1,4 @@
+import { EventEmitter } from 'node:events'
 import type { IDuplexStream, IWatchRequest, IWatchResponse } from 'etcd3'
 import type { Clock } from '../../core/ports/clock.ts'
 import type {
@@ -77,7 +78,7 @@ export class EtcdWatch implements CoordinationWatch {
 
   #listen(stream: Stream, afterRevision: number): void {
     // etcd3's listener would close the current connection even if this stream is on an earlier one, so watches would break each other forever.
-    stream.removeAllListeners('error')
+    if (stream instanceof EventEmitter) stream.removeAllListeners('error')
     stream.on('data', response => this.#onResponse(stream, response))
     stream.on('error', error => this.#onEnd(stream, faultReason(error)))
     stream.on('end', () => this.#onEnd(stream, 'etcd ended the stream'))
