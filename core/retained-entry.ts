@@ -65,8 +65,8 @@ export function tombstoneOf({ topic, qos, stamp }: RetainedEntry): RetainedEntry
   return { topic, qos, retain: true, publisher: '', stamp, ...empty }
 }
 
-/** No publication has this origin, because incarnations begin at 1. */
-const ERASURE_ORIGIN = 0
+/** No publication has this origin: it is above all incarnations, and below the origins with a publisher (retained-origin.ts). */
+const ERASURE_ORIGIN = 2 ** 52 - 1
 
 /** Returns the tombstone for a deleted tenant's message. Every member computes the same one, and any later message wins over it. */
 export function erasureOf(entry: RetainedEntry): RetainedEntry {

@@ -31,6 +31,23 @@ describe('links between simulated clusters', () => {
     return regions.traffic.includes(topic)
   }
 
+  it("do not pass on the erasure of a deleted tenant's retained message", async () => {
+    await start()
+    const retainedOf = ({ world }: Region) => world.nodes[0]!.broker!.mqtt.retained
+    for (const region of [us, eu]) {
+      const publisher = await region.client()
+      publisher.publish('fleet/kept', 1, RETAIN)
+      await regions.pass(1)
+    }
+    retainedOf(eu).erase('fleet/kept')
+    await regions.link({})
+    await regions.pass(5)
+    assert.deepEqual(
+      [eu, us].map(region => retainedOf(region).match('fleet/#').length),
+      [0, 1],
+    )
+  })
+
   it('keep QoS and properties, and echo nothing back from a cluster of three nodes', async () => {
     await start(3)
     await regions.link({ partitions: 2 })

@@ -45,6 +45,17 @@ describe('retained message synchronization', () => {
     }
   })
 
+  it('propagates an erasure without offering it to subscribers', async () => {
+    const [a, b] = start(2) as [Node, Node]
+    a.publish('x', 'there')
+    await until({ advance }, 'equal copies', isEqual)
+    const offered: string[] = []
+    b.messages.unroutedListeners.add(({ topic }) => offered.push(topic))
+    a.messages.erase('x')
+    await until({ advance }, 'equal copies', isEqual)
+    assert.deepEqual([b.contents, offered], [{}, []])
+  })
+
   it('does not revive a deleted message from a node that missed the deletion', async () => {
     const [a, b] = start(2) as [Node, Node]
     a.publish('x', 'there')
