@@ -114,7 +114,7 @@ function createCompiler(): Ajv.Ajv2020 {
 
 /**
  * Removes two sources of quadratic time from the code that Ajv generates. After each failed `$ref` it copies all errors so far, and for
- * each error or `$ref` it escapes the property names in the path again.
+ * each error or `$ref` it escapes the property names in the path again. The replacements depend on the version that package.json pins.
  */
 function withCheapErrors(code: string): string {
   return code
