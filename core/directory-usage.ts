@@ -4,7 +4,7 @@ import { exceedsShare, TENANT_SHARE } from './ports/tenants.ts'
 type Resource = RecordKind | 'bytes'
 type Amounts = Record<Resource, number>
 
-const NONE: Readonly<Amounts> = { users: 0, roles: 0, tenants: 0, bytes: 0 }
+const NONE: Readonly<Amounts> = { users: 0, roles: 0, tenants: 0, deletedTenants: 0, bytes: 0 }
 const LIMITS: Readonly<Amounts> = { ...directoryLimits.records, bytes: directoryLimits.totalBytes }
 
 /** The records and bytes in the directory, or those that a write adds, in total and by tenant. */

@@ -68,9 +68,9 @@ export function tombstoneOf({ topic, qos, stamp }: RetainedEntry): RetainedEntry
 /** No publication has this origin: it is above all incarnations, and below the origins with a publisher (retained-origin.ts). */
 const ERASURE_ORIGIN = 2 ** 52 - 1
 
-/** Returns the tombstone for a deleted tenant's message. Every member computes the same one, and any later message wins over it. */
-export function erasureOf(entry: RetainedEntry): RetainedEntry {
-  return { ...tombstoneOf(entry), stamp: { time: entry.stamp.time + 1, origin: ERASURE_ORIGIN } }
+/** Returns the tombstone for a deleted tenant's message. */
+export function erasureOf(entry: RetainedEntry, time: number): RetainedEntry {
+  return { ...tombstoneOf(entry), stamp: { time, origin: ERASURE_ORIGIN } }
 }
 
 /** An erasure stays inside the cluster: no subscriber, bridge or link receives it. */

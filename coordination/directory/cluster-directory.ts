@@ -97,7 +97,7 @@ export class ClusterDirectory implements Directory {
 
   #withCreationTime(change: DirectoryChange): DirectoryChange {
     const { kind, name, record } = change
-    if (record === undefined || kind === 'roles') return change
+    if (record === undefined || (kind !== 'users' && kind !== 'tenants')) return change
     const current = this.cache.get(kind, name)
     const createdAtMs =
       current === undefined ? Math.floor(this.#context.clock.wallNow()) : current.createdAtMs

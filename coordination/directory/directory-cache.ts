@@ -73,7 +73,8 @@ export class DirectoryCache implements DirectoryReader {
   }
 
   #revokes({ kind, name, record }: DirectoryChange): boolean {
-    const isRevoked = (fields: object = {}): boolean =>
+    if (record === undefined || kind === 'deletedTenants') return true
+    const isRevoked = (fields: object): boolean =>
       'disabled' in fields ? fields.disabled === true : 'deleting' in fields
     const before = this.get(kind, name)
     return before !== undefined && !isRevoked(before) && isRevoked(record)

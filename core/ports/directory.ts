@@ -25,6 +25,8 @@ export interface DirectoryRecords {
   readonly users: UserRecord
   readonly roles: RoleRecord
   readonly tenants: TenantRecord
+  /** The latest completed deletions, for nodes that return with older data. The time is from the leader's wall clock. */
+  readonly deletedTenants: { readonly deletedAtMs: number }
 }
 
 export type RecordKind = keyof DirectoryRecords
@@ -37,7 +39,10 @@ export type StoredRecord<Kind extends RecordKind> = DirectoryRecords[Kind] & {
 }
 
 export const directoryLimits = {
-  records: { users: 100_000, roles: 1000, tenants: 1000 } satisfies Record<RecordKind, number>,
+  records: { users: 100_000, roles: 1000, tenants: 1000, deletedTenants: 10_000 } satisfies Record<
+    RecordKind,
+    number
+  >,
   nameBytes: 256,
   recordBytes: 16 * 1024,
   totalBytes: 32 * 1024 * 1024,

@@ -109,6 +109,7 @@ export async function isPasswordOf(hash: PasswordHash, password: Uint8Array): Pr
 async function matchesForeign(hash: ForeignHash, password: Uint8Array): Promise<boolean> {
   const { digest, key } = hash
   if (hash.type === 'foreign-digest') {
+    // With EMQX's `salt_position = disable`, the query still returns a salt, which is not used.
     const inputs = [Buffer.concat([password, hash.salt]), Buffer.concat([hash.salt, password]), password]
     return inputs.some(input => crypto.timingSafeEqual(crypto.hash(digest, input, 'buffer'), key))
   }

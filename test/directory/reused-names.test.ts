@@ -5,7 +5,7 @@ import { hashPassword } from '../../src/auth/password-hash.ts'
 import { restore } from '../../src/data-tools/restore.ts'
 import { inProcessNodes, quiet, type StartedNode } from '../data-tools/in-process-nodes.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
-import { publish } from '../tenants/support.ts'
+import { addQueue, assertReceives, publish } from '../tenants/support.ts'
 import {
   addUser,
   allow,
@@ -79,7 +79,7 @@ describe('a name that is used again', function () {
     assert.equal((await api(returned, 'GET', 'retained/message?topic=will')).status, 404)
   })
 
-  it('gets no session or retained message from a backup of the former tenant', async () => {
+  it('gets no session, backlog or retained message from a backup of the former tenant', async () => {
     const node = await start(config('a'))
     // These users have no record, so only their tenant tells them apart.
     const token = async (tenant: string) => {
@@ -88,10 +88,11 @@ describe('a name that is used again', function () {
     }
     const create = async (tenant: string) => {
       await change(node, 'PUT', `tenants/${tenant}`, {})
-      await change(node, 'PUT', `roles/${tenant}:authenticated`, { acl: [allow('#')] })
+      await change(node, 'PUT', `roles/${tenant}:authenticated`, { acl: [allow('#'), allow('$queue/#')] })
     }
     for (const tenant of ['acme', 'beta']) {
       await create(tenant)
+      await addQueue(node, `${tenant}:q`, { filters: ['#'] })
       const client = await login(node, `${tenant}:u`, { ...PERSISTENT, ...(await token(tenant)) })
       await client.subscribe('#', { qos: 1 })
       await publish(client, 'kept', tenant, true)
@@ -100,6 +101,7 @@ describe('a name that is used again', function () {
     await change(node, 'DELETE', 'tenants/acme')
     await eventually(async () => (await api(node, 'GET', 'tenants/acme')).status === 404)
     for (const tenant of ['acme', 'beta']) await create(tenant)
+    await addQueue(node, 'acme:q', { filters: ['#'] })
     await node.stop()
     await restore(file, config('a', 'restored'), {
       ...quiet,
@@ -113,5 +115,12 @@ describe('a name that is used again', function () {
     ]
     assert.deepEqual(await found('acme'), [0, false])
     assert.deepEqual(await found('beta'), [1, true, 'beta'])
+    const consumer = await login(restored, 'acme:u', await token('acme'))
+    await consumer.subscribe('$queue/q', { qos: 1 })
+    await eventually(async () => (await publish(consumer, '$queue/q/new', 'x', false)) === 0)
+    await assertReceives(consumer, ['new=x'])
+    await publish(consumer, 'own', 'x', true)
+    await restored.stop()
+    assert.equal((await api(await start(config('a', 'restored')), 'GET', 'tenants/acme'))['retained'], 1)
   })
 })

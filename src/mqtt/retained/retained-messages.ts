@@ -427,10 +427,14 @@ export class RetainedMessages implements RetainedReplica {
     }
   }
 
-  /** Deletes a message without publishing the deletion; see `erasureOf`. Anti-entropy takes it to members that do not erase it themselves. */
-  erase(topic: string): void {
+  /**
+   * Deletes a message without publishing the deletion; anti-entropy propagates it. With `isBackdated`, it supersedes only this version,
+   * and not a later one that a peer may have. Its tombstone then expires that much earlier.
+   */
+  erase(topic: string, isBackdated = false): void {
     const entry = this.entryOf(topic)
-    if (entry !== undefined && !isTombstone(entry)) this.#store(erasureOf(entry))
+    if (entry === undefined || isTombstone(entry)) return
+    this.#store(erasureOf(entry, Math.max(entry.stamp.time + 1, isBackdated ? 0 : this.hybridClock.next())))
   }
 
   discard(topic: string): void {

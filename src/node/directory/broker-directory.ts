@@ -24,7 +24,6 @@ export class BrokerDirectory {
   readonly #users: UserPorts
   readonly #coordinator: Parts['coordinator']
   readonly #retainedPurge: RetainedPurge
-  #isStopped = false
   #loaded: Promise<void> | undefined
 
   constructor(users: UserPorts, ports: BrokerPorts, options: BrokerOptions, broker: Parts) {
@@ -71,15 +70,10 @@ export class BrokerDirectory {
 
   /** Call once the retained messages are restored. `storedAtMs` is the wall clock time at which the node's store was last in use. */
   restored(storedAtMs: number): void {
-    this.#retainedPurge.eraseInherited(storedAtMs)
-    this.#users.cache.watch(async events => {
-      if (!this.#isStopped && events.some(({ kind }) => kind === 'tenants'))
-        this.#retainedPurge.eraseInherited(0)
-    })
+    this.#retainedPurge.eraseMissed(this.#users.cache, storedAtMs)
   }
 
   stop(): void {
-    this.#isStopped = true
     this.census.stop()
     this.records.follower.close()
   }

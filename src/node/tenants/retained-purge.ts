@@ -2,6 +2,7 @@
 import { pause } from '../../../core/backoff.ts'
 import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../../core/hybrid-clock.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
+import type { DirectoryReader } from '../../../core/ports/directory.ts'
 import type { TenantRegistry } from '../../../core/ports/tenants.ts'
 import { dollarPrefix, fullTopic, tenantOfTopic } from '../../../core/tenant-names.ts'
 import type { RetainedMessages } from '../../mqtt/retained/retained-messages.ts'
@@ -13,8 +14,6 @@ export class RetainedPurge {
   readonly #retained: RetainedMessages
   readonly #tenants: TenantRegistry
   readonly #running = new Set<string>()
-  /** The creation time of each tenant at the last `eraseInherited`. */
-  #checked = new Map<string, number | undefined>()
 
   constructor(clock: Clock, retained: RetainedMessages, tenants: TenantRegistry) {
     this.#clock = clock
@@ -35,21 +34,19 @@ export class RetainedPurge {
     this.#running.delete(tenant)
   }
 
-  /**
-   * Erases the messages that are older than their tenant, for the tenants created after `sinceMs`. Only a restored or forgotten node
-   * brings such messages. It takes one turn, so that no client of the new tenant can read them.
-   */
-  eraseInherited(sinceMs: number): void {
-    const { active } = this.#tenants
-    for (const [tenant, { createdAtMs = 0 }] of active) {
-      if (createdAtMs <= sinceMs || this.#checked.get(tenant) === createdAtMs) continue
-      const beforeMs = createdAtMs - STAMP_AHEAD_MS_MAX
-      // A creation time in the future is from a wrong clock, and would cover the tenant's own messages.
-      if (beforeMs > this.#clock.wallNow()) continue
+  /** At startup, erases the messages of the tenants whose deletion this node's store has missed. It was last in use at `storedAtMs`. */
+  eraseMissed(directory: DirectoryReader, storedAtMs: number): void {
+    for (const tenant of [...this.#retained.limits.tenantMessages.counts.keys()]) {
+      const deletion = directory.get('deletedTenants', tenant)
+      if (deletion === undefined) continue
+      const successor = this.#tenants.active.get(tenant)
+      // A deletion takes two rounds of the census, so the margin for clock skew spares no message of the deleted tenant.
+      const beforeMs = Math.min(deletion.deletedAtMs, successor?.createdAtMs ?? Infinity) - STAMP_AHEAD_MS_MAX
+      // Unless the name changed hands while this node was down, the messages are the successor's.
+      if (successor !== undefined && (beforeMs < storedAtMs || beforeMs > this.#clock.wallNow())) continue
       for (const topic of this.#topicsOf(tenant, beforeMs))
-        if (topic !== undefined) this.#retained.erase(topic)
+        if (topic !== undefined) this.#retained.erase(topic, true)
     }
-    this.#checked = new Map(Array.from(active, ([tenant, { createdAtMs }]) => [tenant, createdAtMs]))
   }
 
   /** Yields undefined for each step that finds no message. */

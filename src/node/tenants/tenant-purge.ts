@@ -83,7 +83,24 @@ export class TenantPurge {
       while (this.#mayRemove(tenant) && batch().length > 0) await write(batch)
     }
     if (releasesName && namesOf('users').length + namesOf('roles').length === 0)
-      await write(() => [{ kind: 'tenants', name: tenant }])
+      await write(() => this.#release(tenant))
+  }
+
+  /** Returns the changes that free the name and record the deletion. At the limit, the oldest such record makes room. */
+  #release(name: string): DirectoryChange[] {
+    const { cache } = this.#context.directory
+    const kind = 'deletedTenants'
+    const evicted = cache
+      .names(kind)
+      .filter(other => other !== name)
+      .map(other => ({ other, revision: cache.get(kind, other)?.revision ?? 0 }))
+      .sort((a, b) => b.revision - a.revision)
+      .slice(directoryLimits.records[kind] - 1)
+    return [
+      { kind: 'tenants', name },
+      { kind, name, record: { deletedAtMs: Math.floor(this.#context.clock.wallNow()) } },
+      ...evicted.map(({ other }): DirectoryChange => ({ kind, name: other })),
+    ]
   }
 
   /** Checked before each step: under another leader, the name may already belong to a new tenant. */

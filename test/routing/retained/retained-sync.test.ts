@@ -56,6 +56,29 @@ describe('retained message synchronization', () => {
     assert.deepEqual([b.contents, offered], [{}, []])
   })
 
+  it('keeps the erasure of an old message for a whole TTL', async () => {
+    const [a] = start(1) as [Node]
+    a.publish('x', 'old')
+    await advance(defaultOptions.retainedTombstoneTtlMs + 1)
+    a.messages.erase('x')
+    a.messages.sweep()
+    assert.deepEqual([a.contents, a.messages.entryCount], [{}, 1])
+  })
+
+  it("lets a peer's later message win over a backdated erasure", async () => {
+    const [a, b] = start(2) as [Node, Node]
+    meet([a])
+    meet([b])
+    a.publish('x', 'former')
+    await advance(5)
+    b.publish('x', 'later')
+    await advance(5)
+    a.messages.erase('x', true)
+    meet(nodes)
+    await until({ advance }, 'equal copies', isEqual)
+    assert.deepEqual(a.contents, { x: 'later' })
+  })
+
   it('does not revive a deleted message from a node that missed the deletion', async () => {
     const [a, b] = start(2) as [Node, Node]
     a.publish('x', 'there')
