@@ -85,7 +85,7 @@ export class UserWorkload implements NamespaceOutcome {
   async #publish(): Promise<void> {
     while (!this.#isOver) {
       const topic = this.#choose(TOPICS)
-      this.#publisher.publish(topic, this.#choose([1, 2]), { retain: topic === 'u/0' })
+      this.#publisher.publish(topic, this.#choose([0, 1, 2]), { retain: topic === 'u/0' })
       await this.#wait(100, 600)
     }
   }
@@ -133,7 +133,9 @@ export class UserWorkload implements NamespaceOutcome {
   }
 
   /** Resolves with undefined unless every member confirmed. It has no timeout, because an abandoned grant could undo a later revocation. */
-  async #edit(edit: DirectoryEdit): Promise<Pick<Revocation, 'confirmedMs' | 'confirmedBy'> | undefined> {
+  async #edit(
+    edit: DirectoryEdit,
+  ): Promise<Pick<Revocation, 'confirmedMs' | 'confirmedBy' | 'resumedMs'> | undefined> {
     const { clock, nodes, trace } = this.#world
     while (!nodes.some(({ isReady }) => isReady)) await pause(clock, POLL_MS)
     const node = this.#choose(nodes.filter(({ isReady }) => isReady))
@@ -146,13 +148,28 @@ export class UserWorkload implements NamespaceOutcome {
       const members = await Promise.race([editDirectory(node, edit), crash.promise])
       if (members.some(({ sequence }) => sequence === null)) return undefined
       const confirmedBy = nodes.filter(({ name }) => members.some(({ nodeId }) => nodeId === name))
-      return { confirmedMs: clock.now(), confirmedBy: confirmedBy.map(({ nodeId }) => nodeId) }
+      const resumedMs = this.#watchSuspended(nodes.filter(other => !confirmedBy.includes(other)))
+      return { confirmedMs: clock.now(), resumedMs, confirmedBy: confirmedBy.map(({ nodeId }) => nodeId) }
     } catch (error) {
       trace.note(node.nodeId, `change to ${this.#name('reader')} failed: ${errorMessage(error)}`)
       return undefined
     } finally {
       watch.cancel()
     }
+  }
+
+  #watchSuspended(nodes: World['nodes']): Revocation['resumedMs'] {
+    const resumedMs = new Map<string, number>()
+    for (const { nodeId, broker, isStopped } of nodes) {
+      if (broker === undefined || (!isStopped && broker.coordinator.mayAcknowledge())) continue
+      resumedMs.set(nodeId, Infinity)
+      broker.coordinator.addListener({
+        onResumed: () => {
+          if (resumedMs.get(nodeId) === Infinity) resumedMs.set(nodeId, this.#world.clock.now())
+        },
+      })
+    }
+    return resumedMs
   }
 
   #addReader(

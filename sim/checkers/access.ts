@@ -1,4 +1,4 @@
-import { payloadOf, type DeliveryRecord } from '../clients/history.ts'
+import { payloadOf, type DeliveryRecord, type History } from '../clients/history.ts'
 import type { Checker, Outcome, Revocation } from './checker.ts'
 
 /** No broker writes a message to a user between a confirmed revocation and the next attempt to restore its access. */
@@ -9,7 +9,12 @@ export const revocationHolds: Checker = outcome =>
       const revocation = revocations.find(
         ({ confirmedMs, untilMs }) => confirmedMs < writtenMs && writtenMs < untilMs,
       )
-      if (revocation === undefined || couldNotKnow(delivery, revocation, outcome)) return []
+      if (revocation === undefined) return []
+      if (
+        isFromSuspendedNode(delivery, revocation, history) ||
+        isFromReplacedStore(delivery, revocation, outcome)
+      )
+        return []
       const afterMs = Math.round(writtenMs - revocation.confirmedMs)
       const detail = `${describe(delivery, tenant)} ${afterMs} ms after a confirmed revocation (${revocation.how})`
       return { invariant: 19, atMs: writtenMs, detail }
@@ -29,17 +34,27 @@ export const tenantsAreIsolated: Checker = ({ namespaces = [] }) =>
       }))
   })
 
-/** True for the two exceptions of PROTOCOL 15.19. Neither applies to a process that confirmed the revocation. */
-function couldNotKnow(
-  { connection: { nodeId, connackWrittenMs = Infinity }, qos, writtenMs }: DeliveryRecord,
-  { requestedMs, confirmedMs, confirmedBy }: Revocation,
+/** The first exception of PROTOCOL 15.19. It does not cover a message that a member received after the confirmation. */
+function isFromSuspendedNode(
+  { connection: { nodeId, connackWrittenMs = Infinity }, payload, qos, writtenMs }: DeliveryRecord,
+  { confirmedMs, resumedMs }: Revocation,
+  { publishes }: History,
+): boolean {
+  if (qos > 0 || connackWrittenMs > confirmedMs || writtenMs >= (resumedMs.get(nodeId) ?? 0)) return false
+  const { sends = [] } =
+    publishes.find(({ publisher, sequence }) => payloadOf(publisher, sequence) === payload) ?? {}
+  return sends.some(({ connection, atMs }) => resumedMs.has(connection.nodeId) || atMs < confirmedMs)
+}
+
+/** The second exception of PROTOCOL 15.19. It does not cover a process that confirmed the revocation. */
+function isFromReplacedStore(
+  { connection: { nodeId }, writtenMs }: DeliveryRecord,
+  { requestedMs, confirmedBy }: Revocation,
   { starts, storeReplacedMs }: Outcome,
 ): boolean {
   const isSince = (atMs: number): boolean => requestedMs <= atMs && atMs <= writtenMs
-  const wasAbsent = !confirmedBy.includes(nodeId)
-  if (wasAbsent && qos === 0 && connackWrittenMs < confirmedMs) return true
   const hasRestarted = starts.some(start => start.nodeId === nodeId && isSince(start.atMs))
-  return (wasAbsent || hasRestarted) && storeReplacedMs.some(isSince)
+  return (hasRestarted || !confirmedBy.includes(nodeId)) && storeReplacedMs.some(isSince)
 }
 
 function describe(

@@ -40,6 +40,8 @@ export interface Revocation {
   readonly confirmedMs: number
   /** The configured ids of the members. */
   readonly confirmedBy: readonly string[]
+  /** When each node resumed that was suspended, and no member, at the confirmation. Infinity if its process never did. */
+  readonly resumedMs: ReadonlyMap<string, number>
   /** When the operator began to restore the access. */
   readonly untilMs: number
 }
