@@ -8,7 +8,8 @@ import { compileSchema } from './json-schema.ts'
 import { MESSAGE_VARIABLES } from './scope.ts'
 
 export const RULES_MAX = 200
-const LIST_BYTES_MAX = 256 * 1024
+/** The list is one value in the coordination store. */
+const LIST_BYTES_MAX = limits.coordinationValueBytesMax
 
 export const RULE_VARIABLES = { ...MESSAGE_VARIABLES, user: 'string', source: 'string', tenant: 'string' }
 
@@ -108,7 +109,10 @@ export const rulesSchema = z
         context.addIssue({ code: 'custom', path: [index, 'name'], message })
       if (rules.findIndex(({ name }) => name === rule.name) < index) refuse('another rule has this name')
       byteCount += Buffer.byteLength(JSON.stringify(rule))
-      if (byteCount > LIST_BYTES_MAX) return refuse(`with this rule the list exceeds ${LIST_BYTES_MAX} bytes`)
+      if (byteCount > LIST_BYTES_MAX)
+        return refuse(
+          `with this rule the list exceeds ${LIST_BYTES_MAX} bytes; remove rules, or the descriptions in schemas`,
+        )
     }
   })
 

@@ -46,7 +46,7 @@ describe('rules', () => {
       [{ schema: { $ref: 'other.json' } }, /remote reference other.json/],
       [{ schema: { $ref: '#/$defs/missing' } }, /name a definition/],
       [{ schema: { allOf: Array.from({ length: 2000 }, () => ({})) } }, /more than 2000/],
-      [{ schema: { description: 'x'.repeat(270_000) } }, /exceeds 262144/],
+      [{ schema: { description: 'x'.repeat(70_000) } }, /exceeds 65536/],
     ] as const)
       assert.throws(() => rulesSchema.parse(named([rule])), error)
     assert.throws(
