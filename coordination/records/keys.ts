@@ -114,6 +114,11 @@ export class CoordinationKeys {
     return this.copies + nodeId
   }
 
+  /** Key of a position that all listed replicas of the node have reached. A replica that is behind it has lost writes. */
+  checkpoint(nodeId: NodeId): string {
+    return `${this.#root}checkpoints/${nodeId}`
+  }
+
   /** Key that exists while the node asks for failover to be postponed; see `restart-notice.ts`. */
   restarting(nodeId: NodeId): string {
     return `${this.#root}restarting/${nodeId}`

@@ -11,6 +11,8 @@ import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 import type { HostedReplica, PromotedReplicas } from '../../core/ports/replication/store-replication.ts'
+import { isAhead, isStorePosition } from '../../core/store-position.ts'
+import { parseRecord } from '../records/json-record.ts'
 import { type ReplicaRecord, decodeReplicaRecord, encodeReplicaRecord } from '../records/replica-record.ts'
 import { decodeIncarnation, encodeIncarnation } from '../records/incarnation-record.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
@@ -43,6 +45,8 @@ const IDLE_CHECK_INTERVAL_MS = 250
  * for down nodes remain: a promoted replica would hold the node's id until those nodes return, so the node could not restart under it.
  */
 const MIGRATED_RETURN_GRACE_MS = 600_000
+/** Failover delay for a replica that has lost writes, in which its node may return or its other replica be promoted. */
+const OUTDATED_REPLICA_GRACE_MS = 600_000
 
 export class Failover {
   readonly #context: FailoverContext
@@ -51,6 +55,8 @@ export class Failover {
   readonly #checking = new Set<NodeId>()
   /** Per non-member: the revision of its incarnation key, and when that was seen to change. */
   readonly #incarnations = new Map<NodeId, { readonly revision: number; readonly begunMs: number }>()
+  /** Non-members whose replica was reported as outdated. */
+  readonly #outdated = new Set<NodeId>()
   #checkTimer: Timer | undefined
 
   /** `onSucceeded` is called for a newly or previously promoted replica; `held` must then no longer return it. */
@@ -76,8 +82,10 @@ export class Failover {
       const held = this.#held()
       for (const replica of held) {
         const { nodeId, heardMs = startedMs } = replica
-        if (isMember(nodeId)) this.#incarnations.delete(nodeId)
-        else if (!this.#checking.has(nodeId)) void this.#check(replica, this.#runningMsSince(heardMs))
+        if (isMember(nodeId)) {
+          this.#incarnations.delete(nodeId)
+          this.#outdated.delete(nodeId)
+        } else if (!this.#checking.has(nodeId)) void this.#check(replica, this.#runningMsSince(heardMs))
       }
       const isIdle = held.every(({ nodeId }) => isMember(nodeId))
       const nextMs = isIdle ? IDLE_CHECK_INTERVAL_MS : FAILURE_CHECK_INTERVAL_MS
@@ -116,10 +124,11 @@ export class Failover {
     const isThere = isAsked ? this.#context.isThere(replica) : Promise.resolve(false)
     // Check the epoch first: a restored store may list replicas that have since fallen out of sync.
     if (!(await epoch.isCurrent())) return false
-    const [{ entry }, { entry: last }, { entry: notice }] = await Promise.all([
+    const [{ entry }, { entry: last }, { entry: notice }, { entry: checkpoint }] = await Promise.all([
       store.get(keys.replicaRecord(nodeId)),
       store.get(keys.incarnation(nodeId)),
       store.get(keys.restarting(nodeId)),
+      store.get(keys.checkpoint(nodeId)),
     ])
     const record = entry && decodeReplicaRecord(entry)
     if (entry === undefined || record === undefined || !this.#context.isActive()) return false
@@ -139,6 +148,9 @@ export class Failover {
     if (latest.hasMoved && awayMs < MIGRATED_RETURN_GRACE_MS && !this.#context.isReplaced(nodeId))
       return false
     if (awayMs !== Infinity && postponesFailover(notice)) return false
+    const mayHaveBetterCopy = awayMs !== Infinity || record.copies.length > 1
+    if (this.#isOutdated(replica, checkpoint) && mayHaveBetterCopy && silentMs < OUTDATED_REPLICA_GRACE_MS)
+      return false
     if (record.promotedBy !== undefined && (await this.#isPromoterRegistered(record))) return false
     // Start this asynchronous check early; its result is read below.
     this.#context.mayTakeFrom(nodeId, latest.incarnation)
@@ -147,6 +159,19 @@ export class Failover {
     if (awayMs < returnGraceMs && (relied === undefined || (await isThere))) return false
     if (!this.#context.mayTakeFrom(nodeId, latest.incarnation)) return false
     return this.#write(replica, { entry, record }, { entry: last, latest }, notice?.modRevision ?? 0)
+  }
+
+  /** True if the replica is behind its node's checkpoint, as when this host started from a snapshot. Logs that once. */
+  #isOutdated({ nodeId, position }: HostedReplica, entry: CoordinationEntry | undefined): boolean {
+    const checkpoint = entry && parseRecord(entry.value)
+    if (position === undefined || !isStorePosition(checkpoint) || !isAhead(checkpoint, position)) return false
+    if (!this.#outdated.has(nodeId))
+      this.#context.logger.error(
+        'the replica of an offline node has lost acknowledged writes; start that node, or the replica is promoted without them',
+        { event: 'replica.outdated', of: nodeId, waitMsMax: OUTDATED_REPLICA_GRACE_MS },
+      )
+    this.#outdated.add(nodeId)
+    return true
   }
 
   /** A promoted replica is silent and unregistered while it loads. Its host's registration shows that the failover is still in progress. */

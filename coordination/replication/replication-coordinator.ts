@@ -2,6 +2,8 @@
 import type { CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import type { EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
 import type { HostedReplica } from '../../core/ports/replication/store-replication.ts'
+import type { StorePosition } from '../../core/store-position.ts'
+import { encodeRecord } from '../records/json-record.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 import type { Registration } from '../members/registration.ts'
 import { withRetries } from '../store/store-calls.ts'
@@ -56,6 +58,13 @@ export class ReplicationCoordinator {
     await withRetries(this.#context, READ_TIMEOUT_MS, () => record.start())
     this.#record = record
     return record
+  }
+
+  /** Records in the background that all listed replicas have reached `position`. If the write fails, the earlier checkpoint stays valid. */
+  saveCheckpoint(position: StorePosition): void {
+    const { store, keys, nodeId } = this.#context
+    const put = { type: 'put', key: keys.checkpoint(nodeId), value: encodeRecord(position) } as const
+    store.transact({ compare: [], success: [put], failure: [] }).catch(() => undefined)
   }
 
   /** Starts failover monitoring; see `Failover`. */

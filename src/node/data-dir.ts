@@ -122,9 +122,9 @@ export async function dataDirId(dir: string): Promise<string> {
 
 /** Identifies the lock of the open store during this `boot` of the machine. No two running processes get the same id. */
 export async function lockId(dir: string, boot: string | undefined): Promise<string> {
-  const { dev, ino } = await stat(join(dir, 'store', 'LOCK'), { bigint: true })
+  const { dev, ino, birthtimeNs } = await stat(join(dir, 'store', 'LOCK'), { bigint: true })
   return createHash('sha256')
-    .update(`${boot ?? randomUUID()} ${dev} ${ino}`)
+    .update(`${boot ?? randomUUID()} ${dev} ${ino} ${birthtimeNs}`)
     .digest('hex')
     .slice(0, 16)
 }

@@ -32,6 +32,8 @@ export interface StoreReplication {
   readonly replicaCount: number
   /** The hosts of the replicas that hold every acknowledged write and keep up with new ones. */
   readonly inSyncHosts: readonly NodeId[]
+  /** A position that every replica has reached that is or will be listed; undefined if none is known in this incarnation. */
+  readonly checkpoint: StorePosition | undefined
   /** See `MemberDescription.gaps`. */
   readonly gaps: readonly HistoryGap[]
   /** Sets aside the hosted replicas that are newer than these members' data. Call before their links come up. */

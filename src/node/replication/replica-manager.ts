@@ -30,6 +30,7 @@ interface ReplicaManagerPorts {
 /** Time allowed to a live host without progress, if acknowledgements require a replica. Otherwise `HOST_OFFLINE_MS` applies. */
 const REQUIRED_HOST_STALL_MS = 15_000
 const CHECK_INTERVAL_MS = 5000
+const CHECKPOINT_INTERVAL_MS = 60_000
 const RETIRE_RETRY_MS = 500
 
 /** Decides where this node's replicas are hosted, and starts the promotion of replicas hosted here. */
@@ -50,6 +51,7 @@ export class ReplicaManager {
   #status: MemberReplica = {}
   /** The replica status last published to the other members, as JSON. */
   #published = ''
+  #checkpointAtMs = -Infinity
   #checkTimer: Timer | undefined
 
   /** `promotedOn`: the host, if this member is a promoted replica. */
@@ -98,6 +100,7 @@ export class ReplicaManager {
   }
 
   stop(): void {
+    this.#saveCheckpoint()
     this.#checkTimer?.cancel()
     for (const assignment of this.#assignments) assignment.stop()
     this.#ports.replication.stop()
@@ -124,6 +127,7 @@ export class ReplicaManager {
       for (const assignment of this.#assignments) this.#checkProgress(assignment)
       this.#choose()
       this.#publishStatus()
+      if (clock.now() - this.#checkpointAtMs >= CHECKPOINT_INTERVAL_MS) this.#saveCheckpoint()
     })
   }
 
@@ -138,6 +142,14 @@ export class ReplicaManager {
       if (answer === 'retired' || answer === 'over') return
       await pause(clock, RETIRE_RETRY_MS)
     }
+  }
+
+  #saveCheckpoint(): void {
+    const { clock, replication, coordinator } = this.#ports
+    const { checkpoint } = replication
+    if (checkpoint === undefined) return
+    this.#checkpointAtMs = clock.now()
+    coordinator.replication.saveCheckpoint(checkpoint)
   }
 
   #hosts(): readonly (NodeId | undefined)[] {

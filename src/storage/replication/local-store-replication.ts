@@ -92,6 +92,10 @@ export class LocalStoreReplication implements StoreReplication {
     return this.#own?.inSyncHosts ?? []
   }
 
+  get checkpoint(): StorePosition | undefined {
+    return this.#own?.checkpoint
+  }
+
   get gaps(): readonly HistoryGap[] {
     return this.#context.store?.position?.gaps ?? []
   }

@@ -5,6 +5,7 @@ import type { LoadShedding } from '../../../core/ports/load-shedding.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
 import { PAUSE_MS_MIN } from '../../../core/pause-detector.ts'
+import type { StorePosition } from '../../../core/store-position.ts'
 import type { ChangeGroup, ReplicatedStore, ReplicationTarget } from './replicated-store.ts'
 import { ReplicaFeed, type EncodedGroup } from './replica-feed.ts'
 import { type ReplicaOrigin, type ReplicaState, encodeBeat, encodeOperations } from './replication-frames.ts'
@@ -112,6 +113,16 @@ export class ReplicaSet implements ReplicationTarget {
     return this.#context.ledger.possible
       .filter(({ name }) => this.#confirmed.has(name) && !this.#removing.has(name))
       .map(({ nodeId }) => nodeId)
+  }
+
+  /** See `StoreReplication.checkpoint`. */
+  get checkpoint(): StorePosition | undefined {
+    const { ledger, store } = this.#context
+    const confirmed = ledger.possible.map(({ name }) => this.#confirmed.get(name) ?? -1)
+    const number = Math.min(store.committed, this.#lastGroup, ...confirmed)
+    return confirmed.length === 0 || number < 0
+      ? undefined
+      : { incarnation: this.#options.incarnation, number }
   }
 
   rowsCompared(host: NodeId): number {

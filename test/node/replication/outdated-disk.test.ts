@@ -17,8 +17,9 @@ describe('A replicated node that restarts', function () {
   let subscriber: SimClient
   let publisher: SimClient
   let snapshot: DiskSnapshot
+  let oldReplica: DiskSnapshot['entries']
 
-  /** Gives `owner` an offline session with two messages, of which `snapshot` has only the first. */
+  /** Gives `owner` an offline session with two messages, of which `snapshot` and `oldReplica` have only the first. */
   async function start(copies = 2, afterSnapshot?: () => Promise<void>): Promise<void> {
     world = await ClusterWorld.start(copies)
     owner = world.node('node-0')
@@ -29,6 +30,7 @@ describe('A replicated node that restarts', function () {
     snapshot = owner.snapshot()
     await afterSnapshot?.()
     host = world.node(owner.broker?.copy?.at ?? '')
+    oldReplica = new Map(host.replicaDisks.of(owner.nodeId)?.entries)
     await publish()
     publisher.disconnect()
   }
@@ -150,6 +152,19 @@ describe('A replicated node that restarts', function () {
     owner.nextStart = { discardsReplica: true }
     assert.deepEqual(await received(), [BEFORE])
     assert.ok(isInSync() && !logged('replica.set-aside'))
+  })
+
+  it('keeps its own data if its replica host has meanwhile started from an old disk', async () => {
+    await start()
+    const replica = host.replicaDisks.of(owner.nodeId)
+    await stop(owner)
+    await stop(host)
+    replica?.rollBack(oldReplica)
+    host.boot()
+    await world.clock.advance(30_000)
+    owner.boot()
+    assert.deepEqual(await received(), [BEFORE, AFTER])
+    assert.ok(logged('replica.outdated'))
   })
 
   describe('from an old disk while its replica host stays down', () => {

@@ -11,6 +11,7 @@ const MINUTE_MS = 60_000
 
 /** Fake replication for node `b`; the test controls the state of the replica. */
 class FakeReplication implements StoreReplication {
+  readonly checkpoint = undefined
   readonly gaps = []
   readonly isReplicated = true
   readonly isRequired = false
