@@ -161,6 +161,29 @@ describe('Subscription modes (gossip and etcd) and the switch between them (phas
       await assertMode(world, to)
     }).timeout(60_000)
 
+    it(`${from} → ${to}: a SUBACK barrier ends in time during a store outage, before the switch and in any phase`, async () => {
+      const [world, nodes] = await switching(from)
+      const first = nodes[0] ?? assert.fail()
+      const assertBarrierEnds = async (phase: string): Promise<void> => {
+        for (const { store } of nodes) store.setContact('deaf')
+        let hasEnded = false
+        first.subscribe(`outage/${phase}`)
+        first.exchange.whenApplied('settled', 200, () => (hasEnded = true))
+        await world.advance(300)
+        assert.ok(hasEnded, phase)
+        for (const { store } of nodes) store.setContact('open')
+      }
+      await assertBarrierEnds('before')
+      first.hold('write-both')
+      await world.begin(first, to)
+      for (const phase of PHASES) {
+        first.hold(phase)
+        await world.reach(phase)
+        await assertBarrierEnds(phase)
+        first.release()
+      }
+    }).timeout(60_000)
+
     it(`${from} → ${to}: the switch completes under churn when every store request takes 400 ms`, async () => {
       const [world, nodes] = await switching(from)
       for (const { store } of nodes) store.answerDelayMs = 400

@@ -1,4 +1,4 @@
-/** Kafka's Fetch request. The library's own parser decompresses and decodes a whole response at once; this one leaves the batches encoded. */
+/** Kafka's Fetch request. The library's parser decompresses a whole response at once; this one leaves the batches encoded. */
 import * as kafka from '@platformatic/kafka'
 
 /** Version 12 reports where a log was truncated, and 13 addresses topics by id. Later ones add nothing that the source uses. */

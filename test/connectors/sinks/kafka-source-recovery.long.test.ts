@@ -244,4 +244,36 @@ describe('Kafka source, as its topic changes or a record fails,', function () {
     assert.deepEqual(received, ['kept', 'cut 1', 'cut 2', '1', '2', '3'])
     assert.partialDeepStrictEqual(warned('kafka.log-truncated'), [{ offset: '3', resumedAt: '1' }])
   })
+
+  it('reads from two brokers, and follows a partition whose leader is killed', async () => {
+    // The first group creates Kafka's unreplicated offsets topic, which must be on the broker that survives.
+    await startSource()
+    await stopSource()
+    const second = await server.addBroker()
+    try {
+      const mqttTopic = topic
+      topic = 'replicated'
+      await node.until(topic, async () => (await admin.metadata({ forceUpdate: true })).brokers.size === 2)
+      const assignments = [
+        { partition: 0, brokers: [2, 1] },
+        { partition: 1, brokers: [1, 2] },
+      ]
+      await server.createTopic(topic, -1, { assignments })
+      await startSource({ mqttTopic })
+      for (const partition of [0, 1]) await producer.send(records([`before ${partition}`], partition))
+      await untilReceived('before 0', 'before 1')
+      await second.process.kill()
+      await node.until(
+        topic,
+        async () =>
+          (await producer.metadata({ topics: [topic], forceUpdate: true })).topics.get(topic)?.partitions[0]
+            ?.leader === 1,
+      )
+      for (const partition of [0, 1]) await producer.send(records([`after ${partition}`], partition))
+      await untilReceived('after 0', 'after 1')
+      assert.equal(received.length, 4)
+    } finally {
+      await second.close()
+    }
+  })
 })
