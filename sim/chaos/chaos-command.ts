@@ -46,13 +46,21 @@ interface SeedFailure {
   readonly replay: string
 }
 
-/** Runs the seeds and calls `onSeed` for each in order. If `signal` aborts, returns the results so far. */
+export function chaosPool(threads: number, signal?: AbortSignal): SimulationPool<ChaosOptions, ChaosResult> {
+  return new SimulationPool(threadScript, threads, signal)
+}
+
+/**
+ * Runs the seeds and calls `onSeed` for each in order. If `signal` aborts, returns the results so far. A `sharedPool` stays open, so that
+ * the next plan runs on threads whose code is already compiled.
+ */
 export async function chaos(
   plan: ChaosPlan,
   onSeed: (result: ChaosResult, failure: SeedFailure | undefined) => void,
   signal?: AbortSignal,
+  sharedPool?: ReturnType<typeof chaosPool>,
 ): Promise<ChaosSummary> {
-  const pool = new SimulationPool<ChaosOptions, ChaosResult>(threadScript, plan.threads, signal)
+  const pool = sharedPool ?? chaosPool(plan.threads, signal)
   const runs = (options: ChaosOptions): Promise<ChaosResult> => pool.run(options)
   const failed: SeedFailure[] = []
   const begun: Promise<SeedRun>[] = []
@@ -79,7 +87,7 @@ export async function chaos(
   } catch (error) {
     if (signal?.aborted !== true) throw error
   } finally {
-    await pool.close()
+    if (pool !== sharedPool) await pool.close()
   }
   const { seeds: seedsAsked } = plan
   return { ...sums, seedsAsked, isInterrupted: sums.seeds < seedsAsked, failed }
@@ -87,7 +95,7 @@ export async function chaos(
 
 /** Runs one seed and returns the result with its timeline. */
 export async function replay(options: ChaosOptions, signal?: AbortSignal): Promise<ChaosResult> {
-  const pool = new SimulationPool<ChaosOptions, ChaosResult>(threadScript, 1, signal)
+  const pool = chaosPool(1, signal)
   try {
     return await pool.run(options)
   } finally {

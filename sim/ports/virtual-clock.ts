@@ -1,4 +1,5 @@
 import type { Clock, Timer } from '../../core/ports/clock.ts'
+import { microtaskDrainer } from '../world/ambient.ts'
 
 interface Task {
   readonly dueMs: number
@@ -35,7 +36,7 @@ export class VirtualClock implements Clock {
    * `settled` should resolve when every promise that can settle without time passing has done so. `eventsMax` is the total
    * number of tasks after which `advance` throws `EventsExhausted`.
    */
-  constructor(settled: () => Promise<void> = settle, eventsMax = Infinity) {
+  constructor(settled: () => Promise<void> = microtaskDrainer(), eventsMax = Infinity) {
     this.#settle = settled
     this.#eventsMax = eventsMax
   }
@@ -144,9 +145,4 @@ export class VirtualClock implements Clock {
 
 function isEarlier(one: Task, other: Task): boolean {
   return one.dueMs < other.dueMs || (one.dueMs === other.dueMs && one.order < other.order)
-}
-
-/** Yields 50 microtask turns so that pending promise chains can settle. */
-async function settle(): Promise<void> {
-  for (let turn = 0; turn < 50; turn++) await Promise.resolve()
 }

@@ -51,9 +51,7 @@ describe('takeover between two nodes', function () {
     for (let number = 0; number < 200; number++) {
       await publisher.client.publishAsync('offline/a', String(number), { qos: 1 })
     }
-    const beganMs = performance.now()
     const { connack, received } = await connect(1, 'offline', false)
-    const tookMs = performance.now() - beganMs
     assert.equal(connack.sessionPresent, true)
     await until(() => received.length >= 200)
     assert.deepEqual(
@@ -64,7 +62,6 @@ describe('takeover between two nodes', function () {
     await until(() => received.length > 200)
     assert.equal(texts(received).at(-1), 'still subscribed')
     await until(() => mesh.node(0).clusterStatus().local.sessions === 1)
-    console.log(`        CONNACK after ${tookMs.toFixed(0)} ms`)
   })
 
   it('neither loses nor duplicates QoS 2 messages while a client moves between nodes under load', async () => {

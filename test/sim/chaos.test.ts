@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { availableParallelism } from 'node:os'
-import { chaos, describeFailure } from '../../sim/chaos/chaos-command.ts'
+import { chaos, chaosPool, describeFailure } from '../../sim/chaos/chaos-command.ts'
 
 /** Short ranges of seeds. chaos.long.test.ts runs 1,000 seeds per configuration. */
 const blocks = [
@@ -76,10 +76,13 @@ const blocks = [
     seeds: 1,
   },
 ]
-/** A generous real-time limit, after which a hung simulation is aborted. It allows for running at a low priority. */
+/** A generous real-time limit, after which a hung simulation fails its test. It allows for running at a low priority. */
 const TIMEOUT_MS = 1_490_000
 
 describe('Chaos runs on simulated clusters', () => {
+  const pool = chaosPool(availableParallelism())
+  after(() => pool.close())
+
   for (const block of blocks) {
     const without = block.keptFaults?.length === 0 ? ', with no faults injected' : ''
     const nodeLoss = 'copies' in block ? ', with permanent node loss' : ''
@@ -90,7 +93,7 @@ describe('Chaos runs on simulated clusters', () => {
     const devices = block.hasDevices === true ? ', with mostly offline devices' : ''
     const powerCuts = block.hasPowerCuts === true ? ' and power cuts' : ''
     it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${connectors}${retained}${devices}${nodeLoss}${powerCuts}`, async function () {
-      this.timeout(TIMEOUT_MS + 5000)
+      this.timeout(TIMEOUT_MS)
       const plan = {
         minutes: 1,
         ...block,
@@ -98,7 +101,7 @@ describe('Chaos runs on simulated clusters', () => {
         threads: availableParallelism(),
         commit: 'this one',
       }
-      const { failed, seeds } = await chaos(plan, () => undefined, AbortSignal.timeout(TIMEOUT_MS))
+      const { failed, seeds } = await chaos(plan, () => undefined, undefined, pool)
       assert.equal(failed.length, 0, failed.map(describeFailure).join('\n'))
       assert.equal(seeds, block.seeds)
     })

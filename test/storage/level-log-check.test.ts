@@ -208,15 +208,12 @@ describe('findLogDamage', function () {
     assert.deepEqual((await readdir(dir)).sort(), before)
   })
 
-  it('accepts a valid 32 MB log (the test prints the throughput)', async () => {
+  it('accepts a valid 32 MB log', async () => {
     const size = 32 * 1024 * 1024
     const database = new Level<string, Uint8Array>(dir, { valueEncoding: 'view', writeBufferSize: 2 * size })
     for (let i = 0; i < 32; i++) await database.put(`k${i}`, Buffer.alloc(size / 32, i))
     await database.close()
-    const beganMs = performance.now()
     assert.equal(await damage(), undefined)
-    const megabytesPerSecond = (size / (performance.now() - beganMs)) * 1e-3
-    console.log(`        ${megabytesPerSecond.toFixed(0)} MB/s`)
   })
 
   async function damage(): Promise<string | undefined> {

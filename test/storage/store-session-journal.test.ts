@@ -174,10 +174,8 @@ describe('StoreSessionJournal', function () {
         for (let position = 1; position <= 10; position++) journal.enqueue(clientId, message(position))
       }
       await first.close()
-      const beganMs = performance.now()
       const again = await openLevelStore(dir)
       const sessions = await loaded(sessionJournal(again))
-      const tookMs = performance.now() - beganMs
       await again.close()
       assert.equal(sessions.length, 1000)
       for (const { subscriptions, queue } of sessions) {
@@ -187,7 +185,6 @@ describe('StoreSessionJournal', function () {
           [1, 2, 3, 4, 5, 6, 7, 8, 9, 10],
         )
       }
-      console.log(`        opened and loaded in ${tookMs.toFixed(0)} ms`)
     } finally {
       await rm(dir, { recursive: true })
     }
