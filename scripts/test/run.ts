@@ -18,6 +18,7 @@ import { NetworkLab } from '../../test/support/network-lab.ts'
 import { compileCache } from '../tool-cache.ts'
 import { CI_TAG, describeFile, root, type Group, type TestFile } from './groups.ts'
 import { packagesOf, providePrograms, type Program } from './programs.ts'
+import { isQuick } from './quick-tier.ts'
 import type { Results } from './reporter.ts'
 
 const SLOWEST_SHOWN = 15
@@ -27,6 +28,10 @@ const DEFAULT_GROUPS: readonly Group[] = ['unit', 'simulation', 'integration', '
 const options = yargs(process.argv.slice(2))
   .usage('npm test -- [options] [FILE or FOLDER ...]')
   .options({
+    tier: {
+      choices: ['quick', 'rest', 'all'],
+      describe: 'default: quick, or all if other options select the tests',
+    },
     group: { choices: [...DEFAULT_GROUPS, 'long'], describe: 'run only this group' },
     grep: { type: 'string', alias: 'g', describe: 'run only tests whose title matches' },
     jobs: { type: 'number', default: Math.min(availableParallelism(), JOBS_MAX), describe: 'files at once' },
@@ -40,7 +45,12 @@ const options = yargs(process.argv.slice(2))
   .parseSync()
 
 const named = options._.map(path => relative(root, resolve(process.env['INIT_CWD'] ?? '.', String(path))))
-const files = findFiles().map(describeFile).filter(isSelected)
+const hasSelection = named.length > 0 || (options.group ?? options.grep ?? options.ci) !== undefined
+const tier = options.tier ?? (hasSelection ? 'all' : 'quick')
+const files = findFiles()
+  .map(describeFile)
+  .filter(isSelected)
+  .filter(file => tier === 'all' || isQuick(file) === (tier === 'quick'))
 if (files.length === 0) abort('no test file matches; long tests need --group long')
 
 // `process.exit` runs the handlers that stop mocha; a background group does not get the terminal's signals.

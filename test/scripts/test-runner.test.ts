@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 import { describeFile, root } from '../../scripts/test/groups.ts'
@@ -82,6 +82,22 @@ describe('the test runner', () => {
     const ci = await run(files, 'true')
     assert.match(ci.summary, /Failed:\n.*b\.test\.ts: needs etcd .*\n\n1 passed, 1 failed\n$/)
     assert.equal(ci.code, 1)
+  })
+
+  it('divides all files between a plain run and the tier that CI runs after it', () => {
+    const list = (...args: string[]): string[] =>
+      execFileSync(process.execPath, [join(root, 'scripts/test/run.ts'), '--list', ...args], {
+        encoding: 'utf8',
+      })
+        .trim()
+        .split('\n')
+    const [quick, rest] = [list(), list('--tier', 'rest')]
+    assert.deepEqual([...quick, ...rest].sort(), list('--tier', 'all').sort())
+    for (const name of ['connect.conformance', 'chaos-sample', 'durability/node-loss'])
+      assert(
+        quick.some(line => line.includes(name)),
+        name,
+      )
   })
 
   it('finds the group and the requirements of a file through the helpers it imports', () => {
