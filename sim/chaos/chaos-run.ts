@@ -16,6 +16,7 @@ import { World } from '../world/world.ts'
 import { ConnectorWorkload, simulatedConnectors } from './connector-workload.ts'
 import { FaultInjector } from './fault-injector.ts'
 import { type Fault, planFaults } from './fault-plan.ts'
+import { commonPause } from './machine-faults/common-pause.ts'
 import { QueueWorkload, simulatedQueues } from './queue-workload.ts'
 import { watchQueues } from './queue-watch.ts'
 import { retainedSettings, RetainedWorkload } from './retained-workload.ts'
@@ -162,6 +163,14 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
     lostMachines: world.nodes.reduce((sum, node) => sum + node.lostMachines, 0),
     values: unsettled.length === 0 ? await readRetained(world, 'k/#') : [],
   }
+  const plannedFaults = faults.map(fault => ({
+    fromMs: fault.atMs,
+    toMs:
+      fault.atMs +
+      fault.durationMs * (fault.kind === 'clogged-link' ? 1 + CLOG_BACKLOG_FACTOR : 1) +
+      RECOVERY_MS,
+    isCommonPause: fault.kind === 'machine' && fault.name === commonPause.name,
+  }))
   const outcome: Outcome = {
     history,
     work,
@@ -174,11 +183,9 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
     retained,
     ownerships,
     storeReplacedMs: world.storeReplacedMs,
+    plannedFaults,
     faultPeriods: [
-      ...faults.map(({ kind, atMs, durationMs }) => ({
-        fromMs: atMs,
-        toMs: atMs + durationMs * (kind === 'clogged-link' ? 1 + CLOG_BACKLOG_FACTOR : 1) + RECOVERY_MS,
-      })),
+      ...plannedFaults,
       // Also count observed congestion: the traffic burst after a partition can keep a clogged link busy for longer than estimated above.
       ...world.conditions.congestionPeriods.map(({ fromMs, toMs }) => ({ fromMs, toMs: toMs + RECOVERY_MS })),
       // Count peer lag as a fault: a slow network alone can cause it, and a sender then avoids that peer's shared-subscription members.

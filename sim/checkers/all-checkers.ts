@@ -14,6 +14,7 @@ import { lastConnectWins } from './last-connect-wins.ts'
 import { noPhantoms } from './no-phantoms.ts'
 import { oneOwner } from './one-owner.ts'
 import { inOrder } from './order.ts'
+import { pauseEvictsNobody } from './pause-evicts-nobody.ts'
 import { isRegistered } from './registered.ts'
 import { retainedConverges } from './retained-converges.ts'
 import { retainedInOrder, retainedSurvives } from './retained-values.ts'
@@ -41,6 +42,7 @@ const checkers: Readonly<Record<string, Checker>> = {
   'flow-control': flowControlHolds,
   expiry: expires,
   'fences-itself': fencesItself,
+  'pause-evicts-nobody': pauseEvictsNobody,
   registered: isRegistered,
   'work-is-done': workIsDone,
   'connectors-deliver': connectorsDeliver,

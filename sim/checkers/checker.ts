@@ -106,6 +106,8 @@ export interface Outcome {
   readonly repairsMs: readonly number[]
   /** The period of each planned fault or congestion, and each time a peer was marked as lagging, extended by an allowance for recovery. */
   readonly faultPeriods: readonly Span[]
+  /** The part of `faultPeriods` that comes from the fault plan. */
+  readonly plannedFaults: readonly (Span & { readonly isCommonPause: boolean })[]
   /** The leases and peer leases of every process and promoted replica, in order of their start. */
   readonly incarnations: readonly IncarnationLeases[]
   /** Times at which the store granted or renewed a lease of a node, or of a promoted replica that it hosts. */

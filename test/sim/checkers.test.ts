@@ -843,6 +843,21 @@ describe('Invariant checkers of chaos runs', () => {
     finds(run, 'damage-detected')
   })
 
+  it('the pause-evicts-nobody checker reports a failover that only a common pause explains', () => {
+    const { run } = wellBehaved()
+    const pause = { fromMs: 10_000, toMs: 60_000, isCommonPause: true }
+    run.outcome = {
+      ...run.outcome,
+      plannedFaults: [pause],
+      permanentEnds: [{ nodeId: 'node-2', atMs: 55_000 }],
+    }
+    finds(run, 'pause-evicts-nobody')
+    for (const fromMs of [9000, 50_000]) {
+      const plannedFaults = [pause, { fromMs, toMs: fromMs + 1000, isCommonPause: false }]
+      assert.deepEqual(check({ ...run.outcome, history: run.history, plannedFaults }), [])
+    }
+  })
+
   it('the flow-control checker reports a Receive Maximum violation that a client recorded', () => {
     const { run, subscriber } = wellBehaved()
     run.history.breaches.push({

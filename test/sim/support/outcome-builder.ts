@@ -18,6 +18,7 @@ export class OutcomeBuilder {
     retained: [],
     ownerships: [],
     storeReplacedMs: [],
+    plannedFaults: [],
     faultPeriods: [],
     incarnations: [],
     renewals: [],
