@@ -270,6 +270,7 @@ export class Coordinator implements SessionOwnership {
     held: () => readonly HostedReplica[],
     onSucceeded: (copy: HostedReplica) => void,
     isThere: PromotedReplicas['isOwnerRunning'] = () => Promise.resolve(false),
+    isDamaged: (replica: HostedReplica) => Promise<boolean> = () => Promise.resolve(false),
   ): void {
     const { leaseTtlMs, failoverAfterMs = leaseTtlMs } = this.#options
     const checks = {
@@ -282,6 +283,7 @@ export class Coordinator implements SessionOwnership {
       ownIncarnation: (): Incarnation => this.incarnation,
       pausedWithin: this.presence.pausedWithin,
       isThere,
+      isDamaged,
       failoverAfterMs,
       returnGraceMs: Math.max(leaseTtlMs, failoverAfterMs),
     }
@@ -297,6 +299,12 @@ export class Coordinator implements SessionOwnership {
   setHealth(health: string | undefined): void {
     if (this.#isJoined && health !== this.#registration.description?.health)
       this.presence.describe({ health })
+  }
+
+  /** Publishes a summary of the damage on this node's disk, if that has changed. */
+  setDamage(damage: string | undefined): void {
+    if (this.#isJoined && damage !== this.#registration.description?.damage)
+      this.presence.describe({ damage })
   }
 
   /** Publishes how far this joining node has caught up, if that has changed. */

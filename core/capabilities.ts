@@ -16,6 +16,8 @@ const capabilities = {
   identityStamps: 1,
   /** As a replica host, the member reports a replica's position, and sets aside a replica that is newer than its node. */
   replicaPositions: 1,
+  /** The member understands the replication frames `fetch` and `fetched`. */
+  rowRepair: 1,
 } as const
 
 export type Capability = keyof typeof capabilities

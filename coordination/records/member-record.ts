@@ -43,6 +43,7 @@ export function decodeMember(
     ...(typeof claimedEpoch === 'number' ? { claimedEpoch } : {}),
     ...(isLoad(fields['load']) ? { load: fields['load'] } : {}),
     ...(typeof health === 'string' ? { health } : {}),
+    ...(typeof fields['damage'] === 'string' ? { damage: fields['damage'] } : {}),
     ...(typeof fields['progress'] === 'string' ? { progress: fields['progress'] } : {}),
     ...(typeof access === 'string' ? { access } : {}),
     ...(typeof machine === 'string' && isNodeId(machine) ? { machine } : {}),

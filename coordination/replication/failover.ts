@@ -35,6 +35,7 @@ export interface FailoverContext extends CoordinationContext {
   pausedWithin(periodMs: number): number
   ownIncarnation(): Incarnation
   isThere: PromotedReplicas['isOwnerRunning']
+  isDamaged(replica: HostedReplica): Promise<boolean>
 }
 
 const FAILURE_CHECK_INTERVAL_MS = 100
@@ -57,6 +58,8 @@ export class Failover {
   readonly #incarnations = new Map<NodeId, { readonly revision: number; readonly begunMs: number }>()
   /** Non-members whose replica was reported as outdated. */
   readonly #outdated = new Set<NodeId>()
+  /** Per non-member: when its replica here could first have been promoted, had it not been damaged. */
+  readonly #deferredMs = new Map<NodeId, number>()
   #checkTimer: Timer | undefined
 
   /** `onSucceeded` is called for a newly or previously promoted replica; `held` must then no longer return it. */
@@ -85,6 +88,7 @@ export class Failover {
         if (isMember(nodeId)) {
           this.#incarnations.delete(nodeId)
           this.#outdated.delete(nodeId)
+          this.#deferredMs.delete(nodeId)
         } else if (!this.#checking.has(nodeId)) void this.#check(replica, this.#runningMsSince(heardMs))
       }
       const isIdle = held.every(({ nodeId }) => isMember(nodeId))
@@ -158,6 +162,7 @@ export class Failover {
     const { entry: relied } = await store.get(keys.relies(nodeId, latest.incarnation))
     if (awayMs < returnGraceMs && (relied === undefined || (await isThere))) return false
     if (!this.#context.mayTakeFrom(nodeId, latest.incarnation)) return false
+    if (record.copies.length > 1 && (await this.#defersToOther(replica))) return false
     return this.#write(replica, { entry, record }, { entry: last, latest }, notice?.modRevision ?? 0)
   }
 
@@ -172,6 +177,14 @@ export class Failover {
       )
     this.#outdated.add(nodeId)
     return true
+  }
+
+  /** A damaged replica gives the other one `returnGraceMs` to be promoted first, because the promoted one's losses spread to the other. */
+  async #defersToOther(replica: HostedReplica): Promise<boolean> {
+    if (!(await this.#context.isDamaged(replica))) return false
+    const sinceMs = this.#deferredMs.get(replica.nodeId) ?? this.#context.clock.now()
+    this.#deferredMs.set(replica.nodeId, sinceMs)
+    return this.#runningMsSince(sinceMs) < this.#context.returnGraceMs
   }
 
   /** A promoted replica is silent and unregistered while it loads. Its host's registration shows that the failover is still in progress. */

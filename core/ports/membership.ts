@@ -58,6 +58,8 @@ export interface MemberDescription {
   readonly health?: string | undefined
   /** Describes how far a joining node has caught up on retained messages, for operators. */
   readonly progress?: string | undefined
+  /** `DamageReport.summary` of the member's process. */
+  readonly damage?: string | undefined
   /** Digest of the node's users and ACL; absent if not reported. */
   readonly access?: string
   /** The configured node id. Set for a worker, and normally for a member that took a suffixed id after a failover (PROTOCOL 16.7). */

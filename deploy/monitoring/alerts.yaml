@@ -69,6 +69,19 @@ groups:
         annotations:
           summary: one of the two replicas of {{ $labels.instance }} is lagging or missing; its sessions are on two disks instead of three
           runbook: A replica is lagging
+      - alert: GrapevineDiskDamaged
+        expr: grapevine_storage_damaged_records_total{outcome!="lost"} > 0 or grapevine_storage_damage_unrepaired > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has found damaged data on its disk'
+          runbook: Stored data is damaged
+      - alert: GrapevineRecordsLost
+        # Not increase(), which misses a loss that a starting node counts before its first scrape.
+        expr: grapevine_storage_damaged_records_total{outcome="lost"} > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} has lost {{ $value }} damaged records that had no good copy'
+          runbook: Stored data is damaged
       - alert: GrapevineReplicaSetAside
         expr: grapevine_replicas_set_aside > 0
         labels: { severity: warning }

@@ -31,6 +31,11 @@ export class OutboxPublishers {
     if (positions?.delete(position) === true && positions.size === 0) this.#entries.delete(publisher)
   }
 
+  /** Returns the publisher of the record at this position, which may be empty. Slow. */
+  at(position: number): ClientId {
+    return [...this.#entries].find(([, { positions }]) => positions.has(position))?.[0] ?? ''
+  }
+
   /** Returns the id last added for the publisher; undefined once the outbox holds none of its publications. */
   lastIdOf(publisher: ClientId): MessageId | undefined {
     return this.#entries.get(publisher)?.lastId

@@ -23,6 +23,8 @@ export class Outbox {
   /** The uncommitted record that `onCommitted` waits for next, and the journal sequence that commits it. */
   #awaited: { readonly position: number; readonly sequence: number } | undefined
   #lastSequence = 0
+  /** The gaps between restored records, which were deleted out of order: the position before each, and the one after. */
+  readonly #gaps = new Map<number, number>()
 
   constructor(nodeId: NodeId, journal: OutboxJournal) {
     this.#nodeId = nodeId
@@ -37,6 +39,7 @@ export class Outbox {
   /** Registers a record that an earlier incarnation of this node stored. Must be called in position order. */
   restore({ position, publisher, frame }: OutboxRecord): void {
     if (this.count === 0) this.#readUpTo = position - 1
+    else if (position > this.#last + 1) this.#gaps.set(this.#last, position)
     this.#last = this.#committed = position
     this.publishers.add(publisher, position, idOf(frame))
     this.#counted(frame.length)
@@ -61,6 +64,7 @@ export class Outbox {
 
   /** Marks the next record, at `position`, as read into memory. */
   taken(position: number): void {
+    if (this.#gaps.size > 0) this.#gaps.delete(this.#readUpTo)
     this.#readUpTo = position
     this.unreadCount--
   }
@@ -69,7 +73,8 @@ export class Outbox {
     this.#journal.delete(this.#nodeId, position)
     this.publishers.remove(publisher, position)
     this.count--
-    this.byteCount -= bytes
+    // The size of a lost record is unknown.
+    this.byteCount = this.count === 0 ? 0 : this.byteCount - bytes
   }
 
   onCommitted(upTo: number): void {
@@ -88,12 +93,31 @@ export class Outbox {
     return this.unreadCount > 0 && this.#readUpTo < this.#committed
   }
 
-  /** Yields the unread, committed records in order. */
+  /** Returns the position of the first unread record after `position`. */
+  #unreadAfter(position: number): number {
+    const last = Math.max(position, this.#readUpTo)
+    return this.#gaps.get(last) ?? last + 1
+  }
+
+  /**
+   * Yields the unread, committed records in order. It ends after a missing record has been restored.
+   * A lost one is yielded as empty and expired.
+   */
   async *read(): AsyncIterable<OutboxRecord> {
     const upTo = this.#committed
+    let last = 0
     for await (const record of this.#journal.read(this.#nodeId, this.#readUpTo + 1)) {
-      if (record.position > upTo) return
+      if (record.position > Math.min(upTo, this.#unreadAfter(last))) break
+      last = record.position
       if (record.position > this.#readUpTo) yield record // Skip a record that `taken` has marked meanwhile.
+    }
+    const position = this.#unreadAfter(last)
+    if (position > upTo || (await this.#journal.recover(this.#nodeId, position))) return
+    yield {
+      position,
+      expiresAtMs: -Infinity,
+      publisher: this.publishers.at(position),
+      frame: new Uint8Array(0),
     }
   }
 

@@ -323,7 +323,7 @@ export class PeerQueue {
     const { clock, timeline, stats } = this.#components
     this.#outbox.taken(position)
     if (expiresAtMs !== undefined && expiresAtMs <= timeline.now()) {
-      stats.outboxExpired++
+      if (frame.length > 0) stats.outboxExpired++
       // The record leaves ahead of those in the window, so it must not count towards `hasPassed`.
       if (this.#outgoing.count > 0) this.#added--
       this.#outbox.remove(position, frame.length, publisher)

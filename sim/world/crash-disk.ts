@@ -17,6 +17,7 @@ import type {
 } from '../../core/ports/storage/store.ts'
 import { CommitProgress } from '../../src/storage/commit-progress.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { DAMAGE_PREFIX, isSealed } from '../../src/storage/integrity/row-kinds.ts'
 
 /** Time until a committed batch would survive a power cut, as with `storage.sync: batch`. */
 const SYNC_MS = 100
@@ -49,6 +50,12 @@ export class CrashDisk {
     return this.#store
   }
 
+  clone(): CrashDisk {
+    const clone = new CrashDisk(this.#random, this.nextOpening)
+    for (const [key, value] of this.entries) clone.entries.set(key, value)
+    return clone
+  }
+
   nextWriteMs(): number {
     return this.writeMs * (0.25 - Math.log(1 - this.#random.fraction()))
   }
@@ -57,6 +64,7 @@ export class CrashDisk {
     this.lastOpening = this.#store?.openings.current
     for (const operation of batch) {
       this.#damaged.delete(operation.key)
+      this.#rotten.delete(operation.key)
       if (operation.type === 'put') this.entries.set(operation.key, operation.value)
       else this.entries.delete(operation.key)
     }
@@ -67,6 +75,11 @@ export class CrashDisk {
   /** True if any record is corrupted. */
   get isDamaged(): boolean {
     return this.#damaged.size > 0
+  }
+
+  /** True if a start has found the bit that `flipBit` flipped. The next start would discard the record. */
+  get awaitsRestore(): boolean {
+    return this.isDamaged && [...this.entries.keys()].some(key => key.startsWith(DAMAGE_PREFIX))
   }
 
   /** Flips one bit of a random committed record, unless that record is already corrupted. Returns a function that undoes the flip. */
@@ -90,6 +103,32 @@ export class CrashDisk {
   rollBack(entries: ReadonlyMap<string, Uint8Array>): void {
     this.entries.clear()
     for (const [key, value] of entries) this.entries.set(key, value)
+  }
+
+  /** The keys that `rot` has changed, and that have not been written since. */
+  readonly #rotten = new Set<string>()
+
+  get hasRot(): boolean {
+    return [...this.#rotten].some(key => this.entries.has(key))
+  }
+
+  /** Flips a bit of a row that a running node may use. Returns a function that undoes this, unless the row has been written since. */
+  rot(key: string, part: 'key' | 'value'): () => void {
+    const value = this.entries.get(key) as Uint8Array
+    const flippedKey = key.slice(0, -1) + String.fromCharCode(key.charCodeAt(key.length - 1) ^ 0x10)
+    const isMoved = part === 'key' && isSealed(flippedKey) && !this.entries.has(flippedKey)
+    const at = this.#random.uint32() % value.length
+    const [newKey, newValue] = isMoved
+      ? [flippedKey, value]
+      : [key, value.with(at, (value[at] as number) ^ 1)]
+    this.entries.delete(key)
+    this.entries.set(newKey, newValue)
+    this.#rotten.add(key).add(newKey)
+    return () => {
+      if (this.entries.get(newKey) !== newValue) return
+      this.entries.delete(newKey)
+      if (this.#rotten.delete(key)) this.entries.set(key, value)
+    }
   }
 
   /** Simulates a process crash: a random prefix of the uncommitted batches reaches the disk. */
@@ -122,7 +161,8 @@ export class CrashDiskStore implements Store {
   readonly #trailers: WriteTrailer[] = []
 
   constructor(clock: Clock, disk: CrashDisk) {
-    this.openings = { previous: disk.lastOpening, current: disk.nextOpening() }
+    // A real store that finds damaged files on opening forgets its previous opening too.
+    this.openings = { previous: disk.isDamaged ? undefined : disk.lastOpening, current: disk.nextOpening() }
     this.#clock = clock
     this.#disk = disk
     this.#reader = new MemoryStore({ clock, entries: disk.entries })

@@ -24,12 +24,18 @@ import { nodeOptions, RESTART_GRACE_MS } from './node-options.ts'
 import type { ProcessClock } from './process-clock.ts'
 import { simulatedUsers } from './sim-users.ts'
 import { StoreClient } from './store-client.ts'
+import type { OwnerIntegrity } from '../../src/storage/integrity/owner-integrity.ts'
+import type { CheckpointDisk } from '../../src/storage/retained-checkpoint.ts'
+
+/** Low enough for a workload's few retained topics to be checkpointed, and the checkpoint to be compacted. */
+const CHECKPOINT_ENTRIES_MIN = 3
 
 export interface SimBrokerOptions {
   readonly nodeId: NodeId
   readonly clock: ProcessClock
   readonly logger: Logger
   readonly store: Store
+  readonly integrity: OwnerIntegrity
   readonly dataDirId: string
   readonly lockId?: string
   readonly isRenamed?: boolean
@@ -71,7 +77,12 @@ export class SimBroker {
     } = options
     const lingers = replication !== undefined && standIn === undefined
     const store = new PacedStore(lingers ? new LingeringStore(options.store, clock) : options.store)
-    const journals = storeJournals(store, logger)
+    const { integrity } = options
+    const checkpoint = standIn === undefined && {
+      disk: integrity.store as CheckpointDisk,
+      checkpointEntriesMin: CHECKPOINT_ENTRIES_MIN,
+    }
+    const journals = storeJournals(store, logger, { integrity, ...checkpoint })
     const random = world.processRandom()
     const keys = new CoordinationKeys(world.cluster)
     const leaseLog = new LeaseLog(world.clock, keys, transport.nodeId, standIn !== undefined)
@@ -99,6 +110,7 @@ export class SimBroker {
           restartNotice,
         },
         ...journals,
+        integrity,
         ...(copy && { timelineMemory: continuedTimeline(journals.timelineMemory, copy, clock) }),
         room: world.capacityOf(transport.nodeId),
         access: {},
@@ -119,10 +131,7 @@ export class SimBroker {
       },
     )
     world.lateTails.observe(this.broker.mqtt.sessions.tails)
-    if (standIn !== undefined) {
-      world.onPromoted(this.broker)
-      logActions(this.broker, leaseLog)
-    }
+    if (standIn !== undefined) logActions(this.broker, leaseLog)
     this.transport = transport
     this.storeClient = storeClient
     this.store = store

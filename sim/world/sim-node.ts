@@ -3,13 +3,13 @@
  * `BrokerNode` on simulated ports and is restarted by a supervisor when it ends.
  */
 import { errorMessage } from '../../core/errors.ts'
-import type { Incarnation, NodeId } from '../../core/ids.ts'
-import type { HostedReplica, PromotedReplicas } from '../../core/ports/replication/store-replication.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { PromotedReplicas } from '../../core/ports/replication/store-replication.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
-import { drainPromotedReplica, noReplicaStores } from '../../src/node/replication/promoted-replica.ts'
+import { watchSilentOwners } from '../../src/node/replication/silent-owners.ts'
 import { GuardedReplicaStores } from '../../src/storage/replication/guarded-replica-stores.ts'
-import { ReplicatedStore } from '../../src/storage/replication/replicated-store.ts'
+import type { ReplicatedStore } from '../../src/storage/replication/replicated-store.ts'
 import { LocalStoreReplication } from '../../src/storage/replication/local-store-replication.ts'
 import { ClientSocket, type SocketListener } from './client-socket.ts'
 import type { Environment } from './environment.ts'
@@ -17,8 +17,10 @@ import { ReplicaDisks } from './replica-disks.ts'
 import { CrashDisk } from './crash-disk.ts'
 import { ProcessClock } from './process-clock.ts'
 import { SimBroker, type SimBrokerOptions } from './sim-broker.ts'
-import { CHANGE_LOG_ENTRIES, SimStartup, type StartConditions } from './sim-startup.ts'
+import { openIntegrity, SimStartup, type StartConditions } from './sim-startup.ts'
 import { TraceLogger } from './trace-logger.ts'
+import type { OwnerIntegrity } from '../../src/storage/integrity/owner-integrity.ts'
+import { SimPromotions } from './sim-promotions.ts'
 
 const RESTART_MS = 1000
 /** Time allowed for a broker to persist a jump of its wall clock. If it exits sooner, it may miscalculate its downtime on restart. */
@@ -112,6 +114,8 @@ export class SimNode {
 
   boot(): void {
     if (this.#process !== undefined || this.#settling !== undefined) return
+    // The checkers would report a discarded record as a loss, so the node stays down until `disk-rot` restores it.
+    if (this.#disk.awaitsRestore) return this.#bootLater()
     const { clock: world, trace } = this.#world
     const processNumber = ++this.#processCount
     trace.note(this.nodeId, `process ${processNumber} starts`)
@@ -161,7 +165,7 @@ export class SimNode {
       machineRun: this.#machineRun,
     })
     opened.then(
-      ({ name, replicated }) => done(() => this.#launch(clock, name, replicated)),
+      ({ name, ...stores }) => done(() => this.#launch(clock, name, stores)),
       () => done(() => this.#bootLater()),
     )
   }
@@ -180,22 +184,35 @@ export class SimNode {
     return `${this.diskId} ${this.#mounts}`
   }
 
-  #launch(clock: ProcessClock, name: NodeId, replicated?: ReplicatedStore): void {
+  #launch(
+    clock: ProcessClock,
+    name: NodeId,
+    stores?: { integrity: OwnerIntegrity; replicated: ReplicatedStore },
+  ): void {
     const { trace } = this.#world
     if (name !== this.nodeId) trace.note(this.nodeId, `joins as ${name}`)
     this.#name = name
     this.nextStart = {}
     const logger = new TraceLogger(this.#world, this.nodeId, {})
     const transport = this.#world.mesh.transport(this.nodeId, clock)
-    const own = { clock, logger, transport, dataDirId: this.diskId, isRenamed: name !== this.#lastName }
+    const integrity =
+      stores?.integrity ?? openIntegrity(this.#disk, { clock, logger }, this.#world.nodes.length === 1)
+    const own = {
+      clock,
+      logger,
+      integrity,
+      transport,
+      dataDirId: this.diskId,
+      isRenamed: name !== this.#lastName,
+    }
     const promotedReplicas = new Set<SimBroker>()
-    const replication = replicated && this.#withReplication(own, replicated, promotedReplicas)
+    const replication = stores && this.#withReplication(own, stores.replicated, promotedReplicas)
     const main = new SimBroker(this.#world, {
       ...own,
       nodeId: name,
       lockId: this.#lockId,
       configuredId: name === this.nodeId ? undefined : this.nodeId,
-      ...(replication ?? { store: this.#disk.open(clock) }),
+      ...(replication ?? { store: integrity.store }),
     })
     const { broker, store } = main
     const process = {
@@ -225,55 +242,52 @@ export class SimNode {
   }
 
   #withReplication(
-    { clock, logger, transport }: Pick<SimBrokerOptions, 'clock' | 'logger' | 'transport'>,
+    {
+      clock,
+      logger,
+      transport,
+      integrity,
+    }: Pick<SimBrokerOptions, 'integrity' | 'clock' | 'logger' | 'transport'>,
     store: ReplicatedStore,
     running: Set<SimBroker>,
   ): Pick<SimBrokerOptions, 'replication' | 'promotedReplicas'> & { readonly store: ReplicatedStore } {
     const disks = this.#replicaDisks.places(clock)
     const places = new GuardedReplicaStores(disks)
-    const context = { store, places, archive: this.#replicaDisks.archive, transport, clock, logger }
+    const context = {
+      store,
+      integrity,
+      places,
+      archive: this.#replicaDisks.archive,
+      transport,
+      clock,
+      logger,
+    }
     const settings = { ...REPLICATION, machineRun: this.#machineRun, replicaCount: this.#world.copies - 1 }
     const replication = new LocalStoreReplication(context, {
       ...settings,
       isRequired: this.#world.copiesMin > 1,
       random: this.#world.processRandom(),
     })
-    const promote = async (copy: HostedReplica): Promise<Incarnation> => {
-      const { nodeId, disk: dataDirId } = copy
-      const store = new ReplicatedStore(await disks.open(nodeId), clock)
-      if (settings.replicaCount > 1)
-        await store.openChangeLog({ ...settings, entriesMax: CHANGE_LOG_ENTRIES })
-      // Wait while the process is paused. If it has crashed, this promise never resolves.
-      await new Promise<void>(resolve => clock.deliver(resolve))
-      this.#noteStart(nodeId)
-      const logger = new TraceLogger(this.#world, `${nodeId} at ${this.nodeId}`, {})
-      const its = { clock, logger, store, transport: this.#world.mesh.transport(this.nodeId, clock) }
-      const replication = new LocalStoreReplication(
-        { ...its, places: noReplicaStores },
-        { ...settings, random: this.#world.processRandom() },
-      )
-      const part = new SimBroker(this.#world, {
-        ...its,
-        nodeId,
-        dataDirId,
-        replication,
-        standIn: this.#name,
-        copy,
-      })
-      running.add(part)
-      const last = await new Promise<Incarnation>((resolve, reject) => {
-        part.broker.onFailed(reject)
-        part.broker
-          .start({ mqttAddress: '', adminUrl: '' })
-          .then(() => drainPromotedReplica(part.broker, clock, logger))
-          .then(resolve, reject)
-      })
-      logger.info('failover complete: no sessions left to migrate')
-      part.crash()
-      running.delete(part)
-      await store.close()
-      return last
-    }
+    const promotions = new SimPromotions(this.#world, {
+      nodeId: this.nodeId,
+      name: this.#name,
+      clock,
+      settings,
+      running,
+      disks: this.#replicaDisks,
+      scrub: integrity.settings,
+      noteStart: nodeId => this.#noteStart(nodeId),
+    })
+    watchSilentOwners(
+      {
+        nodeId: this.#name,
+        clock,
+        held: () => replication.held(),
+        isLinked: owner => transport.isUp(owner),
+        members: () => this.broker?.coordinator.members ?? [],
+      },
+      replica => promotions.prepare(replica),
+    )
     const promotedReplicas: PromotedReplicas = {
       isOwnerRunning: ({ nodeId }) => Promise.resolve(this.#world.acceptsConnections(this.nodeId, nodeId)),
       start: (copy, released, retire) => {
@@ -281,7 +295,7 @@ export class SimNode {
         for (const node of this.#world.nodes) node.recordPermanentEnd(nodeId)
         places
           .empty(nodeId, released, async () => {
-            await retire(await promote(copy))
+            await retire(await promotions.promote(copy))
             return true
           })
           .catch((error: unknown) =>

@@ -10,9 +10,14 @@ import { LEASE_TTL_MS } from './node-options.ts'
 import type { ProcessClock } from './process-clock.ts'
 import { StoreClient } from './store-client.ts'
 import { TraceLogger } from './trace-logger.ts'
+import { DamageReport } from '../../core/damage-report.ts'
+import { OwnerIntegrity } from '../../src/storage/integrity/owner-integrity.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 
 /** How long a starting node waits for its own failover to end, before it joins under its configured id plus a suffix. */
 const NAME_TIMEOUT_MS = 5000
+const SCRUB_BYTES_PER_SECOND = 8 * 1024 * 1024
 export const CHANGE_LOG_ENTRIES = 32
 
 /** The circumstances of a start that is not an ordinary one. */
@@ -24,6 +29,15 @@ interface Machine {
   readonly nodeId: NodeId
   readonly dataDirId: string
   readonly lockId: string
+}
+
+export function openIntegrity(
+  disk: CrashDisk,
+  { clock, logger }: { clock: Clock; logger: Logger },
+  isStandalone = false,
+): OwnerIntegrity {
+  const settings = { report: new DamageReport(), scrubBytesPerSecond: SCRUB_BYTES_PER_SECOND }
+  return new OwnerIntegrity(disk.open(clock), { ...settings, clock, logger, isStandalone })
 }
 
 /** The steps of a replicated node's process before it launches its broker, as in `openStorage` and `openMembership`. */
@@ -51,23 +65,29 @@ export class SimStartup {
   async run(
     disk: CrashDisk,
     { lastName, machineRun, ...conditions }: StartConditions & { lastName: NodeId; machineRun: string },
-  ): Promise<{ name: NodeId; replicated: ReplicatedStore }> {
+  ): Promise<{ name: NodeId; integrity: OwnerIntegrity; replicated: ReplicatedStore }> {
     const { clock, context } = this
-    const replicated = new ReplicatedStore(disk.open(clock), clock)
+    const integrity = openIntegrity(disk, context)
+    const replicated = new ReplicatedStore(integrity.store, clock)
     await replicated.openChangeLog({ entriesMax: CHANGE_LOG_ENTRIES, machineRun, keepsPosition: true })
+    const isDamaged = await integrity.needsFailover()
     const mark = await new StoreEpochMemory(replicated, context.logger).load()
     const history = { nodeId: context.nodeId, disk: context.dataDirId, lastName, title: mark?.title }
     const outcome = await checkDisk(context, {
       ...history,
       position: replicated.position?.atStart,
-      mayLackWrites: false,
+      mayLackWrites: isDamaged,
       discardsReplica: false,
       leaseTtlMs: LEASE_TTL_MS,
       waitMaxMs: 2 * LEASE_TTL_MS,
       ...conditions,
     })
-    if (outcome === 'unconfirmed') replicated.position?.addGap()
-    return { name: await resolveNodeId(context, { ...history, patienceMs: NAME_TIMEOUT_MS }), replicated }
+    if (outcome === 'unconfirmed') replicated.position?.addGap(isDamaged)
+    return {
+      name: await resolveNodeId(context, { ...history, patienceMs: NAME_TIMEOUT_MS }),
+      integrity,
+      replicated,
+    }
   }
 
   kill(): void {

@@ -342,6 +342,11 @@ export const configSchema = z.strictObject({
           'fsync policy: before each acknowledgement (always), every syncIntervalMs (batch), or left to the operating system (never)',
         ),
       syncIntervalMs: milliseconds.default(100).describe('interval between fsyncs with sync: batch'),
+      scrubBytesPerSecond: integer(0, 2 ** 40)
+        .default(8_388_608)
+        .describe(
+          'read rate of the background verification, for the local store and for each hosted replica; 0 disables it',
+        ),
       freeBytesMin: integer(0, 2 ** 50)
         .default(268_435_456)
         .describe(

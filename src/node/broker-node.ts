@@ -19,7 +19,7 @@ import type { SharedGroups } from '../../routing/index/shared-groups.ts'
 import type { BatchSender } from '../../routing/retained/batch-sender.ts'
 import type { RetainedPlacement } from '../../routing/retained/retained-placement.ts'
 import type { RetainedSync } from '../../routing/retained/retained-sync.ts'
-import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import { errorMessage } from '../../core/errors.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { ByteStream } from '../../core/ports/byte-stream.ts'
 import type { Timer } from '../../core/ports/clock.ts'
@@ -66,6 +66,8 @@ import type { OperatorMessages } from './operator/operator-messages.ts'
 import { prepareRestart, type RestartOptions } from './drain/planned-restart.ts'
 import type { RoutingInspector } from './operator/routing-inspector.ts'
 import type { TopicSampler } from './operator/topic-sampler.ts'
+import { loadJournals } from './load-journals.ts'
+import { damageMetrics } from './metrics/damage-metrics.ts'
 
 /** Interval at which connection, session and subscription counts are passed to the coordinator. */
 const LOAD_INTERVAL_MS = 5000
@@ -159,7 +161,12 @@ export class BrokerNode implements NodeStatusSource {
       ports.replication?.isReplicated === true
         ? ownReplicaMetrics(() => this.copy, ports.replication.replicaCount)
         : []
-    this.#metrics = [...nodeMetrics(parts, () => this.unlinked.length), ...copyMetrics, ...ports.portMetrics]
+    this.#metrics = [
+      ...nodeMetrics(parts, () => this.unlinked.length),
+      ...copyMetrics,
+      ...damageMetrics(ports.integrity.report),
+      ...ports.portMetrics,
+    ]
     this.#listen()
   }
 
@@ -168,23 +175,13 @@ export class BrokerNode implements NodeStatusSource {
     const { transport, clock, access } = this.#ports
     this.#phase = 'joining'
     if (this.directory !== undefined) await this.directory.load()
-    await this.#timeline.resume(this.#ports.timelineMemory)
-    const storedAtMs = clock.wallNow() - this.#timeline.downtimeMs
-    if (whenPromoted === undefined) await this.#discardStaleData()
-    // Awaited later, so that the interest loads while the node waits for its promotion or for the coordination store.
-    let interestLoaded: Promise<void> | undefined
-    const afterPreload = async (): Promise<void> => {
-      interestLoaded = this.interest.load()
-      await whenPromoted?.()
-    }
-    const delivered = await this.mqtt.restore(whenPromoted && afterPreload)
-    if (whenPromoted !== undefined) await this.#discardStaleData()
-    this.directory?.restored(storedAtMs)
-    this.mqtt.sessions.arrivals.outlived(await this.localRouter.restore())
-    await this.forwarder.peers.restore()
-    await this.interest.gone.restore()
-    interestLoaded ??= this.interest.load()
-    for (const id of delivered) this.localRouter.noteDelivered(id)
+    const { interestLoaded } = await loadJournals(
+      this,
+      this.#timeline,
+      this.#ports,
+      this.#options,
+      whenPromoted,
+    )
     const { standIn } = this.#options
     if (standIn !== undefined) this.coordinator.leadership.resign()
     // Before joining, because a member may have to publish wills at once.
@@ -366,14 +363,6 @@ export class BrokerNode implements NodeStatusSource {
     if (hadJoined) await this.coordinator.leave(holdsNothing, this.mqtt.sessions.haveMigrated)
   }
 
-  /** Discards local data that a failover has made obsolete. A promoted replica throws REPLICA_SUPERSEDED instead. */
-  async #discardStaleData(): Promise<void> {
-    if (!(await this.coordinator.replication.isDiskStale())) return
-    const { nodeId, standIn } = this.#options
-    if (standIn === undefined) return this.#ports.clearJournals()
-    throw new GrapevineError('REPLICA_SUPERSEDED', `the failover of ${nodeId} has continued on another node`)
-  }
-
   #listen(): void {
     const { store, transport, logger } = this.#ports
     const { nodeId } = this.#options
@@ -466,6 +455,7 @@ export class BrokerNode implements NodeStatusSource {
     const sessions = held.clientCount
     this.coordinator.setLoad({ connections, sessions, subscriptions: this.localIndex.subscriptionCount })
     this.coordinator.setHealth(this.#ports.room.shortage)
+    if (this.#options.standIn === undefined) this.coordinator.setDamage(this.#ports.integrity.report.summary)
     this.coordinator.setProgress(this.#phase === 'joining' ? this.retainedSync.progress : undefined)
   }
 

@@ -32,6 +32,7 @@ import type { TimelineMemory } from '../../core/ports/storage/timeline-memory.ts
 import type { SpanExporter } from '../../core/ports/tracing.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import type { MqttOptions } from '../mqtt/mqtt-options.ts'
+import type { StoreIntegrity } from '../../core/ports/storage/store-integrity.ts'
 
 export interface BrokerPorts {
   readonly clock: Clock
@@ -42,6 +43,7 @@ export interface BrokerPorts {
   readonly awaitedWorkers?: (() => readonly NodeId[]) | undefined
   readonly shedding?: LoadShedding | undefined
   readonly store: Store
+  readonly integrity: StoreIntegrity
   readonly journal: SessionJournal
   /** Deletes the stored sessions, outboxes and deduplication ids after a failover has made them obsolete. Retained messages stay. */
   clearJournals(): Promise<void>

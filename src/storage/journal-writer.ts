@@ -1,4 +1,11 @@
 import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
+import { corrupt } from './record-seal.ts'
+
+/**
+ * Restores a committed row that a read did not find. Resolves with false if the row is lost, which it reports. `isNeeded` returns false once
+ * the row has been deleted on purpose.
+ */
+export type RecoverRow = (key: string, isNeeded: () => boolean) => Promise<boolean>
 
 /**
  * The writer shared by all journals of one store, so that changes to several of them can form one batch.
@@ -8,13 +15,15 @@ import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
  * until the node stops.
  */
 export class JournalWriter {
+  readonly recover: RecoverRow
   readonly #store: Store
   /** Operations collected by the current `atomically` call, if any. */
   #gathering: StoreOperation[] | undefined
   #gatheredBytes = 0
   #hasFailed = false
 
-  constructor(store: Store) {
+  constructor(store: Store, recover: RecoverRow = key => Promise.reject(corrupt(key, 'it is missing'))) {
+    this.recover = recover
     this.#store = store
     store.onFailed(() => (this.#hasFailed = true))
   }

@@ -28,7 +28,7 @@ export async function openLevel(dir: string): Promise<LevelDatabase> {
     throw unwritable(dir, errorMessage(error), error)
   })
   if (damage !== undefined) throw corrupt(dir, damage)
-  if ((opened.get(dir)?.status ?? 'closed') !== 'closed') throw locked(dir)
+  if (isOpenHere(dir)) throw locked(dir)
   // Constructed only after the check, because it opens itself automatically.
   const database = new Level<string, Uint8Array>(dir, {
     keyEncoding: 'utf8',
@@ -49,6 +49,19 @@ export async function openLevel(dir: string): Promise<LevelDatabase> {
     if (code === 'LEVEL_CORRUPTION') throw corrupt(dir, errorMessage(reason), error)
     throw unwritable(dir, errorMessage(reason), error)
   }
+}
+
+/** Throws DATA_DIR_LOCKED if any process has the database open. Reads none of its files. */
+export async function assertUnlocked(dir: string): Promise<void> {
+  if (isOpenHere(dir)) throw locked(dir)
+  // These options make every opening fail, but only after LevelDB has tried the lock.
+  await new Level(dir, { createIfMissing: false, errorIfExists: true }).open().catch((error: unknown) => {
+    if (systemErrorCode(unwrap(error)) === 'LEVEL_LOCKED') throw locked(dir, error)
+  })
+}
+
+function isOpenHere(dir: string): boolean {
+  return (opened.get(dir)?.status ?? 'closed') !== 'closed'
 }
 
 /**
@@ -93,8 +106,11 @@ export async function readPage(
 
 /** Maps a read error to STORE_CORRUPT if LevelDB reports corruption; returns other errors unchanged. */
 export function levelReadError(dir: string, error: unknown): unknown {
-  const reason = unwrap(error)
-  return systemErrorCode(reason) === 'LEVEL_CORRUPTION' ? corrupt(dir, errorMessage(reason), error) : error
+  return isCorruption(error) ? corrupt(dir, errorMessage(unwrap(error)), error) : error
+}
+
+export function isCorruption(error: unknown): boolean {
+  return systemErrorCode(unwrap(error)) === 'LEVEL_CORRUPTION'
 }
 
 /** Returns LevelDB's own error, which abstract-level may have wrapped. */
@@ -129,7 +145,7 @@ function locked(dir: string, cause?: unknown): GrapevineError {
   )
 }
 
-function unwritable(dir: string, reason: string, cause: unknown): GrapevineError {
+export function unwritable(dir: string, reason: string, cause: unknown): GrapevineError {
   return new GrapevineError(
     'DATA_DIR_UNWRITABLE',
     `the store in ${dir} cannot be opened (${reason}); ` +
@@ -138,7 +154,7 @@ function unwritable(dir: string, reason: string, cause: unknown): GrapevineError
   )
 }
 
-function corrupt(dir: string, reason: string, cause?: unknown): GrapevineError {
+export function corrupt(dir: string, reason: string, cause?: unknown): GrapevineError {
   return new GrapevineError(
     'STORE_CORRUPT',
     `the store in ${dir} is corrupt (${reason}), so its data cannot be trusted; ` +

@@ -2,6 +2,7 @@ import { access, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { errorMessage, systemErrorCode } from '../../core/errors.ts'
 import { parseLog, type LogContent } from './level-log.ts'
+import { Manifest } from './salvage/level-manifest.ts'
 
 const LOG_FILE = /^\d+\.log$/
 
@@ -20,8 +21,7 @@ export async function findLogDamage(
   const edits = await readLog(dir, manifest)
   if (edits === undefined) return undefined // LevelDB reports a missing manifest itself
   if (edits.brokenAt !== undefined && !edits.isTorn) return damaged(manifest, edits.brokenAt)
-  // LevelDB replays the logs from this number on.
-  const oldest = lastValueOf(edits.writes, fields.logNumber) ?? 0
+  const { logNumber: oldest, lastSequence } = new Manifest(edits.writes)
   if (oldest > 0) {
     const file = `${String(oldest).padStart(6, '0')}.log`
     const isThere = await access(join(dir, file)).then(
@@ -33,7 +33,7 @@ export async function findLogDamage(
   const logs = files.filter(file => LOG_FILE.test(file) && numberOf(file) >= oldest)
   let tornBefore: string | undefined
   // LevelDB numbers operations consecutively, so a log that starts above this number follows lost writes.
-  let nextSequence = (lastValueOf(edits.writes, fields.lastSequence) ?? Infinity) + 1
+  let nextSequence = lastSequence + 1
   for (const file of logs.sort((a, b) => numberOf(a) - numberOf(b))) {
     const log = await readLog(dir, file)
     if (log === undefined) {
@@ -65,7 +65,7 @@ export async function hasTornLog(dir: string): Promise<boolean> {
 
 /** Returns the lowest number that a database which opens with this manifest may give to a new file. */
 export function nextFileNumber(manifest: Buffer): number {
-  return lastValueOf(parseLog(manifest).writes, fields.nextFile) ?? 0
+  return new Manifest(parseLog(manifest).writes).nextFile
 }
 
 function damaged(file: string, offset: number): string {
@@ -91,75 +91,4 @@ async function readLog(dir: string, file: string): Promise<LogContent | undefine
     if (systemErrorCode(error) === 'ENOENT') return undefined
     throw new Error(`cannot read its file ${file}: ${errorMessage(error)}`, { cause: error })
   }
-}
-
-/** Field tags of a manifest's version edits. */
-const fields = {
-  comparator: 1,
-  logNumber: 2,
-  nextFile: 3,
-  lastSequence: 4,
-  compactPointer: 5,
-  deletedFile: 6,
-  newFile: 7,
-  previousLog: 9,
-} as const
-
-/** Returns the last value that the manifest's edits give to a numeric field, if any. */
-function lastValueOf(edits: readonly (readonly Uint8Array[])[], field: number): number | undefined {
-  let value: number | undefined
-  for (const fragments of edits) value = valueOf(Buffer.concat(fragments), field) ?? value
-  return value
-}
-
-/** Returns the value that an edit gives to a numeric field, or undefined if it gives none or has an unknown field. */
-function valueOf(edit: Buffer, field: number): number | undefined {
-  let at = 0
-  const number = (): number => {
-    let value = 0
-    for (let factor = 1; ; factor *= 128) {
-      const byte = edit[at++] ?? 0
-      value += (byte & 0x7f) * factor
-      if (byte < 0x80) return value
-    }
-  }
-  const skipText = (): void => {
-    const length = number()
-    at += length
-  }
-  let found: number | undefined
-  while (at < edit.length) {
-    const tag = number()
-    if (tag === field) {
-      found = number()
-      continue
-    }
-    switch (tag) {
-      case fields.logNumber:
-      case fields.nextFile:
-      case fields.lastSequence:
-      case fields.previousLog:
-        number()
-        break
-      case fields.comparator:
-        skipText()
-        break
-      case fields.compactPointer:
-        number()
-        skipText()
-        break
-      case fields.deletedFile:
-        number()
-        number()
-        break
-      case fields.newFile:
-        for (let i = 0; i < 3; i++) number()
-        skipText()
-        skipText()
-        break
-      default:
-        return undefined
-    }
-  }
-  return found
 }

@@ -1,15 +1,16 @@
 import { crc32c } from '@node-rs/crc32'
+import { unmasked } from './salvage/level-checksum.ts'
 
 /*
  * LevelDB's log format (its doc/log_format.md): blocks of 32 KiB; in them records of checksum (4 bytes, little-endian, a masked
  * CRC-32C of type and payload), length (2), type (1) and payload; the last bytes of a block that hold no header are padding.
  * Each write is one `full` record, or a `first`, any number of `middle` and a `last`.
  */
-const BLOCK_BYTES = 32 * 1024
-const HEADER_BYTES = 7
+export const BLOCK_BYTES = 32 * 1024
+export const HEADER_BYTES = 7
 /** The smallest unit that a disk writes. `isTorn` assumes that the zeros in a partly written record start at a multiple of it. */
 const SECTOR_BYTES = 512
-const types = { full: 1, first: 2, middle: 3, last: 4 } as const
+export const types = { full: 1, first: 2, middle: 3, last: 4 } as const
 
 /** The content of a log up to its end or its first invalid record. */
 export interface LogContent {
@@ -51,7 +52,7 @@ export function parseLog(log: Buffer): LogContent {
 }
 
 /** Returns the end offset of the record at `at`, or undefined if it is invalid. */
-function recordEnd(log: Buffer, at: number, blockEnd: number): number | undefined {
+export function recordEnd(log: Buffer, at: number, blockEnd: number): number | undefined {
   if (at + HEADER_BYTES > blockEnd) return undefined
   const end = at + HEADER_BYTES + log.readUInt16LE(at + 4)
   const type = log.readUInt8(at + 6)
@@ -59,14 +60,8 @@ function recordEnd(log: Buffer, at: number, blockEnd: number): number | undefine
   return unmasked(log.readUInt32LE(at)) === crc32c(log.subarray(at + 6, end)) ? end : undefined
 }
 
-/** LevelDB masks its CRCs, so that data with embedded CRCs can be checksummed safely. */
-function unmasked(masked: number): number {
-  const rotated = (masked - 0xa282ead8) >>> 0
-  return ((rotated >>> 17) | (rotated << 15)) >>> 0
-}
-
 /** True if the invalid record at `at` can be the last write, torn by a crash. */
-function isTorn(log: Buffer, at: number, blockEnd: number): boolean {
+export function isTorn(log: Buffer, at: number, blockEnd: number): boolean {
   let zerosFrom = log.length
   while (zerosFrom > at && log[zerosFrom - 1] === 0) zerosFrom--
   if (zerosFrom === at) return true

@@ -10,8 +10,8 @@ import type {
   WriteTrailer,
 } from '../../core/ports/storage/store.ts'
 import { SequencedStore } from './commit-progress.ts'
-import { lastOpening, levelReadError, openLevel, readPage, type LevelDatabase } from './level-database.ts'
-import { LevelPageThread } from './level-page-thread.ts'
+import { isCorruption, lastOpening, levelReadError, readPage, type LevelDatabase } from './level-database.ts'
+import { SalvagingLevel, type SalvageOptions } from './salvage/salvaging-level.ts'
 import { WriteCoalescer } from './write-coalescer.ts'
 
 /**
@@ -23,13 +23,12 @@ import { WriteCoalescer } from './write-coalescer.ts'
  */
 export type SyncMode = 'always' | 'batch' | 'never'
 
-export interface LevelStoreOptions {
+export interface LevelStoreOptions extends SalvageOptions {
   /** A dedicated directory, created if missing. Only one process can open it at a time. */
   readonly dir: string
   readonly sync: SyncMode
   /** Mode `batch` only: maximum ms (> 0) from a write until its fsync is due. A write in progress or a snapshot delays the fsync. */
   readonly syncIntervalMs: number
-  readonly clock: Clock
 }
 
 /** All rows of a store at one moment. */
@@ -79,8 +78,7 @@ export class LevelStore extends SequencedStore implements Store {
   /** Rows returned by `range` and `page`; shows whether a starting node makes progress. */
   rowsRead = 0
   readonly openings: StoreOpenings
-  readonly #database: LevelDatabase
-  readonly #pageThread: LevelPageThread
+  readonly files: SalvagingLevel
   readonly #dir: string
   readonly #mode: SyncMode
   readonly #syncIntervalMs: number
@@ -99,14 +97,13 @@ export class LevelStore extends SequencedStore implements Store {
   #closed: Promise<void> | undefined
 
   private constructor(
-    database: LevelDatabase,
+    files: SalvagingLevel,
     openings: StoreOpenings,
     { dir, sync, syncIntervalMs, clock }: LevelStoreOptions,
   ) {
     super()
     this.openings = openings
-    this.#database = database
-    this.#pageThread = new LevelPageThread(database, clock)
+    this.files = files
     this.#dir = resolve(dir)
     this.#mode = sync
     this.#syncIntervalMs = syncIntervalMs
@@ -117,8 +114,13 @@ export class LevelStore extends SequencedStore implements Store {
   static async open(options: LevelStoreOptions): Promise<LevelStore> {
     const dir = resolve(options.dir)
     const previous = await lastOpening(dir)
-    const database = await openLevel(dir)
-    return new LevelStore(database, { previous, current: (await lastOpening(dir)) ?? randomUUID() }, options)
+    const files = await SalvagingLevel.open(dir, options)
+    const current = (await lastOpening(dir)) ?? randomUUID()
+    return new LevelStore(files, { previous: files.isAltered ? undefined : previous, current }, options)
+  }
+
+  get #database(): LevelDatabase {
+    return this.files.database
   }
 
   addWriteTrailer(trailer: WriteTrailer): void {
@@ -159,8 +161,7 @@ export class LevelStore extends SequencedStore implements Store {
         try {
           await (this.#lastWrite = this.#write(operations, sync))
         } catch (error) {
-          this.#fail(error)
-          break
+          if (!(await (this.#lastWrite = this.#retryOrFail(error, operations, sync)))) break
         }
         if (!sync && this.#mode === 'batch') this.#startSyncTimer()
       }
@@ -169,7 +170,21 @@ export class LevelStore extends SequencedStore implements Store {
     this.#isWriting = false
   }
 
+  /** Once a compaction has met a damaged block, LevelDB refuses all writes until it is reopened. Returns false if the store has failed. */
+  async #retryOrFail(error: unknown, operations: StoreOperation[], sync: boolean): Promise<boolean> {
+    try {
+      if (!isCorruption(error)) throw error
+      await this.files.salvage()
+      await this.#write(operations, sync)
+      return true
+    } catch (lastError) {
+      this.#fail(lastError)
+      return false
+    }
+  }
+
   async #write(operations: StoreOperation[], sync: boolean): Promise<void> {
+    while (this.files.reopened !== undefined) await this.files.reopened
     const [first] = operations
     // LevelDB fsyncs only as part of a write, and `level` skips an empty batch, so an empty group needs a dummy operation.
     if (first === undefined) return this.#database.del(SYNC_KEY, { sync })
@@ -264,7 +279,7 @@ export class LevelStore extends SequencedStore implements Store {
     this.progress.assertOpen()
     try {
       const page = await (max >= SCAN_PAGE_ROWS
-        ? this.#pageThread.read([from, to, max], this.committed)
+        ? this.files.pageThread.read([from, to, max], this.committed)
         : readPage(this.#database, from, to, max))
       this.rowsRead += page.length
       return page
@@ -285,6 +300,7 @@ export class LevelStore extends SequencedStore implements Store {
     }
     this.#pauses.add(pause)
     await this.#lastWrite?.catch(() => undefined)
+    await this.files.reopened
     const iterator = this.#database.iterator({ highWaterMarkBytes: READ_AHEAD_BYTES, fillCache: false })
     const nextPage = (): Promise<StorePage> =>
       iterator.nextv(SNAPSHOT_PAGE_ROWS).catch((error: unknown) => {
@@ -319,8 +335,7 @@ export class LevelStore extends SequencedStore implements Store {
       this.#isSyncDue = true
       await this.#sync()
     }
-    await this.#pageThread.close()
-    await this.#database.close()
+    await this.files.close()
   }
 }
 

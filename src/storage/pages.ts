@@ -1,4 +1,5 @@
 import type { Store, StorePage } from '../../core/ports/storage/store.ts'
+import { rangeOfPrefix } from './integrity/key-ranges.ts'
 
 /** Rows per page: a few milliseconds of decoding. */
 const PAGE_ROWS = 2000
@@ -8,7 +9,7 @@ const PAGE_ROWS = 2000
  * `Store.range` it costs no promise per row, and the pages are not one snapshot.
  */
 export async function* pagesOf(store: Pick<Store, 'page'>, prefix: string): AsyncGenerator<StorePage, void> {
-  const end = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1)
+  const end = rangeOfPrefix(prefix).to
   let next = store.page(prefix, end, PAGE_ROWS)
   for (;;) {
     const page = await next

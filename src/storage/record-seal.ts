@@ -139,10 +139,20 @@ export function bodyEnd(bytes: Uint8Array): number {
   return bytes.length - CHECKSUM_BYTES
 }
 
+/** A record that no version can read, unlike one that a newer version wrote. */
+export class DamagedRecordError extends GrapevineError {
+  readonly key: string
+
+  constructor(key: string, message: string) {
+    super('STORE_CORRUPT', message)
+    this.key = key
+  }
+}
+
 /** Returns a STORE_CORRUPT error. `reason` completes "the stored record … cannot be read (…)". */
 export function corrupt(key: string, reason: string): GrapevineError {
-  return new GrapevineError(
-    'STORE_CORRUPT',
+  return new DamagedRecordError(
+    key,
     `the stored record ${JSON.stringify(key)} cannot be read (${reason}), so this node's data cannot be trusted; ` +
       'restore the data directory from a backup, or move it away to start empty',
   )

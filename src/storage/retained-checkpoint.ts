@@ -27,7 +27,7 @@ import {
 /** The innermost store, which groups batches into writes. */
 export type CheckpointDisk = Required<Pick<Store, 'openings' | 'addWriteTrailer'>>
 
-const HEAD_KEY = 'retained-index'
+export const HEAD_KEY = 'retained-index'
 const SEGMENT_PREFIX = 'retained-index/'
 /** Loading a segment's row takes about as long as loading this many changes. */
 const SEGMENT_COST = 4

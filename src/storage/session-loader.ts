@@ -97,6 +97,7 @@ export class SessionLoader {
   /** Reports the session of the last row, if any. Call after the last page. */
   finish(): void {
     if (this.#last !== undefined) this.#onLoaded(completed(this.#last))
+    this.#last = undefined
   }
 
   #begin(clientId: ClientId, slot: Slot, key: string, value: Uint8Array): void {

@@ -1,7 +1,7 @@
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Store } from '../../core/ports/storage/store.ts'
 import { deleteReplicated } from './replication/replicated-keys.ts'
-import { JournalWriter } from './journal-writer.ts'
+import { JournalWriter, type RecoverRow } from './journal-writer.ts'
 import { RetainedCheckpoint, type CheckpointDisk } from './retained-checkpoint.ts'
 import { StoreEpochMemory } from './store-epoch-memory.ts'
 import { StoreOutboxJournal } from './store-outbox-journal.ts'
@@ -27,18 +27,25 @@ interface JournalOptions {
   readonly disk?: CheckpointDisk
   /** See `StoreSessionJournal`. Needed wherever clients choose the ids. */
   readonly secret?: number
+  /** Without it, a missing row is an error. */
+  readonly integrity?: { readonly recover: RecoverRow }
+  /** Overrides the number of retained messages from which a checkpoint is kept, for simulations. */
+  readonly checkpointEntriesMin?: number
 }
 
 export function storeJournals(
   store: Store,
   logger: Logger,
-  { disk, secret }: JournalOptions = {},
+  { disk, secret, integrity, checkpointEntriesMin }: JournalOptions = {},
 ): StoreJournals {
-  const writer = new JournalWriter(store)
+  const writer = new JournalWriter(store, integrity?.recover)
   return {
     store,
     journal: new StoreSessionJournal(writer, secret),
-    retainedJournal: new StoreRetainedJournal(writer, disk && new RetainedCheckpoint(store, disk, logger)),
+    retainedJournal: new StoreRetainedJournal(
+      writer,
+      disk && new RetainedCheckpoint(store, disk, logger, checkpointEntriesMin),
+    ),
     outboxJournal: new StoreOutboxJournal(writer),
     seenJournal: new StoreSeenJournal(writer),
     timelineMemory: new StoreTimelineMemory(writer),

@@ -9,7 +9,7 @@ import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal
  * frame (the rest). Positions have 16 decimal digits, so that keys sort by position; a node id has no `/`.
  */
 
-const OUTBOX_PREFIX = 'outbox/'
+export const OUTBOX_PREFIX = 'outbox/'
 const KEY = /^outbox\/([^/]+)\/([0-9]{16})$/
 const POSITION_DIGITS = 16
 /** Positions per page. A page's keys differ only in the last three digits, so a prefix read finds them and skips earlier pages. */
@@ -54,6 +54,10 @@ export class StoreOutboxJournal implements OutboxJournal {
       if (next === undefined) return
       page = Math.floor(decode(...next).record.position / PAGE_POSITIONS)
     }
+  }
+
+  recover(nodeId: NodeId, position: number): Promise<boolean> {
+    return this.#writer.recover(keyOf(nodeId, position), () => true)
   }
 
   async *load(): AsyncIterable<{ readonly nodeId: NodeId; readonly record: OutboxRecord }> {

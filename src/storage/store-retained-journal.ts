@@ -1,5 +1,10 @@
 import type { RetainedEntry, RetainedJournal, RetainedState } from '../../core/ports/retained.ts'
-import { decodeCoverage, encodeCoverage, type RetainedCoverage } from '../../core/retained-coverage.ts'
+import {
+  decodeCoverage,
+  encodeCoverage,
+  NO_COVERAGE,
+  type RetainedCoverage,
+} from '../../core/retained-coverage.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { pagesOf } from './pages.ts'
 import {
@@ -9,7 +14,8 @@ import {
   writePublication,
 } from './publication-codec.ts'
 import { allocate, BODY_AT, bodyEnd, corrupt, isKind, seal, unseal } from './record-seal.ts'
-import type { RetainedCheckpoint } from './retained-checkpoint.ts'
+import { HEAD_KEY, type RetainedCheckpoint } from './retained-checkpoint.ts'
+import type { StoreOperation } from '../../core/ports/storage/store.ts'
 
 /**
  * The key is this prefix and the unescaped topic. The body is the `RetainedStamp`'s time (8) and origin (8), both doubles, and
@@ -90,10 +96,7 @@ export class StoreRetainedJournal implements RetainedJournal {
   }
 
   saveCoverage(coverage: RetainedCoverage): void {
-    const body = encodeCoverage(coverage)
-    const bytes = allocate('retained coverage', body.length)
-    bytes.set(body, BODY_AT)
-    this.#writer.put(COVERAGE_KEY, seal(COVERAGE_KEY, bytes))
+    this.#writer.write([coverageRow(coverage)])
   }
 
   async loadCoverage(): Promise<RetainedCoverage | undefined> {
@@ -104,6 +107,21 @@ export class StoreRetainedJournal implements RetainedJournal {
     if (coverage === undefined) throw corrupt(COVERAGE_KEY, 'its periods are inconsistent')
     return coverage
   }
+}
+
+/**
+ * Returns the writes that must precede the loss of retained rows before the journal loads. The checkpoint would list the messages, and with
+ * its coverage the node would tell the other members that they had been deleted.
+ */
+export function retainedLossWrites(): StoreOperation[] {
+  return [{ type: 'del', key: HEAD_KEY }, coverageRow(NO_COVERAGE)]
+}
+
+function coverageRow(coverage: RetainedCoverage): StoreOperation {
+  const body = encodeCoverage(coverage)
+  const bytes = allocate('retained coverage', body.length)
+  bytes.set(body, BODY_AT)
+  return { type: 'put', key: COVERAGE_KEY, value: seal(COVERAGE_KEY, bytes) }
 }
 
 function readEntry(key: string, value: Uint8Array): RetainedEntry {

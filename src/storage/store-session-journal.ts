@@ -270,6 +270,14 @@ export class StoreSessionJournal implements SessionJournal {
     return page.map(([key, value]) => decodeQueueEntry(key, value, queuedPosition(key)))
   }
 
+  async recoverQueued(clientId: ClientId, position: number): Promise<boolean> {
+    const rows = this.#rows.get(clientId)
+    if (rows?.positions?.has(position) !== true) return false
+    const isNeeded = (): boolean =>
+      this.#rows.peek(clientId) === rows && rows.positions?.has(position) === true
+    return this.#writer.recover(queuedKey(rows.prefix, position), isNeeded)
+  }
+
   release(clientId: ClientId, position: number): number {
     const rows = this.#existing(clientId)
     if (rows.positions?.has(position) !== true) return this.appended

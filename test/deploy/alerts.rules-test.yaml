@@ -107,3 +107,16 @@ tests:
           - { labels: '{alertname="GrapevineConnectorLagging",connector="slow"}', value: 1 }
           - { labels: '{alertname="GrapevineConnectorDropping",connector="full"}', value: 1 }
           - { labels: '{alertname="GrapevineConnectorDropping",connector="bridge"}', value: 1 }
+
+  - name: damage alerts even if it was counted before the first scrape
+    interval: 1m
+    input_series:
+      - { series: 'grapevine_storage_damaged_records_total{instance="a",outcome="lost"}', values: 1 1 }
+      - { series: 'grapevine_storage_damaged_records_total{instance="b",outcome="lost"}', values: 0 0 }
+      - { series: 'grapevine_storage_damaged_records_total{instance="b",outcome="repaired"}', values: 0 2 }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{alertname="GrapevineRecordsLost",instance="a"}', value: 1 }
+          - { labels: '{alertname="GrapevineDiskDamaged",instance="b"}', value: 1 }

@@ -67,6 +67,8 @@ export interface MemberStatus {
   readonly health: string | null
   /** How far a joining node has caught up on retained messages. */
   readonly progress?: string
+  /** The damaged records that the member has found on its disk since it started. */
+  readonly damage?: string
   /**
    * True if the member's password, SCRAM or ACL file, or `auth.anonymous`, `order` or `refuseUnreadable`, differs from the queried node's.
    */

@@ -55,6 +55,8 @@ export interface StoreReplication {
   /** True if there is a link to that node and, as a replica host, it would honor a restart notice. */
   honorsRestartNotice(nodeId: NodeId): boolean
   held(): readonly HostedReplica[]
+  /** Verifies a hosted replica before its promotion. Never rejects. */
+  isDamaged(replica: HostedReplica): Promise<boolean>
   /** Stops hosting the replica and returns its store, or undefined if it is no longer open under that name. */
   release(replica: HostedReplica): Store | undefined
   stop(): void

@@ -25,6 +25,8 @@ export interface OutboxJournal {
   delete(nodeId: NodeId, position: number): number
   /** Yields committed records from `position` on, in order. Records committed during the read may be skipped. */
   read(nodeId: NodeId, position: number): AsyncIterable<OutboxRecord>
+  /** Restores a committed record that `read` did not yield. Resolves with false if it is lost. */
+  recover(nodeId: NodeId, position: number): Promise<boolean>
   /** Yields every committed record, in order per node. Throws `GrapevineError` STORE_CORRUPT naming the key. */
   load(): AsyncIterable<{ readonly nodeId: NodeId; readonly record: OutboxRecord }>
 }

@@ -306,6 +306,8 @@ export interface SessionJournal {
    * exists. Throws like `load`.
    */
   readQueue(clientId: ClientId, position: number, max: number): Promise<readonly StoredQueueEntry[]>
+  /** Restores a committed message that `readQueue` did not return. Resolves with false if it is lost. */
+  recoverQueued(clientId: ClientId, position: number): Promise<boolean>
   /** Records PUBREC for a queued QoS 2 message: the message is discarded, but its position stays until `dequeue`. */
   release(clientId: ClientId, position: number): number
   /**

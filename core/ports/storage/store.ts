@@ -19,6 +19,35 @@ export type WriteTrailer = (upTo: number, group: readonly StoreOperation[]) => r
 
 export type StorePage = readonly (readonly [key: string, value: Uint8Array])[]
 
+/** The keys with `from` ≤ key < `to`. */
+export interface KeyRange {
+  readonly from: string
+  readonly to: string
+}
+
+export interface DamagedRange extends KeyRange {
+  /** True if rows may be missing or outdated. Otherwise the damaged rows still exist, and their record checksums identify them. */
+  readonly hasGaps: boolean
+}
+
+export interface FileDamage {
+  readonly file: string
+  /** Empty if the file was repaired without loss. */
+  readonly ranges: readonly DamagedRange[]
+}
+
+export interface StoreFiles {
+  /**
+   * Verifies the table files that may hold rows of `range`, and makes damaged ones readable again. Reads may fail meanwhile. Rejects with
+   * STORE_CORRUPT if damage remains.
+   */
+  verify(range: KeyRange): Promise<void>
+  /** Like `verify` for all files, one at a time. Also yields the rows of the tables, including replaced and deleted ones. */
+  scan(): AsyncIterable<StorePage>
+  /** Sets the only listener. It is called before reads see the outcome, and at once for damage that was found earlier. */
+  onDamage(listener: (damage: FileDamage) => void): void
+}
+
 /** Ids that show whether another program or version has had the store open, or whether it was copied or restored. */
 export interface StoreOpenings {
   readonly current: string
@@ -69,6 +98,8 @@ export interface Store {
   page(from: string, to: string, max: number): Promise<StorePage>
   /** Resolves when everything appended before the call is committed; rejects when the store failed. */
   flush(): Promise<void>
+  /** Absent if the store has no files of its own. */
+  readonly files?: StoreFiles
   /** Absent if the store does not track its openings. */
   readonly openings?: StoreOpenings
   /** Adds the operations that `trailer` returns to the end of every non-empty group commit. */

@@ -1,11 +1,19 @@
 import { clone } from './clone.ts'
 import { commonPause } from './common-pause.ts'
+import { damagedRow } from './damaged-row.ts'
 import { lowSpace } from './low-space.ts'
 import type { MachineFault } from './machine-fault.ts'
 import { lostLogTail, olderDisk } from './outdated-disk.ts'
 
 /** The faults that `--machine-faults` adds, one file each. */
-export const machineFaults: readonly MachineFault[] = [lostLogTail, olderDisk, clone, commonPause, lowSpace]
+export const machineFaults: readonly MachineFault[] = [
+  lostLogTail,
+  olderDisk,
+  clone,
+  commonPause,
+  lowSpace,
+  damagedRow,
+]
 
 export function machineFaultNamed(name: string): MachineFault {
   const fault = machineFaults.find(candidate => candidate.name === name)

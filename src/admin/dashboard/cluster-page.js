@@ -201,7 +201,7 @@ function offlineNodeText({ nodeId, copyAt: replicaHost, isCopyAtHand }) {
 }
 
 /** @param {NodeStatusView['cluster']['members'][number]} member */
-function condition({ state, linkUp, interestKnown, suspended, health, standIn }) {
+function condition({ state, linkUp, interestKnown, suspended, health, damage, standIn }) {
   if (standIn !== undefined)
     return element(
       'span',
@@ -212,6 +212,7 @@ function condition({ state, linkUp, interestKnown, suspended, health, standIn })
   if (suspended) return element('span', { class: 'bad' }, 'suspended: it cannot renew its lease')
   if (!linkUp) return element('span', { class: 'bad' }, 'link down')
   if (health !== null) return element('span', { class: 'warn' }, untrusted(health))
+  if (damage !== undefined) return element('span', { class: 'warn' }, untrusted(damage))
   if (!interestKnown)
     return element('span', { class: 'warn' }, 'lagging: its subscriptions are not fully known')
   return element('span', { class: state === 'ready' ? 'good' : 'warn' }, state)

@@ -84,6 +84,10 @@ export const memberSchema = z.object({
     .describe('Connections and sessions as last reported by the member; null before its first report.'),
   suspended: z.boolean().describe('Whether the member is known to be unable to renew its lease.'),
   progress: z.string().optional().describe('How far a joining node has caught up on retained messages.'),
+  damage: z
+    .string()
+    .optional()
+    .describe('The damaged records that it has found on its disk since it started.'),
   health: z
     .string()
     .nullable()

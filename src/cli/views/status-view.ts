@@ -53,6 +53,9 @@ export function renderStatus({ ready, checks, cluster }: NodeStatusView, nowMs: 
     ...members.flatMap(({ nodeId, progress }) =>
       progress === undefined ? [] : [`${nodeId} is ${printable(progress)}`],
     ),
+    ...members.flatMap(({ nodeId, damage }) =>
+      damage === undefined ? [] : [`${nodeId} has found ${printable(damage)}; check its disk`],
+    ),
     ...differing.map(
       ({ nodeId }) =>
         `${nodeId} has different users or ACLs than ${cluster.nodeId}: give both the same files, then run grapevine reload --all`,

@@ -226,8 +226,28 @@ export class QueueSession extends Session {
 
   /** Returns up to `max` committed messages from `position` on, in order. */
   async read(position: number, max: number): Promise<readonly QueuedRecord[]> {
-    const entries = await this.#queueServices.journal.readQueue(this.clientId, position, max)
+    const { journal } = this.#queueServices
+    const { insertedAt } = this
+    const isSettled = this.isCommitted(insertedAt)
+    const committedBelow = this.isCommitted(journal.appended) ? this.queue.nextPosition : 0
+    const entries = await journal.readQueue(this.clientId, position, max)
+    // A damaged disk can omit rows silently. So can a read that overlaps an insertion, which the caller repeats.
+    const found = entries.length > 0 ? entries : [{ position: committedBelow }]
+    for (const missing of isSettled && insertedAt === this.insertedAt ? this.#omitted(position, found) : []) {
+      if (await journal.recoverQueued(this.clientId, missing)) return this.read(position, max)
+      if (missing >= this.queue.firstStored && !this.queue.isOver) this.finishWaiting(missing)
+    }
     return entries.filter(entry => 'publication' in entry)
+  }
+
+  /** Returns the positions of the queued messages that lie between `from` and the last of `found`, but are not among them. */
+  #omitted(from: number, found: readonly { readonly position: number }[]): number[] {
+    const omitted: number[] = []
+    for (const { position } of found) {
+      while (from < position && (from = this.queue.firstFrom(from)) < position) omitted.push(from++)
+      from = position + 1
+    }
+    return omitted
   }
 
   override addTail(record: QueuedRecord, gap?: number): void {

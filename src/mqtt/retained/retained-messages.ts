@@ -73,6 +73,7 @@ export class RetainedMessages implements RetainedReplica {
   #incarnation: Incarnation = 1
   /** True if a peer's message was rejected because the heap or disk was nearly full. `isShort` resets it once there is space again. */
   #hasRejectedEntries = false
+  #isStopped = false
 
   constructor(
     index: RetainedIndex,
@@ -134,6 +135,7 @@ export class RetainedMessages implements RetainedReplica {
   }
 
   stop(): void {
+    this.#isStopped = true
     this.#scans.stop()
   }
 
@@ -142,7 +144,7 @@ export class RetainedMessages implements RetainedReplica {
     const state: RetainedState = {
       count: () => this.entryCount,
       reserve: count => this.#index.reserve(count),
-      entries: () => this.#entries(),
+      entries: () => this.entries(),
       delete: topic => this.#set(topic, undefined),
       set: entry => {
         onEntry()
@@ -390,11 +392,11 @@ export class RetainedMessages implements RetainedReplica {
 
   clockConfirmed(): void {
     const excess = this.hybridClock.settle()
-    if (excess !== 0) this.#scans.run(restamp(this, this.#entries(), excess, entry => this.#store(entry)))
+    if (excess !== 0) this.#scans.run(restamp(this, this.entries(), excess, entry => this.#store(entry)))
   }
 
   /** Like `RetainedIndex.entries`, including tombstones. */
-  *#entries(): Generator<RetainedEntry | undefined> {
+  *entries(): Generator<RetainedEntry | undefined> {
     yield* this.#index.entries()
     yield* this.#tombstones.values()
   }
@@ -440,6 +442,23 @@ export class RetainedMessages implements RetainedReplica {
   discard(topic: string): void {
     this.#set(topic, undefined)
     this.#journal.delete(topic)
+  }
+
+  /** Implements `RecordsInMemory.rewriteRetained`. Anti-entropy brings a forgotten message back from the other members. */
+  rewrite(topic: string): boolean {
+    const entry = this.entryOf(topic)
+    if (entry === undefined) return false
+    const whole = entry.storedBytes === undefined ? entry : entry.whole
+    if (whole !== undefined) {
+      this.#store(whole)
+      return true
+    }
+    this.read(entry, stored => {
+      if (stored !== undefined || this.#isStopped || !this.isCurrent(entry)) return
+      this.coverage.rejected(wallMsOf(entry.stamp.time))
+      this.discard(topic)
+    })
+    return false
   }
 
   isCurrent({ topic, stamp }: RetainedEntry): boolean {

@@ -20,7 +20,10 @@ interface Owner {
 }
 
 interface QueueReaderComponents {
-  readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted' | 'readQueue'>
+  readonly journal: Pick<
+    SessionJournal,
+    'appended' | 'committed' | 'onCommitted' | 'readQueue' | 'recoverQueued' | 'dequeue'
+  >
   readonly clock: Clock
   readonly logger: Logger
 }
@@ -93,7 +96,7 @@ export class QueueReader {
     this.#isStopped = true
   }
 
-  /** Reads while the queue wants more. `missing` is a position that the previous attempt did not find; a second miss is an error. */
+  /** Reads while the queue wants more. `missing` is a position that the previous attempt did not find; a second miss means damage. */
   async #read(owner: Owner, queue: DeliveryQueue, missing?: number): Promise<void> {
     try {
       for (let isRetry = true; queue.wantsMore; isRetry = false) {
@@ -104,8 +107,10 @@ export class QueueReader {
         }
         // If messages were evicted or dropped during the read, loading nothing does not mean that a message is missing.
         if (!queue.wantsMore || queue.firstStored !== firstStored) continue
-        if (isRetry && firstStored === missing)
-          throw new Error(`the message at position ${missing} is missing`)
+        if (isRetry && firstStored === missing) {
+          await this.#recover(owner.clientId, queue, missing)
+          continue
+        }
         this.#commits.whenCommitted(() => void this.#read(owner, queue, firstStored))
         return
       }
@@ -132,6 +137,13 @@ export class QueueReader {
     for (const done of waiting) done()
     this.#readEnded(queue)
     if (!queue.isOver) owner.pump()
+  }
+
+  /** Restores the message from a replica, or else drops it, so that later ones are delivered. */
+  async #recover(clientId: ClientId, queue: DeliveryQueue, position: number): Promise<void> {
+    const { journal } = this.#components
+    if (await journal.recoverQueued(clientId, position)) return
+    if (!queue.isOver && queue.drop(position)) journal.dequeue(clientId, position)
   }
 
   #readEnded(queue: DeliveryQueue): void {

@@ -59,6 +59,7 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
       load: self ? { connections, sessions } : loadOf(member),
       suspended: self && !coordinator.mayAcknowledge(),
       health: member.health ?? null,
+      ...(member.damage !== undefined && { damage: member.damage }),
       ...(member.state === 'joining' && member.progress !== undefined && { progress: member.progress }),
       accessDiffers: member.access !== undefined && access !== undefined && member.access !== access,
       ...(member.zone === undefined ? {} : { zone: member.zone }),
@@ -108,6 +109,7 @@ function mergeWorkers(
     if (workers.length === 1) return node
     const unhealthy = workers.filter(({ health }) => health !== null)
     const progress = workers.find(worker => worker.progress !== undefined)?.progress
+    const damage = workers.flatMap(worker => worker.damage ?? []).join('; ')
     const loads = workers.flatMap(({ load }) => load ?? [])
     return {
       ...node,
@@ -130,6 +132,7 @@ function mergeWorkers(
           ? null
           : unhealthy.map(worker => `${worker.nodeId}: ${worker.health}`).join('; '),
       ...(progress !== undefined && { progress }),
+      ...(damage !== '' && { damage }),
       accessDiffers: workers.some(({ accessDiffers }) => accessDiffers),
     }
   })

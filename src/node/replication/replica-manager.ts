@@ -81,6 +81,7 @@ export class ReplicaManager {
         promotedReplicas.start(replica, store, last => this.#retire(replica.nodeId, last), isGivenUp)
       },
       replica => promotedReplicas.isOwnerRunning(replica),
+      replica => replication.isDamaged(replica),
     )
   }
 

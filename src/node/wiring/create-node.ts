@@ -66,12 +66,13 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
   const hooks = await NodeHooks.load(config, ports, components).catch(failEarly)
   hooks.stopWith(closers)
   const startup = { config, components, ports, closers, hooks }
+  let storage: NodeStorage | undefined
   let membership: NodeMembership | undefined
   try {
     const stores = new UserStores(config, ports)
     const readAccess = (): Promise<AccessPolicy> => loadAccess(config, ports, hooks.access, stores)
     const access = await readAccess().catch(failEarly)
-    const storage = await openStorage(startup).catch(failEarly)
+    storage = await openStorage(startup).catch(failEarly)
     membership = await openMembership(startup, storage)
     const etcd = await EtcdMonitor.open(startup)
     const opened = await openBroker(startup, access, storage, membership, stores, etcd)
@@ -95,6 +96,7 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
   } catch (error) {
     const mustRetry = membership !== undefined && (await isCausedByFailover(error, config, membership))
     await closers.closeAll()
+    if (storage?.integrity.shouldRestart === true) return openNode(config, components)
     if (!mustRetry) throw error
     logger.warn('a failover of this node began during startup; starting again', {
       event: 'failover.during-start',

@@ -84,7 +84,7 @@ async function forBatches(
 }
 
 function openLevel(dir: string, clock: Clock): Promise<LevelStore> {
-  return LevelStore.open({ dir, sync: 'always', syncIntervalMs: 0, clock })
+  return LevelStore.open({ dir, sync: 'always', syncIntervalMs: 0, clock, mayLose: () => false })
 }
 
 async function exists(path: string): Promise<boolean> {

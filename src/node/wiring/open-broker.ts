@@ -45,7 +45,7 @@ export interface OpenBroker {
 export async function openBroker(
   startup: Startup,
   access: AccessPolicy,
-  { room, replicated, journals }: NodeStorage,
+  { room, integrity, replicated, journals }: NodeStorage,
   { isStandalone, isTrial, coordination, leaseStandby, restartNotice, identity }: NodeMembership,
   users: UserStores,
   etcd: EtcdMonitor,
@@ -62,7 +62,7 @@ export async function openBroker(
   const options = { ...brokerOptions(config), ...identity, ...(worker && { workers: worker.workers }) }
   const shedding = new LoadShedder({ clock, logger })
   closers.add(() => shedding.stop())
-  const shared = { ...ports, room, shedding, ...coordination }
+  const shared = { ...ports, room, integrity, shedding, ...coordination }
   let replication: NodeReplication | undefined
   if (!isStandalone) {
     const { openReplication } = await import('./open-replication.ts')
@@ -71,7 +71,13 @@ export async function openBroker(
       config,
       options,
       mesh,
-      { ...shared, store: replicated, hooks: startup.hooks, accessRules: () => broker.mqtt.access.rules },
+      {
+        ...shared,
+        store: replicated,
+        damage: integrity.report,
+        hooks: startup.hooks,
+        accessRules: () => broker.mqtt.access.rules,
+      },
       promotionCommand,
     )
     closers.add(() => replication?.close())

@@ -41,7 +41,7 @@ export interface NodeMembership {
 /** Connects to the coordination store, postpones failover while the node starts, checks the disk, and determines the member id to join under. */
 export async function openMembership(
   { config, components, ports, closers }: Startup,
-  { disk, replicated, journals, boot }: NodeStorage,
+  { disk, integrity, replicated, journals, boot }: NodeStorage,
 ): Promise<NodeMembership> {
   const { id, cluster, dataDir } = config.node
   let { coordinationStore } = components
@@ -63,6 +63,7 @@ export async function openMembership(
   const restartNotice = replicated && new RestartNotice(context, config.sessions.restartGraceMs)
   closers.add(() => restartNotice?.stopRenewing())
   await restartNotice?.announceStart(lastName, ownDirId, () => disk.rowsRead)
+  const isDamaged = await integrity.needsFailover()
   const { title } = (await journals.epochMemory.load()) ?? {}
   const { store: storeKind, leaseTtlMs } = config.coordination
   const held = { dataDirId: ownDirId, lockId: storeKind === 'etcd' ? await lockId(dataDir, boot) : undefined }
@@ -72,14 +73,14 @@ export async function openMembership(
       lastName,
       title,
       position: replicated?.position?.atStart,
-      mayLackWrites: await wasLeftOpen(dataDir, boot),
+      mayLackWrites: isDamaged || (await wasLeftOpen(dataDir, boot)),
       discardsReplica: await discardsReplica(dataDir),
       leaseTtlMs,
       waitMaxMs: 2 * leaseTtlMs,
     }
     try {
       const outcome = await checkDisk({ ...context, ...held, nodeId: id, isMeshAnswering }, start)
-      if (outcome === 'unconfirmed') replicated?.position?.addGap()
+      if (outcome === 'unconfirmed') replicated?.position?.addGap(isDamaged)
     } catch (error) {
       // A refused clone must not postpone the failover of the running node.
       if (systemErrorCode(error) === 'NODE_ID_TAKEN') await restartNotice?.withdraw()

@@ -19,6 +19,7 @@ import { PromotedBroker, type PromotionPorts } from './promoted-broker.ts'
 import { PromotionProcesses } from './promotion-processes.ts'
 import { deleteClones, openReplicaArchive, openReplicaStores } from './replica-preload.ts'
 import { replicationOptions } from './replication-options.ts'
+import type { OwnerIntegrity } from '../../storage/integrity/owner-integrity.ts'
 
 const LOCKED_RETRY_MS = 1000
 /** The archive is listed periodically, because an operator deletes its entries. */
@@ -41,7 +42,11 @@ export async function openReplication(
   config: NodeConfig,
   options: BrokerOptions,
   { transport }: Mesh,
-  { store, ...ports }: PromotionPorts & { readonly store: ReplicatedStore | undefined },
+  {
+    store,
+    integrity,
+    ...ports
+  }: PromotionPorts & { readonly integrity: OwnerIntegrity; readonly store: ReplicatedStore | undefined },
   promotionCommand?: readonly string[],
 ): Promise<NodeReplication> {
   const { clock } = ports
@@ -63,7 +68,7 @@ export async function openReplication(
   }
   const archive = openReplicaArchive(config)
   const replication = new LocalStoreReplication(
-    { ...ports, store, places: hosted, archive, transport },
+    { ...ports, store, integrity, places: hosted, archive, transport },
     await replicationOptions(config, ports.random),
   )
   const host = { config, options }

@@ -12,10 +12,14 @@ import { SystemResources } from '../../system/system-resources.ts'
 import { claimDataDir, markIncomplete, saveOpenBootId, wasLeftOpen } from '../data-dir.ts'
 import { ResourceMonitor } from '../resource-monitor.ts'
 import type { Startup } from './startup.ts'
+import { DamageReport } from '../../../core/damage-report.ts'
+import { OwnerIntegrity } from '../../storage/integrity/owner-integrity.ts'
+import { sparesSettings } from '../../storage/integrity/row-kinds.ts'
 
 export interface NodeStorage {
   readonly room: ResourceMonitor
   readonly disk: LevelStore
+  readonly integrity: OwnerIntegrity
   /** Wraps `disk`; undefined without replication. */
   readonly replicated: ReplicatedStore | undefined
   readonly journals: StoreJournals
@@ -24,7 +28,7 @@ export interface NodeStorage {
 }
 
 /** Creates the data directory or checks that it is this node's, starts monitoring heap and disk, and opens the local store. */
-export async function openStorage({ config, ports, closers }: Startup): Promise<NodeStorage> {
+export async function openStorage({ config, components, ports, closers }: Startup): Promise<NodeStorage> {
   const { clock, logger } = ports
   const { id: node, cluster, dataDir } = config.node
   await claimDataDir(dataDir, { cluster, node, coordination: config.coordination.store })
@@ -36,11 +40,19 @@ export async function openStorage({ config, ports, closers }: Startup): Promise<
   closers.add(() => room.stop())
   const isReplicated = config.coordination.store === 'etcd' && config.sessions.replicationFactor > 1
   const isTorn = isReplicated && (await hasTornLog(join(dataDir, 'store')))
-  const disk = await LevelStore.open({ dir: join(dataDir, 'store'), ...config.storage, clock })
-  const replicated = isReplicated ? new ReplicatedStore(disk, clock) : undefined
+  const isStandalone = components.coordinationStore === undefined && config.coordination.store === 'embedded'
+  const mayLose = isStandalone ? sparesSettings : () => true
+  const disk = await LevelStore.open({ dir: join(dataDir, 'store'), ...config.storage, clock, mayLose })
+  const integrity = new OwnerIntegrity(disk, {
+    ...config.storage,
+    ...ports,
+    isStandalone,
+    report: new DamageReport(),
+  })
+  const replicated = isReplicated ? new ReplicatedStore(integrity.store, clock) : undefined
   const boot = await bootId()
   closers.add(async () => {
-    await (replicated ?? disk).close()
+    await (replicated ?? integrity.store).close()
     // Keep an earlier boot's unclean-shutdown marker for the next start, if this start failed before `openMembership` handled it.
     if (!(await wasLeftOpen(dataDir, boot))) await saveOpenBootId(dataDir, undefined)
   })
@@ -50,8 +62,10 @@ export async function openStorage({ config, ports, closers }: Startup): Promise<
     entriesMax: limits.changeLogEntriesMax,
     keepsPosition: true,
   })
-  const store = new PacedStore(replicated === undefined ? disk : new LingeringStore(replicated, clock))
+  const store = new PacedStore(
+    replicated === undefined ? integrity.store : new LingeringStore(replicated, clock),
+  )
   closers.add(() => store.close())
-  const journals = storeJournals(store, logger, { disk, secret: ports.random.uint32() })
-  return { room, disk, replicated, journals, boot }
+  const journals = storeJournals(store, logger, { disk, integrity, secret: ports.random.uint32() })
+  return { room, disk, integrity, replicated, journals, boot }
 }

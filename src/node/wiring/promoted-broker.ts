@@ -19,12 +19,16 @@ import type { NodeHooks } from './node-hooks.ts'
 import { openMesh } from './open-mesh.ts'
 import { openReplicaStores, type PromotionStore, type ReplicaPreload } from './replica-preload.ts'
 import { replicationOptions } from './replication-options.ts'
+import type { DamageReport } from '../../../core/damage-report.ts'
+import { OwnerIntegrity } from '../../storage/integrity/owner-integrity.ts'
 
 export type PromotionPorts = Pick<
   BrokerPorts,
   'clock' | 'random' | 'logger' | 'shedding' | 'coordinationStore' | 'storeSize' | 'storeRefusal' | 'users'
 > & {
   readonly room: ResourceMonitor
+  /** The host reports the promoted replica's damage as its own. */
+  readonly damage: DamageReport
   /** For the wills that the promoted replica publishes. */
   readonly hooks?: NodeHooks
   /** Returns the host's ACLs, which decide what the offline sessions queue. Without them, the sessions' next owners decide. */
@@ -116,7 +120,8 @@ async function openBroker(
 ): Promise<BrokerNode> {
   const { clock, logger, shedding } = ports
   const { nodeId, disk } = replica
-  const replicated = new ReplicatedStore(local, clock)
+  const integrity = new OwnerIntegrity(local, { ...config.storage, clock, logger, report: ports.damage })
+  const replicated = new ReplicatedStore(integrity.store, clock)
   closers.add(() => replicated.close())
   const settings = await replicationOptions(config, ports.random)
   // The change log lets the failed node's other replica resync without a comparison of all rows.
@@ -135,9 +140,9 @@ async function openBroker(
   )
   closers.add(() => mesh.close())
   const { transport, gossip } = mesh
-  const journals = storeJournals(store, logger, { secret: ports.random.uint32() })
+  const journals = storeJournals(store, logger, { integrity, secret: ports.random.uint32() })
   const replication = new LocalStoreReplication(
-    { clock, logger, shedding, store: replicated, transport, places: noReplicaStores },
+    { clock, logger, shedding, integrity, store: replicated, transport, places: noReplicaStores },
     // Requiring a replica would stop the failover when the host is the only machine left.
     { ...settings, isRequired: false },
   )
@@ -145,7 +150,7 @@ async function openBroker(
   const rules = ports.accessRules()
   const broker = new BrokerNode(
     {
-      ...{ ...ports, ...journals, transport, gossip, replication, requests: mesh.questions },
+      ...{ ...ports, ...journals, integrity, transport, gossip, replication, requests: mesh.questions },
       timelineMemory: continuedTimeline(journals.timelineMemory, replica, clock),
       room: withHeadroom(ports.room),
       compileRules,

@@ -13,6 +13,7 @@ import { onChildExit } from '../../system/child-exit.ts'
 import { remainingHeapFlags } from '../../system/heap-flags.ts'
 import type { HostSettings, Promotion } from './promoted-broker.ts'
 import { deleteClones } from './replica-preload.ts'
+import type { DamageFinding, DamageReport } from '../../../core/damage-report.ts'
 
 export interface PromoteMessage extends HostSettings {
   /** `suspect` may precede `promote`, and names a replica that is likely to be promoted. It is sent once per outage. */
@@ -31,6 +32,7 @@ export type ToPromotionProcess =
 /** IPC messages from the child, which exits after `drained` or `failed`. */
 export type FromPromotionProcess =
   | { readonly type: 'progress'; readonly sessionCount: number }
+  | { readonly type: 'damage'; readonly finding: DamageFinding }
   | { readonly type: 'drained'; readonly incarnation: Incarnation }
   | { readonly type: 'failed'; readonly code: ErrorCode | undefined; readonly message: string }
 
@@ -44,6 +46,7 @@ export class PromotionProcesses {
   readonly #host: HostSettings
   readonly #clock: Clock
   readonly #logger: Logger
+  readonly #damage: DamageReport
   #spare: PromotionProcess | undefined
   #spareTimeout: Timer | undefined
   /** The replica that the spare was last told about. */
@@ -53,12 +56,13 @@ export class PromotionProcesses {
   constructor(
     command: readonly string[],
     host: HostSettings,
-    { clock, logger }: { clock: Clock; logger: Logger },
+    { clock, logger, damage }: { clock: Clock; logger: Logger; damage: DamageReport },
   ) {
     this.#command = command
     this.#host = host
     this.#clock = clock
     this.#logger = logger
+    this.#damage = damage
   }
 
   /** Starts a child for a failover that may begin soon, because loading the modules and sessions takes seconds. */
@@ -74,7 +78,8 @@ export class PromotionProcesses {
 
   promote(replica: HostedReplica): Promotion {
     const clock = this.#clock
-    const child = this.#spare?.isRunning === true ? this.#spare : new PromotionProcess(this.#command, clock)
+    const child =
+      this.#spare?.isRunning === true ? this.#spare : new PromotionProcess(this.#command, clock, this.#damage)
     this.#spare = undefined
     const unwatch = logLevelOf(this.#logger)?.watch(level => child.send({ type: 'log-level', level }))
     void child.ended.then(unwatch, unwatch)
@@ -88,7 +93,7 @@ export class PromotionProcesses {
   }
 
   #startSpare(): PromotionProcess {
-    const child = new PromotionProcess(this.#command, this.#clock)
+    const child = new PromotionProcess(this.#command, this.#clock, this.#damage)
     const cleanUp = (): Promise<void> => deleteClones(this.#host.config, child.pid ?? 0)
     void child.ended.then(cleanUp, cleanUp)
     return child
@@ -118,7 +123,7 @@ class PromotionProcess implements Promotion {
   readonly #child: ChildProcess
   readonly #clock: Clock
 
-  constructor([executable = '', ...args]: readonly string[], clock: Clock) {
+  constructor([executable = '', ...args]: readonly string[], clock: Clock, damage: DamageReport) {
     const flags = remainingHeapFlags(getHeapStatistics().used_heap_size)
     // In its own process group, so that Ctrl-C reaches only the host, whose drain waits for the failover.
     const child = spawn(executable, [...flags, ...args], {
@@ -131,6 +136,7 @@ class PromotionProcess implements Promotion {
     let result: FromPromotionProcess | undefined
     child.on('message', (message: FromPromotionProcess) => {
       if (message.type === 'progress') this.sessionCount = message.sessionCount
+      else if (message.type === 'damage') damage.add(message.finding)
       else result = message
     })
     this.ended = new Promise((resolve, reject) => {

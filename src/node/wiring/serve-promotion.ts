@@ -24,6 +24,7 @@ import { PromotedBroker } from './promoted-broker.ts'
 import type { FromPromotionProcess, PromoteMessage } from './promotion-processes.ts'
 import { ReplicaPreload } from './replica-preload.ts'
 import { UserStores } from './user-stores.ts'
+import { DamageReport } from '../../../core/damage-report.ts'
 
 const PROGRESS_INTERVAL_MS = 250
 
@@ -134,10 +135,11 @@ async function run(
   const hooks = await NodeHooks.loadForFailover(config, ports)
   hooks.stopWith(closers)
   const rules = await loadRules(config.auth.aclFile, hooks.access, stores, logger)
+  const damage = new DamageReport(finding => void host.send({ type: 'damage', finding }))
   const broker = new PromotedBroker(
     { config, options },
     { ...replica, line },
-    { ...ports, ...coordination, room, shedding, hooks, users, accessRules: () => rules },
+    { ...ports, ...coordination, room, damage, shedding, hooks, users, accessRules: () => rules },
     preload,
   )
   const progress = clock.repeat(PROGRESS_INTERVAL_MS, () => {

@@ -16,7 +16,13 @@ export interface SharedCoordination {
  */
 export async function openSharedCoordination(dir: string): Promise<SharedCoordination> {
   const clock = new SystemClock()
-  const store = await LevelStore.open({ dir, sync: 'batch', syncIntervalMs: 100, clock })
+  const store = await LevelStore.open({
+    dir,
+    sync: 'batch',
+    syncIntervalMs: 100,
+    clock,
+    mayLose: () => false,
+  })
   try {
     const coordinationStore = await EmbeddedCoordinationStore.open({
       store,

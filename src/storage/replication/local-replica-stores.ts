@@ -21,7 +21,7 @@ export class LocalReplicaStores implements ReplicaStores {
   }
 
   open(nodeId: NodeId): Promise<Store> {
-    return LevelStore.open({ ...this.#options, dir: join(this.#dir, nodeId) })
+    return LevelStore.open({ ...this.#options, dir: join(this.#dir, nodeId), mayLose: () => true })
   }
 
   async delete(nodeId: NodeId): Promise<void> {

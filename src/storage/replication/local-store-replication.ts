@@ -13,6 +13,7 @@ import { decodeReplicationFrame } from './replication-frames.ts'
 import { ReplicaHost, type ReplicaHostContext } from './replica-host.ts'
 import type { ReplicaOptions } from './replica.ts'
 import { ReplicaSet, type ReplicaSetContext, type ReplicaSetOptions } from './replica-set.ts'
+import { RowFetcher } from './row-fetcher.ts'
 
 type LocalStoreReplicationContext = ReplicaHostContext &
   Omit<ReplicaSetContext, 'ledger' | 'store' | 'timeline'> & {
@@ -28,6 +29,7 @@ export class LocalStoreReplication implements StoreReplication {
   readonly #context: LocalStoreReplicationContext
   readonly #options: Omit<ReplicaSetOptions, 'incarnation'>
   readonly #host: ReplicaHost
+  readonly #fetcher: RowFetcher
   /** Nodes that did not support replication when their link last came up. */
   readonly #withoutReplication = new Set<NodeId>()
   readonly #honoringRestarts = new Set<NodeId>()
@@ -47,8 +49,12 @@ export class LocalStoreReplication implements StoreReplication {
     const { transport, archive } = context
     this.#context = context
     this.#options = options
-    this.#host = new ReplicaHost(context, options)
+    this.#fetcher = new RowFetcher(context.clock, transport)
+    this.#host = new ReplicaHost(context, options, this.#fetcher)
     this.#newer = archive && new NewerReplicas({ ...context, archive, held: () => this.held() })
+    // Until `begin`, the replicas are unknown, and a repair must wait for them.
+    if (context.store !== undefined)
+      context.integrity.replicas = { copies: () => [async () => undefined], needFailover: () => false }
     transport.onFrame('copies', (from, bytes) => {
       if (!this.#take(from, bytes))
         transport.disconnect(from.nodeId, 'invalid or unexpected replication frame')
@@ -62,6 +68,7 @@ export class LocalStoreReplication implements StoreReplication {
         this.#withoutReplication.delete(peer.nodeId)
         if ((features & peerFeatures.restartNotice) !== 0) this.#honoringRestarts.add(peer.nodeId)
         this.#links.set(peer.nodeId, { canSetAside: linkSupports(features, 'replicaPositions') })
+        this.#fetcher.linkUp(peer.nodeId, linkSupports(features, 'rowRepair'))
         this.#host.linkUp(peer)
         if (this.#withheld.includes(peer.nodeId)) this.#unusedLinks.add(peer.nodeId)
         else this.#own?.linkUp(peer.nodeId)
@@ -70,6 +77,7 @@ export class LocalStoreReplication implements StoreReplication {
         this.#honoringRestarts.delete(peer.nodeId)
         this.#unusedLinks.delete(peer.nodeId)
         this.#links.delete(peer.nodeId)
+        this.#fetcher.linkDown(peer.nodeId)
         this.#host.linkDown(peer)
         this.#own?.linkDown(peer.nodeId)
       },
@@ -122,10 +130,19 @@ export class LocalStoreReplication implements StoreReplication {
     if (store === undefined) return
     this.#incarnation = incarnation
     store.position?.begin(incarnation)
-    this.#own = new ReplicaSet(
+    const own = new ReplicaSet(
       { ...this.#context, store, ledger, timeline },
       { ...this.#options, incarnation },
     )
+    this.#own = own
+    this.#context.integrity.replicas = {
+      copies: () =>
+        own.hosts.map(
+          host => (range, isContinued) =>
+            this.#fetcher.fetch(host, { ...range, isContinued, isFromOwner: true }, own.flushTo(host)),
+        ),
+      needFailover: () => own.inSyncHosts.some(host => this.#fetcher.isTooOld(host)),
+    }
   }
 
   replicateTo(hosts: readonly (NodeId | undefined)[]): void {
@@ -157,6 +174,15 @@ export class LocalStoreReplication implements StoreReplication {
     return this.#host.held()
   }
 
+  async isDamaged({ nodeId }: HostedReplica): Promise<boolean> {
+    return (
+      (await this.#host
+        .scrubberOf(nodeId)
+        ?.hasDamage()
+        .catch(() => true)) === true
+    )
+  }
+
   release(replica: HostedReplica): Store | undefined {
     return this.#host.release(replica, this.replicaCount > 1)
   }
@@ -181,6 +207,17 @@ export class LocalStoreReplication implements StoreReplication {
         return true
       case 'need':
         this.#own?.onNeed(from.nodeId, frame.keys)
+        return true
+      case 'fetch': {
+        const own = {
+          scrubber: this.#context.integrity.scrubber,
+          isCurrent: () => this.#own?.flushTo(from.nodeId) === true,
+        }
+        void this.#fetcher.respond(from.nodeId, frame, frame.isFromOwner ? this.#host.fetchTarget(from) : own)
+        return true
+      }
+      case 'fetched':
+        this.#fetcher.onFetched(from.nodeId, frame.id, frame)
         return true
       default:
         return this.#host.take(from, frame)

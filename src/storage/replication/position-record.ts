@@ -45,9 +45,12 @@ export class PositionRecord {
     return this.#gaps
   }
 
-  /** Records that the node starts from `atStart`, although a replica may be ahead of it. Call before joining. */
-  addGap(): void {
-    const { incarnation, number } = this.atStart
+  /**
+   * Records that the node starts from `atStart`, although a replica may be ahead of it. Every replica is ahead of a damaged store. Call
+   * before joining.
+   */
+  addGap(isDamaged = false): void {
+    const { incarnation, number } = isDamaged ? EMPTY : this.atStart
     this.#gaps = [...this.#gaps, { incarnation, number }].slice(-GAPS_MAX)
   }
 

@@ -1,10 +1,11 @@
 import { rm } from 'node:fs/promises'
 import type { Clock } from '../../../core/ports/clock.ts'
-import type { Store, StoreOperation } from '../../../core/ports/storage/store.ts'
+import type { Store, StoreFiles, StoreOperation } from '../../../core/ports/storage/store.ts'
 import { StoreWrapper } from '../commit-progress.ts'
 import { cloneLevel } from '../level-clone.ts'
 import { LevelStore } from '../level-store.ts'
 import { positionOf, releasedPositionOf } from './replica.ts'
+import { ALL_KEYS, pagesIn } from '../integrity/key-ranges.ts'
 
 /**
  * Lets a broker load a replica that its host still has open. It uses a clone of the replica until the promotion, and then the replica.
@@ -13,12 +14,18 @@ import { positionOf, releasedPositionOf } from './replica.ts'
  */
 export class PreloadStore extends StoreWrapper implements Store {
   readonly #clone: Store
-  readonly #cloneDir: string
+  readonly #cloneDir: string | undefined
   #position: string | undefined
+  #onDamage: Parameters<StoreFiles['onDamage']>[0] = () => undefined
+  readonly files: StoreFiles = {
+    verify: async range => this.store.files?.verify(range),
+    scan: () => this.store.files?.scan() ?? pagesIn(this.store, ALL_KEYS),
+    onDamage: listener => (this.#onDamage = listener),
+  }
   /** The batches written to the clone. */
   readonly #batches: (readonly StoreOperation[])[] = []
 
-  private constructor(clone: Store, cloneDir: string) {
+  private constructor(clone: Store, cloneDir: string | undefined) {
     super(clone)
     this.#clone = clone
     this.#cloneDir = cloneDir
@@ -29,6 +36,11 @@ export class PreloadStore extends StoreWrapper implements Store {
   static async open(replicaDir: string, cloneDir: string, clock: Clock): Promise<PreloadStore> {
     await cloneLevel(replicaDir, cloneDir)
     const clone = await LevelStore.open({ dir: cloneDir, sync: 'never', syncIntervalMs: Infinity, clock })
+    return PreloadStore.over(clone, cloneDir)
+  }
+
+  /** Like `open`, for a clone that is already open. */
+  static async over(clone: Store, cloneDir?: string): Promise<PreloadStore> {
     const store = new PreloadStore(clone, cloneDir)
     store.#position = await positionOf(clone)
     if (store.#position !== undefined) return store
@@ -65,6 +77,7 @@ export class PreloadStore extends StoreWrapper implements Store {
     store.onCommitted(upTo => {
       if (this.store === store && upTo > this.committed) this.progress.commit(upTo)
     })
+    store.files?.onDamage(damage => this.#onDamage(damage))
     store.onFailed(error => {
       if (this.store === store) this.progress.fail(error)
     })
@@ -72,6 +85,6 @@ export class PreloadStore extends StoreWrapper implements Store {
 
   async #deleteClone(): Promise<void> {
     await this.#clone.close()
-    await rm(this.#cloneDir, { recursive: true, force: true })
+    if (this.#cloneDir !== undefined) await rm(this.#cloneDir, { recursive: true, force: true })
   }
 }

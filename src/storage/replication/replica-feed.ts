@@ -16,6 +16,7 @@ import {
   encodeResume,
   type IndexRow,
 } from './replication-frames.ts'
+import type { OwnerIntegrity } from '../integrity/owner-integrity.ts'
 
 /** A group of writes encoded as replication frames. All replicas of a store are sent the same frames. */
 export interface EncodedGroup {
@@ -26,6 +27,7 @@ export interface EncodedGroup {
 
 interface FeedContext {
   readonly store: ReplicatedStore
+  readonly integrity: Pick<OwnerIntegrity, 'verifyScan'>
   readonly logger: Logger
   readonly transport: Pick<PeerTransport, 'send' | 'disconnect'>
   readonly shedding?: Pick<LoadShedding, 'backgroundTurn'> | undefined
@@ -105,6 +107,12 @@ export class ReplicaFeed {
     // Restart on a new link: the replica still owes this resync a response, which a new resync on this link would take for its own.
     this.linkDown()
     this.#context.transport.disconnect(this.nodeId, 'the replica cannot keep up with its resync')
+  }
+
+  /** Sends all writes so far. Returns true if the replica will have them before any frame that is sent next. */
+  flush(): boolean {
+    this.#context.store.pass()
+    return this.#phase === 'level' && this.#pump()
   }
 
   /** Sends a heartbeat, unless the link is down. */
@@ -197,25 +205,30 @@ export class ReplicaFeed {
   }
 
   #compare(): void {
-    this.#resync('all', encodeBare('compare'), async round => {
-      const { store, shedding, isRequired } = this.#context
-      await store.own.flush()
-      let rows: ScannedRow[] = []
-      for await (const page of readReplicated(store.own))
-        for (const [key, value] of page) {
-          rows.push({
-            key,
-            fingerprint: fingerprint(value),
-            value: value.length <= KEPT_BYTES_MAX ? value : undefined,
-          })
-          if (rows.length < INDEX_ROWS) continue
-          await this.#settleRows(round, rows, true)
-          if (!isRequired()) await shedding?.backgroundTurn()
-          if (this.#round !== round) return
-          rows = []
-        }
-      await this.#settleRows(round, rows, false)
-    })
+    // The replica deletes every row that the scan does not list.
+    this.#resync('all', encodeBare('compare'), round =>
+      this.#context.integrity.verifyScan(() => this.#sendIndex(round)),
+    )
+  }
+
+  async #sendIndex(round: number): Promise<void> {
+    const { store, shedding, isRequired } = this.#context
+    await store.own.flush()
+    let rows: ScannedRow[] = []
+    for await (const page of readReplicated(store.own))
+      for (const [key, value] of page) {
+        rows.push({
+          key,
+          fingerprint: fingerprint(value),
+          value: value.length <= KEPT_BYTES_MAX ? value : undefined,
+        })
+        if (rows.length < INDEX_ROWS) continue
+        await this.#settleRows(round, rows, true)
+        if (!isRequired()) await shedding?.backgroundTurn()
+        if (this.#round !== round) return
+        rows = []
+      }
+    await this.#settleRows(round, rows, false)
   }
 
   /** Sends `opening`, lets `sendDifferences` send the rows that may differ, and ends the resync unless it was cancelled. */

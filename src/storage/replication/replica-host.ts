@@ -1,4 +1,3 @@
-import { pause } from '../../../core/backoff.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
@@ -8,23 +7,24 @@ import type { Logger } from '../../../core/ports/logger.ts'
 import type { PeerAddress, PeerTransport } from '../../../core/ports/peer-transport.ts'
 import type { Store } from '../../../core/ports/storage/store.ts'
 import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
-import { hasValidChecksum } from '../record-seal.ts'
-import { readReplicated } from './replicated-keys.ts'
+import type { FetchRows } from '../integrity/copy-rows.ts'
+import { Scrubber, type ScrubSettings } from '../integrity/scrubber.ts'
+import { replicatedPartsOf } from './replicated-keys.ts'
 import type { ReplicationFrame } from './replication-frames.ts'
 import { Replica, type ReplicaOptions } from './replica.ts'
+import type { FetchTarget, RowFetcher } from './row-fetcher.ts'
 
 export interface ReplicaHostContext {
   readonly places: ReplicaStores
   readonly clock: Pick<Clock, 'now' | 'wallNow' | 'schedule'>
   readonly transport: Pick<PeerTransport, 'send' | 'disconnect'>
   readonly logger: Logger
+  readonly integrity: { readonly settings: ScrubSettings }
   readonly shedding?: Pick<LoadShedding, 'backgroundTurn'> | undefined
 }
 
 /** Delay before retrying to open a replica; a full disk may have space again. */
 const OPEN_RETRY_MS = 30_000
-/** Pause between pages of the background checksum verification, which keeps it to a small share of the CPU. */
-const SCRUB_PAUSE_MS = 50
 
 /** Hosts replicas of other nodes' stores. Each is opened at startup, or on demand when its owner requests its state. */
 export class ReplicaHost {
@@ -38,11 +38,13 @@ export class ReplicaHost {
   readonly #links = new Map<NodeId, PeerAddress>()
   /** Owners whose replica cannot be opened, with the last reason logged. */
   readonly #refused = new Map<NodeId, string>()
-  readonly #scrubbing = new Set<Replica>()
+  readonly #scrubbers = new WeakMap<Replica, Scrubber>()
+  readonly #fetcher: RowFetcher
   readonly #startWallOffsetMs: number
   #isClosed = false
 
-  constructor(context: ReplicaHostContext, options: ReplicaOptions) {
+  constructor(context: ReplicaHostContext, options: ReplicaOptions, fetcher: RowFetcher) {
+    this.#fetcher = fetcher
     this.#context = context
     this.#options = options
     this.#startWallOffsetMs = context.clock.wallNow() - context.clock.now()
@@ -92,6 +94,16 @@ export class ReplicaHost {
     if (frame.type !== 'ask') return false
     void this.#openFor(owner)
     return true
+  }
+
+  fetchTarget({ nodeId, incarnation }: PeerAddress): FetchTarget | undefined {
+    const scrubber = this.scrubberOf(nodeId)
+    return scrubber && { scrubber, isCurrent: () => this.#open.get(nodeId)?.follows(incarnation) === true }
+  }
+
+  scrubberOf(nodeId: NodeId): Scrubber | undefined {
+    const replica = this.#open.get(nodeId)
+    return replica && this.#scrubbers.get(replica)
   }
 
   /** Stops hosting the replica and returns its store; undefined if no replica of that node is open under this name. */
@@ -148,8 +160,10 @@ export class ReplicaHost {
   }
 
   async #openReplica(nodeId: NodeId): Promise<Replica> {
-    const store = await this.#context.places.open(nodeId)
-    const replica = await Replica.open(store, this.#options).catch(async (error: unknown) => {
+    const scrubber = this.#newScrubber(nodeId, await this.#context.places.open(nodeId))
+    const { store } = scrubber
+    const opening = store.loadDamage().then(() => Replica.open(store, this.#options))
+    const replica = await opening.catch(async (error: unknown) => {
       await store.close() // otherwise its lock would make every retry fail
       throw error
     })
@@ -168,6 +182,7 @@ export class ReplicaHost {
       void store.close()
     })
     this.#open.set(nodeId, replica)
+    this.#startScrubber(nodeId, replica, scrubber)
     const owner = this.#links.get(nodeId)
     if (owner !== undefined) this.#link(owner, replica)
     return replica
@@ -181,38 +196,46 @@ export class ReplicaHost {
           transport.disconnect(owner.nodeId, 'the peer is not reading responses from its replica')
       },
       fail: reason => transport.disconnect(owner.nodeId, reason),
-      onResumed: () => void this.#scrub(owner.nodeId, replica),
     })
   }
 
-  /** Verifies the replica's checksums in the background, because a resync of changed rows does not detect corruption. Never rejects. */
-  async #scrub(nodeId: NodeId, replica: Replica): Promise<void> {
-    if (this.#scrubbing.has(replica)) return
-    const { clock, logger, transport, shedding } = this.#context
-    const isHosted = (): boolean => !this.#isClosed && this.#open.get(nodeId) === replica
-    this.#scrubbing.add(replica)
-    try {
-      for await (const page of readReplicated(replica.store)) {
-        const corrupt = page.find(([key, value]) => !hasValidChecksum(key, value))
-        if (corrupt !== undefined) throw new Error(`the checksum of ${JSON.stringify(corrupt[0])} is wrong`)
-        await pause(clock, SCRUB_PAUSE_MS)
-        await shedding?.backgroundTurn()
-        if (!isHosted()) return
-      }
-    } catch (error) {
-      if (!isHosted()) return
+  #newScrubber(nodeId: NodeId, disk: Store): Scrubber {
+    const { clock, integrity } = this.#context
+    const logger = this.#context.logger.child({ of: nodeId })
+    return new Scrubber(disk, { ...integrity.settings, clock, logger }, ({ from }) =>
       logger.warn(
-        'the replica of another node is corrupt and will be resynced; check the disk of this node',
+        'the replica of another node is damaged and will be repaired; check the disk of this node',
         {
           event: 'replica.corrupt',
-          of: nodeId,
-          reason: errorMessage(error),
+          reason: `the rows from ${JSON.stringify(from)} on have a wrong checksum`,
         },
+      ),
+    )
+  }
+
+  /** A replica never gives up rows by itself. Its owner or, after a failover, the promoted replica reports a loss. */
+  #startScrubber(nodeId: NodeId, replica: Replica, scrubber: Scrubber): void {
+    const { transport, shedding } = this.#context
+    const fetch: FetchRows = (range, isContinued) =>
+      this.#fetcher.fetch(
+        nodeId,
+        { ...range, isContinued, isFromOwner: false },
+        replica.follows(this.#links.get(nodeId)?.incarnation),
       )
-      replica.distrust()
-      transport.disconnect(nodeId, 'its replica is corrupt')
-    } finally {
-      this.#scrubbing.delete(replica)
-    }
+    this.#scrubbers.set(replica, scrubber)
+    scrubber.start({
+      shedding,
+      copies: () => [fetch],
+      givesUp: () => {
+        if (!this.#fetcher.isTooOld(nodeId)) return false
+        // An owner of release 0.3.0 or earlier sends rows only in a resync.
+        replica.distrust()
+        transport.disconnect(nodeId, 'its replica is corrupt')
+        return true
+      },
+      onUnrecoverable: range => {
+        if (replicatedPartsOf(range).length > 0) scrubber.log.discarded(range)
+      },
+    })
   }
 }

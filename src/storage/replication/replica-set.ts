@@ -9,9 +9,11 @@ import type { StorePosition } from '../../../core/store-position.ts'
 import type { ChangeGroup, ReplicatedStore, ReplicationTarget } from './replicated-store.ts'
 import { ReplicaFeed, type EncodedGroup } from './replica-feed.ts'
 import { type ReplicaOrigin, type ReplicaState, encodeBeat, encodeOperations } from './replication-frames.ts'
+import type { OwnerIntegrity } from '../integrity/owner-integrity.ts'
 
 export interface ReplicaSetContext {
   readonly store: ReplicatedStore
+  readonly integrity: OwnerIntegrity
   readonly transport: PeerTransport
   readonly clock: Clock
   readonly logger: Logger
@@ -123,6 +125,16 @@ export class ReplicaSet implements ReplicationTarget {
     return confirmed.length === 0 || number < 0
       ? undefined
       : { incarnation: this.#options.incarnation, number }
+  }
+
+  /** The hosts that have a replica or are getting one. */
+  get hosts(): readonly NodeId[] {
+    return [...new Set([...this.#context.ledger.possible.map(({ nodeId }) => nodeId), ...this.#feeds.keys()])]
+  }
+
+  /** See `ReplicaFeed.flush`. */
+  flushTo(host: NodeId): boolean {
+    return this.#feeds.get(host)?.flush() === true
   }
 
   rowsCompared(host: NodeId): number {

@@ -32,8 +32,6 @@ interface StoredState extends ReplicaState {
 export interface OwnerLink {
   reply(frame: Uint8Array): void
   fail(reason: string): void
-  /** Called when a resync has ended without comparing all rows. */
-  onResumed?(): void
 }
 
 export interface ReplicaOptions {
@@ -65,7 +63,6 @@ export class Replica {
   /** Operations of a group whose last frame has not arrived yet. */
   #parts: StoreOperation[] = []
   #resync: ReplicaResync | undefined
-  #isResuming = false
   #link: OwnerLink | undefined
 
   private constructor(store: Store, disk: string, state: StoredState, options: ReplicaOptions) {
@@ -110,6 +107,11 @@ export class Replica {
     this.#link = link
   }
 
+  /** True if the replica applies the write groups of this incarnation as they arrive. */
+  follows(incarnation: Incarnation | undefined): boolean {
+    return this.#resync === undefined && this.#state.incarnation === incarnation
+  }
+
   unlinked(): void {
     this.#link = undefined
     this.#parts = []
@@ -140,11 +142,11 @@ export class Replica {
         this.#answer().catch(() => undefined) // A failed flush is reported through `onFailed`.
         return true
       case 'compare':
-        this.#beginResync(false)
+        this.#beginResync()
         return true
       case 'resume':
         if (frame.run !== this.#state.run || frame.number < this.#recent.above) return false
-        this.#beginResync(true)
+        this.#beginResync()
         this.#link?.reply(encodeNeed(this.#recent.keysAbove(frame.number)))
         return true
       case 'group':
@@ -171,7 +173,6 @@ export class Replica {
         this.#write({ name, incarnation, number, run: frame.run }, resync.changes())
         this.#recent = new RecentGroups(number)
         resync.close()
-        if (this.#isResuming) this.#link?.onResumed?.()
         return true
       }
       default:
@@ -179,11 +180,10 @@ export class Replica {
     }
   }
 
-  #beginResync(isResuming: boolean): void {
+  #beginResync(): void {
     this.#parts = []
     this.#resync?.close()
     this.#resync = new ReplicaResync(this.store)
-    this.#isResuming = isResuming
   }
 
   #takeGroup(number: number, operations: readonly StoreOperation[]): void {

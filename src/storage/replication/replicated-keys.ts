@@ -1,7 +1,8 @@
 import { crc32 } from 'node:zlib'
 import { crc32c } from '@node-rs/crc32'
-import type { Store, StoreOperation, StorePage } from '../../../core/ports/storage/store.ts'
+import type { KeyRange, Store, StoreOperation, StorePage } from '../../../core/ports/storage/store.ts'
 import { pagesOf } from '../pages.ts'
+import { intersection, rangeOfPrefix } from '../integrity/key-ranges.ts'
 
 /**
  * The replicated key prefixes: sessions and their queues, outboxes, deduplication ids, the saved `Timeline` and the `EpochMark`.
@@ -12,6 +13,10 @@ const REPLICATED = new RegExp(`^(?:${REPLICATED_PREFIXES.join('|')})`)
 
 export function isReplicated(key: string): boolean {
   return REPLICATED.test(key)
+}
+
+export function replicatedPartsOf(range: KeyRange): KeyRange[] {
+  return REPLICATED_PREFIXES.flatMap(prefix => intersection(range, rangeOfPrefix(prefix)) ?? [])
 }
 
 /** Yields all committed replicated entries in key order, in non-empty pages. The pages are not one snapshot. */

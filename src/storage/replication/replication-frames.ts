@@ -6,7 +6,8 @@
  */
 import { ByteReader } from '../../../core/byte-reader.ts'
 import { ByteWriter } from '../../../core/byte-writer.ts'
-import type { StoreOperation } from '../../../core/ports/storage/store.ts'
+import type { KeyRange, StoreOperation } from '../../../core/ports/storage/store.ts'
+import type { FetchedRows } from '../integrity/copy-rows.ts'
 
 /** One row of a resync: a key of the owner's store and the fingerprint of its value. */
 export interface IndexRow {
@@ -28,6 +29,14 @@ export interface ReplicaOrigin {
   readonly run: string
   /** The replica host knows the keys of every write group above this number. */
   readonly keysKnownAbove: number
+}
+
+export interface FetchRequest extends KeyRange {
+  readonly id: number
+  /** True if the owner asks for rows of its replica; false if the replica host asks for the owner's. */
+  readonly isFromOwner: boolean
+  /** See `FetchRows`. */
+  readonly isContinued: boolean
 }
 
 export type ReplicationFrame =
@@ -53,6 +62,9 @@ export type ReplicationFrame =
   | { readonly type: 'need'; readonly keys: readonly string[] }
   /** The owner's heartbeat, with its current `Timeline` time. */
   | { readonly type: 'beat'; readonly lineMs: number }
+  /** Requests rows for the repair of a damaged copy. */
+  | ({ readonly type: 'fetch' } & FetchRequest)
+  | ({ readonly type: 'fetched'; readonly id: number } & FetchedRows)
 
 const types = [
   'ask',
@@ -65,6 +77,8 @@ const types = [
   'need',
   'beat',
   'resume',
+  'fetch',
+  'fetched',
 ] as const
 
 /** Target size of a `group` or `rows` frame, which exceeds it by at most one operation. */
@@ -123,6 +137,29 @@ export function encodeBeat(lineMs: number): Uint8Array {
   return begin('beat').double(lineMs).bytes()
 }
 
+export function encodeFetch({ id, isFromOwner, isContinued, from, to }: FetchRequest): Uint8Array {
+  return begin('fetch')
+    .double(id)
+    .uint8(Number(isFromOwner))
+    .uint8(Number(isContinued))
+    .text(from, 4)
+    .text(to, 4)
+    .bytes()
+}
+
+/** Encodes as many of the rows as fit in one frame. */
+export function encodeFetched(id: number, { isCurrent, isIntact, rows }: FetchedRows): Uint8Array {
+  const writer = begin('fetched').double(id).uint8(Number(isCurrent)).uint8(Number(isIntact))
+  let bytes = 0
+  for (const [key, value] of rows) {
+    const operation = { type: 'put', key, value } as const
+    writeOperation(writer, operation)
+    bytes += operationBytes(operation)
+    if (bytes >= FRAME_BYTES) break
+  }
+  return writer.bytes()
+}
+
 export function encodeBare(type: 'ask' | 'compare'): Uint8Array {
   return begin(type).bytes()
 }
@@ -166,6 +203,22 @@ function readFields(reader: ByteReader): ReplicationFrame | undefined {
     }
     case 'need':
       return { type, keys: reader.list(() => reader.text(4)) }
+    case 'fetch': {
+      const head = {
+        id: reader.integer(),
+        isFromOwner: reader.uint8() === 1,
+        isContinued: reader.uint8() === 1,
+      }
+      return { type, ...head, from: reader.text(4), to: reader.text(4) }
+    }
+    case 'fetched': {
+      const head = { id: reader.integer(), isCurrent: reader.uint8() === 1, isIntact: reader.uint8() === 1 }
+      return {
+        type,
+        ...head,
+        rows: reader.list(() => [reader.text(4), reader.raw(reader.uint32())] as const),
+      }
+    }
     default:
       return undefined
   }

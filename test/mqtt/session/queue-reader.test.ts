@@ -15,6 +15,11 @@ function message(position: number): QueuedRecord {
   return { position, qos: 1, retain: false, subscriptionIdentifiers: [], publication }
 }
 
+const noDamage = {
+  recoverQueued: () => assert.fail('nothing is missing'),
+  dequeue: () => assert.fail('nothing is lost'),
+}
+
 describe('QueueReader', () => {
   it('reads a stored message again if earlier messages filled the in-memory window during the previous read', async () => {
     const clock = new VirtualClock()
@@ -28,7 +33,7 @@ describe('QueueReader', () => {
           queue.insert({ ...message(position), duplicate: false, storeSequence: 0 })
       return reads > 1 ? [message(9)] : []
     }
-    const journal = { appended: 1, committed: 1, onCommitted: () => undefined, readQueue }
+    const journal = { appended: 1, committed: 1, onCommitted: () => undefined, ...noDamage, readQueue }
     const reader = new QueueReader({ journal, clock, logger: silentLogger })
     const owner = { clientId: 'c', queue, pump: () => undefined }
     reader.read(owner)
@@ -45,7 +50,7 @@ describe('QueueReader', () => {
     const queue = new DeliveryQueue({ messages: 0, bytes: 0 }, 2)
     queue.addStored(1, 1)
     const readQueue = (): Promise<never> => Promise.reject(new Error('I/O error'))
-    const journal = { appended: 1, committed: 1, onCommitted: () => undefined, readQueue }
+    const journal = { appended: 1, committed: 1, onCommitted: () => undefined, ...noDamage, readQueue }
     const reader = new QueueReader({ journal, clock, logger: silentLogger })
     const called: string[] = []
     reader.readBelow({ clientId: 'c', queue, pump: () => undefined }, Infinity, () =>
@@ -67,7 +72,7 @@ describe('QueueReader', () => {
       if (++reads === 3) queue.unload(0)
       return reads === 1 ? [] : [message(position)]
     }
-    const journal = { appended: 1, committed: 1, onCommitted: () => undefined, readQueue }
+    const journal = { appended: 1, committed: 1, onCommitted: () => undefined, ...noDamage, readQueue }
     new QueueReader({ journal, clock, logger: silentLogger }).read({
       clientId: 'c',
       queue,

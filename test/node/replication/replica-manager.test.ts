@@ -12,6 +12,7 @@ const MINUTE_MS = 60_000
 /** Fake replication for node `b`; the test controls the state of the replica. */
 class FakeReplication implements StoreReplication {
   readonly checkpoint = undefined
+  readonly isDamaged = (): Promise<boolean> => Promise.resolve(false)
   readonly gaps = []
   readonly isReplicated = true
   readonly isRequired = false

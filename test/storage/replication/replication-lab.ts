@@ -18,6 +18,8 @@ import { LocalStoreReplication } from '../../../src/storage/replication/local-st
 import { allocate, bodyEnd, seal } from '../../../src/storage/record-seal.ts'
 import { silentLogger as logger } from '../../support/silent-logger.ts'
 import { SimPeerNetwork, type SimPeerTransport } from '../../support/simulated/sim-peer-network.ts'
+import { openIntegrity } from '../../../sim/world/sim-startup.ts'
+import { LEVEL_SHIFT } from '../../../core/capabilities.ts'
 
 /** Issues an id each time a disk is opened. All labs share it, so that ids stay unique when a test copies rows between labs. */
 const nextOpening = openingIds()
@@ -80,6 +82,8 @@ export class ReplicationLab {
   sent: ReplicationFrame[] = []
   /** If true, the replica host sends its state in the format of releases that have no change log. */
   isHostOld = false
+  /** Makes the owner's next process announce no protocol level, like release 0.3.0. */
+  isOwnerOld = false
   /** Extra time that each write to the ledger of in-sync replicas takes. */
   ledgerDelayMs = 0
   #ownerBoot = 1
@@ -270,12 +274,14 @@ export class ReplicationLab {
         heard(from, frame)
       })
     const send = transport.send.bind(transport)
+    if (this.isOwnerOld) transport.features %= 1 << LEVEL_SHIFT
     this.sent = []
     transport.send = (peer, channel, frame) => {
       this.sent.push(decodeReplicationFrame(frame) as ReplicationFrame)
       return send(peer, channel, frame)
     }
-    const store = new ReplicatedStore(this.ownerDisk.open(clock), clock)
+    const integrity = openIntegrity(this.ownerDisk, { clock, logger })
+    const store = new ReplicatedStore(integrity.store, clock)
     await store.openChangeLog({ ...this.#options, machineRun: String(this.#ownerBoot) })
     const places = {
       list: () => Promise.resolve([]),
@@ -283,7 +289,7 @@ export class ReplicationLab {
       delete: () => Promise.resolve(),
     }
     const replication = new LocalStoreReplication(
-      { store, places, transport, clock, logger },
+      { store, integrity, places, transport, clock, logger },
       { ...this.#options, machineRun: '' },
     )
     replication.begin(incarnation, this.#ledger(clock), clock)
@@ -310,9 +316,10 @@ export class ReplicationLab {
           : Promise.resolve(this.followerDisk.open(clock)),
       delete: () => Promise.resolve(),
     }
-    const store = new ReplicatedStore(new CrashDisk(this.#random, nextOpening).open(clock), clock)
+    const integrity = openIntegrity(new CrashDisk(this.#random, nextOpening), { clock, logger })
+    const store = new ReplicatedStore(integrity.store, clock)
     const replication = new LocalStoreReplication(
-      { store, places, transport, clock, logger },
+      { store, integrity, places, transport, clock, logger },
       { ...this.#options, machineRun: String(this.#machineRun) },
     )
     this.#follower = { ...process, replication }

@@ -1,0 +1,84 @@
+import { GrapevineError } from '../../core/errors.ts'
+import type { RecordsInMemory } from '../../core/ports/storage/store-integrity.ts'
+import type { Coordinator } from '../../coordination/coordinator.ts'
+import type { InterestExchange } from '../../gossip/interest-exchange.ts'
+import type { PeerForwarder } from '../../routing/forward/peer-forwarder.ts'
+import type { LocalRouter } from '../../routing/local-router.ts'
+import type { Timeline } from '../../core/timeline.ts'
+import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
+import type { BrokerOptions, BrokerPorts } from './broker-ports.ts'
+import type { BrokerDirectory } from './directory/broker-directory.ts'
+
+interface Cores {
+  readonly coordinator: Coordinator
+  readonly interest: InterestExchange
+  readonly localRouter: LocalRouter
+  readonly forwarder: PeerForwarder
+  readonly mqtt: MqttBroker
+  readonly directory: BrokerDirectory | undefined
+}
+
+/**
+ * Loads a starting broker's state from its local store, and starts the store's verification. The interest continues to load while the node
+ * joins. For `whenPromoted`, see `MqttBroker.restore`.
+ */
+export async function loadJournals(
+  { coordinator, interest, localRouter, forwarder, mqtt, directory }: Cores,
+  timeline: Timeline,
+  ports: BrokerPorts,
+  { nodeId, standIn }: BrokerOptions,
+  whenPromoted: (() => Promise<void>) | undefined,
+): Promise<{ readonly interestLoaded: Promise<void> }> {
+  const { integrity } = ports
+  /** Discards local data that a failover has made obsolete. A promoted replica throws REPLICA_SUPERSEDED instead. */
+  const discardStaleData = async (): Promise<void> => {
+    if (!(await coordinator.replication.isDiskStale())) return
+    if (standIn === undefined) return ports.clearJournals()
+    throw new GrapevineError('REPLICA_SUPERSEDED', `the failover of ${nodeId} has continued on another node`)
+  }
+  let interestLoaded: Promise<void> | undefined
+  const afterPreload = async (): Promise<void> => {
+    interestLoaded = interest.load()
+    await whenPromoted?.()
+  }
+  if (await integrity.hasDamage()) {
+    if (whenPromoted !== undefined) throw new Error('the replica is damaged')
+    await integrity.discardDamage(ports.store, await coordinator.replication.isDiskStale())
+  }
+  try {
+    await timeline.resume(ports.timelineMemory)
+    const storedAtMs = ports.clock.wallNow() - timeline.downtimeMs
+    if (whenPromoted === undefined) await discardStaleData()
+    const delivered = await mqtt.restore(whenPromoted && afterPreload)
+    if (whenPromoted !== undefined) await discardStaleData()
+    directory?.restored(storedAtMs)
+    mqtt.sessions.arrivals.outlived(await localRouter.restore())
+    await forwarder.peers.restore()
+    await interest.gone.restore()
+    for (const id of delivered) localRouter.noteDelivered(id)
+  } catch (error) {
+    await integrity.noteLoadFailure(error)
+    throw error
+  }
+  integrity.start(recordsInMemory(mqtt, ports), ports.shedding)
+  return { interestLoaded: interestLoaded ?? interest.load() }
+}
+
+function recordsInMemory(
+  { sessions: { held }, retained }: MqttBroker,
+  { journal }: BrokerPorts,
+): RecordsInMemory {
+  return {
+    clientIds: () => [...held.loaded.keys(), ...held.cold.clientIds()],
+    rewriteSession: clientId => {
+      const session = held.get(clientId)
+      if (session?.isJournaled !== true) return false
+      session.saveRecord()
+      for (const record of session.subscriptions.records()) journal.putSubscription(clientId, record)
+      return true
+    },
+    hasRetained: topic => retained.entryOf(topic) !== undefined,
+    retainedMessages: () => retained.entries(),
+    rewriteRetained: topic => retained.rewrite(topic),
+  }
+}

@@ -1,0 +1,50 @@
+import type { Store, StoreOperation, StorePage } from '../../../core/ports/storage/store.ts'
+import { DamagedRecordError } from '../record-seal.ts'
+import { SESSIONS_PREFIX } from '../session-keys.ts'
+import { SessionLoader, type LoadedSession } from '../session-loader.ts'
+import { ALL_KEYS, pagesIn } from './key-ranges.ts'
+import { isDamaged } from './row-kinds.ts'
+
+/**
+ * Deletes the rows that would keep the journals from loading: damaged ones, those of a session without a record, and those that a lost
+ * deletion has brought back beside their successors. Call before the journals load.
+ */
+export async function discardDamagedRows(store: Store, onDiscarded: (key: string) => void): Promise<void> {
+  const discard = (operations: readonly StoreOperation[]): void => {
+    for (const { key } of operations) onDiscarded(key)
+    store.append(operations)
+  }
+  /** The last active and the last staged session. A client's sessions are adjacent. */
+  const previous = new Map<boolean, LoadedSession>()
+  const keepNewer = (loaded: LoadedSession): void => {
+    if (loaded.isOver) return
+    const isStaged = loaded.stored.staged !== undefined
+    const other = previous.get(isStaged)
+    const isTwice = other?.stored.session.clientId === loaded.stored.session.clientId
+    if (isTwice && isNewer(other, loaded)) return discard(loaded.rows.deletes())
+    if (isTwice) discard(other.rows.deletes())
+    previous.set(isStaged, loaded)
+  }
+  const loader = new SessionLoader(keepNewer, 0, true)
+  for await (const page of pagesIn(store, ALL_KEYS))
+    for (const row of page)
+      if (isDamaged(...row) || !isLoadable(loader, row)) discard([{ type: 'del', key: row[0] }])
+  loader.finish()
+  await store.flush()
+}
+
+function isLoadable(loader: SessionLoader, row: StorePage[number]): boolean {
+  try {
+    if (row[0].startsWith(SESSIONS_PREFIX)) loader.take([row])
+    return true
+  } catch (error) {
+    // A record of a newer version is not damage.
+    if (error instanceof DamagedRecordError) return false
+    throw error
+  }
+}
+
+function isNewer(a: LoadedSession, b: LoadedSession): boolean {
+  const [first, second] = [a.stored.session.token, b.stored.session.token]
+  return (first.epoch - second.epoch || first.revision - second.revision) > 0
+}

@@ -1,0 +1,160 @@
+/**
+ * Verifies and salvages the files of a LevelDB. `level` never verifies the checksums of table blocks: a damaged block yields wrong rows,
+ * is skipped silently, makes every later compaction fail, or aborts the process.
+ *
+ * Invariant: a salvage records the affected key ranges before it changes what LevelDB reads, and a crash at any point leaves each file
+ * either salvaged or as it was.
+ */
+import { open, readdir, readFile, rename, rm, truncate, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { systemErrorCode } from '../../../core/errors.ts'
+import type { DamagedRange, FileDamage, KeyRange } from '../../../core/ports/storage/store.ts'
+import { overlaps } from '../integrity/key-ranges.ts'
+import { parseLog } from '../level-log.ts'
+import { Manifest, type TableFile } from './level-manifest.ts'
+import { Table } from './level-table.ts'
+import { encodeLog, salvageLog } from './salvage-log.ts'
+import { keyRangeOf, salvageTable } from './salvage-table.ts'
+
+/** Holds the damaged ranges, as JSON, until the database is open and has stored them as rows. */
+const RANGES_FILE = 'DAMAGED'
+
+export interface DamagedFile {
+  readonly file: string
+  readonly isSalvageable: boolean
+}
+
+interface ManifestFile {
+  readonly file: string
+  readonly manifest: Manifest
+  readonly state: 'intact' | 'corrected' | 'unusable'
+}
+
+export class LevelFiles {
+  readonly #dir: string
+
+  constructor(dir: string) {
+    this.#dir = dir
+  }
+
+  /** Returns the manifest if it is damaged, or else the first damaged table that overlaps `range`. The database may be open. */
+  async findDamaged(range: KeyRange): Promise<DamagedFile | undefined> {
+    for await (const found of this.tables(range)) if (!(found instanceof Table)) return found
+    return undefined
+  }
+
+  /** Reads the tables that overlap `range`. Yields each intact one, and names each damaged file. */
+  async *tables(range: KeyRange): AsyncGenerator<Table | DamagedFile, void> {
+    const current = await this.#readManifest()
+    if (current === undefined) return
+    if (current.state !== 'intact') {
+      yield { file: current.file, isSalvageable: current.state === 'corrected' }
+      return
+    }
+    for (const file of current.manifest.tables) {
+      const table = overlaps(range, keyRangeOf(file)) ? await this.#readTable(file) : undefined
+      if (table !== undefined) yield table.isIntact ? table : { file: nameOf(file), isSalvageable: true }
+    }
+  }
+
+  /** Returns the logs with invalid data that an unfinished write cannot explain. */
+  async damagedLogs(): Promise<string[]> {
+    const damaged: string[] = []
+    for (const file of await readdir(this.#dir).catch(() => [])) {
+      const log = /^\d+\.log$/.test(file) ? await this.#read(file) : undefined
+      if (log !== undefined && isBroken(log)) damaged.push(file)
+    }
+    return damaged
+  }
+
+  /** Salvages the closed database. Returns the files that stay damaged, because `mayLose` refused one of their ranges. */
+  async salvage(
+    mayLose: (range: DamagedRange) => boolean,
+    onSalvaged: (damage: FileDamage) => void,
+  ): Promise<string[]> {
+    const current = await this.#readManifest()
+    if (current === undefined) return []
+    const { manifest, state } = current
+    if (state === 'unusable') return [current.file]
+    const refused: string[] = []
+    const accept = async (file: string, ranges: readonly DamagedRange[]): Promise<boolean> => {
+      if (!ranges.every(mayLose)) {
+        refused.push(file)
+        return false
+      }
+      await this.#replace(RANGES_FILE, JSON.stringify([...(await this.recordedRanges()), ...ranges]))
+      onSalvaged({ file, ranges })
+      return true
+    }
+    for (const file of await this.damagedLogs()) {
+      if (Number.parseInt(file, 10) < manifest.logNumber) continue
+      const { writes, damage } = salvageLog(await readFile(join(this.#dir, file)))
+      if (await accept(file, damage)) await this.#replace(file, encodeLog(writes))
+    }
+    const sizes = new Map<number, number>()
+    for (const file of manifest.tables) {
+      const table = await this.#readTable(file)
+      if (table === undefined || table.isIntact) continue
+      const { appendix, damage } = await salvageTable(table, file, manifest.lastSequence)
+      if (!(await accept(nameOf(file), damage))) continue
+      const path = join(this.#dir, nameOf(file))
+      await truncate(path, file.size)
+      await writeFile(path, appendix, { flag: 'a', flush: true })
+      sizes.set(file.number, file.size + appendix.length)
+    }
+    if (sizes.size > 0 || state === 'corrected')
+      await this.#replace(current.file, encodeLog(manifest.editsWith(sizes)))
+    if (state === 'corrected') onSalvaged({ file: current.file, ranges: [] })
+    return refused
+  }
+
+  /** Returns the ranges of all salvages since `forgetRanges`. */
+  async recordedRanges(): Promise<DamagedRange[]> {
+    return JSON.parse((await this.#read(RANGES_FILE))?.toString() ?? '[]') as DamagedRange[]
+  }
+
+  forgetRanges(): Promise<void> {
+    return rm(join(this.#dir, RANGES_FILE), { force: true })
+  }
+
+  /** Returns undefined if there is no manifest, which opening the database reports unless it is new. */
+  async #readManifest(): Promise<ManifestFile | undefined> {
+    const file = (await this.#read('CURRENT'))?.toString().trimEnd() ?? ''
+    const bytes = /^MANIFEST-\d+$/.test(file) ? await this.#read(file) : undefined
+    if (bytes === undefined) return undefined
+    if (!isBroken(bytes)) return { file, manifest: new Manifest(parseLog(bytes).writes), state: 'intact' }
+    const { writes, damage } = salvageLog(bytes)
+    const manifest = new Manifest(writes.map(write => [write]))
+    return { file, manifest, state: damage.length === 0 ? 'corrected' : 'unusable' }
+  }
+
+  async #readTable(file: TableFile): Promise<Table | undefined> {
+    const bytes = await this.#read(nameOf(file))
+    return bytes && new Table(bytes.subarray(0, file.size))
+  }
+
+  /** Returns undefined if the file is missing, as after a compaction. */
+  #read(file: string): Promise<Buffer | undefined> {
+    return readFile(join(this.#dir, file)).catch((error: unknown) => {
+      if (systemErrorCode(error) === 'ENOENT') return undefined
+      throw error
+    })
+  }
+
+  async #replace(file: string, content: Buffer | string): Promise<void> {
+    const temporary = join(this.#dir, 'SALVAGE')
+    await writeFile(temporary, content, { flush: true })
+    await rename(temporary, join(this.#dir, file))
+    const directory = await open(this.#dir)
+    await directory.sync().finally(() => directory.close())
+  }
+}
+
+function isBroken(log: Buffer): boolean {
+  const { brokenAt, isTorn } = parseLog(log)
+  return brokenAt !== undefined && !isTorn
+}
+
+function nameOf({ number }: TableFile): string {
+  return `${String(number).padStart(6, '0')}.ldb`
+}
