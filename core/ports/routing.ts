@@ -45,6 +45,7 @@ export interface LocalSubscription extends LocalMatch {
 export interface LocalDelivery {
   readonly clientId: string
   readonly isConnected: boolean
+  readonly queuedCount?: number
   /** For a queue partition: the name under which its filters are announced, so peers send only its messages. */
   readonly partitionRoute?: string | undefined
   /** True if a shared subscription message can be sent immediately: the client is connected and keeping up. */

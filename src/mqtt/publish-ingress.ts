@@ -146,7 +146,7 @@ export class PublishIngress {
   #retain(message: Publication, slot: AcknowledgementSlot | undefined): void {
     const { options, retained, journal } = this.#services
     if (!message.retain || !options.retainAvailable) return
-    retained.publish(message) // [MQTT-3.1.2-15]
+    retained.publish(message, slot !== undefined && message.qos > 0) // [MQTT-3.1.2-15]
     slot?.requireCommitted(journal.appended)
   }
 
@@ -179,9 +179,9 @@ export class PublishIngress {
     const { retained, journal } = this.#services
     const { topic, payload, properties } = message
     const entry: RetainedEntry = { ...message, stamp }
-    const hasRoom = retained.limits.hasRoomFor(topic, payload.length, properties?.length ?? 0)
+    const hasRoom = retained.limits.hasRoomFor(topic, payload.length, properties?.length ?? 0, true)
     if (!hasRoom) retained.limits.report(topic)
-    const isNewer = hasRoom && retained.apply(entry)
+    const isNewer = hasRoom && retained.apply(entry, true, true)
     slot.requireCommitted(journal.appended)
     if (isResync && !isNewer) return undefined
     // A superseded message still reaches the subscribers, but not as the topic's retained value.

@@ -35,3 +35,8 @@ export const refusals = {
     isPolicy: true,
   },
 } as const
+
+/** True if the publisher should retry once the node has more disk space or memory. */
+export function lacksSpace(outcome: Refusal | undefined): boolean {
+  return outcome === refusals.noSpace || outcome === refusals.retainedFull
+}

@@ -5,6 +5,7 @@
 import { limits } from '../../core/limits.ts'
 import { printable } from '../../core/logging/printable.ts'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
+import type { LogFields } from '../../core/ports/logger.ts'
 import type { Publication } from '../../core/publication.ts'
 import { topicAckOf } from '../../core/queue-names.ts'
 import type { MqttServices } from './mqtt-services.ts'
@@ -13,7 +14,7 @@ import type { RetainedMessages } from './retained/retained-messages.ts'
 
 export interface AdmissionServices extends Pick<
   MqttServices,
-  'clock' | 'logger' | 'room' | 'router' | 'stats'
+  'clock' | 'index' | 'logger' | 'room' | 'router' | 'stats'
 > {
   readonly retained: RetainedMessages
 }
@@ -28,6 +29,7 @@ export class SpaceAdmission {
     this.#log = new ThrottledLog(clock, (topic, count) =>
       logger.warn(`refusing messages that this node would have to store: ${room.shortage ?? ''}`, {
         event: 'session.no-space',
+        ...this.#offlineSubscriberOf(topic),
         topic: printable(topic, limits.loggedNameLengthMax),
         count,
       }),
@@ -42,6 +44,18 @@ export class SpaceAdmission {
     stats.publishesNoSpace++
     this.#log.note(message.topic)
     return true
+  }
+
+  /** Names one offline session that subscribes to the topic, if there is any. */
+  #offlineSubscriberOf(topic: string): LogFields | undefined {
+    const matches = this.#services.index.match(topic)
+    const session = matches.find(({ qos, subscriber }) => qos > 0 && !subscriber.isConnected)?.subscriber
+    return (
+      session && {
+        clientId: printable(session.clientId, limits.loggedNameLengthMax),
+        queued: session.queuedCount,
+      }
+    )
   }
 
   #needsSpace(message: Publication): boolean {

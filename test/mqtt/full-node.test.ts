@@ -204,4 +204,31 @@ describe('a node that is out of space', () => {
       ['1', '2', '3'],
     )
   })
+
+  it('retains every message that it acknowledges if the heap fills up during the publish', async () => {
+    // The resource monitor can measure the heap at any read of `isFull`.
+    let readsLeft = 0
+    Object.defineProperty(harness.room, 'isFull', { get: () => readsLeft-- <= 0 })
+    for (let reads = 0; reads < 8; reads++) {
+      readsLeft = reads
+      await retain(`topic${reads}`, '1')
+      const isAccepted = publisher.of('puback').at(-1)?.reasonCode !== 0x97
+      assert.equal(retained().includes(`topic${reads}=1`), isAccepted, `full after ${reads} reads`)
+    }
+    assert.notDeepEqual(retained(), [])
+  })
+
+  it('logs the offline client for which it refuses a message', async () => {
+    await subscribeOffline('a')
+    await publish('a', '1')
+    harness.room.isFull = true
+    await publish('a', '2')
+    assert.deepEqual(harness.warnings.at(-1)?.fields, {
+      event: 'session.no-space',
+      clientId: 'away',
+      queued: 1,
+      topic: 'a',
+      count: 1,
+    })
+  })
 })

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict'
 import type { SimClient } from '../../sim/clients/sim-client.ts'
 import type { WorldOptions } from '../../sim/world/environment.ts'
+import { brokerMessage } from '../../src/mqtt/own-publications.ts'
+import { sources } from '../../src/mqtt/publish-origin.ts'
+import { refusals } from '../../src/mqtt/publish-refusals.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
 import { ClusterWorld } from './support/cluster-world.ts'
 
@@ -222,5 +225,33 @@ describe('a cluster with a node that is low on space', function () {
     })
     await settle()
     assert.equal(await outcome, 'no-space')
+  })
+
+  it('refuses an embedded publish that it would have to store, and accepts the next one', async () => {
+    await start()
+    await offline('node-0')
+    world.capacityOf('node-0').level = 'low'
+    const embedded = broker('node-0').mqtt.publications.open(sources.embedded)
+    const results = ['a', 'a', 'b'].map(topic => embedded.publish(brokerMessage(topic, '1', 1, false)))
+    await settle()
+    assert.deepEqual(await Promise.all(results), [refusals.noSpace, refusals.noSpace, undefined])
+    assert.equal(queuedOn('node-0'), 0)
+  })
+
+  it('keeps dead letters in their source queue until there is space, and drains the messages behind them', async () => {
+    const jobs = { ...QUEUE, name: 'jobs', filters: ['a'], inflightMax: 1, deadLetters: 'failed' }
+    await start({ queues: [{ ...QUEUE, name: 'failed', filters: [] }, jobs] })
+    await publishTwo()
+    await world.subscribe('inspector', 'node-0', '$queue/failed/#')
+    for (const { nodeId } of world.nodes) world.capacityOf(nodeId).level = 'low'
+    await world.subscribe('worker', 'node-0', '$queue/jobs/#', {
+      expirySeconds: 0,
+      answer: () => ({ reasonCode: 0x80, delayMs: 0 }),
+    })
+    await settle()
+    assert.deepEqual([received('worker'), received('inspector')], [[1, 2], []])
+    for (const { nodeId } of world.nodes) world.capacityOf(nodeId).level = 'ample'
+    await settle()
+    assert.deepEqual(received('inspector'), [1, 2])
   })
 })

@@ -200,9 +200,11 @@ export class RemoteClient {
     if (this.#error !== undefined) return
     // Discard buffered output: it must not reach the remote broker after the next connection has sent newer messages.
     if (this.#stream.pendingBytes > 0 || this.#limits === undefined) this.#stream.destroy()
-    else if (this.#options.will !== undefined) this.#stream.end()
     else {
-      this.#stream.write(generate({ cmd: 'disconnect' }, { protocolVersion: this.#options.version }))
+      // Send the pending acknowledgements, so that their messages are not delivered again.
+      this.#write()
+      if (this.#options.will === undefined)
+        this.#stream.write(generate({ cmd: 'disconnect' }, { protocolVersion: this.#options.version }))
       this.#stream.end()
     }
     this.#fail(new RemoteError('the connection was closed locally'))

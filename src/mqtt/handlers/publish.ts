@@ -11,7 +11,7 @@ import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
 import type { PublishDecoder } from '../wire/publish-decoder.ts'
 import type { Session } from '../session/session.ts'
-import { refusals, type Refusal } from '../publish-refusals.ts'
+import { lacksSpace, refusals, type Refusal } from '../publish-refusals.ts'
 import type { ClientIdentity, Closable, SessionConnection } from '../connection/connection-roles.ts'
 import type { ConnectionServices } from '../connection/connection-services.ts'
 import type { PublishOrigin } from '../publish-origin.ts'
@@ -307,8 +307,7 @@ function route(connection: PublishingConnection, publication: Publication, slot:
       : link.publish(publication, slot)
   if (refusal === undefined) return
   slot.fail(refusal.reasonCode)
-  const lacksSpace = refusal === refusals.noSpace || refusal === refusals.retainedFull
-  if (lacksSpace && connection.version < 5) disconnectUnacknowledged(connection, slot)
+  if (lacksSpace(refusal) && connection.version < 5) disconnectUnacknowledged(connection, slot)
 }
 
 /**

@@ -5,7 +5,7 @@ import { isPublication, type HookVerdict } from '../../../core/ports/publish-hoo
 import { queuedBytes, type Publication } from '../../../core/publication.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { PublishOrigin } from '../publish-origin.ts'
-import { refusals } from '../publish-refusals.ts'
+import { lacksSpace, refusals } from '../publish-refusals.ts'
 import { PendingPublishes, type PendingServices } from './pending-publishes.ts'
 
 export interface PublisherServices extends PendingServices, Pick<MqttServices, 'clock' | 'options'> {
@@ -126,6 +126,21 @@ export class OrderedPublisher implements LocalPublisher {
     })
   }
 
+  /**
+   * A refusal for lack of space is reported in a turn of its own, and later messages wait for that. A bridge thereby acknowledges the earlier
+   * messages and publishes no later one before it disconnects; otherwise subscribers would receive them again with every attempt.
+   */
+  #add(message: Publication, settle: (refusal: Refusal | undefined) => void): void {
+    const known = this.#pending.add(message, false, refusal => {
+      if (!lacksSpace(refusal)) return settle(refusal)
+      this.#services.clock.defer(() => {
+        settle(refusal)
+        this.#yieldTurn()
+      })
+    })
+    if (lacksSpace(known)) this.#isYielding = true
+  }
+
   #publishWaiting(isSuspended: boolean): void {
     const { journal, options } = this.#services
     const pending = this.#pending
@@ -146,7 +161,7 @@ export class OrderedPublisher implements LocalPublisher {
         this.#unsettled.delete(outcome)
         outcome.resolve(refusal)
       }
-      if (isPublication(verdict)) pending.add(verdict, false, settle)
+      if (isPublication(verdict)) this.#add(verdict, settle)
       else settle(verdict === 'dropped' ? undefined : verdict)
       if (verdict === refusals.hookBusy) this.#yieldTurn()
     }

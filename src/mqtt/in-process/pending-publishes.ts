@@ -32,8 +32,11 @@ export class PendingPublishes implements Flushable {
     this.#onProgress = onProgress
   }
 
-  /** Publishes a validated message. With `awaitsCommit`, the outcome also waits for all journal writes so far, even at QoS 0. */
-  add(message: Publication, awaitsCommit: boolean, done: OnOutcome): void {
+  /**
+   * Publishes a validated message. With `awaitsCommit`, the outcome also waits for all journal writes so far, even at QoS 0. Returns the
+   * refusal if it is known already, but `done` has yet to be called.
+   */
+  add(message: Publication, awaitsCommit: boolean, done: OnOutcome): Refusal | undefined {
     const { ingress, journal, scheduler, stats } = this.#services
     if (this.#origin.source.message === 'new') {
       stats.publishesReceived++
@@ -41,7 +44,7 @@ export class PendingPublishes implements Flushable {
     }
     if (message.qos === 0 && !awaitsCommit) {
       done(ingress.publish(this.#origin, message))
-      return
+      return undefined
     }
     const slot = this.slots.open(packetType.puback, 0)
     slot.countPayload(message.payload.length)
@@ -57,6 +60,7 @@ export class PendingPublishes implements Flushable {
       scheduler.awaitWake(this)
     }
     this.scheduleFlush()
+    return refusal
   }
 
   scheduleFlush(): void {

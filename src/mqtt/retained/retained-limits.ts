@@ -37,11 +37,14 @@ export class RetainedLimits {
     )
   }
 
-  /** True if a message from this node can be retained. The configured limits never prevent a deletion, or an update that is no larger. */
-  hasRoomFor(topic: string, payloadBytes: number, propertyBytes: number): boolean {
+  /**
+   * True if a message from this node can be retained. The configured limits never prevent a deletion, or an update that is no larger.
+   * `isAdmitted` skips `exceedsCapacity` for a message that has passed it and will be acknowledged: the heap may have filled up since.
+   */
+  hasRoomFor(topic: string, payloadBytes: number, propertyBytes: number, isAdmitted = false): boolean {
     if (payloadBytes === 0) return true
     if (
-      this.exceedsCapacity(topic, payloadBytes) ||
+      (!isAdmitted && this.exceedsCapacity(topic, payloadBytes)) ||
       this.#exceedsTenantQuota(topic, payloadBytes + propertyBytes)
     )
       return false

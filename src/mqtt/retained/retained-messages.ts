@@ -174,11 +174,11 @@ export class RetainedMessages implements RetainedReplica {
    * Handles a PUBLISH with RETAIN: replaces the topic's message, or deletes it if the payload is empty [MQTT-3.3.1-6],
    * and stamps the publication so that peers do the same. If a limit prevents storing it, keeps the old message, reports
    * that and returns false. The caller must wait for the journal commit before acknowledging. A large payload stays on this
-   * node until its assigned nodes have it.
+   * node until its assigned nodes have it. For `isAdmitted`, see `RetainedLimits.hasRoomFor`.
    */
-  publish(publication: Publication): boolean {
+  publish(publication: Publication, isAdmitted = false): boolean {
     const { topic, payload, properties, publisher } = publication
-    if (!this.limits.hasRoomFor(topic, payload.length, properties?.length ?? 0)) {
+    if (!this.limits.hasRoomFor(topic, payload.length, properties?.length ?? 0, isAdmitted)) {
       this.limits.report(topic)
       return false
     }
@@ -223,8 +223,8 @@ export class RetainedMessages implements RetainedReplica {
     }
   }
 
-  /** `mayCache` is false for a message that is unlikely to be read here soon. */
-  apply(received: RetainedEntry, mayCache = true): boolean {
+  /** `mayCache` is false for a message that is unlikely to be read here soon. For `isAdmitted`, see `RetainedLimits.hasRoomFor`. */
+  apply(received: RetainedEntry, mayCache = true, isAdmitted = false): boolean {
     const { topic, stamp } = received
     const known = this.entryOf(topic)?.stamp
     const difference = known === undefined ? 1 : compareStamps(stamp, known)
@@ -246,7 +246,7 @@ export class RetainedMessages implements RetainedReplica {
       this.#services.stats.retainedFromFuture++
       return false
     }
-    if (this.limits.exceedsCapacity(topic, payloadBytesOf(entry))) {
+    if (!isAdmitted && this.limits.exceedsCapacity(topic, payloadBytesOf(entry))) {
       this.limits.report(topic)
       this.coverage.rejected(Math.min(wallMsOf(stamp.time), wallMsOf((known ?? stamp).time)))
       this.#hasRejectedEntries = true
