@@ -10,7 +10,17 @@ import { readImport } from '../../src/cli/directory/read-import.ts'
 import { inProcessNodes } from '../data-tools/in-process-nodes.ts'
 import type { NodeAddress } from '../data-tools/sample-data.ts'
 import { Mosquitto } from '../support/mosquitto.ts'
-import { addUser, allow, change, leaveSession, login, mayPublish, PASSWORD, PERSISTENT } from './support.ts'
+import {
+  addUser,
+  allow,
+  change,
+  leaveSession,
+  login,
+  loginCode,
+  mayPublish,
+  PASSWORD,
+  PERSISTENT,
+} from './support.ts'
 
 const FILES = Number(process.env['DYNSEC_FILES'] ?? 16)
 const TOPICS = ['a', 'a/b', 'a/c', 'a/b/c', 'b/b', '$app/b']
@@ -54,6 +64,12 @@ describe("an imported file of Mosquitto's dynamic security plugin", function () 
   this.timeout(60_000 + FILES * 10_000)
   const { path, configOf, start } = inProcessNodes()
   const startNode = () => start(configOf('a', { auth: { directory: true, anonymous: true } }))
+  const startMosquitto = () =>
+    Mosquitto.start([
+      'set_tcp_nodelay true',
+      `plugin ${pluginFile()}`,
+      `plugin_opt_config_file ${path('dynsec.json')}`,
+    ])
 
   /** Adds passwords and the user `feeder`, who may publish anything, and imports the result. */
   async function importFile(
@@ -85,11 +101,7 @@ describe("an imported file of Mosquitto's dynamic security plugin", function () 
       )
       const file = { ...generated, anonymousGroup: 'one', defaultACLAccess: Object.fromEntries(defaults) }
       await importFile(node, file)
-      const mosquitto = await Mosquitto.start([
-        'set_tcp_nodelay true',
-        `plugin ${pluginFile()}`,
-        `plugin_opt_config_file ${path('dynsec.json')}`,
-      ])
+      const mosquitto = await startMosquitto()
       const expected = await decisions({ ...node, mqttPort: mosquitto.port }).finally(() => mosquitto.close())
       assert.deepEqual(await decisions(node), expected, JSON.stringify(file))
       seen.push(...expected)
@@ -126,6 +138,25 @@ describe("an imported file of Mosquitto's dynamic security plugin", function () 
     const filters = ['a/ann/x%u', 'a/ann/xann', 'a/+/x%u', '$SYS/ann/x%u', '$share/ann/x%u/a']
     assert.deepEqual(await granted(node, filters), ['a/ann/x%u'])
     assert.deepEqual(await granted(node, filters, '+'), [])
+  })
+
+  it('reads keys in any letter case, as the plugin does', async () => {
+    const node = await startNode()
+    const Roles = [{ roleName: 'reader' }]
+    const clients = [
+      { username: 'ann', clientId: 'lamp', Roles },
+      { username: 'bob', Disabled: true, disabled: false, Roles },
+    ]
+    await importFile(node, { ...reader('a'), clients })
+    const outcomes = async (broker: NodeAddress) => [
+      (await loginCode(broker, 'ann')) === 0,
+      (await loginCode(broker, 'bob')) === 0,
+      await granted(broker, ['a', 'b'], 'lamp'),
+    ]
+    const mosquitto = await startMosquitto()
+    const expected = await outcomes({ ...node, mqttPort: mosquitto.port }).finally(() => mosquitto.close())
+    assert.deepEqual(expected, [false, false, ['a']])
+    assert.deepEqual(await outcomes(node), expected)
   })
 
   it('refuses the subscriptions of a user without roles', async () => {

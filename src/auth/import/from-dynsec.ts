@@ -16,6 +16,12 @@ const PLACEHOLDERS = new Map([
   ['%u', '${username}'],
   ['%c', '${clientid}'],
 ])
+/** The plugin's other keys are in lower case. */
+const CAMEL_CASE_KEYS = new Map(
+  ['anonymousGroup', 'changeIndex', 'defaultACLAccess', 'publishClientSend', 'publishClientReceive'].map(
+    key => [key.toLowerCase(), key],
+  ),
+)
 
 /** Roles at their position in the plugin's order: highest priority first, then by name. */
 interface Ranked {
@@ -25,7 +31,7 @@ interface Ranked {
 }
 
 export function fromDynsec(records: ImportedRecords, text: string): void {
-  const file = fieldsOf(parseJson(text), 'the file')
+  const file = fieldsOf(withPluginKeys(parseJson(text)), 'the file')
   const rulesByRole = addRoles(records, file)
   if (rulesByRole.has(DEFAULTS_ROLE))
     throw new Error(`the role name ${DEFAULTS_ROLE} is reserved; rename that role`)
@@ -77,6 +83,17 @@ export function fromDynsec(records: ImportedRecords, text: string): void {
       disabled,
     })
   }
+}
+
+/** The plugin ignores the letter case of keys, so it also enforces `clientId`. Of two spellings, it reads the first. */
+function withPluginKeys(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withPluginKeys)
+  if (typeof value !== 'object' || value === null) return value
+  const entries = Object.entries(value).map(([written, inner]) => {
+    const key = written.toLowerCase()
+    return [CAMEL_CASE_KEYS.get(key) ?? key, withPluginKeys(inner)] as const
+  })
+  return Object.fromEntries(entries.reverse())
 }
 
 function inOrder(entries: readonly Ranked[]): unknown[] {
