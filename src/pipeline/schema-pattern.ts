@@ -11,6 +11,25 @@ const require = createRequire(import.meta.url)
 /** RE2's operations and zero-width conditions. They are internal, so package.json pins the version. */
 const OP = { alt: 1, altMatch: 2, emptyWidth: 4, fail: 5, match: 6, firstRune: 8 }
 const AT = { lineStart: 1, lineEnd: 2, textStart: 4, textEnd: 8, wordBoundary: 16, noWordBoundary: 32 }
+/** RE2 knows the Unicode categories only by their short names. */
+const CATEGORIES: Readonly<Record<string, string>> = {
+  Letter: 'L',
+  Uppercase_Letter: 'Lu',
+  Lowercase_Letter: 'Ll',
+  Titlecase_Letter: 'Lt',
+  Mark: 'M',
+  Number: 'N',
+  Decimal_Number: 'Nd',
+  digit: 'Nd',
+  Punctuation: 'P',
+  punct: 'P',
+  Symbol: 'S',
+  Currency_Symbol: 'Sc',
+  Separator: 'Z',
+  Space_Separator: 'Zs',
+  Control: 'Cc',
+}
+const ESCAPE = /\\(?:([pP])\{(?:(?:General_Category|gc|Script|sc)=)?(\w+)\}|.)/g
 
 interface Instruction {
   readonly op: number
@@ -43,7 +62,9 @@ export class Pattern {
     this.#spend = spend
     try {
       this.#program = (
-        RE2JS.compile(RE2JS.translateRegExp(source)).re2() as unknown as { prog: Program }
+        RE2JS.compile(RE2JS.translateRegExp(withShortClassNames(source))).re2() as unknown as {
+          prog: Program
+        }
       ).prog
     } catch (cause) {
       throw new Error(
@@ -84,6 +105,13 @@ export class Pattern {
   toString(): string {
     return this.#source
   }
+}
+
+function withShortClassNames(source: string | RegExp): string | RegExp {
+  if (typeof source !== 'string') return source
+  return source.replace(ESCAPE, (escape, letter: string | undefined, name: string) =>
+    letter === undefined ? escape : `\\${letter}{${CATEGORIES[name] ?? name}}`,
+  )
 }
 
 function holds(condition: number, text: string, at: number): boolean {

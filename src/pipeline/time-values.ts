@@ -26,6 +26,8 @@ const ISO_TIME =
 
 const TIME_OF_DAY = /\d+:\d[\d:.]*(?: ?[AP]M)?/i
 const ZONE = /(?<![a-z])(?:GMT|UTC?|Z|[ECMP][SD]T)\b|(?<=:.*)[+-]\d[\d:]*$/gi
+/** As in 05.03.2026, which `Date` would read as 3 May. */
+const DAY_FIRST = /(?<![\d.:])\d\d?\. ?\d\d?\. ?\d{4}/
 
 export class Timestamp {
   /** Since 1970. */
@@ -122,7 +124,9 @@ function parseWrittenTime(text: string): Timestamp | undefined {
   const numbers = local.replace(TIME_OF_DAY, '').split(/\D+/).map(Number)
   if (!numbers.includes(inUtc.getUTCFullYear()) || !numbers.includes(inUtc.getUTCDate())) return undefined
   const ms = local === text ? inUtc.getTime() : Date.parse(text)
-  return Number.isNaN(ms) || ISO_TIME.test(text) ? undefined : new Timestamp(BigInt(ms) * MILLISECOND)
+  if (Number.isNaN(ms) || ISO_TIME.test(text) || DAY_FIRST.test(text)) return undefined
+  const [, fraction = '0'] = /:\d+:\d+(\.\d+)/.exec(text) ?? []
+  return new Timestamp(BigInt(ms) * MILLISECOND + (scaled(fraction, 9) % MILLISECOND))
 }
 
 /** Returns the power of ten that converts the unit to nanoseconds. */

@@ -24,6 +24,15 @@ function assertResults(results: Record<string, string | RegExp>, payload?: strin
 }
 
 describe('values in expressions', () => {
+  it('keep the fraction of a written time, and never swap its day and month', () => {
+    assertResults({
+      'timestamp("2023-11-14 22:13:20.123456 UTC")': '2023-11-14T22:13:20.123456Z',
+      'timestamp("2023/11/14 22:13:20.000456789")': '2023-11-14T22:13:20.000456789Z',
+      'timestamp("05.03.2023 22:13:20.123")': /RFC 3339/,
+      'timestamp("2023.03.05 22:13:20.123")': '2023-03-05T22:13:20.123Z',
+    })
+  })
+
   it('keep every digit of a 64-bit integer that is passed through', () => {
     const sources = [
       'json.n',

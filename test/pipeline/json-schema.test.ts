@@ -31,6 +31,15 @@ function assertVerdicts(schema: object, valid: string[], invalid: string[]): voi
 describe('JSON Schemas', function () {
   this.timeout(60_000)
 
+  it("accepts ECMAScript's names for Unicode classes", () => {
+    assertVerdicts(
+      { pattern: String.raw`^\p{Letter}[\p{Script=Greek}\p{gc=Decimal_Number}]\P{Lowercase_Letter}$` },
+      ['"éαA"', '"a1-"'],
+      ['"1αA"', '"aaA"', '"a1a"'],
+    )
+    assertVerdicts({ pattern: String.raw`^\\p{Letter}$` }, [String.raw`"\\p{Letter}"`], ['"a"'])
+  })
+
   it('follow the draft that they name', () => {
     for (const $schema of [DRAFT_7, DRAFT_2019])
       assertVerdicts(
