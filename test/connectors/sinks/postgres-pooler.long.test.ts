@@ -6,6 +6,7 @@ import pg from 'pg'
 import { freePorts } from '../../../bench/peers/free-ports.ts'
 import { PostgresServer, SINK_COLUMNS } from '../../../bench/peers/postgres-server.ts'
 import { ServerProcess } from '../../../bench/peers/server-process.ts'
+import { PostgresLookup } from '../../../src/postgres/postgres-lookup.ts'
 import { message, sinkOpener } from './sink-harness.ts'
 
 /** The uid and gid of `nobody`. PgBouncer refuses to run as root. */
@@ -18,7 +19,7 @@ function poolerProcess(program: string, file: string, isReady: () => Promise<boo
   })
 }
 
-describe('PostgreSQL sink behind PgBouncer in transaction mode', function () {
+describe('PostgreSQL behind PgBouncer in transaction mode', function () {
   this.timeout(120_000)
   const open = sinkOpener()
   let server: PostgresServer
@@ -58,6 +59,40 @@ describe('PostgreSQL sink behind PgBouncer in transaction mode', function () {
     await pooler.kill()
     await server.close()
     await rm(directory, { recursive: true })
+  })
+
+  it('runs the user queries of several nodes on one server connection, and leaves no statement there', async () => {
+    await server.query(
+      `CREATE TABLE "user" (id int, username varchar(20), password_hash text); INSERT INTO "user" VALUES (1, '1', 'a'), (2, '2', 'b')`,
+    )
+    const lookups = [
+      'SELECT password_hash FROM "user" WHERE id = $1 /* by id */',
+      'SELECT password_hash, false AS is_superuser FROM "user" WHERE username = ${username} LIMIT 1;',
+      `SELECT password_hash AS password FROM "user" WHERE username = '%u' LIMIT 1`,
+      `WITH found AS (SELECT * FROM "user" WHERE lower(username) = lower($1)) SELECT coalesce((SELECT password_hash FROM found), NULL)`,
+      'SELECT username, password_hash FROM "user" WHERE username = ANY($1)',
+    ].map(
+      query =>
+        new PostgresLookup({ url, query, timeoutMs: 20_000 }, async () => ({
+          password: undefined,
+          tls: undefined,
+        })),
+    )
+    const neighbour = await connected(url)
+    try {
+      assert.match((await lookups[0]!.find(['no number'])) as string, /SQLSTATE 22/)
+      for (const rows of await Promise.all(lookups.map(lookup => lookup.find(['1', '2'])))) {
+        if (typeof rows === 'string') assert.fail(rows)
+        assert.deepEqual(rows.map(row => [row['username'], row['password_hash']].join()).sort(), [
+          '1,a',
+          '2,b',
+        ])
+      }
+      assert.deepEqual((await neighbour.query('SELECT name FROM pg_prepared_statements')).rows, [])
+    } finally {
+      for (const lookup of lookups) lookup.close()
+      await neighbour.end()
+    }
   })
 
   it('has the server cancel an INSERT that waits for a lock, and leaves no setting in the shared session', async () => {
