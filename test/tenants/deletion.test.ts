@@ -75,6 +75,15 @@ describe('deleting a tenant or a user', function () {
     assert.deepEqual((await change(node, 'DELETE', 'users/ann'))['references'], ['rules in auth.aclFile'])
   })
 
+  it('names the sources that may still accept a deleted user', async () => {
+    await writeFile(path('secret'), 'a signing secret of at least 32 bytes')
+    const other = await start(
+      configOf('b', { auth: { directory: true, jwt: { secretFile: path('secret') } } }),
+    )
+    await addUser(other, 'ann')
+    assert.match(String((await change(other, 'DELETE', 'users/ann'))['references']), /auth.jwt.*disabled/)
+  })
+
   it('refuses a queue for a tenant that is deleted or never existed', async () => {
     await change(node, 'DELETE', 'tenants/beta')
     for (const name of ['beta:q', 'none:q'])

@@ -11,7 +11,7 @@ interface ReferenceSources {
   readonly directory: DirectoryReader
   /** The names in `queues.declared`. */
   readonly configuredQueues: readonly string[]
-  /** The configuration keys of the credential sources whose users cannot be listed. */
+  /** The names of the credential sources whose users cannot be listed. */
   readonly externalSources: readonly string[]
   /** Present with `auth.postgres`. `hasUser` resolves with undefined if the database fails. */
   readonly database: { hasUser(name: string): Promise<boolean | undefined> } | undefined
@@ -33,7 +33,7 @@ export async function findReferences(
 }
 
 async function userReferences(
-  { broker, directory, database }: ReferenceSources,
+  { broker, directory, database, externalSources }: ReferenceSources,
   name: string,
 ): Promise<NameReference[]> {
   const { logins = [], acl } = broker.mqtt.access.fileNames ?? {}
@@ -46,6 +46,8 @@ async function userReferences(
   if (hasRow === true) references.push(login('a password in auth.postgres'))
   if (hasRow === undefined)
     references.push(notice('possibly a password in auth.postgres, which did not respond'))
+  for (const source of externalSources.filter(key => key !== 'auth.postgres'))
+    references.push(notice(`any login that ${source} accepts, which only a disabled record prevents`))
   if (acl?.hasUser(name) === true) references.push(notice('rules in auth.aclFile'))
   if (broker.bans.bans().some(({ by, value }) => by === 'user' && value === name))
     references.push(notice('a ban'))

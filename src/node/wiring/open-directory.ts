@@ -9,22 +9,20 @@ import { TenantEditor } from '../../auth/tenants/tenant-editor.ts'
 
 /** Returns the directory's interface for the admin API. Loads the directory first, because that API opens before the broker starts. */
 export async function openDirectory(
-  { config, closers }: Startup,
+  startup: Startup,
   { rows, tenants }: UserStores,
   opened: OpenBroker,
 ): Promise<UserControl> {
+  const { config, closers } = startup
   const { records: directory, census } = opened.directory
   await opened.directory.load()
   rows?.start()
   closers.add(() => rows?.close())
-  const given = givenSources(config)
   const sources = {
     broker: opened.broker,
     directory: directory.cache,
     configuredQueues: config.queues.declared.map(({ name }) => name),
-    externalSources: (['jwt', 'postgres', 'http'] as const)
-      .filter(name => given[name] !== undefined)
-      .map(name => `auth.${name}`),
+    externalSources: externalSourcesOf(startup),
     database: rows,
   }
   return {
@@ -43,4 +41,17 @@ export async function openDirectory(
     notify: notice => opened.directory.notify(notice),
     memberIds: () => opened.directory.memberIds(),
   }
+}
+
+function externalSourcesOf({ config, hooks }: Startup): string[] {
+  const { jwt, postgres, http } = givenSources(config)
+  const listeners = [config.mqtt, ...config.mqtt.listeners]
+  const sources = {
+    'auth.jwt': jwt,
+    'auth.postgres': postgres,
+    'auth.http': http,
+    'tls.clientCaFile': listeners.find(({ tls }) => tls?.clientCaFile !== undefined),
+    'the authenticate hook': hooks.access.authenticate,
+  }
+  return Object.entries(sources).flatMap(([name, given]) => (given === undefined ? [] : name))
 }
