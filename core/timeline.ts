@@ -13,7 +13,7 @@ import type { TimelineMemory } from './ports/storage/timeline-memory.ts'
 
 /** Cap on elapsed time inferred from a wall clock alone. A larger gap may mean the clock was wrong earlier. */
 export const WALL_CLOCK_GAP_MS_MAX = 30 * 24 * 3_600_000
-const SAVE_INTERVAL_MS = 60_000
+export const SAVE_INTERVAL_MS = 60_000
 /** Interval between checks of the wall clock. A node that crashes within it after a clock change takes the change for downtime. */
 const CHECK_INTERVAL_MS = 250
 /** Shorter reported suspends are measurement noise. */

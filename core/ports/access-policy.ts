@@ -129,9 +129,9 @@ export interface IdentityStamps {
   update(client: AccessClient, own: Grant['rules'], wasOfflineAt?: WasOfflineAt): string | undefined
   /**
    * `deleted`: the stamped user or tenant no longer exists. `other`: the name has another holder in this member's cache, which is older
-   * than the stamp. In both cases the session has no rights and must not be resumed.
+   * than the stamp. In both cases the session has no rights and must not be resumed. `kinds` limits the check to those records.
    */
-  standingOf(client: AccessClient): 'current' | 'deleted' | 'other'
+  standingOf(client: AccessClient, kinds?: readonly ('user' | 'tenant')[]): 'current' | 'deleted' | 'other'
 }
 
 /** User records that change while the node runs. A record applies to its name, whichever source authenticated the client. */

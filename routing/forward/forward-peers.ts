@@ -13,7 +13,7 @@ import type { Member } from '../../core/ports/membership.ts'
 import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import { isQueueOffer } from '../queue-offers.ts'
-import { isForGroup, qosOf } from '../wire/forward-codec.ts'
+import { isForGroup, qosOf, topicOf } from '../wire/forward-codec.ts'
 import { ForwardPeer } from './forward-peer.ts'
 import type { ForwarderStats, ForwardQueueStatus } from './forwarder-stats.ts'
 import type { OutgoingForward } from './outgoing-forwards.ts'
@@ -87,14 +87,16 @@ export class ForwardPeers {
     return Array.from(this.#byId.values(), peer => peer.status())
   }
 
-  /** Loads the outboxes of this node's earlier incarnations. Call it before forwarding anything. */
-  async restore(): Promise<void> {
+  /** Loads the outboxes of this node's earlier incarnations, and deletes their obsolete messages. Call it before forwarding anything. */
+  async restore(isObsolete?: (topic: string) => boolean): Promise<void> {
     this.#isRouting = false
+    const { outboxJournal } = this.#components
     const outboxes = new Map<NodeId, Outbox>()
-    for await (const { nodeId, record } of this.#components.outboxJournal.load()) {
+    for await (const { nodeId, record } of outboxJournal.load()) {
       let outbox = outboxes.get(nodeId)
       if (outbox === undefined) outboxes.set(nodeId, (outbox = this.#newOutbox(nodeId)))
-      outbox.restore(record)
+      if (isObsolete?.(topicOf(record.frame)) === true) outboxJournal.delete(nodeId, record.position)
+      else outbox.restore(record)
     }
     for (const [nodeId, outbox] of outboxes) this.#setOffline(this.#add(nodeId, 0, outbox))
   }

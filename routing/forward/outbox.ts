@@ -108,8 +108,10 @@ export class Outbox {
     let last = 0
     for await (const record of this.#journal.read(this.#nodeId, this.#readUpTo + 1)) {
       if (record.position > Math.min(upTo, this.#unreadAfter(last))) break
+      // Skip a record that `taken` has marked meanwhile, or one in a gap whose deletion is not committed yet.
+      if (record.position < this.#unreadAfter(last)) continue
       last = record.position
-      if (record.position > this.#readUpTo) yield record // Skip a record that `taken` has marked meanwhile.
+      yield record
     }
     const position = this.#unreadAfter(last)
     if (position > upTo || (await this.#journal.recover(this.#nodeId, position))) return

@@ -194,6 +194,11 @@ export function idOf(frame: Uint8Array): MessageId | undefined {
   return readId(frame, textEnd(frame, topicAt))
 }
 
+/** Returns the topic of a PUBLISH frame that this node encoded or has validated. */
+export function topicOf(frame: Uint8Array): string {
+  return readText(frame, FIXED_BYTES + (frame[0] === frameKind.tracedPublish ? CONTEXT_BYTES : 0)) ?? ''
+}
+
 export function traceContextOf(frame: Uint8Array): TraceContext | undefined {
   if (frame[0] !== frameKind.tracedPublish || frame.length < FIXED_BYTES + CONTEXT_BYTES) return undefined
   const hex = Buffer.from(frame.subarray(FIXED_BYTES, FIXED_BYTES + CONTEXT_BYTES)).toString('hex')

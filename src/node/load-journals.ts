@@ -46,14 +46,14 @@ export async function loadJournals(
     await integrity.discardDamage(ports.store, await coordinator.replication.isDiskStale())
   }
   try {
-    await timeline.resume(ports.timelineMemory)
+    await timeline.resume(directory?.deletions ?? ports.timelineMemory)
     const storedAtMs = ports.clock.wallNow() - timeline.downtimeMs
     if (whenPromoted === undefined) await discardStaleData()
     const delivered = await mqtt.restore(whenPromoted && afterPreload)
     if (whenPromoted !== undefined) await discardStaleData()
-    directory?.restored(storedAtMs)
     mqtt.sessions.arrivals.outlived(await localRouter.restore())
-    await forwarder.peers.restore()
+    await forwarder.peers.restore(directory?.deletions.isObsolete)
+    directory?.restored(storedAtMs)
     await interest.gone.restore()
     for (const id of delivered) localRouter.noteDelivered(id)
   } catch (error) {

@@ -2,6 +2,8 @@
 export interface TimelineMark {
   readonly atMs: number
   readonly wallMs: number
+  /** The `deletedAtMs` of the latest tenant deletion that the store reflects, or 0. Release 0.3.0 does not save it. */
+  readonly lastDeletionMs?: number | undefined
 }
 
 /** Persists a node's timeline across restarts. */

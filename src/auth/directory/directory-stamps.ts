@@ -18,7 +18,7 @@ interface Stamp extends Holders {
 
 /** The creation time of a record that release 0.3.0 wrote. */
 const UNDATED = 0
-const KINDS = ['user', 'tenant'] as const
+const KINDS: readonly (keyof Holders)[] = ['user', 'tenant']
 
 export class DirectoryStamps implements IdentityStamps {
   readonly #directory: DirectoryReader
@@ -46,12 +46,12 @@ export class DirectoryStamps implements IdentityStamps {
     return this.#format({ user: isListed ? atLogin(user) : user, tenant: atLogin(tenant) })
   }
 
-  standingOf(client: AccessClient): ReturnType<IdentityStamps['standingOf']> {
+  standingOf(client: AccessClient, kinds = KINDS): ReturnType<IdentityStamps['standingOf']> {
     const stamp = this.#parse(client.stamp)
     if (stamp === undefined) return 'current'
     const holders = this.#holdersOf(client)
     // An update through release 0.3.0 drops the creation time, so an undated record matches every stamp.
-    const differing = KINDS.filter(
+    const differing = kinds.filter(
       kind => stamp[kind] !== undefined && holders[kind] !== stamp[kind] && holders[kind] !== UNDATED,
     )
     if (differing.length === 0) return 'current'

@@ -6,7 +6,7 @@
  * router picks the member, and drops the message if the group is empty. A message can be orphaned any number of times,
  * until it expires. Invariant: a journaled message stays in the journal until its receiver has accepted it as durably as a
  * normal publish. A crash therefore loses no journaled message, but the page in flight is sent again and may be delivered twice,
- * even at QoS 2.
+ * even at QoS 2. A deleted tenant's messages are dropped, because their group may now belong to a new tenant of that name.
  */
 import { CountingAcceptance } from '../../../core/counting-acceptance.ts'
 import { limits } from '../../../core/limits.ts'
@@ -48,7 +48,7 @@ export class OrphanedMessages {
   add(session: Session, messages: readonly OrphanedMessage[]): void {
     const { journal } = this.#services
     const { clientId, token, expiryIntervalSeconds, disconnectedAtMs, isJournaled } = session
-    if (messages.length === 0) {
+    if (messages.length === 0 || session.isTenantDeleted) {
       if (isJournaled) journal.deleteSession(clientId)
       return
     }
@@ -67,7 +67,7 @@ export class OrphanedMessages {
    */
   leave(session: Session, entries: readonly QueuedRecord[]): void {
     const messages = entries.filter(isOrphaned)
-    if (messages.length === 0) return
+    if (messages.length === 0 || session.isTenantDeleted) return
     const { clientId, token, expiryIntervalSeconds, disconnectedAtMs, isJournaled } = session
     const record = { clientId, token, expiryIntervalSeconds, disconnectedAtMs }
     this.#enter({
@@ -107,6 +107,20 @@ export class OrphanedMessages {
         messages.push({ position: entry.position, target: entry.target, publication: entry.publication })
     }
     this.#enter({ id, messages, given: 0 })
+  }
+
+  /** Deletes the restored sets that have only obsolete messages. Call it before `serve`. */
+  discard(isObsolete: (topic: string) => boolean): void {
+    for (const orphanSet of this.#waiting) {
+      const { id, messages } = orphanSet
+      if (id === undefined || !messages.every(({ publication }) => isObsolete(publication.topic))) continue
+      this.#waiting.delete(orphanSet)
+      this.#count -= messages.length
+      this.#services.journal.dequeueOrphans(
+        id,
+        messages.map(({ position }) => position),
+      )
+    }
   }
 
   /** Starts redistribution. Called once the node knows the group members on other nodes. */

@@ -107,6 +107,12 @@ export class Session extends SessionDelivery implements LocalDelivery {
     return stamps?.standingOf({ clientId: this.clientId, username, stamp }) ?? 'current'
   }
 
+  get isTenantDeleted(): boolean {
+    const { username, stamp } = this.#rights
+    const stamps = this.services.access.policy.rules?.users?.stamps
+    return stamps?.standingOf({ clientId: this.clientId, username, stamp }, ['tenant']) === 'deleted'
+  }
+
   /** See `WasOfflineAt`. The time is from another node's clock. */
   #wasOfflineAt(wallMs: number): boolean {
     const { timeline, clock } = this.services

@@ -9,6 +9,7 @@ import type { DirectoryNotice, MemberSequence } from '../../../core/ports/operat
 import { peerFeatures } from '../../../core/ports/peer-transport.ts'
 import type { BrokerOptions, BrokerPorts, UserPorts } from '../broker-ports.ts'
 import { ClusterCensus } from '../tenants/cluster-census.ts'
+import { MissedDeletions } from '../tenants/missed-deletions.ts'
 import { RetainedPurge } from '../tenants/retained-purge.ts'
 import type { PurgeContext } from '../tenants/tenant-purge.ts'
 import { DirectoryRequests } from './directory-requests.ts'
@@ -20,10 +21,12 @@ export class BrokerDirectory {
   readonly records: ClusterDirectory
   readonly census: ClusterCensus
   readonly requests: DirectoryRequests
+  readonly deletions: MissedDeletions
   readonly #context: CoordinationContext
   readonly #users: UserPorts
   readonly #coordinator: Parts['coordinator']
   readonly #retainedPurge: RetainedPurge
+  readonly #orphans: Parts['mqtt']['sessions']['orphans']
   #loaded: Promise<void> | undefined
 
   constructor(users: UserPorts, ports: BrokerPorts, options: BrokerOptions, broker: Parts) {
@@ -48,6 +51,8 @@ export class BrokerDirectory {
       },
       users.cache,
     )
+    this.deletions = new MissedDeletions(ports.timelineMemory, users.cache, ports.clock)
+    this.#orphans = broker.mqtt.sessions.orphans
     this.#retainedPurge = new RetainedPurge(ports.clock, broker.mqtt.retained, users.tenants)
     this.census = new ClusterCensus({
       ...ports,
@@ -68,13 +73,17 @@ export class BrokerDirectory {
     return (this.#loaded ??= this.#load())
   }
 
-  /** Call once the retained messages are restored. `storedAtMs` is the wall clock time at which the node's store was last in use. */
+  /** Call once all stored messages are restored. `storedAtMs` is the wall clock time at which the node's store was last in use. */
   restored(storedAtMs: number): void {
     this.#retainedPurge.eraseMissed(this.#users.cache, storedAtMs)
+    const { isObsolete } = this.deletions
+    if (isObsolete !== undefined) this.#orphans.discard(isObsolete)
+    this.deletions.follow()
   }
 
   stop(): void {
     this.census.stop()
+    this.deletions.stop()
     this.records.follower.close()
   }
 

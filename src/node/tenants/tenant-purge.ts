@@ -28,6 +28,7 @@ export class TenantPurge {
   readonly #running = new Set<string>()
   /** The tenants that all members reported as purged in the previous round. */
   #purged: readonly string[] = []
+  #isFlushing = false
 
   constructor(context: PurgeContext, onError: (error: unknown) => void) {
     this.#context = context
@@ -50,7 +51,15 @@ export class TenantPurge {
       held.endOwned(session, 'deleted')
       left--
     }
+    if (deleting.size === 0 || this.#isFlushing || sessions.orphans.count > 0) return []
+    this.#flush()
     return withoutSessions.filter(tenant => retained.limits.tenantMessages.of(tenant) === 0)
+  }
+
+  /** A lagging member has yet to receive some of the tenant's messages, so the peers' outboxes must drain between two of its reports. */
+  #flush(): void {
+    this.#isFlushing = true
+    this.#context.broker.forwarder.whenFlushed(unflushed => (this.#isFlushing = unflushed.length > 0))
   }
 
   /** The leader's part, which continues in the background. `isPurged` is true if no node has any of the tenant's data. */
