@@ -11,6 +11,7 @@ import type { QueueDeclaration } from '../../../core/ports/queues.ts'
 import type { LocalDelivery, LocalIndex } from '../../../core/ports/routing.ts'
 import { queueNameOf } from '../../../core/queue-names.ts'
 import { isPartitionRoute } from '../../../core/queue-partitions.ts'
+import { tenantOfName } from '../../../core/tenant-names.ts'
 import { InterestSummary } from './interest-summary.ts'
 
 export const REMOVAL_DELAY_MS = 60_000
@@ -102,7 +103,9 @@ export class NodeInterest {
   pollQueues(): void {
     const wanted = new Set<string>()
     const skipped = new Set<string>()
-    for (const { filters, connector } of this.#ports.queues()) {
+    for (const { name, filters, connector } of this.#ports.queues()) {
+      // These filters are local to their tenant, whose topics always match a summary.
+      if (tenantOfName(name) !== undefined) continue
       const skipsImports = connector !== undefined && connector.includeRemote !== true
       for (const filter of filters) (skipsImports ? skipped : wanted).add(filter)
     }
