@@ -166,13 +166,17 @@ export class Failover {
     return this.#write(replica, { entry, record }, { entry: last, latest }, notice?.modRevision ?? 0)
   }
 
-  /** True if the replica is behind its node's checkpoint, as when this host started from a snapshot. Logs that once. */
-  #isOutdated({ nodeId, position }: HostedReplica, entry: CoordinationEntry | undefined): boolean {
+  /** True if the replica's log was cut short, or it is behind its node's checkpoint, as after a start from a snapshot. Logs that once. */
+  #isOutdated(
+    { nodeId, position, mayLackWrites }: HostedReplica,
+    entry: CoordinationEntry | undefined,
+  ): boolean {
     const checkpoint = entry && parseRecord(entry.value)
-    if (position === undefined || !isStorePosition(checkpoint) || !isAhead(checkpoint, position)) return false
+    const isBehind = position !== undefined && isStorePosition(checkpoint) && isAhead(checkpoint, position)
+    if (!isBehind && mayLackWrites !== true) return false
     if (!this.#outdated.has(nodeId))
       this.#context.logger.error(
-        'the replica of an offline node has lost acknowledged writes; start that node, or the replica is promoted without them',
+        'the replica of an offline node may have lost acknowledged writes; start that node, or the replica is promoted without them',
         { event: 'replica.outdated', of: nodeId, waitMsMax: OUTDATED_REPLICA_GRACE_MS },
       )
     this.#outdated.add(nodeId)

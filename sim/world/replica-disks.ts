@@ -11,6 +11,8 @@ export class ReplicaDisks {
   readonly #nextOpening: () => string
   readonly #disks = new Map<NodeId, CrashDisk>()
   #isFull = false
+  /** The nodes whose replica's log is reported, once, to end in an incomplete write. */
+  readonly tornLogs = new Set<NodeId>()
   /** The rows of each replica that was set aside, by name. */
   readonly setAside = new Map<string, ReadonlyMap<string, Uint8Array>>()
   readonly archive: ReplicaArchive = {
@@ -30,6 +32,7 @@ export class ReplicaDisks {
   places(clock: Clock): ReplicaStores {
     return {
       list: () => Promise.resolve([...this.#disks.keys()].sort()),
+      hasTornLog: nodeId => Promise.resolve(this.tornLogs.delete(nodeId)),
       open: nodeId =>
         this.#isFull
           ? Promise.reject(new Error('no space left on the simulated disk'))

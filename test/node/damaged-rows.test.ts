@@ -204,6 +204,26 @@ describe('Damaged rows', function () {
         await assertDelivered('node-0')
       })
 
+    for (const nodes of [2, 3])
+      it(`sets a good replica aside that was unreachable when one of ${nodes} running nodes gave up a record`, async () => {
+        await start(2, { nodes })
+        const host = hosts()[0]!
+        const rows = [...replica().entries].filter(([key]) => MESSAGES.test(key))
+        host.shouldRestart = false
+        host.crash('killed by the test')
+        damage(owner.disk, MESSAGES, 5)
+        device.connect()
+        await world.clock.advance(60_000)
+        assertReceived('device', [5])
+        host.boot()
+        await world.clock.advance(FAILOVER_MS)
+        const copies = [...host.replicaDisks.setAside.values()]
+        assert.deepEqual(
+          copies.map(copy => [...copy].filter(([key]) => MESSAGES.test(key))),
+          [rows],
+        )
+      })
+
     it('sets a good replica aside that was unreachable when the node started without the damaged record', async () => {
       await start(2)
       const host = hosts()[0]!

@@ -131,6 +131,12 @@ const retainedCases: readonly (readonly [
   ['stored retained messages ignore live ones', 2, [], 'retained-order'],
 ]
 
+/** Bugs that need a machine fault, each with the index of that fault in its seed. */
+const diskCases: readonly (readonly [bug: PlantedBug, seed: number, fault: number])[] = [
+  ['a node that lost its log tail overwrites its replica', 159, 1],
+  ['a node with an older disk overwrites its replica', 5, 0],
+]
+
 interface Planted {
   readonly bug: PlantedBug
   readonly options: ChaosOptions
@@ -155,6 +161,19 @@ const planted: readonly Planted[] = [
       keptFaults,
     },
     checker,
+  })),
+  ...diskCases.map(([bug, seed, fault]) => ({
+    bug,
+    options: {
+      seed,
+      nodes: 3,
+      minutes: 0.5,
+      isRoaming: false,
+      copies: 2,
+      hasMachineFaults: true,
+      keptFaults: [fault],
+    },
+    checker: 'acknowledged-means-kept',
   })),
   ...complaints.map(([checker, bug, complaint]) => ({
     bug,

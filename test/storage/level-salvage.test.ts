@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { cp, mkdtemp, readdir, readFile, rm, stat, truncate } from 'node:fs/promises'
+import { cp, link, mkdtemp, readdir, readFile, rm, stat, truncate } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { DamagedRange } from '../../core/ports/storage/store.ts'
@@ -46,6 +46,12 @@ describe('A LevelDB with damaged files', function () {
       ALL_KEYS.from,
       ALL_KEYS.to,
     )
+
+  async function scan(): Promise<string[]> {
+    const keys: string[] = []
+    for await (const page of store.files.scan()) keys.push(...page.map(([key]) => key))
+    return keys
+  }
 
   async function fill(): Promise<void> {
     for (let from = 0; from < COUNT; from += 10) {
@@ -162,11 +168,6 @@ describe('A LevelDB with damaged files', function () {
   })
 
   it('scans all rows without reading a damaged block through LevelDB, and salvages it', async () => {
-    const scan = async (): Promise<string[]> => {
-      const keys: string[] = []
-      for await (const page of store.files.scan()) keys.push(...page.map(([key]) => key))
-      return keys
-    }
     await reset('table')
     await open()
     assert.deepEqual(
@@ -197,6 +198,52 @@ describe('A LevelDB with damaged files', function () {
     await store.close()
     await open()
     assert.deepEqual(await lostKeys(), [])
+  })
+
+  for (const [fault, lose] of Object.entries({
+    deleted: (path: string) => rm(path),
+    emptied: (path: string) => truncate(path, 0),
+  }))
+    it(`replaces a log that is ${fault} while the store is open`, async () => {
+      await reset('nowhere')
+      await open()
+      await fill()
+      await scan()
+      await lose(await fileLike(/\.log$/))
+      assert.equal((await scan()).length, COUNT)
+      await store.close()
+      await open()
+      assert.deepEqual(await lostKeys(), [])
+    })
+
+  it('loses nothing of a log that is cut short just before the store closes', async () => {
+    await reset('nowhere')
+    await open()
+    await fill()
+    await truncate(await fileLike(/\.log$/), 1000)
+    await store.close()
+    await open()
+    assert.deepEqual(await lostKeys(), [])
+  })
+
+  it('reports a table that is deleted while the store is open', async () => {
+    await reset('table')
+    await open()
+    await rm(await fileLike(/\.ldb$/))
+    await assert.rejects(scan(), {
+      code: 'STORE_CORRUPT',
+      message: /\.ldb is missing/,
+    })
+  })
+
+  it('does not change a hard link to the table that it salvages', async () => {
+    await reset('table')
+    await damageAt(dir, markOf(7), garble)
+    const linked = join(home, 'linked')
+    await link(await fileLike(/\.ldb$/), linked)
+    const before = await readFile(linked)
+    await open()
+    assert.ok(before.equals(await readFile(linked)))
   })
 
   it('does not salvage a store that is in use', async () => {

@@ -5,6 +5,8 @@ import type { Store } from '../storage/store.ts'
 export interface ReplicaStores {
   /** Returns the nodes for which a replica store exists. */
   list(): Promise<readonly NodeId[]>
+  /** True if the closed store's log ends in an incomplete write. Never rejects. */
+  hasTornLog?(nodeId: NodeId): Promise<boolean>
   /** Opens or creates a replica store, which must not be open already. Rejects like `LevelStore.open`. */
   open(nodeId: NodeId): Promise<Store>
   /** Deletes a replica store, which must be closed. */

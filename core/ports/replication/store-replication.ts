@@ -12,6 +12,8 @@ export interface HostedReplica {
   readonly disk: string
   /** Undefined if the replica's rows may have been altered. */
   readonly position?: StorePosition | undefined
+  /** True if the replica's log ended in an incomplete write, and its node has not asked for its state since. */
+  readonly mayLackWrites?: boolean
   /** `Clock.now` when this process last received a replication frame from the replicated node; undefined if it never has. */
   readonly heardMs?: number | undefined
   /** The replicated node's last reported `Timeline` time (`atMs`), and when the report arrived (`heardMs`). */

@@ -29,6 +29,8 @@ interface Replicas {
   copies(): readonly FetchRows[]
   /** True if a replica is in sync on a host whose release cannot send rows. */
   needFailover(): boolean
+  /** Called when replicated rows are given up. */
+  onLoss?(): void
 }
 
 /** How long a read waits for an unreachable or lagging replica before the damaged rows are given up. */
@@ -161,6 +163,7 @@ export class OwnerIntegrity implements StoreIntegrity {
 
   #reportLoss(range: KeyRange): void {
     this.scrubber.log.unrecoverable(range)
+    if (replicatedPartsOf(range).length > 0) this.replicas.onLoss?.()
     if (this.#lost.length < LOST_RANGES_MAX) this.#lost.push(range)
   }
 

@@ -15,6 +15,10 @@ export class GuardedReplicaStores implements ReplicaStores {
     return this.#stores.list()
   }
 
+  async hasTornLog(nodeId: NodeId): Promise<boolean> {
+    return (await this.#stores.hasTornLog?.(nodeId)) === true
+  }
+
   async open(nodeId: NodeId): Promise<Store> {
     await this.#emptied.get(nodeId)
     return this.#stores.open(nodeId)

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { isNodeId, type NodeId } from '../../../core/ids.ts'
 import type { ReplicaStores } from '../../../core/ports/replication/replica-stores.ts'
 import type { Store } from '../../../core/ports/storage/store.ts'
+import { hasTornLog } from '../level-log-check.ts'
 import { LevelStore, type LevelStoreOptions } from '../level-store.ts'
 
 /** Stores each replica in a subdirectory named after its node. */
@@ -18,6 +19,10 @@ export class LocalReplicaStores implements ReplicaStores {
   async list(): Promise<readonly NodeId[]> {
     await mkdir(this.#dir, { recursive: true })
     return (await readdir(this.#dir)).filter(isNodeId)
+  }
+
+  hasTornLog(nodeId: NodeId): Promise<boolean> {
+    return hasTornLog(join(this.#dir, nodeId))
   }
 
   open(nodeId: NodeId): Promise<Store> {

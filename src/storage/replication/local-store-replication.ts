@@ -9,7 +9,7 @@ import type { ReplicaArchive } from '../../../core/ports/replication/replica-sto
 import { type HistoryGap, holdsLostWrites, type StorePosition } from '../../../core/store-position.ts'
 import { NewerReplicas } from './newer-replicas.ts'
 import type { ReplicatedStore } from './replicated-store.ts'
-import { decodeReplicationFrame } from './replication-frames.ts'
+import { decodeReplicationFrame, encodeLoss } from './replication-frames.ts'
 import { ReplicaHost, type ReplicaHostContext } from './replica-host.ts'
 import type { ReplicaOptions } from './replica.ts'
 import { ReplicaSet, type ReplicaSetContext, type ReplicaSetOptions } from './replica-set.ts'
@@ -36,6 +36,8 @@ export class LocalStoreReplication implements StoreReplication {
   readonly #newer: NewerReplicas | undefined
   /** One object for each link that is up. */
   readonly #links = new Map<NodeId, { readonly canSetAside: boolean }>()
+  /** The position at which this node last gave up rows. A host that was not `reachable` then may still have them. */
+  #loss: (StorePosition & { readonly reachable: ReadonlySet<NodeId> }) | undefined
   #incarnation: Incarnation = 0
   #withheld: readonly NodeId[] = []
   /** Nodes in `#withheld` whose link is up, which `#own` has not been told. */
@@ -70,6 +72,8 @@ export class LocalStoreReplication implements StoreReplication {
         this.#links.set(peer.nodeId, { canSetAside: linkSupports(features, 'replicaPositions') })
         this.#fetcher.linkUp(peer.nodeId, linkSupports(features, 'rowRepair'))
         this.#host.linkUp(peer)
+        if (this.#loss?.reachable.has(peer.nodeId) === false && linkSupports(features, 'rowRepair'))
+          transport.send(peer.nodeId, 'copies', encodeLoss(this.#loss))
         if (this.#withheld.includes(peer.nodeId)) this.#unusedLinks.add(peer.nodeId)
         else this.#own?.linkUp(peer.nodeId)
       },
@@ -142,6 +146,9 @@ export class LocalStoreReplication implements StoreReplication {
             this.#fetcher.fetch(host, { ...range, isContinued, isFromOwner: true }, own.flushTo(host)),
         ),
       needFailover: () => own.inSyncHosts.some(host => this.#fetcher.isTooOld(host)),
+      onLoss: () => {
+        this.#loss = { incarnation, number: store.appended, reachable: new Set(this.#links.keys()) }
+      },
     }
   }
 
@@ -204,6 +211,9 @@ export class LocalStoreReplication implements StoreReplication {
         return this.#onAsk(from)
       case 'state':
         if (this.#mayResync(from.nodeId, frame)) this.#own?.onState(from.nodeId, frame, frame.origin)
+        return true
+      case 'loss':
+        this.#newer?.onLoss(from.nodeId, frame)
         return true
       case 'need':
         this.#own?.onNeed(from.nodeId, frame.keys)

@@ -6,7 +6,7 @@ import type { Logger } from '../../../core/ports/logger.ts'
 import type { Member } from '../../../core/ports/membership.ts'
 import type { ReplicaArchive } from '../../../core/ports/replication/replica-stores.ts'
 import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
-import { holdsLostWrites } from '../../../core/store-position.ts'
+import { holdsLostWrites, isAhead, type StorePosition } from '../../../core/store-position.ts'
 
 interface NewerReplicasContext {
   readonly archive: ReplicaArchive
@@ -32,12 +32,22 @@ export class NewerReplicas {
   setMembers(members: readonly Member[]): void {
     for (const { nodeId, position } of this.#context.held()) {
       const owner = members.find(member => member.nodeId === nodeId)
-      if (owner === undefined || position === undefined || !holdsLostWrites(position, owner)) continue
-      const name = `${nodeId}-${position.incarnation}-${position.number}`
-      if (this.#done.has(name) || this.#copying.has(nodeId)) continue
-      const copying = this.#setAside(nodeId, name).finally(() => this.#copying.delete(nodeId))
-      this.#copying.set(nodeId, copying)
+      if (owner !== undefined && position !== undefined && holdsLostWrites(position, owner))
+        this.#begin(nodeId, position)
     }
+  }
+
+  /** Sets the replica aside if it predates the position at which its owner gave up damaged rows (PROTOCOL 18.5). */
+  onLoss(nodeId: NodeId, loss: StorePosition): void {
+    const position = this.#context.held().find(replica => replica.nodeId === nodeId)?.position
+    if (position !== undefined && !isAhead(position, loss)) this.#begin(nodeId, position)
+  }
+
+  #begin(nodeId: NodeId, position: StorePosition): void {
+    const name = `${nodeId}-${position.incarnation}-${position.number}`
+    if (this.#done.has(name) || this.#copying.has(nodeId)) return
+    const copying = this.#setAside(nodeId, name).finally(() => this.#copying.delete(nodeId))
+    this.#copying.set(nodeId, copying)
   }
 
   /** Returns a promise while that node's replica must not be changed. It never rejects. */
@@ -58,7 +68,7 @@ export class NewerReplicas {
         const path = await archive.add(nodeId, name)
         this.#done.add(name)
         logger.error(
-          'a node started from a disk that is older than its replica here, so acknowledged messages may be missing; the replica was set aside',
+          'the disk of a node lacks data that its replica here has, so acknowledged messages may be missing; the replica was set aside',
           { event: 'replica.set-aside', of: nodeId, path },
         )
         return

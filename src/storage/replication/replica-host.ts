@@ -38,6 +38,8 @@ export class ReplicaHost {
   readonly #links = new Map<NodeId, PeerAddress>()
   /** Owners whose replica cannot be opened, with the last reason logged. */
   readonly #refused = new Map<NodeId, string>()
+  /** See `HostedReplica.mayLackWrites`. */
+  readonly #torn = new Set<NodeId>()
   readonly #scrubbers = new WeakMap<Replica, Scrubber>()
   readonly #fetcher: RowFetcher
   readonly #startWallOffsetMs: number
@@ -52,8 +54,11 @@ export class ReplicaHost {
 
   /** Opens the replicas on disk. One that cannot be opened is skipped and does not prevent startup. */
   async restore(): Promise<void> {
-    for (const nodeId of await this.#context.places.list())
+    const { places } = this.#context
+    for (const nodeId of await places.list()) {
+      if (!this.#replicas.has(nodeId) && (await places.hasTornLog?.(nodeId)) === true) this.#torn.add(nodeId)
       await this.#replicaOf(nodeId).catch(() => undefined)
+    }
   }
 
   held(): readonly HostedReplica[] {
@@ -61,7 +66,8 @@ export class ReplicaHost {
     const clockChangeMs = Math.max(0, Math.floor(clock.wallNow() - clock.now() - this.#startWallOffsetMs))
     const replicas = Array.from(this.#open, ([nodeId, { name, disk, position }]) => {
       const heard = { heardMs: this.#heardMs.get(nodeId), line: this.#timelines.get(nodeId) }
-      return { nodeId, name, disk, position, ...heard, clockChangeMs, addresses: this.#addresses.get(nodeId) }
+      const stored = { name, disk, position, mayLackWrites: this.#torn.has(nodeId) }
+      return { nodeId, ...stored, ...heard, clockChangeMs, addresses: this.#addresses.get(nodeId) }
     })
     return replicas.filter(({ name }) => name !== '')
   }
@@ -88,6 +94,7 @@ export class ReplicaHost {
       this.#timelines.set(owner.nodeId, { atMs: frame.lineMs, heardMs })
       return true
     }
+    if (frame.type === 'ask') this.#torn.delete(owner.nodeId)
     const replica = this.#open.get(owner.nodeId)
     if (replica !== undefined) return replica.take(owner.incarnation, frame)
     // An owner must first request the replica's state (`ask`), and sends only heartbeats until it has the response.

@@ -7,6 +7,7 @@
 import { ByteReader } from '../../../core/byte-reader.ts'
 import { ByteWriter } from '../../../core/byte-writer.ts'
 import type { KeyRange, StoreOperation } from '../../../core/ports/storage/store.ts'
+import type { StorePosition } from '../../../core/store-position.ts'
 import type { FetchedRows } from '../integrity/copy-rows.ts'
 
 /** One row of a resync: a key of the owner's store and the fingerprint of its value. */
@@ -65,6 +66,8 @@ export type ReplicationFrame =
   /** Requests rows for the repair of a damaged copy. */
   | ({ readonly type: 'fetch' } & FetchRequest)
   | ({ readonly type: 'fetched'; readonly id: number } & FetchedRows)
+  /** The owner gave up damaged rows at this position, while the receiver was unreachable. */
+  | ({ readonly type: 'loss' } & StorePosition)
 
 const types = [
   'ask',
@@ -79,6 +82,7 @@ const types = [
   'resume',
   'fetch',
   'fetched',
+  'loss',
 ] as const
 
 /** Target size of a `group` or `rows` frame, which exceeds it by at most one operation. */
@@ -135,6 +139,10 @@ export function encodeResume(number: number, run: string): Uint8Array {
 
 export function encodeBeat(lineMs: number): Uint8Array {
   return begin('beat').double(lineMs).bytes()
+}
+
+export function encodeLoss({ incarnation, number }: StorePosition): Uint8Array {
+  return begin('loss').double(incarnation).double(number).bytes()
 }
 
 export function encodeFetch({ id, isFromOwner, isContinued, from, to }: FetchRequest): Uint8Array {
@@ -194,6 +202,8 @@ function readFields(reader: ByteReader): ReplicationFrame | undefined {
       return { type, number: reader.integer(), run: reader.isAtEnd ? undefined : reader.text(4) }
     case 'resume':
       return { type, number: reader.integer(), run: reader.text(4) }
+    case 'loss':
+      return { type, incarnation: reader.integer(), number: reader.integer() }
     case 'beat':
       return { type, lineMs: reader.finite() }
     case 'state': {

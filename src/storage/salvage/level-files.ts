@@ -5,7 +5,7 @@
  * Invariant: a salvage records the affected key ranges before it changes what LevelDB reads, and a crash at any point leaves each file
  * either salvaged or as it was.
  */
-import { open, readdir, readFile, rename, rm, truncate, writeFile } from 'node:fs/promises'
+import { open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { systemErrorCode } from '../../../core/errors.ts'
 import type { DamagedRange, FileDamage, KeyRange } from '../../../core/ports/storage/store.ts'
@@ -32,6 +32,8 @@ interface ManifestFile {
 
 export class LevelFiles {
   readonly #dir: string
+  /** The largest size at which `lostLog` has seen the current log. */
+  #seenLog = { file: '', size: 0 }
 
   constructor(dir: string) {
     this.#dir = dir
@@ -67,6 +69,36 @@ export class LevelFiles {
     return damaged
   }
 
+  /**
+   * Returns the current log of an open database if it was deleted or truncated, as by log rotation. If `isIdle`, no write is in progress
+   * that could explain an incomplete end.
+   */
+  async lostLog(isIdle: boolean): Promise<string | undefined> {
+    const logNumber = (await this.#readManifest())?.manifest.logNumber ?? 0
+    if (logNumber === 0) return undefined
+    const file = `${String(logNumber).padStart(6, '0')}.log`
+    const sizeMin = this.#seenLog.file === file ? this.#seenLog.size : 0
+    const log = await this.#read(file)
+    // A compaction updates the manifest before it deletes a file.
+    if (log === undefined)
+      return (await this.#readManifest())?.manifest.logNumber === logNumber ? file : undefined
+    if (log.length < sizeMin || (isIdle && parseLog(log).brokenAt !== undefined)) return file
+    this.#seenLog = { file, size: log.length }
+    return undefined
+  }
+
+  /** Returns a table that the manifest lists both before and after it was found missing, which rules out a compaction. */
+  async missingTable(): Promise<string | undefined> {
+    const listed = async (): Promise<string[]> => {
+      const current = await this.#readManifest()
+      return current?.state === 'intact' ? Array.from(current.manifest.tables, nameOf) : []
+    }
+    const before = await listed()
+    const present = new Set(await readdir(this.#dir))
+    const missing = before.filter(file => !present.has(file))
+    return missing.length === 0 ? undefined : (await listed()).find(file => missing.includes(file))
+  }
+
   /** Salvages the closed database. Returns the files that stay damaged, because `mayLose` refused one of their ranges. */
   async salvage(
     mayLose: (range: DamagedRange) => boolean,
@@ -97,9 +129,9 @@ export class LevelFiles {
       if (table === undefined || table.isIntact) continue
       const { appendix, damage } = await salvageTable(table, file, manifest.lastSequence)
       if (!(await accept(nameOf(file), damage))) continue
-      const path = join(this.#dir, nameOf(file))
-      await truncate(path, file.size)
-      await writeFile(path, appendix, { flag: 'a', flush: true })
+      // The file is replaced, not extended, because a clone of the store may have a hard link to it.
+      const original = Buffer.concat([await readFile(join(this.#dir, nameOf(file)))], file.size)
+      await this.#replace(nameOf(file), Buffer.concat([original, appendix]))
       sizes.set(file.number, file.size + appendix.length)
     }
     if (sizes.size > 0 || state === 'corrected')

@@ -77,7 +77,9 @@ export class SalvagingLevel implements StoreFiles {
   /** Bypasses LevelDB, which can abort the process when it reads a damaged block. */
   async *scan(): AsyncIterable<StorePage> {
     await this.reopened
-    await this.#replaceDamagedLogs()
+    await this.#replaceDamagedLogs(false)
+    const missing = await this.#files.missingTable()
+    if (missing !== undefined) throw corrupt(this.#dir, `its file ${missing} is missing`)
     for await (const table of this.#files.tables(ALL_KEYS)) {
       // The scan is slow, so the file may have been salvaged since it began.
       if (!(table instanceof Table)) await this.verify(ALL_KEYS)
@@ -127,21 +129,27 @@ export class SalvagingLevel implements StoreFiles {
 
   async #close(): Promise<void> {
     // If this fails, the next opening finds the damage.
-    await this.#replaceDamagedLogs().catch(() => undefined)
+    await this.#replaceDamagedLogs(this.#isClosed).catch(() => undefined)
     await this.pageThread.close()
     await this.database.close()
   }
 
   /** An open database has the content of its logs in memory. Any manual compaction writes that to a table, and deletes the logs. */
-  async #replaceDamagedLogs(): Promise<void> {
-    const logs = await this.#files.damagedLogs()
+  async #replaceDamagedLogs(isIdle: boolean): Promise<void> {
+    const logs = await this.#unusableLogs(isIdle)
     if (logs.length === 0) return
     // The types of `level` omit the methods that only its Node.js implementation has.
     await (
       this.database as unknown as { compactRange(from: string, to: string): Promise<void> }
     ).compactRange('\0', '\0')
-    const remaining = await this.#files.damagedLogs()
+    const remaining = await this.#unusableLogs(isIdle)
     for (const file of logs) if (!remaining.includes(file)) this.#report({ file, ranges: [] })
+  }
+
+  async #unusableLogs(isIdle: boolean): Promise<string[]> {
+    const damaged = await this.#files.damagedLogs()
+    const lost = await this.#files.lostLog(isIdle)
+    return lost === undefined || damaged.includes(lost) ? damaged : [...damaged, lost]
   }
 
   #unsalvageable(file: string): GrapevineError {

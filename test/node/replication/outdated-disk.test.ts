@@ -167,6 +167,23 @@ describe('A replicated node that restarts', function () {
     assert.ok(logged('replica.outdated'))
   })
 
+  it('keeps its own data after a crash if the log of its replica was truncated', async () => {
+    await start()
+    owner.shouldRestart = false
+    for (const node of [owner, host]) node.crash('killed')
+    host.replicaDisks.of(owner.nodeId)?.rollBack(oldReplica)
+    host.replicaDisks.tornLogs.add(owner.nodeId)
+    await world.clock.advance(30_000)
+    owner.boot()
+    assert.deepEqual(await received(), [BEFORE, AFTER])
+    assert.ok(logged('replica.outdated'))
+
+    await until(isInSync)
+    owner.shouldRestart = false
+    owner.crash('killed')
+    await until(() => logged('failover.started'), 15_000)
+  })
+
   describe('from an old disk while its replica host stays down', () => {
     beforeEach(async () => {
       await start()

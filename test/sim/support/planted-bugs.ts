@@ -40,6 +40,11 @@ function forgetCommitted({ nodes }: World): void {
   }
 }
 
+function skipDiskCheck({ nodes }: World): void {
+  for (const node of nodes)
+    Object.defineProperty(node, 'nextStart', { get: () => ({ discardsReplica: true }), set: () => undefined })
+}
+
 function forwardNotAll({ forwarder }: BrokerNode): void {
   let count = 0
   const forward = forwarder.forward.bind(forwarder)
@@ -330,6 +335,8 @@ function openEverywhere({ queues }: BrokerNode): void {
 
 export const plantedBugs = {
   'disks lose committed writes': forgetCommitted,
+  'a node that lost its log tail overwrites its replica': skipDiskCheck,
+  'a node with an older disk overwrites its replica': skipDiskCheck,
   'messages to other nodes are acknowledged and not sent': inBrokers(forwardNotAll),
   'messages are fabricated': inBrokers(fabricateMessages),
   'a QoS 2 message is delivered twice': inBrokers(deliverTwice(2)),
