@@ -10,13 +10,14 @@ type Double = number | ExactNumber
 type Time = Timestamp | Duration
 
 const CONVERSIONS: Readonly<Record<string, (value: never, unit: string) => unknown>> = {
-  'int(double): int': (value: Double) => toInt(truncate(value)),
+  'int(double): int': doubleToInt,
   'int(string): int': (text: string) => toInt(parseInteger(text)),
   'int(uint): int': ({ value }: { value: bigint }) => toInt(value),
   'int(timestamp): int': (time: Timestamp) => time.toEpoch('s'),
   'uint(double): uint': (value: Double) => new (cel().UnsignedInt)(Number(value) < 0 ? -1n : truncate(value)),
   'uint(string): uint': (text: string) => new (cel().UnsignedInt)(parseInteger(text)),
   'double(double): double': Number,
+  'double(string): double': parseDouble,
   'string(bytes): string': decodeUtf8,
   'string(timestamp): string': String,
   'string(duration): string': String,
@@ -90,6 +91,12 @@ function toInt(value: bigint): bigint {
   return value
 }
 
+/** CEL excludes -2^63, to which smaller numbers round. An `ExactNumber` was not rounded, so it may have that value. */
+function doubleToInt(value: Double): bigint {
+  if (value === -(2 ** 63)) throw new Error('the number is outside the range of int')
+  return toInt(truncate(value))
+}
+
 function truncate(value: Double): bigint {
   if (value instanceof ExactNumber) return scaled(String(value), 0)
   if (!Number.isFinite(value)) throw new Error('a number is not finite')
@@ -99,6 +106,16 @@ function truncate(value: Double): bigint {
 function parseInteger(text: string): bigint {
   if (!/^[+-]?\d{1,64}$/.test(text)) throw new Error('the string is not a decimal integer')
   return BigInt(text)
+}
+
+function parseDouble(text: string): number {
+  if (/^[+-]?inf(inity)?$/i.test(text)) return text.startsWith('-') ? -Infinity : Infinity
+  if (/^nan$/i.test(text)) return NaN
+  const value = Number(text)
+  if (text === '' || text !== text.trim() || Number.isNaN(value))
+    throw new Error('the string is not a number')
+  if (!Number.isFinite(value)) throw new Error('the number is outside the range of double')
+  return value
 }
 
 function decodeUtf8(bytes: Uint8Array): string {

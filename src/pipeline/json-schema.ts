@@ -47,6 +47,9 @@ export function compileSchema(given: Schema): CompiledSchema {
     if (Object.values(cost).some(count => count > 0)) subschema[COST_KEYWORD] = cost
     if (constantsOf(subschema).some(value => Number.isInteger(value) && !Number.isSafeInteger(value)))
       warnings.set('rounded', `an integer above 2^53 at ${path} is rounded, so its neighbours match too`)
+    for (const keyword of ['properties', 'patternProperties', 'dependencies'])
+      if (Object.hasOwn(subschema[keyword] ?? {}, '__proto__'))
+        warnings.set('__proto__ property', `the property __proto__ at ${path}/${keyword} is not checked`)
     const { format } = subschema
     if (typeof format !== 'string' || format in ajv.formats) continue
     const check = formatCheck(format, spend)

@@ -33,6 +33,22 @@ describe('values in expressions', () => {
     })
   })
 
+  it('convert -2^63 to int only if it cannot be the result of rounding', () => {
+    assertResults({ 'int(-9223372036854775808.0)': /range/ })
+    assert.equal(render('int(json.n)', '{"n":-9223372036854775808}'), '-9223372036854775808')
+  })
+
+  it('convert a string to an infinite double only if it names infinity', () => {
+    assertResults({
+      'double("1e999") > 0.0': /range/,
+      'double("-1e999") < 0.0': /range/,
+      'double("Infinity") > 1e308 && double("-inf") < -1e308 && double("NaN") != double("NaN")': 'true',
+      'double("")': /not a number/,
+      'double(" 1")': /not a number/,
+      'double("1x")': /not a number/,
+    })
+  })
+
   it('keep every digit of a 64-bit integer that is passed through', () => {
     const sources = [
       'json.n',

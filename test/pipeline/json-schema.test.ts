@@ -108,6 +108,12 @@ describe('JSON Schemas', function () {
     ])
   })
 
+  it('warn that a property named __proto__ is not checked', () => {
+    assert.deepEqual(compile({ properties: { ['__proto__']: { type: 'string' } } }).warnings, [
+      'rule r: the property __proto__ at #/properties is not checked',
+    ])
+  })
+
   it('are refused with the name of the unsupported part', () => {
     for (const [schema, error] of [
       [{ $ref: 'https://example.com/a.json' }, 'remote reference https://example.com/a.json'],
