@@ -202,6 +202,10 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       this.#local.changePattern(pattern.group, pattern.filter, pattern.members)
   }
 
+  exceedsShare(tenant: string, filter: string, group: string | undefined): boolean {
+    return this.#local.exceedsShare(tenant, filter, group)
+  }
+
   whenApplied(level: AppliedLevel, timeoutMs: number, done: (isApplied: boolean) => void): void {
     if (this.#local.hasPending) this.#local.scheduleFlush()
     const sequence = this.#local.hasPending ? undefined : this.#local.sequence

@@ -20,6 +20,7 @@ import { InitialHashes } from './initial-hashes.ts'
 import { encodeDeltas, ExactChanges } from './wire/delta-codec.ts'
 import type { InterestPull, InterestSummary } from './wire/interest-frame-codec.ts'
 import type { Pattern } from './wire/pattern-codec.ts'
+import { PatternShares } from './pattern-shares.ts'
 import { patternKey, PatternTable } from './pattern-table.ts'
 import { WildcardSummaries } from './wildcard-summaries.ts'
 import type { Segment } from './wire/segment-codec.ts'
@@ -52,6 +53,7 @@ export class LocalInterest {
   readonly #components: LocalInterestComponents
   readonly #hasher: TopicHasher
   readonly #patterns: PatternTable
+  readonly #shares = new PatternShares()
   readonly #summaries: WildcardSummaries
   /** Wildcard filters that are announced as text, or will be. All other filters added with `change` go into the Bloom filter. */
   readonly #verbatim = new Set<string>()
@@ -221,11 +223,21 @@ export class LocalInterest {
   changePattern(group: string, filter: string, members: number): void {
     if (this.#isStopped) return
     const key = patternKey(group, filter)
-    const isAnnounced = members === this.#patterns.membersOf(group, filter)
-    if (isAnnounced && !this.#pendingPatterns.has(key)) return
+    const announced = this.#patterns.membersOf(group, filter)
+    const pending = this.#pendingPatterns.get(key)?.members
+    const isAnnounced = members === announced
+    if (isAnnounced && pending === undefined) return
+    this.#shares.count(group, filter, Math.sign(members) - Math.sign(pending ?? announced))
     this.#beginChange()
     if (isAnnounced) this.#pendingPatterns.delete(key)
     else this.#pendingPatterns.set(key, { group, filter, members })
+  }
+
+  /** See `InterestListener.exceedsShare`. */
+  exceedsShare(tenant: string, filter: string, group = ''): boolean {
+    if ((group === '' && !hasWildcard(filter)) || this.#shares.hasRoomFor(tenant, group)) return false
+    const pending = this.#pendingPatterns.get(patternKey(group, filter))?.members
+    return (pending ?? this.#patterns.membersOf(group, filter)) === 0
   }
 
   /** Returns the counts and checksums of the announced state. Valid only after `start`. */

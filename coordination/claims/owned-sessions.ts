@@ -50,7 +50,7 @@ export class OwnedSessions {
   remove(clientId: ClientId): OwnedRecord | undefined {
     const record = this.#records.get(clientId)
     this.#records.delete(clientId)
-    this.wills.refund(record?.willBytes ?? 0)
+    this.wills.refund(clientId, record?.willBytes ?? 0)
     return record
   }
 

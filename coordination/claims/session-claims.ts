@@ -171,7 +171,7 @@ export class SessionClaims {
       if (!isAdmitted) return this.#refused('unavailable')
       if (this.#releases.isInFlight(clientId)) await this.#releases.settled(clientId)
       const released = this.#releases.cancel(clientId)
-      const will = this.#owned.wills.take(request.will)
+      const will = this.#owned.wills.take(clientId, request.will)
       const contest = new ClaimContest(this.#contest, request, will, this.#unsettled.get(clientId))
       const answer = await contest.run()
       if (answer.status === 'claimed') {
@@ -232,7 +232,7 @@ export class SessionClaims {
   ): Promise<boolean> {
     const owned = this.#owned.under(clientId, token)
     if (owned === undefined) return Promise.resolve(false)
-    const value = this.#chargeWill(owned, will, dueAtMs)
+    const value = this.#chargeWill(clientId, owned, will, dueAtMs)
     if (value !== undefined) return this.#rewrites.putWill(clientId, owned, value)
     if (owned.hasWill) this.#rewrites.deleteWill(clientId, owned)
     return Promise.resolve(true)
@@ -352,13 +352,17 @@ export class SessionClaims {
   /** Re-encodes an owned session's stored will, if it has one, and updates the will budget. */
   #willOf(clientId: ClientId, owned: OwnedRecord): Uint8Array | undefined {
     const kept = owned.hasWill ? this.#held.willOf(clientId) : undefined
-    return kept && this.#chargeWill(owned, kept.will, kept.dueAtMs)
+    return kept && this.#chargeWill(clientId, owned, kept.will, kept.dueAtMs)
   }
 
   /** Encodes the will and charges it to the will budget in place of the session's previous will. */
-  #chargeWill(owned: OwnedRecord, will: WillRecord | undefined, dueAtMs?: number): Uint8Array | undefined {
-    this.#owned.wills.refund(owned.willBytes)
-    const value = this.#owned.wills.take(will, dueAtMs)
+  #chargeWill(
+    clientId: ClientId,
+    owned: OwnedRecord,
+    will: WillRecord | undefined,
+    dueAtMs?: number,
+  ): Uint8Array | undefined {
+    const value = this.#owned.wills.take(clientId, will, dueAtMs, owned.willBytes)
     owned.willBytes = value?.length ?? 0
     return value
   }
@@ -443,7 +447,7 @@ export class SessionClaims {
     unsettled: UnsettledWrites,
     released: Release | undefined,
   ): void {
-    this.#owned.wills.refund(will?.length ?? 0)
+    this.#owned.wills.refund(clientId, will?.length ?? 0)
     if (released !== undefined) this.#addRelease(clientId, released)
     const isRemembered = this.#unsettled.has(clientId) || this.#unsettled.size < limits.claimsWaitingMax
     if (unsettled.size > 0 && isRemembered) this.#unsettled.set(clientId, unsettled)

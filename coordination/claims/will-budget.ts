@@ -4,9 +4,13 @@
  * It counts and encodes but does not write. A will that does not fit is stored as a header only, so the leader cannot
  * publish it if this node dies. Invariant: no will that exceeds the budget is stored in full.
  */
+import type { ClientId } from '../../core/ids.ts'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
+import { exceedsShare } from '../../core/ports/tenants.ts'
+import { TenantCounter } from '../../core/tenant-counter.ts'
+import { tenantOfClientId } from '../../core/tenant-names.ts'
 import type { ClaimStats } from './claim-stats.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { encodeWill, isLeftOut, WILL_BYTES_MAX } from '../records/will-record.ts'
@@ -19,6 +23,8 @@ export class WillBudget {
   readonly #logger: Logger
   readonly #stats: ClaimStats
   readonly #tooLarge: ThrottledLog
+  readonly #overShare: ThrottledLog
+  readonly #tenantBytes = new TenantCounter()
   #isOver = false
 
   /** `bytesMax` defaults to 64 MiB. */
@@ -36,29 +42,51 @@ export class WillBudget {
         { event: 'will.too-large', clientId, count, willBytesMax: WILL_BYTES_MAX },
       ),
     )
+    this.#overShare = new ThrottledLog(clock, (clientId, count) =>
+      logger.warn(
+        'a tenant has reached its share of the will budget: the leader cannot publish its further wills if this node fails; raise sessions.storedWillBytesMax',
+        { event: 'will.budget-exceeded', clientId, count, keptWillBytesMax: this.#bytesMax },
+      ),
+    )
   }
 
   /**
    * Encodes a will and charges its length to the budget until `refund`. Returns undefined for no will, or for one
    * without an id, which could not be deduplicated if two nodes published it. For `dueAtMs` see `encodeWill`.
+   * `replacedBytes`, the size of the session's previous will, are refunded. A will that is no larger is exempt from the tenant's share.
    */
-  take(will: WillRecord | undefined, dueAtMs?: number): Uint8Array | undefined {
+  take(
+    clientId: ClientId,
+    will: WillRecord | undefined,
+    dueAtMs?: number,
+    replacedBytes = 0,
+  ): Uint8Array | undefined {
+    this.refund(clientId, replacedBytes)
     const id = will?.publication.id
     if (will === undefined || id === undefined) return undefined
     const whole = encodeWill(will, id, dueAtMs)
-    const { publisher: clientId } = will.publication
     if (isLeftOut(whole)) this.#tooLarge.note(clientId)
-    const hasRoom = this.#stats.keptWillBytes + whole.length <= this.#bytesMax
-    const value = hasRoom ? whole : encodeWill(will, id, dueAtMs, 0)
+    const totalBytes = this.#stats.keptWillBytes + whole.length
+    const hasRoom = totalBytes <= this.#bytesMax
+    const tenant = tenantOfClientId(clientId)
+    const isOverShare =
+      tenant !== undefined &&
+      whole.length > replacedBytes &&
+      exceedsShare(this.#tenantBytes.of(tenant) + whole.length, totalBytes, this.#bytesMax)
+    if (hasRoom && isOverShare) this.#overShare.note(clientId)
+    const value = hasRoom && !isOverShare ? whole : encodeWill(will, id, dueAtMs, 0)
     if (isLeftOut(value)) this.#stats.willsLeftOut++
     this.#stats.keptWillBytes += value.length
+    this.#tenantBytes.add(tenant, value.length)
     this.#note(!hasRoom, clientId)
     return value
   }
 
   /** Refunds the bytes of a will that was removed or never stored. */
-  refund(bytes: number): void {
+  refund(clientId: ClientId, bytes: number): void {
+    if (bytes === 0) return
     this.#stats.keptWillBytes -= bytes
+    this.#tenantBytes.add(tenantOfClientId(clientId), -bytes)
   }
 
   /** Logs a warning if this will exceeds the budget and the previous one did not. */

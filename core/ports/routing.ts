@@ -177,6 +177,8 @@ export interface InterestListener {
    * announced the same way, with its `partitionRoute` as `group`.
    */
   groupChanged(group: string, filter: string, members: number, connected: number): void
+  /** True if the subscription may need a new pattern, and the tenant has used its share of `limits.interestPatternsMax`. */
+  exceedsShare?(tenant: string, filter: string, group: string | undefined): boolean
 }
 
 /** A shared subscription with members on other nodes. */

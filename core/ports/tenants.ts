@@ -9,10 +9,10 @@ export interface TenantQuotas {
   readonly publishesPerSecond?: number | undefined
 }
 
-/** The part of a cluster-wide limit that a tenant may use, out of what the other tenants and the root namespace leave free. */
+/** The part of a shared limit that a tenant may use, out of what the other tenants and the root namespace leave free. */
 export const TENANT_SHARE = 0.8
 
-/** `own` is the tenant's usage, and `total` that of the cluster, which includes it. */
+/** `own` is the tenant's usage, and `total` that of all namespaces, which includes it. */
 export function exceedsShare(own: number, total: number, limit: number): boolean {
   return own > TENANT_SHARE * (limit - (total - own))
 }

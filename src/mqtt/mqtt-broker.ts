@@ -152,7 +152,7 @@ export class MqttBroker {
       }),
       overQuota: new ThrottledLog(ports.clock, (clientId, count) => {
         ports.logger.warn(
-          'subscriptions were refused: a session reached sessions.subscriptionsMax or sessions.wildcardLevelsMax',
+          'subscriptions were refused: a session reached sessions.subscriptionsMax or sessions.wildcardLevelsMax, or its tenant reached its share of the wildcard filters and shared subscriptions of this node',
           {
             event: 'client.subscription-limit',
             clientId: printable(clientId, limits.loggedNameLengthMax),

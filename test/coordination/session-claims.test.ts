@@ -295,6 +295,22 @@ describe('SessionClaims', () => {
       assert.equal(a.claims.stats.keptWillBytes, 0)
     })
 
+    it('limits a tenant to its share, without dropping a stored will that is rewritten', async () => {
+      a = new Claimant(rig, 'a', { storedWillBytesMax: 1000 })
+      a.claims.start(100, 1)
+      const acme = (number: number): ClientId => `$tenant/acme/${number}`
+      const token = await keep(a, acme(1), 1)
+      for (const number of [2, 3, 4, 5, 6, 7]) await keep(a, acme(number), number)
+      await keep(a, '$tenant/beta/1', 8)
+      await rig.settled(a.claims.setWill(acme(1), token, willRecord(11), 5000))
+      const stored = [acme(1), acme(5), acme(6), '$tenant/beta/1'].map(id => rig.willOf('a', 100, id))
+      assert.deepEqual(stored, [11, 5, 'left out', 8])
+      assert.equal(a.logger.lines.filter(line => line.includes('its share')).length, 1)
+      for (const number of [2, 3]) a.owned.release(acme(number))
+      await keep(a, acme(9), 9)
+      assert.equal(rig.willOf('a', 100, acme(9)), 9)
+    })
+
     it('is not consumed by refused claims', async () => {
       await rig.token(b, 'x')
       for (let i = 0; i < 3; i++) {

@@ -37,6 +37,7 @@ export class InboundLinks {
       },
       addedExact: (prefix, suffixes) =>
         this.#running === undefined && next.addedExact?.(prefix, suffixes) === true,
+      exceedsShare: (tenant, filter, group) => next.exceedsShare?.(tenant, filter, group) === true,
       removed: filter => {
         next.removed(filter)
         this.#running?.interest.own?.removed()

@@ -29,6 +29,7 @@ export interface SubscribingConnection extends SessionConnection, ClientIdentity
     | 'barrier'
     | 'clock'
     | 'events'
+    | 'interest'
     | 'journal'
     | 'options'
     | 'overQuota'
@@ -198,7 +199,8 @@ function recordOf(text: string, subscription: LocalSubscription): SubscriptionRe
 
 /** Returns the SUBACK reason code for refusing a filter, or undefined to grant it. */
 function refusalOf(connection: SubscribingConnection, session: Session, text: string): number | undefined {
-  const { options, refused } = connection.services
+  const { tenant } = connection
+  const { options, refused, interest } = connection.services
   const { subscriptions } = session
   const parsed = parseFilter(text)
   if (parsed === undefined) return reason.topicFilterInvalid
@@ -206,7 +208,7 @@ function refusalOf(connection: SubscribingConnection, session: Session, text: st
   // A queue filter reaches this point only inside `$share/…` or if `services.queues` is absent. Both are refused.
   if (isQueueFilter(filter)) return reason.topicFilterInvalid
   // A tenant's prefix adds two levels, and may make the filter too long to store.
-  const isTenant = connection.tenant !== undefined
+  const isTenant = tenant !== undefined
   if (
     topicFilterFault(filter, options.topicLevelsMax + (isTenant ? 2 : 0)) !== undefined ||
     (isTenant && isTooLong(text))
@@ -219,7 +221,9 @@ function refusalOf(connection: SubscribingConnection, session: Session, text: st
     if (options.refuseUnreadable) return reason.notAuthorized
     refused.unreadable(connection, text)
   }
-  if (subscriptions.get(text) !== undefined || subscriptions.hasRoomFor(filter)) return undefined
+  if (subscriptions.get(text) !== undefined) return undefined
+  const exceedsShare = isTenant && interest.exceedsShare?.(tenant, filter, group) === true
+  if (!exceedsShare && subscriptions.hasRoomFor(filter)) return undefined
   return overQuota(connection, session)
 }
 

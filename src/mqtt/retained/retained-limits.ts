@@ -5,9 +5,9 @@ import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { RetainedEntry, RetainedIndex } from '../../../core/ports/retained.ts'
 import { exceedsShare } from '../../../core/ports/tenants.ts'
 import { isTombstone, payloadBytesOf } from '../../../core/retained-entry.ts'
+import { TenantCounter } from '../../../core/tenant-counter.ts'
 import { tenantOfTopic } from '../../../core/tenant-names.ts'
 import type { MqttServices } from '../mqtt-services.ts'
-import { TenantCounter } from '../tenants/tenant-counter.ts'
 
 export type LimitServices = Pick<MqttServices, 'clock' | 'room' | 'stats' | 'options' | 'logger'> &
   Partial<Pick<MqttServices, 'access'>>

@@ -16,7 +16,7 @@ import type { Session } from './session.ts'
 import { SessionExpiry } from './session-expiry.ts'
 import type { WillScheduler } from './will-scheduler.ts'
 import type { Will } from './will.ts'
-import { TenantCounter } from '../tenants/tenant-counter.ts'
+import { TenantCounter } from '../../../core/tenant-counter.ts'
 
 /** How long after a session's expiry `endIfOverdue` ends it. `endExpired` normally ends it within a second. */
 const OVERDUE_MS = 2000

@@ -88,7 +88,7 @@ export function nodeMetrics(
     ),
     counter(
       'mqtt_subscriptions_refused',
-      'Subscriptions refused because the session reached sessions.subscriptionsMax or sessions.wildcardLevelsMax.',
+      'Subscriptions refused at sessions.subscriptionsMax, sessions.wildcardLevelsMax or the share of a tenant.',
       () => stats.subscriptionsOverQuota,
     ),
     counter(

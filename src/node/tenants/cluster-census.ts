@@ -8,7 +8,7 @@ import type { Timer } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { TenantCensus } from '../../../core/ports/operator/tenant-control.ts'
 import type { TenantCounts, TenantReport } from '../../../core/ports/tenants.ts'
-import { TenantCounter } from '../../mqtt/tenants/tenant-counter.ts'
+import { TenantCounter } from '../../../core/tenant-counter.ts'
 import { TenantPurge, type PurgeContext } from './tenant-purge.ts'
 
 /** Resolves with undefined if the member does not respond. */

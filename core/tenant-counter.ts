@@ -1,4 +1,4 @@
-/** Counts sessions, retained messages or bytes by tenant. */
+/** Counts the use of a resource, such as sessions or bytes, by tenant. */
 export class TenantCounter {
   /** Has no entry with a count of 0. */
   readonly counts = new Map<string, number>()
