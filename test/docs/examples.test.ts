@@ -163,7 +163,7 @@ describe('the examples of rules, expressions and connectors', function () {
         .split(' ')
         .slice(1)
         .map(word => (word === 'rules.yaml' ? file : word))
-      const { code, stdout, stderr } = await runCli([...words, '--admin', String(node.node.adminUrl)])
+      const { code, stdout, stderr } = await runCli([...words, '--admin', node.node.adminUrl])
       assert.equal(code, 0, stderr)
       assert.match(stdout, /copied to alerts\/7|^revision 1/)
     }

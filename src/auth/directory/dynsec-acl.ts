@@ -2,36 +2,16 @@
  * Rules with the semantics of Mosquitto's dynamic security plugin, which ordinary rules cannot express: the first match across all of a
  * user's roles decides, and a subscription's filter is authorized separately from the messages that it receives.
  */
+import type { DynsecRule } from '../../../core/dynsec-rule.ts'
 import type { Access, AccessClient, FilterVerdict, RuleSource } from '../../../core/ports/access-policy.ts'
 import { hasWildcard, topicFilterFault } from '../../../core/topic.ts'
 import { covers, overlap } from '../filter-relations.ts'
-
-/** In the order in which the plugin checks them within a role. */
-export const DYNSEC_ACTIONS = [
-  'publishClientSend',
-  'publishClientReceive',
-  'subscribeLiteral',
-  'subscribePattern',
-  'unsubscribeLiteral',
-  'unsubscribePattern',
-] as const
-
-export interface DynsecRule {
-  readonly permission: 'allow' | 'deny'
-  readonly action: (typeof DYNSEC_ACTIONS)[number]
-  /** If absent, the rule covers every topic and filter except `BROKER_ROOTS`, including those that begin with `$`. */
-  readonly topic?: string
-}
 
 /** Mosquitto has no such topics, so only a rule that names them covers them. */
 export const BROKER_ROOTS = ['$queue', '$stream', '$tenant']
 const PLACEHOLDERS = ['${username}', '${clientid}']
 
 type Levels = readonly string[]
-
-export function isDynsecRule(entry: unknown): entry is DynsecRule {
-  return DYNSEC_ACTIONS.some(action => action === (entry as Partial<DynsecRule> | null)?.action)
-}
 
 export function dynsecRuleFault(rule: DynsecRule): string | undefined {
   const { permission, action, topic = '#', ...others }: Partial<Record<keyof DynsecRule, unknown>> = rule

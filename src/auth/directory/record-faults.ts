@@ -1,10 +1,11 @@
 /** Validation of directory records. Each function returns a message that quotes no secret, or undefined if the value is valid. */
+import { isDynsecRule } from '../../../core/dynsec-rule.ts'
 import { jsonBytes } from '../../../core/collections/batches.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import { directoryLimits, type RoleRecord, type UserRecord } from '../../../core/ports/directory.ts'
 import { ClientAcl } from '../client-acl.ts'
 import { parseStoredHash } from '../password-hash.ts'
-import { dynsecRuleFault, isDynsecRule } from './dynsec-acl.ts'
+import { dynsecRuleFault } from './dynsec-acl.ts'
 
 type Unchecked<Fields> = { readonly [Key in keyof Fields]?: unknown }
 

@@ -1,7 +1,8 @@
+import { isDynsecRule, type DynsecRule } from '../../../core/dynsec-rule.ts'
 import type { Access, AccessClient, FilterVerdict, RuleSource } from '../../../core/ports/access-policy.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { ClientAcl } from '../client-acl.ts'
-import { DynsecAcl, isDynsecRule, type DynsecRule } from './dynsec-acl.ts'
+import { DynsecAcl } from './dynsec-acl.ts'
 
 /** The ACL of a role or user. Placeholders are resolved for each decision, so that sessions share the rules instead of copying them. */
 export class SharedAcl implements RuleSource {

@@ -1,5 +1,6 @@
 /** Reads the file of Mosquitto's dynamic security plugin. Priorities become the order of a user's roles and of a role's rules. */
-import { BROKER_ROOTS, DYNSEC_ACTIONS, type DynsecRule } from '../directory/dynsec-acl.ts'
+import { DYNSEC_ACTIONS, type DynsecRule } from '../../../core/dynsec-rule.ts'
+import { BROKER_ROOTS } from '../directory/dynsec-acl.ts'
 import {
   entriesOf,
   fieldsOf,

@@ -1,7 +1,7 @@
 import { supports } from '../../../core/capabilities.ts'
 import { DirectoryRefusal, type DirectoryChange, type RoleRecord } from '../../../core/ports/directory.ts'
 import type { Member } from '../../../core/ports/membership.ts'
-import { isDynsecRule } from '../../auth/directory/dynsec-acl.ts'
+import { isDynsecRule } from '../../../core/dynsec-rule.ts'
 
 /** Refuses a role that a member cannot read, because that member would deny everything to the role's users. */
 export function assertRolesSupported(

@@ -8,7 +8,7 @@ import type { HostedReplica } from '../../../core/ports/replication/store-replic
 import type { Store } from '../../../core/ports/storage/store.ts'
 import { LocalReplicaArchive } from '../../storage/replication/local-replica-archive.ts'
 import { LocalReplicaStores } from '../../storage/replication/local-replica-stores.ts'
-import { PreloadStore } from '../../storage/replication/preload-store.ts'
+import { openPreloadStore } from '../../storage/replication/open-preload.ts'
 import type { Closers } from './closers.ts'
 
 const REPLICAS_DIR = 'copies'
@@ -53,7 +53,7 @@ export class ReplicaPreload {
     const cloneDir = join(dataDir, CLONES_DIR, String(this.#pid))
     // An earlier attempt may have left hard links, through which the new clone could overwrite a replica's files.
     await rm(cloneDir, { recursive: true, force: true })
-    const disk = await PreloadStore.open(join(dataDir, REPLICAS_DIR, nodeId), cloneDir, clock)
+    const disk = await openPreloadStore(join(dataDir, REPLICAS_DIR, nodeId), cloneDir, clock)
     let isClosed = false
     let opening: Promise<Store> | undefined
     // The replica opens while the sessions may still be loading.

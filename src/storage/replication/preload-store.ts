@@ -1,9 +1,5 @@
-import { rm } from 'node:fs/promises'
-import type { Clock } from '../../../core/ports/clock.ts'
 import type { Store, StoreFiles, StoreOperation } from '../../../core/ports/storage/store.ts'
 import { StoreWrapper } from '../commit-progress.ts'
-import { cloneLevel } from '../level-clone.ts'
-import { LevelStore } from '../level-store.ts'
 import { positionOf, releasedPositionOf } from './replica.ts'
 import { ALL_KEYS, pagesIn } from '../integrity/key-ranges.ts'
 
@@ -14,7 +10,7 @@ import { ALL_KEYS, pagesIn } from '../integrity/key-ranges.ts'
  */
 export class PreloadStore extends StoreWrapper implements Store {
   readonly #clone: Store
-  readonly #cloneDir: string | undefined
+  readonly #removeFiles: (() => Promise<void>) | undefined
   #position: string | undefined
   #onDamage: Parameters<StoreFiles['onDamage']>[0] = () => undefined
   readonly files: StoreFiles = {
@@ -25,23 +21,16 @@ export class PreloadStore extends StoreWrapper implements Store {
   /** The batches written to the clone. */
   readonly #batches: (readonly StoreOperation[])[] = []
 
-  private constructor(clone: Store, cloneDir: string | undefined) {
+  private constructor(clone: Store, removeFiles?: () => Promise<void>) {
     super(clone)
     this.#clone = clone
-    this.#cloneDir = cloneDir
+    this.#removeFiles = removeFiles
     this.#use(clone)
   }
 
-  /** Rejects if the replica cannot be cloned or its position is unknown, and may then leave `cloneDir` behind. */
-  static async open(replicaDir: string, cloneDir: string, clock: Clock): Promise<PreloadStore> {
-    await cloneLevel(replicaDir, cloneDir)
-    const clone = await LevelStore.open({ dir: cloneDir, sync: 'never', syncIntervalMs: Infinity, clock })
-    return PreloadStore.over(clone, cloneDir)
-  }
-
-  /** Like `open`, for a clone that is already open. */
-  static async over(clone: Store, cloneDir?: string): Promise<PreloadStore> {
-    const store = new PreloadStore(clone, cloneDir)
+  /** `removeFiles` runs once the clone is closed. Rejects if the clone's position is unknown. */
+  static async over(clone: Store, removeFiles?: () => Promise<void>): Promise<PreloadStore> {
+    const store = new PreloadStore(clone, removeFiles)
     store.#position = await positionOf(clone)
     if (store.#position !== undefined) return store
     await store.close()
@@ -85,6 +74,6 @@ export class PreloadStore extends StoreWrapper implements Store {
 
   async #deleteClone(): Promise<void> {
     await this.#clone.close()
-    if (this.#cloneDir !== undefined) await rm(this.#cloneDir, { recursive: true, force: true })
+    await this.#removeFiles?.()
   }
 }

@@ -80,7 +80,7 @@ export class RowFetcher {
     const wasCurrent = target?.isCurrent() === true
     const read = await target?.scrubber.readForRepair({ from, to }, isContinued).catch(() => undefined)
     if (this.#links.get(nodeId) !== link) return
-    const response = read && { ...read, isCurrent: wasCurrent && target?.isCurrent() === true }
+    const response = read && { ...read, isCurrent: wasCurrent && target?.isCurrent() }
     this.#transport.send(nodeId, 'copies', encodeFetched(id, response ?? UNAVAILABLE))
   }
 }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Store } from '../../../core/ports/storage/store.ts'
 import { LevelStore } from '../../../src/storage/level-store.ts'
-import { PreloadStore } from '../../../src/storage/replication/preload-store.ts'
+import { openPreloadStore } from '../../../src/storage/replication/open-preload.ts'
 import { Replica } from '../../../src/storage/replication/replica.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { SystemRandom } from '../../../src/system/system-random.ts'
@@ -29,7 +29,7 @@ describe('PreloadStore', function () {
   }
 
   const open = () => track(LevelStore.open({ dir: join(home, 'a'), sync: 'never', syncIntervalMs: 1, clock }))
-  const preload = () => track(PreloadStore.open(join(home, 'a'), join(home, 'clone'), clock))
+  const preload = () => track(openPreloadStore(join(home, 'a'), join(home, 'clone'), clock))
 
   function replicate(number: number): Promise<void> {
     assert.ok(
