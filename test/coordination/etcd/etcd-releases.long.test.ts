@@ -13,6 +13,8 @@ const all = readdirSync(import.meta.dirname).filter(
 
 const managed = [
   'supervisor',
+  'recovery',
+  'recovery.long',
   'membership.long',
   'brokers.long',
   'machine-loss.long',

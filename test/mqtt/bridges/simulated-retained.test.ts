@@ -131,6 +131,8 @@ describe('retained values of a bridge in a simulated cluster', () => {
     owner.crash('test')
     await regions.until(() => owner.isReady)
     await reconnect(restoreLink)
+    // A node that starts from its retained checkpoint reads a payload when it is first needed.
+    await regions.until(() => !plant.retained().join().includes('is not cached'))
     assertRetained('fleet/a=new', 'fleet/b=new')
   })
 
