@@ -59,4 +59,27 @@ describe(`${SEEDS} simulated clusters under faults`, () => {
       assert.equal(failed.length, 0, failed.map(describeFailure).join('\n'))
     })
   }
+
+  for (const copies of [2, 3])
+    it(`keep every invariant with users, queues and machine faults at a replication factor of ${copies}`, async function () {
+      this.timeout(0)
+      const cluster = {
+        nodes: copies + 1,
+        copies,
+        isRoaming: true,
+        hasQueues: true,
+        hasUsers: true,
+        hasMachineFaults: true,
+      }
+      const run = {
+        from: 1,
+        seeds: SEEDS,
+        minutes: 1,
+        isShrinking: false,
+        threads: availableParallelism(),
+        commit: 'this one',
+      }
+      const { failed } = await chaos({ ...cluster, ...run }, () => undefined)
+      assert.equal(failed.length, 0, failed.map(describeFailure).join('\n'))
+    })
 })

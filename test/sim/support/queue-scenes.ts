@@ -85,7 +85,7 @@ const scenes = {
     await stage.pass(2)
     const before = [stage.statusOf(queue)?.messages, stage.statusOf(letters)?.messages]
     owner.disk.writeMs = 1
-    owner.crash('killed')
+    owner.rollBack(owner.snapshot()) // a crash in which no uncommitted write reaches the disk
     await stage.pass(20)
     const after = [stage.statusOf(queue)?.messages, stage.statusOf(letters)?.messages]
     return { before, after, got: stage.got('w') }
