@@ -8,6 +8,7 @@ import {
 import type { ConnectionRecord, SubscribeAttempt, SubscriptionRecord } from './history.ts'
 
 const RETRY_MS = 300
+const NOT_AUTHORIZED = 0x87
 
 /** The connection operations that `ClientSubscriptions` needs. */
 export interface SubscriptionLink {
@@ -67,7 +68,7 @@ export class ClientSubscriptions {
 
   /** Called when the client has connected, also for the first time. `isPresent` is the Session Present flag. */
   resume(isPresent: boolean): void {
-    if (!isPresent) {
+    if (!isPresent || this.#mayHaveNewSession()) {
       for (const record of this.#active.values()) record.endedMs ??= this.#world.clock.now()
       this.#active.clear()
     }
@@ -104,6 +105,18 @@ export class ClientSubscriptions {
     } else {
       this.#granted(request.wanted)
     }
+  }
+
+  /** True if the user may have been deleted with its session, and a later CONNECT, whose CONNACK was lost, may have created another. */
+  #mayHaveNewSession(): boolean {
+    const { clientId, username } = this.#profile
+    if (username === undefined) return false
+    const earlier = this.#world.history.connections.filter(
+      one => one.clientId === clientId && one !== this.#link.connection(),
+    )
+    const attempts = earlier.slice(earlier.findLastIndex(({ reasonCode }) => reasonCode === 0) + 1)
+    const refusedAt = attempts.findIndex(({ reasonCode }) => reasonCode === NOT_AUTHORIZED)
+    return refusedAt >= 0 && attempts.slice(refusedAt).some(({ reasonCode }) => reasonCode === undefined)
   }
 
   #granted(wanted: DesiredSubscription): void {
