@@ -53,6 +53,8 @@ export interface SimBrokerOptions {
 
 export class SimBroker {
   readonly broker: BrokerNode
+  /** Call once this broker's replica is promoted. From then on, the fencing checker sees when it acts. */
+  readonly notePromotion: () => void
   readonly transport: MeshTransport
   readonly storeClient: StoreClient
   readonly store: Store
@@ -131,7 +133,10 @@ export class SimBroker {
       },
     )
     world.lateTails.observe(this.broker.mqtt.sessions.tails)
-    if (standIn !== undefined) logActions(this.broker, leaseLog)
+    this.notePromotion = () => {
+      world.onPromoted(this.broker)
+      logActions(this.broker, leaseLog)
+    }
     this.transport = transport
     this.storeClient = storeClient
     this.store = store

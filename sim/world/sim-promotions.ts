@@ -125,7 +125,7 @@ export class SimPromotions {
     const notePromotion = (): void => {
       isPromoted = true
       this.#host.noteStart(nodeId)
-      world.onPromoted(part.broker)
+      part.notePromotion()
     }
     const whenPromoted = async (): Promise<void> => {
       await switchToReplica?.()
