@@ -13,23 +13,23 @@ const vendors = [
   { names: 'etcd3', only: '^coordination/etcd/' },
   { names: 'level|classic-level|abstract-level', only: '^src/storage/' },
   { names: 'fastify', only: '^src/admin/' },
-  { names: 'yargs', only: '^src/cli/' },
+  { names: 'yargs', only: '^cli/' },
   { names: 'mqtt-packet', only: '^src/mqtt/|^sim/clients/' },
   { names: 'pg|@platformatic', only: '^src/connectors/sinks/(postgres|kafka)-[a-z]+\\.ts$|^src/postgres/' },
   { names: '@marcbachmann|ajv|ajv-formats|re2js', only: '^src/pipeline/' },
   { names: 'jose', only: '^src/auth/' },
   { names: 'ws', only: '^src/listeners/' },
   { names: 'zod', only: '^src/(config|schemas|admin|connectors|pipeline)/|^sim/convergence/scenario\\.ts$' },
-  { names: 'yaml', only: '^src/(config|cli)/' },
+  { names: 'yaml', only: '^(src/config|cli)/' },
   { names: 'pino|@opentelemetry', only: '^src/observability/' },
 ]
 
 /** Folders of src, and the folders above them, which they must not import. */
 const layers = {
-  node: 'workers|data-tools|cli',
-  'managed-etcd': 'node|workers|data-tools|cli',
-  backup: 'node|workers|data-tools|cli',
-  connectors: 'config|node|cli',
+  node: 'workers|data-tools',
+  'managed-etcd': 'node|workers|data-tools',
+  backup: 'node|workers|data-tools',
+  connectors: 'config|node',
   webhooks: 'config',
   schemas: '(?!schemas/)[^/]+',
 }
@@ -37,7 +37,7 @@ const layers = {
 /** The only files in src/node that may import adapters. */
 const wiring = '^src/node/wiring/'
 const adapters =
-  '^src/(storage|mesh|listeners|admin|system|config|observability|webhooks|connectors|pipeline|postgres|cli|backup|managed-etcd|data-tools)/|^coordination/(etcd|embedded)/|^gossip/gossipsub-adapter\\.ts$'
+  '^src/(storage|mesh|listeners|admin|system|config|observability|webhooks|connectors|pipeline|postgres|backup|managed-etcd|data-tools)/|^coordination/(etcd|embedded)/|^gossip/gossipsub-adapter\\.ts$'
 
 module.exports = {
   forbidden: [
@@ -102,16 +102,16 @@ module.exports = {
     {
       name: 'operators-side-below-nodes',
       severity: 'error',
-      comment: 'Configuration, admin, logging and webhooks use only ports; only src/cli starts nodes.',
+      comment: 'Configuration, admin, logging and webhooks use only ports; only cli starts nodes.',
       from: { path: '^src/(admin|config|observability|system|webhooks)/' },
-      to: { path: '^src/(node|cli|mqtt|mesh|storage|listeners)/|^(gossip|coordination|routing)/' },
+      to: { path: '^src/(node|mqtt|mesh|storage|listeners)/|^(gossip|coordination|routing)/' },
     },
     {
       name: 'queues-behind-their-port',
       severity: 'error',
       comment:
         'src/mqtt reaches durable queues through queue-port.ts, and the node through broker-queues.ts.',
-      from: { path: '^src/', pathNot: '^src/(mqtt|node)/(queues|connectors)/' },
+      from: { path: '^(cli|src)/', pathNot: '^src/(mqtt|node)/(queues|connectors)/' },
       to: { path: '^src/(mqtt|node)/queues/', pathNot: '^src/node/queues/broker-queues\\.ts$' },
     },
     {
@@ -138,26 +138,33 @@ module.exports = {
       comment:
         'src/workers supervises processes and hands over sockets; it never handles MQTT or routes messages.',
       from: { path: '^src/workers/' },
-      to: { path: '^src/(mqtt|storage|auth|cli)/|^(gossip|routing)/' },
+      to: { path: '^src/(mqtt|storage|auth)/|^(gossip|routing)/' },
+    },
+    {
+      name: 'cli-is-the-top-layer',
+      severity: 'error',
+      comment: 'Move the shared code to a lower folder.',
+      from: { pathNot: '^cli/' },
+      to: { path: '^cli/' },
     },
     {
       name: 'cli-through-node',
       severity: 'error',
       comment: 'The command line starts nodes through src/node.',
-      from: { path: '^src/cli/' },
+      from: { path: '^cli/' },
       to: { path: '^src/(mqtt|mesh|storage|listeners)/|^(gossip|coordination|routing)/' },
     },
     {
       name: 'production-without-laboratory',
       severity: 'error',
-      comment: 'Production never imports sim, test or bench; src/cli may load them on demand.',
-      from: { path: '^(core|src|gossip|coordination|routing)/', pathNot: '^src/cli/' },
+      comment: 'Production never imports sim, test or bench; cli may load them on demand.',
+      from: { path: '^(core|src|gossip|coordination|routing)/' },
       to: { path: '^(sim|test|bench)/' },
     },
     {
       name: 'cli-loads-laboratory-on-demand',
       severity: 'error',
-      from: { path: '^src/cli/' },
+      from: { path: '^cli/' },
       to: { path: '^(sim|test|bench)/', dependencyTypesNot: ['dynamic-import', 'type-only'] },
     },
     {
@@ -184,7 +191,7 @@ module.exports = {
       name: `${names.split('|')[0].replace('@', '')}-in-its-place`,
       severity: 'error',
       comment: 'This library may be imported only by the files listed in `vendors`.',
-      from: { path: '^(src|gossip|coordination|routing|sim)/', pathNot: only },
+      from: { path: '^(cli|src|gossip|coordination|routing|sim)/', pathNot: only },
       to: { path: vendor(names) },
     })),
   ],

@@ -6,7 +6,7 @@ const ambient = [
   { name: 'setInterval', message: 'Use Clock.repeat.' },
   { name: 'setImmediate', message: 'Use Clock.defer.' },
   { name: 'performance', message: 'Use Clock.now.' },
-  { name: 'process', message: 'The process belongs to src/cli; take what you need as an option.' },
+  { name: 'process', message: 'The process belongs to the CLI; take what you need as an option.' },
 ]
 const ambientMembers = [
   { object: 'Date', property: 'now', message: 'Use Clock.wallNow.' },
@@ -15,10 +15,11 @@ const ambientMembers = [
   { object: 'globalThis', property: 'setInterval', message: 'Use Clock.repeat.' },
   { object: 'globalThis', property: 'setImmediate', message: 'Use Clock.defer.' },
   { object: 'globalThis', property: 'performance', message: 'Use Clock.now.' },
-  { object: 'globalThis', property: 'process', message: 'The process belongs to src/cli.' },
+  { object: 'globalThis', property: 'process', message: 'The process belongs to the CLI.' },
 ]
 const ownersOfAmbient = [
-  'src/{system,cli,config,observability,admin,mesh,storage,listeners,workers}/**',
+  'cli/**',
+  'src/{system,config,observability,admin,mesh,storage,listeners,workers}/**',
   'coordination/etcd/**',
   'bench/**',
   'sim/world/ambient.ts',
@@ -72,7 +73,7 @@ export default tseslint.config(
     rules: { 'no-restricted-globals': 'off', 'no-restricted-properties': 'off' },
   },
   {
-    files: ['{src,core,coordination,gossip,routing}/**/*.ts'],
+    files: ['{cli,src,core,coordination,gossip,routing}/**/*.ts'],
     ignores: ['src/mqtt/publish-ingress.ts'],
     rules: {
       'no-restricted-syntax': [
@@ -85,7 +86,7 @@ export default tseslint.config(
     },
   },
   {
-    files: ['{src,coordination}/**/*.ts'],
+    files: ['{cli,src,coordination}/**/*.ts'],
     rules: {
       '@typescript-eslint/no-restricted-imports': [
         'error',

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // Launcher. It uses only old syntax, so that an old Node.js can print a clear error. It finds a recent enough runtime and
-// starts the CLI from src/ (in a clone) or dist/ (in an installed package).
+// starts the CLI from cli/ (in a clone) or dist/ (in an installed package).
 import { spawn } from 'child_process'
 import { existsSync } from 'fs'
 import module from 'module'
@@ -120,7 +120,7 @@ function keepCompiled() {
 function cacheResolution() {
   if (parseInt(process.versions.node) < 24) return
   const rootUrl = pathToFileURL(root).href + '/'
-  const ownFolders = /^(core|src|gossip|coordination|routing|dist)\//
+  const ownFolders = /^(cli|core|src|gossip|coordination|routing|dist)\//
   const formats = { '.ts': 'module-typescript', '.js': 'module' }
   const results = new Map()
   module.registerHooks({
@@ -144,8 +144,8 @@ function runHere() {
   cacheResolution()
   // A failover waits for this process to start, so it does not load the command line parser.
   const name = process.argv[2] === 'promoted-replica' ? join('commands', 'promoted-replica') : 'main'
-  const sources = join(root, 'src', 'cli', name + '.ts')
-  const entry = existsSync(sources) ? sources : join(root, 'dist', 'src', 'cli', name + '.js')
+  const sources = join(root, 'cli', name + '.ts')
+  const entry = existsSync(sources) ? sources : join(root, 'dist', 'cli', name + '.js')
   if (!existsSync(entry))
     fail('this copy is incomplete, ' + entry + ' is missing; install it again, or run npm run build')
   import(pathToFileURL(entry).href).then(

@@ -3,8 +3,8 @@ import { createAdminServer, type AdminServer, type AdminServerOptions } from '..
 import type { DrainStatusView, SessionPageView } from '../../src/admin/routes/control-schemas.ts'
 import type { StatsView } from '../../src/admin/routes/stats-routes.ts'
 import type { ClusterStatusView, NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
-import { renderStatus } from '../../src/cli/views/status-view.ts'
-import { renderSessions } from '../../src/cli/views/sessions-view.ts'
+import { renderStatus } from '../../cli/views/status-view.ts'
+import { renderSessions } from '../../cli/views/sessions-view.ts'
 import { adminOptions, FakeControl, FakeMembers, FakeNode, idle } from './fake-node.ts'
 
 const WORKERS = ['edge', 'edge.w1']

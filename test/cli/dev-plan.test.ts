@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { planNodes } from '../../src/cli/dev/dev-plan.ts'
+import { planNodes } from '../../cli/dev/dev-plan.ts'
 import { parseConfig } from '../../src/config/parse-config.ts'
 
 const plan = (count: number, input: Parameters<typeof parseConfig>[0]) =>

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { ConnectorView } from '../../src/admin/routes/connector-views.ts'
-import { printableName } from '../../src/cli/views/table.ts'
+import { printableName } from '../../cli/views/table.ts'
 import { inProcessNodes } from '../data-tools/in-process-nodes.ts'
 import { adminRequest, createSession, publish, until, type NodeAddress } from '../data-tools/sample-data.ts'
 import { AnsweringServer } from '../support/answering-server.ts'

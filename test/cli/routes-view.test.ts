@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { renderRoutes } from '../../src/cli/views/routes-view.ts'
+import { renderRoutes } from '../../cli/views/routes-view.ts'
 
 describe('the output of grapevine routes', () => {
   it('distinguishes the filter of a queue partition from a shared subscription', () => {

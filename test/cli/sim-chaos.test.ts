@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import { runOf } from '../../src/cli/commands/sim/run-options.ts'
+import { runOf } from '../../cli/commands/sim/run-options.ts'
 import { chaos, describeSummary } from '../../sim/chaos/chaos-command.ts'
 import { runCli } from './run-cli.ts'
 
@@ -30,7 +30,7 @@ describe('grapevine sim replay', function () {
       await run('git', ['init'], { cwd: project })
       await run('git', [...identity, 'commit', '--allow-empty', '--no-gpg-sign', '-m', 'x'], { cwd: project })
       const installed = join(project, 'grapevine')
-      const entry = 'src/cli/commands/sim/commit.ts'
+      const entry = 'cli/commands/sim/commit.ts'
       for (const file of [entry, 'src/config/package-version.ts'])
         await cp(join(import.meta.dirname, '../..', file), join(installed, file))
       await writeFile(join(installed, 'package.json'), JSON.stringify({ type: 'module', version: '1.2.3' }))

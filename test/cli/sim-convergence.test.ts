@@ -5,7 +5,7 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseScenario } from '../../sim/convergence/scenario.ts'
-import { readScenario } from '../../src/cli/commands/sim/scenario-file.ts'
+import { readScenario } from '../../cli/commands/sim/scenario-file.ts'
 import { cleanEnvironment, grapevine, runCli } from './run-cli.ts'
 
 const small = ['sim', 'convergence', '--nodes', '3,5', '--seconds', '2'] as const

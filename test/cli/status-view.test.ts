@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
-import { renderStatus } from '../../src/cli/views/status-view.ts'
+import { renderStatus } from '../../cli/views/status-view.ts'
 
 describe('the output of grapevine status', () => {
   it('uses the singular for a count of one, and the plural otherwise', () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { configFlags } from '../../src/cli/config-flags.ts'
+import { configFlags } from '../../cli/config-flags.ts'
 import { resolveConfig, type ConfigSources } from '../../src/config/load-config.ts'
 import { parseConfig } from '../../src/config/parse-config.ts'
 

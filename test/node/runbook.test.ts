@@ -7,7 +7,7 @@ const root = join(import.meta.dirname, '../..')
 /** Returns the broker's TypeScript source code as one string. */
 async function sources(): Promise<string> {
   const files: string[] = []
-  for (const folder of ['core', 'src', 'coordination', 'gossip', 'routing']) {
+  for (const folder of ['cli', 'core', 'src', 'coordination', 'gossip', 'routing']) {
     for (const name of await readdir(join(root, folder), { recursive: true })) {
       if (name.endsWith('.ts')) files.push(await readFile(join(root, folder, name), 'utf8'))
     }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { planTransfers, sum, unevenKinds, type NodeLoad } from '../../src/cli/rebalance/plan.ts'
+import { planTransfers, sum, unevenKinds, type NodeLoad } from '../../cli/rebalance/plan.ts'
 
 /** Builds a node from the offline session count of each worker. */
 function node(nodeId: string, offline: readonly number[], connected = 0): NodeLoad {

@@ -1,5 +1,5 @@
 import { adminErrorCodes } from '../../src/admin/error-codes.ts'
-import { exitCodeOf } from '../../src/cli/errors.ts'
+import { exitCodeOf } from '../../cli/errors.ts'
 import { errorCodes, type ErrorCode } from '../../core/errors.ts'
 
 /** General remedies by error code. For the other codes, the document refers the reader to the error's message. */

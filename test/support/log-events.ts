@@ -5,7 +5,7 @@ const root = join(import.meta.dirname, '../..')
 
 /** Returns the `event` ids of all log lines, read from the source code. */
 export function logEvents(): Set<string> {
-  const ids = globSync('{core,src,coordination,gossip,routing}/**/*.ts', { cwd: root }).flatMap(file => {
+  const ids = globSync('{cli,core,src,coordination,gossip,routing}/**/*.ts', { cwd: root }).flatMap(file => {
     const source = readFileSync(join(root, file), 'utf8')
     if (!/logger\b/i.test(source)) return []
     // A file that uses the type `LogEvent` may have ids outside `event:` fields, so there every string of the form 'a.b' counts.

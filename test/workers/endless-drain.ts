@@ -1,5 +1,5 @@
 /** A worker program whose drain never completes. After the first SIGTERM, it exits only when the stop is forced. */
-import { nextParentMessage, untilStopped } from '../../src/cli/process-handlers.ts'
+import { nextParentMessage, untilStopped } from '../../cli/process-handlers.ts'
 import type { FromNodeProcess } from '../../src/workers/node-protocol.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { previewMapping } from '../../../src/cli/commands/admin/connector-preview.ts'
+import { previewMapping } from '../../../cli/commands/admin/connector-preview.ts'
 import { connectorSchema } from '../../../src/connectors/connector-types.ts'
 import { InfluxServer } from '../../support/influx-server.ts'
 import { ENQUEUED_US, message, sinkOpener } from './sink-harness.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { PostgresServer } from '../../../bench/peers/postgres-server.ts'
-import { previewMapping, renderPreviews } from '../../../src/cli/commands/admin/connector-preview.ts'
+import { previewMapping, renderPreviews } from '../../../cli/commands/admin/connector-preview.ts'
 import { connectorSchema } from '../../../src/connectors/connector-types.ts'
 import { message, sinkOpener } from './sink-harness.ts'
 

@@ -1,0 +1,187 @@
+import type {
+  AppliedView,
+  ConnectorsView,
+  ConnectorTestView,
+  ConnectorView,
+  ResyncView,
+} from '../../../src/admin/routes/connector-views.ts'
+import { loadConnectors } from '../../../src/config/load-config.ts'
+import { connectorSchema } from '../../../src/connectors/connector-types.ts'
+import type { AdminClient } from '../../admin/admin-client.ts'
+import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
+import { say, UsageError } from '../../errors.ts'
+import { renderConnector, renderConnectors } from '../../views/connectors-view.ts'
+import { TEXT } from '../../common-options.ts'
+import { printResult } from '../../print-result.ts'
+import { previewMapping, renderPreviews } from './connector-preview.ts'
+import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
+
+type ConnectorsArguments = ArgumentsOf<typeof connectorsCommand>
+
+/** Timeout of all requests except `delete`. It is long because the node first queries the other nodes or connects to the destination. */
+const TIMEOUT_MS = 30_000
+
+export const connectorsCommand = defineCommand({
+  command: 'connectors [action] [name]',
+  describe: 'Bridges, cluster links and sinks: list, show, apply, test, resync or delete',
+  builder: yargs =>
+    addAdminOptions(yargs)
+      .positional('action', {
+        type: 'string',
+        choices: ['list', 'show', 'apply', 'test', 'resync', 'delete'],
+        default: 'list',
+      })
+      .positional('name', {
+        type: 'string',
+        describe: 'connector name; with --file, the default is all of its connectors',
+      })
+      .option('file', {
+        ...TEXT,
+        describe: 'YAML file with a connectors list, such as a configuration file (apply, test)',
+      })
+      .option('revision', {
+        ...TEXT,
+        describe: 'apply only if the connector still has this revision, as printed by show',
+      })
+      .option('topic', {
+        ...TEXT,
+        describe: 'print how a message on this topic is mapped, instead of connecting (test)',
+      })
+      .option('payload', { ...TEXT, implies: 'topic', describe: 'payload of that message' })
+      .option('client-id', { ...TEXT, implies: 'topic', describe: 'publisher of that message' })
+      .option('force', {
+        type: 'boolean',
+        describe: 'let apply lower maxBytes even if stored messages will be dropped',
+      }),
+  handler: async (argv): Promise<void> => {
+    const client = adminClient(argv)
+    const { action, name } = argv
+    const timeoutMs = TIMEOUT_MS
+    if (argv.topic !== undefined) return preview(client, argv, argv.topic)
+    if (action === 'apply')
+      return printResult(argv, await apply(client, argv), all =>
+        all
+          .map(({ outcome, connector }) => `${connector.name}: ${outcome}, revision ${connector.revision}`)
+          .join('\n'),
+      )
+    if (argv.revision !== undefined) throw new UsageError('--revision is only for connectors apply')
+    if (action === 'test') {
+      const results = await test(client, argv)
+      if (results.some(({ ok }) => !ok)) process.exitCode = 1
+      return printResult(argv, results, all =>
+        all
+          .map(
+            one =>
+              `${one.name}: ${one.ok ? 'connected' : 'failed'} from ${one.nodeId}${one.ok ? '' : `: ${one.error}`}`,
+          )
+          .join('\n'),
+      )
+    }
+    if (argv.file !== undefined) throw new UsageError('--file is only for connectors apply and test')
+    if (action === 'list')
+      return printResult(
+        argv,
+        await client.ask<ConnectorsView>({ path: '/api/v1/connectors', mark: 'connectors', timeoutMs }),
+        renderConnectors,
+      )
+    if (name === undefined) throw new UsageError(`connectors ${action} needs the name of a connector`)
+    const path = pathOf(name)
+    if (action === 'show')
+      printResult(argv, await client.ask<ConnectorView>({ path, mark: 'state', timeoutMs }), renderConnector)
+    else if (action === 'delete')
+      printResult(
+        argv,
+        await client.ask({ path, method: 'DELETE', mark: 'deleted' }),
+        () => `deleted connector ${name} and its backlog`,
+      )
+    else {
+      const view = await client.ask<ResyncView>({
+        path: `${path}/resync`,
+        method: 'POST',
+        body: {},
+        mark: 'partitions',
+        timeoutMs,
+      })
+      if (view.partitions === 0 || view.missed !== undefined) process.exitCode = 1
+      printResult(argv, view, ({ partitions, missed }) =>
+        partitions === 0
+          ? `nothing was started: ${name} is not a running bridge or link, or its nodes are unreachable`
+          : `resending the retained messages of ${name}; partitions: ${partitions}` +
+            (missed === undefined
+              ? ''
+              : `; not started: ${missed}, so run the command again when all nodes are reachable`),
+      )
+    }
+  },
+})
+
+function pathOf(name: string): string {
+  return `/api/v1/connectors/${encodeURIComponent(name)}`
+}
+
+/** Validates every connector in the file, and returns the one called `name`, or all of them. */
+async function definitionsOf(file: string, name: string | undefined): ReturnType<typeof loadConnectors> {
+  const found = (await loadConnectors(file)).filter(one => name === undefined || one.name === name)
+  if (found.length === 0)
+    throw new UsageError(`${file} has no connector${name === undefined ? 's' : ` ${name}`}`)
+  return found
+}
+
+async function apply(
+  client: AdminClient,
+  { file, name, force, ...argv }: ConnectorsArguments,
+): Promise<AppliedView[]> {
+  if (file === undefined)
+    throw new UsageError('connectors apply needs --file, a YAML file with a connectors list')
+  const definitions = await definitionsOf(file, name)
+  const revision =
+    argv.revision === undefined ? undefined : wholeNumber('revision', argv.revision, 0, 2 ** 40)
+  if (revision !== undefined && definitions.length > 1)
+    throw new UsageError('--revision needs the name of one connector')
+  const applied: AppliedView[] = []
+  for (const definition of definitions) {
+    const request = {
+      path: pathOf(definition.name),
+      body: { definition, revision, force },
+      timeoutMs: TIMEOUT_MS,
+    }
+    const view = await client
+      .ask<AppliedView>({ ...request, method: 'PUT', mark: 'outcome' })
+      .catch((error: unknown) => {
+        const done = applied.map(({ connector }) => connector.name).join(', ')
+        if (definitions.length > 1) say(`stopped at ${definition.name}; applied so far: ${done || 'none'}`)
+        throw error
+      })
+    if (!view.connector.isRouted)
+      say(`${definition.name} is stored, but not every node has applied it yet; see grapevine nodes`)
+    applied.push(view)
+  }
+  return applied
+}
+
+async function preview(client: AdminClient, argv: ConnectorsArguments, topic: string): Promise<void> {
+  const { action, file, name, payload = '', 'client-id': clientId } = argv
+  if (action !== 'test') throw new UsageError('--topic is only for connectors test')
+  const stored = async () => {
+    if (name === undefined) throw new UsageError('connectors test needs the name of a connector, or --file')
+    const view = await client.ask<ConnectorView>({ path: pathOf(name), mark: 'state', timeoutMs: TIMEOUT_MS })
+    return connectorSchema.parse(view.definition)
+  }
+  const definitions = file === undefined ? [await stored()] : await definitionsOf(file, name)
+  const previews = definitions.map(definition => previewMapping(definition, { topic, payload, clientId }))
+  if (previews.some(({ outcome }) => outcome === 'rejected')) process.exitCode = 1
+  printResult(argv, previews, renderPreviews)
+}
+
+async function test(
+  client: AdminClient,
+  { file, name }: ConnectorsArguments,
+): Promise<(ConnectorTestView & { readonly name: string })[]> {
+  const run = async (name: string, definition?: object) => {
+    const request = { path: `${pathOf(name)}/test`, body: { definition }, timeoutMs: TIMEOUT_MS }
+    return { name, ...(await client.ask<ConnectorTestView>({ ...request, method: 'POST', mark: 'ok' })) }
+  }
+  if (file !== undefined) return Promise.all((await definitionsOf(file, name)).map(one => run(one.name, one)))
+  if (name === undefined) throw new UsageError('connectors test needs the name of a connector, or --file')
+  return [await run(name)]
+}

@@ -1,0 +1,77 @@
+import type { DrainStatusView } from '../../../src/admin/routes/control-schemas.ts'
+import type { AdminClient } from '../../admin/admin-client.ts'
+import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
+import { cancelDrain, clientOf, fetchDrain, startDrain } from '../../admin/admin-requests.ts'
+import { renderDrain, renderDrainProgress } from '../../views/drain-view.ts'
+import { say } from '../../errors.ts'
+import { pollWithProgress } from '../../waiting.ts'
+import { TEXT } from '../../common-options.ts'
+import { printResult } from '../../print-result.ts'
+import { defineCommand } from '../../define-command.ts'
+
+const RATE_MAX = 1_000_000
+const POLL_INTERVAL_MS = 250
+/** How long the command waits while no other node can take sessions. A forced drain first gets time to disconnect all its clients. */
+const STALL_TIMEOUT_MS = 5000
+
+export const drainCommand = defineCommand({
+  command: 'drain [node]',
+  describe: 'Migrate the clients and sessions of a node to the other nodes, so that it can be stopped',
+  builder: yargs =>
+    addAdminOptions(yargs)
+      .positional('node', { type: 'string', describe: 'node to drain (default: the one at --admin)' })
+      .option('rate', { ...TEXT, default: '100', describe: 'clients to disconnect per second' })
+      .option('force', {
+        type: 'boolean',
+        default: false,
+        describe: 'drain even if no other node is ready; sessions then stay on the disk of this node',
+      })
+      .option('cancel', {
+        type: 'boolean',
+        default: false,
+        describe: 'cancel the drain, so that the node accepts clients again',
+      }),
+  handler: async argv => {
+    const ratePerSecond = wholeNumber('rate', argv.rate, 1, RATE_MAX)
+    const any = adminClient(argv)
+    const client = argv.node === undefined ? any : await clientOf(any, argv.node)
+    const status = argv.cancel
+      ? await cancelDrain(client)
+      : await untilDrained(client, await startDrain(client, { ratePerSecond, force: argv.force }), argv.force)
+    printResult(argv, status, renderDrain)
+    if (argv.cancel && status.silent !== undefined) process.exitCode = 1
+  },
+})
+
+/**
+ * Polls until the drain ends. Returns early on Ctrl-C, or after waiting `STALL_TIMEOUT_MS` for a node that can take sessions; the drain
+ * then continues.
+ */
+async function untilDrained(
+  client: AdminClient,
+  started: DrainStatusView,
+  isForced: boolean,
+): Promise<DrainStatusView> {
+  let status = started
+  let movingAtMs = performance.now()
+  const isStuck = (): boolean => performance.now() - movingAtMs >= STALL_TIMEOUT_MS
+  await pollWithProgress(() => renderDrainProgress(status), {
+    intervalMs: POLL_INTERVAL_MS,
+    isDone: () => status.state !== 'draining' || isStuck(),
+    poll: async () => {
+      status = await fetchDrain(client)
+      if (status.targets.length > 0 || (isForced && status.connections > 0)) movingAtMs = performance.now()
+    },
+  })
+  if (status.state === 'draining') {
+    if (isStuck()) say(`no other node is ready to take the sessions of ${status.nodeId}`)
+    say(
+      `${status.nodeId} keeps draining in the background; run this command again to follow it, or add --cancel to cancel it`,
+    )
+    process.exitCode = 1
+  } else if (status.state === 'idle') {
+    say(`the drain of ${status.nodeId} was cancelled`)
+    process.exitCode = 1
+  }
+  return status
+}

@@ -1,0 +1,47 @@
+import type { ClientHistoryView } from '../../../src/admin/routes/history-routes.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
+import { fetchClientHistory } from '../../admin/admin-requests.ts'
+import { UsageError } from '../../errors.ts'
+import { dateTime, printableName, table } from '../../views/table.ts'
+import { printResult } from '../../print-result.ts'
+import { defineCommand } from '../../define-command.ts'
+
+export const historyCommand = defineCommand({
+  command: 'history [client]',
+  aliases: ['story'],
+  describe: 'Show the recent history of a client on all nodes: connects, disconnects and their reasons',
+  builder: yargs =>
+    addAdminOptions(yargs).positional('client', {
+      type: 'string',
+      describe: 'a client id; put it after -- if it begins with a dash',
+    }),
+  handler: async argv => {
+    // yargs does not assign arguments after -- to positionals.
+    const clientId = argv.client ?? argv._[1]
+    if (clientId === undefined)
+      throw new UsageError('a client id is required; example: grapevine history sensor-7')
+    const history = await fetchClientHistory(adminClient(argv), String(clientId))
+    printResult(argv, history, render)
+  },
+})
+
+function render({ clientId, events, silent }: ClientHistoryView): string {
+  const rows = events.map(({ atMs, nodeId, event, remote, username, detail }) => [
+    dateTime(atMs),
+    nodeId,
+    event,
+    remote ?? '',
+    printableName(username ?? ''),
+    detail,
+  ])
+  return [
+    ...(rows.length === 0
+      ? [
+          `no history for ${printableName(clientId)}: it has not connected recently, or the client id is misspelled`,
+        ]
+      : table([['UTC', 'NODE', 'EVENT', 'FROM', 'USER', ''], ...rows])),
+    ...(silent.length === 0
+      ? []
+      : ['', `${silent.join(', ')} did not respond, so the history may be incomplete`]),
+  ].join('\n')
+}

@@ -1,0 +1,93 @@
+import type { ModeAnswerView, ModeStatusView } from '../../../src/admin/routes/mode-schemas.ts'
+import { GrapevineError } from '../../../core/errors.ts'
+import type { AdminClient } from '../../admin/admin-client.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
+import { fetchMemberClients } from '../../admin/admin-requests.ts'
+import { say, UsageError } from '../../errors.ts'
+import { renderMode, renderModeProgress, renderPastSwitch } from '../../views/mode-view.ts'
+import { pollWithProgress } from '../../waiting.ts'
+import { printResult } from '../../print-result.ts'
+import { defineCommand } from '../../define-command.ts'
+
+const POLL_INTERVAL_MS = 200
+
+export const modeCommand = defineCommand({
+  command: 'mode [action] [to]',
+  describe: 'Show or switch how subscription changes propagate (gossip or etcd) in a running cluster',
+  builder: yargs =>
+    addAdminOptions(yargs)
+      .positional('action', { type: 'string', default: 'get', describe: 'get or set' })
+      .positional('to', { type: 'string', describe: 'the mode to set: gossip or etcd' }),
+  handler: async argv => {
+    const client = adminClient(argv)
+    const { action, to } = argv
+    if (action === 'get' && to === undefined) {
+      const status = await fetchMode(client)
+      printResult(argv, status, renderMode)
+    } else if (action === 'set' && (to === 'gossip' || to === 'etcd')) {
+      await setMode(client, to, argv.json)
+    } else {
+      throw new UsageError('expected "mode get", "mode set gossip" or "mode set etcd"')
+    }
+  },
+})
+
+async function setMode(client: AdminClient, to: 'gossip' | 'etcd', isJson: boolean): Promise<void> {
+  const others = await othersOf(client)
+  const body = { mode: to }
+  const begun: ModeAnswerView = await client.ask({
+    path: '/api/v1/mode',
+    method: 'POST',
+    body,
+    mark: 'change',
+  })
+  const status = await untilSwitchEnds([client, ...others], begun)
+  if (status.switch !== null) {
+    say(
+      'the switch continues in the background; run this command again to follow it, or check with "mode get"',
+    )
+    process.exitCode = 1
+  } else if (begun.change && status.last?.outcome === 'aborted') process.exitCode = 1
+  if (isJson) console.log(JSON.stringify(status, null, 2))
+  else if (!begun.change) console.log(`the mode is already ${to}`)
+  else console.log(status.last === null ? renderMode(status) : renderPastSwitch(status.last))
+}
+
+/** Polls any reachable node until the switch ends. Returns early on Ctrl-C; the switch then continues. */
+async function untilSwitchEnds(
+  clients: readonly AdminClient[],
+  { change, epoch }: ModeAnswerView,
+): Promise<ModeStatusView> {
+  let status = await fetchModeFromAny(clients)
+  await pollWithProgress(() => renderModeProgress(status), {
+    intervalMs: POLL_INTERVAL_MS,
+    isDone: () => !change || (status.switch === null && (status.last?.epoch ?? 0) > epoch),
+    poll: async () => {
+      status = await fetchModeFromAny(clients)
+    },
+  })
+  return status
+}
+
+/** Returns the status from the first reachable node; throws the last error if none is reachable. */
+async function fetchModeFromAny(clients: readonly AdminClient[]): Promise<ModeStatusView> {
+  let fault: unknown
+  for (const client of clients) {
+    try {
+      return await fetchMode(client)
+    } catch (error) {
+      if (!(error instanceof GrapevineError) || error.code !== 'ADMIN_UNREACHABLE') throw error
+      fault = error
+    }
+  }
+  throw fault
+}
+
+function fetchMode(client: AdminClient): Promise<ModeStatusView> {
+  return client.ask({ path: '/api/v1/mode', mark: 'mode' })
+}
+
+/** Returns clients for the other members, as fallbacks in case the node of `client` stops during the switch. */
+async function othersOf(client: AdminClient): Promise<AdminClient[]> {
+  return (await fetchMemberClients(client)).filter(member => member !== client)
+}

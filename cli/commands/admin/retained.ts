@@ -1,0 +1,116 @@
+import { counted } from '../../../core/plural.ts'
+import type {
+  RetainedDeletedView,
+  RetainedPageView,
+  WholeRetainedView,
+} from '../../../src/admin/routes/message-schemas.ts'
+import type { AdminClient } from '../../admin/admin-client.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
+import { fetchListing, LISTING_OPTIONS, listingNotes, withQuery } from '../../admin/listing.ts'
+import { say, UsageError } from '../../errors.ts'
+import { printResult } from '../../print-result.ts'
+import { dateTime, printable, printableName, table } from '../../views/table.ts'
+import { pollWithProgress } from '../../waiting.ts'
+import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
+
+type RetainedArguments = ArgumentsOf<typeof retainedCommand>
+
+const PATH = '/api/v1/retained'
+const ACTIONS = ['list', 'show', 'delete']
+const DELETE_TIMEOUT_MS = 30_000
+
+export const retainedCommand = defineCommand({
+  command: 'retained [action] [filter]',
+  describe: 'List, show or delete the retained messages of the cluster',
+  builder: yargs =>
+    addAdminOptions(yargs)
+      .positional('action', { type: 'string', default: 'list', describe: 'list, show or delete' })
+      .positional('filter', {
+        type: 'string',
+        describe: "a topic filter such as 'site/7/#'; for show, a topic",
+      })
+      .option('dry-run', { type: 'boolean', default: false, describe: 'count what delete would remove' })
+      .options(LISTING_OPTIONS),
+  handler: async (argv): Promise<void> => {
+    const client = adminClient(argv)
+    const { action, filter } = actionOf(argv)
+    if (action === 'list') {
+      const listing = { path: PATH, field: 'messages', query: { filter } } as const
+      printResult(argv, await fetchListing<RetainedPageView>(client, listing, argv), renderList)
+    } else if (filter === undefined) {
+      throw new UsageError(`retained ${action} needs a ${action === 'show' ? 'topic' : 'topic or filter'}`)
+    } else if (action === 'show') {
+      const path = withQuery(`${PATH}/message`, { topic: filter })
+      printResult(argv, await client.ask<WholeRetainedView>({ path, mark: 'payload' }), renderMessage)
+    } else {
+      await deleteMatching(client, filter, argv)
+    }
+  },
+})
+
+function actionOf(argv: RetainedArguments): Pick<RetainedArguments, 'action' | 'filter'> {
+  const { action, filter } = argv
+  if (argv['dry-run'] && action !== 'delete')
+    throw new UsageError('--dry-run applies only to retained delete')
+  if (action === 'delete' && (argv.limit !== undefined || argv.next !== undefined))
+    throw new UsageError('retained delete removes every match; --limit and --next apply only to list')
+  if (ACTIONS.includes(action)) return argv
+  if (filter === undefined) return { action: 'list', filter: action }
+  throw new UsageError(`${action} is unknown; the actions are ${ACTIONS.join(', ')}`)
+}
+
+async function deleteMatching(client: AdminClient, filter: string, argv: RetainedArguments): Promise<void> {
+  const dryRun = argv['dry-run']
+  const result = { filter, dryRun, count: 0, complete: false }
+  const summary = (): string =>
+    `${dryRun ? 'would delete' : 'deleted'} ${counted(result.count, 'retained message')}`
+  let next: string | undefined
+  const poll = async (): Promise<void> => {
+    const path = withQuery(PATH, { filter, dryRun, next })
+    const step = await client.ask<RetainedDeletedView>({
+      path,
+      method: 'DELETE',
+      mark: 'count',
+      timeoutMs: DELETE_TIMEOUT_MS,
+    })
+    next = step.next ?? undefined
+    result.count += step.count ?? 0
+    result.complete = next === undefined
+  }
+  await poll()
+  try {
+    await pollWithProgress(() => `the remaining topics: ${summary()} so far`, {
+      intervalMs: 0,
+      isDone: () => result.complete,
+      poll,
+    })
+  } finally {
+    printResult(argv, result, summary)
+    if (!result.complete) {
+      say('stopped before the end; run the command again')
+      process.exitCode = 1
+    }
+  }
+}
+
+function renderList(page: RetainedPageView): string {
+  const lines = page.messages.length === 0 ? ['no retained message matches'] : messageTable(page.messages)
+  return [...lines, ...listingNotes(page)].join('\n')
+}
+
+function renderMessage(message: WholeRetainedView): string {
+  const text = message.payload ?? '(the nodes that store the payload are unreachable)'
+  const lines = message.encoding === 'base64' ? [`base64: ${text}`] : text.split('\n').map(printable)
+  return [...messageTable([message]), '', ...lines].join('\n')
+}
+
+function messageTable(messages: RetainedPageView['messages']): string[] {
+  const rows = messages.map(({ topic, qos, bytes, publishedAtMs, expiresAtMs }) => [
+    printableName(topic),
+    String(qos),
+    String(bytes),
+    publishedAtMs === null ? 'by the broker' : dateTime(publishedAtMs),
+    expiresAtMs === null ? 'never' : dateTime(expiresAtMs),
+  ])
+  return table([['TOPIC', 'QOS', 'BYTES', 'PUBLISHED (UTC)', 'EXPIRES'], ...rows])
+}

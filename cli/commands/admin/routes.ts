@@ -1,0 +1,65 @@
+import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
+import { fetchHolders, fetchRoutes } from '../../admin/admin-requests.ts'
+import type { AdminClient } from '../../admin/admin-client.ts'
+import type { RoutesView } from '../../../src/schemas/admin/routing-schemas.ts'
+import { GrapevineError } from '../../../core/errors.ts'
+import { UsageError } from '../../errors.ts'
+import { renderHolders, renderRoutes } from '../../views/routes-view.ts'
+import { isTooLongForQuery } from './explain.ts'
+import { TEXT } from '../../common-options.ts'
+import { printResult } from '../../print-result.ts'
+import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
+
+type RoutesArguments = ArgumentsOf<typeof routesCommand>
+
+const LIMIT_MAX = 1_000_000
+const PAGE_MAX = 1000
+
+export const routesCommand = defineCommand({
+  command: 'routes [filter]',
+  describe: 'Show the routing table of a node, or the nodes that subscribe to a filter',
+  builder: yargs =>
+    addAdminOptions(yargs)
+      .positional('filter', {
+        type: 'string',
+        describe: 'a topic filter; put it after -- if it begins with a dash',
+      })
+      .option('node', { ...TEXT, describe: 'only filters of this node' })
+      .option('limit', { ...TEXT, default: '100', describe: 'maximum number of filters' })
+      .option('offset', { ...TEXT, default: '0', describe: 'number of filters to skip' }),
+  handler: async (argv): Promise<void> => {
+    const client = adminClient(argv)
+    // yargs does not assign arguments after -- to positionals.
+    const filter = argv.filter ?? argv._[1]
+    if (filter !== undefined) {
+      if (isTooLongForQuery(String(filter))) throw new UsageError('the filter is too long for the admin API')
+      const view = await fetchHolders(client, String(filter))
+      const holders = view.holders.filter(({ nodeId }) => argv.node === undefined || nodeId === argv.node)
+      const shown = { ...view, holders }
+      printResult(argv, shown, renderHolders)
+      return
+    }
+    const routes = await list(client, argv)
+    printResult(argv, routes, renderRoutes)
+  },
+})
+
+/** Fetches up to `--limit` wildcard and shared filters, page by page. Throws NODE_UNKNOWN for an unknown `--node`. */
+async function list(client: AdminClient, { node, ...argv }: RoutesArguments): Promise<RoutesView> {
+  const limit = wholeNumber('limit', argv.limit, 1, LIMIT_MAX)
+  const offset = wholeNumber('offset', argv.offset, 0, Number.MAX_SAFE_INTEGER)
+  const patterns: RoutesView['patterns']['list'] = []
+  for (;;) {
+    const wanted = Math.min(PAGE_MAX, limit - patterns.length)
+    const page = await fetchRoutes(client, node, offset + patterns.length, wanted)
+    if (node !== undefined && !page.nodes.some(({ nodeId }) => nodeId === node)) {
+      const known = page.nodes.map(({ nodeId }) => nodeId).join(', ')
+      throw new GrapevineError('NODE_UNKNOWN', `unknown node ${node}; known nodes are ${known}`)
+    }
+    patterns.push(...page.patterns.list)
+    if (page.patterns.list.length < wanted || patterns.length >= limit) {
+      const nodes = page.nodes.filter(({ nodeId }) => node === undefined || nodeId === node)
+      return { ...page, nodes, patterns: { ...page.patterns, offset, list: patterns } }
+    }
+  }
+}

@@ -1,0 +1,148 @@
+import type { SessionDetailsView, SessionPageView } from '../../../src/admin/routes/control-schemas.ts'
+import { errorMessage, GrapevineError } from '../../../core/errors.ts'
+import type { AdminClient } from '../../admin/admin-client.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
+import { clientOf, fetchSession } from '../../admin/admin-requests.ts'
+import { fetchListing, LISTING_OPTIONS, withQuery } from '../../admin/listing.ts'
+import type { RemovedView } from '../../../src/admin/routes/client-routes.ts'
+import { UsageError } from '../../errors.ts'
+import { renderRemoval, renderSession, renderSessions } from '../../views/sessions-view.ts'
+import { printableName } from '../../views/table.ts'
+import { TEXT } from '../../common-options.ts'
+import { printResult } from '../../print-result.ts'
+import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
+
+type SessionsArguments = ArgumentsOf<typeof sessionsCommand>
+
+const LISTING_FLAGS = ['prefix', 'connected', 'disconnected', 'limited', 'user', 'address', 'all'] as const
+const REMOVAL_TIMEOUT_MS = 15_000
+
+export const sessionsCommand = defineCommand({
+  command: 'sessions [id]',
+  describe: 'List sessions, or show, delete or unsubscribe one session on any node',
+  builder: yargs =>
+    addAdminOptions(yargs)
+      .positional('id', { type: 'string', describe: 'a client id; put it after -- if it begins with a dash' })
+      .option('prefix', { ...TEXT, describe: 'only client ids with this prefix' })
+      .option('connected', { type: 'boolean', default: false, describe: 'only connected clients' })
+      .option('disconnected', { type: 'boolean', default: false, describe: 'only offline clients' })
+      .option('limited', {
+        type: 'boolean',
+        default: false,
+        describe: 'only clients that exceed a publish rate limit',
+      })
+      .option('user', { ...TEXT, describe: 'only the sessions of this user, on all nodes' })
+      .option('address', {
+        ...TEXT,
+        describe: 'only clients connected from this IP address or network, on all nodes',
+      })
+      .option('all', { type: 'boolean', default: false, describe: 'list the sessions of all nodes' })
+      .options(LISTING_OPTIONS)
+      .option('delete', {
+        type: 'boolean',
+        default: false,
+        describe: 'disconnect the client, and discard its subscriptions and messages',
+      })
+      .option('unsubscribe', {
+        ...TEXT,
+        describe: 'remove the subscription with this filter; the client is not told',
+      })
+      .option('dry-run', {
+        type: 'boolean',
+        default: false,
+        describe: 'show what --delete or --unsubscribe would remove',
+      }),
+  handler: async (argv): Promise<void> => {
+    const client = adminClient(argv)
+    // yargs does not assign arguments after -- to positionals.
+    const id = argv.id ?? argv._[1]
+    if (argv.delete || argv.unsubscribe !== undefined) {
+      printResult(argv, await remove(client, id, argv), view => renderRemoval(view, argv.unsubscribe))
+      return
+    }
+    if (argv['dry-run']) throw new UsageError('--dry-run needs --delete or --unsubscribe')
+    if (id !== undefined) {
+      const { details, remark } = await lookUp(client, String(id))
+      printResult(argv, details, () => renderSession(details, remark, Date.now()))
+      return
+    }
+    if (argv.connected && argv.disconnected) {
+      throw new UsageError(
+        '--connected and --disconnected are mutually exclusive; omit both to list all sessions',
+      )
+    }
+    const page = await list(client, argv)
+    printResult(argv, page, (view, nowMs) => renderSessions(view, nowMs, isClusterWide(argv)))
+  },
+})
+
+function isClusterWide({ all, user, address }: SessionsArguments): boolean {
+  return all || user !== undefined || address !== undefined
+}
+
+function list(client: AdminClient, argv: SessionsArguments): Promise<SessionPageView> {
+  const { prefix, user, address } = argv
+  const connected = argv.connected ? true : argv.disconnected ? false : undefined
+  // Flags that are not set are left out, because older nodes refuse parameters that they do not know.
+  const query = {
+    prefix,
+    user,
+    address,
+    connected,
+    limited: argv.limited || undefined,
+    all: isClusterWide(argv) || undefined,
+  }
+  return fetchListing<SessionPageView>(client, { path: '/api/v1/sessions', field: 'sessions', query }, argv)
+}
+
+function remove(
+  client: AdminClient,
+  clientId: string | number | undefined,
+  argv: SessionsArguments,
+): Promise<RemovedView> {
+  const { unsubscribe: filter, 'dry-run': dryRun } = argv
+  if (argv.delete && filter !== undefined)
+    throw new UsageError('--delete and --unsubscribe are mutually exclusive')
+  if (clientId === undefined || LISTING_FLAGS.some(flag => Boolean(argv[flag])))
+    throw new UsageError(
+      '--delete and --unsubscribe take one client id and no listing options; example: grapevine sessions sensor-7 --delete',
+    )
+  const path = withQuery(argv.delete ? '/api/v1/session' : '/api/v1/session/subscriptions', {
+    clientId,
+    filter,
+    dryRun,
+  })
+  return client.ask({ path, method: 'DELETE', mark: 'dryRun', timeoutMs: REMOVAL_TIMEOUT_MS })
+}
+
+/**
+ * Fetches a session's details, from its owner if necessary. `remark` explains missing details. Throws SESSION_UNKNOWN.
+ */
+async function lookUp(
+  client: AdminClient,
+  clientId: string,
+): Promise<{ details: SessionDetailsView; remark: string | undefined }> {
+  const details = await fetchSession(client, clientId)
+  const { owner } = details
+  if (details.local !== null) return { details, remark: undefined }
+  if (owner === null) {
+    throw new GrapevineError(
+      'SESSION_UNKNOWN',
+      `there is no session ${printableName(clientId)}: the coordination store has no owner for it; check the client id`,
+    )
+  }
+  if (owner.adminUrl === null || !owner.live) {
+    const remark = `its owner is offline: the session is on the disk of ${owner.nodeId}, which must be restarted`
+    return { details, remark }
+  }
+  try {
+    const there = await clientOf(client, owner.nodeId)
+    const found = await fetchSession(there, clientId)
+    const isPartial = found.local === null && found.silent !== undefined
+    const remark = `details are missing: ${found.silent?.join(', ') ?? ''} did not respond; run the command again`
+    return { details: found, remark: isPartial ? remark : undefined }
+  } catch (error) {
+    const remark = `for its connection and queue ask ${owner.nodeId}: grapevine sessions --admin ${owner.adminUrl} (from here: ${errorMessage(error)})`
+    return { details, remark }
+  }
+}

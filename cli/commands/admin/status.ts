@@ -1,0 +1,81 @@
+import type { ConnectorsView } from '../../../src/admin/routes/connector-views.ts'
+import type { DirectoryView } from '../../../src/admin/directory/directory-schemas.ts'
+import type { NodeStatusView } from '../../../src/admin/routes/status-schemas.ts'
+import { errorMessage } from '../../../core/errors.ts'
+import type { ManagedEtcdStatus } from '../../../core/ports/managed-etcd.ts'
+import { UnknownRouteError, type AdminClient } from '../../admin/admin-client.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
+import { fetchStatus } from '../../admin/admin-requests.ts'
+import { connectorWarning } from '../../views/connectors-view.ts'
+import { renderSequences } from '../../views/directory-view.ts'
+import { renderEtcd } from '../../views/etcd-view.ts'
+import { renderStatus } from '../../views/status-view.ts'
+import { printResult } from '../../print-result.ts'
+import { defineCommand } from '../../define-command.ts'
+
+export const statusCommand = defineCommand({
+  command: 'status',
+  describe: 'Show an overview of the cluster',
+  builder: yargs => addAdminOptions(yargs),
+  handler: async argv => {
+    const client = adminClient(argv)
+    const [status, warnings, etcd, directory] = await Promise.all([
+      fetchStatus(client),
+      fetchConnectorWarnings(client),
+      fetchEtcd(client),
+      fetchDirectory(client),
+    ])
+    printResult(
+      argv,
+      {
+        ...status,
+        checks: [...status.checks, ...warnings],
+        ...(etcd && { etcd }),
+        ...(directory && { directory }),
+      },
+      (result, nowMs) =>
+        [renderStatus(result, nowMs), directory && renderSequences(directory), etcd && renderEtcd(etcd)]
+          .filter(Boolean)
+          .join('\n\n'),
+    )
+  },
+})
+
+/** A separate request, because it involves every node, whereas `/api/v1/status` must respond promptly while others hang. Never rejects. */
+async function fetchConnectorWarnings(client: AdminClient): Promise<NodeStatusView['checks']> {
+  const warning = (name: string, detail: string) => ({ name, ok: true, warns: true, detail })
+  try {
+    const { connectors } = await client.ask<ConnectorsView>({
+      path: '/api/v1/connectors',
+      mark: 'connectors',
+    })
+    return connectors.flatMap(connector => {
+      const detail = connectorWarning(connector)
+      return detail === undefined ? [] : [warning(`connector ${connector.name}`, detail)]
+    })
+  } catch (error) {
+    return error instanceof UnknownRouteError
+      ? []
+      : [warning('connectors', `their state is unknown: ${errorMessage(error)}`)]
+  }
+}
+
+/** Returns undefined unless the cluster uses the directory. Never rejects. */
+async function fetchDirectory(client: AdminClient): Promise<DirectoryView | undefined> {
+  const view = await client
+    .ask<DirectoryView>({ path: '/api/v1/directory', mark: 'members' })
+    .catch(() => undefined)
+  return view?.members.length ? view : undefined
+}
+
+/** Returns undefined unless etcd is managed. Never rejects. */
+async function fetchEtcd(client: AdminClient): Promise<ManagedEtcdStatus | undefined> {
+  try {
+    const etcd = await client.ask<ManagedEtcdStatus>({ path: '/api/v1/etcd', mark: 'warnings' })
+    return etcd.members.length === 0 ? undefined : etcd
+  } catch (error) {
+    return error instanceof UnknownRouteError
+      ? undefined
+      : { members: [], warnings: [`the state of etcd is unknown: ${errorMessage(error)}`] }
+  }
+}

@@ -1,0 +1,40 @@
+import type { SubscribersView } from '../../../src/admin/routes/client-routes.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
+import { fetchListing, LISTING_OPTIONS, listingNotes } from '../../admin/listing.ts'
+import { printResult } from '../../print-result.ts'
+import { printableName, table } from '../../views/table.ts'
+import { defineCommand } from '../../define-command.ts'
+
+export const subscribersCommand = defineCommand({
+  command: 'subscribers <topic>',
+  describe: 'List the clients on all nodes whose subscriptions match a topic',
+  builder: yargs =>
+    addAdminOptions(yargs)
+      .positional('topic', {
+        type: 'string',
+        demandOption: true,
+        describe: 'a topic name, without wildcards',
+      })
+      .options(LISTING_OPTIONS),
+  handler: async argv => {
+    const listing = {
+      path: '/api/v1/subscribers',
+      field: 'subscribers',
+      query: { topic: argv.topic },
+    } as const
+    printResult(argv, await fetchListing<SubscribersView>(adminClient(argv), listing, argv), render)
+  },
+})
+
+function render(view: SubscribersView): string {
+  const rows = view.subscribers.map(({ clientId, nodeId = '', filter, qos, connected, denied }) => [
+    printableName(clientId),
+    nodeId,
+    printableName(filter),
+    String(qos),
+    (connected ? 'connected' : 'offline') + (denied ? ', denied by the ACL' : ''),
+  ])
+  const lines =
+    rows.length === 0 ? ['no subscribers'] : table([['CLIENT ID', 'NODE', 'FILTER', 'QOS', 'STATE'], ...rows])
+  return [...lines, ...listingNotes(view)].join('\n')
+}

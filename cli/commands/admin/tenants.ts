@@ -1,0 +1,97 @@
+import type { CommandModule } from 'yargs'
+import type { TenantQuotas } from '../../../core/ports/tenants.ts'
+import type { TenantView, TokenView } from '../../../src/admin/tenants/tenant-routes.ts'
+import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { addRecordCommands, withName } from '../../directory/record-commands.ts'
+import { fetchRecords, recordPath, writeRecord } from '../../directory/record-requests.ts'
+import { UsageError } from '../../errors.ts'
+import { printResult } from '../../print-result.ts'
+import { printableName, table } from '../../views/table.ts'
+
+type NamedArguments = AdminArguments & { readonly name: string }
+
+interface TokenArguments extends NamedArguments {
+  readonly tenant: string
+  readonly viewer: boolean | undefined
+  readonly delete: boolean | undefined
+}
+
+const COLUMNS = ['TENANT', 'STATE', 'SESSIONS', 'RETAINED', 'USERS MAX', 'PUBLISHES/S', 'TOKENS']
+
+const quota = (what: string) =>
+  ({ type: 'number', requiresArg: true, describe: `${what}; 0 removes the quota` }) as const
+
+export const tenantsCommand: CommandModule<object, AdminArguments> = {
+  command: 'tenants',
+  describe: 'Tenants, which have their own topics, client ids and users: list, show, set, token or delete',
+  builder: yargs =>
+    addRecordCommands(addAdminOptions(yargs), 'tenants', renderTenants, renderTenant)
+      .command(
+        'set <name>',
+        'Create a tenant, or change the given quotas',
+        options =>
+          withName(options)
+            .option('sessions-max', quota('connected and offline sessions'))
+            .option('users-max', quota('users in the directory'))
+            .option('retained-max', quota('retained messages'))
+            .option('publishes-per-second', quota('publish rate of each client')),
+        argv =>
+          setTenant(argv, {
+            sessionsMax: argv['sessions-max'],
+            usersMax: argv['users-max'],
+            retainedMax: argv['retained-max'],
+            publishesPerSecond: argv['publishes-per-second'],
+          }),
+      )
+      .command(
+        'token <tenant> <name>',
+        'Create or replace an admin token that is limited to a tenant, and print it once',
+        options =>
+          withName(options)
+            .positional('tenant', { type: 'string', demandOption: true })
+            .option('viewer', { type: 'boolean', describe: 'make the token read-only' })
+            .option('delete', { type: 'boolean', conflicts: 'viewer', describe: 'revoke the token' }),
+        argv => writeToken(argv),
+      ),
+  handler: () => undefined,
+}
+
+async function setTenant(argv: NamedArguments, body: TenantQuotas): Promise<void> {
+  if (Object.values(body).some(value => value !== undefined && !(Number.isInteger(value) && value >= 0)))
+    throw new UsageError('a quota must be a whole number, 0 or more')
+  const client = adminClient(argv)
+  const exists = (await fetchRecords<TenantView>(client, 'tenants')).some(({ name }) => name === argv.name)
+  const written = await writeRecord(argv, exists ? 'PATCH' : 'PUT', recordPath('tenants', argv.name), body)
+  printResult(argv, written, () => `set tenant ${printableName(argv.name)}`)
+}
+
+async function writeToken(argv: TokenArguments): Promise<void> {
+  const path = `${recordPath('tenants', argv.tenant)}/tokens/${encodeURIComponent(argv.name)}`
+  const body = { role: argv.viewer === true ? 'viewer' : 'operator' }
+  const write =
+    argv.delete === true ? writeRecord(argv, 'DELETE', path) : writeRecord(argv, 'PUT', path, body)
+  const { name, token }: TokenView = await write
+  printResult(argv, { name, token }, () => token ?? `deleted token ${printableName(name)}`)
+}
+
+function renderTenants(tenants: readonly TenantView[]): string {
+  if (tenants.length === 0) return 'no tenants; create one with grapevine tenants set'
+  return table([COLUMNS, ...tenants.map(rowOf)]).join('\n')
+}
+
+function renderTenant(tenant: TenantView): string {
+  return table(rowOf(tenant).map((cell, index) => [COLUMNS[index]?.toLowerCase() ?? '', cell])).join('\n')
+}
+
+function rowOf(tenant: TenantView): string[] {
+  const usage = (count: number, max: number): string => (max === 0 ? `${count}` : `${count} of ${max}`)
+  return [
+    tenant.name,
+    tenant.deleting ? 'deleting' : 'active',
+    usage(tenant.sessions, tenant.sessionsMax),
+    usage(tenant.retained, tenant.retainedMax),
+    String(tenant.usersMax || '-'),
+    String(tenant.publishesPerSecond || '-'),
+    tenant.tokens.map(({ name, role }) => `${name} (${role})`).join(', ') || '-',
+  ]
+}

@@ -1,0 +1,117 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import type { TraceSpanView } from '../../../src/admin/routes/trace-schemas.ts'
+import type { AdminClient } from '../../admin/admin-client.ts'
+import { addAdminOptions, adminClient, quantity, wholeNumber } from '../../admin/admin-options.ts'
+import { readTrace, startTrace, stopTrace } from '../../admin/admin-requests.ts'
+import { say, UsageError } from '../../errors.ts'
+import { printableName } from '../../views/table.ts'
+import { renderTrace } from '../../views/trace-view.ts'
+import { counted } from '../../../core/plural.ts'
+import { TEXT } from '../../common-options.ts'
+import { defineCommand } from '../../define-command.ts'
+
+interface TraceReport {
+  readonly nodeId: string
+  readonly filter: string
+  readonly traces: readonly { readonly traceId: string; readonly spans: readonly TraceSpanView[] }[]
+  /** Number of spans dropped because there were too many. */
+  readonly dropped: number
+}
+
+const SECONDS_MAX = 600
+const COUNT_MAX = 1000
+const POLL_INTERVAL_MS = 200
+/** A message's trace is considered complete after this long without a new span, provided that its `publish` span has arrived. */
+const QUIET_MS = 600
+
+export const traceCommand = defineCommand({
+  command: 'trace [filter]',
+  describe: 'Trace live messages from publisher to subscribers, with the time of each hop',
+  builder: yargs =>
+    addAdminOptions(yargs)
+      .positional('filter', {
+        type: 'string',
+        describe: 'a topic, or a filter; put it after -- if it begins with a dash',
+      })
+      .option('seconds', {
+        ...TEXT,
+        default: '10',
+        describe: 'duration of the trace, in seconds or with a unit such as 2m',
+      })
+      .option('count', { ...TEXT, default: '10', describe: 'maximum number of messages' }),
+  handler: async argv => {
+    const client = adminClient(argv)
+    // yargs does not assign arguments after -- to positionals.
+    const filter = argv.filter ?? argv._[1]
+    if (filter === undefined)
+      throw new UsageError('a topic filter is required; example: grapevine trace "site/7/#"')
+    if (String(filter).startsWith('$share/'))
+      throw new UsageError(
+        'a trace takes a filter without $share/<group>/, and shows shared subscriptions as well',
+      )
+    const seconds = quantity('seconds', argv.seconds, 'seconds', 1, SECONDS_MAX)
+    const count = wholeNumber('count', argv.count, 1, COUNT_MAX)
+    const report = await follow(client, { filter: String(filter), seconds, count }, argv.json)
+    if (argv.json) console.log(JSON.stringify(report, null, 2))
+  },
+})
+
+/**
+ * Collects traces until the time is up, `count` are complete, or Ctrl-C. Unless `isSilent`, prints each trace when it is complete, and
+ * the incomplete ones when the time is up or on Ctrl-C.
+ */
+async function follow(
+  client: AdminClient,
+  request: { readonly filter: string; readonly seconds: number; readonly count: number },
+  isSilent: boolean,
+): Promise<TraceReport> {
+  const { name, nodeId } = await startTrace(client, request)
+  say(
+    `tracing up to ${counted(request.count, 'message')} on ${printableName(request.filter)} for ${request.seconds} s`,
+  )
+  const interrupt = new AbortController()
+  const onSignal = (): void => interrupt.abort()
+  process.once('SIGINT', onSignal)
+  const gathered = new Map<
+    string,
+    { readonly spans: TraceSpanView[]; lastSpanAtMs: number; isShown: boolean }
+  >()
+  const show = (isEnd: boolean): number => {
+    let settled = 0
+    for (const trace of gathered.values()) {
+      const isQuiet = performance.now() - trace.lastSpanAtMs >= QUIET_MS
+      const hasRoot = trace.spans.some(span => span.name === 'publish')
+      if (!isEnd && !(isQuiet && hasRoot)) continue
+      settled++
+      if (!trace.isShown && !isSilent) console.log(`${renderTrace(trace.spans)}\n`)
+      trace.isShown = true
+    }
+    return settled
+  }
+  let from = 0
+  let dropped = 0
+  try {
+    for (;;) {
+      const page = await readTrace(client, name, from)
+      from = page.next
+      dropped = page.dropped
+      for (const span of page.spans) {
+        let trace = gathered.get(span.traceId)
+        if (trace === undefined)
+          gathered.set(span.traceId, (trace = { spans: [], lastSpanAtMs: 0, isShown: false }))
+        trace.spans.push(span)
+        trace.lastSpanAtMs = performance.now()
+      }
+      const isEnd = page.over || interrupt.signal.aborted
+      if (show(isEnd) >= request.count || isEnd) break
+      await delay(POLL_INTERVAL_MS, undefined, { signal: interrupt.signal }).catch(() => undefined)
+    }
+    await stopTrace(client, name)
+  } finally {
+    process.off('SIGINT', onSignal)
+  }
+  if (gathered.size === 0) say('no matching message was published during the trace')
+  if (dropped > 0) say(`${counted(dropped, 'span was', 'spans were')} dropped because there were too many`)
+  const traces = [...gathered].map(([traceId, { spans }]) => ({ traceId, spans }))
+  return { nodeId, filter: request.filter, traces, dropped }
+}

@@ -1,0 +1,172 @@
+/** The commands that work on the data directory of a stopped node. They load their code on demand, since it includes the stores. */
+import { existsSync } from 'node:fs'
+import { stat } from 'node:fs/promises'
+import type { Argv } from 'yargs'
+import { nodeFile } from '../../src/backup/manifest.ts'
+import { loadConfig } from '../../src/config/load-config.ts'
+import type { ImportReport, Progress } from '../../src/data-tools/cluster-import.ts'
+import { createLogger } from '../../src/observability/logger.ts'
+import { counted } from '../../core/plural.ts'
+import { addConfigFlags, configSources } from '../config-flags.ts'
+import { progressBar } from '../progress-bar.ts'
+import { withStoredNodeId } from '../stored-node-id.ts'
+import { withProgress } from '../waiting.ts'
+import { CONFIG_OPTION, TEXT } from '../common-options.ts'
+import { defineCommand } from '../define-command.ts'
+
+interface ConfigArguments {
+  readonly config?: string | undefined
+}
+
+export const migrateCommand = defineCommand({
+  command: 'migrate',
+  describe: 'Convert the data directory of a stopped node from the embedded store to the configured etcd',
+  builder: yargs =>
+    addConfigOptions(yargs)
+      .option('dry-run', {
+        type: 'boolean',
+        default: false,
+        describe: 'check for conflicts, but migrate nothing',
+      })
+      .option('discard-conflicts', {
+        type: 'boolean',
+        default: false,
+        describe: "if the cluster has a session or queue of the same name, keep it and discard this node's",
+      }),
+  handler: async argv => {
+    const { config } = await withStoredNodeId(await loadConfig(configSources(argv.config, argv)))
+    const { migrate } = await import('../../src/data-tools/migrate.ts')
+    const options = { discardConflicts: argv['discard-conflicts'], isDryRun: argv['dry-run'] }
+    const logger = createLogger(config.log)
+    const report = await showingProgress('migrate', progress =>
+      migrate(config, { ...options, logger, progress }),
+    )
+    if (report === undefined)
+      return console.log(`${config.node.id} already uses etcd; there is nothing to migrate`)
+    console.log(
+      `${options.isDryRun ? 'would migrate' : 'migrated'} ${config.node.id} to etcd: ${contentsOf(report)}`,
+    )
+  },
+})
+
+export const restoreCommand = defineCommand({
+  command: 'restore <file>',
+  describe: 'Restore a backup into the empty data directory of a stopped node',
+  builder: yargs =>
+    addConfigOptions(yargs)
+      .positional('file', {
+        type: 'string',
+        demandOption: true,
+        describe: 'a file written by grapevine backup, or a directory written by grapevine backup --all',
+      })
+      .option('discard-replica', {
+        type: 'boolean',
+        default: false,
+        describe: 'restore even if another node holds a replica of this one; its newer data is then lost',
+      })
+      .option('skip', {
+        ...TEXT,
+        describe:
+          'restore nothing, but let the restored cluster start without the data of the node with this id',
+      })
+      .option('trial', {
+        type: 'boolean',
+        default: false,
+        describe:
+          'try the backup without disturbing production: connectors and webhooks stay stopped, and etcd must be a scratch one',
+      }),
+  handler: async argv => {
+    const { config, origins } = await loadConfig(configSources(argv.config, argv))
+    const logger = createLogger(config.log)
+    const { restoreFromDirectory, skipRestore } = await import('../../src/data-tools/cluster-restore.ts')
+    if (argv.skip !== undefined) {
+      const remaining = await withProgress(() => 'etcd to respond', skipRestore(argv.skip, config, logger))
+      console.log(
+        `skipped ${argv.skip}; start it with the others, or run grapevine nodes forget ${argv.skip} once they run`,
+      )
+      return console.log(nextStep(remaining, argv.file))
+    }
+    const isDirectory = (await stat(argv.file).catch(() => undefined))?.isDirectory() === true
+    const restore = isDirectory
+      ? restoreFromDirectory
+      : (await import('../../src/data-tools/restore.ts')).restore
+    const options = {
+      discardReplica: argv['discard-replica'],
+      isTrial: argv.trial,
+      isNodeIdConfigured: origins.get('node.id') !== 'default',
+    }
+    const report = await showingProgress('restore', progress =>
+      restore(argv.file, config, { ...options, logger, progress }),
+    )
+    const { node, takenAtMs } = report.header
+    console.log(`restored ${node} as of ${new Date(takenAtMs).toISOString()}: ${contentsOf(report)}`)
+    const senders = [
+      ...report.connectors.map(({ name, type }) => `  connector ${name} (${type})`),
+      ...config.webhooks.map(({ name }) => `  webhook ${name}`),
+    ]
+    if (argv.trial)
+      console.log(['this is a trial: all connectors and webhooks stay stopped', ...senders].join('\n'))
+    else if (senders.length > 0)
+      console.log(
+        [
+          'these will start with the node; to only try the backup, restore it with --trial instead',
+          ...senders,
+        ].join('\n'),
+      )
+    if (isDirectory) console.log(nextStep(report.remaining, argv.file))
+  },
+})
+
+function nextStep(remaining: readonly string[] | undefined, dir: string): string {
+  if (remaining === undefined)
+    return 'warning: etcd was already in use, so no node waits for further restores; to restore the whole cluster, begin with an empty etcd and no running node'
+  if (remaining.length === 0) return 'no node is left to restore; start the nodes now'
+  const names = remaining.map(nodeId =>
+    existsSync(nodeFile(dir, nodeId)) ? nodeId : `${nodeId} (its file is missing from ${dir})`,
+  )
+  return `still to restore: ${names.join(', ')}`
+}
+
+function addConfigOptions<T>(yargs: Argv<T>): Argv<T & ConfigArguments> {
+  return addConfigFlags(yargs).option('config', {
+    ...CONFIG_OPTION,
+    describe: 'configuration file (YAML) that the node will start with',
+  })
+}
+
+async function showingProgress<T>(what: string, run: (progress: Progress) => Promise<T>): Promise<T> {
+  const bar = progressBar(what)
+  try {
+    return await run((step, share) =>
+      bar.showText(share === undefined ? step : `${step}, ${Math.floor(share * 100)} %`),
+    )
+  } finally {
+    bar.close()
+  }
+}
+
+function contentsOf({
+  sessions,
+  queues,
+  bans,
+  conflictingSessions,
+  conflictingQueues,
+  conflictingMode,
+  hasConflictingDirectory,
+}: ImportReport): string {
+  const lines = [
+    `${counted(sessions, 'session')}, ${counted(queues, 'queue')}, ${counted(bans, 'ban')} and the retained messages`,
+  ]
+  if (conflictingSessions > 0)
+    lines.push(`left out sessions and queue partitions that other nodes own: ${conflictingSessions}`)
+  if (conflictingQueues.length > 0)
+    lines.push(
+      `left out queues that the cluster has deleted or declared differently: ${conflictingQueues.join(', ')}`,
+    )
+  if (hasConflictingDirectory) lines.push('left out the users and roles, because the cluster has its own')
+  if (conflictingMode !== undefined)
+    lines.push(
+      `left out the subscription mode, because the cluster has another; to switch, run grapevine mode set ${conflictingMode}`,
+    )
+  return lines.join('\n')
+}

@@ -1,0 +1,91 @@
+import type { CommandModule } from 'yargs'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import type { NodeComponents } from '../../src/node/wiring/startup.ts'
+import { connectHostedCoordination } from '../../src/node/wiring/hosted-coordination.ts'
+import { createLogger } from '../../src/observability/logger.ts'
+import type { FormerWorkersUpdate, FromNodeProcess, ToNodeProcess } from '../../src/workers/node-protocol.ts'
+import { hasWorkers } from '../../src/workers/former-workers.ts'
+import { ParentSockets } from '../../src/workers/parent-sockets.ts'
+import { runNode, type NodeEvents } from '../run-node.ts'
+import { nextParentMessage } from '../process-handlers.ts'
+
+/**
+ * Internal command: runs a `dev` node or a worker as a child process. The child receives its configuration from the
+ * parent over IPC, and exits when the parent does.
+ */
+export const devNodeCommand: CommandModule = {
+  command: 'dev-node',
+  describe: false,
+  handler: async () => {
+    const order = (await nextParentMessage()) as ToNodeProcess | undefined
+    if (order === undefined) return
+    const { config, workers, coordinationSocket, configOrigin } = order
+    const logger = createLogger(config.log)
+    try {
+      if (workers === undefined && (await hasWorkers(config))) {
+        const { runWorkers } = await import('../run-workers.ts')
+        process.exitCode = await runWorkers(config, { logger, coordinationSocket }, events)
+      } else {
+        process.exitCode = await runNode(
+          config,
+          { logger, configOrigin, ...(await componentsOf(order)) },
+          events,
+        )
+      }
+    } catch (error) {
+      process.exitCode = 1
+      const code = error instanceof GrapevineError ? error.code : undefined
+      await sendToParent({ type: 'failed', code, message: errorMessage(error) })
+    }
+  },
+}
+
+function notifyParent(message: FromNodeProcess): void {
+  void sendToParent(message)
+}
+
+/**
+ * Resolves when the message has been sent. Errors are ignored: the `disconnect` event reports a parent that has exited.
+ */
+function sendToParent(message: FromNodeProcess): Promise<void> {
+  return new Promise(resolve => {
+    if (process.send === undefined || !process.connected) resolve()
+    else {
+      process.send(message, undefined, undefined, () => {
+        resolve()
+      })
+    }
+  })
+}
+
+const events: NodeEvents = {
+  onListening: ({ mqttAddress, adminUrl }) => notifyParent({ type: 'listening', mqttAddress, adminUrl }),
+  onReady: () => notifyParent({ type: 'ready' }),
+  onDrained: () => notifyParent({ type: 'drained' }),
+}
+
+async function componentsOf({
+  config,
+  workers,
+  awaitedWorkers = [],
+  siblings,
+  coordinationSocket,
+}: ToNodeProcess): Promise<NodeComponents> {
+  process.on('message', (message: Partial<FormerWorkersUpdate>) => {
+    awaitedWorkers = message.awaitedWorkers ?? awaitedWorkers
+  })
+  const store = coordinationSocket && (await connectHostedCoordination(coordinationSocket))
+  return {
+    ...(workers === undefined
+      ? {}
+      : {
+          worker: {
+            workers,
+            awaitedWorkers: () => awaitedWorkers,
+            sockets: new ParentSockets(workers.indexOf(config.node.id), notifyParent),
+          },
+        }),
+    ...(store ? { coordinationStore: store } : {}),
+    ...(siblings === undefined ? {} : { siblings }),
+  }
+}

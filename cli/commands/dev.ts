@@ -1,0 +1,112 @@
+import { join } from 'node:path'
+import type { CommandModule, Options } from 'yargs'
+import { loadConfig } from '../../src/config/load-config.ts'
+import { createLogger } from '../../src/observability/logger.ts'
+import { addConfigFlags, configFlags } from '../config-flags.ts'
+import { devPresets, planNodes, planRegions, shortFlags } from '../dev/dev-plan.ts'
+import { openDevRoot } from '../dev/dev-root.ts'
+import { checkPortsFree } from '../dev/port-check.ts'
+import { runMesh } from '../dev/run-mesh.ts'
+import { UsageError } from '../errors.ts'
+import { TEXT } from '../common-options.ts'
+
+interface DevArguments {
+  readonly nodes: string
+  readonly regions: string
+  readonly fresh: boolean
+}
+
+const NODES_MAX = 64
+const REGIONS_MAX = 8
+
+const SHORT_OPTIONS: Record<string, Options> = {
+  port: {
+    ...TEXT,
+    describe: 'MQTT port of node-0; the other nodes use the following ports',
+    defaultDescription: '1883',
+  },
+  'admin-port': {
+    ...TEXT,
+    describe: 'admin HTTP port of node-0; the other nodes use the following ports',
+    defaultDescription: '8080',
+  },
+  coordination: {
+    ...TEXT,
+    describe:
+      'coordination store: embedded (all nodes in one process, unless they have workers) or etcd (one process per node)',
+    defaultDescription: 'embedded',
+  },
+  etcd: { ...TEXT, describe: 'URLs of a running etcd (default: start a private etcd from PATH)' },
+  workers: { ...TEXT, describe: 'worker processes per node, or auto', defaultDescription: '1' },
+  'data-dir': { ...TEXT, describe: 'data directory', defaultDescription: '.grapevine/dev/<embedded|etcd>' },
+}
+
+export const devCommand: CommandModule<object, DevArguments> = {
+  command: 'dev',
+  describe: 'Run a development cluster on this machine',
+  builder: yargs => {
+    yargs.options(SHORT_OPTIONS)
+    return addConfigFlags(yargs, devPresets)
+      .option('nodes', { ...TEXT, default: '3', defaultDescription: '3', describe: 'number of nodes' })
+      .option('regions', {
+        ...TEXT,
+        default: '1',
+        defaultDescription: '1',
+        describe: 'number of linked clusters, each with --nodes nodes',
+      })
+      .option('fresh', { type: 'boolean', default: false, describe: 'delete the data of earlier runs' })
+  },
+  handler: async argv => {
+    const count = countOf('nodes', argv.nodes, NODES_MAX)
+    const regions = countOf('regions', argv.regions, REGIONS_MAX)
+    const { flags, flagNames } = devFlags({ ...argv })
+    const { config, origins } = await loadConfig({ env: process.env, flags, flagNames, presets: devPresets })
+    const { store } = config.coordination
+    if (regions > 1 && !config.mqtt.port)
+      throw new UsageError(
+        '--regions needs a fixed --port, because each link names the ports of the other region',
+      )
+    // The ports in stored cluster links depend on the region and node counts, so each layout has its own directory.
+    const defaultDir = join('.grapevine', 'dev', regions === 1 ? store : `${store}-${regions}x${count}`)
+    const dataDir = origins.get('node.dataDir') === 'default' ? defaultDir : config.node.dataDir
+    const configs = planNodes(config, count * regions, dataDir)
+    const root = await openDevRoot(dataDir, store)
+    try {
+      await checkPortsFree(configs)
+      await root.claim({ fresh: argv.fresh })
+      const privateEtcd = store === 'etcd' && origins.get('coordination.etcd.endpoints') === 'default'
+      const clusters =
+        regions === 1 ? [{ configs, root: root.path }] : planRegions(configs, regions, root.path)
+      process.exitCode = await runMesh(clusters, { privateEtcd, logger: createLogger(config.log) })
+    } finally {
+      await root.release()
+    }
+  },
+}
+
+function devFlags(argv: Readonly<Record<string, unknown>>): {
+  flags: Record<string, string | boolean>
+  flagNames: Map<string, string>
+} {
+  if (argv['node.id'] !== undefined)
+    throw new UsageError('dev names its nodes node-0, node-1 …; --node.id is for start')
+  const flags = configFlags(argv)
+  const flagNames = new Map<string, string>()
+  for (const [name, path] of shortFlags) {
+    const value = argv[name]
+    if (typeof value !== 'string') continue
+    flags[path] = value
+    flagNames.set(path, `--${name}`)
+  }
+  if (flags['coordination.etcd.endpoints'] !== undefined) flags['coordination.store'] ??= 'etcd'
+  if (flags['coordination.etcd.endpoints'] !== undefined && flags['coordination.store'] === 'embedded') {
+    throw new UsageError('--etcd needs --coordination etcd; leave one of them out')
+  }
+  return { flags, flagNames }
+}
+
+function countOf(flag: string, text: string, max: number): number {
+  const count = /^\d+$/.test(text) ? Number(text) : 0
+  if (count >= 1 && count <= max) return count
+  throw new UsageError(`--${flag} must be a whole number from 1 to ${max}, got "${text}"`)
+}

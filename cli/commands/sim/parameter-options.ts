@@ -1,0 +1,25 @@
+import type { Options } from 'yargs'
+import type { Parameter } from '../../../sim/parameters.ts'
+import { TEXT } from '../../common-options.ts'
+
+/**
+ * Turns simulator parameters into command-line options. Values stay strings, so that the command can validate them
+ * together.
+ */
+export function parameterOptions(
+  parameters: Readonly<Record<string, Parameter>>,
+  group: string,
+  flagOf: (name: string) => string,
+): Record<string, Options> {
+  const options = Object.entries(parameters).map(([name, { value, describe }]) => {
+    const option: Options = { ...TEXT, group, describe, defaultDescription: String(value) }
+    return [flagOf(name), option] as const
+  })
+  return Object.fromEntries(options)
+}
+
+export function givenFlags(argv: Readonly<Record<string, unknown>>): ReadonlyMap<string, string> {
+  return new Map(
+    Object.entries(argv).filter((entry): entry is [string, string] => typeof entry[1] === 'string'),
+  )
+}

@@ -1,0 +1,35 @@
+import { commit } from './commit.ts'
+import { wholeNumber } from './numbers.ts'
+import { runOf, runOptions } from './run-options.ts'
+import { TEXT } from '../../common-options.ts'
+import { defineCommand } from '../../define-command.ts'
+
+export const replayCommand = defineCommand({
+  command: 'replay <seed>',
+  describe: 'Replay one seed and print its events in order',
+  builder: yargs =>
+    yargs
+      .positional('seed', { type: 'string', demandOption: true, describe: 'as printed by sim chaos' })
+      .option('faults', { ...TEXT, describe: 'inject only these faults, by number, such as 0,3; or none' })
+      .option('detail', { type: 'boolean', default: false, describe: 'also print every packet and frame' })
+      .options(runOptions),
+  handler: async argv => {
+    const { describeRun, replay } = await import('../../../sim/chaos/chaos-command.ts')
+    const code = commit()
+    const result = await replay({
+      seed: wholeNumber('seed', argv.seed, 0, 2 ** 32 - 1),
+      isDetailed: argv.detail,
+      keptFaults: indices(argv.faults),
+      ...runOf(argv),
+    })
+    console.log(
+      argv.json ? JSON.stringify({ commit: code, ...result }, undefined, 2) : describeRun(result, code),
+    )
+    process.exitCode = result.violations.length === 0 ? 0 : 1
+  },
+})
+
+function indices(text: string | undefined): readonly number[] | undefined {
+  if (text === undefined) return undefined
+  return text === 'none' ? [] : text.split(',').map(part => wholeNumber('faults', part, 0, 100_000))
+}

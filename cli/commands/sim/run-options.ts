@@ -1,0 +1,104 @@
+import type { InferredOptionTypes } from 'yargs'
+import { UsageError } from '../../errors.ts'
+import { wholeNumber } from './numbers.ts'
+import { JSON_OPTION, TEXT } from '../../common-options.ts'
+import type { ChaosOptions } from '../../../sim/chaos/chaos-run.ts'
+
+/** Options shared by `sim chaos` and `sim replay`: a seed reproduces a run only with the same settings. */
+export const runOptions = {
+  nodes: { ...TEXT, default: '3', describe: 'brokers in the simulated cluster, 2 to 20' },
+  minutes: {
+    ...TEXT,
+    describe: 'virtual minutes of fault injection, up to 600 (default: 1); recovery time is added',
+  },
+  hours: { ...TEXT, describe: 'the same in hours, up to 24; a virtual hour takes about a minute' },
+  clients: {
+    type: 'string',
+    choices: ['roaming', 'sticky'],
+    default: 'roaming',
+    describe: 'whether clients move between nodes with their sessions, or stay on one node',
+  },
+  operator: {
+    type: 'boolean',
+    default: false,
+    describe: 'also switch the subscription mode, and drain and restart brokers, during the run',
+  },
+  'replication-factor': {
+    ...TEXT,
+    defaultDescription: '2',
+    describe:
+      '1 to 3; with 2, faults include the permanent loss of a broker and its disk, and with 3, of two brokers',
+  },
+  'in-sync-replicas-min': {
+    ...TEXT,
+    defaultDescription: '1',
+    describe: 'with 2, acknowledgements wait while no replica is in sync',
+  },
+  copies: { ...TEXT, hidden: true, conflicts: 'replication-factor' },
+  'copies-min': { ...TEXT, hidden: true, conflicts: 'in-sync-replicas-min' },
+  queues: {
+    type: 'boolean',
+    default: false,
+    describe: 'add a durable queue workload whose consumers acknowledge, reject, time out or crash',
+  },
+  connectors: {
+    type: 'boolean',
+    default: false,
+    describe: 'add connectors whose destinations go down, time out and reject messages',
+  },
+  retained: {
+    type: 'boolean',
+    default: false,
+    describe:
+      'add long-lived retained messages, and shutdowns that outlast tombstones; best with --minutes 2',
+  },
+  devices: {
+    type: 'boolean',
+    default: false,
+    describe: 'add mostly offline devices, whose sessions a node loads and verifies while it already serves',
+  },
+  users: {
+    type: 'boolean',
+    default: false,
+    describe: 'add users and tenants, whose access an operator revokes and restores',
+  },
+  'power-cuts': {
+    type: 'boolean',
+    default: false,
+    describe: 'add power cuts, which lose the latest writes of a machine; needs --replication-factor 2 or 3',
+  },
+  'machine-faults': {
+    type: 'boolean',
+    default: false,
+    describe: 'add damaged, outdated and full disks, cloned machines and pauses of the whole cluster',
+  },
+  json: JSON_OPTION,
+} as const
+
+export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosOptions, 'seed'> {
+  const { nodes, minutes, hours, 'power-cuts': hasPowerCuts } = argv
+  const copies = argv['replication-factor'] ?? argv.copies ?? '2'
+  const copiesMin = argv['in-sync-replicas-min'] ?? argv['copies-min'] ?? '1'
+  if (minutes !== undefined && hours !== undefined)
+    throw new UsageError('--minutes and --hours are mutually exclusive')
+  if (hasPowerCuts && copies === '1')
+    throw new UsageError('--power-cuts needs --replication-factor 2: only a replica restores the lost writes')
+  return {
+    nodes: wholeNumber('nodes', nodes, 2, 20),
+    minutes:
+      hours === undefined
+        ? wholeNumber('minutes', minutes ?? '1', 1, 600)
+        : 60 * wholeNumber('hours', hours, 1, 24),
+    isRoaming: argv.clients === 'roaming',
+    isOperated: argv.operator,
+    copies: wholeNumber('replication-factor', copies, 1, 3),
+    copiesMin: wholeNumber('in-sync-replicas-min', copiesMin, 1, Math.min(2, Number(copies))),
+    hasQueues: argv.queues,
+    hasConnectors: argv.connectors,
+    hasRetained: argv.retained,
+    hasDevices: argv.devices,
+    hasUsers: argv.users,
+    hasPowerCuts,
+    hasMachineFaults: argv['machine-faults'],
+  }
+}

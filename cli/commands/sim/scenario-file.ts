@@ -1,0 +1,31 @@
+import { existsSync } from 'node:fs'
+import { readdir } from 'node:fs/promises'
+import { fileURLToPath } from 'node:url'
+import { readYamlFile } from '../../../src/config/sources/yaml-file.ts'
+import { GrapevineError } from '../../../core/errors.ts'
+
+const shipped = fileURLToPath(new URL('../../../sim/scenarios/', import.meta.url))
+
+/**
+ * Reads a scenario from a YAML file, or a built-in one by name. Throws CONFIG_FILE_UNREADABLE if it is missing or
+ * invalid YAML, and CONFIG_INVALID if it is not a mapping.
+ */
+export async function readScenario(nameOrFile: string): Promise<Record<string, unknown>> {
+  const isName = /^[a-z0-9-]+$/.test(nameOrFile)
+  const file = isName ? `${shipped}${nameOrFile}.yaml` : nameOrFile
+  if (isName && !existsSync(file)) {
+    const names = (await readdir(shipped)).map(name => name.replace('.yaml', '')).join(', ')
+    throw new GrapevineError(
+      'CONFIG_FILE_UNREADABLE',
+      `unknown scenario ${nameOrFile}; choose one of ${names}, or give a file: ./${nameOrFile}.yaml`,
+    )
+  }
+  const { document } = await readYamlFile(file, 'scenario')
+  const content = (document.toJS() ?? {}) as unknown
+  if (typeof content !== 'object' || content === null || Array.isArray(content))
+    throw new GrapevineError(
+      'CONFIG_INVALID',
+      `${file}: expected a mapping of scenario fields, such as nodes: 20`,
+    )
+  return { ...content }
+}

@@ -1,0 +1,54 @@
+import { votersOf } from '../../src/config/etcd-voters.ts'
+import { originOf } from '../../src/config/config-reload.ts'
+import { loadConfig } from '../../src/config/load-config.ts'
+import { workerCount } from '../../src/config/worker-count.ts'
+import { workerConfig, workerIndices } from '../../src/config/worker-plan.ts'
+import { discardsReplica, setDiscardsReplica } from '../../src/node/data-dir.ts'
+import { writeEarlyRestartNotice } from '../../src/node/wiring/early-restart-notice.ts'
+import { createLogger } from '../../src/observability/logger.ts'
+import { hasWorkers } from '../../src/workers/former-workers.ts'
+import { addConfigFlags, addHiddenConfigFlags, configSources } from '../config-flags.ts'
+import { nodeLine } from '../views/node-line.ts'
+import { runNode } from '../run-node.ts'
+import { withStoredNodeId } from '../stored-node-id.ts'
+import { withEtcdMember } from '../with-etcd-member.ts'
+import { CONFIG_OPTION } from '../common-options.ts'
+import { defineCommand } from '../define-command.ts'
+
+export const startCommand = defineCommand({
+  command: 'start',
+  describe: 'Run one node',
+  // List the configuration keys only for --help: yargs formats help on every run, so listing them would slow every start.
+  builder: (yargs, isHelpWanted: boolean = false) =>
+    (isHelpWanted ? addConfigFlags(yargs) : addHiddenConfigFlags(yargs)).option('config', CONFIG_OPTION),
+  handler: async argv => {
+    const sources = configSources(argv.config, argv)
+    const loaded = await loadConfig(sources)
+    const configOrigin = await originOf(sources, loaded.config)
+    const { config } = await withStoredNodeId(loaded)
+    const logger = createLogger(config.log)
+    if (await discardsReplica(config.node.dataDir))
+      for (const index of await workerIndices(config.node.dataDir))
+        await setDiscardsReplica(workerConfig(config, index, '').node.dataDir, true)
+    const run = (await hasWorkers(config)) ? (await import('../run-workers.ts')).runWorkers : runNode
+    const serve = (): Promise<number> =>
+      run(
+        config,
+        { logger, configOrigin },
+        {
+          onListening: ({ nodeId, mqttAddress, adminUrl }) =>
+            console.log(nodeLine({ nodeId, mqttAddress, adminUrl, pid: process.pid })),
+          onReady: () => console.log('ready'),
+        },
+      )
+    const isVoter = votersOf(config.coordination.etcd).some(({ nodeId }) => nodeId === config.node.id)
+    // Postpone the failover first, because loading the etcd supervisor takes time.
+    if (isVoter)
+      await Promise.all(
+        Array.from({ length: workerCount(config) }, (_, index) =>
+          writeEarlyRestartNotice(workerConfig(config, index, '')),
+        ),
+      )
+    process.exitCode = await (isVoter ? withEtcdMember(config, logger, serve) : serve())
+  },
+})

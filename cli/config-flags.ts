@@ -1,0 +1,67 @@
+import type { Argv, Options } from 'yargs'
+import { acceptedKeys, configKeys, type ConfigKey } from '../src/config/config-keys.ts'
+import type { ConfigSources } from '../src/config/load-config.ts'
+
+/** Adds a hidden flag for every configuration key. Non-boolean values stay strings, so that the loader validates all sources alike. */
+export function addHiddenConfigFlags<T>(yargs: Argv<T>): Argv<T> {
+  yargs.options(Object.fromEntries(acceptedKeys().map(key => [key.path, optionOf(key)])))
+  return yargs
+}
+
+/** Adds a flag for every configuration key and lists the keys in the help. `presets` override the defaults shown. */
+export function addConfigFlags<T>(yargs: Argv<T>, presets: Readonly<Record<string, unknown>> = {}): Argv<T> {
+  return addHiddenConfigFlags(yargs).epilogue(configHelp(configKeys(), presets))
+}
+
+function optionOf({ kind }: ConfigKey): Options {
+  const isBoolean = kind === 'boolean'
+  return { type: isBoolean ? 'boolean' : 'string', requiresArg: !isBoolean, hidden: true }
+}
+
+/** Renders the help text for the configuration keys. Columns are separated by tabs, which yargs aligns. */
+function configHelp(keys: readonly ConfigKey[], presets: Readonly<Record<string, unknown>>): string {
+  const lines = [
+    'Configuration keys, also settable in a file or environment variables (see grapevine config print).',
+    'Durations and sizes may have a unit, as in 10s, 7d, 1GB or 512MiB:',
+  ]
+  let section: string | undefined
+  for (const key of keys) {
+    const [first] = key.path.split('.')
+    if (first !== section) lines.push('', `${first}:`)
+    section = first
+    lines.push(helpLine(`--${key.path}`, key, presets[key.path]))
+    lines.push(...key.items.map(item => helpLine(`    ${item.path}`, item)))
+  }
+  return lines.join('\n')
+}
+
+function helpLine(
+  name: string,
+  { kind, unit, description, choices, defaultValue }: ConfigKey,
+  preset?: unknown,
+): string {
+  const type = choices === undefined ? (unit ?? kind) : 'choice'
+  const values = choices === undefined ? '' : ` (${choices.join(', ')})`
+  const value = preset ?? defaultValue
+  const otherwise = value === undefined || value === '' ? '' : `  [${describe(value)}]`
+  return `  ${name} <${type}>\t  ${description}${values}${otherwise}`
+}
+
+/** Returns the configuration flags given on the command line, by key. */
+export function configFlags(argv: Readonly<Record<string, unknown>>): Record<string, string | boolean> {
+  const flags: Record<string, string | boolean> = {}
+  for (const { path } of acceptedKeys()) {
+    const value = argv[path]
+    if (typeof value === 'string' || typeof value === 'boolean') flags[path] = value
+  }
+  return flags
+}
+
+/** Returns a command's configuration sources: `file`, the environment, and the flags in `argv`. */
+export function configSources(file: string | undefined, argv: object): ConfigSources {
+  return { file, env: process.env, flags: configFlags({ ...argv }) }
+}
+
+function describe(value: unknown): string {
+  return Array.isArray(value) ? value.join(',') || 'none' : String(value)
+}

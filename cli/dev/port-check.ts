@@ -1,0 +1,48 @@
+import { createServer } from 'node:net'
+import { labelOf, listenAddresses } from '../../src/config/listen-addresses.ts'
+import type { NodeConfig } from '../../src/config/schema.ts'
+import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { shortFlags } from './dev-plan.ts'
+
+/**
+ * Throws PORT_IN_USE for the first port that is taken, before any node is started. A port taken after this check is
+ * reported by the node itself.
+ */
+export async function checkPortsFree(nodes: readonly NodeConfig[]): Promise<void> {
+  for (const config of nodes) {
+    for (const address of listenAddresses(config)) {
+      const { path, host, port } = address
+      if (port === 0 || (await isFree(host, port))) continue
+      throw new GrapevineError(
+        'PORT_IN_USE',
+        `port ${port} (${labelOf(address)} of ${config.node.id}) on ${host} is in use by another process; ` +
+          `stop it, or choose other ports with --${flagOf(path)}`,
+      )
+    }
+  }
+}
+
+function flagOf(path: string): string {
+  return Array.from(shortFlags).find(([, key]) => key === path)?.[0] ?? path
+}
+
+/** Returns a loopback port that was free a moment ago. */
+export async function findFreePort(): Promise<number> {
+  return await new Promise((resolve, reject) => {
+    const server = createServer()
+    server.once('error', reject)
+    server.listen(0, '127.0.0.1', () => {
+      const address = server.address()
+      server.close(() => resolve(typeof address === 'object' && address !== null ? address.port : 0))
+    })
+  })
+}
+
+/** False only for EADDRINUSE; the node's own listener reports other errors with a better message. */
+async function isFree(host: string, port: number): Promise<boolean> {
+  return await new Promise(resolve => {
+    const server = createServer()
+    server.once('error', error => resolve(systemErrorCode(error) !== 'EADDRINUSE'))
+    server.listen({ host, port }, () => server.close(() => resolve(true)))
+  })
+}

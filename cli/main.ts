@@ -1,0 +1,74 @@
+import yargs, { type Argv } from 'yargs'
+import { packageVersion } from '../src/config/package-version.ts'
+import { applyBooleanValues, joinBooleanValues } from './boolean-flags.ts'
+import { explainUsage } from './explain-usage.ts'
+import { PARSER_CONFIGURATION } from './parser-configuration.ts'
+import { systemErrorCode } from '../core/errors.ts'
+import { keepingAlive } from '../src/system/keep-alive.ts'
+import { COMMAND_MISSING, reportError, UsageError } from './errors.ts'
+
+const HELP_COLUMNS_MAX = 140
+
+/** Runs a command line and exits with 0 on success, 1 on failure, or 2 on a usage or configuration error. */
+export async function main(args: readonly string[]): Promise<void> {
+  let unwritten: Error | undefined
+  process.stdout.on('error', error => {
+    // A closed pipe (`grapevine status | head -1`) is not an error.
+    if (systemErrorCode(error) !== 'EPIPE') unwritten ??= error
+  })
+  process.stderr.on('error', () => undefined)
+  let exitCode: number
+  try {
+    await keepingAlive(parse(args))
+    exitCode = Number(process.exitCode ?? 0)
+  } catch (error) {
+    exitCode = reportError(error, args[0])
+  }
+  const end = (): never => {
+    if (unwritten !== undefined && exitCode === 0)
+      exitCode = reportError(new Error(`the output could not be written completely: ${unwritten.message}`))
+    process.exit(exitCode)
+  }
+  // Exit explicitly, since a library may have left handles open. `setImmediate` is needed because a failed write emits
+  // 'error' only after its callback has run.
+  process.stdout.write('', () => setImmediate(end))
+}
+
+/** Parses the arguments and runs the command. A command reports failure by setting `process.exitCode` or by throwing. */
+async function parse(args: readonly string[]): Promise<void> {
+  const parser = await parserOf(joinBooleanValues(args))
+  try {
+    await parser.parseAsync()
+  } catch (error) {
+    if (!(error instanceof UsageError)) throw error
+    // The help of the innermost command that was recognized.
+    const help = await parser.getHelp()
+    if (error.message !== COMMAND_MISSING) throw explainUsage(error, args, help)
+    console.log(help)
+    process.exitCode = 2
+  }
+}
+
+/** Registers all commands. For `start` it loads only that command, because recovery from a crash must be fast. */
+async function withCommands(parser: Argv, name: string | undefined): Promise<Argv> {
+  if (name === 'start') return parser.command((await import('./commands/start.ts')).startCommand)
+  return (await import('./commands/all-commands.ts')).addCommands(parser)
+}
+
+async function parserOf(args: readonly string[]): Promise<Argv> {
+  return (await withCommands(yargs([...args]), args[0]))
+    .scriptName('grapevine')
+    .usage('$0 <command>\n\nA clustered MQTT broker.')
+    .version(packageVersion())
+    .locale('en')
+    .parserConfiguration(PARSER_CONFIGURATION)
+    .middleware(argv => applyBooleanValues(args, argv))
+    .demandCommand(1, COMMAND_MISSING)
+    .strict()
+    .wrap(Math.min(HELP_COLUMNS_MAX, process.stdout.columns || HELP_COLUMNS_MAX))
+    .exitProcess(false)
+    .fail((message: string | null, error: Error | undefined) => {
+      const isUsage = error === undefined || error.name === 'YError'
+      throw isUsage ? new UsageError((message ?? error?.message ?? '').replaceAll('\n', ' ')) : error
+    })
+}

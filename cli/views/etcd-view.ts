@@ -1,0 +1,15 @@
+import type { ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
+import { mebibytes, printable, table } from './table.ts'
+
+export function renderEtcd({ members, warnings }: ManagedEtcdStatus): string {
+  const rows = members.map(({ nodeId, state, memberId = '-', version = '-', sizeBytes, url }) => [
+    nodeId,
+    state,
+    memberId,
+    version,
+    sizeBytes === undefined ? '-' : mebibytes(sizeBytes),
+    url,
+  ])
+  const header = ['ETCD MEMBER', 'STATE', 'ID', 'VERSION', 'SIZE', 'URL']
+  return [...table([header, ...rows]), ...warnings.map(warning => printable(warning))].join('\n')
+}

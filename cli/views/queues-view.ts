@@ -1,0 +1,112 @@
+import type {
+  RepublishView,
+  QueuesView,
+  QueueView,
+  RedriveView,
+} from '../../src/admin/routes/queue-schemas.ts'
+import type { QueuePause } from '../../core/ports/queues.ts'
+import { sumCounters } from '../../core/queue-partitions.ts'
+import { counted } from '../../core/plural.ts'
+import { indentedTable, printableName, table } from './table.ts'
+
+const HEADER = ['QUEUE', 'MESSAGES', 'IN FLIGHT', 'TO RETRY', 'CONSUMERS', 'DONE', 'DEAD LETTERS', 'NODE']
+const BACKLOG = 'backlog of a connector'
+
+export function renderQueues({ queues, silent }: QueuesView): string {
+  if (queues.length === 0) return 'no queues; create one with grapevine queues create NAME'
+  const rows = queues.map(({ name, status, isConnector }) =>
+    status === null
+      ? [name, '?', '', '', '', '', '', 'unreachable', isConnector === true ? BACKLOG : '']
+      : [
+          name,
+          String(status.messages),
+          String(status.underWay),
+          String(status.again),
+          String(status.consumers.length),
+          String(status.done),
+          String(status.deadLetters),
+          status.nodeId,
+          isConnector === true ? BACKLOG : '',
+        ],
+  )
+  const remark =
+    silent === undefined ? [] : ['', `the counts may be incomplete: ${silent.join(', ')} did not respond`]
+  return [...table([HEADER, ...rows]), ...remark].join('\n')
+}
+
+export function renderRedrive({ redriven, remaining }: RedriveView): string {
+  const moved = `${redriven} returned to their source queues`
+  if (remaining === 0) return moved
+  return `${moved}; ${remaining} not returned: their source queue is unknown, deleted, unreachable or full`
+}
+
+export function renderRepublish({ published, remaining = 0 }: RepublishView): string {
+  const moved = `${counted(published, 'message was', 'messages were')} republished`
+  return remaining === 0
+    ? moved
+    : `${moved}; ${remaining} not republished: a consumer has them, or their destination is full or unreachable`
+}
+
+type Partitions = NonNullable<QueueView['status']>['partitions']
+
+function partitionLines(count: number, known: Partitions): string[][] {
+  const lines = known
+    .toSorted((a, b) => (a.partition ?? '').localeCompare(b.partition ?? '', 'en', { numeric: true }))
+    .map(({ partition, nodeId, messages, underWay }) => [
+      `partition ${partition}`,
+      `${counted(messages, 'message')}, ${underWay} in flight, on ${nodeId}`,
+    ])
+  const missing = count - known.length
+  return missing > 0 ? [...lines, ['partitions', `${missing} more on unreachable nodes`]] : lines
+}
+
+function pauseText({ reason, nodeIds }: QueuePause): string {
+  if (reason === 'resize') return 'the new partitions deliver once the old ones are empty'
+  return `waiting for earlier messages from ${nodeIds.join(', ')}; start a node that is down, or run grapevine nodes forget if it is permanently lost`
+}
+
+export function renderQueue(queue: QueueView): string {
+  const { name, filters, maxBytes, maxAgeMs, inflightMax, answerMs, attemptsMax, deadLetters, status } = queue
+  const { ordered, ackTopics, partitions, deliveriesMax } = queue
+  const deliveries =
+    deliveriesMax === undefined ? '' : ` or ${counted(deliveriesMax, 'delivery', 'deliveries')}`
+  const lines = [
+    ['topics', [...filters.map(printableName), `$queue/${name}/#`].join(', ')],
+    ['limit', `${maxBytes} bytes${maxAgeMs === undefined ? '' : `, ${maxAgeMs} ms old`}`],
+    ['per consumer', `${counted(inflightMax, 'message')} in flight, acknowledgement timeout ${answerMs} ms`],
+    [
+      'dead letters',
+      deadLetters === undefined
+        ? 'none: messages are retried indefinitely'
+        : `after ${counted(attemptsMax, 'attempt')}${deliveries}, to ${deadLetters}`,
+    ],
+  ]
+  if (ackTopics) lines.push(['acknowledge', `by publishing to $queue/${name}/$ack`])
+  if (ordered) lines.push(['order', 'one message at a time per partition-key, or else per topic'])
+  if (status === null) lines.push(['status', 'unknown: its node is unreachable'])
+  else {
+    if (partitions > 1 || status.partitions.length > 1)
+      lines.push(...partitionLines(partitions, status.partitions))
+    const { nodeId, messages, bytes, underWay, again, parked, done, refused, dropped } = status
+    lines.push(['node', nodeId])
+    if (status.paused !== undefined) lines.push(['paused', pauseText(status.paused)])
+    if (status.oldestMs !== null) lines.push(['oldest', `${Math.round(status.oldestMs / 1000)} s`])
+    lines.push([
+      'messages',
+      `${messages} (${bytes} bytes), ${underWay} in flight, ${again} to retry, ${parked} parked`,
+    ])
+    lines.push([
+      'totals',
+      `${done} done, ${refused} refused, ${status.deadLetters} dead letters, ${dropped} dropped, ${sumCounters([status]).expired} expired`,
+    ])
+    for (const consumer of status.consumers)
+      lines.push([
+        'consumer',
+        `${printableName(consumer.clientId)} on ${consumer.nodeId}: ${consumer.underWay} in flight${consumer.isSilent ? ', unresponsive' : ''}${consumer.isReader ? ', read-only' : ''}`,
+      ])
+  }
+  return [
+    `queue ${name}${queue.isConnector === true ? `: ${BACKLOG}; see grapevine connectors show ${name}` : ''}`,
+    ...indentedTable(lines),
+  ].join('\n')
+}

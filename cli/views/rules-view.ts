@@ -1,0 +1,74 @@
+import { stringify } from 'yaml'
+import { counted } from '../../core/plural.ts'
+import type { DryRun, ResultingMessage } from '../../core/ports/rules.ts'
+import type { RulesView } from '../../src/admin/routes/rule-schemas.ts'
+import { dateTime, printable, printableName, table } from './table.ts'
+
+const HEADER = ['RULE', 'ACTION', 'FILTERS', 'MATCHED', 'APPLIED', 'ERRORS', 'LAST ERROR']
+
+export function renderRules(view: RulesView): string {
+  if (view.rules.length === 0)
+    return `${renderRevision(view)}\ncreate rules with grapevine rules apply --file FILE`
+  const rows = view.rules.map(({ name, action, filters, matched, applied, errors, lastError }) => [
+    name,
+    action,
+    filters.map(printableName).join(', '),
+    String(matched),
+    String(applied),
+    String(errors),
+    lastError?.text ?? '',
+  ])
+  return [...table([HEADER, ...rows]), '', renderRevision(view)].join('\n')
+}
+
+export function renderRevision({
+  revision,
+  rules,
+  pending,
+  silent,
+  outdated,
+  warnings = [],
+}: RulesView): string {
+  const causeOf = (member: string): string => {
+    if (outdated.includes(member)) return 'runs an older release and applies no rules'
+    return silent.includes(member) ? 'did not respond' : 'still applies an earlier revision'
+  }
+  return [
+    `revision ${revision}, ${counted(rules.length, 'rule')}`,
+    ...pending.map(member => `pending: ${member} ${causeOf(member)}`),
+    ...warnings.map(warning => `warning: ${warning}`),
+  ].join('\n')
+}
+
+export function renderRule({
+  definition,
+  matched,
+  applied,
+  errors,
+  lastError,
+}: RulesView['rules'][number]): string {
+  const lines = [stringify(definition), `matched ${matched}, applied ${applied}, errors ${errors}`]
+  if (lastError !== null) lines.push(`last error at ${dateTime(lastError.atMs)}: ${lastError.text}`)
+  return lines.join('\n')
+}
+
+export function renderDryRun({ outcome, reasonCode, message, copies, steps }: DryRun): string {
+  const lines = table(
+    steps.map(({ rule, action, result, detail = '' }) => [rule, action, result, printable(detail)]),
+  )
+  if (steps.length === 0) lines.push('no rule matches')
+  lines.push('')
+  if (message !== null) lines.push(...messageLines('published', message))
+  else lines.push(outcome === 'rejected' ? `rejected with reason code 0x${reasonCode.toString(16)}` : outcome)
+  return [...lines, ...copies.flatMap(copy => messageLines('copied', copy))].join('\n')
+}
+
+function messageLines(
+  verb: string,
+  { topic, payload, qos, retain, userProperties }: ResultingMessage,
+): string[] {
+  return [
+    `${verb} to ${printableName(topic)} with QoS ${qos}${retain ? ', retained' : ''}: ${printable(payload)}`,
+    ...Object.entries(userProperties).map(([name, value]) => printable(`  ${name}: ${value}`)),
+  ]
+}

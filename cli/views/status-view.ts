@@ -1,0 +1,74 @@
+import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
+import { counted } from '../../core/plural.ts'
+import { replicationColumns, replicationLines, stateText } from './replication-view.ts'
+import { duration, indentedTable, markedNodeId, printable, table } from './table.ts'
+
+const EVENTS_SHOWN = 8
+
+/**
+ * Renders the output of `grapevine status`: the cluster, its nodes, the responding node's clients and recent events.
+ */
+export function renderStatus({ ready, checks, cluster }: NodeStatusView, nowMs: number): string {
+  const { local, members, gone, silent } = cluster
+  const [copyHeader, copies] = replicationColumns(members, nowMs)
+  const header = [
+    'NODE',
+    'STATE',
+    'LEADER',
+    'LINK',
+    'INTEREST',
+    'FILTERS',
+    ...copyHeader,
+    'UPTIME',
+    'VERSION',
+    'MQTT',
+    'ADMIN',
+  ]
+  const rows = members.map((member, index) => [
+    markedNodeId(member),
+    stateText(member),
+    member.leader ? 'leader' : '',
+    member.self ? '-' : member.linkUp ? 'up' : 'down',
+    member.interestKnown ? 'known' : 'unknown',
+    String(member.filters),
+    ...(copies[index] ?? []),
+    duration(nowMs - member.startedAtMs),
+    member.version,
+    member.mqttAddress,
+    member.adminUrl,
+  ])
+  const warnings = checks
+    .filter(({ ok, warns }) => !ok || warns === true)
+    .map(({ name, detail }) => printable(`  ${name}: ${detail}`))
+  const differing = members.filter(({ accessDiffers }) => accessDiffers)
+  const events = cluster.events
+    .slice(-EVENTS_SHOWN)
+    .map(event => [clock(event.atMs), event.event, event.nodeId, event.detail])
+  return [
+    `cluster ${cluster.cluster}, coordination ${cluster.coordination}, leader ${cluster.leader ?? 'none'}, ` +
+      `as seen by ${cluster.nodeId}: ${ready ? 'ready' : 'not ready'}${cluster.suspended ? ', SUSPENDED' : ''}`,
+    ...warnings,
+    '',
+    ...table([header, ...rows]),
+    ...members.flatMap(({ nodeId, progress }) =>
+      progress === undefined ? [] : [`${nodeId} is ${printable(progress)}`],
+    ),
+    ...members.flatMap(({ nodeId, damage }) =>
+      damage === undefined ? [] : [`${nodeId} has found ${printable(damage)}; check its disk`],
+    ),
+    ...differing.map(
+      ({ nodeId }) =>
+        `${nodeId} has different users or ACLs than ${cluster.nodeId}: give both the same files, then run grapevine reload --all`,
+    ),
+    ...replicationLines(members, gone),
+    '',
+    `${cluster.nodeId}: ${counted(local.connections, 'client')} connected, ${counted(local.sessions, 'session')} with ${counted(local.queued, 'message')}, ` +
+      `${counted(local.subscriptions, 'subscription')}, ${counted(local.filters, 'filter')}`,
+    ...(silent === undefined ? [] : [`these counts are incomplete: ${silent.join(', ')} did not respond`]),
+    ...(events.length === 0 ? [] : ['', 'recent events', ...indentedTable(events)]),
+  ].join('\n')
+}
+
+function clock(atMs: number): string {
+  return new Date(atMs).toISOString().slice(11, 23)
+}
