@@ -55,7 +55,11 @@ describe('three linked clusters with a round trip of 100 ms', function () {
       const own = received.filter(text => text.startsWith(`fleet/wanted/${index}/`))
       assert.equal(own.length, new Set(own).size, 'a message came back to its own cluster')
     }
-    const [first = [], ...others] = regions.all.flatMap(region => region.retained())
+    const latecomers: Client[] = []
+    for (const region of regions.all)
+      for (const node of region.world.nodes) latecomers.push(await region.client('fleet/state/#', node))
+    await regions.pass(1)
+    const [first = [], ...others] = latecomers.map(({ received }) => received.toSorted())
     assert.ok(first.length > 0)
     assert.deepEqual(others, new Array(8).fill(first))
     assert.equal(regions.traffic.includes('fleet/unsubscribed'), false)
