@@ -20,6 +20,9 @@ export interface TestFile {
 /** With `--ci`, a test in a `*.long.test.ts` file runs only if its title, or that of an enclosing suite, contains this tag. */
 export const CI_TAG = '@ci'
 
+/** Marks the long tests that take more than five minutes on two cores. `--rotation` leaves them out. */
+export const SOAK_TAG = '@soak'
+
 const MEASURES = /\b(performance\.now|memoryUsage|cpuUsage)\(/
 const BROKER_PROCESSES = /\/((broker|dev|node)-process|cluster-lab)\.ts'/
 const SIMULATED_CLUSTER =

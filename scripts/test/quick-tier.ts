@@ -8,6 +8,7 @@ const QUICK = [
   'durability/node-loss.',
   'node/replication/node-loss.',
   'queues/schedules.',
+  'regressions/',
   'sim/chaos-sample.',
 ]
 

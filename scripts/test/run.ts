@@ -16,7 +16,7 @@ import { join, relative, resolve } from 'node:path'
 import yargs from 'yargs'
 import { NetworkLab } from '../../test/support/network-lab.ts'
 import { compileCache } from '../tool-cache.ts'
-import { CI_TAG, describeFile, root, type Group, type TestFile } from './groups.ts'
+import { CI_TAG, describeFile, root, SOAK_TAG, type Group, type TestFile } from './groups.ts'
 import { packagesOf, providePrograms, type Program } from './programs.ts'
 import { isQuick } from './quick-tier.ts'
 import type { Results } from './reporter.ts'
@@ -36,16 +36,25 @@ const options = yargs(process.argv.slice(2))
     grep: { type: 'string', alias: 'g', describe: 'run only tests whose title matches' },
     jobs: { type: 'number', default: Math.min(availableParallelism(), JOBS_MAX), describe: 'files at once' },
     ci: { type: 'boolean', describe: `also run the long tests that are tagged ${CI_TAG}` },
+    rotation: { type: 'number', describe: 'run long tests in a rotation that begins with this file number' },
+    minutes: {
+      type: 'number',
+      default: 5,
+      describe: 'with --rotation: start no further file after this time',
+    },
     list: { type: 'boolean', describe: 'print the group and requirements of each file, and run nothing' },
   })
   .check(({ jobs }) => (Number.isInteger(jobs) && jobs >= 1) || '--jobs must be a whole number, at least 1')
   .check(({ ci, grep }) => ci !== true || grep === undefined || '--ci cannot be combined with --grep')
+  .check(({ rotation = 0 }) => Number.isInteger(rotation) || '--rotation must be a whole number')
+  .conflicts('rotation', ['ci', 'grep', 'group', 'tier'])
   .strictOptions()
   .version(false)
   .parseSync()
 
 const named = options._.map(path => relative(root, resolve(process.env['INIT_CWD'] ?? '.', String(path))))
-const hasSelection = named.length > 0 || (options.group ?? options.grep ?? options.ci) !== undefined
+const hasSelection =
+  named.length > 0 || (options.group ?? options.grep ?? options.ci ?? options.rotation) !== undefined
 const tier = options.tier ?? (hasSelection ? 'all' : 'quick')
 const files = findFiles()
   .map(describeFile)
@@ -57,10 +66,18 @@ if (files.length === 0) abort('no test file matches; long tests need --group lon
 for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM'] as const)
   process.once(signal, () => process.exit(128 + constants.signals[signal]))
 
+const total: Results = { passed: 0, failed: [], skipped: [], fileMs: {} }
+const fileCpuMs: Record<string, number> = {}
+const groupTimes: string[] = []
+
 if (options.list === true) {
   for (const { group, path, programs, needsNamespaces } of files)
     console.log(group.padEnd(12), path, ...programs, ...(needsNamespaces ? ['root'] : []))
-} else process.exitCode = (await runAll()) ? 0 : 1
+} else {
+  if (options.rotation === undefined) await runGroups()
+  else await runRotation(options.rotation)
+  process.exitCode = report() ? 0 : 1
+}
 
 function findFiles(): string[] {
   const found = (named.length > 0 ? named : ['test']).flatMap(path => {
@@ -73,40 +90,57 @@ function findFiles(): string[] {
 }
 
 function isSelected({ group, path, hasCiTests }: TestFile): boolean {
+  if (options.rotation !== undefined) return group === 'long'
   if (options.group !== undefined) return group === options.group
   return group !== 'long' || named.includes(path) || (options.ci === true && hasCiTests)
 }
 
-async function runAll(): Promise<boolean> {
-  const total: Results = { passed: 0, failed: [], skipped: [], fileMs: {} }
-  const runnable = await withoutUnrunnable(total)
+async function runGroups(): Promise<void> {
+  const runnable = await withoutUnrunnable(files)
   const pathsOf = (group: Group): string[] =>
     runnable.filter(file => file.group === group).map(({ path }) => path)
   const groups = [...DEFAULT_GROUPS, 'long' as const].filter(group => pathsOf(group).length > 0)
   // Run simulations in the background: they are CPU-bound but use virtual time, while the other groups mostly wait.
   const isOverlapping = options.jobs > 1 && groups.length > 1 && groups.includes('simulation')
   const background = isOverlapping ? runGroup('simulation', pathsOf('simulation'), true) : undefined
-  const times: string[] = []
   for (const group of isOverlapping
     ? [...groups.filter(name => name !== 'simulation'), 'simulation' as const]
     : groups) {
     const run = (group === 'simulation' ? background : undefined) ?? runGroup(group, pathsOf(group), false)
-    const { passed, failed, skipped, fileMs, elapsedMs, log } = await run
-    process.stdout.write(log)
-    times.push(`${seconds(elapsedMs)}  ${group}${run === background ? ' (in the background)' : ''}`)
-    total.passed += passed
-    total.failed.push(...failed)
-    total.skipped.push(...skipped)
-    // Leave background files out of the slowest list: their times are mostly waiting for the CPU.
-    if (run !== background) Object.assign(total.fileMs, fileMs)
+    record(run === background ? `${group} (in the background)` : group, await run)
   }
+}
+
+/** Runs one file after another until the time is up and at least one test has run. */
+async function runRotation(number: number): Promise<void> {
+  const first = number % files.length
+  for (const file of [...files.slice(first), ...files.slice(0, first)]) {
+    for (const { path } of await withoutUnrunnable([file]))
+      record(path, await runGroup('long', [path], false))
+    if (process.uptime() > options.minutes * 60 && total.passed + total.failed.length > 0) return
+  }
+}
+
+function record(
+  name: string,
+  { passed, failed, skipped, fileMs, cpuTimes, elapsedMs, log }: GroupResults,
+): void {
+  process.stdout.write(log)
+  groupTimes.push(`${seconds(elapsedMs)}  ${name}`)
+  total.passed += passed
+  total.failed.push(...failed)
+  total.skipped.push(...skipped)
+  Object.assign(total.fileMs, fileMs)
+  for (const [, ms, file = ''] of cpuTimes.matchAll(/^(\d+) (.+)$/gm))
+    fileCpuMs[file] = (fileCpuMs[file] ?? 0) + Number(ms)
+}
+
+/** Prints the summary, and returns true if nothing failed. */
+function report(): boolean {
   if (total.passed + total.failed.length + total.skipped.length === 0) total.failed.push('no test matches')
-  const slowest = Object.entries(total.fileMs).sort(([, a], [, b]) => b - a)
-  printList(
-    'Slowest files',
-    slowest.slice(0, SLOWEST_SHOWN).map(([file, ms]) => `${seconds(ms)}  ${relative(root, file)}`),
-  )
-  printList('Groups', times)
+  printLargest('Most CPU time', fileCpuMs)
+  printLargest('Slowest files', total.fileMs)
+  printList('Groups', groupTimes)
   printList('Skipped', total.skipped)
   printList('Failed', total.failed)
   console.log(`\n${total.passed} passed, ${total.failed.length} failed`)
@@ -114,9 +148,10 @@ async function runAll(): Promise<boolean> {
 }
 
 /** Installs missing programs and returns the runnable files. The others are recorded as skipped or failed. */
-async function withoutUnrunnable({ skipped, failed }: Results): Promise<TestFile[]> {
+async function withoutUnrunnable(selected: readonly TestFile[]): Promise<TestFile[]> {
+  const { skipped, failed } = total
   const isRoot = process.getuid?.() === 0
-  const candidates = files.filter(({ path, needsNamespaces }) => {
+  const candidates = selected.filter(({ path, needsNamespaces }) => {
     if (needsNamespaces && !isRoot) skipped.push(`${path}: network namespaces need root`)
     return isRoot || !needsNamespaces
   })
@@ -140,6 +175,8 @@ async function withoutUnrunnable({ skipped, failed }: Results): Promise<TestFile
 
 interface GroupResults extends Results {
   readonly elapsedMs: number
+  /** The lines that cpu-time.ts logged. */
+  readonly cpuTimes: string
   /** The output of a background group, held back so that it does not interleave with the others. */
   readonly log: string
 }
@@ -156,6 +193,7 @@ async function runGroup(
   console.log(isBackground ? `${heading}, in the background; its output comes last` : heading)
   const directory = mkdtempSync(join(tmpdir(), 'grapevine-tests-'))
   const output = join(directory, 'results.json')
+  const cpuLog = join(directory, 'cpu')
   const args = [
     join(root, 'node_modules/mocha/bin/mocha.js'),
     ...[
@@ -165,18 +203,21 @@ async function runGroup(
       '--reporter-option',
       `output=${output}`,
     ],
+    ...['--require', join(import.meta.dirname, 'cpu-time.ts')],
     ...(isBackground ? ['--require', join(import.meta.dirname, 'background.ts')] : []),
     ...(jobs > 1 ? ['--parallel', '--jobs', String(jobs)] : []),
     ...(named.length === 0 ? ['--forbid-only'] : []),
     ...(options.grep === undefined ? [] : ['--grep', options.grep]),
     ...(group === 'long' ? ['--timeout', '600000'] : []),
     ...(group === 'long' && options.ci === true ? ['--fgrep', CI_TAG] : []),
+    ...(options.rotation === undefined ? [] : ['--grep', `${CI_TAG}|${SOAK_TAG}`, '--invert']),
     // Reverse the sorted paths so that the long simulations in test/sim start early, instead of running last while other jobs idle.
     ...(group === 'simulation' ? paths.toReversed() : paths),
   ]
   const env = {
     NODE_COMPILE_CACHE: compileCache,
     ...process.env,
+    CPU_TIME_LOG: cpuLog,
     // Unit tests get a PATH without programs, so that looking up an external program by name fails on every machine.
     ...(group === 'unit' && { PATH: directory }),
   }
@@ -205,12 +246,25 @@ async function runGroup(
         `${group}: mocha ended abnormally with ${signal ?? `exit code ${status}`}; see its output above`,
       )
     const log = isBackground ? `${heading}\n${readFileSync(logFile, 'utf8')}` : ''
-    return { ...results, elapsedMs: performance.now() - startedMs, log }
+    const cpuTimes = existsSync(cpuLog) ? readFileSync(cpuLog, 'utf8') : ''
+    // The elapsed time of a background file is mostly waiting for the CPU.
+    const fileMs = isBackground ? {} : results.fileMs
+    return { ...results, fileMs, cpuTimes, elapsedMs: performance.now() - startedMs, log }
   } finally {
     if (out !== 'inherit') closeSync(out)
     process.off('exit', cleanUp)
     cleanUp()
   }
+}
+
+function printLargest(title: string, fileMs: Record<string, number>): void {
+  const largest = Object.entries(fileMs)
+    .sort(([, a], [, b]) => b - a)
+    .slice(0, SLOWEST_SHOWN)
+  printList(
+    title,
+    largest.map(([file, ms]) => `${seconds(ms)}  ${relative(root, file)}`),
+  )
 }
 
 function printList(title: string, lines: readonly string[]): void {

@@ -24,11 +24,11 @@ describe('a cluster that permanently loses one broker after another, with its di
     await cluster.close(this.currentTest?.state === 'failed')
   })
 
-  it('loses no acknowledged message and duplicates none at QoS 2, with publishers that never pause', async () => {
+  it('loses no acknowledged message and duplicates none at QoS 2, with publishers that never pause @soak', async () => {
     await loseNodes(10, 10_000)
   })
 
-  it('loses no acknowledged message and duplicates none at QoS 2, at 300 messages per second', async () => {
+  it('loses no acknowledged message and duplicates none at QoS 2, at 300 messages per second @soak', async () => {
     cluster.pace(300)
     await loseNodes(10, 10_000)
   })

@@ -6,7 +6,7 @@ const warmUpSeeds = 2000
 /** Maximum growth of heap plus external memory after the warm-up, in bytes. */
 const heapGrowthMax = 24 * mebibyte
 
-describe('hostile clients for FUZZ_SECONDS, ten minutes by default', () => {
+describe('hostile clients for FUZZ_SECONDS, ten minutes by default @soak', () => {
   let run: FuzzRun
 
   before(async function () {

@@ -14,12 +14,16 @@ describe('the test runner', () => {
   afterEach(() => rm(directory, { recursive: true }))
 
   /** Runs the test runner on these files with no programs on PATH. Returns the exit code and the summary. */
-  async function run(files: Record<string, string>, CI = ''): Promise<{ code: unknown; summary: string }> {
+  async function run(
+    files: Record<string, string>,
+    CI = '',
+    ...flags: string[]
+  ): Promise<{ code: unknown; summary: string; stdout: string }> {
     for (const [name, source] of Object.entries(files)) await writeFile(join(directory, name), source)
-    const args = [join(root, 'scripts/test/run.ts'), '--jobs', '2', relative(root, directory)]
+    const args = [join(root, 'scripts/test/run.ts'), '--jobs', '2', ...flags, relative(root, directory)]
     return new Promise(resolve => {
       execFile(process.execPath, args, { cwd: root, env: { PATH: directory, CI } }, (error, stdout) => {
-        resolve({ code: error?.code ?? 0, summary: stdout.slice(stdout.indexOf('\nGroups:')) })
+        resolve({ code: error?.code ?? 0, stdout, summary: stdout.slice(stdout.indexOf('\nGroups:')) })
       })
     })
   }
@@ -82,6 +86,32 @@ describe('the test runner', () => {
     const ci = await run(files, 'true')
     assert.match(ci.summary, /Failed:\n.*b\.test\.ts: needs etcd .*\n\n1 passed, 1 failed\n$/)
     assert.equal(ci.code, 1)
+  })
+
+  it('rotates through the long files until the time is up, without the tests that are tagged', async () => {
+    const files = {
+      'a.long.test.ts': passing,
+      'b.long.test.ts': passing,
+      'c.long.test.ts': "it('takes hours @soak', () => {}); it('always runs @ci', () => {})",
+      'd.test.ts': passing,
+    }
+    for (const [minutes, order, count] of [
+      ['0', 'ca', 1],
+      ['60', 'cab', 2],
+    ] as const) {
+      const { summary } = await run(files, '', '--rotation', '5', '--minutes', minutes)
+      assert.equal(summary.match(/\w(?=\.long)/g)?.join(''), order)
+      assert(summary.endsWith(`\n${count} passed, 0 failed\n`), summary)
+    }
+  })
+
+  it('attributes the CPU time of a child process to the file that started it', async () => {
+    const spin = 'while (process.resourceUsage().userCPUTime < 1e6) JSON.stringify(new Array(1e4))'
+    const { stdout } = await run({
+      'a.test.ts': `import { execFileSync } from 'node:child_process'
+        describe('a child', () => { it('spins', () => { execFileSync(process.execPath, ['-e', '${spin}']) }) })`,
+    })
+    assert(Number(/Most CPU time:\n *([\d.]+) s .*a\.test\.ts\n/.exec(stdout)?.[1]) >= 1, stdout)
   })
 
   it('divides all files between a plain run and the tier that CI runs after it', () => {

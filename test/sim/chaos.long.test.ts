@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { availableParallelism } from 'node:os'
 import { chaos, describeFailure } from '../../sim/chaos/chaos-command.ts'
 
-const SEEDS = 1000
+const SEEDS = Number(process.env['SEEDS'] ?? 1000)
 
-describe(`${SEEDS} simulated clusters under faults`, () => {
+describe(`${SEEDS} simulated clusters under faults @soak`, () => {
   for (const [
     isRoaming,
     isOperated,

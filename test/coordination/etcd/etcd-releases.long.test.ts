@@ -30,7 +30,7 @@ const runs: readonly (readonly [version: string, files: readonly string[]])[] = 
   ['3.6.9', ['documented-user.test.ts']],
 ]
 
-describe('coordination on commonly deployed etcd releases', function () {
+describe('coordination on commonly deployed etcd releases @soak', function () {
   this.timeout(1_800_000)
 
   for (const [version, files] of runs) {

@@ -13,7 +13,7 @@ const names = Object.keys(constantMeanings) as ConstantName[]
 /** Largest plausible ratio between a measured constant and its shipped value, on any machine. */
 const FACTOR = 200
 
-describe('calibrate', function () {
+describe('calibrate @soak', function () {
   this.timeout(1_200_000)
 
   function smallLab() {
