@@ -16,7 +16,7 @@ const vendors = [
   { names: 'yargs', only: '^cli/' },
   { names: 'mqtt-packet', only: '^src/mqtt/|^sim/clients/' },
   { names: 'pg|@platformatic', only: '^src/connectors/sinks/(postgres|kafka)-[a-z]+\\.ts$|^src/postgres/' },
-  { names: '@marcbachmann|ajv|ajv-formats|re2js', only: '^src/pipeline/' },
+  { names: '@marcbachmann|ajv|ajv-formats|re2js', only: '^src/rules/pipeline/' },
   { names: 'jose', only: '^src/auth/' },
   { names: 'ws', only: '^src/listeners/' },
   { names: 'zod', only: '^src/(config|schemas|admin|connectors|pipeline)/|^sim/convergence/scenario\\.ts$' },

@@ -2,8 +2,8 @@
 import { limits } from '../core/limits.ts'
 import { exceedsShare } from '../core/ports/tenants.ts'
 import { filterOfOffline } from '../core/shared-members.ts'
-import { TenantCounter } from '../core/tenant-counter.ts'
-import { tenantOfTopic } from '../core/tenant-names.ts'
+import { TenantCounter } from '../core/directory/tenant-counter.ts'
+import { tenantOfTopic } from '../core/directory/tenant-names.ts'
 
 export class PatternShares {
   readonly #byTenant = new TenantCounter()

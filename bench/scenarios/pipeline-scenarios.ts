@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
-import { compileRules } from '../../src/pipeline/rule-set.ts'
+import { compileRules } from '../../src/rules/pipeline/rule-set.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import type { DeviceSpec } from '../devices/device-spec.ts'
 import { adminWrite } from '../peers/admin-write.ts'

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { collide, labelOf, listenAddresses, type ListenAddress } from '../../src/config/listen-addresses.ts'
 import type { NodeConfig } from '../../src/config/schema.ts'
-import { connectorSchema } from '../../src/connectors/connector-types.ts'
+import { connectorSchema } from '../../src/connectors/types/connector-types.ts'
 import { GrapevineError } from '../../core/errors.ts'
 
 const PORT_MAX = 65_535

@@ -5,7 +5,7 @@ import type {
   RedriveView,
 } from '../../src/admin/routes/queue-schemas.ts'
 import type { QueuePause } from '../../core/ports/queues.ts'
-import { sumCounters } from '../../core/queue-partitions.ts'
+import { sumCounters } from '../../core/queues/queue-partitions.ts'
 import { counted } from '../../core/plural.ts'
 import { indentedTable, printableName, table } from './table.ts'
 

@@ -1,5 +1,5 @@
 import type { HoldersView, RoutesView } from '../../src/schemas/admin/routing-schemas.ts'
-import { isPartitionRoute, partitionOfRoute } from '../../core/queue-partitions.ts'
+import { isPartitionRoute, partitionOfRoute } from '../../core/queues/queue-partitions.ts'
 import { percent } from './explain-view.ts'
 import { indentedTable, markedNodeId, printableName, table } from './table.ts'
 

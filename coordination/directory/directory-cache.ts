@@ -8,8 +8,8 @@ import type {
   RecordKind,
   StoredRecord,
 } from '../../core/ports/directory.ts'
-import { DirectoryUsage } from '../../core/directory-usage.ts'
-import { tenantOfName } from '../../core/tenant-names.ts'
+import { DirectoryUsage } from '../../core/directory/directory-usage.ts'
+import { tenantOfName } from '../../core/directory/tenant-names.ts'
 
 /** Records as JSON text, by `<kind>/<name>`. Kinds that only a later release knows are kept too, so that a repair preserves them. */
 export type RecordTexts = Map<string, string>

@@ -11,11 +11,11 @@ import type {
   CoordinationStore,
   CoordinationWatch,
 } from '../../core/ports/coordination-store.ts'
-import { fromStoredConnector, toStoredConnector } from '../../core/connector-queue.ts'
+import { fromStoredConnector, toStoredConnector } from '../../core/queues/connector-queue.ts'
 import { limits } from '../../core/limits.ts'
 import type { QueueCounters, QueueDeclaration, QueueOptions } from '../../core/ports/queues.ts'
 import type { Random } from '../../core/ports/random.ts'
-import { partsOf, sumCounters } from '../../core/queue-partitions.ts'
+import { partsOf, sumCounters } from '../../core/queues/queue-partitions.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import { isAtRevision, newNonce, resultOf } from '../store/store-calls.ts'
 import { encodeRecord, isFields, parseRecord, type Fields } from '../records/json-record.ts'

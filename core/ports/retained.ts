@@ -1,6 +1,6 @@
 import type { HybridClock } from '../hybrid-clock.ts'
 import type { Publication, RetainedStamp } from '../publication.ts'
-import type { RetainedCoverage } from '../retained-coverage.ts'
+import type { RetainedCoverage } from '../retained/retained-coverage.ts'
 
 /**
  * A replicated retained message. An entry whose payload size (`payloadBytesOf`) is 0 is a tombstone, kept for a while so that a delayed

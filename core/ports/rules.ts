@@ -5,7 +5,7 @@ import type { Clock } from './clock.ts'
 import type { Refusal } from './local-publisher.ts'
 import type { Logger } from './logger.ts'
 
-/** The keys that every version understands. src/pipeline/rule-schema.ts has the others. */
+/** The keys that every version understands. src/rules/pipeline/rule-schema.ts has the others. */
 export interface RuleDefinition {
   readonly name: string
   readonly filters: readonly string[]

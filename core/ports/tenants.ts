@@ -1,4 +1,4 @@
-/** Tenants are separate namespaces for topics and client ids; core/tenant-names.ts defines the mapping. */
+/** Tenants are separate namespaces for topics and client ids; core/directory/tenant-names.ts defines the mapping. */
 
 /** An absent quota means no limit. */
 export interface TenantQuotas {

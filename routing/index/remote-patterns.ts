@@ -1,7 +1,7 @@
 import { shapeOfSummary } from '../../core/filter-shape.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { RemoteGroup } from '../../core/ports/routing.ts'
-import { isPartitionRoute } from '../../core/queue-partitions.ts'
+import { isPartitionRoute } from '../../core/queues/queue-partitions.ts'
 import { filterOfOffline } from '../../core/shared-members.ts'
 import { FilterTable } from './filter-table.ts'
 import type { RemoteNode } from './remote-node.ts'

@@ -6,7 +6,7 @@
  * size, so neither node blocks.
  */
 import type { RetainedReplica } from '../../core/ports/retained.ts'
-import { entryChecksum, retainedHash } from '../../core/retained-buckets.ts'
+import { entryChecksum, retainedHash } from '../../core/retained/retained-buckets.ts'
 import type { RetainedFrame } from '../wire/retained-frame-codec.ts'
 
 /** How far each attempt looks back from the end of this node's coverage. */

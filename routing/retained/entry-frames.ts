@@ -1,7 +1,7 @@
 /** Converts between retained entries and their encoding on the "retained" channel. */
 import { limits } from '../../core/limits.ts'
 import type { RetainedEntry, RetainedReplica } from '../../core/ports/retained.ts'
-import { isAbsent, payloadBytesOf, tombstoneOf, withoutPayload } from '../../core/retained-entry.ts'
+import { isAbsent, payloadBytesOf, tombstoneOf, withoutPayload } from '../../core/retained/retained-entry.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import { decodePublish, encodePublish, stampPublish } from '../wire/forward-codec.ts'
 import { encodeRetainedFrame, type EncodedEntry } from '../wire/retained-frame-codec.ts'

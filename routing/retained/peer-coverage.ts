@@ -12,7 +12,7 @@ import {
   NO_COVERAGE,
   union,
   type RetainedCoverage,
-} from '../../core/retained-coverage.ts'
+} from '../../core/retained/retained-coverage.ts'
 
 export class PeerCoverage {
   readonly #own: OwnCoverage

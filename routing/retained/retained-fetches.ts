@@ -12,7 +12,7 @@ import type { Logger } from '../../core/ports/logger.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { RetainedStamp } from '../../core/publication.ts'
-import { payloadBytesOf } from '../../core/retained-entry.ts'
+import { payloadBytesOf } from '../../core/retained/retained-entry.ts'
 import { encodeRetainedFrame } from '../wire/retained-frame-codec.ts'
 
 export type FetchDone = (payload: Uint8Array | undefined) => void

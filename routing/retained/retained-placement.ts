@@ -13,7 +13,7 @@ import type { Logger } from '../../core/ports/logger.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedEntry, RetainedPayloads, RetainedReplica, TopicSet } from '../../core/ports/retained.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
-import { isAbsent, isTombstone, payloadBytesOf } from '../../core/retained-entry.ts'
+import { isAbsent, isTombstone, payloadBytesOf } from '../../core/retained/retained-entry.ts'
 import { isSame, PayloadCache } from './payload-cache.ts'
 import { RetainedFetches, type FetchDone } from './retained-fetches.ts'
 import {

@@ -15,7 +15,7 @@ import type { RetainedEntry, RetainedReplica } from '../../core/ports/retained.t
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../core/hybrid-clock.ts'
 import { limits } from '../../core/limits.ts'
-import { isTombstone } from '../../core/retained-entry.ts'
+import { isTombstone } from '../../core/retained/retained-entry.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import { FramePump } from '../wire/frame-pump.ts'
 import {

@@ -7,7 +7,7 @@
  */
 import type { Clock } from '../../core/ports/clock.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
-import { compareStamps, isTombstone } from '../../core/retained-entry.ts'
+import { compareStamps, isTombstone } from '../../core/retained/retained-entry.ts'
 import type { FramePump } from '../wire/frame-pump.ts'
 import {
   encodeRetainedFrame,

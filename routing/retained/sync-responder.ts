@@ -1,6 +1,6 @@
 /** The responding side of anti-entropy. Each method yields the frames of one response, as fast as the link's `FramePump` takes them. */
 import type { Clock } from '../../core/ports/clock.ts'
-import { entryChecksum, retainedHash } from '../../core/retained-buckets.ts'
+import { entryChecksum, retainedHash } from '../../core/retained/retained-buckets.ts'
 import { encodeRetainedFrame, type RetainedVersion } from '../wire/retained-frame-codec.ts'
 import { encodeEntry, type EntrySource } from './entry-frames.ts'
 

@@ -2,7 +2,11 @@
 import { ByteReader, malformed } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
 import type { RetainedStamp } from '../../core/publication.ts'
-import { decodeCoverage, encodeCoverage, type RetainedCoverage } from '../../core/retained-coverage.ts'
+import {
+  decodeCoverage,
+  encodeCoverage,
+  type RetainedCoverage,
+} from '../../core/retained/retained-coverage.ts'
 
 const VERSION = 1
 const kind = {

@@ -2,7 +2,11 @@
  * Calculates the cost of subscription changes: their rate, the messages that carry them, and the CPU time to send,
  * receive and apply them. Uses the production limits and frame sizes.
  */
-import { CHURN_CHANGES_PER_SECOND, churnIntervalMs, streamIntervalMs } from '../../gossip/delta-spreader.ts'
+import {
+  CHURN_CHANGES_PER_SECOND,
+  churnIntervalMs,
+  streamIntervalMs,
+} from '../../gossip/deltas/delta-spreader.ts'
 import { encodeDeltas, EXACT_CHANGE_BYTES, ExactChanges } from '../../gossip/wire/delta-codec.ts'
 import { limits } from '../../core/limits.ts'
 import type { Constants } from '../constants/constants.ts'

@@ -3,7 +3,7 @@
  * accept poison messages. Until `windDown`, the destinations also go down and lose batches and acknowledgements, and an operator
  * changes the pipelined connector's definition.
  */
-import { connectorQueue } from '../../core/connector-queue.ts'
+import { connectorQueue } from '../../core/queues/connector-queue.ts'
 import type { ConnectorDefinition } from '../../core/ports/queues.ts'
 import type { Random } from '../../core/ports/random.ts'
 import type { ConnectorOutcome } from '../checkers/checker.ts'

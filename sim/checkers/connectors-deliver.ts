@@ -1,5 +1,5 @@
-import { queueNameOf } from '../../core/queue-names.ts'
-import { queueOfPartition } from '../../core/queue-partitions.ts'
+import { queueNameOf } from '../../core/queues/queue-names.ts'
+import { queueOfPartition } from '../../core/queues/queue-partitions.ts'
 import { payloadOf, type PublishRecord } from '../clients/history.ts'
 import type { StoredMessage } from '../world/sim-destination.ts'
 import { seconds, type Checker, type Outcome, type Violation } from './checker.ts'

@@ -1,6 +1,6 @@
 import type { QueueOptions } from '../../core/ports/queues.ts'
-import { queueFeeds, queueNameOf } from '../../core/queue-names.ts'
-import { queueOfPartition } from '../../core/queue-partitions.ts'
+import { queueFeeds, queueNameOf } from '../../core/queues/queue-names.ts'
+import { queueOfPartition } from '../../core/queues/queue-partitions.ts'
 import type { ConsumerAckRecord, DeliveryRecord, History } from '../clients/history.ts'
 import { payloadOf } from '../clients/history.ts'
 import {

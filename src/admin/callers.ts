@@ -1,6 +1,6 @@
 import { createHash, randomUUID } from 'node:crypto'
 import { TENANT_TOKEN_PREFIX, type TenantControl } from '../../core/ports/operator/tenant-control.ts'
-import { fullName } from '../../core/tenant-names.ts'
+import { fullName } from '../../core/directory/tenant-names.ts'
 
 /** A viewer has read-only access; an operator can also make changes. */
 export type Role = 'viewer' | 'operator'

@@ -9,7 +9,7 @@
  */
 import type { Hash } from 'node:crypto'
 import type { Access, AccessClient, RuleSource } from '../../core/ports/access-policy.ts'
-import { tenantOfTopic } from '../../core/tenant-names.ts'
+import { tenantOfTopic } from '../../core/directory/tenant-names.ts'
 import { hasWildcard, levelsMatch, topicFilterFault } from '../../core/topic.ts'
 import { forEachAuthLine, lineError, type AuthFile } from './auth-file.ts'
 import { allows, TopicRules, type Permission } from './topic-rules.ts'

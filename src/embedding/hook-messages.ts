@@ -11,9 +11,9 @@ import {
   type ReceivedMessage,
 } from '../mqtt/in-process/messages.ts'
 import { propertiesOf } from '../mqtt/wire/message-properties.ts'
-import { derive } from '../pipeline/derived-message.ts'
-import { REJECTIONS } from '../pipeline/rule-schema.ts'
-import { isPlainObject } from '../pipeline/scope.ts'
+import { derive } from '../rules/pipeline/derived-message.ts'
+import { REJECTIONS } from '../rules/pipeline/rule-schema.ts'
+import { isPlainObject } from '../rules/pipeline/scope.ts'
 
 /** `qos` is accepted if it is unchanged, so that a hook can return `{ ...message, topic }`. */
 const FIELDS = ['topic', 'payload', 'retain', 'properties', 'qos']

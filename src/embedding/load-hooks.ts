@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises'
 import { pathToFileURL } from 'node:url'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import { webhookEvents } from '../../core/ports/operator/node-events.ts'
-import { publishFilter } from '../pipeline/rule-schema.ts'
+import { publishFilter } from '../rules/pipeline/rule-schema.ts'
 import type { Hooks } from './hooks-api.ts'
 
 const FUNCTIONS = ['authenticate', 'authorize', 'onPublish', 'start', 'stop']

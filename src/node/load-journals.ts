@@ -7,7 +7,7 @@ import type { LocalRouter } from '../../routing/local-router.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
 import type { BrokerOptions, BrokerPorts } from './broker-ports.ts'
-import type { BrokerDirectory } from './directory/broker-directory.ts'
+import type { BrokerDirectory } from '../directory/broker-directory.ts'
 
 interface Cores {
   readonly coordinator: Coordinator

@@ -1,8 +1,8 @@
 import { z } from 'zod'
 import { limits } from '../../core/limits.ts'
-import { isGroupName, isQueueName } from '../../core/queue-names.ts'
+import { isGroupName, isQueueName } from '../../core/queues/queue-names.ts'
 import { topicFilterFault } from '../../core/topic.ts'
-import { TENANT_PREFIX, tenantOfName } from '../../core/tenant-names.ts'
+import { TENANT_PREFIX, tenantOfName } from '../../core/directory/tenant-names.ts'
 import { integer, milliseconds } from './schema-values.ts'
 
 const queueName = z

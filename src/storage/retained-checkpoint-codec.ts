@@ -6,7 +6,7 @@
  * stamp's time (8) and origin (8) and the payload size (4) follow, then the expiry (8) and the properties (4 + n) if their flags are set.
  */
 import type { RetainedEntry, RetainedState } from '../../core/ports/retained.ts'
-import { isAbsent, payloadBytesOf, tombstoneOf, withoutPayload } from '../../core/retained-entry.ts'
+import { isAbsent, payloadBytesOf, tombstoneOf, withoutPayload } from '../../core/retained/retained-entry.ts'
 import { qosOf, writeText } from './publication-codec.ts'
 import { allocate, BODY_AT, bodyEnd, seal, unseal } from './record-seal.ts'
 

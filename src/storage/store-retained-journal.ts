@@ -4,7 +4,7 @@ import {
   encodeCoverage,
   NO_COVERAGE,
   type RetainedCoverage,
-} from '../../core/retained-coverage.ts'
+} from '../../core/retained/retained-coverage.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { pagesOf } from './pages.ts'
 import {

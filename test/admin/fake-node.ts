@@ -10,7 +10,7 @@ import type {
   RetainedQuery,
   WholeRetained,
 } from '../../core/ports/operator/message-control.ts'
-import { connectorQueue } from '../../core/connector-queue.ts'
+import { connectorQueue } from '../../core/queues/connector-queue.ts'
 import type { QueueControl, QueueStatus } from '../../core/ports/queues.ts'
 import type { ModeAnswer, ModeStatus, SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import type {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { readEtcdAccess } from '../../coordination/etcd/etcd-access.ts'
 import { parseConfig } from '../../src/config/parse-config.ts'
-import { readSecret } from '../../src/connectors/secret-files.ts'
+import { readSecret } from '../../src/connectors/types/secret-files.ts'
 import { fileFaults } from '../../src/node/wiring/file-faults.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 

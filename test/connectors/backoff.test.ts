@@ -3,7 +3,7 @@ import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { ConnectorMessage } from '../../core/ports/connectors.ts'
 import type { Delivery } from '../../core/ports/queues.ts'
-import { Sender } from '../../src/mqtt/connectors/sender.ts'
+import { Sender } from '../../src/connectors/sender/sender.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 
 describe('A sender whose destination is down for an hour', () => {

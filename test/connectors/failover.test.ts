@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { SINK_LIMITS } from '../../sim/world/sim-destination.ts'
-import { connectorQueue } from '../../core/connector-queue.ts'
+import { connectorQueue } from '../../core/queues/connector-queue.ts'
 import { ownFeatures, peerFeatures } from '../../core/ports/peer-transport.ts'
 import { defaults } from '../sim/support/queue-stage.ts'
 import { ConnectorStage, out, upTo } from './connector-stage.ts'

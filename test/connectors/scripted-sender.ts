@@ -5,7 +5,7 @@ import { microtaskDrainer } from '../../sim/world/ambient.ts'
 import { pause } from '../../core/backoff.ts'
 import type { ConnectorMessage, SendLimits, SendResult } from '../../core/ports/connectors.ts'
 import type { Delivery } from '../../core/ports/queues.ts'
-import { Sender } from '../../src/mqtt/connectors/sender.ts'
+import { Sender } from '../../src/connectors/sender/sender.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 
 export const SINK: SendLimits = {

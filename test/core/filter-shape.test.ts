@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { filterOfShape, shapeOf, shapeOfSummary, summaryGroup } from '../../core/filter-shape.ts'
-import { isPartitionRoute, shareOfRoute } from '../../core/queue-partitions.ts'
+import { isPartitionRoute, shareOfRoute } from '../../core/queues/queue-partitions.ts'
 import { topicMatches } from '../../core/topic.ts'
 import { filters, topics } from '../support/topic-arbitraries.ts'
 

@@ -8,7 +8,7 @@ import { decodeOwnership, putOwnership } from '../../coordination/records/sessio
 import { compareTokens } from '../../core/ids.ts'
 import type { SessionRecord, StagedOrigin } from '../../core/ports/storage/session-journal.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
-import { queueClientId } from '../../core/queue-names.ts'
+import { queueClientId } from '../../core/queues/queue-names.ts'
 import { importIntoCluster, planImport } from '../../src/data-tools/cluster-import.ts'
 import type { WorkerStore } from '../../src/data-tools/worker-stores.ts'
 import { LevelStore } from '../../src/storage/level-store.ts'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { IPublishPacket } from 'mqtt-packet'
 import type { MemoryClient } from './support/memory-stream.ts'
 import type { CompiledRules } from '../../core/ports/rules.ts'
-import { wholeOf } from '../../core/retained-entry.ts'
+import { wholeOf } from '../../core/retained/retained-entry.ts'
 import { publication } from '../routing/support/forwarding-node.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 

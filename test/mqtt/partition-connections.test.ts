@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { Delivery, QueueFrame, QueueConsumer } from '../../core/ports/queues.ts'
 import type { Publication } from '../../core/publication.ts'
-import { PartitionConnections } from '../../src/mqtt/queues/partition-connections.ts'
+import { PartitionConnections } from '../../src/queues/consumers/partition-connections.ts'
 
 const publication: Publication = {
   topic: 't',

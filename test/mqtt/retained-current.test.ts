@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { IPublishPacket } from 'mqtt-packet'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
-import { wholeOf } from '../../core/retained-entry.ts'
+import { wholeOf } from '../../core/retained/retained-entry.ts'
 import type { MemoryClient } from './support/memory-stream.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 

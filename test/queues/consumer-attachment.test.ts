@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { Delivery, QueueConsumer, QueueDeclaration } from '../../core/ports/queues.ts'
-import { ConsumerAttachment } from '../../src/mqtt/queues/consumer-attachment.ts'
+import { ConsumerAttachment } from '../../src/queues/consumers/consumer-attachment.ts'
 
 describe('ConsumerAttachment', () => {
   for (const credit of [1, 10])

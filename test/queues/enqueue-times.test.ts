@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Publication } from '../../core/publication.ts'
-import { EnqueueTimes } from '../../src/mqtt/queues/enqueue-times.ts'
-import { metadataOf, withMetadata } from '../../src/mqtt/queues/message-metadata.ts'
+import { EnqueueTimes } from '../../src/queues/partition/enqueue-times.ts'
+import { metadataOf, withMetadata } from '../../src/queues/partition/message-metadata.ts'
 
 /** A queued message as stored by a release without enqueue times. */
 const legacy: Publication = {

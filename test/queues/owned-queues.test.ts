@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { OwnedQueues, type OwnedQueuesPorts } from '../../src/mqtt/queues/owned-queues.ts'
+import { OwnedQueues, type OwnedQueuesPorts } from '../../src/queues/placement/owned-queues.ts'
 
 describe('OwnedQueues', () => {
   for (const failing of ['owner lookup', 'claim'] as const)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { queueClientId } from '../../core/queue-names.ts'
+import { queueClientId } from '../../core/queues/queue-names.ts'
 import { Stage } from '../sim/support/queue-stage.ts'
 
 describe('a deleted queue', () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { sumCounters } from '../../core/queue-partitions.ts'
-import { PartitionMonitor } from '../../src/mqtt/queues/partition-monitor.ts'
-import { QueueSession } from '../../src/mqtt/queues/queue-session.ts'
+import { sumCounters } from '../../core/queues/queue-partitions.ts'
+import { PartitionMonitor } from '../../src/queues/partition/partition-monitor.ts'
+import { QueueSession } from '../../src/queues/partition/queue-session.ts'
 
 describe('PartitionMonitor', () => {
   it("adds each drop to the node's totals once, even if the partition is closed and reopened", () => {

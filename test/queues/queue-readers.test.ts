@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { LogFields } from '../../core/ports/logger.ts'
-import { QueueReaders } from '../../src/mqtt/queues/queue-readers.ts'
+import { QueueReaders } from '../../src/queues/partition/queue-readers.ts'
 
 describe('a stream reader whose partition cannot be read', () => {
   let clock: VirtualClock

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { queueClientId } from '../../core/queue-names.ts'
+import { queueClientId } from '../../core/queues/queue-names.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { Stage } from '../sim/support/queue-stage.ts'
 import { connected, publish, stop } from '../sim/support/queue-state-scenes.ts'

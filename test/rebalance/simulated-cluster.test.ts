@@ -5,7 +5,7 @@ import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { World } from '../../sim/world/world.ts'
 import { sum } from '../../cli/rebalance/plan.ts'
 import { Rebalancer, type RebalanceReport, type Survey } from '../../cli/rebalance/rebalancer.ts'
-import { queueClientId } from '../../core/queue-names.ts'
+import { queueClientId } from '../../core/queues/queue-names.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
 
 const FULL = ['node-0', 'node-1', 'node-2']

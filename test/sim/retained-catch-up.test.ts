@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { wallMsOf } from '../../core/hybrid-clock.ts'
-import { covers } from '../../core/retained-coverage.ts'
+import { covers } from '../../core/retained/retained-coverage.ts'
 import { renderStatus } from '../../cli/views/status-view.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
 import { RetainedStage } from './support/retained-stage.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { deliveredTopic, isQueueName, orderingKeyOf } from '../../core/queue-names.ts'
+import { deliveredTopic, isQueueName, orderingKeyOf } from '../../core/queues/queue-names.ts'
 import {
   fullFilter,
   fullTopic,
@@ -7,7 +7,7 @@ import {
   localFilter,
   localTopic,
   tenantOfTopic,
-} from '../../core/tenant-names.ts'
+} from '../../core/directory/tenant-names.ts'
 import { topicMatches } from '../../core/topic.ts'
 
 describe('the names of tenants', () => {

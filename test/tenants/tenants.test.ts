@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
-import { recordMapper } from '../../src/connectors/source-mapping.ts'
+import { recordMapper } from '../../src/connectors/mapping/source-mapping.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { inProcessNodes, type StartedNode } from '../data-tools/in-process-nodes.ts'
 import {

@@ -1,8 +1,8 @@
 /** `connectors test --topic`: maps a sample message in the CLI's own process, and sends nothing. */
 import { errorMessage } from '../../../core/errors.ts'
 import { topicMatches } from '../../../core/topic.ts'
-import { Mapping, type MappedDefinition } from '../../../src/connectors/mapping.ts'
-import { toJson } from '../../../src/pipeline/template.ts'
+import { Mapping, type MappedDefinition } from '../../../src/connectors/mapping/mapping.ts'
+import { toJson } from '../../../src/rules/pipeline/template.ts'
 
 interface Sample {
   readonly topic: string

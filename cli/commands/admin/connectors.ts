@@ -6,7 +6,7 @@ import type {
   ResyncView,
 } from '../../../src/admin/routes/connector-views.ts'
 import { loadConnectors } from '../../../src/config/load-config.ts'
-import { connectorSchema } from '../../../src/connectors/connector-types.ts'
+import { connectorSchema } from '../../../src/connectors/types/connector-types.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
 import { say, UsageError } from '../../errors.ts'

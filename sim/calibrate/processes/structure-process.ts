@@ -9,8 +9,8 @@ import { serve } from '../../../bench/helper-process.ts'
 import { HashedRemoteIndex } from '../../../routing/index/remote-index.ts'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
 import { limits } from '../../../core/limits.ts'
-import { inJournal } from '../../../core/retained-entry.ts'
-import { RecentIds } from '../../../src/mqtt/queues/recent-ids.ts'
+import { inJournal } from '../../../core/retained/retained-entry.ts'
+import { RecentIds } from '../../../src/queues/partition/recent-ids.ts'
 import { RetainedChecksums } from '../../../src/mqtt/retained/retained-checksums.ts'
 
 const NODES = 20

@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import type { ConnectorStatus } from '../../../core/ports/connectors.ts'
 import type { QueueDeclaration, ConnectorDefinition } from '../../../core/ports/queues.ts'
-import { partsOf } from '../../../core/queue-partitions.ts'
+import { partsOf } from '../../../core/queues/queue-partitions.ts'
 import { responderSchema } from '../../schemas/admin/common-schemas.ts'
 
 const countersShape = {

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import { StringDecoder } from 'node:string_decoder'
 import type { QueueDeclaration, QueueMessage, QueueStatus } from '../../../core/ports/queues.ts'
-import { partsOf, sumCounters } from '../../../core/queue-partitions.ts'
+import { partsOf, sumCounters } from '../../../core/queues/queue-partitions.ts'
 import type { QueueLookView, QueuesHereView, QueueView } from './queue-schemas.ts'
 
 /** Maximum payload bytes per message in a response. */

@@ -2,8 +2,8 @@ import type { Explanation, RoutingControl } from '../../schemas/admin/routing-co
 import type { QueueControl } from '../../../core/ports/queues.ts'
 import type { RuleControl } from '../../../core/ports/rules.ts'
 import type { QoS } from '../../../core/qos.ts'
-import { queueBase, queueNameOf, queuePrefix, routedFilters } from '../../../core/queue-names.ts'
-import { isPartitionRoute } from '../../../core/queue-partitions.ts'
+import { queueBase, queueNameOf, queuePrefix, routedFilters } from '../../../core/queues/queue-names.ts'
+import { isPartitionRoute } from '../../../core/queues/queue-partitions.ts'
 import { topicMatches } from '../../../core/topic.ts'
 import { sendError } from '../route-schemas.ts'
 import {

@@ -10,7 +10,7 @@ import type {
   RuleRefusal,
   RuleSample,
 } from '../../../core/ports/rules.ts'
-import { actionOf, ruleName, rulesSchema } from '../../pipeline/rule-schema.ts'
+import { actionOf, ruleName, rulesSchema } from '../../rules/pipeline/rule-schema.ts'
 import { askCluster } from '../ask-cluster.ts'
 import type { Caller } from '../callers.ts'
 import { sendError } from '../route-schemas.ts'

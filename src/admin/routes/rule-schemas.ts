@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { RULES_MAX } from '../../pipeline/rule-schema.ts'
+import { RULES_MAX } from '../../rules/pipeline/rule-schema.ts'
 import { coverageShape } from '../ask-cluster.ts'
 import { responderSchema } from '../../schemas/admin/common-schemas.ts'
 

@@ -8,7 +8,7 @@ import {
   localFilter,
   localName,
   localTopic,
-} from '../../../core/tenant-names.ts'
+} from '../../../core/directory/tenant-names.ts'
 
 export type Fields = Readonly<Record<string, unknown>>
 

@@ -7,7 +7,7 @@ import type {
   PerClientAcl,
   RuleSource,
 } from '../../../core/ports/access-policy.ts'
-import { fullName, tenantOfName } from '../../../core/tenant-names.ts'
+import { fullName, tenantOfName } from '../../../core/directory/tenant-names.ts'
 import { ClientAcl } from '../client-acl.ts'
 import { CachedRights } from '../client-rules.ts'
 import { UNREAD, type DirectoryUsers } from './directory-users.ts'

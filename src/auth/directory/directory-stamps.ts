@@ -2,7 +2,7 @@
 import type { AccessClient, Grant, IdentityStamps, WasOfflineAt } from '../../../core/ports/access-policy.ts'
 import type { DirectoryReader } from '../../../core/ports/directory.ts'
 import type { TenantRegistry } from '../../../core/ports/tenants.ts'
-import { tenantOfName } from '../../../core/tenant-names.ts'
+import { tenantOfName } from '../../../core/directory/tenant-names.ts'
 import { ListedUser } from './listed-user.ts'
 
 /** The `createdAtMs` of a user's record and of its tenant's. Undefined if there is no such record. */

@@ -7,7 +7,7 @@ import type {
   UserRegistry,
 } from '../../../core/ports/access-policy.ts'
 import type { DirectoryEvent, DirectoryReader, UserRecord } from '../../../core/ports/directory.ts'
-import { tenantOfName } from '../../../core/tenant-names.ts'
+import { tenantOfName } from '../../../core/directory/tenant-names.ts'
 import { DirectoryStamps } from './directory-stamps.ts'
 import { DatabaseUser, grantedBySource, LISTED, ListedUser } from './listed-user.ts'
 import { SharedAcl } from './shared-acl.ts'

@@ -2,7 +2,7 @@
  * Rules with the semantics of Mosquitto's dynamic security plugin, which ordinary rules cannot express: the first match across all of a
  * user's roles decides, and a subscription's filter is authorized separately from the messages that it receives.
  */
-import type { DynsecRule } from '../../../core/dynsec-rule.ts'
+import type { DynsecRule } from '../../../core/directory/dynsec-rule.ts'
 import type { Access, AccessClient, FilterVerdict, RuleSource } from '../../../core/ports/access-policy.ts'
 import { hasWildcard, topicFilterFault } from '../../../core/topic.ts'
 import { covers, overlap } from '../filter-relations.ts'

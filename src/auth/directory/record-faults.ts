@@ -1,5 +1,5 @@
 /** Validation of directory records. Each function returns a message that quotes no secret, or undefined if the value is valid. */
-import { isDynsecRule } from '../../../core/dynsec-rule.ts'
+import { isDynsecRule } from '../../../core/directory/dynsec-rule.ts'
 import { jsonBytes } from '../../../core/collections/batches.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import { directoryLimits, type RoleRecord, type UserRecord } from '../../../core/ports/directory.ts'

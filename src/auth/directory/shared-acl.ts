@@ -1,4 +1,4 @@
-import { isDynsecRule, type DynsecRule } from '../../../core/dynsec-rule.ts'
+import { isDynsecRule, type DynsecRule } from '../../../core/directory/dynsec-rule.ts'
 import type { Access, AccessClient, FilterVerdict, RuleSource } from '../../../core/ports/access-policy.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { ClientAcl } from '../client-acl.ts'

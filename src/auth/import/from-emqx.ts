@@ -1,5 +1,5 @@
 /** Reads the users of EMQX's built-in database, as CSV or JSON. */
-import { tenantOfName } from '../../../core/tenant-names.ts'
+import { tenantOfName } from '../../../core/directory/tenant-names.ts'
 import { flagOf, isAbsent } from '../client-acl.ts'
 import { hashPassword, NEW_HASH_ITERATIONS } from '../password-hash.ts'
 import { csvRows } from './csv-rows.ts'

@@ -1,4 +1,4 @@
-import { isTenantName, tenantOfName } from '../../../core/tenant-names.ts'
+import { isTenantName, tenantOfName } from '../../../core/directory/tenant-names.ts'
 import { entriesOf, fieldsOf, parseJson, type ImportedRecords } from './imported-records.ts'
 
 const USER_FIELDS = ['passwordHash', 'roles', 'acl', 'clientIds', 'superuser', 'disabled']

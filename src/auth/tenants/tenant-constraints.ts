@@ -1,5 +1,5 @@
 import { DirectoryRefusal, type DirectoryChange, type UserRecord } from '../../../core/ports/directory.ts'
-import { localName, namesIn, tenantOfName } from '../../../core/tenant-names.ts'
+import { localName, namesIn, tenantOfName } from '../../../core/directory/tenant-names.ts'
 import type { TenantQuotas } from '../../../core/ports/tenants.ts'
 
 /** Throws a `DirectoryRefusal` unless each written user and role belongs to an active tenant or to the root, and stays within it. */

@@ -3,7 +3,7 @@ import { DirectoryRefusal, type Directory } from '../../../core/ports/directory.
 import type { TenantEditing } from '../../../core/ports/operator/tenant-control.ts'
 import type { WriteOptions, Written } from '../../../core/ports/operator/record-editor.ts'
 import type { TenantQuotas, TenantRecord, TenantToken } from '../../../core/ports/tenants.ts'
-import { isTenantName } from '../../../core/tenant-names.ts'
+import { isTenantName } from '../../../core/directory/tenant-names.ts'
 import { recordToPatch } from '../directory/record-editors.ts'
 import { generateToken, type DirectoryTenants } from './directory-tenants.ts'
 

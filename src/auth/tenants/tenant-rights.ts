@@ -14,7 +14,7 @@ import {
   localTopic,
   TENANT_PREFIX,
   tenantOfTopic,
-} from '../../../core/tenant-names.ts'
+} from '../../../core/directory/tenant-names.ts'
 import { HookRules } from '../access-hooks.ts'
 import { CachedRights } from '../client-rules.ts'
 

@@ -1,5 +1,5 @@
 /** Converts the `topic` lines of a bridge. */
-import { BROKER_TOPIC } from '../../connectors/mqtt-types.ts'
+import { BROKER_TOPIC } from '../../connectors/types/mqtt-types.ts'
 import { filtersOverlap, isReservedTopic, isSharedFilter } from '../../../core/topic.ts'
 import type { Directive } from './parse-conf.ts'
 import { withoutComment, words } from './value-syntax.ts'

@@ -1,7 +1,7 @@
 /** Converts `connection` blocks to connectors. An unconvertible bridge is safe to omit, so it causes a warning, not an error. */
 import { hostname } from 'node:os'
-import { connectorSchema } from '../../connectors/connector-types.ts'
-import { isStateTopic } from '../../connectors/mqtt-types.ts'
+import { connectorSchema } from '../../connectors/types/connector-types.ts'
+import { isStateTopic } from '../../connectors/types/mqtt-types.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import { bridgeStateTopic } from '../../../core/ports/bridges.ts'
 import { bridgeTopics } from './bridge-topics.ts'

@@ -12,7 +12,7 @@ import type {
 import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { signatureHeaders, signingKey } from '../../webhooks/signature.ts'
-import { readTls } from '../read-tls.ts'
+import { readTls } from '../types/read-tls.ts'
 import { clientIdOf } from './message-fields.ts'
 import { HEADER_VALUE, type HttpSink } from './sink-schemas.ts'
 

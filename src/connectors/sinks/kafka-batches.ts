@@ -1,6 +1,6 @@
 /** Decodes fetched record batches (Kafka's message format 2) one record at a time, so that memory does not depend on their compression. */
 import * as kafka from '@platformatic/kafka'
-import type { SourceRecord } from '../source-mapping.ts'
+import type { SourceRecord } from '../mapping/source-mapping.ts'
 import { decompress } from './kafka-decompression.ts'
 import type { FetchedPartition } from './kafka-fetch.ts'
 

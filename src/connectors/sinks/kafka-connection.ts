@@ -1,5 +1,5 @@
 import type { DriverContext } from '../../../core/ports/connectors.ts'
-import { readTls } from '../read-tls.ts'
+import { readTls } from '../types/read-tls.ts'
 import type { ClusterOptions } from './kafka-cluster.ts'
 import type { KafkaSink } from './sink-schemas.ts'
 

@@ -7,7 +7,7 @@ import type {
 } from '../../../core/ports/connectors.ts'
 import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
-import type { MappedMessage } from '../mapping.ts'
+import type { MappedMessage } from '../mapping/mapping.ts'
 import { KafkaCluster } from './kafka-cluster.ts'
 import { connectionOptions } from './kafka-connection.ts'
 import { describeError } from './kafka-errors.ts'

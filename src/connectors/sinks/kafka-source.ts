@@ -11,9 +11,9 @@ import type {
   DestinationEvents,
   DriverContext,
 } from '../../../core/ports/connectors.ts'
-import { BridgeImporter } from '../../mqtt/bridges/bridge-importer.ts'
+import { BridgeImporter } from '../bridges/bridge-importer.ts'
 import { markCrossed } from '../../mqtt/bridges/loop-marker.ts'
-import { recordMapper } from '../source-mapping.ts'
+import { recordMapper } from '../mapping/source-mapping.ts'
 import { connectionOptions } from './kafka-connection.ts'
 import { describeError } from './kafka-errors.ts'
 import { FETCH_WAIT_MS } from './kafka-fetch.ts'

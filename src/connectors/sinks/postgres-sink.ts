@@ -7,7 +7,7 @@ import type {
   SendResult,
 } from '../../../core/ports/connectors.ts'
 import { connectPostgres, describePostgresError } from '../../postgres/postgres-connect.ts'
-import { readTls } from '../read-tls.ts'
+import { readTls } from '../types/read-tls.ts'
 import { Inserter } from './postgres-inserter.ts'
 import { faultsOf, layoutOf, type Layout } from './postgres-table.ts'
 import { ValueError } from './postgres-values.ts'

@@ -2,11 +2,11 @@
 import type pg from 'pg'
 import { errorMessage } from '../../../core/errors.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
-import { wellFormed } from '../../pipeline/cel-conversions.ts'
-import { isNumber } from '../../pipeline/exact-number.ts'
-import { toJson } from '../../pipeline/template.ts'
-import { EPOCH_UNITS, isEpoch, parseIsoTime, Timestamp } from '../../pipeline/time-values.ts'
-import type { MappedMessage } from '../mapping.ts'
+import { wellFormed } from '../../rules/pipeline/cel-conversions.ts'
+import { isNumber } from '../../rules/pipeline/exact-number.ts'
+import { toJson } from '../../rules/pipeline/template.ts'
+import { EPOCH_UNITS, isEpoch, parseIsoTime, Timestamp } from '../../rules/pipeline/time-values.ts'
+import type { MappedMessage } from '../mapping/mapping.ts'
 
 /** Only within these years is the unit of an epoch time inferred. Another number may be an uptime, or come from an unset clock. */
 const YEAR_2000_SECONDS = 946_684_800

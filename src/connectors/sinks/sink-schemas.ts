@@ -1,9 +1,9 @@
 import { z } from 'zod'
-import { expressionKeys } from '../../pipeline/expression-keys.ts'
+import { expressionKeys } from '../../rules/pipeline/expression-keys.ts'
 import { POSTGRES_URL_FORMAT, postgresUrlFault } from '../../postgres/postgres-url.ts'
-import { tlsFiles, commonKeys, passwordFile, secretFile } from '../common-keys.ts'
-import { mappingKeys, mappingValues } from '../mapping.ts'
-import { RECORD_VARIABLES } from '../source-mapping.ts'
+import { tlsFiles, commonKeys, passwordFile, secretFile } from '../types/common-keys.ts'
+import { mappingKeys, mappingValues } from '../mapping/mapping.ts'
+import { RECORD_VARIABLES } from '../mapping/source-mapping.ts'
 
 /** The `tls` key of the Kafka and PostgreSQL sinks. Its presence, even as `tls: {}`, turns TLS on. */
 const tls = tlsFiles.optional()

@@ -5,9 +5,9 @@ import type {
   DestinationEvents,
   DriverContext,
 } from '../../../core/ports/connectors.ts'
-import { defineConnectorType } from '../common-keys.ts'
-import { hasExtendedSyntax, withMapping } from '../mapped-driver.ts'
-import { hasExtendedTopicSyntax } from '../source-mapping.ts'
+import { defineConnectorType } from '../types/common-keys.ts'
+import { hasExtendedSyntax, withMapping } from '../mapping/mapped-driver.ts'
+import { hasExtendedTopicSyntax } from '../mapping/source-mapping.ts'
 import {
   kafkaSchema,
   kafkaSourceSchema,

@@ -9,7 +9,7 @@
  * `grapevine-via: 1a2b3c4d ID ID`: the same hash, and the id of each bridge that has recorded itself, oldest first.
  */
 import type { Publication } from '../../../core/publication.ts'
-import { retainedHash } from '../../../core/retained-buckets.ts'
+import { retainedHash } from '../../../core/retained/retained-buckets.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { encodeUserProperty, userPropertiesNamed, withoutUserProperty } from '../wire/properties.ts'
 

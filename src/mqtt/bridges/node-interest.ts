@@ -9,9 +9,9 @@
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { QueueDeclaration } from '../../../core/ports/queues.ts'
 import type { LocalDelivery, LocalIndex } from '../../../core/ports/routing.ts'
-import { queueNameOf } from '../../../core/queue-names.ts'
-import { isPartitionRoute } from '../../../core/queue-partitions.ts'
-import { tenantOfName } from '../../../core/tenant-names.ts'
+import { queueNameOf } from '../../../core/queues/queue-names.ts'
+import { isPartitionRoute } from '../../../core/queues/queue-partitions.ts'
+import { tenantOfName } from '../../../core/directory/tenant-names.ts'
 import { InterestSummary } from './interest-summary.ts'
 
 export const REMOVAL_DELAY_MS = 60_000

@@ -1,6 +1,6 @@
 import type { ClientId } from '../../../core/ids.ts'
 import type { ClaimRefusal } from '../../../core/ports/session-ownership.ts'
-import { localClientId } from '../../../core/tenant-names.ts'
+import { localClientId } from '../../../core/directory/tenant-names.ts'
 import type { MqttOptions } from '../mqtt-options.ts'
 import { reason } from '../reason-codes.ts'
 import type { Will } from '../session/will.ts'

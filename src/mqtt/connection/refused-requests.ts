@@ -3,7 +3,7 @@ import { limits } from '../../../core/limits.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { LogEvent, Logger } from '../../../core/ports/logger.ts'
 import { printable } from '../../../core/logging/printable.ts'
-import { isQueueFilter } from '../../../core/queue-names.ts'
+import { isQueueFilter } from '../../../core/queues/queue-names.ts'
 import { reason } from '../reason-codes.ts'
 import type { ClientIdentity } from './connection-roles.ts'
 

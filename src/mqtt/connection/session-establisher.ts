@@ -8,7 +8,7 @@
  */
 import { NEVER_EXPIRES } from '../../../core/limits.ts'
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../../core/ids.ts'
-import { queueNameOf } from '../../../core/queue-names.ts'
+import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import type { ClaimAnswer, ClaimRequest } from '../../../core/ports/session-ownership.ts'
 import {
   ConnackEncoder,

@@ -13,7 +13,7 @@ import {
   NO_COVERAGE,
   union,
   type RetainedCoverage,
-} from '../../../core/retained-coverage.ts'
+} from '../../../core/retained/retained-coverage.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 
 const SAVE_INTERVAL_MS = 5000

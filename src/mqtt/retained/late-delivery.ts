@@ -5,7 +5,7 @@
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { LocalMatch, LocalSubscription } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
-import { compareStamps, isTombstone, tombstoneOf } from '../../../core/retained-entry.ts'
+import { compareStamps, isTombstone, tombstoneOf } from '../../../core/retained/retained-entry.ts'
 import { topicMatches } from '../../../core/topic.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { Session } from '../session/session.ts'

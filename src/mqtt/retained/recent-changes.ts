@@ -5,8 +5,13 @@
  * collision only causes a needless comparison.
  */
 import type { RetainedStamp } from '../../../core/publication.ts'
-import { entryChecksum, RETAINED_BUCKETS, retainedBucket, secondOf } from '../../../core/retained-buckets.ts'
-import { compareStamps } from '../../../core/retained-entry.ts'
+import {
+  entryChecksum,
+  RETAINED_BUCKETS,
+  retainedBucket,
+  secondOf,
+} from '../../../core/retained/retained-buckets.ts'
+import { compareStamps } from '../../../core/retained/retained-entry.ts'
 
 interface Second {
   /** The stamp that each changed topic had before this second; undefined if it had no entry. */

@@ -1,6 +1,6 @@
 import type { HybridClock } from '../../../core/hybrid-clock.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
-import { isAbsent } from '../../../core/retained-entry.ts'
+import { isAbsent } from '../../../core/retained/retained-entry.ts'
 
 interface Replica {
   readonly hybridClock: HybridClock

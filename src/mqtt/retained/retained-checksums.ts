@@ -11,7 +11,7 @@ import {
   RETAINED_BUCKETS,
   retainedBucket,
   retainedHash,
-} from '../../../core/retained-buckets.ts'
+} from '../../../core/retained/retained-buckets.ts'
 import { RecentChanges } from './recent-changes.ts'
 
 export class RetainedChecksums implements SettledChecksums {

@@ -2,7 +2,7 @@
 import { wallMsOf } from '../../../core/hybrid-clock.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { Publication, RetainedStamp } from '../../../core/publication.ts'
-import { isAbsent } from '../../../core/retained-entry.ts'
+import { isAbsent } from '../../../core/retained/retained-entry.ts'
 import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { LimitServices } from './retained-limits.ts'

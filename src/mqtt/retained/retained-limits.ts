@@ -4,9 +4,9 @@ import { printable } from '../../../core/logging/printable.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { RetainedEntry, RetainedIndex } from '../../../core/ports/retained.ts'
 import { exceedsShare } from '../../../core/ports/tenants.ts'
-import { isTombstone, payloadBytesOf } from '../../../core/retained-entry.ts'
-import { TenantCounter } from '../../../core/tenant-counter.ts'
-import { tenantOfTopic } from '../../../core/tenant-names.ts'
+import { isTombstone, payloadBytesOf } from '../../../core/retained/retained-entry.ts'
+import { TenantCounter } from '../../../core/directory/tenant-counter.ts'
+import { tenantOfTopic } from '../../../core/directory/tenant-names.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 
 export type LimitServices = Pick<MqttServices, 'clock' | 'room' | 'stats' | 'options' | 'logger'> &

@@ -22,8 +22,8 @@ import type {
   TopicSet,
 } from '../../../core/ports/retained.ts'
 import type { Publication, RetainedStamp } from '../../../core/publication.ts'
-import { RETAINED_BUCKETS } from '../../../core/retained-buckets.ts'
-import { publisherKeyOf, RetainedOrigins } from '../../../core/retained-origin.ts'
+import { RETAINED_BUCKETS } from '../../../core/retained/retained-buckets.ts'
+import { publisherKeyOf, RetainedOrigins } from '../../../core/retained/retained-origin.ts'
 import {
   compareStamps,
   erasureOf,
@@ -36,7 +36,7 @@ import {
   wholeOf,
   withOwnPayload,
   withPayload,
-} from '../../../core/retained-entry.ts'
+} from '../../../core/retained/retained-entry.ts'
 import { BackgroundScans } from './background-scans.ts'
 import { CoverageTracker, estimatedCoverage, type Reception } from './coverage-tracker.ts'
 import { RetainedLimits } from './retained-limits.ts'

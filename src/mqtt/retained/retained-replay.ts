@@ -1,7 +1,7 @@
 import type { RetainedCursor, RetainedEntry } from '../../../core/ports/retained.ts'
 import type { LocalSubscription } from '../../../core/ports/routing.ts'
 import type { Publication, RetainedStamp } from '../../../core/publication.ts'
-import { compareStamps, isAbsent, payloadBytesOf, wholeOf } from '../../../core/retained-entry.ts'
+import { compareStamps, isAbsent, payloadBytesOf, wholeOf } from '../../../core/retained/retained-entry.ts'
 import type { Session } from '../session/session.ts'
 import type { RetainedMessages } from './retained-messages.ts'
 

@@ -1,5 +1,5 @@
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
-import { retainedBucket, retainedHash } from '../../../core/retained-buckets.ts'
+import { retainedBucket, retainedHash } from '../../../core/retained/retained-buckets.ts'
 
 /** Tombstones of retained messages, in insertion order and indexed by bucket. */
 export class RetainedTombstones {

@@ -9,7 +9,7 @@ import { limits } from '../../../core/limits.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { RetainedEntry, RetainedJournal } from '../../../core/ports/retained.ts'
 import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
-import { inJournal, isAbsent, isTombstone, withOwnPayload } from '../../../core/retained-entry.ts'
+import { inJournal, isAbsent, isTombstone, withOwnPayload } from '../../../core/retained/retained-entry.ts'
 
 interface StoredPayloadsComponents {
   readonly retainedJournal: Pick<RetainedJournal, 'read'>

@@ -8,7 +8,7 @@
 import { StringSlots } from '../../../core/collections/string-slots.ts'
 import type { ClientId, Incarnation } from '../../../core/ids.ts'
 import type { SessionRecord, StoredSession } from '../../../core/ports/storage/session-journal.ts'
-import { queueNameOf } from '../../../core/queue-names.ts'
+import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import { listSize } from '../../../core/subscription-list.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { Session } from './session.ts'

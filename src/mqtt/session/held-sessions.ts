@@ -7,7 +7,7 @@ import type { ClientId, FencingToken } from '../../../core/ids.ts'
 import type { SessionEnded } from '../../../core/ports/operator/client-events.ts'
 import type { StoredSession } from '../../../core/ports/storage/session-journal.ts'
 import type { StoredWill, LeavingSession, SessionHolder } from '../../../core/ports/session-ownership.ts'
-import { tenantOfClientId } from '../../../core/tenant-names.ts'
+import { tenantOfClientId } from '../../../core/directory/tenant-names.ts'
 import type { PendingEstablishments } from '../connection/pending-establishments.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { ColdSessions } from './cold-sessions.ts'
@@ -16,7 +16,7 @@ import type { Session } from './session.ts'
 import { SessionExpiry } from './session-expiry.ts'
 import type { WillScheduler } from './will-scheduler.ts'
 import type { Will } from './will.ts'
-import { TenantCounter } from '../../../core/tenant-counter.ts'
+import { TenantCounter } from '../../../core/directory/tenant-counter.ts'
 
 /** How long after a session's expiry `endIfOverdue` ends it. `endExpired` normally ends it within a second. */
 const OVERDUE_MS = 2000

@@ -12,7 +12,7 @@ import type {
   SubscriptionRecord,
   TailMark,
 } from '../../../core/ports/storage/session-journal.ts'
-import { isQueueFilter } from '../../../core/queue-names.ts'
+import { isQueueFilter } from '../../../core/queues/queue-names.ts'
 import { ShortMap } from '../../../core/collections/short-map.ts'
 import { listSize, parseList } from '../../../core/subscription-list.ts'
 import { isSharedFilter, topicMatches } from '../../../core/topic.ts'

@@ -13,7 +13,7 @@ import type {
   StoredSession,
   TailMark,
 } from '../../../core/ports/storage/session-journal.ts'
-import { isQueueFilter } from '../../../core/queue-names.ts'
+import { isQueueFilter } from '../../../core/queues/queue-names.ts'
 import { topicMatches } from '../../../core/topic.ts'
 import { ClientPublications } from '../connection/client-publications.ts'
 import type { SessionArrival } from '../migration/arrival-state.ts'

@@ -1,5 +1,5 @@
 import { limits } from '../../../core/limits.ts'
-import { fullClientId, fullTopic, TENANT_PREFIX, tenantOfName } from '../../../core/tenant-names.ts'
+import { fullClientId, fullTopic, TENANT_PREFIX, tenantOfName } from '../../../core/directory/tenant-names.ts'
 import { topicNameFault } from '../../../core/topic.ts'
 import type { ConnectRequest } from '../connection/connect-request.ts'
 import { reason } from '../reason-codes.ts'

@@ -1,6 +1,6 @@
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
-import { localTopic } from '../../../core/tenant-names.ts'
+import { localTopic } from '../../../core/directory/tenant-names.ts'
 import { PublishSender } from '../connection/publish-sender.ts'
 import type { QueuedMessage } from '../session/delivery-queue.ts'
 

@@ -11,7 +11,7 @@ import { forwardQueueMetrics } from './forward-queue-metrics.ts'
 import { metricBuilders } from './metric-builders.ts'
 import { modeMetrics } from './mode-metrics.ts'
 import { peerLeaseMetrics } from './peer-lease-metrics.ts'
-import { queueMetrics } from './queue-metrics.ts'
+import { queueMetrics } from '../../queues/queue-metrics.ts'
 import { retainedMetrics } from './retained-metrics.ts'
 import { routingMetrics } from './routing-metrics.ts'
 

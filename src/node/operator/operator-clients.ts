@@ -11,7 +11,7 @@ import type {
 } from '../../../core/ports/operator/client-control.ts'
 import type { ClientEvent } from '../../../core/ports/operator/client-events.ts'
 import type { Random } from '../../../core/ports/random.ts'
-import { isQueueFilter, queueNameOf, withoutOption } from '../../../core/queue-names.ts'
+import { isQueueFilter, queueNameOf, withoutOption } from '../../../core/queues/queue-names.ts'
 import { levelsMatch } from '../../../core/topic.ts'
 import type { Session } from '../../mqtt/session/session.ts'
 import type { SessionRegistry } from '../../mqtt/session/session-registry.ts'

@@ -34,7 +34,7 @@ import type {
 } from '../../schemas/admin/routing-control.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
-import { payloadBytesOf } from '../../../core/retained-entry.ts'
+import { payloadBytesOf } from '../../../core/retained/retained-entry.ts'
 import type { Timeline } from '../../../core/timeline.ts'
 import { hasWildcard, isSharedFilter, topicFilterFault, topicNameFault } from '../../../core/topic.ts'
 import type { ForwardQueueStatus } from '../../../routing/forward/forwarder-stats.ts'

@@ -1,6 +1,6 @@
 import { networkOf, networksWith } from '../../../coordination/members/ban-targets.ts'
 import { addressOf } from '../../../core/address-of.ts'
-import { queueNameOf } from '../../../core/queue-names.ts'
+import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import type { LocalSession, SessionQuery } from '../../../core/ports/operator/node-control.ts'
 import type { Random } from '../../../core/ports/random.ts'

@@ -12,7 +12,7 @@ import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { TopicSample, TopicSamples, TopicSampling } from '../../../core/ports/operator/topic-samples.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { Publication } from '../../../core/publication.ts'
-import { payloadBytesOf, wholeOf } from '../../../core/retained-entry.ts'
+import { payloadBytesOf, wholeOf } from '../../../core/retained/retained-entry.ts'
 import { levelsMatch } from '../../../core/topic.ts'
 import type { RetainedMessages } from '../../mqtt/retained/retained-messages.ts'
 

@@ -9,7 +9,7 @@ import type {
   RebalanceStep,
   Rebalancing,
 } from '../../../core/ports/operator/rebalancing.ts'
-import { queueNameOf } from '../../../core/queue-names.ts'
+import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import type { ClientDirectory, HeldSession } from '../../mqtt/connection/client-directory.ts'
 import { preferredWorker } from '../../../core/preferred-worker.ts'
 

@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { declaredQueueSchema } from '../../schemas/queue-schema.ts'
 import type { NodeConfig } from '../../config/schema.ts'
-import { connectorSchema } from '../../connectors/connector-types.ts'
+import { connectorSchema } from '../../connectors/types/connector-types.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { QueueDeclaration } from '../../../core/ports/queues.ts'
 

@@ -1,7 +1,7 @@
 import type { UserControl } from '../../../core/ports/operator/users.ts'
 import { RoleEditor, UserEditor } from '../../auth/directory/record-editors.ts'
 import { givenSources } from '../../config/listener-rules.ts'
-import { findReferences } from '../directory/name-references.ts'
+import { findReferences } from '../../directory/name-references.ts'
 import type { OpenBroker } from './open-broker.ts'
 import type { Startup } from './startup.ts'
 import type { UserStores } from './user-stores.ts'

@@ -3,7 +3,7 @@ import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from '../../auth/auth-file.ts'
 import type { UserLookup } from '../../auth/postgres/row-reader.ts'
 import type { NodeConfig } from '../../config/schema.ts'
-import { readTls } from '../../connectors/read-tls.ts'
+import { readTls } from '../../connectors/types/read-tls.ts'
 import type { PostgresSecrets } from '../../postgres/postgres-lookup.ts'
 
 export async function openUserLookup(config: NodeConfig): Promise<UserLookup> {

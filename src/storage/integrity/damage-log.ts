@@ -1,7 +1,7 @@
 import type { DamageOutcome, DamageReport } from '../../../core/damage-report.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { KeyRange } from '../../../core/ports/storage/store.ts'
-import { queueNameOf } from '../../../core/queue-names.ts'
+import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import { parseKey, SESSIONS_PREFIX, type SessionKey } from '../session-keys.ts'
 import { OUTBOX_PREFIX } from '../store-outbox-journal.ts'
 import { RETAINED_PREFIX } from '../store-retained-journal.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { hostname } from 'node:os'
 import { configSchema } from '../../../src/config/schema.ts'
-import { connectorSchema } from '../../../src/connectors/connector-types.ts'
+import { connectorSchema } from '../../../src/connectors/types/connector-types.ts'
 import { convertText, nested } from './conversion.ts'
 
 /** Converts a mosquitto.conf whose lines are separated by `|`. */

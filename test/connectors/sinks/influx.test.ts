@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { previewMapping } from '../../../cli/commands/admin/connector-preview.ts'
-import { connectorSchema } from '../../../src/connectors/connector-types.ts'
+import { connectorSchema } from '../../../src/connectors/types/connector-types.ts'
 import { InfluxServer } from '../../support/influx-server.ts'
 import { ENQUEUED_US, message, sinkOpener } from './sink-harness.ts'
 

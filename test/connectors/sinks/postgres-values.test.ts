@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { PostgresServer } from '../../../bench/peers/postgres-server.ts'
 import { previewMapping, renderPreviews } from '../../../cli/commands/admin/connector-preview.ts'
-import { connectorSchema } from '../../../src/connectors/connector-types.ts'
+import { connectorSchema } from '../../../src/connectors/types/connector-types.ts'
 import { message, sinkOpener } from './sink-harness.ts'
 
 const UUID = '0f8fad5b-d9cb-469f-a165-70867728950e'

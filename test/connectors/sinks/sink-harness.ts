@@ -1,6 +1,6 @@
 import { generate } from 'mqtt-packet'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
-import { connectorSchema, connectorTypes } from '../../../src/connectors/connector-types.ts'
+import { connectorSchema, connectorTypes } from '../../../src/connectors/types/connector-types.ts'
 import type { ConnectorMessage, Destination, DriverContext } from '../../../core/ports/connectors.ts'
 import { propertyBlock } from '../../../src/mqtt/wire/properties.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'

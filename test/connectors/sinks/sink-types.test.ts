@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { connectorSchema } from '../../../src/connectors/connector-types.ts'
+import { connectorSchema } from '../../../src/connectors/types/connector-types.ts'
 import { checkKafkaRuntime } from '../../../src/connectors/sinks/sink-types.ts'
 
 const kafka = { type: 'kafka', brokers: ['k.example:9092', '[::1]:9093'], topic: 'a.b' }

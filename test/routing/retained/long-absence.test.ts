@@ -3,7 +3,12 @@ import fc from 'fast-check'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { ownFeatures, peerFeatures } from '../../../core/ports/peer-transport.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
-import { decodeCoverage, encodeCoverage, IMPORTED_COVERAGE, union } from '../../../core/retained-coverage.ts'
+import {
+  decodeCoverage,
+  encodeCoverage,
+  IMPORTED_COVERAGE,
+  union,
+} from '../../../core/retained/retained-coverage.ts'
 import { JournalWriter } from '../../../src/storage/journal-writer.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'
 import { StoreRetainedJournal } from '../../../src/storage/store-retained-journal.ts'

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { Publication } from '../../../core/publication.ts'
-import { RETAINED_BUCKETS } from '../../../core/retained-buckets.ts'
+import { RETAINED_BUCKETS } from '../../../core/retained/retained-buckets.ts'
 import { topicMatches } from '../../../core/topic.ts'
 
 const level = fc.constantFrom('a', 'b', '', '$SYS', '$', '__proto__', 'constructor', 'é')

@@ -5,7 +5,7 @@ import { RetainedHolders } from '../../../routing/retained/retained-holders.ts'
 import { SimPeerNetwork } from '../../support/simulated/sim-peer-network.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { limits } from '../../../core/limits.ts'
-import { withoutPayload } from '../../../core/retained-entry.ts'
+import { withoutPayload } from '../../../core/retained/retained-entry.ts'
 import { until } from '../../contract/harness.ts'
 import { DIGEST_MS, INLINE_BYTES_MAX, meet, RetainedNode } from '../support/retained-node.ts'
 

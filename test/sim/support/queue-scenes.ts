@@ -1,6 +1,6 @@
 /** Short scenarios for durable queues on simulated nodes; each returns its observations for a test to check. */
 import { peerFeatures } from '../../../core/ports/peer-transport.ts'
-import { queueClientId } from '../../../core/queue-names.ts'
+import { queueClientId } from '../../../core/queues/queue-names.ts'
 import { isolated } from '../../../sim/world/ambient.ts'
 import { STORE } from '../../../sim/world/network-conditions.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'

@@ -1,7 +1,7 @@
 /** Scenarios on three simulated nodes for expiry, stream offsets, dead letters and ordering, mostly while a node fails or drains. */
 import { ownFeatures, peerFeatures } from '../../../core/ports/peer-transport.ts'
 import type { Delivery, QueueAttachment } from '../../../core/ports/queues.ts'
-import { queueClientId } from '../../../core/queue-names.ts'
+import { queueClientId } from '../../../core/queues/queue-names.ts'
 import type { SimClient } from '../../../sim/clients/sim-client.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
 import type { Stage } from './queue-stage.ts'

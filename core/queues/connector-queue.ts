@@ -1,0 +1,58 @@
+import { isBridge } from '../ports/bridges.ts'
+import { peerFeatures } from '../ports/peer-transport.ts'
+import type { QueueOptions, ConnectorDefinition } from '../ports/queues.ts'
+
+/** Limit on the queued messages that a connector's sender has in memory. It is reached only by messages that wait behind failing ones. */
+export const SENDER_MESSAGES_MAX = 131_072
+/** The queue's `inflightMax`. It limits only the senders of version 0.2.0. */
+const INFLIGHT_MAX = 8192
+
+const MAPPING_KEYS = ['where', 'payload', 'columns', 'key', 'format']
+/** Ends the stored type of a connector that version 0.2.0 would run incorrectly. That version then only buffers its messages. */
+const MAPPED_SUFFIX = '+mapped'
+
+export function hasMapping(connector: ConnectorDefinition): boolean {
+  return hasAny(connector, MAPPING_KEYS) || (connector.type === 'kafka' && hasAny(connector, ['topics']))
+}
+
+/** True if the definition has a key or value that version 0.2.0 would ignore. */
+function needsPipeline(connector: ConnectorDefinition): boolean {
+  const { type, url = '', tls = {} } = connector as ConnectorDefinition & { url?: string; tls?: object }
+  if (hasMapping(connector)) return true
+  if (type === 'postgres') return /@[^/]*,|\?/.test(url)
+  return type === 'http' && (hasAny(connector, ['headers', 'headerFiles']) || hasAny(tls, ['certFile']))
+}
+
+function hasAny(fields: object, keys: readonly string[]): boolean {
+  return keys.some(key => (fields as Record<string, unknown>)[key] !== undefined)
+}
+
+export function toStoredConnector(connector: ConnectorDefinition): ConnectorDefinition {
+  return needsPipeline(connector) ? { ...connector, type: connector.type + MAPPED_SUFFIX } : connector
+}
+
+export function fromStoredConnector(stored: ConnectorDefinition): ConnectorDefinition {
+  return { ...stored, type: stored.type.replace(MAPPED_SUFFIX, '') }
+}
+
+/** Returns the `peerFeatures` bit that a node needs to run the connector as it is defined. */
+export function connectorFeature(connector: ConnectorDefinition): number {
+  if (needsPipeline(connector) || connector.type === 'kafka-source') return peerFeatures.pipeline
+  if (!isBridge(connector)) return peerFeatures.connectors
+  const { relay, queueWhileOffline, preferFirstUrl, notifications } = connector
+  const hasOptions = [relay, queueWhileOffline, preferFirstUrl, notifications].some(key => key !== undefined)
+  return hasOptions ? peerFeatures.bridgeOptions : peerFeatures.connectors
+}
+
+export function connectorQueue(connector: ConnectorDefinition): QueueOptions {
+  const { name, filters, partitions, maxBytes, maxAgeMs, deadLetters } = connector
+  return {
+    ...{ name, filters, partitions, maxBytes, maxAgeMs, deadLetters, connector },
+    // An ordered queue assigns each key (`partition-key`, or else the topic) to one partition, and delivers only committed messages.
+    ordered: true,
+    inflightMax: INFLIGHT_MAX,
+    // Connectors have their own timeouts and retries, but a queue definition requires these two options.
+    answerMs: 60_000,
+    attemptsMax: 1,
+  }
+}

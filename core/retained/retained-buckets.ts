@@ -1,0 +1,31 @@
+import { wallMsOf } from '../hybrid-clock.ts'
+import { mix32 } from '../interest-hash.ts'
+import type { RetainedStamp } from '../publication.ts'
+
+/** Number of buckets, by topic hash, in which nodes compare retained messages. Must be the same on every node. */
+export const RETAINED_BUCKETS = 4096
+
+/** FNV-1a over the UTF-16 code units, mixed so that the low bits depend on all the others. */
+export function retainedHash(topic: string): number {
+  let hash = 0x811c9dc5
+  for (let i = 0; i < topic.length; i++) hash = Math.imul(hash ^ topic.charCodeAt(i), 0x01000193)
+  return mix32(hash) >>> 0
+}
+
+export function retainedBucket(hash: number): number {
+  return hash & (RETAINED_BUCKETS - 1)
+}
+
+/** Returns what a topic with this hash adds to its bucket's checksum. `stamp` is undefined if the topic has no entry. */
+export function entryChecksum(hash: number, stamp: RetainedStamp | undefined): number {
+  if (stamp === undefined) return 0
+  const { time, origin } = stamp
+  const low = mix32(hash ^ ((time % 2 ** 32) | 0))
+  const high = mix32(low ^ Math.floor(time / 2 ** 32))
+  return mix32(high ^ ((origin % 2 ** 32) | 0) ^ Math.imul(Math.floor(origin / 2 ** 32), 0x9e3779b1)) >>> 0
+}
+
+/** Returns the stamp's time in whole seconds since the Unix epoch. */
+export function secondOf({ time }: RetainedStamp): number {
+  return Math.floor(wallMsOf(time) / 1000)
+}

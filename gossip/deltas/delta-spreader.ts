@@ -1,0 +1,137 @@
+/**
+ * Sends this node's deltas to its peers: by gossip while changes are rare, and over each peer's link when the cluster
+ * sends many deltas or this node has sustained churn. Siblings (see `areSiblings`) always receive them over the link.
+ *
+ * Sending over the links is called streaming. Deltas are not retransmitted; digests detect any loss. While the cluster sends too many
+ * deltas for gossip, the batch interval is at least `streamIntervalMs`, which grows with the number of peers.
+ */
+import { limits } from '../../core/limits.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Gossip } from '../../core/ports/gossip.ts'
+import type { PeerTransport } from '../../core/ports/peer-transport.ts'
+import { encodeStreamedDelta } from '../wire/interest-frame-codec.ts'
+import type { InterestStats } from '../interest-stats.ts'
+import type { MemberInterest } from '../member-interest.ts'
+
+/** Minimum batch interval per peer while the cluster sends too many deltas for gossip. It limits a node's frames per second. */
+const STREAM_MS_PER_PEER = 0.5
+/** A batch with more changes doubles `streamIntervalMs`: it indicates a mass migration, in which few clients wait for SUBACK. */
+const LARGE_BATCH_CHANGES = 100
+/** Time constant of the moving counts of deltas and changes. */
+const RATE_WINDOW_MS = 1000
+/** At or above this rate of changes, a node sends its deltas over the links, because gossip costs every receiver a signature check. */
+export const CHURN_CHANGES_PER_SECOND = 300
+/**
+ * At most this many changes of one batch count towards the churn rate, so that a single large batch is not taken for
+ * sustained churn.
+ */
+const COUNTED_CHANGES_MAX = 200
+/**
+ * Under churn, `churnIntervalMs` proposes a batch interval of 1 ms per this many changes per second, within its caps.
+ * With default settings, `quietCluster` is high enough that a client subscribing to one filter at a time does not lengthen the interval.
+ */
+const CHURN_RATE_PER_MS = { quietCluster: 20, busyCluster: 5 }
+const CHURN_MS_PER_PEER = 5
+const CHURN_INTERVAL_MS_MAX = 100
+
+export interface DeltaSpreaderComponents {
+  readonly gossip: Gossip
+  readonly transport: PeerTransport
+  readonly clock: Clock
+  readonly stats: InterestStats
+  readonly members: () => ReadonlyMap<NodeId, MemberInterest>
+}
+
+/** Returns the minimum batch interval while the cluster sends too many deltas for gossip. `changes` is the batch's size. */
+export function streamIntervalMs(peers: number, changes: number): number {
+  return peers * STREAM_MS_PER_PEER * (changes > LARGE_BATCH_CHANGES ? 2 : 1)
+}
+
+/**
+ * Returns the batch interval of a node with this rate of changes. It stays at `usualMs` unless it would more than double, because
+ * a longer interval has a cost: fewer acknowledgements to peers can share a socket write with a batch (see `AppliedReports`).
+ */
+export function churnIntervalMs(
+  usualMs: number,
+  peers: number,
+  changesPerSecond: number,
+  isClusterBusy: boolean,
+): number {
+  const ratePerMs = isClusterBusy ? CHURN_RATE_PER_MS.busyCluster : CHURN_RATE_PER_MS.quietCluster
+  const longMs = Math.min(changesPerSecond / ratePerMs, peers * CHURN_MS_PER_PEER, CHURN_INTERVAL_MS_MAX)
+  return longMs > 2 * usualMs ? longMs : usualMs
+}
+
+export class DeltaSender {
+  readonly #components: DeltaSpreaderComponents
+  /** Exponentially decaying count of the deltas that this node sent or received. */
+  #recentDeltas = 0
+  /** Exponentially decaying count of this node's changes, at most `COUNTED_CHANGES_MAX` per batch. */
+  #recentChanges = 0
+  #recentAsOfMs: number
+
+  constructor(components: DeltaSpreaderComponents) {
+    this.#components = components
+    this.#recentAsOfMs = components.clock.now()
+  }
+
+  /** Returns `leastMs`, raised to `streamIntervalMs` for a batch of `changes` while the cluster sends too many deltas for gossip. */
+  intervalMs(leastMs: number, changes: number): number {
+    const peers = this.#components.members().size
+    return this.#isGossipFree() ? leastMs : Math.max(leastMs, streamIntervalMs(peers, changes))
+  }
+
+  /** Returns the ms that this node's rate of subscription changes adds to a batch interval of `usualMs`. */
+  churnDelayMs(usualMs: number): number {
+    const isClusterBusy = !this.#isGossipFree()
+    const peers = this.#components.members().size
+    return churnIntervalMs(usualMs, peers, this.#recentChanges, isClusterBusy) - usualMs
+  }
+
+  /** Counts a delta received from a member, by gossip or over the link. */
+  countReceived(): void {
+    this.#age()
+    this.#recentDeltas++
+  }
+
+  spread(messages: readonly Uint8Array[], changes: number): void {
+    const { gossip, stats, members } = this.#components
+    const all = [...members()]
+    const siblings = all.filter(([, { isSibling }]) => isSibling)
+    this.#age()
+    this.#recentChanges += Math.min(changes, COUNTED_CHANGES_MAX)
+    const isStreamed = siblings.length === all.length || this.#recentChanges >= CHURN_CHANGES_PER_SECOND
+    for (const message of messages) {
+      const isGossiped = !isStreamed && this.#isGossipFree()
+      this.#recentDeltas++
+      if (!isGossiped) {
+        this.#stream(message, all)
+        continue
+      }
+      stats.deltasSent++
+      gossip.publish(message) // a digest detects any loss
+      this.#stream(message, siblings)
+    }
+  }
+
+  #stream(message: Uint8Array, to: readonly (readonly [NodeId, MemberInterest])[]): void {
+    if (to.length === 0) return
+    const { transport, stats } = this.#components
+    const frame = encodeStreamedDelta(message)
+    for (const [nodeId] of to) if (transport.send(nodeId, 'interest', frame)) stats.deltasStreamed++
+  }
+
+  #isGossipFree(): boolean {
+    this.#age()
+    return this.#recentDeltas < limits.gossipMessagesPerSecondMax
+  }
+
+  #age(): void {
+    const nowMs = this.#components.clock.now()
+    const decay = Math.exp((this.#recentAsOfMs - nowMs) / RATE_WINDOW_MS)
+    this.#recentDeltas *= decay
+    this.#recentChanges *= decay
+    this.#recentAsOfMs = nowMs
+  }
+}

@@ -1,0 +1,297 @@
+/**
+ * Controls which of the two interest feeds, gossip and records in the coordination store, this node writes, reads and
+ * compares.
+ *
+ * It executes the `FeedPlan` that it is given and reports progress; the caller runs the phases of a mode switch. Both
+ * feeds carry the same deltas and duplicates are dropped, so reading both is harmless. Invariant: a delta that arrives
+ * only on a feed that is compared but not read never reaches the remote index.
+ */
+import type { NodeId } from '../../core/ids.ts'
+import type { TopicHasher } from '../../core/interest-hash.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { InterestRecord, InterestRecords } from '../../core/ports/interest-records.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { PeerAddress } from '../../core/ports/peer-transport.ts'
+import { incarnationName } from '../../core/ports/subscription-mode.ts'
+import type { FeedPlan, FeedProgress, InterestFeedSwitch } from '../../core/ports/subscription-mode.ts'
+import type { InterestDelta } from '../wire/delta-codec.ts'
+import { decodeLog, joinRecords, LOG_PREFIX } from '../wire/feed-codec.ts'
+import { DeltaComparison } from '../deltas/delta-comparison.ts'
+import { FeedComparison } from './feed-comparison.ts'
+import type { FeedState } from './feed-image.ts'
+import { FeedWriter } from './feed-writer.ts'
+import type { LocalInterest } from '../local-interest.ts'
+
+export interface InterestFeedsComponents {
+  /** The interest records in the coordination store. If undefined, gossip is the only feed. */
+  readonly records: InterestRecords | undefined
+  /** This node's id; undefined before its incarnation starts. */
+  readonly nodeId: () => NodeId | undefined
+  readonly hasher: TopicHasher
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly local: Pick<LocalInterest, 'repairFor' | 'checksums'>
+  /** Called for each delta in a member's records while `FeedPlan.reads` includes `etcd`. */
+  readonly take: (nodeId: NodeId, delta: InterestDelta) => void
+  /** Returns a member's state in the index, or undefined while its interest is unknown. */
+  readonly indexed: (nodeId: NodeId) => FeedState | undefined
+}
+
+interface Member {
+  readonly peer: PeerAddress
+  watch: { close(): void } | undefined
+  isWatched: boolean
+  comparison: FeedComparison | DeltaComparison | undefined
+}
+
+const GOSSIP_ONLY: FeedPlan = { writes: ['gossip'], reads: ['gossip'], compares: undefined }
+
+export class InterestFeeds implements InterestFeedSwitch {
+  readonly stats = {
+    /** Deltas received through the coordination store. */
+    recordedDeltas: 0,
+    recordsRejected: 0,
+    /** Completed comparisons of a member's interest between gossip and etcd, whatever their verdict. */
+    comparisons: 0,
+    mismatches: 0,
+  }
+  readonly #components: InterestFeedsComponents
+  readonly #writer: FeedWriter | undefined
+  readonly #members = new Map<NodeId, Member>()
+  #plan = GOSSIP_ONLY
+  #onProgress: (progress: FeedProgress) => void = () => {}
+  #isReportDue = false
+  #isStoreFull = false
+  #isStopped = false
+
+  constructor(components: InterestFeedsComponents) {
+    this.#components = components
+    const { records, clock, local } = components
+    if (records === undefined) return
+    this.#writer = new FeedWriter({
+      records,
+      clock,
+      local,
+      onChanged: fault => {
+        this.#isStoreFull = fault === 'full'
+        this.#reportSoon()
+      },
+    })
+  }
+
+  follow(plan: FeedPlan, onProgress: (progress: FeedProgress) => void): void {
+    if (this.#isStopped) return
+    const before = this.#plan
+    this.#plan = plan
+    this.#onProgress = onProgress
+    this.#isStoreFull = false
+    const writer = this.#writer
+    if (uses(plan, 'etcd') && writer === undefined)
+      throw new Error('etcd mode requires a coordination store for interest records')
+    if (plan.writes.includes('etcd')) writer?.start()
+    else if (writer?.isRunning === true) writer.stop()
+    // Keep the records as long as any node may read them.
+    if (uses(before, 'etcd') && !uses(plan, 'etcd')) writer?.erase()
+    for (const member of this.#members.values()) {
+      member.comparison?.stop()
+      member.comparison = undefined
+    }
+    this.#applyPlan()
+  }
+
+  get writesGossip(): boolean {
+    return this.#plan.writes.includes('gossip')
+  }
+
+  /** True while members depend on the coordination store to receive deltas. */
+  get dependsOnEtcd(): boolean {
+    return !this.#plan.reads.includes('gossip') || !this.writesGossip
+  }
+
+  /** Queues encoded deltas for the coordination store, if this node is writing there. Do not modify them afterwards. */
+  spread(messages: readonly Uint8Array[]): void {
+    this.#writer?.add(messages)
+  }
+
+  /** Called when this node's Bloom filter has been rebuilt. */
+  onNewGeneration(): void {
+    this.#writer?.renew()
+  }
+
+  /** Called for each delta received by gossip or over a link. Returns true if it should be applied to the index. */
+  onGossip(nodeId: NodeId, delta: InterestDelta, via: 'gossip' | 'link'): boolean {
+    const isTrial = this.#plan.compares === 'gossip'
+    this.#members.get(nodeId)?.comparison?.onDelta(delta, isTrial)
+    // In `etcd` mode, the link carries the deltas that are overdue.
+    return via === 'link' ? !isTrial : this.#plan.reads.includes('gossip')
+  }
+
+  /** Called when the member's state in the index changes. */
+  onIndexed(nodeId: NodeId): void {
+    this.#members.get(nodeId)?.comparison?.onIndexed()
+  }
+
+  setMembers(peers: readonly PeerAddress[]): void {
+    for (const [nodeId, member] of this.#members) {
+      const { incarnation } = member.peer
+      if (peers.some(peer => peer.nodeId === nodeId && peer.incarnation === incarnation)) continue
+      this.#detach(member)
+      this.#members.delete(nodeId)
+    }
+    for (const peer of peers) {
+      if (this.#members.has(peer.nodeId)) continue
+      this.#members.set(peer.nodeId, { peer, watch: undefined, isWatched: false, comparison: undefined })
+    }
+    this.#applyPlan()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#writer?.stop()
+    for (const member of this.#members.values()) this.#detach(member)
+  }
+
+  /** Starts or stops watching the members' records, and starts the missing comparisons, as the plan requires. */
+  #applyPlan(): void {
+    const { reads, compares } = this.#plan
+    const { records } = this.#components
+    this.#reportSoon()
+    if (records === undefined || this.#isStopped) return
+    const isWatchWanted = reads.includes('etcd') || compares === 'etcd'
+    const successor = this.#successor()
+    for (const [nodeId, member] of this.#members) {
+      if (isWatchWanted) member.watch ??= this.#watch(member, records)
+      else this.#unwatch(member)
+      if (compares !== undefined) this.#compare(member, records, nodeId === successor)
+    }
+  }
+
+  /** Returns the next member in the ring of node ids. This node checks its snapshot, so a switch reads each snapshot only once. */
+  #successor(): NodeId | undefined {
+    const self = this.#components.nodeId() ?? ''
+    const ring = [...this.#members.keys()].sort()
+    return ring.find(nodeId => nodeId > self) ?? ring[0]
+  }
+
+  #watch(member: Member, records: InterestRecords): { close(): void } {
+    const { nodeId, incarnation } = member.peer
+    return records.watch(nodeId, incarnation, LOG_PREFIX, {
+      onReset: all => {
+        this.#onRecords(member, all)
+        if (member.isWatched) return
+        member.isWatched = true
+        this.#reportSoon()
+      },
+      onPut: some => this.#onRecords(member, some),
+    })
+  }
+
+  #unwatch(member: Member): void {
+    member.watch?.close()
+    member.watch = undefined
+    member.isWatched = false
+  }
+
+  /** Starts a comparison, unless the member already has an adequate one. */
+  #compare(member: Member, records: InterestRecords, checksSnapshot: boolean): void {
+    const { hasher, clock, logger, indexed } = this.#components
+    const { peer, comparison: existing } = member
+    if (existing instanceof FeedComparison || existing?.verdict === 'different') return
+    if (existing !== undefined && !checksSnapshot) return
+    existing?.stop()
+    const components = {
+      records,
+      hasher,
+      clock,
+      indexed: () => indexed(peer.nodeId),
+      onVerdict: () => {
+        this.stats.comparisons++
+        const { comparison } = member
+        if (comparison?.verdict === 'different') {
+          this.stats.mismatches++
+          logger.error("a peer's interest differs between the gossip and etcd feeds", {
+            event: 'interest.feeds-differ',
+            peer: peer.nodeId,
+            difference: comparison.difference ?? '',
+          })
+        }
+        this.#reportSoon()
+      },
+    }
+    member.comparison = checksSnapshot
+      ? new FeedComparison(peer, components)
+      : new DeltaComparison(components)
+  }
+
+  #detach(member: Member): void {
+    this.#unwatch(member)
+    member.comparison?.stop()
+    member.comparison = undefined
+  }
+
+  #onRecords(member: Member, records: readonly InterestRecord[]): void {
+    for (const { name, value } of joinRecords(records)) {
+      const deltas = decodeLog(value)
+      if (deltas?.every(delta => isOf(member.peer, delta)) !== true) {
+        this.stats.recordsRejected++
+        member.comparison?.onMalformed()
+        this.#components.logger.warn('ignoring a malformed interest record of a peer', {
+          event: 'interest.record-invalid',
+          peer: member.peer.nodeId,
+          name,
+        })
+        continue
+      }
+      for (const delta of deltas) this.#onRecorded(member, delta)
+    }
+  }
+
+  #onRecorded(member: Member, delta: InterestDelta): void {
+    this.stats.recordedDeltas++
+    const { compares, reads } = this.#plan
+    member.comparison?.onDelta(delta, compares === 'etcd')
+    if (reads.includes('etcd')) this.#components.take(member.peer.nodeId, delta)
+  }
+
+  #reportSoon(): void {
+    if (this.#isReportDue) return
+    this.#isReportDue = true
+    this.#components.clock.defer(() => {
+      this.#isReportDue = false
+      if (!this.#isStopped) this.#onProgress(this.#progress())
+    })
+  }
+
+  #progress(): FeedProgress {
+    const { writes, reads, compares } = this.#plan
+    const members = [...this.#members.values()]
+    const same = members.filter(({ comparison }) => comparison?.verdict === 'same')
+    const isWritten = !writes.includes('etcd') || this.#writer?.isWritten === true
+    const isRead = !reads.includes('etcd') || members.every(({ isWatched }) => isWatched)
+    const isCompared = compares === undefined || same.length === members.length
+    return {
+      isDone: isWritten && isRead && isCompared,
+      compared: same.map(({ peer }) => incarnationName(peer.nodeId, peer.incarnation)),
+      fault: this.#fault(members),
+    }
+  }
+
+  #fault(members: readonly Member[]): string | undefined {
+    for (const { peer, comparison } of members) {
+      if (comparison?.verdict === 'different') {
+        return `mismatch for ${peer.nodeId}: ${comparison.difference ?? ''}`
+      }
+    }
+    return this.#isStoreFull
+      ? 'the coordination store has no space for its subscriptions (quota exceeded)'
+      : undefined
+  }
+}
+
+function uses({ writes, reads }: FeedPlan, mode: 'gossip' | 'etcd'): boolean {
+  return writes.includes(mode) || reads.includes(mode)
+}
+
+function isOf({ nodeId, incarnation }: PeerAddress, delta: InterestDelta): boolean {
+  return delta.nodeId === nodeId && delta.incarnation === incarnation
+}

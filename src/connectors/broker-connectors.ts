@@ -1,0 +1,206 @@
+/** Runs the connectors whose partitions this node owns, and applies and tests connector definitions. */
+import type { Capability } from '../../core/capabilities.ts'
+import { connectorFeature, connectorQueue, hasMapping } from '../../core/queues/connector-queue.ts'
+import { errorMessage } from '../../core/errors.ts'
+import { isLink, LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
+import type {
+  ConnectorAdapters,
+  ConnectorControl,
+  ConnectorRefusal,
+  ConnectorStatus,
+} from '../../core/ports/connectors.ts'
+import type { QueueDeclaration, ConnectorDefinition } from '../../core/ports/queues.ts'
+import { DriverLoader } from './sender/driver-loader.ts'
+import { RunningConnector, type ConnectorPorts } from './sender/running-connector.ts'
+import type { QueueDispatcher } from '../queues/partition/queue-dispatcher.ts'
+import type { BrokerQueues } from '../queues/broker-queues.ts'
+
+/** Upper bound for a connection test, which must end before the CLI's timeout for connector commands. */
+const TEST_TIMEOUT_MS_MAX = 8000
+
+const STOPPED = { state: 'stopped', lastError: undefined, failures: 0, inflight: 0 } as const
+
+export const NO_CONNECTORS: ConnectorAdapters = {
+  types: new Map(),
+  readSecret: () => Promise.reject(new Error('this node has no secrets')),
+}
+
+export class BrokerConnectors implements ConnectorControl {
+  readonly #queues: BrokerQueues
+  readonly #ports: ConnectorPorts
+  /** The connector partitions open on this node, by partition name. In a trial, none is running. */
+  readonly #partitions = new Map<string, RunningConnector | undefined>()
+  /** Finding a requirement compiles the definition's expressions, and placement asks for it repeatedly. */
+  readonly #requirements = new WeakMap<ConnectorDefinition, number | Capability>()
+
+  constructor(queues: BrokerQueues, ports: ConnectorPorts) {
+    this.#queues = queues
+    this.#ports = ports
+    queues.onPartitionChanged = (name, dispatcher) => this.#reconcile(name, dispatcher)
+    queues.requirementOf = definition => this.#requirementOf(definition)
+  }
+
+  stop(): void {
+    for (const connector of this.#partitions.values()) connector?.stop()
+    this.#partitions.clear()
+  }
+
+  /** True if any declared connector may use publishers' client ids. An unknown type counts: a promoted replica knows no types. */
+  get needsPublishers(): boolean {
+    const { types } = this.#ports.adapters
+    return [...this.#queues.records.all()].some(
+      ({ connector }) =>
+        connector !== undefined &&
+        (hasMapping(connector) ||
+          !types.has(connector.type) ||
+          types.get(connector.type)?.needsPublisher === true),
+    )
+  }
+
+  here(): readonly ConnectorStatus[] {
+    return [...this.#partitions].flatMap(([name, running]) => {
+      const queue = this.#queues.statusOf(name)
+      const { maxBytes = 0 } = this.#queues.records.parts.get(name) ?? {}
+      const imports = running?.loader.driver?.imports ?? { imported: 0, importsDropped: 0 }
+      const status = running?.sender.status() ?? STOPPED
+      const warning = status.state === 'connected' ? running?.loader.driver?.warning : undefined
+      const lastError = warning ?? status.lastError
+      return queue === undefined ? [] : [{ ...status, lastError, ...imports, queue, maxBytes }]
+    })
+  }
+
+  async apply(definition: ConnectorDefinition, revision?: number): ReturnType<ConnectorControl['apply']> {
+    const { name, partitions } = definition
+    if (isLink(definition) && name === this.#ports.context.cluster) return conflict(LINK_TO_ITSELF)
+    const older = this.#queues.lacking(this.#requirementOf(definition))
+    if (older.length > 0) return unsupported(older)
+    let isChanged = false
+    const outcome = await this.#queues.change<ConnectorRefusal>(name, current => {
+      const changed = withDefinition(current, definition, revision)
+      isChanged = changed !== current
+      return changed
+    })
+    if (outcome === 'unknown') return this.#create(definition, revision)
+    if (outcome !== 'updated') return outcome
+    // If the resize fails, applying the same definition again retries it.
+    const resized = await this.#queues.resize(name, partitions)
+    if (typeof resized !== 'string') return unsupported(resized)
+    if (resized === 'busy') return BUSY
+    return (isChanged as boolean) || resized === 'resized' ? 'updated' : 'unchanged'
+  }
+
+  async test(definition: ConnectorDefinition): Promise<string | undefined> {
+    const { adapters, context } = this.#ports
+    if (adapters.isTrial === true)
+      return 'connectors do not connect in a cluster that was restored with --trial'
+    const loader = new DriverLoader(adapters, definition, {
+      ...context,
+      ...{ partition: { index: 0, count: 1, label: 'test' }, isTest: true, isOwner: () => true },
+      ...{
+        connectorId: 'test',
+        isInPartition: () => false,
+        enqueue: () => false,
+        backlog: () => ({ messages: 0, bytes: 0, dropped: 0 }),
+      },
+    })
+    const timeoutMs = Math.min(definition.timeoutMs, TEST_TIMEOUT_MS_MAX)
+    const timeout = Promise.withResolvers<string>()
+    const timer = context.clock.schedule(timeoutMs, () =>
+      timeout.resolve(`timeout: no connection after ${timeoutMs} ms`),
+    )
+    const attempt = async (): Promise<undefined> => {
+      const destination = await (await loader.load()).open({ lost: () => undefined })
+      destination.close()
+    }
+    const error = await Promise.race([attempt().catch(errorMessage), timeout.promise])
+    timer.cancel()
+    loader.stop()
+    return error === undefined ? undefined : loader.redact(error)
+  }
+
+  resync(name: string): number {
+    const drivers = [...this.#partitions.values()].flatMap(running =>
+      running?.definition.name === name && running.loader.driver?.resync !== undefined
+        ? [running.loader.driver]
+        : [],
+    )
+    for (const driver of drivers) driver.resync?.()
+    return drivers.length
+  }
+
+  #requirementOf(definition: ConnectorDefinition): number | Capability {
+    let requirement = this.#requirements.get(definition)
+    if (requirement === undefined) {
+      const isExtended = this.#ports.adapters.types.get(definition.type)?.hasExtendedSyntax?.(definition)
+      requirement = isExtended === true ? 'extendedSyntax' : connectorFeature(definition)
+      this.#requirements.set(definition, requirement)
+    }
+    return requirement
+  }
+
+  async #create(definition: ConnectorDefinition, revision?: number): ReturnType<ConnectorControl['apply']> {
+    if (revision !== undefined)
+      return conflict('the connector does not exist; omit the revision to create it')
+    const outcome = await this.#queues.declare(connectorQueue(definition))
+    if (outcome === 'declared') return 'created'
+    if (outcome === 'exists') return conflict('another request has just created this name; try again')
+    if (typeof outcome !== 'string') return unsupported(outcome)
+    return { refusal: 'full', message: 'there are too many queues and connectors; delete some first' }
+  }
+
+  #reconcile(name: string, dispatcher: QueueDispatcher | undefined): void {
+    const declaration = this.#queues.records.parts.get(name)
+    const running = this.#partitions.get(name)
+    const definition = declaration?.connector
+    if (running !== undefined && running.dispatcher === dispatcher && isSame(running.definition, definition))
+      return
+    running?.stop()
+    this.#partitions.delete(name)
+    if (dispatcher === undefined || declaration === undefined || definition === undefined) return
+    const { isTrial = false } = this.#ports.adapters
+    this.#partitions.set(
+      name,
+      isTrial ? undefined : new RunningConnector(definition, declaration, dispatcher, this.#ports),
+    )
+  }
+}
+
+/** Returns `current` with the new definition (`current` itself if unchanged), or a refusal. Keeps the partition count. */
+function withDefinition(
+  current: QueueDeclaration,
+  definition: ConnectorDefinition,
+  expectedRevision: number | undefined,
+): QueueDeclaration | ConnectorRefusal {
+  const { connector, revision = 0, partitions = 1, older } = current
+  if (connector === undefined) return conflict('a queue has this name; choose another')
+  if (connector.type !== definition.type)
+    return conflict(`the type cannot be changed from ${connector.type}; delete the connector first`)
+  if (expectedRevision !== undefined && expectedRevision !== revision)
+    return conflict(
+      `the connector has revision ${revision}, not ${expectedRevision}; review it and try again`,
+    )
+  if (older !== undefined && partitions !== definition.partitions) return BUSY
+  if (isSame(connector, definition)) return current
+  return { ...current, ...connectorQueue(definition), partitions, revision: revision + 1 }
+}
+
+/** Comparing JSON is sufficient, because the schema fixes the order of the keys. */
+function isSame(a: ConnectorDefinition | undefined, b: ConnectorDefinition | undefined): boolean {
+  return JSON.stringify(a) === JSON.stringify(b)
+}
+
+const BUSY: ConnectorRefusal = {
+  refusal: 'busy',
+  message: 'the partitions from before the last change of partitions are not empty yet; try again later',
+}
+
+function conflict(message: string): ConnectorRefusal {
+  return { refusal: 'conflict', message }
+}
+
+function unsupported(members: readonly string[]): ConnectorRefusal {
+  return {
+    refusal: 'unsupported',
+    message: `connectors cannot be created or changed while a member is unreachable or runs an older release (${members.join(', ')}); reconnect or upgrade it first`,
+  }
+}

@@ -1,0 +1,27 @@
+/** The connector types. To add one, call `defineConnectorType` in a module that imports its driver on demand, and list it here. */
+import { z } from 'zod'
+import type { ConnectorType } from '../../../core/ports/connectors.ts'
+import type { ConnectorDefinition } from '../../../core/ports/queues.ts'
+import type { RegisteredType } from './common-keys.ts'
+import { bridgeType, linkType } from './mqtt-types.ts'
+import { sinkTypes } from '../sinks/sink-types.ts'
+
+const registered: readonly RegisteredType[] = [bridgeType, linkType, ...sinkTypes]
+
+export const connectorTypes: ReadonlyMap<string, ConnectorType> = new Map(
+  registered.map(type => [(type.schema.shape['type'] as z.ZodLiteral<string>).value, type]),
+)
+
+/** A definition as a user writes it. */
+type ConnectorInput = Pick<ConnectorDefinition, 'name' | 'type'> & Readonly<Record<string, unknown>>
+
+export const connectorSchema = z
+  .discriminatedUnion(
+    'type',
+    registered.map(({ schema }) => schema) as [z.ZodObject],
+    `expected a connector whose type is one of ${[...connectorTypes.keys()].join(', ')}`,
+  )
+  .refine(({ name, deadLetters }) => name !== deadLetters, {
+    path: ['deadLetters'],
+    message: 'must name another queue',
+  }) as unknown as z.ZodType<ConnectorDefinition, ConnectorInput>

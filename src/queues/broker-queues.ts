@@ -1,0 +1,497 @@
+/** Durable queues on one node: the declarations, the queues that it owns, and connections to queues on other nodes. */
+import { QueueRecords } from '../../coordination/members/queue-records.ts'
+import type { Coordinator } from '../../coordination/coordinator.ts'
+import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { decodeOwnership, type StoredOwnership } from '../../coordination/records/session-record.ts'
+import { QueueChannel } from './consumers/queue-channel.ts'
+import { linkSupports, type Capability } from '../../core/capabilities.ts'
+import { connectorFeature } from '../../core/queues/connector-queue.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import { peerFeatures, type PeerTransport } from '../../core/ports/peer-transport.ts'
+import type {
+  QueueChanges,
+  QueueControl,
+  QueueCounters,
+  QueueDeclaration,
+  QueueMessage,
+  QueueOptions,
+  QueueStatus,
+  QueueUpdateRefusal,
+  RedriveResult,
+} from '../../core/ports/queues.ts'
+import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
+import type { Publication } from '../../core/publication.ts'
+import type { Random } from '../../core/ports/random.ts'
+import { isGroupName, queueBase, queueClientId, queueNameOf } from '../../core/queues/queue-names.ts'
+import { sumCounters } from '../../core/queues/queue-partitions.ts'
+import type { Timeline } from '../../core/timeline.ts'
+import type { MqttServices } from '../mqtt/mqtt-services.ts'
+import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
+import { pause } from '../../core/backoff.ts'
+import { tenantOfName } from '../../core/directory/tenant-names.ts'
+import { ClientQueues } from './clients/client-queues.ts'
+import { PartitionConnections } from './consumers/partition-connections.ts'
+import { OwnedQueues } from './placement/owned-queues.ts'
+import type { QueueDispatcher } from './partition/queue-dispatcher.ts'
+import { QueueSession } from './partition/queue-session.ts'
+import { QueueConnections } from './consumers/queue-connections.ts'
+import { republish, redrive, type RedrivePorts } from './consumers/redrive.ts'
+import { QueueResizer, type ResizerPorts } from './placement/queue-resizer.ts'
+import { updatedDeclaration } from './queue-update.ts'
+import { PartitionBalancer } from './placement/partition-balancer.ts'
+import { ReclaimWatch } from './placement/reclaim-watch.ts'
+import { hasRoutesTo, type PartitionRoutesPorts } from './placement/partition-routes.ts'
+import { sources, type PublishSource } from '../mqtt/publish-origin.ts'
+
+export { isForRoute } from './partition/key-order.ts'
+
+const CHECK_INTERVAL_MS = 1000
+const LOAD_TIMEOUT_MS = 30_000
+
+interface QueuePorts {
+  readonly nodeId: NodeId
+  readonly cluster: string
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly random: Random
+  readonly timeline: Timeline
+  readonly store: CoordinationStore
+  readonly transport: Pick<PeerTransport, 'addPeerListener' | 'isUp'>
+  readonly coordinator: Coordinator
+  readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
+  readonly growth: Omit<
+    ResizerPorts,
+    'clock' | 'incarnations' | 'memory' | 'countersOf' | 'onReady' | 'others' | 'announceRouted'
+  > &
+    Pick<PartitionRoutesPorts, 'remote'>
+}
+
+export class BrokerQueues implements QueueControl {
+  readonly records: QueueRecords
+  readonly partitionConnections: PartitionConnections
+  /** Connects consumers inside this process to queues on any node. */
+  readonly connector: QueueConnections
+  readonly clients: ClientQueues
+  /** Called when a partition opens here or is updated, and without a dispatcher when it closes other than by `stop`. */
+  onPartitionChanged: (name: string, dispatcher: QueueDispatcher | undefined) => void = () => undefined
+  /** Called when `isReady` may have become true. */
+  onReady: () => void = () => undefined
+  /** Returns the feature or capability that a member needs to run a connector. */
+  requirementOf: (connector: NonNullable<QueueOptions['connector']>) => number | Capability = connectorFeature
+  readonly #ports: QueuePorts
+  readonly #keys: CoordinationKeys
+  /** The features that each peer advertised when its link last came up. */
+  readonly #features = new Map<NodeId, number>()
+  #owned: OwnedQueues | undefined
+  #resizer: QueueResizer | undefined
+  #checkTimer: Timer | undefined
+  /** Set by `load`, because stored partitions can lose their ownership before `start`. */
+  #sessions: MqttBroker['sessions']['sessions'] | undefined
+  #mqtt: MqttBroker | undefined
+  readonly #publish = async (
+    message: Publication,
+    source: PublishSource = sources.transfer,
+  ): Promise<boolean> => {
+    if (this.#mqtt === undefined) throw new Error('the node has not joined')
+    return (await this.#mqtt.publications.publishAndWait(message, { source })) === undefined
+  }
+  /** Queues from the configuration that have not been declared yet. */
+  #missing: readonly QueueOptions[] = []
+  #onLoaded: () => void = () => undefined
+  readonly #onKnown: (() => void)[] = []
+
+  constructor(ports: QueuePorts) {
+    const { nodeId, cluster, transport, coordinator } = ports
+    this.#ports = ports
+    const keys = (this.#keys = new CoordinationKeys(cluster))
+    this.records = new QueueRecords({
+      ...ports,
+      keys,
+      onChanged: () => {
+        this.#declareMissing()
+        this.#changed()
+        for (const listener of this.#onKnown) listener()
+        this.#onLoaded()
+      },
+    })
+    const links = new QueueChannel({ ...ports, channel: coordinator.channel })
+    this.partitionConnections = new PartitionConnections({ ...ports, links, find: name => this.#find(name) })
+    this.connector = new QueueConnections({
+      ...ports,
+      partitions: this.partitionConnections,
+      partsOf: name => this.records.partsOf(name),
+      mayMissResize: () => this.records.isReloading || !coordinator.mayAcknowledge(),
+    })
+    this.clients = new ClientQueues({
+      declarations: this.records,
+      connector: this.connector,
+      epoch: () => coordinator.epoch.current,
+      sessionOf: clientId => this.#sessions?.get(clientId),
+    })
+    transport.addPeerListener({
+      onPeerUp: (peer, features) => {
+        this.#features.set(peer.nodeId, features)
+        if (this.records.isKnown) this.#declareMissing()
+      },
+      onPeerDown: peer => {
+        if (peer.nodeId !== nodeId) this.partitionConnections.linkDown(peer.nodeId)
+      },
+    })
+  }
+
+  /** Calls back when the declarations have been loaded, and whenever they change. */
+  onKnown(listener: () => void): void {
+    this.#onKnown.push(listener)
+  }
+
+  /**
+   * Loads the declarations. Wait for it before accepting forwards: a restored partition may have been replaced by a
+   * resize, and would otherwise take the new partitions' messages too. Rejects with COORDINATION_UNAVAILABLE.
+   */
+  load(mqtt: MqttBroker): Promise<void> {
+    this.#sessions = mqtt.sessions.sessions
+    return new Promise((resolve, reject) => {
+      const timer = this.#ports.clock.schedule(LOAD_TIMEOUT_MS, () =>
+        reject(
+          new GrapevineError(
+            'COORDINATION_UNAVAILABLE',
+            'could not read the queue declarations from the coordination store; check that it is reachable, then start the node again',
+          ),
+        ),
+      )
+      this.#onLoaded = () => {
+        timer.cancel()
+        resolve()
+      }
+      this.records.start(ownDeclarations(mqtt))
+    })
+  }
+
+  /** Declares the configured queues and starts the periodic checks. Call after `load`. */
+  start(
+    mqtt: MqttBroker,
+    services: Pick<MqttServices, 'ownership' | 'barrier'>,
+    declared: readonly QueueOptions[],
+  ): void {
+    this.#missing = declared
+    const { nodeId, clock, coordinator } = this.#ports
+    this.#mqtt = mqtt
+    this.#owned = new OwnedQueues({
+      ...{ clock, nodeId, services },
+      sessions: mqtt.sessions,
+      queues: this.records,
+      candidates: () => this.#candidates(),
+      offer: (clientId, to) => coordinator.ownership.offer(clientId, to),
+      ownerOf: async clientId => {
+        const owner = await this.#ownerOf(clientId)
+        return owner === undefined || coordinator.knownNodes.retired.has(owner) ? undefined : owner
+      },
+      isRetired: id => coordinator.knownNodes.retired.has(id) && !this.#ports.transport.isUp(id),
+      publish: this.#publish,
+      isRouted: name => this.isRouted(name),
+      isMember: incarnation => coordinator.members.some(member => member.incarnation === incarnation),
+      whenFlushed: done => {
+        if (coordinator.ownership.awaitedOwners().length > 0) return
+        this.#ports.growth.forwarder.whenFlushed(unflushed => unflushed.length === 0 && done())
+      },
+      onOpenChanged: (name, dispatcher) => {
+        this.partitionConnections.setOpen(name, dispatcher)
+        this.onPartitionChanged(name, dispatcher)
+      },
+      onUpdated: (name, dispatcher) => this.onPartitionChanged(name, dispatcher),
+    })
+    this.#owned.start()
+    // After the store is replaced, retry a failed repair as soon as this node re-registers. Other nodes refuse new queue names only until
+    // this node has also reclaimed its sessions (see `#declare`).
+    coordinator.addListener({
+      onMembersChanged: () => this.records.repair(),
+      // While this node was not a member, the others did not wait for it before they switched to new partitions.
+      onResumed: (lost, wasAway) => {
+        if (wasAway) this.records.reload()
+        if (lost.some(clientId => queueNameOf(clientId) !== undefined)) this.#changed()
+      },
+    })
+    const memory = coordinator.epoch
+    this.#resizer = new QueueResizer(
+      {
+        ...this.#ports.growth,
+        clock,
+        incarnations: () => this.#incarnations(),
+        memory,
+        countersOf: partition => this.#owned?.countersOf(partition),
+        onReady: () => this.onReady(),
+        others: () => coordinator.members.filter(member => member.nodeId !== nodeId),
+        announceRouted: routedGrowth => coordinator.presence.describe({ routedGrowth }),
+      },
+      this.records,
+      mqtt,
+    )
+    const balancer = new PartitionBalancer({
+      ...{ nodeId, clock, ...this.#ports.growth },
+      queues: () => this.records.all(),
+      candidates: () => this.#candidates(),
+      canOwn: (member, declaration) => this.#canOwn(member, declaration),
+      migrate: async (partition, to) => this.#owned?.migrate(partition, to),
+    })
+    const reclaims = new ReclaimWatch({
+      nodeId,
+      epoch: () => coordinator.epoch.current,
+      members: () => coordinator.members,
+      partitions: () =>
+        [...this.records.parts.keys()].flatMap(name => mqtt.sessions.sessions.get(queueClientId(name)) ?? []),
+      recordOf: clientId => this.#recordOf(clientId),
+      surrender: clientId => {
+        coordinator.ownership.claims.surrender([clientId])
+        this.#changed()
+      },
+    })
+    this.#checkTimer = clock.repeat(CHECK_INTERVAL_MS, () => {
+      this.records.repair()
+      this.#declareMissing()
+      this.#resizer?.check()
+      reclaims.check()
+      if (!mqtt.sessions.isDraining) balancer.check()
+    })
+    this.#declareMissing()
+  }
+
+  /** True once this node publishes to the new partitions of every resized ordered queue, or its wait at startup has timed out. */
+  isReady(): boolean {
+    return this.#resizer?.isReady() ?? false
+  }
+
+  /** Resolves to true if the queue is declared, and this node routes messages to all its partitions. */
+  async isRouted(name: string): Promise<boolean> {
+    const queue = this.records.get(name)
+    if (queue === undefined) return false
+    return hasRoutesTo(queue, {
+      remote: this.#ports.growth.remote,
+      sessionOf: clientId => (this.clients.isDisowned(clientId) ? undefined : this.#sessions?.get(clientId)),
+      ownerOf: clientId => this.#ownerOf(clientId),
+    })
+  }
+
+  stop(): void {
+    this.records.close()
+    this.#onLoaded()
+    this.partitionConnections.stop()
+    this.#owned?.stop()
+    this.#resizer?.stop()
+    this.#checkTimer?.cancel()
+  }
+
+  get totals(): Readonly<QueueCounters> {
+    return this.#owned?.totals ?? ZERO_COUNTERS
+  }
+
+  declared(): readonly QueueDeclaration[] {
+    return [...this.records.all()].sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  here(): readonly QueueStatus[] {
+    return this.#owned?.here() ?? []
+  }
+
+  statusOf(partition: string): QueueStatus | undefined {
+    return this.#owned?.statusOf(partition)
+  }
+
+  /** Returns the drain target for a session: `preferred`, unless the session is a connector partition that only another target can run. */
+  drainTarget(clientId: string, preferred: NodeId, targets: readonly NodeId[]): NodeId {
+    const declaration = this.records.parts.get(queueNameOf(clientId) ?? '')
+    if (declaration === undefined) return preferred
+    return [preferred, ...targets].find(target => this.#canOwn(target, declaration)) ?? preferred
+  }
+
+  #canOwn(member: NodeId, { connector }: QueueDeclaration): boolean {
+    if (connector === undefined || member === this.#ports.nodeId) return true
+    return this.#supports(member, this.requirementOf(connector))
+  }
+
+  async declare(options: QueueOptions): ReturnType<QueueControl['declare']> {
+    const tenant = tenantOfName(options.name)
+    if (tenant !== undefined && this.#mqtt?.access.rules?.tenants?.active.has(tenant) !== true)
+      return 'no-tenant'
+    const unable = this.#incompatibleMembers(options)
+    if (unable.length > 0) return unable
+    const outcome = await this.#declare(options)
+    this.#changed()
+    return outcome
+  }
+
+  /**
+   * With `sessions.onOwnerLost: wait`, refuses an unknown name while a node has yet to reclaim its sessions in a replaced coordination
+   * store: that node may hold the queue with other partitions, which a new declaration would delete.
+   */
+  async #declare(options: QueueOptions): ReturnType<QueueRecords['declare']> {
+    const awaited = this.#ports.coordinator.ownership.awaitedOwners()
+    if (awaited.length === 0 || this.records.get(options.name) !== undefined)
+      return this.records.declare(options)
+    throw new GrapevineError(
+      'COORDINATION_UNAVAILABLE',
+      `the coordination store was replaced, and these nodes have not restored their queues in it yet: ${awaited.join(', ')}; start them, or remove them with grapevine nodes forget`,
+    )
+  }
+
+  async resize(name: string, partitions: number): ReturnType<QueueControl['resize']> {
+    const unable = this.lacking(peerFeatures.partitions)
+    if (unable.length > 0) return unable
+    const outcome = await this.records.resize(name, partitions)
+    this.#changed()
+    return outcome
+  }
+
+  update(name: string, changes: QueueChanges): ReturnType<QueueControl['update']> {
+    return this.change<QueueUpdateRefusal>(name, current =>
+      updatedDeclaration(current, changes, this.lacking(peerFeatures.queueUpdates)),
+    )
+  }
+
+  /** Applies `change` to the queue's stored declaration (see `QueueRecords.update`), then reconciles the local queues. */
+  async change<Refusal extends { readonly refusal: string }>(
+    name: string,
+    change: (current: QueueDeclaration) => QueueDeclaration | Refusal,
+  ): Promise<'updated' | 'unknown' | Refusal> {
+    const outcome = await this.records.update(name, change)
+    this.#changed()
+    return outcome
+  }
+
+  async delete(name: string): Promise<boolean> {
+    const isDeleted = await this.records.delete(name)
+    this.#changed()
+    return isDeleted
+  }
+
+  #incompatibleMembers({ name, partitions = 1, connector }: QueueOptions): readonly NodeId[] {
+    // An older owner would subscribe a tenant's queue to topics of the root namespace.
+    if (tenantOfName(name) !== undefined) return this.lacking(peerFeatures.directory)
+    if (connector !== undefined) return this.lacking(this.requirementOf(connector))
+    return partitions === 1 ? [] : this.lacking(peerFeatures.partitions)
+  }
+
+  #supports(nodeId: NodeId, feature: number | Capability): boolean {
+    const features = this.#features.get(nodeId) ?? 0
+    return typeof feature === 'number' ? (features & feature) > 0 : linkSupports(features, feature)
+  }
+
+  /** Returns the other members that are not known to support the feature. */
+  lacking(feature: number | Capability): readonly NodeId[] {
+    const { nodeId, coordinator } = this.#ports
+    const others = coordinator.members.filter(member => member.nodeId !== nodeId)
+    return others.map(member => member.nodeId).filter(member => !this.#supports(member, feature))
+  }
+
+  /** Like `lacking`, without the members whose features are unknown because their link is down. */
+  linkedLacking(feature: number): readonly NodeId[] {
+    return this.lacking(feature).filter(member => this.#ports.transport.isUp(member))
+  }
+
+  #candidates(): readonly NodeId[] {
+    const { nodeId, coordinator } = this.#ports
+    return coordinator.members
+      .filter(
+        member =>
+          member.state === 'ready' &&
+          (member.nodeId === nodeId || this.#supports(member.nodeId, peerFeatures.queues)),
+      )
+      .map(member => member.nodeId)
+  }
+
+  #incarnations(): readonly Incarnation[] | undefined {
+    const { members, unseen } = this.#ports.coordinator
+    return unseen.list.length > 0 ? undefined : members.map(({ incarnation }) => incarnation)
+  }
+
+  #changed(): void {
+    this.#owned?.reconcile()
+    this.#resizer?.check()
+    this.connector.refresh()
+    this.partitionConnections.attachAll()
+  }
+
+  /** Declares each configured queue once per start: a deleted queue stays deleted until a node that configures it starts. */
+  #declareMissing(): void {
+    for (const { name, connector } of this.#missing) {
+      const stored = this.records.get(name)
+      if (stored === undefined || (stored.connector === undefined) === (connector === undefined)) continue
+      const [kind, other] = connector === undefined ? ['queue', 'connector'] : ['connector', 'queue']
+      const message = `a configured ${kind} was not created, because a ${other} has its name; rename it, or delete the ${other}`
+      this.#ports.logger.error(message, { event: 'connector.name-conflict', queue: name })
+    }
+    const missing = this.#missing.filter(({ name }) => this.records.get(name) === undefined)
+    this.#missing = missing.filter(queue => this.#incompatibleMembers(queue).length > 0)
+    for (const queue of missing) {
+      if (this.#missing.includes(queue)) continue
+      void this.#declare(queue).then(
+        outcome => {
+          if (outcome !== 'full') return
+          this.#ports.logger.error(
+            `a configured queue or connector was not created, because the cluster has reached its limit of ${limits.queuesMax} queues; delete unused queues, then restart the node`,
+            { event: 'queue.limit-reached', queue: queue.name },
+          )
+        },
+        () => {
+          this.#missing = [...this.#missing, queue]
+        },
+      )
+    }
+  }
+
+  look(name: string, messagesMax: number): readonly QueueMessage[] | undefined {
+    const dispatchers = this.#owned?.dispatchersOf(name) ?? []
+    return dispatchers.length === 0 ? undefined : dispatchers.flatMap(one => one.monitor.peek(messagesMax))
+  }
+
+  republish(name: string, count: number): Promise<number> {
+    // An older node's bridges would skip their loop check for a message with such an id.
+    const hasStableIds = this.linkedLacking(peerFeatures.pipeline).length === 0
+    return republish(name, count, hasStableIds, this.#redrivePorts)
+  }
+
+  redrive(name: string, count: number, available: ReadonlySet<string>): Promise<RedriveResult> {
+    const groups = [...this.records.all()].filter(queue => isGroupName(queue.name))
+    // On an older node, a consumer group would also receive a message redriven to its base queue, so skip those queues.
+    const isMixed = this.lacking(peerFeatures.redrive).length > 0
+    const ambiguous = new Set(isMixed ? groups.map(group => queueBase(group.name)) : [])
+    const isReachable = (source: string): boolean => available.has(source) && !ambiguous.has(source)
+    return redrive(name, count, isReachable, this.#redrivePorts)
+  }
+
+  get #redrivePorts(): RedrivePorts {
+    return { connector: this.connector, publish: this.#publish, wait: ms => pause(this.#ports.clock, ms) }
+  }
+
+  async #find(name: string): Promise<NodeId | undefined> {
+    const { nodeId, transport } = this.#ports
+    if (!this.records.parts.has(name)) return undefined
+    const owner = await this.#ownerOf(queueClientId(name))
+    if (owner === undefined || owner === nodeId) return owner
+    return transport.isUp(owner) && this.#supports(owner, peerFeatures.queues) ? owner : undefined
+  }
+
+  async #ownerOf(clientId: string): Promise<NodeId | undefined> {
+    return (await this.#recordOf(clientId))?.node
+  }
+
+  async #recordOf(clientId: string): Promise<StoredOwnership | undefined> {
+    const { entry } = await this.#ports.store.get(this.#keys.session(clientId))
+    return entry && decodeOwnership(entry)
+  }
+}
+
+/** Returns the declarations that are stored with this node's queue sessions. They may be out of date. */
+function ownDeclarations({ sessions }: MqttBroker): readonly QueueDeclaration[] {
+  return [...sessions.held.loaded.values()].flatMap(session =>
+    session instanceof QueueSession && session.declaredAs !== undefined
+      ? [session.declaredAs.part?.of ?? session.declaredAs]
+      : [],
+  )
+}
+
+const ZERO_COUNTERS = sumCounters([])

@@ -1,0 +1,54 @@
+/**
+ * Handles FluxMQ-style acknowledgements. They are published to `$queue/<name>/$ack`,
+ * `$nack` or `$reject`, and repeat the message's user properties `message-id` and, in a consumer group, `group-id`.
+ */
+import type { QueueConnector, QueueDeclarations, MessageRef } from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { topicAckOf, queueBase, queueOfTopic } from '../../../core/queues/queue-names.ts'
+import { reason } from '../../mqtt/reason-codes.ts'
+import { packetType } from '../../mqtt/wire/packet-types.ts'
+import { encodeUserProperty, userPropertiesNamed } from '../../mqtt/wire/properties.ts'
+import { SessionDeliveries } from './session-deliveries.ts'
+import type { PublishOrigin } from '../../mqtt/publish-origin.ts'
+import { refusals, type Refusal } from '../../mqtt/publish-refusals.ts'
+
+const MESSAGE_PROPERTY = 'message-id'
+const GROUP_PROPERTY = 'group-id'
+const MESSAGE_ID = /^([0-9]{1,16})\.(.+)$/
+/** The PUBACK reason code that is equivalent to each acknowledgement topic. */
+const codes = { ack: reason.success, nack: reason.unspecifiedError, reject: reason.payloadFormatInvalid }
+
+export function messageIdOf({ queueId, position }: MessageRef): string {
+  return `${position}.${queueId}`
+}
+
+/** Returns the user properties that a consumer needs to acknowledge the message on a topic. */
+export function ackProperties(delivery: MessageRef, queue: string): Uint8Array {
+  const messageId = encodeUserProperty(MESSAGE_PROPERTY, messageIdOf(delivery))
+  const group = queue.slice(queueBase(queue).length + 1)
+  return group === '' ? messageId : Buffer.concat([messageId, encodeUserProperty(GROUP_PROPERTY, group)])
+}
+
+export function handleTopicAck(
+  declarations: QueueDeclarations,
+  connector: QueueConnector,
+  { session }: PublishOrigin,
+  { topic, properties }: Pick<Publication, 'topic' | 'properties'>,
+): Refusal | 'handled' | undefined {
+  if (declarations.get(queueOfTopic(topic))?.connector !== undefined) return refusals.connectorQueue
+  const ack = topicAckOf(topic)
+  if (ack === undefined) return undefined
+  const named = (name: string): string =>
+    userPropertiesNamed(name, properties ?? new Uint8Array(), packetType.publish).join(' ')
+  const group = named(GROUP_PROPERTY)
+  const name = queueOfTopic(topic) + (group === '' ? '' : `@${group}`)
+  // Without `ackTopics`, PUBACK settles the message.
+  if (declarations.get(name)?.ackTopics !== true) return ack === 'ack' ? 'handled' : refusals.invalidAck
+  const messageId = named(MESSAGE_PROPERTY)
+  const held = session?.queueDeliveries
+  if (held instanceof SessionDeliveries && held.settleByTopic(messageId, codes[ack])) return 'handled'
+  const [, position, queueId] = MESSAGE_ID.exec(messageId) ?? []
+  if (ack !== 'ack' || queueId === undefined) return refusals.invalidAck
+  connector.finished(name, { queueId, position: Number(position) })
+  return 'handled'
+}

@@ -1,0 +1,143 @@
+/**
+ * Messages between nodes about durable queues and their consumers, on the `session` channel (coordination/WIRE.md).
+ *
+ * Messages sent to one node in the same event loop turn are batched into frames, because the number of frames is rate limited per member.
+ */
+import type { NodeId } from '../../../core/ids.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
+import type { QueueFrame, QueueLinks } from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
+import type { SessionChannel } from '../../../coordination/transfer/session-channel.ts'
+
+const QUEUE_BYTE = 0x51
+const LENGTH_BYTES = 4
+/** No more messages are added to a frame once it reaches this size; the last one added may take it beyond. */
+const FRAME_BYTES = 256 * 1024
+/** Retry delay when the link's send queue is full. */
+const RETRY_MS = 10
+
+interface Head {
+  readonly frame: Exclude<QueueFrame, GiveFrame> | Omit<GiveFrame, 'publication'>
+  readonly publication?: Omit<Publication, 'payload' | 'properties'> & { readonly propertiesBytes: number }
+}
+
+type GiveFrame = Extract<QueueFrame, { readonly type: 'give' }>
+
+interface QueueChannelPorts {
+  readonly channel: SessionChannel
+  readonly transport: Pick<PeerTransport, 'isUp'>
+  readonly clock: Clock
+}
+
+export class QueueChannel implements QueueLinks {
+  readonly #ports: QueueChannelPorts
+  readonly #waiting = new Map<NodeId, Uint8Array[]>()
+  #onFrame: (from: NodeId, frame: QueueFrame) => void = () => undefined
+
+  constructor(ports: QueueChannelPorts) {
+    this.#ports = ports
+    ports.channel.onBytes(QUEUE_BYTE, (from, bytes) => {
+      const frames = decodeAll(bytes)
+      for (const frame of frames ?? []) this.#onFrame(from.nodeId, frame)
+      return frames !== undefined
+    })
+  }
+
+  onFrame(listener: (from: NodeId, frame: QueueFrame) => void): void {
+    this.#onFrame = listener
+  }
+
+  send(nodeId: NodeId, frame: QueueFrame): boolean {
+    const { transport, clock } = this.#ports
+    if (!transport.isUp(nodeId)) return false
+    const waiting = this.#waiting.get(nodeId)
+    if (waiting === undefined) {
+      this.#waiting.set(nodeId, [encode(frame)])
+      clock.defer(() => this.#flush(nodeId))
+    } else {
+      waiting.push(encode(frame))
+    }
+    return true
+  }
+
+  /** Sends the queued messages. None is dropped while the link is up. */
+  #flush(nodeId: NodeId): void {
+    const { transport, channel, clock } = this.#ports
+    const waiting = this.#waiting.get(nodeId) ?? []
+    let start = 0
+    while (start < waiting.length && transport.isUp(nodeId)) {
+      let end = start
+      for (let bytes = 0; end < waiting.length && bytes < FRAME_BYTES; end++)
+        bytes += waiting[end]?.length ?? 0
+      if (
+        !channel.sendBytes(nodeId, Buffer.concat([Uint8Array.of(QUEUE_BYTE), ...waiting.slice(start, end)]))
+      ) {
+        this.#waiting.set(nodeId, waiting.slice(start))
+        clock.schedule(RETRY_MS, () => this.#flush(nodeId))
+        return
+      }
+      start = end
+    }
+    this.#waiting.delete(nodeId)
+  }
+}
+
+/** Layout: length, head length, head as JSON, then the properties and payload if the message carries a publication (type `give`). */
+function encode(frame: QueueFrame): Uint8Array {
+  const head: Head = frame.type === 'give' ? headOf(frame) : { frame }
+  const text = Buffer.from(JSON.stringify(head))
+  const { properties = EMPTY, payload = EMPTY } = frame.type === 'give' ? frame.publication : {}
+  const start = Buffer.alloc(2 * LENGTH_BYTES)
+  start.writeUInt32BE(LENGTH_BYTES + text.length + properties.length + payload.length, 0)
+  start.writeUInt32BE(text.length, LENGTH_BYTES)
+  return Buffer.concat([start, text, properties, payload])
+}
+
+function headOf({ publication: { payload: _, properties, ...rest }, ...frame }: GiveFrame): Head {
+  return { frame, publication: { ...rest, propertiesBytes: properties?.length ?? 0 } }
+}
+
+/** Decodes the messages of a frame, given without its leading byte. Returns undefined if they are malformed. */
+function decodeAll(bytes: Uint8Array): readonly QueueFrame[] | undefined {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const frames: QueueFrame[] = []
+  for (let at = 0; at < buffer.length;) {
+    if (at + 2 * LENGTH_BYTES > buffer.length) return undefined
+    const end = at + LENGTH_BYTES + buffer.readUInt32BE(at)
+    const frame = end > buffer.length ? undefined : decode(buffer.subarray(at + LENGTH_BYTES, end))
+    if (frame === undefined) return undefined
+    frames.push(frame)
+    at = end
+  }
+  return frames
+}
+
+function decode(buffer: Buffer): QueueFrame | undefined {
+  if (buffer.length < LENGTH_BYTES) return undefined
+  const headEnd = LENGTH_BYTES + buffer.readUInt32BE(0)
+  let head: Partial<Head> | null
+  try {
+    head = JSON.parse(buffer.toString('utf8', LENGTH_BYTES, headEnd)) as Partial<Head> | null
+  } catch {
+    return undefined
+  }
+  const { frame, publication } = head ?? {}
+  if (!frame) return undefined
+  if (frame.type !== 'give') return frame
+  if (publication === undefined) return undefined
+  const { propertiesBytes, ...rest } = publication
+  // Copy, because a view would keep the whole network chunk in memory.
+  const content = Uint8Array.from(buffer.subarray(headEnd))
+  return {
+    ...frame,
+    publication: {
+      ...rest,
+      expiresAtMs: rest.expiresAtMs ?? undefined,
+      properties: propertiesBytes === 0 ? undefined : content.subarray(0, propertiesBytes),
+      payload: content.subarray(propertiesBytes),
+    },
+  }
+}
+
+const EMPTY = new Uint8Array()

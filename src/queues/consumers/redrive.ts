@@ -1,0 +1,110 @@
+/** Redrives or republishes a queue's messages. Each is removed only once it is stored on, or in the outbox for, each destination node. */
+import type { Delivery, QueueConsumer, RedriveResult } from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { deliveredTopic } from '../../../core/queues/queue-names.ts'
+import { tenantOfName, tenantOfTopic } from '../../../core/directory/tenant-names.ts'
+import { originOf, redriveOf, republishOf } from '../partition/dead-letter.ts'
+import type { QueueConnections } from './queue-connections.ts'
+import { sources, type PublishSource } from '../../mqtt/publish-origin.ts'
+import { BACKPRESSURE_TIMEOUT_MS } from '../../mqtt/session/slow-subscribers.ts'
+
+const CREDIT = 100
+const POLL_MS = 20
+/** The operation ends after this many consecutive polls without progress (three seconds). */
+const IDLE_POLLS_MAX = 150
+/** Applies instead while a message is being published. Ending during backpressure would leave a published message in the queue. */
+const HELD_POLLS_MAX = IDLE_POLLS_MAX + BACKPRESSURE_TIMEOUT_MS / POLL_MS
+
+export interface RedrivePorts {
+  readonly connector: Pick<QueueConnections, 'nodeId' | 'connect' | 'read'>
+  /** Resolves to true once the message is stored, and to false if it is refused. */
+  readonly publish: (publication: Publication, source: PublishSource) => Promise<boolean>
+  readonly wait: (ms: number) => Promise<void>
+}
+
+/**
+ * Redrives up to `count` of the oldest messages to their source queues. `isReachable` is true if the source queue is available and a
+ * message can be addressed to it alone. The queue `name` is read as a stream, so a message that cannot be redriven stays in place. It
+ * counts towards `count`, but does not end the operation.
+ */
+export async function redrive(
+  name: string,
+  count: number,
+  isReachable: (source: string) => boolean,
+  ports: RedrivePorts,
+): Promise<RedriveResult> {
+  const send = async (message: Delivery): Promise<boolean> => {
+    const source = originOf(message.publication)?.source
+    if (source === undefined || !isReachable(source)) return false
+    return ports.publish(redriveOf(message, { name, id: message.queueId }, source), sources.transfer)
+  }
+  const { consumer, finish } = mover('redrive', count, ports, async message => {
+    const isStored = await send(message).catch(() => false)
+    if (isStored) attachment.remove(message)
+    attachment.settle(message)
+    return isStored
+  })
+  const attachment = ports.connector.read(name, consumer, 0)
+  const redriven = await finish(attachment)
+  return { redriven, remaining: count - redriven }
+}
+
+/**
+ * Consumes up to `count` messages and republishes each to its original topic. Resolves to the number republished. With `hasStableIds`,
+ * queues detect a message that an interrupted call has already given them.
+ */
+export function republish(
+  name: string,
+  count: number,
+  hasStableIds: boolean,
+  ports: RedrivePorts,
+): Promise<number> {
+  const { consumer, finish } = mover('put-back', count, ports, async message => {
+    const { queueId, position, publication } = message
+    const topic = deliveredTopic(publication.topic, { name })
+    const copy = { ...republishOf(message, queueId, topic), ...(!hasStableIds && { id: undefined }) }
+    // The publisher of a direct message chose this topic, so it must not lead into a tenant.
+    const isStored =
+      tenantOfTopic(topic) === tenantOfName(name) &&
+      (await ports.publish(copy, sources.republish).catch(() => false))
+    attachment.settle({ queueId, position }, isStored ? 'done' : 'again')
+    return isStored
+  })
+  const attachment = ports.connector.connect(name, consumer)
+  return finish(attachment)
+}
+
+/** Returns a consumer that passes up to `count` messages to `move`. `finish` resolves to the number moved. */
+function mover(
+  clientId: string,
+  count: number,
+  { connector, wait }: RedrivePorts,
+  move: (message: Delivery) => Promise<boolean>,
+) {
+  let received = 0
+  let settled = 0
+  let moved = 0
+  const consumer: QueueConsumer = {
+    ...{ clientId, nodeId: connector.nodeId, credit: CREDIT, canAccept: () => received < count },
+    deliver: message => {
+      // Decline messages beyond `count`: they may be ones that were just moved and have been dead-lettered again.
+      if (received >= count) return false
+      received++
+      void move(message).then(isMoved => {
+        settled++
+        if (isMoved) moved++
+      })
+      return true
+    },
+  }
+  const pollsMax = (): number => (received > settled ? HELD_POLLS_MAX : IDLE_POLLS_MAX)
+  const finish = async (attachment: { close(): void }): Promise<number> => {
+    for (let idle = 0, before = 0; settled < count && idle < pollsMax(); before = settled) {
+      await wait(POLL_MS)
+      idle = settled > before ? 0 : idle + 1
+    }
+    attachment.close()
+    return moved
+  }
+  return { consumer, finish }
+}

@@ -1,0 +1,454 @@
+/**
+ * Delivers the messages of one partition to its consumers, each to one consumer at a time, until it is acknowledged.
+ *
+ * The dispatcher acts as the client of the queue's session, where a message stays in flight until it is finished. First attempts go out in
+ * order (per key in an ordered queue), after retries that are due. Invariant: a message in flight is with one consumer, is parked for
+ * transfer, is scheduled in `#retries`, or waits for an earlier message of its key or for the commit of its delivery count.
+ */
+import type { NodeId } from '../../../core/ids.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import type {
+  DeadLetterReason,
+  QueueCounters,
+  QueueDeclaration,
+  QueuePause,
+  Outcome,
+  MessageRef,
+  OpenPartition,
+  QueueConsumer,
+} from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { PauseDetector } from '../../../core/pause-detector.ts'
+import type { QueuedMessage } from '../../mqtt/session/delivery-queue.ts'
+import type { SessionClient } from '../../mqtt/session/session-client.ts'
+import { DeliveryCounter } from './delivery-counter.ts'
+import { KeyOrder } from './key-order.ts'
+import { metadataOf } from './message-metadata.ts'
+import { PartitionMonitor } from './partition-monitor.ts'
+import { QueueReaders } from './queue-readers.ts'
+import type { QueueSession } from './queue-session.ts'
+import { itemOf, QueueConsumers, retryDelayMs, type Consumer, type Item } from './queue-consumers.ts'
+import { OrderedInflightTable } from '../../mqtt/session/inflight-table.ts'
+
+const SWEEP_MS = 1000
+const IN_FLIGHT_MAX = 1_000_000
+/** An ordered queue stops reading ahead when this many messages wait for an earlier message with the same key. */
+const BLOCKED_MAX = 1000
+/** Most messages that a replaced or orphaned partition passes on at a time. */
+const TRANSFERS_MAX = 1000
+/** Delay before a message is offered again after a consumer declined the last delivery that `deliveriesMax` allows. */
+const DECLINED_MS = 250
+/** After a consumer is lost, its node has this long to report that a message's last allowed delivery (`isLast`) was never made. */
+const DECLINE_GRACE_MS = 1000
+
+interface DispatcherPorts {
+  readonly nodeId: NodeId
+  readonly totals: QueueCounters
+  readonly clock: Clock
+  readonly mayAcknowledge: () => boolean
+  /** Sends a message to `queue`, in call order. Resolves to false if that queue does not accept it now. */
+  readonly transfer: (message: Item, queue: string) => Promise<boolean>
+}
+
+export class QueueDispatcher implements SessionClient, OpenPartition {
+  readonly remote = 'queue'
+  readonly username = undefined
+  readonly isLimited = false
+  readonly inflightMax = IN_FLIGHT_MAX
+  readonly monitor: PartitionMonitor
+  readonly session: QueueSession
+  readonly #ports: DispatcherPorts
+  readonly #declaration: () => QueueDeclaration
+  readonly #items = new OrderedInflightTable<Item>()
+  /** Items awaiting delivery, sorted by `dueMs`. */
+  #retries: Item[] = []
+  readonly #consumers: QueueConsumers
+  #isWaking = false
+  /** The time at which the current delivery round began. */
+  #nowMs = 0
+  #mayDeliver = false
+  readonly #processPauses: PauseDetector
+  readonly #sweepTimer: Timer
+  readonly #onLost: () => void
+  readonly #counter: DeliveryCounter
+  readonly #readers: QueueReaders
+  readonly #order = new KeyOrder<Item>()
+
+  /** `onLost` is called if the partition's session is taken over, as by a migration, while this dispatcher is its client. */
+  constructor(
+    session: QueueSession,
+    declaration: () => QueueDeclaration,
+    ports: DispatcherPorts,
+    onLost: () => void,
+  ) {
+    session.dropOldest = () => this.#dropOldest()
+    this.session = session
+    this.#declaration = declaration
+    this.#ports = ports
+    this.#onLost = onLost
+    this.#consumers = new QueueConsumers(declaration)
+    this.#counter = new DeliveryCounter(session)
+    this.#readers = new QueueReaders(session, { ...ports, declaration })
+    this.monitor = new PartitionMonitor(session, ports.totals, {
+      items: this.#items,
+      consumers: this.#consumers,
+      readers: this.#readers,
+      pause: () => this.#pause,
+    })
+    session.onChanged = () => this.#wake()
+    this.#processPauses = new PauseDetector(ports.clock, SWEEP_MS)
+    this.#sweepTimer = ports.clock.repeat(SWEEP_MS, () => this.#sweep())
+  }
+
+  attach(consumer: QueueConsumer): void {
+    // Only the connector may consume its queue. Ignore a client that subscribed to an earlier queue of this name, or via an older node.
+    if (this.#declaration().connector !== undefined && consumer.isConnector !== true) return
+    if (consumer.start !== undefined) {
+      this.#readers.add(consumer, consumer.start)
+      return
+    }
+    this.#consumers.add(consumer)
+    this.#wake()
+  }
+
+  detach(consumer: QueueConsumer): void {
+    if (this.#readers.remove(consumer)) return
+    const found = this.#consumers.find(consumer)
+    if (found === undefined) return
+    this.#consumers.remove(found)
+    this.#requeue(found)
+    this.#wake()
+  }
+
+  creditChanged(consumer: QueueConsumer): void {
+    const found = this.#consumers.find(consumer)
+    if (found === undefined) this.#readers.creditChanged(consumer)
+    else this.#consumers.creditAnnounced(found)
+    this.#wake()
+  }
+
+  settle(from: QueueConsumer, { queueId, position }: MessageRef, outcome: Outcome | 'expired'): void {
+    if (this.#readers.acknowledged(from)) return
+    const isOwn = queueId === this.#declaration().id
+    const item = isOwn ? this.#items.get(position) : undefined
+    const consumer = item?.holder?.consumer === from ? item.holder : this.#consumers.find(from)
+    if (consumer !== undefined) {
+      consumer.isSilent = false
+      consumer.hasResponded = true
+    }
+    // A late success counts even if another consumer has the message by now. Other late responses are ignored.
+    if (outcome === 'done' || outcome === 'expired') {
+      if (item !== undefined) this.#complete(item, outcome)
+    } else if (consumer !== undefined && item?.holder === consumer) this.#refuse(item, outcome)
+    if (consumer !== undefined && isOwn) this.#consumers.responded(consumer, position)
+    this.#wake()
+  }
+
+  /** False once a delivered message has left the queue, for example because the full queue dropped it. */
+  holds({ position }: MessageRef): boolean {
+    return this.#items.get(position) !== undefined
+  }
+
+  declined(from: QueueConsumer | undefined, { queueId, position }: MessageRef): void {
+    if (queueId !== this.#declaration().id) return
+    const consumer = from && this.#consumers.find(from)
+    const item = this.#items.get(position)
+    const isDeclined = (one: Item): boolean =>
+      consumer === undefined ? one.isDue && this.#isExhausted(one) : one.holder === consumer
+    if (item !== undefined && isDeclined(item)) {
+      this.#consumers.release(item)
+      this.#counter.uncount(item)
+      if (!item.isDue) this.#schedule(item, DECLINED_MS)
+    }
+    if (consumer !== undefined) this.#consumers.responded(consumer, position)
+    this.#wake()
+  }
+
+  finished({ queueId, position }: MessageRef): void {
+    if (queueId !== this.#declaration().id) return
+    const item = this.#items.get(position)
+    if (item !== undefined) this.#complete(item, 'done')
+    else if (this.session.finishWaiting(position)) this.monitor.count('done')
+    this.#wake()
+  }
+
+  /** Drops the oldest message in flight, even if a consumer holds it. Returns false if none is in flight. */
+  #dropOldest(): boolean {
+    const { oldest } = this.#items
+    if (oldest === undefined) return false
+    this.#complete(oldest, 'lost')
+    return true
+  }
+
+  /** Schedules one delivery round for the end of this event loop turn. */
+  #wake(): void {
+    if (this.#isWaking) return
+    this.#isWaking = true
+    this.#ports.clock.defer(() => {
+      this.#isWaking = false
+      this.#nowMs = this.#ports.clock.now()
+      const { part } = this.#declaration()
+      this.#mayDeliver = this.#ports.mayAcknowledge() && this.#pause === undefined
+      this.#consumers.restartTimeouts(this.#nowMs)
+      this.#deliverCounted()
+      this.#deliverRetries()
+      this.monitor.count('expired', this.session.send())
+      if (this.#counter.pendingCount > 0) this.awaitStore()
+      const isBacklogged = this.#mayDeliver && part !== undefined && this.#isWaiting
+      if (isBacklogged && this.#consumers.nextAvailable() === undefined)
+        this.#consumers.requestCredit(this.#ports.nodeId)
+      this.#mayDeliver = false
+      this.#readers.wake()
+    })
+  }
+
+  get #pause(): QueuePause | undefined {
+    const isHeld = this.#declaration().part?.isHeld === true
+    return this.session.migrationPause ?? (isHeld ? { reason: 'resize', nodeIds: [] } : undefined)
+  }
+
+  /** True if a message waits in the session or a retry is due. */
+  get #isWaiting(): boolean {
+    return this.session.queue.waitingCount > 0 || (this.#retries[0]?.dueMs ?? Infinity) <= this.#nowMs
+  }
+
+  /**
+   * An ordered queue delivers only committed messages. Otherwise a crash could lose a delivered message, and the publisher's
+   * retransmission could reach consumers after later messages with the same key.
+   *
+   * Any queue delivers only committed messages while its reservation of positions is uncommitted. Otherwise a restart could reuse a
+   * delivered message's position, and a repeated acknowledgement would remove the new message at that position.
+   */
+  get requiresCommit(): boolean {
+    return this.#declaration().ordered === true || !this.session.isCommitted(this.session.reservedAt)
+  }
+
+  canSendAcknowledged(): boolean {
+    if (!this.#mayDeliver || this.#order.blockedCount >= BLOCKED_MAX) return false
+    // The last delivery that `deliveriesMax` allows needs an idle consumer, so no new messages are sent while such a delivery is due.
+    const [retry] = this.#retries
+    const isRetryWaiting = retry !== undefined && retry.isLast && retry.dueMs <= this.#nowMs
+    if (this.#successorQueue !== undefined) return this.#items.size < TRANSFERS_MAX
+    if (!isRetryWaiting && this.#hasCredit(false)) return true
+    // Messages that have expired or reached `deliveriesMax` need no consumer to leave the queue.
+    const publication = this.session.queue.peek()?.publication
+    if (publication === undefined) return false
+    return this.session.isExpired(publication) || this.#isExhausted({ publication })
+  }
+
+  /** A queue's session sends only at QoS 1. */
+  sendUnacknowledged(): boolean {
+    return false
+  }
+
+  sendAcknowledged({ position }: QueuedMessage, publication: Publication): boolean {
+    const item = itemOf(this.#declaration(), position, publication)
+    this.#items.set(position, item)
+    if (this.#successorQueue !== undefined) {
+      this.#transfer(item, this.#successorQueue)
+      return true
+    }
+    if (item.key !== undefined && !this.#order.join(item.key, item)) return true
+    if (!this.#offer(item)) this.#schedule(item, 0)
+    return true
+  }
+
+  sendRelease(): void {
+    throw new Error('a queue sends nothing at QoS 2')
+  }
+
+  awaitStore(): void {
+    this.session.awaitStore(this)
+  }
+
+  flush(): void {
+    this.#wake()
+  }
+
+  continueReading(): void {
+    // A dispatcher has no input to resume.
+  }
+
+  takeOver(): void {
+    this.close()
+    this.#onLost()
+  }
+
+  closeWithoutWill(): void {
+    throw new Error('a queue has no will')
+  }
+
+  close(): void {
+    this.#sweepTimer.cancel()
+    this.#readers.clear()
+    this.session.onChanged = () => undefined
+    this.#consumers.clear()
+    this.#items.clear()
+    this.#counter.clear()
+    this.#retries = []
+  }
+
+  #deliverRetries(): void {
+    while (this.#mayDeliver && this.#retries[0] !== undefined && this.#retries[0].dueMs <= this.#nowMs) {
+      const [item] = this.#retries
+      item.isDue = false // keeps `#complete` from removing the item, which is shifted below
+      if (this.session.isExpired(item.publication)) this.#complete(item, 'expired')
+      else item.isDue = !this.#offer(item)
+      if (item.isDue) return
+      this.#retries.shift()
+    }
+  }
+
+  /** Starts a delivery, or dead-letters a message at `deliveriesMax`. Returns false if no consumer can take it. */
+  #offer(item: Item): boolean {
+    const { deliveriesMax } = this.#declaration()
+    // The final delivery goes to a consumer that holds no other message of this partition. Otherwise this message could be dead-lettered
+    // because one of those crashed the consumer.
+    item.isLast = deliveriesMax !== undefined && metadataOf(item.publication).deliveries + 1 >= deliveriesMax
+    if (deliveriesMax === undefined) return this.#consumers.deliver(item, this.#nowMs)
+    if (this.#isExhausted(item)) this.#deadLetter(item, 'deliveries-max')
+    else if (this.#hasCredit(item.isLast)) this.#counter.count(item)
+    else return false
+    return true
+  }
+
+  /** True if a consumer can take another delivery. Messages that wait for the commit of their delivery count use credit too. */
+  #hasCredit(isLast: boolean): boolean {
+    const { pendingCount, firstPending } = this.#counter
+    if (firstPending === undefined) return this.#consumers.nextAvailable(isLast) !== undefined
+    return !isLast && !firstPending.isLast && pendingCount < this.#consumers.freeCredit
+  }
+
+  /** Delivers the messages whose delivery count has been committed. */
+  #deliverCounted(): void {
+    for (let item; (item = this.#counter.takeCommitted()) !== undefined;) {
+      if (this.#items.get(item.position) !== item) continue
+      if (this.#mayDeliver && this.#consumers.deliver(item, this.#nowMs)) continue
+      this.#counter.uncount(item)
+      this.#schedule(item, item.isLast ? DECLINED_MS : 0)
+    }
+  }
+
+  #isExhausted({ publication }: Pick<Item, 'publication'>): boolean {
+    const { deliveriesMax, deadLetters } = this.#declaration()
+    if (deliveriesMax === undefined || deadLetters === undefined) return false
+    return metadataOf(publication).deliveries >= deliveriesMax
+  }
+
+  #refuse(item: Item, outcome: Outcome): void {
+    const { attemptsMax, deadLetters } = this.#declaration()
+    this.monitor.count('refused')
+    this.#consumers.release(item)
+    if (outcome === 'reject') this.#deadLetter(item, 'rejected')
+    else if (deadLetters !== undefined && item.attempt >= attemptsMax) this.#deadLetter(item, 'attempts-max')
+    else if (this.#isExhausted(item)) this.#deadLetter(item, 'deliveries-max')
+    else {
+      this.#schedule(item, retryDelayMs(item))
+      item.attempt++
+    }
+  }
+
+  /** Moves the message to the dead-letter queue, or drops it if there is none. */
+  #deadLetter(item: Item, reason: DeadLetterReason): void {
+    const { deadLetters } = this.#declaration()
+    item.reason = reason
+    if (deadLetters === undefined) this.#complete(item, 'dropped')
+    else this.#transfer(item, deadLetters)
+  }
+
+  /** The queue to which late messages are forwarded, once this partition has been replaced by a resize and drained. */
+  get #successorQueue(): string | undefined {
+    const { part } = this.#declaration()
+    return part?.isOver === true ? part.of.name : undefined
+  }
+
+  #transfer(item: Item, queue: string): void {
+    if (!item.isParked) this.#releaseKey(item)
+    item.isParked = true
+    if (item.isLeaving) return
+    item.isLeaving = true
+    void this.#ports.transfer(item, queue).then(isAccepted => {
+      item.isLeaving = false
+      // A consumer may have acknowledged the message in the meantime.
+      if (!isAccepted || this.#items.get(item.position) !== item) return
+      if (this.#successorQueue === undefined) this.monitor.count('deadLetters')
+      this.#complete(item, 'transferred')
+      this.#wake()
+    })
+  }
+
+  /** Schedules a parked dead letter for delivery again, after an update has removed the dead-letter queue. */
+  #unpark(item: Item): void {
+    item.isParked = false
+    item.reason = undefined
+    item.attempt++
+    if (item.key === undefined || this.#order.join(item.key, item)) this.#schedule(item, 0)
+  }
+
+  #complete(item: Item, how: 'done' | 'transferred' | 'dropped' | 'expired' | 'lost'): void {
+    this.#consumers.release(item)
+    if (item.isDue) this.#retries = this.#retries.filter(other => other !== item)
+    this.#releaseKey(item)
+    this.#items.delete(item.position)
+    if (how !== 'transferred' && how !== 'lost') this.monitor.count(how)
+    this.session.finish(item.position)
+  }
+
+  /** Releases the item's key, so that the next message with that key can be delivered. */
+  #releaseKey(item: Item): void {
+    const next = item.key === undefined ? undefined : this.#order.leave(item.key, item)
+    if (next !== undefined) this.#schedule(next, 0)
+  }
+
+  /** Discards the expired messages in flight that are neither with a consumer nor being transferred. */
+  #expire(): void {
+    for (const item of this.#items.values()) {
+      if (item.holder !== undefined || item.isLeaving || !this.session.isExpired(item.publication)) continue
+      item.isDue = false // `#retries` is filtered once, below
+      this.#complete(item, 'expired')
+    }
+    this.#retries = this.#retries.filter(({ isDue }) => isDue)
+  }
+
+  #schedule(item: Item, delayMs: number): void {
+    item.dueMs = this.#ports.clock.now() + delayMs
+    item.isDue = true
+    const index = this.#retries.findIndex(({ dueMs }) => dueMs > item.dueMs)
+    this.#retries.splice(index === -1 ? this.#retries.length : index, 0, item)
+  }
+
+  #requeue(consumer: Consumer): void {
+    for (const item of [...consumer.held.values()]) {
+      this.#consumers.release(item)
+      this.#schedule(item, item.isLast ? DECLINE_GRACE_MS : 0)
+    }
+  }
+
+  #sweep(): void {
+    this.#processPauses.tick()
+    const nowMs = this.#ports.clock.now()
+    this.monitor.countDrops()
+    this.#expire()
+    const { answerMs, deadLetters, ackTopics, connector } = this.#declaration()
+    for (const consumer of connector === undefined ? this.#consumers.all : []) {
+      if (ackTopics === true) {
+        for (const item of [...consumer.held.values()])
+          if (this.#processPauses.isTimedOut(nowMs - item.sinceMs, answerMs)) this.#refuse(item, 'again')
+        continue
+      }
+      const { oldest } = consumer.held
+      if (oldest === undefined || !this.#processPauses.isTimedOut(nowMs - consumer.sinceMs, answerMs))
+        continue
+      consumer.isSilent = true
+      this.#refuse(oldest, 'again')
+      this.#requeue(consumer)
+    }
+    const next = this.#successorQueue ?? deadLetters
+    for (const item of this.#items.values()) {
+      if (!item.isParked || item.isLeaving) continue
+      if (next === undefined) this.#unpark(item)
+      else this.#transfer(item, next)
+    }
+    this.#wake()
+  }
+}

@@ -1,0 +1,471 @@
+import {
+  DEAD_LETTERS_FROM,
+  type ClientId,
+  type FencingToken,
+  type Incarnation,
+  type NodeId,
+} from '../../../core/ids.ts'
+import type { LocalMatch } from '../../../core/ports/routing.ts'
+import type { QueueDeclaration, QueueDeclarations, QueuePause } from '../../../core/ports/queues.ts'
+import type {
+  QueuedRecord,
+  QueueMark,
+  SessionRecord,
+  StoredSession,
+} from '../../../core/ports/storage/session-journal.ts'
+import { queuedBytes, type Publication } from '../../../core/publication.ts'
+import type { Flushable } from '../../mqtt/connection/output-scheduler.ts'
+import type { MqttServices } from '../../mqtt/mqtt-services.ts'
+import {
+  topicAckOf,
+  isGroupName,
+  isQueueFilter,
+  isResizeMarkerTopic,
+  queueNameOf,
+  queuePrefix,
+} from '../../../core/queues/queue-names.ts'
+import { partitionRoute, queueOfPartition } from '../../../core/queues/queue-partitions.ts'
+import { releaseHeld } from '../../mqtt/migration/arrival-waits.ts'
+import { withoutWaits } from '../../mqtt/migration/tail-marks.ts'
+import { Session } from '../../mqtt/session/session.ts'
+import { isTransferred, parseConnectorOrigin, parseTarget, type TargetedMessage } from './dead-letter.ts'
+import { EnqueueTimes } from './enqueue-times.ts'
+import { RecentIds } from './recent-ids.ts'
+import { isFor } from './key-order.ts'
+import { encodeMetadata, queuedCopyOf } from './message-metadata.ts'
+import { encodeOrigin, stableId } from './message-origin.ts'
+
+/**
+ * Positions are reserved on disk in blocks of this size. They must not be reused after a restart, since acknowledgements and
+ * dead letters refer to them.
+ */
+const POSITIONS = 1_000_000
+
+/**
+ * The session that stores one partition of a durable queue; its client is a dispatcher. It keeps matching messages, including QoS 0. When
+ * it is full it drops the oldest, unless it can refuse the new one (`hasRoomFor`). While the node's heap or disk is nearly full, the
+ * session drops new QoS 0 messages; others are refused or deferred before they reach it.
+ */
+export class QueueSession extends Session {
+  /** Shared with `#declaration`, which is created before `this` exists. */
+  readonly #state: { isDisowned: boolean }
+  readonly #declaration: () => QueueDeclaration | undefined
+  readonly #declarations: QueueDeclarations
+  readonly #queueName: string
+  readonly #queueServices: MqttServices
+  #partitionRoute: string | undefined
+  /**
+   * The latest resize generation that each node incarnation has announced with a marker message. A marker normally arrives after everything
+   * that its node published earlier.
+   */
+  readonly generations = new Map<Incarnation, number>()
+  /** Messages dropped for lack of space since this node loaded the partition. */
+  droppedCount = 0
+  /** The part of `droppedCount` that has been added to the node's totals. Kept here because a reopened partition gets a new monitor. */
+  countedDrops = 0
+  readonly times: EnqueueTimes
+  /** Journal sequence of the last message that a migration tail inserted. */
+  insertedAt = 0
+  /** The queue state stored in the session record: the last declaration and the reserved positions. */
+  #mark: QueueMark | undefined
+  /** Journal sequence of the latest reservation of positions. */
+  reservedAt = 0
+  /** Drops the oldest message in flight to make room. Returns false if there is none. */
+  dropOldest: () => boolean = () => false
+  /** Called by `pump`, as when a message arrives or an in-flight message is finished. */
+  onChanged: () => void = () => this.send()
+  /** Set while a connector runs here. A routed message for which it returns false is not enqueued, unless a queue transferred it. */
+  wants: ((publication: Publication) => boolean) | undefined
+  /** Set once this partition is orphaned and the members route their messages to the queue's current partitions. */
+  isMember: ((incarnation: Incarnation) => boolean) | undefined
+  /** Ids that may arrive twice: those of restored messages, of transferred ones such as dead letters, and of all after a resize. */
+  #recentIds = new RecentIds()
+
+  constructor(
+    clientId: ClientId,
+    token: FencingToken,
+    isClaimed: boolean,
+    services: MqttServices,
+    declarations: QueueDeclarations,
+  ) {
+    const name = queueNameOf(clientId) ?? ''
+    const state = { isDisowned: false }
+    const declaration = (): QueueDeclaration | undefined =>
+      state.isDisowned ? undefined : declarations.parts.get(name)
+    const options = {
+      ...services.options,
+      get queueBytesMax() {
+        return declaration()?.maxBytes ?? Infinity
+      },
+      // A connector's messages wait for their commit. With a small window, a burst would be evicted meanwhile and read back from disk.
+      get queueWindow() {
+        return services.options.queueWindow * (declaration()?.connector === undefined ? 1 : 8)
+      },
+      queueMessagesMax: Infinity,
+      queueDrop: 'oldest' as const,
+    }
+    super(clientId, token, isClaimed, { ...services, options })
+    this.#state = state
+    this.#declaration = declaration
+    this.#declarations = declarations
+    this.#queueName = queueOfPartition(name)
+    this.#queueServices = services
+    this.times = new EnqueueTimes(services.clock)
+  }
+
+  get logger(): MqttServices['logger'] {
+    return this.#queueServices.logger
+  }
+
+  /** Defers to the dispatcher, which delivers once per event loop turn. */
+  override pump(): void {
+    this.onChanged()
+  }
+
+  /** Passes waiting messages to the dispatcher. Returns how many had expired and were discarded instead. */
+  send(): number {
+    const { stats } = this.#queueServices
+    const before = stats.droppedExpired
+    super.pump()
+    return stats.droppedExpired - before
+  }
+
+  /** Calls the dispatcher's `flush` after the journal's next commit. */
+  awaitStore(dispatcher: Flushable): void {
+    this.#queueServices.scheduler.awaitStore(dispatcher)
+  }
+
+  /** A queue applies no backpressure to publishers: its consumers may be offline for days. */
+  override get isClient(): boolean {
+    return false
+  }
+
+  /** True for an ordered queue without a connector. One offline node must not be able to stop a connector. */
+  override get waitsForTails(): boolean {
+    const declaration = this.#declaration() ?? this.declaredAs
+    return declaration?.ordered === true && declaration.connector === undefined
+  }
+
+  /**
+   * Why an ordered queue withholds messages after a migration. An offline node that is not a previous owner normally does not pause it:
+   * the messages pending on that node would arrive late without the migration too.
+   */
+  get migrationPause(): QueuePause | undefined {
+    if (this.tails.length === 0 || !this.waitsForTails) return undefined
+    const awaited = this.tails.filter(({ isPassed, heldAt }) => isPassed !== true || heldAt !== undefined)
+    const nodeIds = new Set(awaited.flatMap(({ from, owing = [] }) => [from, ...owing]))
+    return awaited.length === 0 ? undefined : { reason: 'migration', nodeIds: [...nodeIds] }
+  }
+
+  /** Stops waiting for previous owners that were removed from the cluster, since their backlog will never arrive. */
+  abandonTails(isRetired: (nodeId: NodeId) => boolean): void {
+    if (!this.tails.some(({ from, isPassed }) => isPassed !== true && isRetired(from))) return
+    this.history.tails = this.tails.map(mark => (isRetired(mark.from) ? withoutWaits(mark) : mark))
+    this.saveRecord()
+    releaseHeld(this)
+  }
+
+  override get partitionRoute(): string | undefined {
+    return (this.#partitionRoute ??= partitionRoute(this.declaredAs ?? this.#declaration()))
+  }
+
+  /** Withdraws the subscriptions if their route does not fit, as when the queue was declared again with another number of partitions. */
+  setRoute(declaration: QueueDeclaration): void {
+    const route = partitionRoute(declaration)
+    if (route === this.partitionRoute) return
+    for (const [filter] of [...this.subscriptions]) this.subscriptions.remove(filter)
+    this.#partitionRoute = route
+  }
+
+  /** Packet identifiers come from the consumers' connections, so they do not limit the queue. */
+  protected override get positionsInFlight(): number {
+    return Number.MAX_SAFE_INTEGER
+  }
+
+  /** Removes a message that is not in flight. Returns false if none waits at that position. */
+  finishWaiting(position: number): boolean {
+    if (!this.queue.drop(position)) return false
+    this.#queueServices.journal.dequeue(this.clientId, position)
+    return true
+  }
+
+  /** Removes a message that is in flight. */
+  finish(position: number): void {
+    this.acknowledge(position + 1, 1)
+  }
+
+  override record(): SessionRecord {
+    return { ...super.record(), ...(this.#mark && { queue: this.#mark }) }
+  }
+
+  /** The declaration last passed to `open`. If a restored record stored none, the declaration that was current at the restore. */
+  get declaredAs(): QueueDeclaration | undefined {
+    return this.#mark?.declaration
+  }
+
+  open(declaration: QueueDeclaration): void {
+    // The queue was declared again in an emptied coordination store, which may have issued the same incarnations, and so the same ids.
+    if (this.declaredAs !== undefined && this.declaredAs.id !== declaration.id)
+      this.#recentIds = new RecentIds()
+    this.#mark = { ...this.#mark, declaration, positionsTo: this.queue.nextPosition + POSITIONS }
+    this.saveRecord()
+    this.reservedAt = this.#queueServices.journal.appended
+  }
+
+  isCommitted(sequence: number): boolean {
+    return sequence <= this.#queueServices.journal.committed
+  }
+
+  /** Replaces the publication of a message in flight or being sent, in memory and on disk. Returns the write's journal sequence. */
+  rewrite(position: number, publication: Publication): number {
+    const message = this.queue.inflight(position + 1) ?? this.queue.peek()
+    if (message?.position !== position) throw new Error(`no message is in flight at position ${position}`)
+    message.publication = publication
+    return this.#queueServices.journal.enqueue(this.clientId, { ...message, publication })
+  }
+
+  /** Returns up to `max` committed messages from `position` on, in order. */
+  async read(position: number, max: number): Promise<readonly QueuedRecord[]> {
+    const { journal } = this.#queueServices
+    const { insertedAt } = this
+    const isSettled = this.isCommitted(insertedAt)
+    const committedBelow = this.isCommitted(journal.appended) ? this.queue.nextPosition : 0
+    const entries = await journal.readQueue(this.clientId, position, max)
+    // A damaged disk can omit rows silently. So can a read that overlaps an insertion, which the caller repeats.
+    const found = entries.length > 0 ? entries : [{ position: committedBelow }]
+    for (const missing of isSettled && insertedAt === this.insertedAt ? this.#omitted(position, found) : []) {
+      if (await journal.recoverQueued(this.clientId, missing)) return this.read(position, max)
+      if (missing >= this.queue.firstStored && !this.queue.isOver) this.finishWaiting(missing)
+    }
+    return entries.filter(entry => 'publication' in entry)
+  }
+
+  /** Returns the positions of the queued messages that lie between `from` and the last of `found`, but are not among them. */
+  #omitted(from: number, found: readonly { readonly position: number }[]): number[] {
+    const omitted: number[] = []
+    for (const { position } of found) {
+      while (from < position && (from = this.queue.firstFrom(from)) < position) omitted.push(from++)
+      from = position + 1
+    }
+    return omitted
+  }
+
+  override addTail(record: QueuedRecord, gap?: number): void {
+    const { stats } = this.#queueServices
+    const droppedBefore = stats.droppedQueueFull
+    super.addTail(record, gap)
+    this.droppedCount += stats.droppedQueueFull - droppedBefore
+  }
+
+  protected override insert(record: QueuedRecord): void {
+    const [successor] = this.queue.waitingFrom(record.position, 1)
+    super.insert(this.times.place(record, successor?.publication))
+    this.insertedAt = this.#queueServices.journal.appended
+  }
+
+  override restore(stored: StoredSession, sent?: ReadonlySet<number>): void {
+    const declaration = this.#declaration()
+    // A migrated session record has no queue state, so fall back to the current declaration.
+    this.#mark = stored.session.queue ?? (declaration && { declaration, positionsTo: 0 })
+    for (const entry of stored.queue)
+      if ('publication' in entry && entry.publication.id !== undefined)
+        this.#recentIds.add(entry.publication.id)
+    for (const id of stored.rest?.ids ?? []) this.#recentIds.add(id)
+    this.times.samples = this.#mark?.looks ?? []
+    const last = stored.rest?.last ?? stored.queue.findLast(entry => 'publication' in entry)?.publication
+    if (last !== undefined) this.times.restore(last)
+    super.restore(stored, sent)
+    this.queue.skipTo(this.#mark?.positionsTo ?? 0)
+  }
+
+  /**
+   * True if the message fits, is a resize marker or is for another partition. A consumer group's queue refuses only messages addressed to
+   * that group alone.
+   */
+  override hasRoomFor(publication: Publication): boolean {
+    if (isResizeMarkerTopic(publication.topic)) return true
+    if (!this.#isForThisPartition(publication)) return true
+    const name = this.#queueName
+    if (isGroupName(name) && !publication.topic.startsWith(queuePrefix(name))) return true
+    return !this.#queueServices.room.isFull && super.hasRoomFor(publication)
+  }
+
+  override addsToBacklog(publication: Publication): boolean {
+    if (this.departure !== undefined || isResizeMarkerTopic(publication.topic)) return false
+    // A message has no id before it is routed, and may then belong to any partition.
+    return publication.id === undefined || this.#isForThisPartition(publication)
+  }
+
+  /** True for an old partition that a resize has removed and whose session has yet to be ended. */
+  get #isReplaced(): boolean {
+    if (this.declaredAs === undefined || this.#declaration() !== undefined) return false
+    const { part, name, id, growth = 0 } = this.declaredAs
+    const now = this.#declarations.get(part?.of.name ?? name)
+    return now?.id === (part?.of.id ?? id) && (now.growth ?? 0) > (part?.growth ?? growth)
+  }
+
+  /** True if another node owns the partition of this name, and this session is kept only as an orphan. */
+  get isDisowned(): boolean {
+    return this.#state.isDisowned
+  }
+
+  /**
+   * Called when another node owns the partition. Returns true if this session must be kept, because that node created its own partition
+   * in a replaced coordination store and lacks these messages. `epoch` is the store's current one.
+   */
+  disown(epoch: number): boolean {
+    const { declaredAs } = this
+    const queue = this.#declarations.get(this.#queueName)
+    if (declaredAs === undefined || queue === undefined || this.queue.size === 0) return false
+    const { id } = declaredAs.part?.of ?? declaredAs
+    if (queue.former?.includes(id) === true) return false
+    if (id === queue.id) {
+      if (!this.isClaimed || this.token.epoch >= epoch) return false
+      // With an id of its own, the session is still recognized as an orphan after a restart.
+      const { part } = declaredAs
+      this.open({
+        ...declaredAs,
+        id: `${declaredAs.id}~`,
+        part: part && { ...part, of: { ...part.of, id: `${id}~` } },
+      })
+    }
+    this.isClaimed = false
+    return (this.#state.isDisowned = true)
+  }
+
+  /** If this partition is orphaned (see orphaned-partitions.ts), the queue that now has its queue's name. */
+  get successor(): QueueDeclaration | undefined {
+    if (this.#declaration() !== undefined || this.declaredAs === undefined) return undefined
+    const { id } = this.declaredAs.part?.of ?? this.declaredAs
+    const queue = this.#declarations.get(this.#queueName)
+    return queue === undefined || queue.id === id || queue.former?.includes(id) === true ? undefined : queue
+  }
+
+  /** False if the publication belongs to another partition. */
+  #isForThisPartition(publication: Publication): boolean {
+    if (this.isMember !== undefined) {
+      // An orphaned partition still takes the messages that an earlier incarnation spooled for it.
+      const { id } = publication
+      if (id === undefined || isTransferred(publication) || this.isMember(id.incarnation)) return false
+    }
+    const declaration = this.#declaration() ?? this.declaredAs
+    return declaration === undefined || (!this.#isReplaced && isFor(declaration, publication))
+  }
+
+  override mayRead(): boolean {
+    return true
+  }
+
+  /** True if the queue has been resized, so that a repeated message may map to a different partition. */
+  get #wasResized(): boolean {
+    return (this.#declaration()?.part?.of.growth ?? 0) > 0
+  }
+
+  /**
+   * After a resize, a publisher may repeat a message through a node that uses the other set of partitions. The message may then belong
+   * here although this node or the partition's previous owner has seen it. `#recentIds` detects duplicates instead of the watermarks.
+   */
+  override deliverLacking(publication: Publication, match: LocalMatch, from?: NodeId): void {
+    if (this.#wasResized && publication.id !== undefined) this.deliver(publication, match, from, true)
+    else super.deliverLacking(publication, match, from)
+  }
+
+  override deliver(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
+    const { id } = publication
+    if (isResizeMarkerTopic(publication.topic)) {
+      if (id !== undefined) this.generations.set(id.incarnation, publication.growth ?? 0)
+      return
+    }
+    if (topicAckOf(publication.topic) !== undefined || !this.#isForThisPartition(publication)) return
+    const targeted = parseTarget(publication)
+    // A queue's consumer groups also subscribe to its topic, so ignore a transfer that targets a different queue.
+    if (targeted !== undefined && targeted.target !== this.#queueName) return
+    if (id !== undefined && this.#recentIds.has(id)) {
+      // A duplicate. The sender discards the message after this node's next commit, so force one: a row written by a
+      // previous incarnation may not be replicated yet.
+      this.saveRecord()
+      return
+    }
+    const isConnector = (this.#declaration() ?? this.declaredAs)?.connector !== undefined
+    // Only a transfer from a queue may use a connector's `$queue/` topic. Otherwise a client could bypass the connector's filters, for
+    // example through a node of an older release.
+    if (
+      isConnector &&
+      (isQueueFilter(publication.topic) ? !isTransferred(publication) : this.wants?.(publication) === false)
+    )
+      return
+    this.#store(targeted?.original ?? publication, targeted, match, from, mayLack)
+  }
+
+  /** Enqueues a message without routing it. Returns false, dropping nothing, if it does not fit. */
+  append(publication: Publication): boolean {
+    if (this.#queueServices.room.isFull || !super.hasRoomFor(publication)) return false
+    const options = { noLocal: false, retainAsPublished: false, subscriptionIdentifiers: [] }
+    this.#store(publication, undefined, { ...options, subscriber: this, qos: 1 })
+    return true
+  }
+
+  #store(
+    publication: Publication,
+    targeted: TargetedMessage | undefined,
+    match: LocalMatch,
+    from?: NodeId,
+    mayLack?: boolean,
+  ): void {
+    const { timeline, room, stats } = this.#queueServices
+    const { id } = publication
+    if (room.isFull && publication.qos === 0) {
+      stats.droppedQueueFull++
+      this.droppedCount++
+      return
+    }
+    const current = this.#declaration()
+    const declaration = current ?? this.declaredAs
+    const kept = publication.qos === 0 ? queuedCopyOf(publication) : publication
+    const droppedBefore = stats.droppedQueueFull
+    const bytes = queuedBytes(kept)
+    const maxBytes = current?.maxBytes ?? Infinity
+    while (bytes <= maxBytes && this.queue.byteCount + bytes > maxBytes && this.dropOldest())
+      stats.droppedQueueFull++
+    if (this.#mark !== undefined && this.queue.nextPosition >= this.#mark.positionsTo)
+      this.open(this.#mark.declaration)
+    const { nextPosition } = this.queue
+    const { topic, payload, qos, retain } = kept
+    let { properties, expiresAtMs } = kept
+    const enqueuedUs = this.times.next()
+    if (declaration?.maxAgeMs !== undefined) {
+      const ageMs = Math.max(0, Math.floor((enqueuedUs - (targeted?.enqueuedUs ?? enqueuedUs)) / 1000))
+      const remainingMs = Math.max(0, declaration.maxAgeMs - ageMs)
+      expiresAtMs = Math.min(expiresAtMs ?? Infinity, timeline.now() + remainingMs)
+    }
+    const isRedriven = targeted?.isRedriven === true
+    let origin: string | undefined
+    let shortenedByMs: number | undefined
+    if (declaration?.connector !== undefined) {
+      const { id: queueId } = declaration.part?.of ?? declaration
+      const returning = parseConnectorOrigin(publication, queueId)
+      if (returning === undefined) origin = this.#originOf(publication, queueId, enqueuedUs)
+      else ({ origin, properties } = returning)
+      if (expiresAtMs !== undefined) shortenedByMs = Math.floor((kept.expiresAtMs ?? Infinity) - expiresAtMs)
+    }
+    const publisher = encodeMetadata({ enqueuedUs, deliveries: 0, isRedriven, shortenedByMs, origin })
+    super.deliver(
+      { topic, payload, qos, retain, properties, expiresAtMs, publisher, id: kept.id },
+      match.qos === 1 && !match.retainAsPublished ? match : { ...match, qos: 1, retainAsPublished: false },
+      from,
+      mayLack,
+    )
+    this.droppedCount += stats.droppedQueueFull - droppedBefore
+    if (id === undefined || this.queue.nextPosition === nextPosition) return
+    if (this.#wasResized || id.incarnation >= DEAD_LETTERS_FROM) this.#recentIds.add(id)
+  }
+
+  /** Returns `MessageMetadata.origin` for a message that enters a connector's queue for the first time. */
+  #originOf(publication: Publication, queueId: string, enqueuedUs: number): string {
+    // `times.next` never repeats a time in this session object; the random part separates partitions, owners and restarts.
+    const id =
+      stableId(queueId, publication) ??
+      `${queueId}-t${enqueuedUs.toString(36)}.${this.#queueServices.random.uint32().toString(36)}`
+    return encodeOrigin(id, enqueuedUs, publication)
+  }
+}

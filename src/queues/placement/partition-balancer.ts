@@ -1,0 +1,88 @@
+import type { NodeId } from '../../../core/ids.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { QueueDeclaration } from '../../../core/ports/queues.ts'
+import type { LocalIndex, RemoteIndex } from '../../../core/ports/routing.ts'
+import { resizeMarkerTopic } from '../../../core/queues/queue-names.ts'
+import { partitionRoute, partsOf } from '../../../core/queues/queue-partitions.ts'
+
+export interface BalancerPorts {
+  readonly nodeId: NodeId
+  readonly clock: Pick<Clock, 'now'>
+  readonly local: Pick<LocalIndex, 'hasPart'>
+  readonly remote: Pick<RemoteIndex, 'matchParts'>
+  readonly queues: () => Iterable<QueueDeclaration>
+  /** Ready members that can own queues, including this one if it is ready. */
+  readonly candidates: () => readonly NodeId[]
+  /** False if the queue belongs to a connector and the member is not known to support connectors. */
+  readonly canOwn: (member: NodeId, declaration: QueueDeclaration) => boolean
+  readonly migrate: (partition: string, to: NodeId) => Promise<void>
+}
+
+/** Membership must be stable for this long, so that partitions are not moved while nodes are still joining or leaving. */
+const SETTLED_MS = 10_000
+
+/** Rebalances partitions until, for each queue, the nodes' partition counts differ by at most one. */
+export class PartitionBalancer {
+  readonly #ports: BalancerPorts
+  #members = ''
+  #sinceMs = 0
+  #isMigrating = false
+
+  constructor(ports: BalancerPorts) {
+    this.#ports = ports
+  }
+
+  /** Starts at most one partition migration, once membership is stable. Call periodically. */
+  check(): void {
+    const { clock, candidates, queues, canOwn, migrate } = this.#ports
+    const members = candidates().toSorted()
+    if (members.join() !== this.#members) {
+      this.#members = members.join()
+      this.#sinceMs = clock.now()
+    }
+    if (this.#isMigrating || members.length < 2 || clock.now() - this.#sinceMs < SETTLED_MS) return
+    for (const declaration of queues()) {
+      const move = this.#moveFor(
+        declaration,
+        members.filter(member => canOwn(member, declaration)),
+      )
+      if (move === undefined) continue
+      this.#isMigrating = true
+      void migrate(...move).finally(() => {
+        this.#isMigrating = false
+      })
+      return
+    }
+  }
+
+  /** Returns a partition to migrate and its target, if the queue is unbalanced and this node owns the most (highest id on a tie). */
+  #moveFor(
+    declaration: QueueDeclaration,
+    members: readonly NodeId[],
+  ): readonly [partition: string, to: NodeId] | undefined {
+    const { nodeId, local, remote } = this.#ports
+    const { name, partitions = 1, growth = 0 } = declaration
+    if (partitions === 1 || members.length < 2) return undefined
+    const elsewhere = new Map(
+      remote.matchParts(resizeMarkerTopic(name)).map(({ group, members }) => [group, members]),
+    )
+    const held = new Map(members.map(member => [member, [] as string[]]))
+    for (const part of partsOf(declaration)) {
+      if (part.part?.growth !== growth) continue
+      const route = partitionRoute(part) ?? ''
+      const holders = [...(elsewhere.get(route)?.keys() ?? [])]
+      if (local.hasPart(route, resizeMarkerTopic(name))) holders.push(nodeId)
+      const [holder] = holders
+      // Leave the queue alone while one of its partitions is migrating or has no ready owner.
+      if (holder === undefined || holders.length > 1 || !held.has(holder)) return undefined
+      held.get(holder)?.push(part.name)
+    }
+    const byCount = [...held].sort((a, b) => a[1].length - b[1].length)
+    const [to, least] = byCount[0]!
+    const [from, most] = byCount.at(-1)!
+    const partition = most.at(-1)
+    return from === nodeId && partition !== undefined && most.length - least.length > 1
+      ? [partition, to]
+      : undefined
+  }
+}

@@ -1,0 +1,75 @@
+import type { Metric } from '../../core/ports/operator/node-status.ts'
+import type { QueueCounters, QueueStatus } from '../../core/ports/queues.ts'
+
+interface Queues {
+  readonly totals: Readonly<QueueCounters>
+  here(): readonly QueueStatus[]
+}
+
+/**
+ * Durable queue metrics. The gauges cover the partitions that are open on this node; the counters also include those that were open here
+ * earlier in this process. `grapevine queues` shows figures per queue.
+ */
+export function queueMetrics(queues: Queues): Metric[] {
+  const now = (name: string, help: string, of: (status: QueueStatus) => number): Metric => ({
+    name: `queue_${name}`,
+    type: 'gauge',
+    help,
+    read: () => queues.here().reduce((sum, status) => sum + of(status), 0),
+  })
+  const total = (name: keyof QueueCounters, help: string): Metric => ({
+    name: `queue_${name.replace(/[A-Z]/g, letter => `_${letter.toLowerCase()}`)}_total`,
+    type: 'counter',
+    help,
+    read: () => queues.totals[name],
+  })
+  return [
+    now(
+      'messages',
+      'Unacknowledged messages in the durable queues on this node.',
+      ({ messages }) => messages,
+    ),
+    now(
+      'messages_under_way',
+      'Durable queue messages delivered to a consumer and not yet acknowledged.',
+      ({ underWay }) => underWay,
+    ),
+    now(
+      'messages_parked',
+      'Dead letters held back because the dead-letter queue is full or not declared.',
+      ({ parked }) => parked,
+    ),
+    now(
+      'partitions_paused',
+      'Ordered queues or partitions that withhold messages until a previous owner has transferred earlier ones.',
+      ({ paused }) => Number(paused?.reason === 'migration'),
+    ),
+    {
+      name: 'queue_consumers',
+      type: 'gauge',
+      help: 'Consumers, on any node, of the durable queues on this node; excludes stream readers.',
+      read: () => consumerCount(queues.here()),
+    },
+    total('done', 'Durable queue messages acknowledged by a consumer.'),
+    total('refused', 'Negative acknowledgements by consumers, and acknowledgement timeouts.'),
+    total(
+      'expired',
+      'Messages of durable queues discarded because of maxAgeMs or their Message Expiry Interval.',
+    ),
+    total('deadLetters', 'Messages that became dead letters.'),
+    total(
+      'dropped',
+      'Durable queue messages dropped for lack of space, or rejected without a dead-letter queue.',
+    ),
+  ]
+}
+
+/** Counts each queue's consumers once, since every partition lists the same ones. */
+function consumerCount(here: readonly QueueStatus[]): number {
+  const byQueue = new Map<string, number>()
+  for (const { name, consumers } of here) {
+    const count = consumers.filter(({ isReader }) => !isReader).length
+    byQueue.set(name, Math.max(count, byQueue.get(name) ?? 0))
+  }
+  return [...byQueue.values()].reduce((sum, count) => sum + count, 0)
+}

@@ -1,0 +1,163 @@
+/** Keeps this node's compiled rules equal to the cluster's, and stores the configured ones if the cluster has never had any. */
+import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { isSameJson, RuleRecord } from '../../coordination/rules/rule-record.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Timer } from '../../core/ports/clock.ts'
+import type { Metric } from '../../core/ports/operator/node-status.ts'
+import type {
+  CompiledRules,
+  CompileRules,
+  RuleControl,
+  RuleDefinition,
+  RuleList,
+  RuleRefusal,
+} from '../../core/ports/rules.ts'
+import type { PublishIngress } from '../mqtt/publish-ingress.ts'
+import type { BrokerOptions, BrokerPorts } from '../node/broker-ports.ts'
+
+const SEED_RETRY_MS = 1000
+const DRIFT =
+  "the rules differ between this node's configuration and the cluster, and the cluster's stay in use; correct the configuration, or run grapevine rules apply --file FILE"
+const COUNTERS = [
+  ['matched', 'Messages that matched a filter of the rule.'],
+  ['applied', 'Messages on which the action of the rule took effect.'],
+  ['errors', 'Messages for which the rule could not be evaluated.'],
+] as const
+
+interface RulePorts extends Pick<
+  BrokerPorts,
+  'clock' | 'random' | 'logger' | 'coordinationStore' | 'transport'
+> {
+  readonly compileRules: CompileRules
+  readonly ingress: PublishIngress
+  /** Returns the other members that are not known to apply rules. */
+  readonly unsupported: () => readonly NodeId[]
+  /** Returns the other members that are not known to have the capability `extendedSyntax`. */
+  readonly withBaselineSyntax: () => readonly NodeId[]
+}
+
+export class BrokerRules implements RuleControl {
+  /** The configured rules apply until a list is stored, so that the first messages do not pass unchecked. */
+  list: RuleList
+  compiled: CompiledRules
+  readonly #ports: RulePorts
+  readonly #options: BrokerOptions
+  readonly #record: RuleRecord
+  /** True if the stored rules have differed from the configured ones ever since this node first saw them. */
+  #hasDrift: boolean | undefined
+  #seedRetry: Timer | undefined
+  #isStopped = false
+
+  constructor(ports: RulePorts, options: BrokerOptions) {
+    const { clock, random, coordinationStore: store } = ports
+    const key = new CoordinationKeys(options.cluster).rules
+    this.#ports = ports
+    this.#options = options
+    this.#record = new RuleRecord({ store, key, clock, random, onChanged: list => this.#adopt(list) })
+    this.list = { revision: 0, rules: options.rules ?? [] }
+    this.compiled = this.#install(undefined)
+  }
+
+  /** Must finish before the node publishes anything. */
+  load(): Promise<void> {
+    return this.#record.load()
+  }
+
+  /** Call once the node is linked to the other members. */
+  async seed(): Promise<void> {
+    if (this.#isStopped || this.#record.list !== undefined || this.list.rules.length === 0) return
+    await this.apply(this.list.rules, 0).catch(() => undefined)
+    this.#seedRetry = this.#ports.clock.schedule(SEED_RETRY_MS, () => void this.seed())
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#seedRetry?.cancel()
+    this.#record.close()
+  }
+
+  async apply(rules: readonly RuleDefinition[], revision?: number): Promise<RuleList | RuleRefusal> {
+    const members = this.#ports.unsupported()
+    if (members.length > 0 && rules.length > 0) {
+      const message = `rules cannot be applied while a member is unreachable or runs an older release (${members.join(', ')}); reconnect or upgrade it first`
+      return { refusal: 'unsupported', message }
+    }
+    const older = this.#ports.withBaselineSyntax()
+    const extended = older.length === 0 ? [] : this.#compiledFrom(rules).withExtendedSyntax()
+    if (extended.length > 0) {
+      const message = `these rules need version 0.4.0 on every member: ${extended.join(', ')}; upgrade ${older.join(', ')} first`
+      return { refusal: 'unsupported', message }
+    }
+    return this.#record.update(() => {
+      if (revision === undefined || revision === this.list.revision) return rules
+      const message = `the rules have revision ${this.list.revision}, not ${revision}; review them and try again`
+      return { refusal: 'conflict', message }
+    })
+  }
+
+  delete(name: string): Promise<RuleList | RuleRefusal> {
+    return this.#record.update(() => {
+      const kept = this.list.rules.filter(rule => rule.name !== name)
+      return kept.length < this.list.rules.length
+        ? kept
+        : { refusal: 'unknown', message: 'there is no rule of that name' }
+    })
+  }
+
+  explain(topic: string): ReturnType<RuleControl['explain']> {
+    return { ...this.compiled.explain(topic), hook: this.#ports.ingress.hook?.matches(topic) === true }
+  }
+
+  warnings(): string[] {
+    const { unsupported, withBaselineSyntax, transport } = this.#ports
+    const older = this.list.rules.length === 0 ? [] : unsupported().filter(member => transport.isUp(member))
+    const warnings = older.map(member => `${member} runs an older release and applies no rules; upgrade it`)
+    for (const member of withBaselineSyntax().filter(one => transport.isUp(one) && !older.includes(one))) {
+      const names = this.compiled.withExtendedSyntax().join(', ')
+      if (names !== '')
+        warnings.push(`${member} runs an older release and cannot compile these rules: ${names}; upgrade it`)
+    }
+    return this.#hasDrift === true ? [DRIFT, ...warnings] : warnings
+  }
+
+  metrics(): Metric[] {
+    const ofRules = this.compiled.counters.flatMap(rule =>
+      COUNTERS.map(([counter, help]): Metric => ({
+        name: `rule_${counter}_total`,
+        type: 'counter',
+        help,
+        labels: { rule: rule.name },
+        read: () => rule[counter],
+      })),
+    )
+    return [...ofRules, ...(this.#ports.ingress.hook?.metrics ?? [])]
+  }
+
+  #adopt(list: RuleList): void {
+    const { logger } = this.#ports
+    const { rules: configured = [] } = this.#options
+    const differs = configured.length > 0 && !isSameJson(configured, list.rules)
+    if (differs && this.#hasDrift === undefined) logger.warn(DRIFT, { event: 'config.not-applied' })
+    this.#hasDrift = differs && this.#hasDrift !== false
+    this.list = list
+    this.compiled = this.#install(this.compiled)
+    logger.info('rules loaded', { event: 'rule.loaded', revision: list.revision, count: list.rules.length })
+    for (const warning of this.compiled.warnings)
+      logger.warn('a part of a schema is not enforced', { event: 'rule.not-enforced', warning })
+  }
+
+  #compiledFrom(rules: readonly RuleDefinition[]): CompiledRules {
+    const { clock, logger, compileRules } = this.#ports
+    // `seed` retries the current list every second.
+    return rules === this.list.rules
+      ? this.compiled
+      : compileRules(rules, { clock, logger, limits: this.#options.mqtt })
+  }
+
+  #install(previous: CompiledRules | undefined): CompiledRules {
+    const { clock, logger, compileRules, ingress } = this.#ports
+    const compiled = compileRules(this.list.rules, { clock, logger, limits: this.#options.mqtt }, previous)
+    ingress.rules = this.list.rules.length === 0 ? undefined : compiled
+    return compiled
+  }
+}

@@ -1,0 +1,28 @@
+import type { MessageLimits } from '../../../core/ports/rules.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { withMarkersFor } from '../../mqtt/bridges/loop-marker.ts'
+import { PublishEncoder } from '../../mqtt/wire/publish-encoder.ts'
+import { checkTopic } from './template.ts'
+
+const encoder = new PublishEncoder()
+
+type Changes = Partial<
+  Pick<Publication, 'topic' | 'payload' | 'qos' | 'retain' | 'properties' | 'expiresAtMs' | 'id'>
+>
+
+/** Returns a changed copy of a message, or throws if a client could not have published it. Spreading would lose a `PlainPublication`'s payload. */
+export function derive(original: Publication, changes: Changes, limits: MessageLimits): Publication {
+  const { topic, payload, qos, retain, properties, expiresAtMs, publisher, id } = original
+  const message = Object.assign(
+    { topic, payload, qos, retain, properties, expiresAtMs, publisher, id },
+    changes,
+  ) as { -readonly [Key in keyof Publication]: Publication[Key] }
+  if (changes.topic !== undefined) {
+    checkTopic(changes.topic, limits.topicLevelsMax)
+    message.properties = withMarkersFor(original, message)
+  }
+  const byteCount = encoder.measure(message, 5, message.qos)
+  if (byteCount > limits.packetBytesMax)
+    throw new Error(`the new message has ${byteCount} bytes, more than mqtt.packetBytesMax`)
+  return message
+}

@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict'
+import { SeededRandom } from '../../sim/ports/seeded-random.ts'
+import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
+import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
+import { limits } from '../../core/limits.ts'
+import type { LogFields } from '../../core/ports/logger.ts'
+import { BrokerQueues } from '../../src/queues/broker-queues.ts'
+
+describe('BrokerQueues', () => {
+  it('logs queue.limit-reached for a configured queue that is not created because `limits.queuesMax` queues exist', async () => {
+    const clock = new VirtualClock()
+    const errors: LogFields[] = []
+    const queues = new BrokerQueues({
+      ...{ nodeId: 'a', cluster: 'test', clock, random: new SeededRandom(1) },
+      logger: { error: (_message: string, fields: LogFields) => void errors.push(fields) },
+      store: new SimCoordinationService(clock).connect(),
+      transport: { addPeerListener: () => undefined },
+      coordinator: {
+        channel: { onBytes: () => undefined },
+        members: [],
+        addListener: () => undefined,
+        ownership: { awaitedOwners: () => [] },
+      },
+    } as never)
+    const options = { filters: [], maxBytes: 1000, inflightMax: 1, answerMs: 1000, attemptsMax: 1 }
+    for (let index = 0; index < limits.queuesMax; index++)
+      void queues.records.declare({ ...options, name: `queue-${index}` })
+    await clock.advance(100)
+
+    const declared = ['queue-0', 'extra'].map(name => ({ ...options, name }))
+    queues.start({ sessions: { held: { loaded: new Map() } } } as never, {} as never, declared)
+    await clock.advance(100)
+    assert.equal(queues.declared().length, limits.queuesMax)
+    assert.deepEqual(errors, [{ event: 'queue.limit-reached', queue: 'extra' }])
+  })
+})

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict'
+import { QueueRecords } from '../../coordination/members/queue-records.ts'
+import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { SeededRandom } from '../../sim/ports/seeded-random.ts'
+import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
+import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
+import { limits } from '../../core/limits.ts'
+
+describe('QueueRecords', () => {
+  const keys = new CoordinationKeys('test')
+  let clock: VirtualClock
+  let service: SimCoordinationService
+  let records: QueueRecords
+
+  beforeEach(() => {
+    clock = new VirtualClock()
+    service = new SimCoordinationService(clock)
+    const random = new SeededRandom(1)
+    records = new QueueRecords({ store: service.connect(), keys, random, onChanged: () => undefined })
+  })
+
+  const settled = async <T>(call: Promise<T>): Promise<T> =>
+    (await Promise.all([call, clock.advance(100)]))[0]
+  const options = { filters: [], maxBytes: 1000, inflightMax: 1, answerMs: 1000, attemptsMax: 1 }
+  const declare = (partitions: number, name = 'jobs'): Promise<string> =>
+    settled(records.declare({ ...options, name, partitions }))
+
+  it('keeps the tombstones of only the latest `limits.queuesMax` deleted queues', async () => {
+    records.start([])
+    for (let index = 0; index < limits.queuesMax + 3; index++) {
+      await declare(1, `queue-${index}`)
+      await settled(records.delete(`queue-${index}`))
+    }
+    assert.equal(service.state.range(keys.queues).length, limits.queuesMax)
+    assert.equal(service.state.get(`${keys.queues}queue-2`), undefined)
+  })
+
+  for (const restored of ['declaration', 'tombstone'])
+    it(`rewrites the record of a deleted and redeclared queue if a backup restores the old ${restored}`, async () => {
+      const key = `${keys.queues}jobs`
+      records.start([])
+      await declare(1)
+      const declaration = service.state.get(key)
+      await settled(records.delete('jobs'))
+      const backup = restored === 'tombstone' ? service.state.get(key) : declaration
+      await declare(3)
+      const known = records.get('jobs')
+      assert.ok(backup !== undefined && known !== undefined)
+      const success = [{ type: 'put', key, value: backup.value } as const]
+      await settled(service.connect().transact({ compare: [], success, failure: [] }))
+      assert.deepEqual(records.get('jobs'), known)
+      assert.ok(Buffer.from(service.state.get(key)?.value ?? []).includes(known.id))
+    })
+
+  it('restores a known queue, instead of replacing it, when its name is declared in an emptied store', async () => {
+    assert.equal(await declare(3), 'declared')
+    const known = records.get('jobs')
+    service.state.transact({
+      compare: [],
+      success: [{ type: 'delete', key: `${keys.queues}jobs` }],
+      failure: [],
+    })
+    assert.equal(await declare(1), 'exists')
+    assert.deepEqual(records.get('jobs'), known)
+    assert.notEqual(service.state.get(`${keys.queues}jobs`), undefined)
+  })
+})
