@@ -73,6 +73,21 @@ export default tseslint.config(
     rules: { 'no-restricted-globals': 'off', 'no-restricted-properties': 'off' },
   },
   {
+    files: ['cli/**'],
+    ignores: ['cli/{io,main}.ts', 'cli/commands/{bench*,promoted-replica}.ts'],
+    rules: {
+      'no-restricted-globals': ['error', { name: 'console', message: 'Use print or say.' }],
+      'no-restricted-properties': [
+        'error',
+        ...['stdin', 'stdout', 'stderr', 'exitCode'].map(property => ({
+          object: 'process',
+          property,
+          message: 'Use cli/io.ts.',
+        })),
+      ],
+    },
+  },
+  {
     files: ['{cli,src,core,coordination,gossip,routing}/**/*.ts'],
     ignores: ['src/mqtt/publish-ingress.ts'],
     rules: {

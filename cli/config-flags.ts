@@ -1,6 +1,7 @@
 import type { Argv, Options } from 'yargs'
 import { acceptedKeys, configKeys, type ConfigKey } from '../src/config/config-keys.ts'
 import type { ConfigSources } from '../src/config/load-config.ts'
+import { io } from './io.ts'
 
 /** Adds a hidden flag for every configuration key. Non-boolean values stay strings, so that the loader validates all sources alike. */
 export function addHiddenConfigFlags<T>(yargs: Argv<T>): Argv<T> {
@@ -59,7 +60,7 @@ export function configFlags(argv: Readonly<Record<string, unknown>>): Record<str
 
 /** Returns a command's configuration sources: `file`, the environment, and the flags in `argv`. */
 export function configSources(file: string | undefined, argv: object): ConfigSources {
-  return { file, env: process.env, flags: configFlags({ ...argv }) }
+  return { file, env: io().env, flags: configFlags({ ...argv }) }
 }
 
 function describe(value: unknown): string {

@@ -1,4 +1,5 @@
 import { errorMessage, GrapevineError, systemErrorCode, type ErrorCode } from '../core/errors.ts'
+import { io } from './io.ts'
 
 /** A `UsageError` with this message prints the help text. */
 export const COMMAND_MISSING = 'a command is missing'
@@ -41,5 +42,5 @@ export function reportError(error: unknown, command?: string): number {
 
 /** Prints a message on stderr; stdout is reserved for a command's result. */
 export function say(line: string): void {
-  process.stderr.write(`grapevine: ${line}\n`)
+  io().stderr.write(`grapevine: ${line}\n`)
 }

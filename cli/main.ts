@@ -6,6 +6,7 @@ import { PARSER_CONFIGURATION } from './parser-configuration.ts'
 import { systemErrorCode } from '../core/errors.ts'
 import { keepingAlive } from '../src/system/keep-alive.ts'
 import { COMMAND_MISSING, reportError, UsageError } from './errors.ts'
+import { io, print, setExitCode, withIo, type CommandIo } from './io.ts'
 
 const HELP_COLUMNS_MAX = 140
 
@@ -17,13 +18,8 @@ export async function main(args: readonly string[]): Promise<void> {
     if (systemErrorCode(error) !== 'EPIPE') unwritten ??= error
   })
   process.stderr.on('error', () => undefined)
-  let exitCode: number
-  try {
-    await keepingAlive(parse(args))
-    exitCode = Number(process.exitCode ?? 0)
-  } catch (error) {
-    exitCode = reportError(error, args[0])
-  }
+  // Not `run`: on Node.js 22, an active AsyncLocalStorage would slow down every promise of a broker.
+  let exitCode = await execute(args)
   const end = (): never => {
     if (unwritten !== undefined && exitCode === 0)
       exitCode = reportError(new Error(`the output could not be written completely: ${unwritten.message}`))
@@ -34,18 +30,39 @@ export async function main(args: readonly string[]): Promise<void> {
   process.stdout.write('', () => setImmediate(end))
 }
 
-/** Parses the arguments and runs the command. A command reports failure by setting `process.exitCode` or by throwing. */
-async function parse(args: readonly string[]): Promise<void> {
-  const parser = await parserOf(joinBooleanValues(args))
+/**
+ * Runs a command line in this process and returns its exit code. Calls may overlap. Commands that run nodes or benchmarks take over the
+ * process, and need `main`.
+ */
+export function run(args: readonly string[], commandIo: CommandIo): Promise<number> {
+  return withIo(commandIo, () => execute(args))
+}
+
+async function execute(args: readonly string[]): Promise<number> {
   try {
-    await parser.parseAsync()
+    await keepingAlive(parse(args))
+    return Number(io().exitCode ?? 0)
+  } catch (error) {
+    return reportError(error, args[0])
+  }
+}
+
+/** Parses the arguments and runs the command. A command reports failure with `setExitCode` or by throwing. */
+async function parse(args: readonly string[]): Promise<void> {
+  const joined = joinBooleanValues(args)
+  const parser = await parserOf(joined)
+  try {
+    // Given a callback, yargs passes it the text for --help and --version instead of writing to the console.
+    await parser.parseAsync(joined, {}, (_error, _argv, text) => {
+      if (text !== '') print(text)
+    })
   } catch (error) {
     if (!(error instanceof UsageError)) throw error
     // The help of the innermost command that was recognized.
     const help = await parser.getHelp()
     if (error.message !== COMMAND_MISSING) throw explainUsage(error, args, help)
-    console.log(help)
-    process.exitCode = 2
+    print(help)
+    setExitCode(2)
   }
 }
 
@@ -65,7 +82,7 @@ async function parserOf(args: readonly string[]): Promise<Argv> {
     .middleware(argv => applyBooleanValues(args, argv))
     .demandCommand(1, COMMAND_MISSING)
     .strict()
-    .wrap(Math.min(HELP_COLUMNS_MAX, process.stdout.columns || HELP_COLUMNS_MAX))
+    .wrap(Math.min(HELP_COLUMNS_MAX, io().stdout.columns || HELP_COLUMNS_MAX))
     .exitProcess(false)
     .fail((message: string | null, error: Error | undefined) => {
       const isUsage = error === undefined || error.name === 'YError'

@@ -1,4 +1,5 @@
 import { say } from './errors.ts'
+import { io } from './io.ts'
 
 export interface ProgressBar {
   /** Shows the completed fraction, from 0 to 1. */
@@ -23,8 +24,8 @@ export function progressBar(what: string): ProgressBar {
   const draw = (line: string, terminalLine: string): void => {
     const nowMs = performance.now()
     if (nowMs - startMs < SHOW_AFTER_MS) return
-    if (process.stderr.isTTY) {
-      process.stderr.write(`\r\u001b[K${what} ${terminalLine}`)
+    if (io().stderr.isTTY) {
+      io().stderr.write(`\r\u001b[K${what} ${terminalLine}`)
       isDrawn = true
     } else if (nowMs - lastLineMs >= LINE_EVERY_MS) {
       lastLineMs = nowMs
@@ -40,7 +41,7 @@ export function progressBar(what: string): ProgressBar {
     },
     showText: text => draw(text, text),
     close() {
-      if (isDrawn) process.stderr.write('\r\u001b[K')
+      if (isDrawn) io().stderr.write('\r\u001b[K')
       isDrawn = false
     },
   }

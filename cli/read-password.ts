@@ -1,10 +1,11 @@
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
 import { UsageError } from './errors.ts'
+import { io } from './io.ts'
 
 /** Prompts twice without echo on a terminal; otherwise reads the first line of standard input. */
 export async function readPassword(username: string): Promise<string> {
-  const password = process.stdin.isTTY
+  const password = io().stdin.isTTY
     ? await askTwice(`password for ${username}: `, 'repeat the password: ')
     : await firstLine()
   if (password === '') throw new UsageError('the password is empty')
@@ -13,14 +14,14 @@ export async function readPassword(username: string): Promise<string> {
 
 async function askTwice(...questions: readonly [string, string]): Promise<string> {
   const silence = new Writable({ write: (_chunk, _encoding, done) => done() })
-  const terminal = createInterface({ input: process.stdin, output: silence, terminal: true })
+  const terminal = createInterface({ input: io().stdin, output: silence, terminal: true })
   const gone = new Promise<never>((_resolve, reject) => {
     terminal.once('close', () => reject(new Error('nothing was changed')))
   })
   const ask = async (question: string): Promise<string> => {
-    process.stderr.write(question)
+    io().stderr.write(question)
     const answer = await Promise.race([terminal.question(''), gone])
-    process.stderr.write('\n')
+    io().stderr.write('\n')
     return answer
   }
   try {
@@ -35,8 +36,8 @@ async function askTwice(...questions: readonly [string, string]): Promise<string
 }
 
 async function firstLine(): Promise<string> {
-  process.stdin.setEncoding('utf8')
+  io().stdin.setEncoding('utf8')
   let text = ''
-  for await (const chunk of process.stdin) text += String(chunk)
+  for await (const chunk of io().stdin) text += String(chunk)
   return text.split(/\r?\n/, 1)[0] ?? ''
 }

@@ -4,6 +4,7 @@ import { parseQuantity, quantityForms, type Unit } from '../../src/config/quanti
 import { AdminClient } from './admin-client.ts'
 import { UsageError } from '../errors.ts'
 import { JSON_OPTION, TEXT } from '../common-options.ts'
+import { io } from '../io.ts'
 
 /** Options shared by the admin commands. */
 export interface AdminArguments {
@@ -32,7 +33,7 @@ export function adminClient({ admin, token }: AdminArguments): AdminClient {
   if (!/^https?:\/\/[^/]/.test(url) || !URL.canParse(url)) {
     throw new UsageError(`--admin ${admin} is not a URL or host:port; example: 127.0.0.1:8080`)
   }
-  return new AdminClient(url, token ?? process.env['GRAPEVINE_ADMIN__TOKEN'])
+  return new AdminClient(url, token ?? io().env['GRAPEVINE_ADMIN__TOKEN'])
 }
 
 /** Parses an integer from `min` to `max`. Throws a UsageError that names the flag. */

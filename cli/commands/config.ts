@@ -9,13 +9,14 @@ import {
   type ResolvedConfig,
 } from '../../src/config/load-config.ts'
 import { GrapevineError } from '../../core/errors.ts'
-import { createLogger } from '../../src/observability/logger.ts'
 import { addConfigFlags, configSources } from '../config-flags.ts'
 import { COMMAND_MISSING, say } from '../errors.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
 import { CONFIG_OPTION, JSON_OPTION } from '../common-options.ts'
 import { printResult } from '../print-result.ts'
 import { defineCommand } from '../define-command.ts'
+import { commandLogger } from '../command-logger.ts'
+import { io, print, setExitCode } from '../io.ts'
 
 const checkCommand = defineCommand({
   command: 'check <file>',
@@ -30,18 +31,16 @@ const checkCommand = defineCommand({
     try {
       const { config } = await loadConfig(configSources(argv.file, argv))
       const { fileFaults } = await import('../../src/node/wiring/file-faults.ts')
-      const faults = await fileFaults(config, createLogger({ level: 'warn', format: config.log.format }))
+      const faults = await fileFaults(config, commandLogger({ level: 'warn', format: config.log.format }))
       if (faults.length > 0) throw invalidConfig(faults)
     } catch (error) {
       if (!argv.json || !(error instanceof GrapevineError)) throw error
       const [title, ...details] = error.message.split('\n').map(line => line.trim())
-      console.log(
-        JSON.stringify({ ok: false, code: error.code, faults: details.length > 0 ? details : [title] }),
-      )
-      process.exitCode = 2
+      print(JSON.stringify({ ok: false, code: error.code, faults: details.length > 0 ? details : [title] }))
+      setExitCode(2)
       return
     }
-    console.log(argv.json ? JSON.stringify({ ok: true, faults: [] }) : `${argv.file} is valid`)
+    print(argv.json ? JSON.stringify({ ok: true, faults: [] }) : `${argv.file} is valid`)
   },
 })
 
@@ -69,7 +68,7 @@ const fromMosquittoCommand = defineCommand({
     const { values, notes } = await convertConf(await readConf(file))
     const document = new Document({}, { aliasDuplicateObjects: false })
     for (const [path, value] of values) document.setIn(path.split('.'), value)
-    process.stdout.write(document.toString())
+    io().stdout.write(document.toString())
     for (const note of notes) say(note)
   },
 })

@@ -5,7 +5,6 @@ import type { Argv } from 'yargs'
 import { nodeFile } from '../../src/backup/manifest.ts'
 import { loadConfig } from '../../src/config/load-config.ts'
 import type { ImportReport, Progress } from '../../src/data-tools/cluster-import.ts'
-import { createLogger } from '../../src/observability/logger.ts'
 import { counted } from '../../core/plural.ts'
 import { addConfigFlags, configSources } from '../config-flags.ts'
 import { progressBar } from '../progress-bar.ts'
@@ -13,6 +12,8 @@ import { withStoredNodeId } from '../stored-node-id.ts'
 import { withProgress } from '../waiting.ts'
 import { CONFIG_OPTION, TEXT } from '../common-options.ts'
 import { defineCommand } from '../define-command.ts'
+import { commandLogger } from '../command-logger.ts'
+import { print } from '../io.ts'
 
 interface ConfigArguments {
   readonly config?: string | undefined
@@ -37,13 +38,12 @@ export const migrateCommand = defineCommand({
     const { config } = await withStoredNodeId(await loadConfig(configSources(argv.config, argv)))
     const { migrate } = await import('../../src/data-tools/migrate.ts')
     const options = { discardConflicts: argv['discard-conflicts'], isDryRun: argv['dry-run'] }
-    const logger = createLogger(config.log)
+    const logger = commandLogger(config.log)
     const report = await showingProgress('migrate', progress =>
       migrate(config, { ...options, logger, progress }),
     )
-    if (report === undefined)
-      return console.log(`${config.node.id} already uses etcd; there is nothing to migrate`)
-    console.log(
+    if (report === undefined) return print(`${config.node.id} already uses etcd; there is nothing to migrate`)
+    print(
       `${options.isDryRun ? 'would migrate' : 'migrated'} ${config.node.id} to etcd: ${contentsOf(report)}`,
     )
   },
@@ -77,14 +77,14 @@ export const restoreCommand = defineCommand({
       }),
   handler: async argv => {
     const { config, origins } = await loadConfig(configSources(argv.config, argv))
-    const logger = createLogger(config.log)
+    const logger = commandLogger(config.log)
     const { restoreFromDirectory, skipRestore } = await import('../../src/data-tools/cluster-restore.ts')
     if (argv.skip !== undefined) {
       const remaining = await withProgress(() => 'etcd to respond', skipRestore(argv.skip, config, logger))
-      console.log(
+      print(
         `skipped ${argv.skip}; start it with the others, or run grapevine nodes forget ${argv.skip} once they run`,
       )
-      return console.log(nextStep(remaining, argv.file))
+      return print(nextStep(remaining, argv.file))
     }
     const isDirectory = (await stat(argv.file).catch(() => undefined))?.isDirectory() === true
     const restore = isDirectory
@@ -99,21 +99,21 @@ export const restoreCommand = defineCommand({
       restore(argv.file, config, { ...options, logger, progress }),
     )
     const { node, takenAtMs } = report.header
-    console.log(`restored ${node} as of ${new Date(takenAtMs).toISOString()}: ${contentsOf(report)}`)
+    print(`restored ${node} as of ${new Date(takenAtMs).toISOString()}: ${contentsOf(report)}`)
     const senders = [
       ...report.connectors.map(({ name, type }) => `  connector ${name} (${type})`),
       ...config.webhooks.map(({ name }) => `  webhook ${name}`),
     ]
     if (argv.trial)
-      console.log(['this is a trial: all connectors and webhooks stay stopped', ...senders].join('\n'))
+      print(['this is a trial: all connectors and webhooks stay stopped', ...senders].join('\n'))
     else if (senders.length > 0)
-      console.log(
+      print(
         [
           'these will start with the node; to only try the backup, restore it with --trial instead',
           ...senders,
         ].join('\n'),
       )
-    if (isDirectory) console.log(nextStep(report.remaining, argv.file))
+    if (isDirectory) print(nextStep(report.remaining, argv.file))
   },
 })
 

@@ -8,6 +8,7 @@ import { hasWorkers } from '../../src/workers/former-workers.ts'
 import { ParentSockets } from '../../src/workers/parent-sockets.ts'
 import { runNode, type NodeEvents } from '../run-node.ts'
 import { nextParentMessage } from '../process-handlers.ts'
+import { setExitCode } from '../io.ts'
 
 /**
  * Internal command: runs a `dev` node or a worker as a child process. The child receives its configuration from the
@@ -24,16 +25,12 @@ export const devNodeCommand: CommandModule = {
     try {
       if (workers === undefined && (await hasWorkers(config))) {
         const { runWorkers } = await import('../run-workers.ts')
-        process.exitCode = await runWorkers(config, { logger, coordinationSocket }, events)
+        setExitCode(await runWorkers(config, { logger, coordinationSocket }, events))
       } else {
-        process.exitCode = await runNode(
-          config,
-          { logger, configOrigin, ...(await componentsOf(order)) },
-          events,
-        )
+        setExitCode(await runNode(config, { logger, configOrigin, ...(await componentsOf(order)) }, events))
       }
     } catch (error) {
-      process.exitCode = 1
+      setExitCode(1)
       const code = error instanceof GrapevineError ? error.code : undefined
       await sendToParent({ type: 'failed', code, message: errorMessage(error) })
     }

@@ -9,6 +9,7 @@ import { checkPortsFree } from '../dev/port-check.ts'
 import { runMesh } from '../dev/run-mesh.ts'
 import { UsageError } from '../errors.ts'
 import { TEXT } from '../common-options.ts'
+import { io, setExitCode } from '../io.ts'
 
 interface DevArguments {
   readonly nodes: string
@@ -60,7 +61,7 @@ export const devCommand: CommandModule<object, DevArguments> = {
     const count = countOf('nodes', argv.nodes, NODES_MAX)
     const regions = countOf('regions', argv.regions, REGIONS_MAX)
     const { flags, flagNames } = devFlags({ ...argv })
-    const { config, origins } = await loadConfig({ env: process.env, flags, flagNames, presets: devPresets })
+    const { config, origins } = await loadConfig({ env: io().env, flags, flagNames, presets: devPresets })
     const { store } = config.coordination
     if (regions > 1 && !config.mqtt.port)
       throw new UsageError(
@@ -77,7 +78,7 @@ export const devCommand: CommandModule<object, DevArguments> = {
       const privateEtcd = store === 'etcd' && origins.get('coordination.etcd.endpoints') === 'default'
       const clusters =
         regions === 1 ? [{ configs, root: root.path }] : planRegions(configs, regions, root.path)
-      process.exitCode = await runMesh(clusters, { privateEtcd, logger: createLogger(config.log) })
+      setExitCode(await runMesh(clusters, { privateEtcd, logger: createLogger(config.log) }))
     } finally {
       await root.release()
     }

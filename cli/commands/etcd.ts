@@ -7,7 +7,6 @@ import { votersOf } from '../../src/config/etcd-voters.ts'
 import { loadConfig } from '../../src/config/load-config.ts'
 import type { NodeConfig } from '../../src/config/schema.ts'
 import type { MemberRequest } from '../../src/managed-etcd/member-directory.ts'
-import { createLogger } from '../../src/observability/logger.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { CONFIG_OPTION, JSON_OPTION, TEXT } from '../common-options.ts'
 import { addHiddenConfigFlags, configSources } from '../config-flags.ts'
@@ -18,6 +17,8 @@ import { withStoredNodeId } from '../stored-node-id.ts'
 import { renderEtcd } from '../views/etcd-view.ts'
 import { withProgress } from '../waiting.ts'
 import { withEtcdMember } from '../with-etcd-member.ts'
+import { commandLogger } from '../command-logger.ts'
+import { print, setExitCode } from '../io.ts'
 
 interface ConfigArguments {
   readonly config?: string | undefined
@@ -36,11 +37,9 @@ const certsCommand: Subcommand<{ dir: string }> = {
     const voters = votersOf((await managedConfig(argv)).coordination.etcd)
     const { createCertificates } = await import('../../src/managed-etcd/create-certificates.ts')
     const folders = await createCertificates(argv.dir, voters, new SystemClock().wallNow())
-    if (folders.length === 0) return console.log(`${argv.dir} already has all certificates`)
-    for (const folder of folders) console.log(`created ${folder}`)
-    console.log(
-      'give each voter its own folder, and every other node the client folder; keep ca.key off the nodes',
-    )
+    if (folders.length === 0) return print(`${argv.dir} already has all certificates`)
+    for (const folder of folders) print(`created ${folder}`)
+    print('give each voter its own folder, and every other node the client folder; keep ca.key off the nodes')
   },
 }
 
@@ -63,16 +62,14 @@ const initCommand: Subcommand<{ force: boolean; empty: boolean }> = {
     const { hasData } = new MemberDirectory(await managedConfig(argv))
     await submit(argv, argv.empty ? 'init --force --empty' : 'init --force', 'creates the etcd cluster')
     if (argv.empty)
-      console.log(
-        'warning: users, tenants, rules, queues and bans return only from running nodes or a backup',
-      )
+      print('warning: users, tenants, rules, queues and bans return only from running nodes or a backup')
     else
-      console.log(
+      print(
         hasData
           ? 'warning: users, tenants, rules, queues and bans are recovered from the surviving voters, but the last changes may be missing; start all of them before you change a setting'
           : 'warning: this voter has no etcd data; users, tenants, rules, queues and bans are missing until a surviving voter runs',
       )
-    console.log(
+    print(
       'warning: the lost nodes will not fail over; their sessions and queue partitions return only from a backup',
     )
   },
@@ -99,7 +96,7 @@ const removeCommand: Subcommand<{ voter: string }> = {
     const config = await managedConfig(argv)
     const { removeMember } = await import('../../src/managed-etcd/operator-commands.ts')
     await askingEtcd(removeMember(config, argv.voter, new SystemClock()))
-    console.log(`removed the etcd member of ${argv.voter}`)
+    print(`removed the etcd member of ${argv.voter}`)
   },
 }
 
@@ -112,7 +109,7 @@ const statusCommand: Subcommand<{ json: boolean }> = {
     const { readEtcdStatus } = await import('../../src/managed-etcd/operator-commands.ts')
     const status = await askingEtcd(readEtcdStatus(config, new SystemClock()))
     printResult(argv, status, renderEtcd)
-    process.exitCode = status.warnings.length === 0 ? 0 : 1
+    setExitCode(status.warnings.length === 0 ? 0 : 1)
   },
 }
 
@@ -122,9 +119,9 @@ const runCommand: Subcommand = {
   builder: yargs => addConfigOptions(yargs),
   handler: async argv => {
     const config = await managedConfig(argv)
-    const logger = createLogger(config.log)
+    const logger = commandLogger(config.log)
     const { fault } = await withEtcdMember(config, logger, () => untilStopped(logger))
-    process.exitCode = fault === undefined ? 0 : 1
+    setExitCode(fault === undefined ? 0 : 1)
   },
 }
 
@@ -137,8 +134,8 @@ const copyCommand: Subcommand<{ from: string }> = {
     const { config } = await loadConfig(configSources(argv.config, argv))
     const { config: from } = await loadConfig(configSources(argv.from, {}))
     const { copySettings } = await import('../../src/data-tools/copy-settings.ts')
-    const { queues, bans } = await askingEtcd(copySettings(from, config, createLogger(config.log)))
-    console.log(
+    const { queues, bans } = await askingEtcd(copySettings(from, config, commandLogger(config.log)))
+    print(
       `copied the cluster's settings, including ${counted(queues, 'queue')} and ${counted(bans, 'ban')}; stop the old etcd, and start every node with the new configuration`,
     )
   },
@@ -181,7 +178,7 @@ async function submit(argv: ConfigArguments, request: MemberRequest, effect: str
   const config = await managedConfig(argv)
   const { submitRequest } = await import('../../src/managed-etcd/operator-commands.ts')
   await askingEtcd(submitRequest(config, request, new SystemClock()))
-  console.log(
+  print(
     `${config.node.id} (${resolve(config.node.dataDir)}) ${effect} now if it is running, or else when it starts; check with grapevine etcd status`,
   )
 }

@@ -7,6 +7,7 @@ import { changeUser } from '../../src/auth/user-file.ts'
 import { UsageError } from '../errors.ts'
 import { readPassword } from '../read-password.ts'
 import { defineCommand } from '../define-command.ts'
+import { print } from '../io.ts'
 
 export const passwdCommand = defineCommand({
   command: 'passwd <file> <user>',
@@ -29,7 +30,7 @@ export const passwdCommand = defineCommand({
   handler: async ({ file, user, scram, delete: isDeletion }) => {
     if (isDeletion) {
       if (!(await changeUser(file, user, undefined))) throw new Error(`${file} has no user ${user}`)
-      console.log(`removed ${user} from ${file}`)
+      print(`removed ${user} from ${file}`)
       return
     }
     // A verifier is parsed from the end of its line, so a SCRAM user name may contain a colon.
@@ -40,7 +41,7 @@ export const passwdCommand = defineCommand({
       ? scramLine(user, password)
       : `${user}:${await hashPassword(password, NEW_HASH_ITERATIONS)}`
     const wasThere = await changeUser(file, user, line)
-    console.log(wasThere ? `changed the password of ${user} in ${file}` : `added ${user} to ${file}`)
+    print(wasThere ? `changed the password of ${user} in ${file}` : `added ${user} to ${file}`)
   },
 })
 

@@ -14,6 +14,7 @@ import { withStoredNodeId } from '../stored-node-id.ts'
 import { withEtcdMember } from '../with-etcd-member.ts'
 import { CONFIG_OPTION } from '../common-options.ts'
 import { defineCommand } from '../define-command.ts'
+import { print, setExitCode } from '../io.ts'
 
 export const startCommand = defineCommand({
   command: 'start',
@@ -37,8 +38,8 @@ export const startCommand = defineCommand({
         { logger, configOrigin },
         {
           onListening: ({ nodeId, mqttAddress, adminUrl }) =>
-            console.log(nodeLine({ nodeId, mqttAddress, adminUrl, pid: process.pid })),
-          onReady: () => console.log('ready'),
+            print(nodeLine({ nodeId, mqttAddress, adminUrl, pid: process.pid })),
+          onReady: () => print('ready'),
         },
       )
     const isVoter = votersOf(config.coordination.etcd).some(({ nodeId }) => nodeId === config.node.id)
@@ -49,6 +50,6 @@ export const startCommand = defineCommand({
           writeEarlyRestartNotice(workerConfig(config, index, '')),
         ),
       )
-    process.exitCode = await (isVoter ? withEtcdMember(config, logger, serve) : serve())
+    setExitCode(await (isVoter ? withEtcdMember(config, logger, serve) : serve()))
   },
 })

@@ -14,6 +14,7 @@ import type { NodeEndpoints, RunningNodes } from '../../src/workers/running-node
 import { startPrivateEtcd } from './private-etcd.ts'
 import { hasWorkers } from '../../src/workers/former-workers.ts'
 import { startNodeProcesses } from '../../src/workers/node-processes.ts'
+import { print } from '../io.ts'
 
 const POLL_INTERVAL_MS = 100
 const DETAILS_AFTER_MS = 10_000
@@ -46,10 +47,10 @@ export async function runMesh(
     const failures: Promise<never>[] = []
     for (const [index, cluster] of runs.entries()) {
       if (isStopping) break
-      if (runs.length > 1) console.log(`${clusters[index]?.configs[0]?.node.cluster}:`)
+      if (runs.length > 1) print(`${clusters[index]?.configs[0]?.node.cluster}:`)
       failures.push((await Promise.race([cluster.start(), ...failures])).failed)
     }
-    if (!isStopping) console.log('mesh ready')
+    if (!isStopping) print('mesh ready')
     return await Promise.race(failures)
   }
   try {
@@ -103,7 +104,7 @@ class MeshRun {
       ),
     )
     const mesh = await starting
-    if (!this.#isStopping) for (const node of mesh.nodes.values()) console.log(nodeLine(node))
+    if (!this.#isStopping) for (const node of mesh.nodes.values()) print(nodeLine(node))
     return mesh
   }
 
@@ -123,12 +124,12 @@ class MeshRun {
     const onListening = (node: NodeEndpoints): void => {
       if (this.#isStopping) return
       if (held === undefined) {
-        console.log(nodeLine(node))
+        print(nodeLine(node))
         return
       }
       held.set(node.nodeId, node)
       if (held.size < configs.length) return
-      for (const config of configs) console.log(nodeLine(held.get(config.node.id) ?? node))
+      for (const config of configs) print(nodeLine(held.get(config.node.id) ?? node))
       held = undefined
     }
     // Start no nodes if a stop was requested while etcd was starting.

@@ -20,6 +20,7 @@ import { progressBar } from '../progress-bar.ts'
 import { LIST, withLists } from '../list-options.ts'
 import { IMPORT_FORMATS, readImport, type ImportSource } from './read-import.ts'
 import { fetchRecords, recordPath, reportConfirmation, WRITE_TIMEOUT_MS } from './record-requests.ts'
+import { print } from '../io.ts'
 
 interface ImportArguments extends AdminArguments, ImportSource {
   readonly overwrite: boolean
@@ -59,7 +60,7 @@ export async function exportUsers(argv: AdminArguments): Promise<void> {
   const tenants = (await fetchTenants(client)) !== undefined
   const lines = (records: readonly object[]): string =>
     records.map(record => `\n${JSON.stringify(record)}`).join()
-  console.log(`{"tenants":${tenants},"roles":[${lines(roles)}\n],"users":[${lines(users)}\n]}`)
+  print(`{"tenants":${tenants},"roles":[${lines(roles)}\n],"users":[${lines(users)}\n]}`)
 }
 
 export async function importUsers(argv: ImportArguments): Promise<void> {

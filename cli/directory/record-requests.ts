@@ -6,6 +6,7 @@ import type { AdminClient, AdminRequest } from '../admin/admin-client.ts'
 import { adminClient, type AdminArguments } from '../admin/admin-options.ts'
 import { say, UsageError } from '../errors.ts'
 import { progressBar } from '../progress-bar.ts'
+import { setExitCode } from '../io.ts'
 
 type Method = 'PUT' | 'PATCH' | 'DELETE'
 
@@ -54,5 +55,5 @@ export function reportConfirmation({ nodeId, enabled, pending }: Confirmation): 
   if (!enabled) say(`${nodeId} ignores the directory until it is started with auth.directory: true`)
   if (pending.length === 0) return
   say(`the change is stored, but still pending on ${pending.join(', ')}; check grapevine nodes`)
-  process.exitCode = 1
+  setExitCode(1)
 }

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import { runCli } from './run-cli.ts'
+import { runCli, spawnCli } from './run-cli.ts'
 
 describe('grapevine sim calibrate', () => {
   it('suggests installing or skipping etcd when it is missing', async () => {
-    const { code, stdout, stderr } = await runCli(['sim', 'calibrate'], { PATH: '/nonexistent' })
+    const { code, stdout, stderr } = await spawnCli(['sim', 'calibrate'], { PATH: '/nonexistent' })
     assert.equal(code, 1)
     assert.equal(stdout, '')
     assert.match(

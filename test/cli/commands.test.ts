@@ -5,7 +5,7 @@ import { createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { refusingPort } from '../support/refusing-port.ts'
-import { grapevine, runCli, type CliResult } from './run-cli.ts'
+import { grapevine, runCli, spawnCli, type CliResult } from './run-cli.ts'
 
 describe('grapevine', () => {
   let directory: string
@@ -36,7 +36,7 @@ describe('grapevine', () => {
     const { version } = JSON.parse(
       await readFile(join(import.meta.dirname, '..', '..', 'package.json'), 'utf8'),
     ) as { version: string }
-    assert.deepEqual(await runCli(['--version']), { code: 0, stdout: `${version}\n`, stderr: '' })
+    assert.deepEqual(await spawnCli(['--version']), { code: 0, stdout: `${version}\n`, stderr: '' })
   })
 
   it('lists its commands except the internal ones', async () => {
@@ -109,6 +109,14 @@ describe('grapevine', () => {
     assertFault(await runCli(['status', '--admin', 'nowhere']), 2, /--admin/)
   })
 
+  it('keeps the output, environment and exit code of overlapping commands apart', async () => {
+    const args = ['config', 'check', good, '--json']
+    const [invalid, valid] = await Promise.all([runCli(args, { GRAPEVINE_LOG__LEVEL: 'loud' }), runCli(args)])
+    assert.equal(invalid.code, 2)
+    assert.match(invalid.stdout, /^\{"ok":false.*GRAPEVINE_LOG__LEVEL.*\n$/)
+    assert.deepEqual(valid, { code: 0, stdout: '{"ok":true,"faults":[]}\n', stderr: '' })
+  })
+
   describe('config check', () => {
     it('accepts a valid file', async () => {
       assert.equal((await runCli(['config', 'check', good])).code, 0)
@@ -124,7 +132,7 @@ describe('grapevine', () => {
       assert.match(stderr, /mqtt\.prot \(file .*bad\.yaml line 4\): unknown key/)
       assert.match(stderr, /auth\.anonymous \(file .*bad\.yaml line 2\): expected true or false/)
       assert.doesNotMatch(stderr, /\bat .*\.ts:/)
-      const asJson = await runCli(['config', 'check', bad, '--json'])
+      const asJson = await spawnCli(['config', 'check', bad, '--json'])
       assert.equal(asJson.code, 2)
       assert.equal((JSON.parse(asJson.stdout) as { faults: string[] }).faults.length, 2)
     })
@@ -209,7 +217,7 @@ describe('grapevine', () => {
         /ADMIN_UNREACHABLE.*not as a Grapevine node/,
       )
       const nobody = await refusingPort()
-      const refused = await runCli(['status', '--admin', `http://127.0.0.1:${nobody.port}`, '--json'])
+      const refused = await spawnCli(['status', '--admin', `http://127.0.0.1:${nobody.port}`, '--json'])
       nobody.close()
       assertFault(refused, 1, /ADMIN_UNREACHABLE/)
     })
@@ -217,7 +225,7 @@ describe('grapevine', () => {
 
   describe('start', () => {
     it('exits with 2 on an invalid configuration', async () => {
-      const { code, stderr } = await runCli(['start', '--config', bad])
+      const { code, stderr } = await spawnCli(['start', '--config', bad])
       assert.equal(code, 2)
       assert.match(stderr, /CONFIG_INVALID/)
     })

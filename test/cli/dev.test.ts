@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { readMarker, writeMarker } from '../../src/node/data-dir.ts'
 import { freePorts, isFree } from '../support/private-etcd.ts'
 import { DevProcess, listens, processTree, untilGone, type AnnouncedNode } from './dev-process.ts'
-import { runCli } from './run-cli.ts'
+import { spawnCli } from './run-cli.ts'
 
 describe('grapevine dev', function () {
   this.timeout(60_000)
@@ -98,7 +98,7 @@ describe('grapevine dev', function () {
   }
 
   const statusOf = async (node: AnnouncedNode | undefined) => {
-    const { code, stdout } = await runCli(['status', '--json', '--admin', node?.adminUrl ?? ''])
+    const { code, stdout } = await spawnCli(['status', '--json', '--admin', node?.adminUrl ?? ''])
     assert.equal(code, 0)
     return JSON.parse(stdout) as {
       ready: boolean

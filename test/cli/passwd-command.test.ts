@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { mkdtemp, readFile, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { text } from 'node:stream/consumers'
 import { loadPasswords } from '../../src/auth/password-file.ts'
 import { isPasswordOf } from '../../src/auth/password-hash.ts'
 import { loadScramVerifiers } from '../../src/auth/scram/scram-verifier-file.ts'
-import { cleanEnvironment, grapevine } from './run-cli.ts'
+import { cleanEnvironment, grapevine, runCli } from './run-cli.ts'
 
 describe('grapevine passwd', () => {
   let directory = ''
@@ -15,16 +14,15 @@ describe('grapevine passwd', () => {
   after(() => rm(directory, { recursive: true }))
 
   async function passwd(args: readonly string[], input = ''): Promise<readonly [number | null, string]> {
-    const child = spawn(process.execPath, [grapevine, 'passwd', ...args], { env: cleanEnvironment() })
-    child.stdin.end(input)
-    const exit = new Promise<number | null>(resolve => child.once('close', resolve))
-    const [out, err] = await Promise.all([text(child.stdout), text(child.stderr)])
-    return [await exit, out + err]
+    const { code, stdout, stderr } = await runCli(['passwd', ...args], {}, input)
+    return [code, stdout + stderr]
   }
 
   it('adds and removes a user in a file that only its owner can read', async () => {
     const file = join(directory, 'users')
-    assert.deepEqual(await passwd([file, 'alice'], 'secret\n'), [0, `added alice to ${file}\n`])
+    const options = { env: cleanEnvironment(), input: 'secret\n', encoding: 'utf8' } as const
+    const piped = spawnSync(process.execPath, [grapevine, 'passwd', file, 'alice'], options)
+    assert.deepEqual([piped.status, piped.stdout + piped.stderr], [0, `added alice to ${file}\n`])
     assert.equal((await stat(file)).mode & 0o777, 0o600)
     const hash = (await loadPasswords(file)).get('alice')
     assert.ok(hash !== undefined && (await isPasswordOf(hash, Buffer.from('secret'))))

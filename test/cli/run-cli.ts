@@ -1,5 +1,7 @@
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import { run } from '../../cli/main.ts'
 
 export const grapevine = join(import.meta.dirname, '..', '..', 'bin', 'grapevine.js')
 
@@ -14,8 +16,28 @@ export function cleanEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('GRAPEVINE_')))
 }
 
-/** Runs a command to completion. */
-export function runCli(
+/** Runs a command in this process. */
+export async function runCli(
+  args: readonly string[],
+  env: Readonly<Record<string, string>> = {},
+  input = '',
+): Promise<CliResult> {
+  let stdout = ''
+  let stderr = ''
+  const code = await run(args, {
+    stdin: Readable.from([input], { objectMode: false }),
+    stdout: { write: text => (stdout += text) },
+    stderr: { write: text => (stderr += text) },
+    env: { ...cleanEnvironment(), ...env },
+  })
+  return { code, stdout, stderr }
+}
+
+/**
+ * Runs a command in a new process, which costs about a CPU second, and waits for it to exit. Use it to test the process itself, and for
+ * commands that start nodes, keep signal handlers installed or would block the test's event loop.
+ */
+export function spawnCli(
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
 ): Promise<CliResult> {

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseScenario } from '../../sim/convergence/scenario.ts'
 import { readScenario } from '../../cli/commands/sim/scenario-file.ts'
-import { cleanEnvironment, grapevine, runCli } from './run-cli.ts'
+import { cleanEnvironment, grapevine, runCli, spawnCli } from './run-cli.ts'
 
 const small = ['sim', 'convergence', '--nodes', '3,5', '--seconds', '2'] as const
 
@@ -18,9 +18,9 @@ describe('grapevine sim convergence', function () {
 
   it('prints identical output for the same seed, and different output for another', async () => {
     const [one, again, other] = await Promise.all([
-      runCli([...small, '--json']),
-      runCli([...small, '--json']),
-      runCli([...small, '--json', '--seed', '2']),
+      spawnCli([...small, '--json']),
+      spawnCli([...small, '--json']),
+      spawnCli([...small, '--json', '--seed', '2']),
     ])
     assert.equal(one.code, 0, one.stderr)
     assert.equal(one.stdout, again.stdout)
@@ -39,7 +39,7 @@ describe('grapevine sim convergence', function () {
 
   it('repeats the figures of a printed table row in the HTML report', async () => {
     const html = join(directory, 'report.html')
-    const { code, stdout, stderr } = await runCli([...small, '--html', html])
+    const { code, stdout, stderr } = await spawnCli([...small, '--html', html])
     assert.equal(code, 0, stderr)
     const page = await readFile(html, 'utf8')
     const row = stdout.split('\n').find(line => /^ +5 +\d/.test(line))

@@ -7,7 +7,7 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { EtcdEndpoint } from '../../coordination/etcd/etcd-endpoints.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
-import { cleanEnvironment, grapevine, runCli, type CliResult } from './run-cli.ts'
+import { cleanEnvironment, grapevine, spawnCli, type CliResult } from './run-cli.ts'
 
 /** Covers an etcd that is unavailable or needs credentials, and conflicting node identities. */
 describe('grapevine start on etcd', function () {
@@ -51,7 +51,7 @@ describe('grapevine start on etcd', function () {
   }
 
   const start = (...args: Parameters<typeof startArguments>): Promise<CliResult> =>
-    runCli(startArguments(...args))
+    spawnCli(startArguments(...args))
 
   /** Starts a long-running node; resolves once it is ready. */
   async function run(...args: Parameters<typeof startArguments>): Promise<ChildProcess> {

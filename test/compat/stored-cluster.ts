@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path'
 import type { QueuesView } from '../../src/admin/routes/queue-schemas.ts'
 import { dataDirId } from '../../src/node/data-dir.ts'
 import { processTree, untilGone } from '../cli/dev-process.ts'
-import { runCli } from '../cli/run-cli.ts'
+import { spawnCli } from '../cli/run-cli.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { NodeProcess } from '../workers/node-process.ts'
@@ -76,7 +76,7 @@ export class StoredCluster {
   async restore(name: NodeName, fixture: string): Promise<void> {
     const flags = { ...this.#flagsOf(name), 'node.dataDir': join(this.#directory, name) }
     const args = Object.entries(flags).map(([key, value]) => `--${key}=${value}`)
-    const { code, stderr } = await runCli(['restore', backupFile(fixture, name), ...args])
+    const { code, stderr } = await spawnCli(['restore', backupFile(fixture, name), ...args])
     assert.equal(code, 0, stderr)
   }
 
@@ -190,7 +190,7 @@ export async function writeStoredCluster(directory: string): Promise<void> {
       ['a', a],
       ['b', b],
     ] as const) {
-      const { code, stderr } = await runCli(['backup', backupFile(directory, name), '--admin', adminUrl])
+      const { code, stderr } = await spawnCli(['backup', backupFile(directory, name), '--admin', adminUrl])
       assert.equal(code, 0, stderr)
     }
     await cluster.save()

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { FleetClient } from '../../bench/fleet/fleet-client.ts'
-import { runCli } from '../cli/run-cli.ts'
+import { spawnCli } from '../cli/run-cli.ts'
 import { NodeProcess } from '../workers/node-process.ts'
 import { resume, until } from './sample-data.ts'
 
@@ -42,7 +42,7 @@ describe(`a backup of ${SESSIONS} sessions under load`, function () {
 
   async function run(...args: string[]): Promise<string> {
     const startedMs = performance.now()
-    const { code, stdout, stderr } = await runCli(args)
+    const { code, stdout, stderr } = await spawnCli(args)
     assert.equal(code, 0, stderr)
     console.log(`      ${stdout.trim()} (${seconds(performance.now() - startedMs)})`)
     return stdout

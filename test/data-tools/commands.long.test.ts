@@ -9,7 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { stringify } from 'yaml'
 import { readMarker } from '../../src/node/data-dir.ts'
 import { processTree, untilGone } from '../cli/dev-process.ts'
-import { cleanEnvironment, grapevine, runCli } from '../cli/run-cli.ts'
+import { cleanEnvironment, grapevine, spawnCli } from '../cli/run-cli.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { NodeProcess } from '../workers/node-process.ts'
@@ -77,7 +77,7 @@ describe('migrate, backup and restore', function () {
   }
 
   async function run(...args: string[]): Promise<string> {
-    const { code, stdout, stderr } = await runCli(args)
+    const { code, stdout, stderr } = await spawnCli(args)
     assert.equal(code, 0, stderr)
     return stdout
   }

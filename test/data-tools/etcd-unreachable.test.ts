@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import { encodeHeader } from '../../src/backup/backup-file.ts'
 import { readMarker } from '../../src/node/data-dir.ts'
 import { gzipSync } from 'node:zlib'
-import { runCli } from '../cli/run-cli.ts'
+import { spawnCli } from '../cli/run-cli.ts'
 import { freePorts } from '../support/private-etcd.ts'
 import { inProcessNodes } from './in-process-nodes.ts'
 
@@ -30,8 +30,8 @@ describe('while etcd is unreachable', function () {
 
     const [embedded, ...commands] = await Promise.all([
       promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program]),
-      runCli(['restore', path('backup'), '--config', await configFile('lost')]),
-      runCli(['migrate', '--config', await configFile('standalone')]),
+      spawnCli(['restore', path('backup'), '--config', await configFile('lost')]),
+      spawnCli(['migrate', '--config', await configFile('standalone')]),
     ])
     for (const { code, stdout, stderr } of commands) {
       assert.deepEqual([code, stdout], [1, ''], stderr)

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parse } from 'yaml'
 import { claimDataDir } from '../../src/node/data-dir.ts'
-import { cleanEnvironment, grapevine, runCli } from '../cli/run-cli.ts'
+import { cleanEnvironment, grapevine, runCli, spawnCli } from '../cli/run-cli.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
 const deploy = join(import.meta.dirname, '../../deploy')
@@ -46,7 +46,7 @@ describe('deployment', function () {
       assert.match(await startAndStop(), /^3f2a9c1be07d +mqtt:/m)
       const { stdout } = await runCli(['config', 'print', ...flags])
       assert.match(stdout, /id: 3f2a9c1be07d +# data directory/)
-      assert.match((await runCli(['start', ...flags, '--node.id=other'])).stderr, /DATA_DIR_FOREIGN/)
+      assert.match((await spawnCli(['start', ...flags, '--node.id=other'])).stderr, /DATA_DIR_FOREIGN/)
     })
 
     it('a node starts in a data directory that holds only lost+found, with the empty zone that Kubernetes passes for a missing label', async () => {
@@ -80,7 +80,7 @@ describe('deployment', function () {
         [[`--auth.passwordFile=${file}`, '--node.workers=2'], /AUTH_FILE_INVALID/],
         [tls, /TLS_FILES_UNUSABLE/],
       ] as const) {
-        const { code, stderr } = await runCli(['start', ...flags, ...more])
+        const { code, stderr } = await spawnCli(['start', ...flags, ...more])
         assert.match(stderr, error)
         assert.equal(String(code), await setting('RestartPreventExitStatus'))
       }

@@ -5,7 +5,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { chromium, type Page } from 'playwright-core'
-import { runCli } from '../cli/run-cli.ts'
+import { runCli, spawnCli } from '../cli/run-cli.ts'
 import { readRelease } from '../compat/released.ts'
 import { releasedSoftware } from '../compat/released-software.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
@@ -133,7 +133,7 @@ describe('the directory with broker processes', function () {
       const rows = Array.from({ length: count }, (_, i) => `device-${i},${hash('sha256', PASSWORD)}\n`)
       await writeFile(file, `user_id,password_hash\n${rows.join('')}`)
       const format = ['--format', 'emqx', '--hash', 'sha256', '--salt-position', 'suffix']
-      return runCli(['users', 'import', file, ...format, '--admin', a.adminUrl])
+      return spawnCli(['users', 'import', file, ...format, '--admin', a.adminUrl])
     }
     assert.match((await importUsers(100_001)).stderr, /DIRECTORY_FULL: nothing was imported.*PostgreSQL/)
 

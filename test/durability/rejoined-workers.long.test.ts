@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ClusterStatus } from '../../core/ports/operator/node-status.ts'
-import { runCli } from '../cli/run-cli.ts'
+import { spawnCli } from '../cli/run-cli.ts'
 import { until as untilPasses } from '../data-tools/sample-data.ts'
 import { nodeLossCluster, connected } from './node-loss-cluster.ts'
 
@@ -24,7 +24,7 @@ describe('A node with workers that is replaced during its failover', function ()
   }
 
   async function run(...args: string[]): Promise<string> {
-    const { code, stdout, stderr } = await runCli(args)
+    const { code, stdout, stderr } = await spawnCli(args)
     assert.equal(code, 0, stderr)
     return stdout
   }

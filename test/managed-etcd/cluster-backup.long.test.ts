@@ -1,7 +1,7 @@
 /** BACKUP_SESSIONS sets the number of sessions (default 1500) in the test that prints its timings. */
 import assert from 'node:assert/strict'
 import { FleetClient } from '../../bench/fleet/fleet-client.ts'
-import { runCli } from '../cli/run-cli.ts'
+import { spawnCli } from '../cli/run-cli.ts'
 import {
   adminRequest,
   assertSample,
@@ -29,7 +29,7 @@ describe('a managed cluster that is backed up, destroyed and restored', function
   }
 
   async function backUp({ adminUrl }: NodeAddress, name = 'backup'): Promise<{ isConsistent: boolean }> {
-    const { code, stdout, stderr } = await runCli([
+    const { code, stdout, stderr } = await spawnCli([
       'backup',
       cluster.path(name),
       '--all',

@@ -19,7 +19,7 @@ import { ownVoter, readEtcdStatus, submitRequest } from '../../src/managed-etcd/
 import { connectEtcd } from '../../src/node/wiring/open-coordination.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { SystemRandom } from '../../src/system/system-random.ts'
-import { cleanEnvironment, grapevine, runCli } from '../cli/run-cli.ts'
+import { cleanEnvironment, grapevine, spawnCli } from '../cli/run-cli.ts'
 import type { NodeAddress } from '../data-tools/sample-data.ts'
 import { freePortRange } from '../support/free-port-range.ts'
 import { silentLogger } from '../support/silent-logger.ts'
@@ -100,7 +100,7 @@ export class ManagedCluster {
 
   /** Runs a command with the node's configuration, asserts that it succeeds, and returns its output. */
   async cli(id: string, ...args: string[]): Promise<string> {
-    const { code, stdout, stderr } = await runCli([
+    const { code, stdout, stderr } = await spawnCli([
       ...args,
       '--config',
       await this.configFile(id, `${id}.cli.yaml`),

@@ -7,7 +7,7 @@ import mqtt, { type IClientOptions, type IPublishPacket } from 'mqtt'
 import { parse } from 'yaml'
 import { PostgresServer } from '../../bench/peers/postgres-server.ts'
 import type { RulesView } from '../../src/admin/routes/rule-schemas.ts'
-import { runCli } from '../cli/run-cli.ts'
+import { spawnCli } from '../cli/run-cli.ts'
 import { BrokerProcess, type ExtraConfig } from '../durability/broker-process.ts'
 import { startPrivateEtcd } from '../support/private-etcd.ts'
 import { codeBlock } from './code-block.ts'
@@ -50,7 +50,7 @@ describe('rules and hooks in broker processes', function () {
   const rulesOf = async ({ adminUrl }: BrokerProcess) =>
     (await (await fetch(`${adminUrl}/api/v1/rules`)).json()) as RulesView
   const cli = async (...args: string[]): Promise<string> => {
-    const { code, stdout, stderr } = await runCli(args)
+    const { code, stdout, stderr } = await spawnCli(args)
     assert.equal(code, 0, stderr)
     return stdout
   }

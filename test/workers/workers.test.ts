@@ -9,7 +9,7 @@ import type { SessionDetailsView, SessionPageView } from '../../src/admin/routes
 import type { StatsView } from '../../src/admin/routes/stats-routes.ts'
 import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
 import type { TopicsView } from '../../src/admin/routes/topic-routes.ts'
-import { runCli } from '../cli/run-cli.ts'
+import { runCli, spawnCli } from '../cli/run-cli.ts'
 import { processTree, untilGone } from '../cli/dev-process.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { NodeProcess, strictBarrierFlags } from './node-process.ts'
@@ -367,7 +367,7 @@ describe('a node with workers', function () {
     assert.equal(many.code, 2)
     assert.match(many.stderr, /node\.workers .*got 65/)
     await start(2)
-    const taken = await runCli([
+    const taken = await spawnCli([
       ...['start', '--node.workers', '2', '--node.dataDir', join(dataDir, 'other'), '--auth.anonymous'],
       ...['--mqtt.host', '127.0.0.1', '--mqtt.port', String(node.mqttPort), '--admin.port', '0'],
     ])

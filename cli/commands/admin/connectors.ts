@@ -15,6 +15,7 @@ import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
 import { previewMapping, renderPreviews } from './connector-preview.ts'
 import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
+import { setExitCode } from '../../io.ts'
 
 type ConnectorsArguments = ArgumentsOf<typeof connectorsCommand>
 
@@ -67,7 +68,7 @@ export const connectorsCommand = defineCommand({
     if (argv.revision !== undefined) throw new UsageError('--revision is only for connectors apply')
     if (action === 'test') {
       const results = await test(client, argv)
-      if (results.some(({ ok }) => !ok)) process.exitCode = 1
+      if (results.some(({ ok }) => !ok)) setExitCode(1)
       return printResult(argv, results, all =>
         all
           .map(
@@ -102,7 +103,7 @@ export const connectorsCommand = defineCommand({
         mark: 'partitions',
         timeoutMs,
       })
-      if (view.partitions === 0 || view.missed !== undefined) process.exitCode = 1
+      if (view.partitions === 0 || view.missed !== undefined) setExitCode(1)
       printResult(argv, view, ({ partitions, missed }) =>
         partitions === 0
           ? `nothing was started: ${name} is not a running bridge or link, or its nodes are unreachable`
@@ -169,7 +170,7 @@ async function preview(client: AdminClient, argv: ConnectorsArguments, topic: st
   }
   const definitions = file === undefined ? [await stored()] : await definitionsOf(file, name)
   const previews = definitions.map(definition => previewMapping(definition, { topic, payload, clientId }))
-  if (previews.some(({ outcome }) => outcome === 'rejected')) process.exitCode = 1
+  if (previews.some(({ outcome }) => outcome === 'rejected')) setExitCode(1)
   printResult(argv, previews, renderPreviews)
 }
 

@@ -8,6 +8,7 @@ import { pollWithProgress } from '../../waiting.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
 import { defineCommand } from '../../define-command.ts'
+import { setExitCode } from '../../io.ts'
 
 const RATE_MAX = 1_000_000
 const POLL_INTERVAL_MS = 250
@@ -39,7 +40,7 @@ export const drainCommand = defineCommand({
       ? await cancelDrain(client)
       : await untilDrained(client, await startDrain(client, { ratePerSecond, force: argv.force }), argv.force)
     printResult(argv, status, renderDrain)
-    if (argv.cancel && status.silent !== undefined) process.exitCode = 1
+    if (argv.cancel && status.silent !== undefined) setExitCode(1)
   },
 })
 
@@ -68,10 +69,10 @@ async function untilDrained(
     say(
       `${status.nodeId} keeps draining in the background; run this command again to follow it, or add --cancel to cancel it`,
     )
-    process.exitCode = 1
+    setExitCode(1)
   } else if (status.state === 'idle') {
     say(`the drain of ${status.nodeId} was cancelled`)
-    process.exitCode = 1
+    setExitCode(1)
   }
   return status
 }

@@ -8,6 +8,7 @@ import { say, UsageError } from '../../errors.ts'
 import { printResult } from '../../print-result.ts'
 import { dateTime, table } from '../../views/table.ts'
 import { defineCommand } from '../../define-command.ts'
+import { setExitCode } from '../../io.ts'
 
 export const logLevelCommand = defineCommand({
   command: 'log-level [level]',
@@ -45,7 +46,7 @@ export const logLevelCommand = defineCommand({
 
 function fail(message: string): undefined {
   say(message)
-  process.exitCode = 1
+  setExitCode(1)
 }
 
 function render(views: readonly LogLevelView[]): string {

@@ -8,6 +8,7 @@ import { renderMode, renderModeProgress, renderPastSwitch } from '../../views/mo
 import { pollWithProgress } from '../../waiting.ts'
 import { printResult } from '../../print-result.ts'
 import { defineCommand } from '../../define-command.ts'
+import { print, setExitCode } from '../../io.ts'
 
 const POLL_INTERVAL_MS = 200
 
@@ -46,11 +47,11 @@ async function setMode(client: AdminClient, to: 'gossip' | 'etcd', isJson: boole
     say(
       'the switch continues in the background; run this command again to follow it, or check with "mode get"',
     )
-    process.exitCode = 1
-  } else if (begun.change && status.last?.outcome === 'aborted') process.exitCode = 1
-  if (isJson) console.log(JSON.stringify(status, null, 2))
-  else if (!begun.change) console.log(`the mode is already ${to}`)
-  else console.log(status.last === null ? renderMode(status) : renderPastSwitch(status.last))
+    setExitCode(1)
+  } else if (begun.change && status.last?.outcome === 'aborted') setExitCode(1)
+  if (isJson) print(JSON.stringify(status, null, 2))
+  else if (!begun.change) print(`the mode is already ${to}`)
+  else print(status.last === null ? renderMode(status) : renderPastSwitch(status.last))
 }
 
 /** Polls any reachable node until the switch ends. Returns early on Ctrl-C; the switch then continues. */

@@ -6,6 +6,7 @@ import { printableName } from '../../views/table.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
 import { defineCommand } from '../../define-command.ts'
+import { io } from '../../io.ts'
 
 export const publishCommand = defineCommand({
   command: 'publish [topic] [message]',
@@ -32,9 +33,9 @@ export const publishCommand = defineCommand({
     if (topic === undefined)
       throw new UsageError('a topic is required; example: grapevine publish site/7/lamp on')
     const qos = wholeNumber('qos', argv.qos, 0, 2)
-    if (message === undefined && process.stdin.isTTY)
+    if (message === undefined && io().stdin.isTTY)
       throw new UsageError('a message is required; give it after the topic or on standard input')
-    const payload = message === undefined ? await buffer(process.stdin) : Buffer.from(message)
+    const payload = message === undefined ? await buffer(io().stdin) : Buffer.from(message)
     const encoded = { payload: payload.toString('base64'), encoding: 'base64' }
     const answer = await publish(adminClient(argv), { topic, qos, retain, ...encoded })
     if (!answer.accepted) say('a node is lagging and will receive the message later')

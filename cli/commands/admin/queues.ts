@@ -19,6 +19,7 @@ import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
 import { defineCommand } from '../../define-command.ts'
 import { withLists } from '../../list-options.ts'
+import { setExitCode } from '../../io.ts'
 
 /** Timeout of all actions except list, show and delete. A redrive or republish responds only when it has finished. */
 const ACTION_TIMEOUT_MS = 300_000
@@ -145,7 +146,7 @@ function printMoved<View extends RepublishView | RedriveView>(
     say(
       `${counted(unreachablePartitions, 'partition')} did not respond; run the command again when all nodes are reachable`,
     )
-  if (remaining + unreachablePartitions > 0) process.exitCode = 1
+  if (remaining + unreachablePartitions > 0) setExitCode(1)
 }
 
 /** Converts flags to queue options. `--no-dead-letters` and a negated numeric flag set their option to the `removed` argument. */

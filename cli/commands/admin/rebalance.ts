@@ -7,6 +7,7 @@ import { renderProgress, renderRebalance } from '../../rebalance/view.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
 import { defineCommand } from '../../define-command.ts'
+import { setExitCode } from '../../io.ts'
 
 const RATE_MAX = 1_000_000
 
@@ -36,12 +37,12 @@ export const rebalanceCommand = defineCommand({
       },
       await surveyCluster(client),
     )
-    process.once('SIGINT', () => interrupt.abort())
+    const onSignal = (): void => interrupt.abort()
+    process.once('SIGINT', onSignal)
     const progress = (): string => `the rebalance: ${renderProgress(rebalancer.report())}`
-    const report = isDryRun
-      ? rebalancer.report()
-      : await withProgress(progress, rebalancer.run(ratePerSecond))
+    const work = isDryRun ? Promise.resolve(rebalancer.report()) : rebalancer.run(ratePerSecond)
+    const report = await withProgress(progress, work).finally(() => process.off('SIGINT', onSignal))
     printResult(argv, report, () => renderRebalance(report, isDryRun))
-    if (!isDryRun && !report.balanced) process.exitCode = 1
+    if (!isDryRun && !report.balanced) setExitCode(1)
   },
 })

@@ -4,6 +4,7 @@ import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { reloadAll, reloadFiles } from '../../admin/admin-requests.ts'
 import { say } from '../../errors.ts'
 import { defineCommand } from '../../define-command.ts'
+import { print, setExitCode } from '../../io.ts'
 
 export const reloadCommand = defineCommand({
   command: 'reload',
@@ -19,14 +20,14 @@ export const reloadCommand = defineCommand({
     const asked = adminClient(argv)
     const answers = await (argv.all ? reloadAll(asked) : Promise.allSettled([reloadFiles(asked)]))
     const done = answers.flatMap(answer => (answer.status === 'fulfilled' ? [answer.value] : []))
-    if (argv.json) console.log(JSON.stringify(argv.all ? done : done[0], null, 2))
+    if (argv.json) print(JSON.stringify(argv.all ? done : done[0], null, 2))
     else {
       for (const { nodeId, disconnected, applied = [], needsRestart = [] } of done) {
-        console.log(
+        print(
           `${nodeId} reloaded its users, ACLs and certificates; ${counted(disconnected, 'client')} lost access and ${disconnected === 1 ? 'was' : 'were'} disconnected`,
         )
-        if (applied.length > 0) console.log(`${nodeId} applied ${applied.join(', ')}`)
-        if (needsRestart.length > 0) console.log(`${nodeId} needs a restart for ${needsRestart.join(', ')}`)
+        if (applied.length > 0) print(`${nodeId} applied ${applied.join(', ')}`)
+        if (needsRestart.length > 0) print(`${nodeId} needs a restart for ${needsRestart.join(', ')}`)
       }
       const without = done.filter(({ applied }) => applied === undefined).map(({ nodeId }) => nodeId)
       if (without.length > 0)
@@ -36,12 +37,12 @@ export const reloadCommand = defineCommand({
     }
     for (const worker of done.flatMap(({ silent = [] }) => silent)) {
       say(`${worker} did not confirm the reload; check its log, and run the command again`)
-      process.exitCode = 1
+      setExitCode(1)
     }
     for (const answer of answers) {
       if (answer.status === 'fulfilled') continue
       say(errorMessage(answer.reason))
-      process.exitCode = 1
+      setExitCode(1)
     }
   },
 })

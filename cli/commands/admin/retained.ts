@@ -12,6 +12,7 @@ import { printResult } from '../../print-result.ts'
 import { dateTime, printable, printableName, table } from '../../views/table.ts'
 import { pollWithProgress } from '../../waiting.ts'
 import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
+import { setExitCode } from '../../io.ts'
 
 type RetainedArguments = ArgumentsOf<typeof retainedCommand>
 
@@ -88,7 +89,7 @@ async function deleteMatching(client: AdminClient, filter: string, argv: Retaine
     printResult(argv, result, summary)
     if (!result.complete) {
       say('stopped before the end; run the command again')
-      process.exitCode = 1
+      setExitCode(1)
     }
   }
 }

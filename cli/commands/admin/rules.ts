@@ -13,6 +13,7 @@ import { UsageError } from '../../errors.ts'
 import { printResult } from '../../print-result.ts'
 import { renderDryRun, renderRevision, renderRule, renderRules } from '../../views/rules-view.ts'
 import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
+import { io, setExitCode } from '../../io.ts'
 
 type RulesArguments = ArgumentsOf<typeof rulesCommand>
 
@@ -69,7 +70,7 @@ export const rulesCommand = defineCommand({
 })
 
 function printChange(argv: RulesArguments, view: RulesView): void {
-  if (view.pending.length > 0) process.exitCode = 1
+  if (view.pending.length > 0) setExitCode(1)
   printResult(argv, view, renderRevision)
 }
 
@@ -97,6 +98,6 @@ async function test(argv: RulesArguments): Promise<DryRun> {
   const fault = topicNameFault(topic, limits.topicLevelsMax)
   if (fault !== undefined) throw new GrapevineError('TOPIC_INVALID', `the topic ${fault}`)
   const rules = compileRules(await loadRules(file), { clock: new SystemClock(), logger: console, limits })
-  for (const warning of rules.warnings) process.stderr.write(`warning: ${warning}\n`)
+  for (const warning of rules.warnings) io().stderr.write(`warning: ${warning}\n`)
   return rules.test(sample)
 }

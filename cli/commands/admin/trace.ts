@@ -9,6 +9,7 @@ import { renderTrace } from '../../views/trace-view.ts'
 import { counted } from '../../../core/plural.ts'
 import { TEXT } from '../../common-options.ts'
 import { defineCommand } from '../../define-command.ts'
+import { print } from '../../io.ts'
 
 interface TraceReport {
   readonly nodeId: string
@@ -52,7 +53,7 @@ export const traceCommand = defineCommand({
     const seconds = quantity('seconds', argv.seconds, 'seconds', 1, SECONDS_MAX)
     const count = wholeNumber('count', argv.count, 1, COUNT_MAX)
     const report = await follow(client, { filter: String(filter), seconds, count }, argv.json)
-    if (argv.json) console.log(JSON.stringify(report, null, 2))
+    if (argv.json) print(JSON.stringify(report, null, 2))
   },
 })
 
@@ -83,7 +84,7 @@ async function follow(
       const hasRoot = trace.spans.some(span => span.name === 'publish')
       if (!isEnd && !(isQuiet && hasRoot)) continue
       settled++
-      if (!trace.isShown && !isSilent) console.log(`${renderTrace(trace.spans)}\n`)
+      if (!trace.isShown && !isSilent) print(`${renderTrace(trace.spans)}\n`)
       trace.isShown = true
     }
     return settled

@@ -10,6 +10,7 @@ import { printResult } from '../../print-result.ts'
 import { readPassword } from '../../read-password.ts'
 import { renderUser, renderUsers } from '../../views/directory-view.ts'
 import { printableName } from '../../views/table.ts'
+import { setExitCode } from '../../io.ts'
 
 interface UserArguments extends AdminArguments {
   readonly name: string
@@ -106,7 +107,7 @@ async function writeUser(argv: UserArguments, isNew: boolean): Promise<void> {
 async function refreshUser(argv: AdminArguments & { readonly name: string }): Promise<void> {
   const path = `${recordPath('users', argv.name)}/refresh`
   const confirmation = await adminClient(argv).ask<Confirmation>({ method: 'POST', path, mark: 'pending' })
-  if (confirmation.pending.length > 0) process.exitCode = 1
+  if (confirmation.pending.length > 0) setExitCode(1)
   printResult(argv, confirmation, ({ pending }) =>
     pending.length === 0
       ? `refreshed user ${printableName(argv.name)}`

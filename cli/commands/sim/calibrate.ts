@@ -6,6 +6,7 @@ import { wholeNumber } from './numbers.ts'
 import { untilInterrupted } from '../../process-handlers.ts'
 import { JSON_OPTION, TEXT } from '../../common-options.ts'
 import { defineCommand } from '../../define-command.ts'
+import { print, setExitCode } from '../../io.ts'
 
 export const calibrateCommand = defineCommand({
   command: 'calibrate',
@@ -52,18 +53,18 @@ export const calibrateCommand = defineCommand({
     await mkdir(dirname(write), { recursive: true })
     await writeFile(write, `${JSON.stringify(result.constants, undefined, 2)}\n`)
     const { isWithin } = await import('../../../sim/calibrate/comparison.ts')
-    if (json) console.log(JSON.stringify(result, undefined, 2))
+    if (json) print(JSON.stringify(result, undefined, 2))
     else {
       const { calibrationReport } = await import('../../../sim/calibrate/calibration-report.ts')
       const { reportText } = await import('../../../bench/document/report-text.ts')
-      console.log(reportText(calibrationReport(result)))
+      print(reportText(calibrationReport(result)))
     }
     say(`measurements written to ${write}; pass them to other simulator commands with --constants ${write}`)
     for (const name of result.unmeasured)
       say(
         `${name} was lost in the noise and keeps its built-in value; use an idle machine, or raise --repeat`,
       )
-    process.exitCode = result.unmeasured.length === 0 && result.comparisons.every(isWithin) ? 0 : 1
+    setExitCode(result.unmeasured.length === 0 && result.comparisons.every(isWithin) ? 0 : 1)
   },
 })
 

@@ -6,6 +6,7 @@ import { untilInterrupted } from '../../process-handlers.ts'
 import { TEXT } from '../../common-options.ts'
 import { reportOptions, writeReport } from './report-output.ts'
 import { defineCommand } from '../../define-command.ts'
+import { setExitCode } from '../../io.ts'
 
 /** Fraction of the available memory that a run may use if `--memory-max` is 0, its default. */
 const FREE_SHARE = 0.8
@@ -51,6 +52,6 @@ export const capacityCommand = defineCommand({
     const { capacityReport } = await import('../../../sim/capacity/capacity-report.ts')
     await writeReport(argv, capacityReport(run, constants), capacityJson(run, constants))
     say(`took ${seconds.toFixed(1)} s and ${peakGb.toFixed(2)} GB of memory at peak`)
-    process.exitCode = run.result.isComplete ? 0 : 1
+    setExitCode(run.result.isComplete ? 0 : 1)
   },
 })

@@ -6,6 +6,7 @@ import { runOf, runOptions } from './run-options.ts'
 import { untilInterrupted } from '../../process-handlers.ts'
 import { TEXT } from '../../common-options.ts'
 import { defineCommand } from '../../define-command.ts'
+import { print, setExitCode } from '../../io.ts'
 
 export const chaosCommand = defineCommand({
   command: 'chaos',
@@ -42,13 +43,13 @@ export const chaosCommand = defineCommand({
       ({ seed }, failure) => {
         if (failure !== undefined && !argv.json) {
           bar.close()
-          console.log(describeFailure(failure))
+          print(describeFailure(failure))
         }
         bar.show((seed - plan.from + 1) / plan.seeds)
       },
       signal,
     ).finally(() => bar.close())
-    console.log(argv.json ? JSON.stringify(summary, undefined, 2) : describeSummary(summary))
-    process.exitCode = summary.failed.length === 0 && !summary.isInterrupted ? 0 : 1
+    print(argv.json ? JSON.stringify(summary, undefined, 2) : describeSummary(summary))
+    setExitCode(summary.failed.length === 0 && !summary.isInterrupted ? 0 : 1)
   },
 })

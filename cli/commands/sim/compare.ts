@@ -5,6 +5,7 @@ import { givenFlags, parameterOptions } from './parameter-options.ts'
 import { untilInterrupted } from '../../process-handlers.ts'
 import { reportOptions, writeReport } from './report-output.ts'
 import { defineCommand } from '../../define-command.ts'
+import { setExitCode } from '../../io.ts'
 
 export const compareCommand = defineCommand({
   command: 'compare',
@@ -35,6 +36,6 @@ export const compareCommand = defineCommand({
       onProgress: (done, total) => bar.show(done / total),
     }).finally(() => bar.close())
     await writeReport(argv, compareReport(result), compareJson(result))
-    process.exitCode = result.isComplete ? 0 : 1
+    setExitCode(result.isComplete ? 0 : 1)
   },
 })

@@ -6,6 +6,7 @@ import { readScenario } from './scenario-file.ts'
 import { untilInterrupted } from '../../process-handlers.ts'
 import { TEXT } from '../../common-options.ts'
 import { defineCommand } from '../../define-command.ts'
+import { setExitCode } from '../../io.ts'
 
 export const convergenceCommand = defineCommand({
   command: 'convergence',
@@ -48,7 +49,7 @@ export const convergenceCommand = defineCommand({
       })
       bar.close()
       await writeReport(argv, report, document)
-      process.exitCode = isComplete ? 0 : 1
+      setExitCode(isComplete ? 0 : 1)
     } finally {
       bar.close()
     }

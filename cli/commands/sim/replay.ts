@@ -3,6 +3,7 @@ import { wholeNumber } from './numbers.ts'
 import { runOf, runOptions } from './run-options.ts'
 import { TEXT } from '../../common-options.ts'
 import { defineCommand } from '../../define-command.ts'
+import { print, setExitCode } from '../../io.ts'
 
 export const replayCommand = defineCommand({
   command: 'replay <seed>',
@@ -22,10 +23,8 @@ export const replayCommand = defineCommand({
       keptFaults: indices(argv.faults),
       ...runOf(argv),
     })
-    console.log(
-      argv.json ? JSON.stringify({ commit: code, ...result }, undefined, 2) : describeRun(result, code),
-    )
-    process.exitCode = result.violations.length === 0 ? 0 : 1
+    print(argv.json ? JSON.stringify({ commit: code, ...result }, undefined, 2) : describeRun(result, code))
+    setExitCode(result.violations.length === 0 ? 0 : 1)
   },
 })
 

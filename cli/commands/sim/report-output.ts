@@ -2,6 +2,7 @@ import { writeFile } from 'node:fs/promises'
 import type { Report } from '../../../bench/document/report.ts'
 import { say } from '../../errors.ts'
 import { TEXT } from '../../common-options.ts'
+import { print } from '../../io.ts'
 
 export interface ReportArguments {
   readonly json: boolean
@@ -23,10 +24,10 @@ export async function writeReport(
     const { reportPage } = await import('../../../bench/document/report-page.ts')
     await writeFile(html, reportPage(report))
   }
-  if (json) console.log(JSON.stringify(document, undefined, 2))
+  if (json) print(JSON.stringify(document, undefined, 2))
   else {
     const { reportText } = await import('../../../bench/document/report-text.ts')
-    console.log(reportText(report))
+    print(reportText(report))
   }
   if (html !== undefined) say(`the report with plots is in ${html}`)
 }

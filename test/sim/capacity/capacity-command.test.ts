@@ -5,7 +5,7 @@ import { capacityReport } from '../../../sim/capacity/capacity-report.ts'
 import { resourceTitle } from '../../../sim/capacity/resources.ts'
 import { shippedConstants } from '../../../sim/constants/constants.ts'
 import { reportText } from '../../../bench/document/report-text.ts'
-import { runCli } from '../../cli/run-cli.ts'
+import { spawnCli } from '../../cli/run-cli.ts'
 
 const small = {
   nodes: '4',
@@ -90,7 +90,7 @@ describe('sim capacity', () => {
 describe('grapevine sim capacity', () => {
   it('writes identical JSON in two processes, and its duration and memory use to standard error', async () => {
     const args = ['sim', 'capacity', ...flags, '--json']
-    const [one, two] = await Promise.all([runCli(args), runCli(args)])
+    const [one, two] = await Promise.all([spawnCli(args), spawnCli(args)])
     assert.equal(one.code, 0, one.stderr)
     assert.equal(one.stdout, two.stdout)
     assert.match(one.stderr, /took \d+\.\d s and \d\.\d\d GB of memory/)
@@ -103,7 +103,7 @@ describe('grapevine sim capacity', () => {
   }).timeout(60_000)
 
   it('reports all invalid flags at once, with exit code 2', async () => {
-    const { code, stdout, stderr } = await runCli([
+    const { code, stdout, stderr } = await spawnCli([
       'sim',
       'capacity',
       '--nodes',
@@ -120,7 +120,7 @@ describe('grapevine sim capacity', () => {
   })
 
   it('refuses a run that needs more memory than allowed, with exit code 2', async () => {
-    const { code, stderr } = await runCli(['sim', 'capacity', '--memory-max', '0.5'])
+    const { code, stderr } = await spawnCli(['sim', 'capacity', '--memory-max', '0.5'])
     assert.equal(code, 2)
     assert.match(stderr, /needs about \d\.\d GB of memory but may use only 0\.5 GB/)
   })

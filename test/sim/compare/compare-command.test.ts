@@ -11,7 +11,7 @@ import { comparePlan } from '../../../sim/compare/compare-plan.ts'
 import { compareReport } from '../../../sim/compare/compare-report.ts'
 import { shippedConstants } from '../../../sim/constants/constants.ts'
 import { reportText } from '../../../bench/document/report-text.ts'
-import { runCli } from '../../cli/run-cli.ts'
+import { spawnCli } from '../../cli/run-cli.ts'
 
 const flags = ['spread-nodes=3', 'spread-changes=20', 'simulated-claims=2000']
 const plan = comparePlan(new Map(flags.map(flag => flag.split('=') as [string, string])))
@@ -145,7 +145,7 @@ describe('sim compare', () => {
 describe('grapevine sim compare', () => {
   it('writes identical JSON in two processes', async () => {
     const args = ['sim', 'compare', '--json', ...flags.map(flag => `--${flag}`)]
-    const [one, two] = await Promise.all([runCli(args), runCli(args)])
+    const [one, two] = await Promise.all([spawnCli(args), spawnCli(args)])
     assert.equal(one.code, 0, one.stderr)
     assert.equal(one.stdout, two.stdout)
     const { matrix } = JSON.parse(one.stdout) as { matrix: { property: string; cells: unknown[] }[] }
@@ -154,7 +154,7 @@ describe('grapevine sim compare', () => {
   }).timeout(60_000)
 
   it('reports all invalid flags at once, with exit code 2', async () => {
-    const { code, stderr } = await runCli([
+    const { code, stderr } = await spawnCli([
       'sim',
       'compare',
       '--replicas',
