@@ -4,6 +4,7 @@
  * This file wires the components in dependency order, drives the node's lifecycle and fans out shared events. It does
  * not open links (an `onMembersChanged` listener updates the transport) and closes neither the store nor the transport.
  */
+import type { Capability } from '../core/capabilities.ts'
 import { errorMessage, type GrapevineError } from '../core/errors.ts'
 import type { ClientId, FencingToken, Incarnation, NodeId } from '../core/ids.ts'
 import type { ReplicaLedger } from '../core/ports/replication/replica-ledger.ts'
@@ -331,6 +332,12 @@ export class Coordinator implements SessionOwnership {
     if (description === undefined || this.incarnation === 0) return others
     const self = { nodeId, incarnation: this.incarnation, ...description }
     return [...others, self].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1))
+  }
+
+  /** Returns the other members that are not known to have the capability, including those that were never linked. */
+  lacking(capability: Capability): readonly NodeId[] {
+    const others = this.members.map(({ nodeId }) => nodeId).filter(nodeId => nodeId !== this.#options.nodeId)
+    return others.filter(nodeId => this.#ports.transport.capabilities.lastKnown(nodeId, capability) !== 'yes')
   }
 
   /** Nodes that are down and expected to return. May omit nodes that joined or rejoined after this one; see `KnownNodes.known`. */

@@ -19,7 +19,7 @@ import { decodeHead, readDirectory, recordOperation, rewriteDirectory } from './
 interface DirectoryContext extends Omit<CoordinationContext, 'nodeId'> {
   readonly epoch: Pick<ClusterEpoch, 'current' | 'isCurrent' | 'isSettling' | 'awaited'>
   /** The linked members whose release has no directory. An unreachable member does not block writes, so that revocation still works. */
-  readonly outdated: ReadonlySet<NodeId>
+  readonly outdated: () => readonly NodeId[]
   /** Throws a `DirectoryRefusal` if a member could not apply the changes. */
   readonly assertSupported?: (changes: readonly DirectoryChange[]) => void
 }
@@ -65,7 +65,7 @@ export class ClusterDirectory implements Directory {
     deadlineMs: number,
   ): Promise<DirectoryHead | undefined> {
     const { clock, random, epoch } = this.#context
-    const outdated = [...this.#context.outdated]
+    const outdated = this.#context.outdated()
     if (outdated.length > 0)
       throw new DirectoryRefusal(
         'unsupported',

@@ -71,7 +71,7 @@ export class PartWriter extends ByteWriter {
     this.ids(hadWills)
   }
 
-  /** Writes the identity, if it is known. It must directly follow `session`, and the receiver must have `peerFeatures.identity`. */
+  /** Writes the identity, if it is known. It must directly follow `session`, and the receiver must have the capability `identity`. */
   identity({ username, grant }: StoredIdentity): void {
     const name = grant?.username ?? username
     if (name === undefined) return

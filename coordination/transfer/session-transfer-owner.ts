@@ -6,11 +6,10 @@
  * `DepartingSessions.isLeaving` has become false. Invariant: a session is thawed only after its record is
  * rewritten, and its state is deleted only when the new owner has it on disk or no node can need it.
  */
-import { linkSupports } from '../../core/capabilities.ts'
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
-import { peerFeatures, type PeerAddress, type PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { SessionPart } from '../../core/ports/storage/session-journal.ts'
 import type {
   DepartingSessions,
@@ -63,8 +62,6 @@ export class TransferOwner {
   readonly #migrations = new Map<ClientId, Migration>()
   readonly #tails = new Map<ClientId, TransferTail>()
   readonly #tailPorts: TailPorts
-  /** The features of the linked nodes. */
-  readonly #features = new Map<NodeId, number>()
 
   constructor(
     ports: Omit<TailPorts, 'turns' | 'done'> & { readonly transport: PeerTransport },
@@ -132,13 +129,8 @@ export class TransferOwner {
     return this.#mayHandOver(clientId, token, to) ? this.#surrender(clientId) : 'retry'
   }
 
-  onPeerUp(nodeId: NodeId, features: number): void {
-    this.#features.set(nodeId, features)
-  }
-
   /** Called when a link goes down: uses the ownership records to settle the migrations to that node. */
   onPeerDown(nodeId: NodeId): void {
-    this.#features.delete(nodeId)
     for (const move of [...this.#migrations.values()]) {
       if (move.to === nodeId && move.phase !== 'resolving') this.#resolve(move)
     }
@@ -207,9 +199,8 @@ export class TransferOwner {
     this.#wait(move, 'sending', limits.transferMs)
     this.#beginFrame(move)
     move.writer.session(session)
-    const features = this.#features.get(move.to) ?? 0
-    if ((features & peerFeatures.identity) !== 0) move.writer.identity(session)
-    if (linkSupports(features, 'identityStamps')) move.writer.stamp(session)
+    if (this.#transport.capabilities.supports(move.to, 'identity')) move.writer.identity(session)
+    if (this.#transport.capabilities.supports(move.to, 'identityStamps')) move.writer.stamp(session)
     this.#send(move)
   }
 

@@ -7,7 +7,7 @@
 import type { ClientId, FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { Timer } from '../../core/ports/clock.ts'
-import { peerFeatures, type PeerAddress, type PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { QueuedRecord, StagedOrigin } from '../../core/ports/storage/session-journal.ts'
 import type { ArrivingTails, SessionPorts } from '../../core/ports/session-ownership.ts'
 import type { Timeline } from '../../core/timeline.ts'
@@ -56,8 +56,6 @@ export class SessionTransfer {
     { readonly nodeId: NodeId; readonly timer: Timer; settle(isTaken: boolean): void }
   >()
   readonly #tails: ArrivingTails
-  /** Linked nodes that support the `routed` frame, by which a session's new owner reports that every node routes to it. */
-  readonly #routedSenders = new Set<NodeId>()
   #lastOffer = 0
   /** Called when another member requests a session from this incarnation over a link, before the request is granted or declined. */
   onRequested: (clientId: ClientId) => void = () => undefined
@@ -75,7 +73,7 @@ export class SessionTransfer {
         timeline,
         transport,
         outcomes: this.outcomes,
-        routedSenders: this.#routedSenders,
+        sendsRouted: nodeId => transport.capabilities.supports(nodeId, 'routed'),
         hasSeen: join => context.hasSeen(join),
       },
       owned,
@@ -86,16 +84,12 @@ export class SessionTransfer {
     channel.onType('offer-answer', (from, fields) => this.#onOfferAnswer(from, fields))
     sessions.tails.onRouted((clientId, { nodeId, token: { epoch, revision } }) => {
       const frame = { type: 'routed', clientId, epoch, revision, lastJoin: context.lastJoin() }
-      if (this.#routedSenders.has(nodeId)) channel.send(nodeId, frame, true)
+      if (transport.capabilities.supports(nodeId, 'routed')) channel.send(nodeId, frame, true)
     })
     channel.onBytes(TAIL_BYTE, (from, bytes) => this.#onTail(from, bytes))
     transport.addPeerListener({
-      onPeerUp: ({ nodeId }, features) => {
-        if ((features & peerFeatures.routed) !== 0) this.#routedSenders.add(nodeId)
-        this.#owner.onPeerUp(nodeId, features)
-      },
+      onPeerUp: () => undefined,
       onPeerDown: ({ nodeId }) => {
-        this.#routedSenders.delete(nodeId)
         this.#claimant.settleAll(nodeId)
         this.#owner.onPeerDown(nodeId)
         this.#settleOffers(nodeId)

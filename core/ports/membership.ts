@@ -80,27 +80,15 @@ export interface MemberDescription {
   readonly routedGrowth?: number
 }
 
-/**
- * Version of the failover protocol. From version 2, a promoted replica can itself fail over (PROTOCOL 16.6), members
- * are found by their configured ids (16.7), and a node's workers may use different replica hosts. From version 3, a node can have two
- * replicas (16.14).
- */
+/** Version of the failover protocol; see core/capabilities.ts. */
 export const FAILOVER_VERSION = 3
-
-export function supportsRepeatedFailover({ failoverVersion = 1 }: Pick<Member, 'failoverVersion'>): boolean {
-  return failoverVersion >= 2
-}
-
-export function supportsTwoReplicas({ failoverVersion = 1 }: Pick<Member, 'failoverVersion'>): boolean {
-  return failoverVersion >= 3
-}
 
 /** True if the member reports `host` as the current or intended host of one of its replicas. */
 export function isReplicatedTo({ copy }: Pick<Member, 'copy'>, host: NodeId): boolean {
   return copy !== undefined && (copy.replicas ?? [copy]).some(({ at }) => at === host)
 }
 
-/** The newest session journal that this release can load from a replica. Version 2 adds subscription lists (PROTOCOL 16.12). */
+/** The newest session journal that this release can load from a replica. */
 export const JOURNAL_VERSION = 2
 
 export interface Member extends PeerAddress, MemberDescription {}

@@ -1,4 +1,4 @@
-import { LEVEL_SHIFT, PROTOCOL_LEVEL } from '../capabilities.ts'
+import type { PeerCapabilities } from '../capabilities.ts'
 import type { Incarnation, NodeId } from '../ids.ts'
 
 /** Each channel has its own bidirectional stream, so that a large snapshot does not block publishes. */
@@ -19,49 +19,8 @@ export function areSiblings(a: Pick<PeerAddress, 'addresses'>, b: Pick<PeerAddre
   return a.addresses.some(address => b.addresses.includes(address))
 }
 
-/** Bit flags for features that a peer may lack, exchanged when a link comes up. New features go in core/capabilities.ts. */
-export const peerFeatures = {
-  /** The node pauses and resumes a publisher for a peer's slow subscriber (the HOLD and GO frames in routing/WIRE.md). */
-  hold: 1,
-  /** The node can host durable queues and handle requests for them (coordination/WIRE.md). */
-  queues: 2,
-  /** The node exchanges notices that all nodes now route to a migrated session's new owner (coordination/WIRE.md). */
-  routed: 4,
-  /** The node has the `copies` channel, which carries replication. */
-  copies: 8,
-  /** The node supports durable queues with several partitions. */
-  partitions: 16,
-  /** The node's consumer groups ignore a dead letter that is redriven to another queue, such as their base queue. */
-  redrive: 32,
-  /** The node can apply updates to all mutable options of an existing queue. Shares a bit with `redrive` (same release). */
-  queueUpdates: 32,
-  /** As a replica host, the node postpones failover while a restart notice (the `restarting/<node>` key) exists. */
-  restartNotice: 64,
-  /** The node runs the senders of the connectors whose partitions it owns. */
-  connectors: 128,
-  /** The node understands the frame that gives the publisher's client id for forwarded messages (PUBLISHER in routing/WIRE.md). */
-  publisher: 256,
-  /** The node reads the client's identity in the snapshot of a migrating session (coordination/WIRE.md). */
-  identity: 512,
-  /** The node announces what it knows of the retained messages' history (COVERAGE in routing/WIRE.md). */
-  retainedCoverage: 4096,
-  /** The node supports batches of retained messages, settled checksums, narrowed comparisons and bulk transfers (routing/WIRE.md). */
-  retainedBatches: 8192,
-  /** The node applies the bridge keys `relay`, `queueWhileOffline`, `preferFirstUrl` and `notifications`, which older nodes ignore. */
-  bridgeOptions: 16384,
-  /** The node applies rules and connector mappings. Shares a bit with `bridgeOptions` (same release). */
-  pipeline: 16384,
-  /** The node caches the directory of users and roles. Shares a bit with `bridgeOptions` (same release). */
-  directory: 16384,
-} as const
-
-export const ownFeatures = Object.values<number>(peerFeatures).reduce(
-  (all, bit) => all | bit,
-  PROTOCOL_LEVEL << LEVEL_SHIFT,
-)
-
 export interface PeerListener {
-  /** Called when all channels that the link carries are open in both directions. `features` holds the peer's `peerFeatures` bits and protocol level. */
+  /** Called when all channels that the link carries are open in both directions. `features` is from the peer's hello. */
   onPeerUp(peer: PeerAddress, features: number): void
   /** Called when the link is lost; no more frames arrive. Follows every `onPeerUp` unless the transport closes. */
   onPeerDown(peer: PeerAddress): void
@@ -78,6 +37,7 @@ export interface PeerListener {
  */
 export interface PeerTransport {
   readonly self: { readonly peerId: string; readonly addresses: readonly string[] }
+  readonly capabilities: PeerCapabilities
   /** Sets this node's identity. Call once; no link comes up before then. */
   start(nodeId: NodeId, incarnation: Incarnation): void
   /** Replaces the set of peers, excluding self. Closes links to removed peers and keeps dialling missing ones. */

@@ -1,5 +1,5 @@
+import type { Capability } from '../capabilities.ts'
 import { isBridge } from '../ports/bridges.ts'
-import { peerFeatures } from '../ports/peer-transport.ts'
 import type { QueueOptions, ConnectorDefinition } from '../ports/queues.ts'
 
 /** Limit on the queued messages that a connector's sender has in memory. It is reached only by messages that wait behind failing ones. */
@@ -35,13 +35,13 @@ export function fromStoredConnector(stored: ConnectorDefinition): ConnectorDefin
   return { ...stored, type: stored.type.replace(MAPPED_SUFFIX, '') }
 }
 
-/** Returns the `peerFeatures` bit that a node needs to run the connector as it is defined. */
-export function connectorFeature(connector: ConnectorDefinition): number {
-  if (needsPipeline(connector) || connector.type === 'kafka-source') return peerFeatures.pipeline
-  if (!isBridge(connector)) return peerFeatures.connectors
+/** Returns the capability that a node needs to run the connector as it is defined. */
+export function connectorFeature(connector: ConnectorDefinition): Capability {
+  if (needsPipeline(connector) || connector.type === 'kafka-source') return 'pipeline'
+  if (!isBridge(connector)) return 'connectors'
   const { relay, queueWhileOffline, preferFirstUrl, notifications } = connector
   const hasOptions = [relay, queueWhileOffline, preferFirstUrl, notifications].some(key => key !== undefined)
-  return hasOptions ? peerFeatures.bridgeOptions : peerFeatures.connectors
+  return hasOptions ? 'bridgeOptions' : 'connectors'
 }
 
 export function connectorQueue(connector: ConnectorDefinition): QueueOptions {

@@ -9,7 +9,7 @@ import { limits } from '../../core/limits.ts'
 import type { Capacity } from '../../core/ports/capacity.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { PlainPacketReader } from '../../core/ports/plain-packet-reader.ts'
-import { peerFeatures, type PeerAddress, type PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedSink } from '../../core/ports/retained.ts'
 import type { BackPressure, PendingForward, HeldPublisher } from '../../core/ports/routing.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
@@ -31,7 +31,7 @@ import { DUPLICATE, type LocalRouter, type Sender } from '../local-router.ts'
 export interface ReceiverComponents {
   /** True if that node has confirmed on its current link that it has this node's interest. If omitted, all nodes count as confirmed. */
   readonly isKnownTo?: (nodeId: NodeId) => boolean
-  readonly transport: Pick<PeerTransport, 'send'>
+  readonly transport: Pick<PeerTransport, 'send' | 'capabilities'>
   readonly local: LocalRouter
   readonly packets: PlainPacketReader
   readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
@@ -84,16 +84,10 @@ export class ForwardReceiver {
   readonly #senders = new Map<NodeId, Source>()
   /** The senders with deliveries or refusals that are not reported yet, so that the work per commit does not grow with the cluster. */
   readonly #unanswered = new Map<NodeId, Source>()
-  readonly #supportsHold = new Set<NodeId>()
   #isAcceptDue = false
 
   constructor(components: ReceiverComponents) {
     this.#components = components
-  }
-
-  linkUp(nodeId: NodeId, features: number): void {
-    if ((features & peerFeatures.hold) > 0) this.#supportsHold.add(nodeId)
-    else this.#supportsHold.delete(nodeId)
   }
 
   /** Tells the peer, once per link, the last sequence accepted from its `incarnation` (RESUME), so that it resumes after that one. */
@@ -190,7 +184,7 @@ export class ForwardReceiver {
         ? 0
         : this.#deliver(from, decoded)
     if (sequence === 0) return
-    if (this.backPressure?.isDue === true && this.#supportsHold.has(nodeId))
+    if (this.backPressure?.isDue === true && this.#components.transport.capabilities.supports(nodeId, 'hold'))
       this.backPressure.hold(new RemotePublisher(this.#components.transport, nodeId, sequence))
     if (storeSequence === undefined) this.#refuse(sender, sequence)
     incoming.delivered(sequence, storeSequence ?? 0, journal.committed)

@@ -10,7 +10,7 @@
 import type { ClientId, Incarnation, NodeId } from '../../core/ids.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
-import { peerFeatures, type PeerAddress, type PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedSink } from '../../core/ports/retained.ts'
 import type {
   Acceptance,
@@ -73,7 +73,6 @@ export class PeerForwarder implements Forwarder {
   readonly #pendingForwards: PendingForwards
   /** Incarnations whose link is up, including those not yet known as members. */
   readonly #links = new Map<NodeId, Incarnation>()
-  readonly #supportsQueues = new Set<NodeId>()
   readonly #writableListeners: (() => void)[] = []
   readonly #receiver: ForwardReceiver
   #onUndelivered: UndeliveredListener = () => undefined
@@ -122,7 +121,7 @@ export class PeerForwarder implements Forwarder {
       if (channel === 'forward') this.#onDrain(nodeId)
     })
     transport.addPeerListener({
-      onPeerUp: (peer, features) => this.#onPeerUp(peer, features),
+      onPeerUp: peer => this.#onPeerUp(peer),
       onPeerDown: peer => this.#onPeerDown(peer),
     })
     journal.onCommitted(upTo => this.#onCommitted(upTo))
@@ -212,7 +211,7 @@ export class PeerForwarder implements Forwarder {
   }
 
   hasQueues(nodeId: NodeId): boolean {
-    return this.#supportsQueues.has(nodeId) && this.#links.has(nodeId)
+    return this.#components.transport.capabilities.supports(nodeId, 'queues')
   }
 
   pendingForwardsOf(publisher: ClientId): Promise<readonly PendingForward[]> | undefined {
@@ -349,11 +348,8 @@ export class PeerForwarder implements Forwarder {
     return !peer.isHeldBack
   }
 
-  #onPeerUp({ nodeId, incarnation }: PeerAddress, features: number): void {
+  #onPeerUp({ nodeId, incarnation }: PeerAddress): void {
     this.#links.set(nodeId, incarnation)
-    this.#receiver.linkUp(nodeId, features)
-    if ((features & peerFeatures.queues) > 0) this.#supportsQueues.add(nodeId)
-    else this.#supportsQueues.delete(nodeId)
     this.#greet(nodeId)
   }
 

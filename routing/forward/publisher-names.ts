@@ -5,7 +5,7 @@
  * and can still be sent to a node of an older version.
  */
 import type { ClientId, NodeId } from '../../core/ids.ts'
-import { peerFeatures, type PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import { decodePublisher, encodePublisher } from '../wire/forward-codec.ts'
 
 export class PublisherNames {
@@ -20,9 +20,9 @@ export class PublisherNames {
   constructor(transport: PeerTransport) {
     this.#transport = transport
     transport.addPeerListener({
-      onPeerUp: ({ nodeId }, features) => {
+      onPeerUp: ({ nodeId }) => {
         this.#received.delete(nodeId)
-        if ((features & peerFeatures.publisher) > 0) this.#sent.set(nodeId, '')
+        if (transport.capabilities.supports(nodeId, 'publisher')) this.#sent.set(nodeId, '')
         else this.#sent.delete(nodeId)
       },
       onPeerDown: ({ nodeId }) => {

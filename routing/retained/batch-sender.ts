@@ -9,7 +9,7 @@ import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { Member } from '../../core/ports/membership.ts'
-import { peerFeatures, type PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { Publication } from '../../core/publication.ts'
 import { retainedHash, secondOf } from '../../core/retained/retained-buckets.ts'
@@ -84,8 +84,8 @@ export class BatchSender {
     this.#nodeId = nodeId
     const { transport } = components
     transport.addPeerListener({
-      onPeerUp: (peer, features) => {
-        if ((features & peerFeatures.retainedBatches) === 0) return
+      onPeerUp: peer => {
+        if (!transport.capabilities.supports(peer.nodeId, 'retainedBatches')) return
         const pump = new FramePump(transport, peer.nodeId, 'retained')
         const unused = { sentTime: 0, sentAtMs: 0, usedAtMs: -Infinity, unacknowledged: [] }
         this.#streams.set(peer.nodeId, { pump, state: 'closed', pending: new Batch(), ...unused })

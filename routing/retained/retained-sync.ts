@@ -10,7 +10,7 @@ import type { NodeId } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Member } from '../../core/ports/membership.ts'
-import { peerFeatures, type PeerAddress, type PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedEntry, RetainedReplica } from '../../core/ports/retained.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../core/hybrid-clock.ts'
@@ -74,7 +74,7 @@ export class RetainedSync {
   readonly #logger: Logger
   readonly #digestIntervalMs: number
   readonly #peers = new Map<NodeId, SyncPeer>()
-  readonly #links = new Map<NodeId, { readonly incarnation: number; readonly features: number }>()
+  readonly #links = new Map<NodeId, { readonly incarnation: number }>()
   readonly #listeners: (() => void)[] = []
   #timer: Timer | undefined
 
@@ -119,7 +119,7 @@ export class RetainedSync {
       if (channel === 'retained') this.#peers.get(nodeId)?.pump.pump()
     })
     transport.addPeerListener({
-      onPeerUp: (peer, features) => this.#onPeerUp(peer, features),
+      onPeerUp: peer => this.#onPeerUp(peer),
       onPeerDown: peer => this.#onPeerDown(peer),
     })
   }
@@ -205,8 +205,8 @@ export class RetainedSync {
       .map(([nodeId, { clockAheadMs }]) => ({ nodeId, aheadMs: clockAheadMs }))
   }
 
-  #onPeerUp({ nodeId, incarnation }: PeerAddress, features: number): void {
-    this.#links.set(nodeId, { incarnation, features })
+  #onPeerUp({ nodeId, incarnation }: PeerAddress): void {
+    this.#links.set(nodeId, { incarnation })
     const peer = this.#peers.get(nodeId)
     if (peer?.member.incarnation !== incarnation) return
     peer.isLinkUp = true
@@ -223,10 +223,6 @@ export class RetainedSync {
     this.#changed()
   }
 
-  #supports(nodeId: NodeId, feature: keyof typeof peerFeatures): boolean {
-    return ((this.#links.get(nodeId)?.features ?? 0) & peerFeatures[feature]) !== 0
-  }
-
   /** Keeps the changes that settled checksums may have to exclude until the next call. A single node keeps none. */
   #keepRecentChanges(): void {
     const nowMs = this.#clock.wallNow()
@@ -239,7 +235,7 @@ export class RetainedSync {
 
   /** Yields the frames to send before any frame from which the peer concludes that this node has or lacks an entry. */
   *#coverageFrames(nodeId: NodeId): Iterable<Uint8Array> {
-    if (this.#supports(nodeId, 'retainedCoverage'))
+    if (this.#transport.capabilities.supports(nodeId, 'retainedCoverage'))
       yield encodeRetainedFrame({ type: 'coverage', coverage: this.#replica.coverage.current() })
   }
 
@@ -247,7 +243,7 @@ export class RetainedSync {
     const { checksum, checksums, entryCount: count } = this.#replica
     const wallMs = this.#clock.wallNow()
     const second = Math.floor((wallMs - SETTLED_MS) / 1000)
-    const settled = this.#supports(nodeId, 'retainedBatches')
+    const settled = this.#transport.capabilities.supports(nodeId, 'retainedBatches')
       ? { second, checksum: checksums.before(second) }
       : undefined
     const digest = encodeRetainedFrame({ type: 'digest', checksum, count, wallMs, settled })
@@ -399,7 +395,8 @@ export class RetainedSync {
   #mustWait(peer: SyncPeer, peers: readonly SyncPeer[]): boolean {
     if (peer.member.state === 'joining' && !peer.coverage.knowsBetter && peers.some(isServing)) return true
     // Under constant updates, a pass with a member of an older release may never end.
-    const canNarrow = ({ member }: SyncPeer): boolean => this.#supports(member.nodeId, 'retainedBatches')
+    const canNarrow = ({ member }: SyncPeer): boolean =>
+      this.#transport.capabilities.supports(member.nodeId, 'retainedBatches')
     return peers.some(
       other => other.hasRunningPass(PASS_STALLED_MS) && (canNarrow(other) || !canNarrow(peer)),
     )
@@ -407,7 +404,7 @@ export class RetainedSync {
 
   /** Substitutes for the COVERAGE frame of a peer that sends none. */
   #assumeCoverage(nodeId: NodeId, { coverage, member: { startedAtMs } }: SyncPeer): void {
-    if (this.#supports(nodeId, 'retainedCoverage')) return
+    if (this.#transport.capabilities.supports(nodeId, 'retainedCoverage')) return
     const nowMs = this.#clock.wallNow()
     const forgottenMs = nowMs - this.#replica.tombstoneTtlMs
     coverage.announced(
@@ -423,7 +420,7 @@ export class RetainedSync {
     peer.pass = new SyncPass(this.#context, peer, ++this.stats.passes, second)
     peer.coverage.beginPass(second === 0 ? Infinity : peer.pass.untilMs - 1)
     peer.pump.add(this.#coverageFrames(nodeId))
-    peer.pass.begin(this.#supports(nodeId, 'retainedBatches'))
+    peer.pass.begin(this.#transport.capabilities.supports(nodeId, 'retainedBatches'))
   }
 
   /** Applies the entries of an ENTRY, LARGE or PAGE frame and returns them; undefined if one is invalid. */

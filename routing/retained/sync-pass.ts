@@ -2,7 +2,7 @@
  * One anti-entropy pass that this node requested from a peer (WIRE.md). When it ends, each node has the other's newer entries.
  *
  * It compares the buckets whose checksums differ. If it finds that this node lacks a large part of the peer's entries, it first copies
- * the peer's journal in key order, which costs both nodes far less per entry. A peer without `peerFeatures.retainedBatches` supports
+ * the peer's journal in key order, which costs both nodes far less per entry. A peer without the capability `retainedBatches` supports
  * neither, and lists whole buckets at its own pace.
  */
 import type { Clock } from '../../core/ports/clock.ts'

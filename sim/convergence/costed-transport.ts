@@ -45,6 +45,10 @@ export class CostedTransport implements PeerTransport {
     this.#inner.setMembers(members)
   }
 
+  get capabilities(): PeerTransport['capabilities'] {
+    return this.#inner.capabilities
+  }
+
   isUp(nodeId: NodeId): boolean {
     return this.#inner.isUp(nodeId)
   }

@@ -5,15 +5,15 @@
  *
  * The `PeerTransport` guarantee holds: while a link is up, the frames of a channel arrive in order and without gaps.
  */
+import { ownFeatures, PeerCapabilities } from '../../core/capabilities.ts'
 import { limits } from '../../core/limits.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { Timer } from '../../core/ports/clock.ts'
-import {
-  ownFeatures,
-  type PeerAddress,
-  type PeerChannel,
-  type PeerListener,
-  type PeerTransport,
+import type {
+  PeerAddress,
+  PeerChannel,
+  PeerListener,
+  PeerTransport,
 } from '../../core/ports/peer-transport.ts'
 import type { Random } from '../../core/ports/random.ts'
 import type { VirtualClock } from '../ports/virtual-clock.ts'
@@ -231,7 +231,8 @@ export class MeshTransport implements PeerTransport {
   readonly self: { readonly peerId: string; readonly addresses: readonly string[] }
   readonly nodeId: NodeId
   readonly clock: ProcessClock
-  readonly peerListeners: PeerListener[] = []
+  readonly capabilities = new PeerCapabilities()
+  readonly peerListeners: PeerListener[] = [this.capabilities]
   readonly drainListeners: ((nodeId: NodeId, channel: PeerChannel) => void)[] = []
   readonly frameListeners = new Map<PeerChannel, (from: PeerAddress, frame: Uint8Array) => void>()
   onSessionFrameSent: ((to: PeerAddress, frame: Uint8Array) => void) | undefined

@@ -1,4 +1,5 @@
 /** Runs the connectors whose partitions this node owns, and applies and tests connector definitions. */
+import type { Coordinator } from '../../coordination/coordinator.ts'
 import type { Capability } from '../../core/capabilities.ts'
 import { connectorFeature, connectorQueue, hasMapping } from '../../core/queues/connector-queue.ts'
 import { errorMessage } from '../../core/errors.ts'
@@ -25,15 +26,17 @@ export const NO_CONNECTORS: ConnectorAdapters = {
   readSecret: () => Promise.reject(new Error('this node has no secrets')),
 }
 
+type BrokerConnectorPorts = ConnectorPorts & { readonly coordinator: Pick<Coordinator, 'lacking'> }
+
 export class BrokerConnectors implements ConnectorControl {
   readonly #queues: BrokerQueues
-  readonly #ports: ConnectorPorts
+  readonly #ports: BrokerConnectorPorts
   /** The connector partitions open on this node, by partition name. In a trial, none is running. */
   readonly #partitions = new Map<string, RunningConnector | undefined>()
   /** Finding a requirement compiles the definition's expressions, and placement asks for it repeatedly. */
-  readonly #requirements = new WeakMap<ConnectorDefinition, number | Capability>()
+  readonly #requirements = new WeakMap<ConnectorDefinition, Capability>()
 
-  constructor(queues: BrokerQueues, ports: ConnectorPorts) {
+  constructor(queues: BrokerQueues, ports: BrokerConnectorPorts) {
     this.#queues = queues
     this.#ports = ports
     queues.onPartitionChanged = (name, dispatcher) => this.#reconcile(name, dispatcher)
@@ -72,7 +75,7 @@ export class BrokerConnectors implements ConnectorControl {
   async apply(definition: ConnectorDefinition, revision?: number): ReturnType<ConnectorControl['apply']> {
     const { name, partitions } = definition
     if (isLink(definition) && name === this.#ports.context.cluster) return conflict(LINK_TO_ITSELF)
-    const older = this.#queues.lacking(this.#requirementOf(definition))
+    const older = this.#ports.coordinator.lacking(this.#requirementOf(definition))
     if (older.length > 0) return unsupported(older)
     let isChanged = false
     const outcome = await this.#queues.change<ConnectorRefusal>(name, current => {
@@ -128,7 +131,7 @@ export class BrokerConnectors implements ConnectorControl {
     return drivers.length
   }
 
-  #requirementOf(definition: ConnectorDefinition): number | Capability {
+  #requirementOf(definition: ConnectorDefinition): Capability {
     let requirement = this.#requirements.get(definition)
     if (requirement === undefined) {
       const isExtended = this.#ports.adapters.types.get(definition.type)?.hasExtendedSyntax?.(definition)

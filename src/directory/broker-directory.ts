@@ -6,7 +6,6 @@ import { decodeMember } from '../../coordination/records/member-record.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { DirectoryNotice, MemberSequence } from '../../core/ports/operator/users.ts'
-import { peerFeatures } from '../../core/ports/peer-transport.ts'
 import type { BrokerOptions, BrokerPorts, UserPorts } from '../node/broker-ports.ts'
 import { ClusterCensus } from './tenants/cluster-census.ts'
 import { MissedDeletions } from './tenants/missed-deletions.ts'
@@ -33,20 +32,13 @@ export class BrokerDirectory {
     const { coordinator } = broker
     this.#users = users
     this.#coordinator = coordinator
-    const outdated = new Set<NodeId>()
-    ports.transport.addPeerListener({
-      onPeerUp: ({ nodeId }, features) => {
-        if ((features & peerFeatures.directory) === 0) outdated.add(nodeId)
-      },
-      onPeerDown: ({ nodeId }) => outdated.delete(nodeId),
-    })
     const keys = new CoordinationKeys(options.cluster)
     this.#context = { ...ports, store: ports.coordinationStore, keys, nodeId: options.nodeId }
     this.records = new ClusterDirectory(
       {
         ...this.#context,
         epoch: coordinator.epoch,
-        outdated,
+        outdated: () => ports.transport.capabilities.outdated('directory'),
         assertSupported: changes => assertRolesSupported(changes, coordinator.members),
       },
       users.cache,

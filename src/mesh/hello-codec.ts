@@ -9,7 +9,7 @@ export const LINK_WIRE_VERSION = 1
 
 export const peerChannels: readonly PeerChannel[] = ['forward', 'interest', 'session', 'retained']
 
-/** The replication channel, opened only if both nodes support it (`peerFeatures.copies`), and never over `SiblingSockets`. */
+/** The replication channel, opened only if both nodes support it, and never over `SiblingSockets`. */
 export const optionalChannel: PeerChannel = 'copies'
 
 /** Returns the libp2p protocol id of a channel's stream. */
@@ -25,7 +25,7 @@ export interface Hello {
   readonly incarnation: Incarnation
   readonly cluster: string
   readonly nodeId: NodeId
-  /** The sender's `peerFeatures` and protocol level; 0 for a version that does not send them. */
+  /** The sender's capability bits and protocol level; 0 for a version that does not send them. */
   readonly features: number
 }
 

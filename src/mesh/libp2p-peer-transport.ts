@@ -1,3 +1,4 @@
+import { PeerCapabilities } from '../../core/capabilities.ts'
 import { limits } from '../../core/limits.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
@@ -50,7 +51,8 @@ export class Libp2pPeerTransport implements PeerTransport {
   readonly #connectors = new Map<NodeId, PeerConnector>()
   readonly #frameListeners = new Map<PeerChannel, FrameListener>()
   #onForward: FrameListener | undefined // cached from the map to avoid a lookup per frame
-  readonly #peerListeners: PeerListener[] = []
+  readonly capabilities = new PeerCapabilities()
+  readonly #peerListeners: PeerListener[] = [this.capabilities]
   readonly #drainListeners: ((nodeId: NodeId, channel: PeerChannel) => void)[] = []
   readonly #linkListener: PeerLinkListener
   #dirty: PeerLink[] = []

@@ -1,4 +1,5 @@
-import { type PeerAddress, type PeerChannel, peerFeatures } from '../../core/ports/peer-transport.ts'
+import { helloSupports } from '../../core/capabilities.ts'
+import type { PeerAddress, PeerChannel } from '../../core/ports/peer-transport.ts'
 import type { ChannelStream } from './channel-stream.ts'
 import { encodeReady, decodeHello, isReady, peerChannels } from './hello-codec.ts'
 import type { Hello } from './hello-codec.ts'
@@ -171,7 +172,7 @@ export class PeerLink {
   }
 
   #hasOptionalChannel(): boolean {
-    return this.#options.openOptional !== undefined && (this.features & peerFeatures.copies) !== 0
+    return this.#options.openOptional !== undefined && helloSupports(this.features, 'copies')
   }
 
   #onReady(frame: Uint8Array): void {

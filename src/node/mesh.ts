@@ -1,3 +1,4 @@
+import { PeerCapabilities } from '../../core/capabilities.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Gossip } from '../../core/ports/gossip.ts'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
@@ -17,6 +18,7 @@ export function standaloneMesh(): Mesh {
   return {
     transport: {
       self: { peerId: '', addresses: [] },
+      capabilities: new PeerCapabilities(),
       start: () => undefined,
       setMembers: () => undefined,
       isUp: () => false,

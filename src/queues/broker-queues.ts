@@ -4,7 +4,7 @@ import type { Coordinator } from '../../coordination/coordinator.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { decodeOwnership, type StoredOwnership } from '../../coordination/records/session-record.ts'
 import { QueueChannel } from './consumers/queue-channel.ts'
-import { linkSupports, type Capability } from '../../core/capabilities.ts'
+import type { Capability } from '../../core/capabilities.ts'
 import { connectorFeature } from '../../core/queues/connector-queue.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
@@ -12,7 +12,7 @@ import { limits } from '../../core/limits.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import { peerFeatures, type PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type {
   QueueChanges,
   QueueControl,
@@ -61,7 +61,7 @@ interface QueuePorts {
   readonly random: Random
   readonly timeline: Timeline
   readonly store: CoordinationStore
-  readonly transport: Pick<PeerTransport, 'addPeerListener' | 'isUp'>
+  readonly transport: Pick<PeerTransport, 'addPeerListener' | 'isUp' | 'capabilities'>
   readonly coordinator: Coordinator
   readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
   readonly growth: Omit<
@@ -81,12 +81,10 @@ export class BrokerQueues implements QueueControl {
   onPartitionChanged: (name: string, dispatcher: QueueDispatcher | undefined) => void = () => undefined
   /** Called when `isReady` may have become true. */
   onReady: () => void = () => undefined
-  /** Returns the feature or capability that a member needs to run a connector. */
-  requirementOf: (connector: NonNullable<QueueOptions['connector']>) => number | Capability = connectorFeature
+  /** Returns the capability that a member needs to run a connector. */
+  requirementOf: (connector: NonNullable<QueueOptions['connector']>) => Capability = connectorFeature
   readonly #ports: QueuePorts
   readonly #keys: CoordinationKeys
-  /** The features that each peer advertised when its link last came up. */
-  readonly #features = new Map<NodeId, number>()
   #owned: OwnedQueues | undefined
   #resizer: QueueResizer | undefined
   #checkTimer: Timer | undefined
@@ -134,8 +132,7 @@ export class BrokerQueues implements QueueControl {
       sessionOf: clientId => this.#sessions?.get(clientId),
     })
     transport.addPeerListener({
-      onPeerUp: (peer, features) => {
-        this.#features.set(peer.nodeId, features)
+      onPeerUp: () => {
         if (this.records.isKnown) this.#declareMissing()
       },
       onPeerDown: peer => {
@@ -309,8 +306,7 @@ export class BrokerQueues implements QueueControl {
   }
 
   #canOwn(member: NodeId, { connector }: QueueDeclaration): boolean {
-    if (connector === undefined || member === this.#ports.nodeId) return true
-    return this.#supports(member, this.requirementOf(connector))
+    return connector === undefined || this.#supports(member, this.requirementOf(connector))
   }
 
   async declare(options: QueueOptions): ReturnType<QueueControl['declare']> {
@@ -339,7 +335,7 @@ export class BrokerQueues implements QueueControl {
   }
 
   async resize(name: string, partitions: number): ReturnType<QueueControl['resize']> {
-    const unable = this.lacking(peerFeatures.partitions)
+    const unable = this.#ports.coordinator.lacking('partitions')
     if (unable.length > 0) return unable
     const outcome = await this.records.resize(name, partitions)
     this.#changed()
@@ -348,7 +344,7 @@ export class BrokerQueues implements QueueControl {
 
   update(name: string, changes: QueueChanges): ReturnType<QueueControl['update']> {
     return this.change<QueueUpdateRefusal>(name, current =>
-      updatedDeclaration(current, changes, this.lacking(peerFeatures.queueUpdates)),
+      updatedDeclaration(current, changes, this.#ports.coordinator.lacking('queueUpdates')),
     )
   }
 
@@ -370,36 +366,19 @@ export class BrokerQueues implements QueueControl {
 
   #incompatibleMembers({ name, partitions = 1, connector }: QueueOptions): readonly NodeId[] {
     // An older owner would subscribe a tenant's queue to topics of the root namespace.
-    if (tenantOfName(name) !== undefined) return this.lacking(peerFeatures.directory)
-    if (connector !== undefined) return this.lacking(this.requirementOf(connector))
-    return partitions === 1 ? [] : this.lacking(peerFeatures.partitions)
+    if (tenantOfName(name) !== undefined) return this.#ports.coordinator.lacking('directory')
+    if (connector !== undefined) return this.#ports.coordinator.lacking(this.requirementOf(connector))
+    return partitions === 1 ? [] : this.#ports.coordinator.lacking('partitions')
   }
 
-  #supports(nodeId: NodeId, feature: number | Capability): boolean {
-    const features = this.#features.get(nodeId) ?? 0
-    return typeof feature === 'number' ? (features & feature) > 0 : linkSupports(features, feature)
-  }
-
-  /** Returns the other members that are not known to support the feature. */
-  lacking(feature: number | Capability): readonly NodeId[] {
-    const { nodeId, coordinator } = this.#ports
-    const others = coordinator.members.filter(member => member.nodeId !== nodeId)
-    return others.map(member => member.nodeId).filter(member => !this.#supports(member, feature))
-  }
-
-  /** Like `lacking`, without the members whose features are unknown because their link is down. */
-  linkedLacking(feature: number): readonly NodeId[] {
-    return this.lacking(feature).filter(member => this.#ports.transport.isUp(member))
+  #supports(member: NodeId, capability: Capability): boolean {
+    const { nodeId, transport } = this.#ports
+    return member === nodeId || transport.capabilities.lastKnown(member, capability) === 'yes'
   }
 
   #candidates(): readonly NodeId[] {
-    const { nodeId, coordinator } = this.#ports
-    return coordinator.members
-      .filter(
-        member =>
-          member.state === 'ready' &&
-          (member.nodeId === nodeId || this.#supports(member.nodeId, peerFeatures.queues)),
-      )
+    return this.#ports.coordinator.members
+      .filter(member => member.state === 'ready' && this.#supports(member.nodeId, 'queues'))
       .map(member => member.nodeId)
   }
 
@@ -450,14 +429,14 @@ export class BrokerQueues implements QueueControl {
 
   republish(name: string, count: number): Promise<number> {
     // An older node's bridges would skip their loop check for a message with such an id.
-    const hasStableIds = this.linkedLacking(peerFeatures.pipeline).length === 0
+    const hasStableIds = this.#ports.transport.capabilities.outdated('pipeline').length === 0
     return republish(name, count, hasStableIds, this.#redrivePorts)
   }
 
   redrive(name: string, count: number, available: ReadonlySet<string>): Promise<RedriveResult> {
     const groups = [...this.records.all()].filter(queue => isGroupName(queue.name))
     // On an older node, a consumer group would also receive a message redriven to its base queue, so skip those queues.
-    const isMixed = this.lacking(peerFeatures.redrive).length > 0
+    const isMixed = this.#ports.coordinator.lacking('redrive').length > 0
     const ambiguous = new Set(isMixed ? groups.map(group => queueBase(group.name)) : [])
     const isReachable = (source: string): boolean => available.has(source) && !ambiguous.has(source)
     return redrive(name, count, isReachable, this.#redrivePorts)
@@ -472,7 +451,7 @@ export class BrokerQueues implements QueueControl {
     if (!this.records.parts.has(name)) return undefined
     const owner = await this.#ownerOf(queueClientId(name))
     if (owner === undefined || owner === nodeId) return owner
-    return transport.isUp(owner) && this.#supports(owner, peerFeatures.queues) ? owner : undefined
+    return transport.capabilities.supports(owner, 'queues') ? owner : undefined
   }
 
   async #ownerOf(clientId: string): Promise<NodeId | undefined> {

@@ -1,7 +1,7 @@
 /** Keeps this node's compiled rules equal to the cluster's, and stores the configured ones if the cluster has never had any. */
+import type { Coordinator } from '../../coordination/coordinator.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { isSameJson, RuleRecord } from '../../coordination/rules/rule-record.ts'
-import type { NodeId } from '../../core/ids.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type {
@@ -30,10 +30,7 @@ interface RulePorts extends Pick<
 > {
   readonly compileRules: CompileRules
   readonly ingress: PublishIngress
-  /** Returns the other members that are not known to apply rules. */
-  readonly unsupported: () => readonly NodeId[]
-  /** Returns the other members that are not known to have the capability `extendedSyntax`. */
-  readonly withBaselineSyntax: () => readonly NodeId[]
+  readonly coordinator: Pick<Coordinator, 'lacking'>
 }
 
 export class BrokerRules implements RuleControl {
@@ -77,12 +74,12 @@ export class BrokerRules implements RuleControl {
   }
 
   async apply(rules: readonly RuleDefinition[], revision?: number): Promise<RuleList | RuleRefusal> {
-    const members = this.#ports.unsupported()
+    const members = this.#ports.coordinator.lacking('pipeline')
     if (members.length > 0 && rules.length > 0) {
       const message = `rules cannot be applied while a member is unreachable or runs an older release (${members.join(', ')}); reconnect or upgrade it first`
       return { refusal: 'unsupported', message }
     }
-    const older = this.#ports.withBaselineSyntax()
+    const older = this.#ports.coordinator.lacking('extendedSyntax')
     const extended = older.length === 0 ? [] : this.#compiledFrom(rules).withExtendedSyntax()
     if (extended.length > 0) {
       const message = `these rules need version 0.4.0 on every member: ${extended.join(', ')}; upgrade ${older.join(', ')} first`
@@ -109,10 +106,10 @@ export class BrokerRules implements RuleControl {
   }
 
   warnings(): string[] {
-    const { unsupported, withBaselineSyntax, transport } = this.#ports
-    const older = this.list.rules.length === 0 ? [] : unsupported().filter(member => transport.isUp(member))
+    const { capabilities } = this.#ports.transport
+    const older = this.list.rules.length === 0 ? [] : capabilities.outdated('pipeline')
     const warnings = older.map(member => `${member} runs an older release and applies no rules; upgrade it`)
-    for (const member of withBaselineSyntax().filter(one => transport.isUp(one) && !older.includes(one))) {
+    for (const member of capabilities.outdated('extendedSyntax').filter(one => !older.includes(one))) {
       const names = this.compiled.withExtendedSyntax().join(', ')
       if (names !== '')
         warnings.push(`${member} runs an older release and cannot compile these rules: ${names}; upgrade it`)

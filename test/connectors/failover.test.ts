@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { SINK_LIMITS } from '../../sim/world/sim-destination.ts'
 import { connectorQueue } from '../../core/queues/connector-queue.ts'
-import { ownFeatures, peerFeatures } from '../../core/ports/peer-transport.ts'
 import { defaults } from '../sim/support/queue-stage.ts'
+import { featuresWithout } from '../support/peer-features.ts'
 import { ConnectorStage, out, upTo } from './connector-stage.ts'
 
 describe('A connector in a simulated cluster', function () {
@@ -106,7 +106,7 @@ describe('A connector in a simulated cluster', function () {
     stage = await new ConnectorStage(3).start()
     const owner = stage.ownerOf('out')
     const [old, current] = stage.world.nodes.filter(node => node !== owner) as [SimNode, SimNode]
-    stage.world.mesh.features.set(old.nodeId, ownFeatures & ~peerFeatures.connectors)
+    stage.world.mesh.features.set(old.nodeId, featuresWithout('connectors'))
     old.crash('downgrade')
     await stage.pass(8)
     const outcome = await owner.broker?.connectors.apply({ ...out, timeoutMs: 1000 })

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
+import { ownFeatures } from '../../core/capabilities.ts'
 import { SINK_LIMITS } from '../../sim/world/sim-destination.ts'
-import { ownFeatures, peerFeatures } from '../../core/ports/peer-transport.ts'
+import { featuresWithout } from '../support/peer-features.ts'
 import { ConnectorStage } from './connector-stage.ts'
 
 describe('The client id of a publisher that is connected to a node other than the connector owner', function () {
@@ -49,6 +50,6 @@ describe('The client id of a publisher that is connected to a node other than th
   })
 
   it('is omitted from forwarded messages if the nodes do not support forwarding it', async () => {
-    assert.deepEqual(await publishers(true, ownFeatures & ~peerFeatures.publisher), [undefined, undefined])
+    assert.deepEqual(await publishers(true, featuresWithout('publisher')), [undefined, undefined])
   })
 })

@@ -42,7 +42,7 @@ describe('ClusterDirectory', () => {
         random,
         logger,
         epoch,
-        outdated: new Set(),
+        outdated: () => [],
         assertSupported: changes => assertRolesSupported(changes, [{ nodeId: 'old' }]),
       },
       new DirectoryCache(),

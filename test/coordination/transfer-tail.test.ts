@@ -40,7 +40,7 @@ describe('TransferTail (messages that the old owner forwards after a session mig
       timeline: clock,
       outcomes: { find, settle: find },
       turns: new TailTurns(),
-      routedSenders,
+      sendsRouted: (nodeId: string) => routedSenders.has(nodeId),
       hasSeen: (join: FencingToken) => seenUpTo >= join.revision,
       done: () => undefined,
     }

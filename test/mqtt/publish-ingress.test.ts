@@ -12,6 +12,7 @@ import { sources, type PublishSource } from '../../src/mqtt/publish-origin.ts'
 import { LINK_PROPERTY } from '../../src/mqtt/wire/properties.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
 import { Stage } from '../sim/support/queue-stage.ts'
+import { featuresWithout } from '../support/peer-features.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import { MemoryClient } from './support/memory-stream.ts'
 import { defaultOptions, MqttHarness } from './support/mqtt-harness.ts'
@@ -218,9 +219,11 @@ describe('PublishIngress', function () {
         ? 'stores wills without their user while a member runs an older release'
         : 'applies the current ACL to the wills of a failed node',
       async () => {
-        const cluster = await new Stage(1, 2).boot()
+        const cluster = new Stage(1, 2)
+        if (hasOldMember)
+          cluster.world.mesh.features.set(cluster.world.nodes[0]!.nodeId, featuresWithout('identity'))
+        await cluster.boot()
         const [survivor, failing] = cluster.world.nodes.map(node => node.broker) as [BrokerNode, BrokerNode]
-        if (hasOldMember) failing.queues.linkedLacking = () => ['old']
         failing.mqtt.setAccess({ credentials })
         const watcher = await connect(cluster, survivor)
         watcher.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: '#', qos: 0 }] })

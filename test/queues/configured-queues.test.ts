@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { ownFeatures, peerFeatures } from '../../core/ports/peer-transport.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { defaults, Stage } from '../sim/support/queue-stage.ts'
+import { featuresWithout } from '../support/peer-features.ts'
 
 describe('A starting node with a configured queue', function () {
   this.timeout(60_000)
@@ -33,7 +33,7 @@ describe('A starting node with a configured queue', function () {
   it('serves after five seconds if the queue cannot be created, and reports it until it exists', async () => {
     const stage = new Stage(1, 2, [])
     const [node, older] = stage.world.nodes as [SimNode, SimNode]
-    stage.world.mesh.features.set(older.nodeId, ownFeatures & ~peerFeatures.partitions)
+    stage.world.mesh.features.set(older.nodeId, featuresWithout('partitions'))
     await stage.boot([older])
     Object.assign(stage.world, { queues: [{ ...defaults, name: 'jobs', partitions: 2 }] })
     node.boot()

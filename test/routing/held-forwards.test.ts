@@ -84,7 +84,7 @@ describe('a publisher whose message goes to a slow subscriber on another node', 
   })
 
   it('is not paused if its own node does not support HOLD frames, which request the pause', async () => {
-    for (const { onPeerUp } of b.transport.peerListeners) onPeerUp(a.address, 0)
+    for (const listener of b.transport.peerListeners) listener.onPeerUp(a.address, 0)
     a.forwarder.forward('b', publication('1', 1), publisher)
     await clock.advance(100)
     assert.deepEqual([publisher.outstanding, publisher.held], [0, 0])

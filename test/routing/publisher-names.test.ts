@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { generate } from 'mqtt-packet'
 import { frameKind, encodePublisher } from '../../routing/wire/forward-codec.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { ownFeatures, peerFeatures } from '../../core/ports/peer-transport.ts'
 import type { Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 import { PlainPacketDecoder } from '../../src/mqtt/wire/plain-packet-decoder.ts'
+import { featuresWithout } from '../support/peer-features.ts'
 import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
 import { ForwardingNode, publication } from './support/forwarding-node.ts'
 
@@ -85,7 +85,7 @@ describe('client ids of forwarded publications', () => {
   it('are not sent to a peer that does not announce support for them', async () => {
     await link()
     for (const listener of a.transport.peerListeners)
-      listener.onPeerUp(b.address, ownFeatures & ~peerFeatures.publisher)
+      listener.onPeerUp(b.address, featuresWithout('publisher'))
     a.forwarder.publishers.setEnabled(true)
     forward('p', 1)
     await clock.advance(50)

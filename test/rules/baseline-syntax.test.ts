@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
-import { LEVEL_SHIFT } from '../../core/capabilities.ts'
-import { ownFeatures } from '../../core/ports/peer-transport.ts'
+import { LEVEL_SHIFT, ownFeatures } from '../../core/capabilities.ts'
 import { connectorSchema, connectorTypes } from '../../src/connectors/types/connector-types.ts'
 import { hasExtendedSyntax } from '../../src/connectors/mapping/mapped-driver.ts'
 import { isBaselineExpression, isBaselineSchema } from '../../src/rules/pipeline/baseline-syntax.ts'

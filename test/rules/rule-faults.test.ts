@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
-import { LEVEL_SHIFT } from '../../core/capabilities.ts'
-import { ownFeatures, peerFeatures } from '../../core/ports/peer-transport.ts'
+import { LEVEL_SHIFT, ownFeatures } from '../../core/capabilities.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { compileRules } from '../../src/rules/pipeline/rule-set.ts'
 import { Stage } from '../sim/support/queue-stage.ts'
+import { featuresWithout } from '../support/peer-features.ts'
 
 const RULES = [
   { name: 'move', filters: ['old/#'], rewrite: 'new/${tail(1)}' },
@@ -100,7 +100,7 @@ describe('rules in a simulated cluster', function () {
   })
 
   it('cannot be applied while an older node is a member, and a warning names it', async () => {
-    stage.world.mesh.features.set(first.nodeId, ownFeatures & ~peerFeatures.pipeline)
+    stage.world.mesh.features.set(first.nodeId, featuresWithout('pipeline'))
     first.crash('downgrade')
     await stage.pass(15)
     assert.partialDeepStrictEqual(await apply(), { refusal: 'unsupported' })

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { wallMsOf } from '../../core/hybrid-clock.ts'
 import { limits } from '../../core/limits.ts'
-import { ownFeatures, peerFeatures } from '../../core/ports/peer-transport.ts'
 import { covers } from '../../core/retained/retained-coverage.ts'
 import { payloadBytesOf } from '../../core/retained/retained-entry.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
+import { featuresWithout } from '../support/peer-features.ts'
 import { RetainedStage } from './support/retained-stage.ts'
 
 describe('batches of retained messages', function () {
@@ -219,7 +219,7 @@ describe('batches of retained messages', function () {
 
   it('are not sent to a member of an older release, which gets every message at once', async () => {
     stage = new RetainedStage()
-    stage.world.mesh.features.set('node-2', ownFeatures & ~peerFeatures.retainedBatches)
+    stage.world.mesh.features.set('node-2', featuresWithout('retainedBatches'))
     await stage.boot()
     await stage.beginBatching()
     await stage.publish(0, 't', 'new')

@@ -380,6 +380,10 @@ export class ForwardGate implements PeerTransport {
     this.#transport.setMembers(members)
   }
 
+  get capabilities(): PeerTransport['capabilities'] {
+    return this.#transport.capabilities
+  }
+
   isUp(nodeId: NodeId): boolean {
     return this.#transport.isUp(nodeId)
   }

@@ -17,7 +17,6 @@ import { ConfiguredQueues } from '../../queues/configured-queues.ts'
 import type { ClusterParts } from './cluster-parts.ts'
 import type { RoutingParts } from './routing-parts.ts'
 import { sources } from '../../mqtt/publish-origin.ts'
-import { peerFeatures } from '../../../core/ports/peer-transport.ts'
 
 export interface MqttParts {
   readonly clientEvents: ClientEventRelay
@@ -78,7 +77,7 @@ export function assembleMqtt(
       index: localIndex,
       barrier: interest,
       queues: queues.clients,
-      storesWillIdentity: () => queues.linkedLacking(peerFeatures.identity).length === 0,
+      storesWillIdentity: () => transport.capabilities.outdated('identity').length === 0,
     },
     options.mqtt,
   )
@@ -113,6 +112,7 @@ export function assembleMqtt(
   if (configured.length > 0) void mqtt.sessions.delayConnects(configuredQueues.ready)
   const connectors = new BrokerConnectors(queues, {
     adapters: ports.connectors ?? NO_CONNECTORS,
+    coordinator,
     timeline,
     context: {
       ...{ nodeId, cluster, clock, random, logger },
@@ -126,14 +126,8 @@ export function assembleMqtt(
     links.declarationsChanged()
   })
   const { compileRules } = ports
-  const unsupported = (): readonly string[] => queues.lacking(peerFeatures.pipeline)
-  const withBaselineSyntax = (): readonly string[] => queues.lacking('extendedSyntax')
   const rules =
-    compileRules &&
-    new BrokerRules(
-      { ...ports, compileRules, ingress: mqtt.ingress, unsupported, withBaselineSyntax },
-      options,
-    )
+    compileRules && new BrokerRules({ ...ports, compileRules, ingress: mqtt.ingress, coordinator }, options)
   return {
     clientEvents: events,
     ...{ retainedPlacement, retainedBatches, retainedSync },

@@ -1,5 +1,4 @@
 /** Last phase of a broker's assembly: the controls and queries behind the admin API. */
-import { peerFeatures } from '../../../core/ports/peer-transport.ts'
 import { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import { BrokerControl } from '../operator/broker-control.ts'
@@ -34,7 +33,7 @@ export function assembleOperator(
       {
         ...{ ...ports, nodeId, cluster, coordinator, forwarder, interest, isServing },
         clients: new ClientDirectory(sessions, timeline, options.mqtt),
-        avoidedTargets: () => (needsDirectory ? parts.queues.lacking(peerFeatures.directory) : []),
+        avoidedTargets: () => (needsDirectory ? coordinator.lacking('directory') : []),
         drainTarget: (...offer) => parts.queues.drainTarget(...offer),
       },
       new OperatorClients({ ...ports, nodeId, cluster, sessions, events: parts.clientEvents }),

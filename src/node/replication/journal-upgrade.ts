@@ -3,10 +3,11 @@
  *
  * Subscriptions are converted to lists once all members support those, and back if a member of an older release joins.
  */
+import { supports } from '../../../core/capabilities.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
-import { JOURNAL_VERSION, type Member } from '../../../core/ports/membership.ts'
+import type { Member } from '../../../core/ports/membership.ts'
 import type { StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 import type { SessionJournal, SubscriptionLayout } from '../../../core/ports/storage/session-journal.ts'
 
@@ -41,8 +42,8 @@ export class JournalUpgrade {
   update(members: readonly Pick<Member, 'nodeId' | 'journalVersion'>[], retired: Iterable<NodeId>): void {
     for (const nodeId of retired) this.#outdated.delete(nodeId)
     for (const { nodeId } of members) this.#outdated.delete(nodeId)
-    for (const { nodeId, journalVersion = 1 } of members)
-      if (journalVersion < JOURNAL_VERSION) this.#outdated.add(nodeId)
+    for (const member of members)
+      if (!supports(member, 'subscriptionLists')) this.#outdated.add(member.nodeId)
     const layout = this.#outdated.size === 0 ? 'list' : 'rows'
     if (layout !== this.#layout) this.#convert(layout)
     this.#withhold()

@@ -1,17 +1,11 @@
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { pause } from '../../../core/backoff.ts'
+import { supports } from '../../../core/capabilities.ts'
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
 import type { ReplicaLedger } from '../../../core/ports/replication/replica-ledger.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
-import {
-  machineOf,
-  supportsRepeatedFailover,
-  supportsTwoReplicas,
-  workerNumberOf,
-  type Member,
-  type MemberReplica,
-} from '../../../core/ports/membership.ts'
+import { machineOf, workerNumberOf, type Member, type MemberReplica } from '../../../core/ports/membership.ts'
 import type { PromotedReplicas, StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 import { HOST_OFFLINE_MS, ReplicaAssignment } from './replica-assignment.ts'
 import type { Placed } from './replica-placement.ts'
@@ -197,7 +191,7 @@ export class ReplicaManager {
         machineOf(member) !== machineOf(self) &&
         !replication.lacksReplication(member.nodeId),
     )
-    const isMixed = !this.#members.every(supportsRepeatedFailover)
+    const isMixed = !this.#members.every(member => supports(member, 'repeatedFailover'))
     const candidates = this.#isPromoted && isMixed ? [] : able
     // `turn` spreads a machine's workers over different hosts. A promoted replica adds 1, to avoid the machine that holds the replica
     // of its own host. Older releases always use 0, so all members do while one of those is in the cluster.
@@ -206,7 +200,7 @@ export class ReplicaManager {
     for (const assignment of this.#assignments) {
       const otherHost = this.#assignments.find(other => other !== assignment)?.host
       const addsSecond = otherHost !== undefined && assignment.host === undefined
-      if (addsSecond && !this.#members.every(supportsTwoReplicas)) continue
+      if (addsSecond && !this.#members.every(member => supports(member, 'twoReplicas'))) continue
       const isOtherInSync = able.some(
         ({ nodeId }) => nodeId === otherHost?.nodeId && replication.inSyncHosts.includes(nodeId),
       )

@@ -3,11 +3,11 @@ import { decodeReplicaRecord } from '../../../coordination/records/replica-recor
 import { decodeMember } from '../../../coordination/records/member-record.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import type { CoordinationContext } from '../../../coordination/coordination-context.ts'
+import { supports } from '../../../core/capabilities.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import type { PrimaryDiskMark } from '../../../core/ports/storage/epoch-memory.ts'
-import { supportsRepeatedFailover } from '../../../core/ports/membership.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
 
 /**
@@ -69,7 +69,7 @@ export async function joiningName(
 async function hasOlderMembers(store: CoordinationStore, keys: CoordinationKeys): Promise<boolean> {
   const { entries } = await store.range(keys.members)
   // The member's id is irrelevant here, so a placeholder is passed.
-  return entries.some(({ value }) => !supportsRepeatedFailover(decodeMember('any', 1, value) ?? {}))
+  return entries.some(({ value }) => !supports(decodeMember('any', 1, value) ?? {}, 'repeatedFailover'))
 }
 
 /** True if the replica of member `name` was promoted and its record no longer lists this disk. Rejects with COORDINATION_UNAVAILABLE. */

@@ -1,7 +1,6 @@
-import { linkSupports } from '../../../core/capabilities.ts'
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
 import type { ReplicaLedger } from '../../../core/ports/replication/replica-ledger.ts'
-import { type PeerAddress, peerFeatures, type PeerTransport } from '../../../core/ports/peer-transport.ts'
+import type { PeerAddress, PeerTransport } from '../../../core/ports/peer-transport.ts'
 import type { Store } from '../../../core/ports/storage/store.ts'
 import type { HostedReplica, StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 import type { Member } from '../../../core/ports/membership.ts'
@@ -30,12 +29,9 @@ export class LocalStoreReplication implements StoreReplication {
   readonly #options: Omit<ReplicaSetOptions, 'incarnation'>
   readonly #host: ReplicaHost
   readonly #fetcher: RowFetcher
-  /** Nodes that did not support replication when their link last came up. */
-  readonly #withoutReplication = new Set<NodeId>()
-  readonly #honoringRestarts = new Set<NodeId>()
   readonly #newer: NewerReplicas | undefined
   /** One object for each link that is up. */
-  readonly #links = new Map<NodeId, { readonly canSetAside: boolean }>()
+  readonly #links = new Map<NodeId, object>()
   /** The position at which this node last gave up rows. A host that was not `reachable` then may still have them. */
   #loss: (StorePosition & { readonly reachable: ReadonlySet<NodeId> }) | undefined
   #incarnation: Incarnation = 0
@@ -62,23 +58,20 @@ export class LocalStoreReplication implements StoreReplication {
         transport.disconnect(from.nodeId, 'invalid or unexpected replication frame')
     })
     transport.addPeerListener({
-      onPeerUp: (peer, features) => {
-        if ((features & peerFeatures.copies) === 0) {
-          this.#withoutReplication.add(peer.nodeId)
-          return
-        }
-        this.#withoutReplication.delete(peer.nodeId)
-        if ((features & peerFeatures.restartNotice) !== 0) this.#honoringRestarts.add(peer.nodeId)
-        this.#links.set(peer.nodeId, { canSetAside: linkSupports(features, 'replicaPositions') })
-        this.#fetcher.linkUp(peer.nodeId, linkSupports(features, 'rowRepair'))
+      onPeerUp: peer => {
+        if (!transport.capabilities.supports(peer.nodeId, 'copies')) return
+        this.#links.set(peer.nodeId, {})
+        this.#fetcher.linkUp(peer.nodeId)
         this.#host.linkUp(peer)
-        if (this.#loss?.reachable.has(peer.nodeId) === false && linkSupports(features, 'rowRepair'))
+        if (
+          this.#loss?.reachable.has(peer.nodeId) === false &&
+          transport.capabilities.supports(peer.nodeId, 'rowRepair')
+        )
           transport.send(peer.nodeId, 'copies', encodeLoss(this.#loss))
         if (this.#withheld.includes(peer.nodeId)) this.#unusedLinks.add(peer.nodeId)
         else this.#own?.linkUp(peer.nodeId)
       },
       onPeerDown: peer => {
-        this.#honoringRestarts.delete(peer.nodeId)
         this.#unusedLinks.delete(peer.nodeId)
         this.#links.delete(peer.nodeId)
         this.#fetcher.linkDown(peer.nodeId)
@@ -170,11 +163,11 @@ export class LocalStoreReplication implements StoreReplication {
   }
 
   lacksReplication(nodeId: NodeId): boolean {
-    return this.#withoutReplication.has(nodeId)
+    return this.#context.transport.capabilities.lastKnown(nodeId, 'copies') === 'no'
   }
 
   honorsRestartNotice(nodeId: NodeId): boolean {
-    return this.#honoringRestarts.has(nodeId)
+    return this.#context.transport.capabilities.supports(nodeId, 'restartNotice')
   }
 
   held(): readonly HostedReplica[] {
@@ -247,7 +240,8 @@ export class LocalStoreReplication implements StoreReplication {
 
   /** False, with a logged error, for a replica that is newer than this node's data and whose host cannot set it aside. */
   #mayResync(host: NodeId, replica: StorePosition): boolean {
-    if (replica.incarnation === this.#incarnation || this.#links.get(host)?.canSetAside === true) return true
+    if (replica.incarnation === this.#incarnation) return true
+    if (this.#context.transport.capabilities.supports(host, 'replicaPositions')) return true
     if (!holdsLostWrites(replica, { incarnation: this.#incarnation, gaps: this.gaps })) return true
     this.#context.logger.error(
       'the replica is newer than the disk that this node started from, so acknowledged messages may be missing, and it is not resynced; upgrade its host, which then sets it aside',

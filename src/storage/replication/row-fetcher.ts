@@ -17,32 +17,29 @@ export interface FetchTarget {
 /** Exchanges `fetch` and `fetched` frames, with which an owner and its replica repair each other. */
 export class RowFetcher {
   readonly #clock: Pick<Clock, 'schedule'>
-  readonly #transport: Pick<PeerTransport, 'send'>
+  readonly #transport: Pick<PeerTransport, 'send' | 'capabilities'>
   /** The requests in progress by id, for each linked node that supports them. */
   readonly #links = new Map<NodeId, Map<number, (rows?: FetchedRows) => void>>()
-  readonly #tooOld = new Set<NodeId>()
   #lastId = 0
 
-  constructor(clock: Pick<Clock, 'schedule'>, transport: Pick<PeerTransport, 'send'>) {
+  constructor(clock: Pick<Clock, 'schedule'>, transport: Pick<PeerTransport, 'send' | 'capabilities'>) {
     this.#clock = clock
     this.#transport = transport
   }
 
-  linkUp(nodeId: NodeId, isSupported: boolean): void {
+  linkUp(nodeId: NodeId): void {
     this.linkDown(nodeId)
-    if (isSupported) this.#links.set(nodeId, new Map())
-    else this.#tooOld.add(nodeId)
+    if (this.#transport.capabilities.supports(nodeId, 'rowRepair')) this.#links.set(nodeId, new Map())
   }
 
   linkDown(nodeId: NodeId): void {
     for (const settle of this.#links.get(nodeId)?.values() ?? []) settle()
     this.#links.delete(nodeId)
-    this.#tooOld.delete(nodeId)
   }
 
   /** True if the node is linked, and runs a release without these frames. */
   isTooOld(nodeId: NodeId): boolean {
-    return this.#tooOld.has(nodeId)
+    return this.#transport.capabilities.outdated('rowRepair').includes(nodeId)
   }
 
   /** `isCurrent`: false if this side already knows that the copies differ. Resolves with undefined if there is no response. */

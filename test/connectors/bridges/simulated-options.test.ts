@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
 import { connectorSchema } from '../../../src/connectors/types/connector-types.ts'
-import { ownFeatures, peerFeatures } from '../../../core/ports/peer-transport.ts'
 import { wholeOf } from '../../../core/retained/retained-entry.ts'
 import { Regions, type Region } from '../../mqtt/bridges/regions.ts'
+import { featuresWithout } from '../../support/peer-features.ts'
 
 const OUT = [{ filter: 'fleet/#' }]
 const IN = [{ filter: 'fleet/#', direction: 'in' }]
@@ -156,7 +156,7 @@ describe('the options of a bridge in a simulated cluster', () => {
   it('are refused while a member would ignore them, unlike a bridge without them', async () => {
     await start(2)
     const [current, old] = plant.world.nodes as [SimNode, SimNode]
-    plant.world.mesh.features.set(old.nodeId, ownFeatures & ~peerFeatures.bridgeOptions)
+    plant.world.mesh.features.set(old.nodeId, featuresWithout('bridgeOptions'))
     old.crash('downgrade')
     await regions.pass(10)
     const apply = (options: object): Promise<unknown> => {

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { ClientAcl } from '../../../src/auth/client-acl.ts'
 import { ClientRules } from '../../../src/auth/client-rules.ts'
 import type { AccessPolicy, Grant } from '../../../core/ports/access-policy.ts'
-import { ownFeatures, peerFeatures } from '../../../core/ports/peer-transport.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { MigrationCluster, textsOf, type MigrationNode } from '../../support/migration-cluster.ts'
+import { featuresWithout } from '../../support/peer-features.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'
 
 const GROUP = '$share/g/#'
@@ -73,7 +73,7 @@ describe('the ACL of an offline session', () => {
     const peer = { nodeId: to.nodeId, incarnation: to.incarnation, ...to.transport.self }
     for (const listener of from.transport.peerListeners) {
       listener.onPeerDown(peer)
-      listener.onPeerUp(peer, ownFeatures & ~peerFeatures.identity)
+      listener.onPeerUp(peer, featuresWithout('identity'))
     }
   }
 

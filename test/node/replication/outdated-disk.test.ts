@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
-import { LEVEL_SHIFT } from '../../../core/capabilities.ts'
-import { ownFeatures } from '../../../core/ports/peer-transport.ts'
+import { LEVEL_SHIFT, ownFeatures } from '../../../core/capabilities.ts'
 import { payloadOf } from '../../../sim/clients/history.ts'
 import type { SimClient } from '../../../sim/clients/sim-client.ts'
 import type { DiskSnapshot, SimNode } from '../../../sim/world/sim-node.ts'

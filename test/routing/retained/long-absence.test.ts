@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import { ownFeatures, peerFeatures } from '../../../core/ports/peer-transport.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import {
   decodeCoverage,
@@ -12,6 +11,7 @@ import {
 import { JournalWriter } from '../../../src/storage/journal-writer.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'
 import { StoreRetainedJournal } from '../../../src/storage/store-retained-journal.ts'
+import { featuresWithout } from '../../support/peer-features.ts'
 import { SimPeerNetwork } from '../../support/simulated/sim-peer-network.ts'
 import { DIGEST_MS, meet, RetainedNode } from '../support/retained-node.ts'
 
@@ -42,7 +42,7 @@ describe('retained messages after an absence that outlasts tombstones', () => {
     for (const name of names) {
       const options = { retainedTombstoneTtlMs: TTL_MS }
       const started = new RetainedNode(clock, network, name, ++incarnation, disks.get(name), options)
-      if (name.startsWith('old')) started.transport.features = ownFeatures & ~peerFeatures.retainedCoverage
+      if (name.startsWith('old')) started.transport.features = featuresWithout('retainedCoverage')
       await Promise.all([started.restore(), clock.advance(10)])
       disks.set(name, started.disk)
       running.set(name, started)

@@ -3,10 +3,10 @@ import fc from 'fast-check'
 import { FramePump } from '../../../routing/wire/frame-pump.ts'
 import { decodeRetainedFrame, encodeRetainedFrame } from '../../../routing/wire/retained-frame-codec.ts'
 import type { RetainedFrame } from '../../../routing/wire/retained-frame-codec.ts'
+import { featuresWithout } from '../../support/peer-features.ts'
 import { SimPeerNetwork } from '../../support/simulated/sim-peer-network.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { limits } from '../../../core/limits.ts'
-import { ownFeatures, peerFeatures } from '../../../core/ports/peer-transport.ts'
 import { until } from '../../contract/harness.ts'
 import { defaultOptions } from '../../mqtt/support/mqtt-harness.ts'
 import { DIGEST_MS, meet, NOW_MS, RetainedNode as Node } from '../support/retained-node.ts'
@@ -191,7 +191,7 @@ describe('retained message synchronization', () => {
 
   it('exchanges messages in both directions with a member that can only list whole buckets', async () => {
     const [a, b] = ['a', 'b'].map(name => new Node(clock, network, name, 1)) as [Node, Node]
-    a.transport.features = b.transport.features = ownFeatures & ~peerFeatures.retainedBatches
+    a.transport.features = b.transport.features = featuresWithout('retainedBatches')
     for (let i = 0; i < 5000; i++) a.publish(`topic/${i}`, 'x')
     b.publish('only/b', 'x')
     meet([a, b])

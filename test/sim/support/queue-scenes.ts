@@ -1,5 +1,5 @@
 /** Short scenarios for durable queues on simulated nodes; each returns its observations for a test to check. */
-import { peerFeatures } from '../../../core/ports/peer-transport.ts'
+import { capabilities } from '../../../core/capabilities.ts'
 import { queueClientId } from '../../../core/queues/queue-names.ts'
 import { isolated } from '../../../sim/world/ambient.ts'
 import { STORE } from '../../../sim/world/network-conditions.ts'
@@ -267,7 +267,7 @@ const scenes = {
       await stage.pass(3)
       return outcome
     }
-    return { before: await again(peerFeatures.queues), after: await again(undefined) }
+    return { before: await again(1 << capabilities.queues.bit), after: await again(undefined) }
   },
 
   /** The old owner's traffic to the new owner is blocked during a migration, until the new owner has enqueued more and restarted. */

@@ -1,9 +1,10 @@
 /** Scenarios on three simulated nodes for expiry, stream offsets, dead letters and ordering, mostly while a node fails or drains. */
-import { ownFeatures, peerFeatures } from '../../../core/ports/peer-transport.ts'
+import { ownFeatures } from '../../../core/capabilities.ts'
 import type { Delivery, QueueAttachment } from '../../../core/ports/queues.ts'
 import { queueClientId } from '../../../core/queues/queue-names.ts'
 import type { SimClient } from '../../../sim/clients/sim-client.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
+import { featuresWithout } from '../../support/peer-features.ts'
 import type { Stage } from './queue-stage.ts'
 
 export type Disruption = 'restart' | 'migration' | 'failover'
@@ -199,7 +200,7 @@ export const stateScenes = {
       return result
     }
     return {
-      mixed: await redriveWith(ownFeatures & ~peerFeatures.redrive),
+      mixed: await redriveWith(featuresWithout('redrive')),
       upgraded: await redriveWith(ownFeatures),
     }
   },

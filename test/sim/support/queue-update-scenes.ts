@@ -1,8 +1,8 @@
 /** Scenarios on three simulated nodes in which a queue's options change. */
 import { errorMessage } from '../../../core/errors.ts'
-import { ownFeatures, peerFeatures } from '../../../core/ports/peer-transport.ts'
 import type { SimClient } from '../../../sim/clients/sim-client.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
+import { featuresWithout } from '../../support/peer-features.ts'
 import type { Stage } from './queue-stage.ts'
 import { connected, disrupt, type Disruption } from './queue-state-scenes.ts'
 
@@ -125,7 +125,7 @@ export const updateScenes = {
   async 'an update with an older member'(stage: Stage) {
     const queue = await stage.declare()
     const older = stage.world.node('node-1')
-    stage.world.mesh.features.set(older.nodeId, ownFeatures & ~peerFeatures.queueUpdates)
+    stage.world.mesh.features.set(older.nodeId, featuresWithout('queueUpdates'))
     await disrupt(stage, older, 'restart')
     return {
       refused: await stage.update(queue, { filters: ['a'], attemptsMax: 9 }),

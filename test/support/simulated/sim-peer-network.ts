@@ -1,12 +1,12 @@
+import { ownFeatures, PeerCapabilities } from '../../../core/capabilities.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
-import {
-  ownFeatures,
-  type PeerAddress,
-  type PeerChannel,
-  type PeerListener,
-  type PeerTransport,
+import type {
+  PeerAddress,
+  PeerChannel,
+  PeerListener,
+  PeerTransport,
 } from '../../../core/ports/peer-transport.ts'
 
 const LATENCY_MS = 1
@@ -143,11 +143,12 @@ class SimLinkEnd {
 
 /** One node's transport on a `SimPeerNetwork`. Fields and methods that `PeerTransport` lacks are for the network and tests. */
 export class SimPeerTransport implements PeerTransport {
-  /** The `peerFeatures` that this node announces. */
+  /** The capabilities that this node announces. */
   features = ownFeatures
   readonly self: { readonly peerId: string; readonly addresses: readonly string[] }
   readonly ends = new Map<string, SimLinkEnd>()
-  readonly peerListeners: PeerListener[] = []
+  readonly capabilities = new PeerCapabilities()
+  readonly peerListeners: PeerListener[] = [this.capabilities]
   readonly drainListeners: ((nodeId: NodeId, channel: PeerChannel) => void)[] = []
   readonly frameListeners = new Map<PeerChannel, (from: PeerAddress, frame: Uint8Array) => void>()
   readonly #clock: Clock
