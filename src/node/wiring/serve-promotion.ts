@@ -109,7 +109,10 @@ async function run(
   const clock = new SystemClock()
   const ports = { clock, random: new SystemRandom(), logger }
   const resources = new SystemResources(config.node.dataDir, heapShare)
-  const room = new ResourceMonitor({ resources, clock, logger }, config.storage.freeBytesMin)
+  const room = new ResourceMonitor(
+    { resources, clock, logger: logger.child({ standsInFor: replica.nodeId }) },
+    config.storage.freeBytesMin,
+  )
   await room.start()
   closers.add(() => room.stop())
   const shedding = new LoadShedder({ clock, logger })
