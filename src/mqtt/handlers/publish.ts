@@ -38,7 +38,8 @@ export interface PublishingConnection
  *
  * 1. Decodes the packet in place and resolves its topic alias. A tenant's topic gets its prefix.
  * 2. Refuses a message that the client may not publish (`refusalOf`). QoS 1 and 2 may have to wait (`holdOf`).
- * 3. Opens a slot for the PUBACK or PUBREC (`takeAcknowledged`) and detects QoS 2 duplicates.
+ *    The `onPublish` hook may then replace, drop or refuse the message (`hookVerdictOf`).
+ * 3. Opens a slot for the PUBACK or PUBREC and detects QoS 2 duplicates.
  * 4. `PublishIngress.publish` retains the message and routes it to local sessions and subscribed nodes.
  * 5. Acknowledges only after the journal has committed and those nodes have accepted, or their outboxes hold the message
  *    (acknowledgement-queue.ts).
@@ -64,71 +65,62 @@ export function handlePublish(
     return { reasonCode: reason.retainNotSupported, detail: 'retained messages are not available' } // [MQTT-3.2.2-14]
   }
   const refusal = refusalOf(connection, topic)
-  const hook = services.ingress.hookFor(connection, topic)
-  if (hook !== undefined && refusal !== refusals.notUtf8)
-    return publishThroughHook(connection, hook, topic, refusal)
-  if (decoder.qos === 0) {
-    if (refusal === refusals.notUtf8) return refusal
-    services.stats.publishesReceived++
-    services.stats.payloadBytesReceived += decoder.payloadEnd - decoder.payloadStart
-    if (refusal === undefined) routeUnacknowledged(connection, topic, start, bodyStart)
-  } else {
-    const hold = holdOf(connection) ?? connection.link?.hold()
-    if (hold !== undefined) return hold
-    services.stats.publishesReceived++
-    services.stats.payloadBytesReceived += decoder.payloadEnd - decoder.payloadStart
-    const isFull = takeAcknowledged(connection, topic, refusal)
-    if (isFull) {
-      connection.awaitWake()
-      return 'pause'
-    }
-  }
-  return 'continue'
-}
-
-/** Handles a message for the `onPublish` hook. After an asynchronous call the packet is retried, which checks the ACL and the lease again. */
-function publishThroughHook(
-  connection: PublishingConnection,
-  hook: PublishHook,
-  topic: string,
-  refusal: Refusal | undefined,
-): SinkAction | PacketFault {
-  const { decoder, ingress, stats } = connection.services
-  const { qos, packetId, payloadStart, payloadEnd } = decoder
-  if (connection.hookVerdict === 'pending') return 'retry'
-  const hold = qos === 0 ? undefined : holdOf(connection)
+  const { qos, packetId } = decoder
+  const payloadBytes = decoder.payloadEnd - decoder.payloadStart
+  if (qos === 0 && refusal === refusals.notUtf8) return refusal
+  const hook = refusal === refusals.notUtf8 ? undefined : services.ingress.hookFor(connection, topic)
+  if (hook !== undefined && connection.hookVerdict === 'pending') return 'retry'
+  const hold = qos === 0 ? undefined : (holdOf(connection) ?? connection.link?.hold())
   if (hold !== undefined) return hold
-  const receipt = qos === 2 ? connection.session?.publications.receipt(packetId) : undefined
-  const isSettled = receipt !== undefined && !mustRepeat(receipt)
-  let verdict =
-    refusal ?? connection.hookVerdict ?? (isSettled ? 'dropped' : callHook(connection, hook, topic))
+
+  // Without a verdict, the message is published as it was sent.
+  const verdict = hook === undefined ? refusal : hookVerdictOf(connection, hook, topic, refusal)
   if (verdict === 'pending') return 'retry'
-  connection.hookVerdict = undefined
-  stats.publishesReceived++
-  stats.payloadBytesReceived += payloadEnd - payloadStart
-  if (qos === 0) {
-    if (isPublication(verdict)) ingress.publish(connection, verdict)
-    return 'continue'
-  }
-  // A retransmission cannot be refused, because some subscribers may have the message. Disconnecting makes the client try again.
-  const isRepeat = receipt !== undefined
-  if (
-    (verdict === refusals.hookBusy && (isRepeat || connection.version < 5)) ||
-    (verdict === refusals.hookFailed && isRepeat)
-  ) {
+  services.stats.publishesReceived++
+  services.stats.payloadBytesReceived += payloadBytes
+  if (verdict === 'disconnect') {
     connection.disconnect(reason.serverBusy, 'the onPublish hook did not process a message')
     return 'closed'
   }
-  if (isRepeat && !isPublication(verdict)) verdict = 'dropped'
+  if (qos === 0) {
+    if (verdict === undefined) routeUnacknowledged(connection, topic, start, bodyStart)
+    else if (isPublication(verdict)) services.ingress.publish(connection, verdict)
+    return 'continue'
+  }
+
   const slot = connection.openSlot(qos === 1 ? packetType.puback : packetType.pubrec, packetId)
-  slot.countPayload(payloadEnd - payloadStart)
-  if (verdict !== 'dropped' && !isPublication(verdict)) slot.fail(verdict.reasonCode)
-  else if (qos === 2) routeExactlyOnce(connection, verdict === 'dropped' ? undefined : verdict, slot)
-  else if (verdict !== 'dropped') route(connection, verdict, slot)
+  slot.countPayload(payloadBytes)
+  if (verdict === undefined || verdict === 'dropped' || isPublication(verdict)) {
+    const publication = verdict === 'dropped' ? undefined : (verdict ?? copyPublication(connection, topic))
+    if (qos === 2) routeExactlyOnce(connection, publication, slot)
+    else if (publication !== undefined) route(connection, publication, slot)
+  } else slot.fail(verdict.reasonCode)
   connection.slotReady()
   if (!slot.isFull) return 'continue'
   connection.awaitWake()
   return 'pause'
+}
+
+/** After an asynchronous call of the hook, the packet is retried, which checks the ACL and the lease again. */
+function hookVerdictOf(
+  connection: PublishingConnection,
+  hook: PublishHook,
+  topic: string,
+  refusal: Refusal | undefined,
+): HookVerdict | 'pending' | 'disconnect' {
+  const { qos, packetId } = connection.services.decoder
+  const receipt = qos === 2 ? connection.session?.publications.receipt(packetId) : undefined
+  const isSettled = receipt !== undefined && !mustRepeat(receipt)
+  const verdict =
+    refusal ?? connection.hookVerdict ?? (isSettled ? 'dropped' : callHook(connection, hook, topic))
+  if (verdict === 'pending') return verdict
+  connection.hookVerdict = undefined
+  if (qos === 0 || isPublication(verdict)) return verdict
+  // Disconnecting makes the client try again. MQTT 3 has no negative acknowledgement to do so.
+  if (receipt === undefined)
+    return verdict === refusals.hookBusy && connection.version < 5 ? 'disconnect' : verdict
+  // A retransmission cannot be refused, because some subscribers may have the message.
+  return verdict === refusals.hookBusy || verdict === refusals.hookFailed ? 'disconnect' : 'dropped'
 }
 
 function callHook(
@@ -137,11 +129,8 @@ function callHook(
   topic: string,
 ): HookVerdict | 'pending' {
   const { decoder, ingress, ownership } = connection.services
-  const { properties, qos, retain } = decoder
-  const result = hook.call(
-    connection,
-    publicationOf(connection, topic, decoder.copyPayload(), properties && Buffer.from(properties)),
-  )
+  const { qos, retain } = decoder
+  const result = hook.call(connection, copyPublication(connection, topic))
   if (!(result instanceof Promise)) return result
   void result.then(verdict => {
     connection.hookVerdict = verdict
@@ -246,27 +235,6 @@ function routeUnacknowledged(
   services.ingress.publish(connection, publication, undefined)
 }
 
-/** Handles a QoS ≥ 1 message. Returns true if a destination peer's queue is full, so reading must pause. */
-function takeAcknowledged(
-  connection: PublishingConnection,
-  topic: string,
-  refusal: Refusal | undefined,
-): boolean {
-  const { decoder } = connection.services
-  const { packetId, qos, properties } = decoder
-  const slot = connection.openSlot(qos === 1 ? packetType.puback : packetType.pubrec, packetId)
-  slot.countPayload(decoder.payloadEnd - decoder.payloadStart)
-  if (refusal === undefined) {
-    // Copy the payload, so that a queued message does not keep the whole network chunk alive.
-    const payload = decoder.copyPayload()
-    const publication = publicationOf(connection, topic, payload, properties && Buffer.from(properties))
-    if (qos === 1) route(connection, publication, slot)
-    else routeExactlyOnce(connection, publication, slot)
-  } else slot.fail(refusal.reasonCode)
-  connection.slotReady()
-  return slot.isFull
-}
-
 /** Routes a QoS 2 message, unless the hook dropped it. Its packet identifier and every local recipient's copy are committed atomically. */
 function routeExactlyOnce(
   connection: PublishingConnection,
@@ -320,6 +288,13 @@ function disconnectUnacknowledged(connection: PublishingConnection, slot: Acknow
   slot.afterwards = () => connection.services.clock.defer(() => connection.disconnect(reasonCode, detail))
   // This hold is never released, so that no later message overtakes the refused one.
   connection.openSlot(0, 0, NO_RESPONSE).hold()
+}
+
+/** Copies the packet's bytes, so that a queued message does not keep the whole network chunk alive. */
+function copyPublication(connection: PublishingConnection, topic: string): Publication {
+  const { decoder } = connection.services
+  const { properties } = decoder
+  return publicationOf(connection, topic, decoder.copyPayload(), properties && Buffer.from(properties))
 }
 
 function publicationOf(
