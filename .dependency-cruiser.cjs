@@ -1,6 +1,10 @@
 /** Import rules; see "Code map" in ARCHITECTURE.md. */
 const cores = ['src/mqtt', 'src/storage', 'src/mesh', 'src/listeners', 'gossip', 'coordination', 'routing']
 
+/** The features above the MQTT core. Like the cores, they run in the simulator, except for their adapters. */
+const features = '^src/(bans|queues|connectors|rules|directory)/'
+const featureAdapters = '^src/(connectors/(types|mapping|sinks)|rules/pipeline)/'
+
 /** The only cores that may use Node's socket internals. */
 const socketOwners = ['src/mesh', 'src/listeners']
 const socketInternals = '^src/system/socket-internals\\.ts$'
@@ -14,12 +18,15 @@ const vendors = [
   { names: 'level|classic-level|abstract-level', only: '^src/storage/' },
   { names: 'fastify', only: '^src/admin/' },
   { names: 'yargs', only: '^cli/' },
-  { names: 'mqtt-packet', only: '^src/mqtt/|^sim/clients/' },
+  { names: 'mqtt-packet', only: '^src/(mqtt|connectors/bridges)/|^sim/clients/' },
   { names: 'pg|@platformatic', only: '^src/connectors/sinks/(postgres|kafka)-[a-z]+\\.ts$|^src/postgres/' },
   { names: '@marcbachmann|ajv|ajv-formats|re2js', only: '^src/rules/pipeline/' },
   { names: 'jose', only: '^src/auth/' },
   { names: 'ws', only: '^src/listeners/' },
-  { names: 'zod', only: '^src/(config|schemas|admin|connectors|pipeline)/|^sim/convergence/scenario\\.ts$' },
+  {
+    names: 'zod',
+    only: '^src/(config|schemas|admin|connectors|rules/pipeline)/|^sim/convergence/scenario\\.ts$',
+  },
   { names: 'yaml', only: '^(src/config|cli)/' },
   { names: 'pino|@opentelemetry', only: '^src/observability/' },
 ]
@@ -29,15 +36,18 @@ const layers = {
   node: 'workers|data-tools',
   'managed-etcd': 'node|workers|data-tools',
   backup: 'node|workers|data-tools',
-  connectors: 'config|node',
+  connectors: 'config',
   webhooks: 'config',
   schemas: '(?!schemas/)[^/]+',
 }
 
 /** The only files in src/node that may import adapters. */
 const wiring = '^src/node/wiring/'
-const adapters =
-  '^src/(storage|mesh|listeners|admin|system|config|observability|webhooks|connectors|pipeline|postgres|backup|managed-etcd|data-tools)/|^coordination/(etcd|embedded)/|^gossip/gossipsub-adapter\\.ts$'
+const adapters = [
+  '^src/(storage|mesh|listeners|admin|system|config|observability|webhooks|postgres|backup|managed-etcd|data-tools)/',
+  '^coordination/(etcd|embedded)/|^gossip/gossipsub-adapter\\.ts$',
+  featureAdapters,
+].join('|')
 
 module.exports = {
   forbidden: [
@@ -84,13 +94,28 @@ module.exports = {
     {
       name: 'cores-without-node',
       severity: 'error',
-      comment: 'Cores also run in the simulator, so they must use ports instead of node: modules.',
+      comment:
+        'Cores and features also run in the simulator, so they must use ports instead of node: modules.',
       from: {
-        path: '^(src/mqtt|routing|gossip|coordination)/',
-        pathNot: '^coordination/(etcd|embedded)/|^gossip/gossipsub-adapter\\.ts$',
+        path: ['^(src/mqtt|routing|gossip|coordination)/', features],
+        pathNot: adapters,
       },
       // `buffer` is allowed because it does no I/O; src/mqtt uses `Buffer` and `isUtf8`.
       to: { dependencyTypes: ['core'], pathNot: '^(node:)?buffer$' },
+    },
+    {
+      name: 'features-without-adapters',
+      severity: 'error',
+      comment: 'Features do no I/O; src/node/wiring passes adapters to them through ports.',
+      from: { path: features, pathNot: featureAdapters },
+      to: { path: [adapters, '^src/(auth|embedding)/', vendor('zod')] },
+    },
+    {
+      name: 'features-below-node',
+      severity: 'error',
+      comment: 'A feature declares the ports that it needs, and src/node/assembly supplies them.',
+      from: { path: features },
+      to: { path: '^src/(node|workers)/' },
     },
     {
       name: 'only-wiring-knows-adapters',
@@ -104,15 +129,18 @@ module.exports = {
       severity: 'error',
       comment: 'Configuration, admin, logging and webhooks use only ports; only cli starts nodes.',
       from: { path: '^src/(admin|config|observability|system|webhooks)/' },
-      to: { path: '^src/(node|mqtt|mesh|storage|listeners)/|^(gossip|coordination|routing)/' },
+      to: {
+        path: ['^src/(node|mqtt|mesh|storage|listeners)/|^(gossip|coordination|routing)/', features],
+        pathNot: featureAdapters,
+      },
     },
     {
       name: 'queues-behind-their-port',
       severity: 'error',
-      comment:
-        'src/mqtt reaches durable queues through queue-port.ts, and the node through broker-queues.ts.',
-      from: { path: '^(cli|src)/', pathNot: '^src/(mqtt|node)/(queues|connectors)/' },
-      to: { path: '^src/(mqtt|node)/queues/', pathNot: '^src/node/queues/broker-queues\\.ts$' },
+      comment: 'Only connectors, which are built on queues, may import the subfolders of src/queues.',
+      from: { path: '^(cli|src)/', pathNot: '^src/(queues|connectors)/' },
+      // The router needs the ordering key to choose a partition.
+      to: { path: '^src/queues/.*/', pathNot: '/key-order\\.ts$' },
     },
     {
       name: 'auth-stands-alone',
@@ -138,7 +166,7 @@ module.exports = {
       comment:
         'src/workers supervises processes and hands over sockets; it never handles MQTT or routes messages.',
       from: { path: '^src/workers/' },
-      to: { path: '^src/(mqtt|storage|auth)/|^(gossip|routing)/' },
+      to: { path: ['^src/(mqtt|storage|auth)/|^(gossip|routing)/', features] },
     },
     {
       name: 'cli-is-the-top-layer',
@@ -152,7 +180,10 @@ module.exports = {
       severity: 'error',
       comment: 'The command line starts nodes through src/node.',
       from: { path: '^cli/' },
-      to: { path: '^src/(mqtt|mesh|storage|listeners)/|^(gossip|coordination|routing)/' },
+      to: {
+        path: ['^src/(mqtt|mesh|storage|listeners)/|^(gossip|coordination|routing)/', features],
+        pathNot: featureAdapters,
+      },
     },
     {
       name: 'production-without-laboratory',

@@ -10,6 +10,7 @@ import type {
   CoordinationOperation,
   CoordinationWatch,
 } from '../../core/ports/coordination-store.ts'
+import type { Feature } from '../../core/ports/feature.ts'
 import { limits } from '../../core/limits.ts'
 import { isAtRevision, resultOf } from '../store/store-calls.ts'
 import { BanRepair } from './ban-repair.ts'
@@ -17,9 +18,12 @@ import { nameOf, namesOf, networkOf, networksWith, parseName, type Network } fro
 import { encodeRecord, parseRecord } from '../records/json-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
-type BansContext = Pick<CoordinationContext, 'store' | 'clock' | 'keys'>
+interface BansContext extends Pick<CoordinationContext, 'store' | 'clock' | 'keys'> {
+  readonly disconnect: (matches: (client: BanCandidate) => boolean) => void
+}
 
-export class Bans implements BanControl {
+export class Bans implements BanControl, Feature {
+  readonly loadBefore = 'links'
   readonly #context: BansContext
   /** The cached bans by target name, such as `user/alice`. */
   readonly #bans = new Map<string, Ban>()
@@ -35,8 +39,8 @@ export class Bans implements BanControl {
     this.#repair = new BanRepair(context)
   }
 
-  start(disconnect: (matches: (client: BanCandidate) => boolean) => void): void {
-    const { store, keys } = this.#context
+  load(): void {
+    const { store, keys, disconnect } = this.#context
     this.#watches.push(
       store.watch(keys.bans, {
         onReset: (entries, revision) => {
@@ -67,7 +71,7 @@ export class Bans implements BanControl {
     )
   }
 
-  close(): void {
+  stop(): void {
     for (const watch of this.#watches) watch.close()
     this.#repair.close()
   }

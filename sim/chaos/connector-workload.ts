@@ -98,7 +98,7 @@ export class ConnectorWorkload {
       partitions: 1 + (this.#random.uint32() % 4),
       timeoutMs: 1000 + (this.#random.uint32() % 2000),
     }
-    broker?.connectors.apply({ ...pipe, ...changes }).catch(() => undefined)
+    broker?.features.connectors.apply({ ...pipe, ...changes }).catch(() => undefined)
   }
 
   #repeat(meanMs: number, task: () => void): void {

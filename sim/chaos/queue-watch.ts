@@ -12,8 +12,10 @@ export function watchQueues(world: World): QueueOutcome {
   let hasWaitTimedOut = false
   world.clock.repeat(POLL_INTERVAL_MS, () => {
     const isAllRouted = routedMs.size === world.queues.length
-    const here = isAllRouted ? [] : world.nodes.flatMap(({ broker }) => broker?.queues.here() ?? [])
-    hasWaitTimedOut ||= world.nodes.some(({ broker }) => broker?.configuredQueues.readiness()[0]?.warns)
+    const here = isAllRouted ? [] : world.nodes.flatMap(({ broker }) => broker?.features.queues.here() ?? [])
+    hasWaitTimedOut ||= world.nodes.some(
+      ({ broker }) => broker?.features.configuredQueues.readiness()[0]?.warns,
+    )
     for (const { name, partitions = 1 } of world.queues) {
       const routed = here.filter(queue => queue.name === name && queue.isRouted)
       if (!routedMs.has(name) && new Set(routed.map(({ partition }) => partition)).size === partitions)
@@ -22,7 +24,7 @@ export function watchQueues(world: World): QueueOutcome {
     const owners = world.nodes
       .filter(({ broker, isStopped }) => !isStopped && broker?.coordinator.mayAcknowledge() === true)
       .flatMap(({ broker, nodeId }) =>
-        (broker?.queues.here() ?? []).map(queue => ({ label: labelOf(queue), at: nodeId })),
+        (broker?.features.queues.here() ?? []).map(queue => ({ label: labelOf(queue), at: nodeId })),
       )
     for (const [queue, same] of Map.groupBy(owners, ({ label }) => label)) {
       const nodes = same.map(({ at }) => at)
@@ -38,8 +40,8 @@ function labelOf({ name, partition }: Pick<QueueStatus, 'name' | 'partition'>): 
 
 /** Describes the queues that are not empty, are still being resized, or have missing or duplicate partitions. */
 export function unfinishedQueues({ queues, nodes }: World): readonly string[] {
-  const here = nodes.flatMap(({ broker }) => broker?.queues.here() ?? [])
-  const declared = nodes.flatMap(({ broker }) => broker?.queues.declared() ?? [])
+  const here = nodes.flatMap(({ broker }) => broker?.features.queues.here() ?? [])
+  const declared = nodes.flatMap(({ broker }) => broker?.features.queues.declared() ?? [])
   return queues.flatMap(({ name }) => {
     const found = here.filter(queue => queue.name === name)
     const { partitions = 1, older } = declared.find(queue => queue.name === name) ?? {}

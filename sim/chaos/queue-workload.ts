@@ -134,7 +134,7 @@ export class QueueWorkload {
     clock.schedule(10_000 + this.#random.fraction() * 20_000, () => {
       if (this.#isOver) return
       const { broker } = nodes[this.#random.uint32() % nodes.length] as (typeof nodes)[number]
-      broker?.queues.resize('wide', 1 + (this.#random.uint32() % 4)).catch(() => undefined)
+      broker?.features.queues.resize('wide', 1 + (this.#random.uint32() % 4)).catch(() => undefined)
       this.#resizeNext()
     })
   }

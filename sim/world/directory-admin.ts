@@ -17,12 +17,12 @@ export async function editDirectory(
   { broker, nodeId }: SimNode,
   edit: DirectoryEdit,
 ): Promise<MemberSequence[]> {
-  if (broker?.directory === undefined) throw new Error(`${nodeId} is down or has no directory`)
-  const { records } = broker.directory
+  if (broker?.features.directory === undefined) throw new Error(`${nodeId} is down or has no directory`)
+  const { records } = broker.features.directory
   const { head } = await edit({
     users: new UserEditor(records),
     roles: new RoleEditor(records),
     tenants: new TenantEditor(records, broker.mqtt.access.rules?.tenants as DirectoryTenants),
   })
-  return broker.directory.notify({ head })
+  return broker.features.directory.notify({ head })
 }

@@ -10,7 +10,10 @@ import type {
   ConnectorRefusal,
   ConnectorStatus,
 } from '../../core/ports/connectors.ts'
+import type { Feature } from '../../core/ports/feature.ts'
+import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { QueueDeclaration, ConnectorDefinition } from '../../core/ports/queues.ts'
+import { connectorMetrics } from './connector-metrics.ts'
 import { DriverLoader } from './sender/driver-loader.ts'
 import { RunningConnector, type ConnectorPorts } from './sender/running-connector.ts'
 import type { QueueDispatcher } from '../queues/partition/queue-dispatcher.ts'
@@ -28,7 +31,7 @@ export const NO_CONNECTORS: ConnectorAdapters = {
 
 type BrokerConnectorPorts = ConnectorPorts & { readonly coordinator: Pick<Coordinator, 'lacking'> }
 
-export class BrokerConnectors implements ConnectorControl {
+export class BrokerConnectors implements ConnectorControl, Feature {
   readonly #queues: BrokerQueues
   readonly #ports: BrokerConnectorPorts
   /** The connector partitions open on this node, by partition name. In a trial, none is running. */
@@ -46,6 +49,10 @@ export class BrokerConnectors implements ConnectorControl {
   stop(): void {
     for (const connector of this.#partitions.values()) connector?.stop()
     this.#partitions.clear()
+  }
+
+  metrics(): readonly Metric[] {
+    return this.here().flatMap(connectorMetrics)
   }
 
   /** True if any declared connector may use publishers' client ids. An unknown type counts: a promoted replica knows no types. */

@@ -1,22 +1,41 @@
 /** A broker's users, roles and tenants: follows the stored directory, confirms changes with the members, and runs the tenant census. */
 import { ClusterDirectory } from '../../coordination/directory/cluster-directory.ts'
 import type { CoordinationContext } from '../../coordination/coordination-context.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import type { DirectoryCache } from '../../coordination/directory/directory-cache.ts'
 import { decodeMember } from '../../coordination/records/member-record.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { DirectoryNotice, MemberSequence } from '../../core/ports/operator/users.ts'
-import type { BrokerOptions, BrokerPorts, UserPorts } from '../node/broker-ports.ts'
+import type { PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { Feature } from '../../core/ports/feature.ts'
+import type { TimelineMemory } from '../../core/ports/storage/timeline-memory.ts'
+import type { TenantRegistry } from '../../core/ports/tenants.ts'
 import { ClusterCensus } from './tenants/cluster-census.ts'
 import { MissedDeletions } from './tenants/missed-deletions.ts'
 import { RetainedPurge } from './tenants/retained-purge.ts'
 import type { PurgeContext } from './tenants/tenant-purge.ts'
-import { DirectoryRequests } from './directory-requests.ts'
+import { DirectoryRequests, type RequestContext } from './directory-requests.ts'
 import { assertRolesSupported } from './supported-roles.ts'
 
 type Parts = PurgeContext['broker']
 
-export class BrokerDirectory {
+/** The state that `BrokerPorts.access` reads, and that the broker keeps current. */
+export interface UserPorts {
+  /** The value of `auth.directory`. */
+  readonly isEnabled: boolean
+  readonly cache: DirectoryCache
+  readonly tenants: TenantRegistry
+  /** Present with `auth.postgres`. `refresh` rereads a user's row, and resolves when it is in effect. */
+  readonly rows?: { refresh(name: string): Promise<void> } | undefined
+}
+
+interface DirectoryPorts extends CoordinationContext, RequestContext {
+  readonly transport: PeerTransport
+  readonly timelineMemory: TimelineMemory
+}
+
+export class BrokerDirectory implements Feature {
+  readonly loadBefore = 'restore'
   readonly records: ClusterDirectory
   readonly census: ClusterCensus
   readonly requests: DirectoryRequests
@@ -28,12 +47,11 @@ export class BrokerDirectory {
   readonly #orphans: Parts['mqtt']['sessions']['orphans']
   #loaded: Promise<void> | undefined
 
-  constructor(users: UserPorts, ports: BrokerPorts, options: BrokerOptions, broker: Parts) {
+  constructor(users: UserPorts, ports: DirectoryPorts, broker: Parts) {
     const { coordinator } = broker
     this.#users = users
     this.#coordinator = coordinator
-    const keys = new CoordinationKeys(options.cluster)
-    this.#context = { ...ports, store: ports.coordinationStore, keys, nodeId: options.nodeId }
+    this.#context = ports
     this.records = new ClusterDirectory(
       {
         ...this.#context,
@@ -54,10 +72,10 @@ export class BrokerDirectory {
       retainedPurge: this.#retainedPurge,
     })
     if (users.isEnabled) coordinator.presence.catchUpBy(() => this.records.catchUp())
-    this.requests = new DirectoryRequests(
-      { ...ports, ...options },
-      { notice: notice => this.#apply(notice), census: async ({ sessions }) => this.census.report(sessions) },
-    )
+    this.requests = new DirectoryRequests(ports, {
+      notice: notice => this.#apply(notice),
+      census: async ({ sessions }) => this.census.report(sessions),
+    })
   }
 
   /** Reads the directory and keeps following it. Restored sessions need it for their users' rights. Idempotent. */

@@ -20,7 +20,7 @@ interface RequestFrame {
   readonly caller: { readonly isWorker?: boolean }
 }
 
-interface RequestContext {
+export interface RequestContext {
   readonly clock: Clock
   readonly requests: MemberRequests
   readonly nodeId: NodeId

@@ -2,12 +2,19 @@
 import type { DirectoryReader, RecordKind } from '../../core/ports/directory.ts'
 import type { NameReference } from '../../core/ports/operator/users.ts'
 import { isBridge } from '../../core/ports/bridges.ts'
-import type { QueueOptions } from '../../core/ports/queues.ts'
+import type { QueueControl, QueueOptions } from '../../core/ports/queues.ts'
 import { namesIn, tenantOfClientId, tenantOfName, tenantOfTopic } from '../../core/directory/tenant-names.ts'
-import type { BrokerNode } from '../node/broker-node.ts'
+import type { BanControl } from '../../core/ports/operator/bans.ts'
+import type { RuleControl } from '../../core/ports/rules.ts'
+import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
 
 interface ReferenceSources {
-  readonly broker: Pick<BrokerNode, 'bans' | 'mqtt' | 'queues' | 'rules'>
+  readonly broker: {
+    readonly mqtt: MqttBroker
+    readonly bans: BanControl
+    readonly queues: QueueControl
+    readonly rules: RuleControl | undefined
+  }
   readonly directory: DirectoryReader
   /** The names in `queues.declared`. */
   readonly configuredQueues: readonly string[]

@@ -6,7 +6,6 @@
  * once it and every current member know each other's interest.
  */
 import { PROTOCOL_LEVEL } from '../../core/capabilities.ts'
-import type { Bans } from '../../coordination/members/bans.ts'
 import type { Coordinator } from '../../coordination/coordinator.ts'
 import type { InterestExchange } from '../../gossip/interest-exchange.ts'
 import type { TrieLocalIndex } from '../../routing/index/local-index.ts'
@@ -23,6 +22,7 @@ import { errorMessage } from '../../core/errors.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { ByteStream } from '../../core/ports/byte-stream.ts'
 import type { Timer } from '../../core/ports/clock.ts'
+import type { Feature, StartupStep } from '../../core/ports/feature.ts'
 import {
   FAILOVER_VERSION,
   JOURNAL_VERSION,
@@ -41,23 +41,18 @@ import type { InboundLinks } from '../mqtt/bridges/inbound-links.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
 import type { Session } from '../mqtt/session/session.ts'
 import { assembleCluster, assembleReplication, placeOf } from './assembly/cluster-parts.ts'
+import { assembleFeatures, type Features } from './assembly/features.ts'
 import { assembleMqtt } from './assembly/mqtt-parts.ts'
 import { assembleOperator } from './assembly/operator-parts.ts'
 import { assembleRouting } from './assembly/routing-parts.ts'
-import type { BrokerConnectors } from '../connectors/broker-connectors.ts'
-import { BrokerDirectory } from '../directory/broker-directory.ts'
 import type { OfflineNodes } from './offline-nodes.ts'
 import type { BrokerControl } from './operator/broker-control.ts'
-import type { BrokerQueues } from '../queues/broker-queues.ts'
-import type { BrokerRules } from '../rules/broker-rules.ts'
-import type { ConfiguredQueues } from '../queues/configured-queues.ts'
 import type { BrokerAddresses, BrokerOptions, BrokerPorts } from './broker-ports.ts'
 import { brokerReadiness, workersReadiness, type Phase } from './operator/broker-readiness.ts'
 import type { ClientHistory } from './operator/client-history.ts'
 import type { ClusterEventLog } from './events/cluster-event-log.ts'
 import { describeCluster } from './operator/cluster-status.ts'
 import { ownReplicaMetrics } from './metrics/replica-metrics.ts'
-import { connectorMetrics } from '../connectors/connector-metrics.ts'
 import { nodeMetrics } from './metrics/node-metrics.ts'
 import { JournalUpgrade } from './replication/journal-upgrade.ts'
 import type { ReplicaManager } from './replication/replica-manager.ts'
@@ -92,12 +87,8 @@ export class BrokerNode implements NodeStatusSource {
   readonly tracer: PublishTracer
   readonly topics: TopicSampler
   readonly offlineNodes: OfflineNodes
-  readonly bans: Bans
-  readonly queues: BrokerQueues
-  readonly configuredQueues: ConfiguredQueues
-  readonly connectors: BrokerConnectors
-  readonly rules: BrokerRules | undefined
-  readonly directory: BrokerDirectory | undefined
+  readonly features: Features
+  readonly #lifecycles: readonly Feature[]
   readonly #links: InboundLinks
   readonly #ports: BrokerPorts
   readonly #timeline: Timeline
@@ -138,11 +129,6 @@ export class BrokerNode implements NodeStatusSource {
     this.retainedPlacement = mqtt.retainedPlacement
     this.retainedBatches = mqtt.retainedBatches
     this.retainedSync = mqtt.retainedSync
-    this.bans = mqtt.bans
-    this.queues = mqtt.queues
-    this.configuredQueues = mqtt.configuredQueues
-    this.connectors = mqtt.connectors
-    this.rules = mqtt.rules
     this.#links = mqtt.links
     this.history = mqtt.history
     this.#replicaManager = assembleReplication(ports, options, cluster)
@@ -150,8 +136,9 @@ export class BrokerNode implements NodeStatusSource {
 
     const isServing = (): boolean => this.#phase === 'serving'
     const parts = { ...cluster, ...routing, ...mqtt }
-    this.directory = ports.users && new BrokerDirectory(ports.users, ports, options, parts)
-    const operator = assembleOperator(ports, options, parts, isServing)
+    this.features = assembleFeatures(ports, options, parts)
+    this.#lifecycles = Object.values(this.features).filter(feature => feature !== undefined)
+    const operator = assembleOperator(ports, options, { ...parts, ...this.features }, isServing)
     this.control = operator.control
     this.routing = operator.inspector
     this.topics = operator.topics
@@ -174,7 +161,7 @@ export class BrokerNode implements NodeStatusSource {
   async start({ mqttAddress, adminUrl }: BrokerAddresses, whenPromoted?: () => Promise<void>): Promise<void> {
     const { transport, clock, access } = this.#ports
     this.#phase = 'joining'
-    if (this.directory !== undefined) await this.directory.load()
+    await this.#loadFeatures('restore')
     const { interestLoaded } = await loadJournals(
       this,
       this.#timeline,
@@ -184,8 +171,7 @@ export class BrokerNode implements NodeStatusSource {
     )
     const { standIn } = this.#options
     if (standIn !== undefined) this.coordinator.leadership.resign()
-    // Before joining, because a member may have to publish wills at once.
-    if (this.rules !== undefined) await this.rules.load()
+    await this.#loadFeatures('join')
     const incarnation = await this.coordinator.join({
       peerId: transport.self.peerId,
       addresses: transport.self.addresses,
@@ -204,8 +190,7 @@ export class BrokerNode implements NodeStatusSource {
       ...(standIn === undefined ? {} : { standIn }),
     })
     await this.#replicaManager?.begin(incarnation)
-    this.bans.start(matches => this.mqtt.sessions.disconnectMatching(matches))
-    await this.queues.load(this.mqtt)
+    await this.#loadFeatures('links')
     const { sessions } = this.mqtt
     sessions.verification.defer({
       findSuperseded: deferred => this.coordinator.ownership.verifyDeferred(deferred),
@@ -230,11 +215,7 @@ export class BrokerNode implements NodeStatusSource {
     this.coordinator.mode.serve(this.interest.feeds)
     this.#membersChanged(this.coordinator.members)
     this.coordinator.ownership.resumeMigrations()
-    this.queues.start(
-      this.mqtt,
-      { ownership: this.coordinator, barrier: this.interest },
-      this.#options.declared ?? [],
-    )
+    for (const feature of this.#lifecycles) feature.start?.(() => this.#serveWhenSynchronized())
     this.#serveWhenSynchronized()
     this.#loadReports = clock.repeat(LOAD_INTERVAL_MS, () => this.#reportLoad())
     if (standIn === undefined) return
@@ -250,6 +231,11 @@ export class BrokerNode implements NodeStatusSource {
     })
     sessions.departures.isVerifying = false
     this.#serveWhenSynchronized()
+  }
+
+  async #loadFeatures(before: StartupStep): Promise<void> {
+    for (const feature of this.#lifecycles)
+      if ((feature.loadBefore ?? 'join') === before) await feature.load?.()
   }
 
   /** Discards the stored sessions that were taken over or have ended while this node was down, except those still migrating away. */
@@ -304,7 +290,7 @@ export class BrokerNode implements NodeStatusSource {
         copy: this.copy,
       }),
       this.control.readiness(),
-      ...this.configuredQueues.readiness(),
+      ...this.#lifecycles.flatMap(feature => feature.readiness?.() ?? []),
       ...workersReadiness(this.#options, this.coordinator.members, this.#ports.awaitedWorkers?.()),
     ]
   }
@@ -315,11 +301,7 @@ export class BrokerNode implements NodeStatusSource {
   }
 
   metrics(): readonly Metric[] {
-    return [
-      ...this.#metrics,
-      ...this.connectors.here().flatMap(connectorMetrics),
-      ...(this.rules?.metrics() ?? []),
-    ]
+    return [...this.#metrics, ...this.#lifecycles.flatMap(feature => feature.metrics?.() ?? [])]
   }
 
   /** Prepares a stop that keeps offline sessions on this node's disk. Resolves with false if that is not safe or a drain is in progress. */
@@ -336,12 +318,7 @@ export class BrokerNode implements NodeStatusSource {
     const hadJoined = this.#phase !== 'new'
     this.#phase = 'stopping'
     this.control.stop()
-    this.bans.close()
-    this.connectors.stop()
-    this.rules?.stop()
-    this.directory?.stop()
-    this.queues.stop()
-    this.configuredQueues.stop()
+    for (const feature of this.#lifecycles.toReversed()) feature.stop()
     this.#links.stop()
     this.tracer.close()
     this.topics.stop()
@@ -403,7 +380,6 @@ export class BrokerNode implements NodeStatusSource {
     this.forwarder.onWritable(() => this.mqtt.wake())
     this.interest.onSynchronizedChanged(() => this.#serveWhenSynchronized())
     this.retainedSync.onSynchronizedChanged(() => this.#serveWhenSynchronized())
-    this.queues.onReady = () => this.#serveWhenSynchronized()
     transport.addPeerListener({
       onPeerUp: peer => {
         this.#events.add('link-up', peer.nodeId, `incarnation ${peer.incarnation}`)
@@ -472,7 +448,8 @@ export class BrokerNode implements NodeStatusSource {
   #serveWhenSynchronized(): void {
     if (this.#phase !== 'joining' || !this.coordinator.mayAcknowledge()) return
     if (this.interest.missing.length > 0 || this.interest.unheard.length > 0) return
-    if (!this.retainedSync.isSynchronized || !this.queues.isReady()) return
+    if (!this.retainedSync.isSynchronized) return
+    if (this.#lifecycles.some(feature => feature.mayServe?.() === false)) return
     if (this.mqtt.sessions.departures.isVerifying) return
     this.#phase = 'serving'
     this.retainedSync.serve()
@@ -482,8 +459,7 @@ export class BrokerNode implements NodeStatusSource {
     if (this.#options.standIn === undefined) this.#links.start(this.mqtt)
     this.forwarder.peers.startRouting()
     this.mqtt.serve(this.#options.version)
-    this.configuredQueues.start()
-    void this.rules?.seed()
+    for (const feature of this.#lifecycles) feature.serve?.()
     this.#nodeEvents.joined()
     for (const listener of this.#onServing.splice(0)) listener()
   }

@@ -1,5 +1,4 @@
 import type { OwnerLostPolicy } from '../../coordination/claims/claim-policy.ts'
-import type { DirectoryCache } from '../../coordination/directory/directory-cache.ts'
 import type { RestartNotice } from '../../coordination/replication/restart-notice.ts'
 import type { ForwarderOptions } from '../../routing/forward/peer-forwarder.ts'
 import type { SharedStrategy } from '../../routing/index/shared-tickets.ts'
@@ -15,7 +14,6 @@ import type { LeaseStandby } from '../../core/ports/lease-standby.ts'
 import type { LoadShedding } from '../../core/ports/load-shedding.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
-import type { TenantRegistry } from '../../core/ports/tenants.ts'
 import type { NodeEvents } from '../../core/ports/operator/node-events.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
@@ -33,6 +31,7 @@ import type { SpanExporter } from '../../core/ports/tracing.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import type { MqttOptions } from '../mqtt/mqtt-options.ts'
 import type { StoreIntegrity } from '../../core/ports/storage/store-integrity.ts'
+import type { UserPorts } from '../directory/broker-directory.ts'
 
 export interface BrokerPorts {
   readonly clock: Clock
@@ -86,16 +85,6 @@ export interface BrokerPorts {
   readonly transport: PeerTransport
   readonly gossip: Gossip
   readonly requests: MemberRequests
-}
-
-/** The state that `BrokerPorts.access` reads, and that the broker keeps current. */
-export interface UserPorts {
-  /** The value of `auth.directory`. */
-  readonly isEnabled: boolean
-  readonly cache: DirectoryCache
-  readonly tenants: TenantRegistry
-  /** Present with `auth.postgres`. `refresh` rereads a user's row, and resolves when it is in effect. */
-  readonly rows?: { refresh(name: string): Promise<void> } | undefined
 }
 
 export type BasePorts = Pick<BrokerPorts, 'clock' | 'random' | 'logger'>

@@ -7,7 +7,7 @@ import type { LocalRouter } from '../../routing/local-router.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
 import type { BrokerOptions, BrokerPorts } from './broker-ports.ts'
-import type { BrokerDirectory } from '../directory/broker-directory.ts'
+import type { Features } from './assembly/features.ts'
 
 interface Cores {
   readonly coordinator: Coordinator
@@ -15,7 +15,7 @@ interface Cores {
   readonly localRouter: LocalRouter
   readonly forwarder: PeerForwarder
   readonly mqtt: MqttBroker
-  readonly directory: BrokerDirectory | undefined
+  readonly features: Features
 }
 
 /**
@@ -23,13 +23,14 @@ interface Cores {
  * joins. For `whenPromoted`, see `MqttBroker.restore`.
  */
 export async function loadJournals(
-  { coordinator, interest, localRouter, forwarder, mqtt, directory }: Cores,
+  { coordinator, interest, localRouter, forwarder, mqtt, features }: Cores,
   timeline: Timeline,
   ports: BrokerPorts,
   { nodeId, standIn }: BrokerOptions,
   whenPromoted: (() => Promise<void>) | undefined,
 ): Promise<{ readonly interestLoaded: Promise<void> }> {
   const { integrity } = ports
+  const { directory } = features
   /** Discards local data that a failover has made obsolete. A promoted replica throws REPLICA_SUPERSEDED instead. */
   const discardStaleData = async (): Promise<void> => {
     if (!(await coordinator.replication.isDiskStale())) return

@@ -49,7 +49,7 @@ export class RunningNode implements GrapevineNode {
 
   whenReady(): Promise<void> {
     return new Promise((resolve, reject) => {
-      void this.#broker.configuredQueues.ready.then(resolve)
+      void this.#broker.features.configuredQueues.ready.then(resolve)
       void this.stopped.then(fault => {
         reject(fault ?? new Error('the node was stopped'))
       })

@@ -11,6 +11,8 @@ import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
+import type { Feature } from '../../core/ports/feature.ts'
+import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type {
@@ -42,13 +44,12 @@ import { QueueSession } from './partition/queue-session.ts'
 import { QueueConnections } from './consumers/queue-connections.ts'
 import { republish, redrive, type RedrivePorts } from './consumers/redrive.ts'
 import { QueueResizer, type ResizerPorts } from './placement/queue-resizer.ts'
+import { queueMetrics } from './queue-metrics.ts'
 import { updatedDeclaration } from './queue-update.ts'
 import { PartitionBalancer } from './placement/partition-balancer.ts'
 import { ReclaimWatch } from './placement/reclaim-watch.ts'
 import { hasRoutesTo, type PartitionRoutesPorts } from './placement/partition-routes.ts'
 import { sources, type PublishSource } from '../mqtt/publish-origin.ts'
-
-export { isForRoute } from './partition/key-order.ts'
 
 const CHECK_INTERVAL_MS = 1000
 const LOAD_TIMEOUT_MS = 30_000
@@ -64,6 +65,10 @@ interface QueuePorts {
   readonly transport: Pick<PeerTransport, 'addPeerListener' | 'isUp' | 'capabilities'>
   readonly coordinator: Coordinator
   readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
+  /** The MQTT core calls the queues, so it is built after them. */
+  readonly mqtt: () => MqttBroker
+  readonly barrier: MqttServices['barrier']
+  readonly configured: readonly QueueOptions[]
   readonly growth: Omit<
     ResizerPorts,
     'clock' | 'incarnations' | 'memory' | 'countersOf' | 'onReady' | 'others' | 'announceRouted'
@@ -71,7 +76,9 @@ interface QueuePorts {
     Pick<PartitionRoutesPorts, 'remote'>
 }
 
-export class BrokerQueues implements QueueControl {
+export class BrokerQueues implements QueueControl, Feature {
+  /** A resize may have replaced a restored partition, which would take the new partitions' forwards until its declaration is loaded. */
+  readonly loadBefore = 'links'
   readonly records: QueueRecords
   readonly partitionConnections: PartitionConnections
   /** Connects consumers inside this process to queues on any node. */
@@ -79,8 +86,6 @@ export class BrokerQueues implements QueueControl {
   readonly clients: ClientQueues
   /** Called when a partition opens here or is updated, and without a dispatcher when it closes other than by `stop`. */
   onPartitionChanged: (name: string, dispatcher: QueueDispatcher | undefined) => void = () => undefined
-  /** Called when `isReady` may have become true. */
-  onReady: () => void = () => undefined
   /** Returns the capability that a member needs to run a connector. */
   requirementOf: (connector: NonNullable<QueueOptions['connector']>) => Capability = connectorFeature
   readonly #ports: QueuePorts
@@ -146,11 +151,9 @@ export class BrokerQueues implements QueueControl {
     this.#onKnown.push(listener)
   }
 
-  /**
-   * Loads the declarations. Wait for it before accepting forwards: a restored partition may have been replaced by a
-   * resize, and would otherwise take the new partitions' messages too. Rejects with COORDINATION_UNAVAILABLE.
-   */
-  load(mqtt: MqttBroker): Promise<void> {
+  /** Loads the declarations. Rejects with COORDINATION_UNAVAILABLE. */
+  load(): Promise<void> {
+    const mqtt = this.#ports.mqtt()
     this.#sessions = mqtt.sessions.sessions
     return new Promise((resolve, reject) => {
       const timer = this.#ports.clock.schedule(LOAD_TIMEOUT_MS, () =>
@@ -169,17 +172,14 @@ export class BrokerQueues implements QueueControl {
     })
   }
 
-  /** Declares the configured queues and starts the periodic checks. Call after `load`. */
-  start(
-    mqtt: MqttBroker,
-    services: Pick<MqttServices, 'ownership' | 'barrier'>,
-    declared: readonly QueueOptions[],
-  ): void {
-    this.#missing = declared
-    const { nodeId, clock, coordinator } = this.#ports
-    this.#mqtt = mqtt
+  /** Declares the configured queues and starts the periodic checks. */
+  start(onReady: () => void): void {
+    const { nodeId, clock, coordinator, barrier, configured } = this.#ports
+    const mqtt = (this.#mqtt = this.#ports.mqtt())
+    this.#missing = configured
     this.#owned = new OwnedQueues({
-      ...{ clock, nodeId, services },
+      ...{ clock, nodeId },
+      services: { ownership: coordinator, barrier },
       sessions: mqtt.sessions,
       queues: this.records,
       candidates: () => this.#candidates(),
@@ -221,7 +221,7 @@ export class BrokerQueues implements QueueControl {
         incarnations: () => this.#incarnations(),
         memory,
         countersOf: partition => this.#owned?.countersOf(partition),
-        onReady: () => this.onReady(),
+        onReady,
         others: () => coordinator.members.filter(member => member.nodeId !== nodeId),
         announceRouted: routedGrowth => coordinator.presence.describe({ routedGrowth }),
       },
@@ -258,7 +258,7 @@ export class BrokerQueues implements QueueControl {
   }
 
   /** True once this node publishes to the new partitions of every resized ordered queue, or its wait at startup has timed out. */
-  isReady(): boolean {
+  mayServe(): boolean {
     return this.#resizer?.isReady() ?? false
   }
 
@@ -280,6 +280,10 @@ export class BrokerQueues implements QueueControl {
     this.#owned?.stop()
     this.#resizer?.stop()
     this.#checkTimer?.cancel()
+  }
+
+  metrics(): readonly Metric[] {
+    return queueMetrics(this)
   }
 
   get totals(): Readonly<QueueCounters> {

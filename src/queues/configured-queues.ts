@@ -3,6 +3,7 @@
  * creates partitions, so without this wait the first messages could be acknowledged and miss them.
  */
 import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Feature } from '../../core/ports/feature.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { ReadinessCheck } from '../../core/ports/operator/node-status.ts'
 
@@ -14,10 +15,10 @@ const POLL_AFTER_TIMEOUT_MS = 1000
 interface ConfiguredQueuesPorts {
   readonly clock: Clock
   readonly logger: Logger
-  readonly isRouted: (name: string) => Promise<boolean>
+  readonly queues: { isRouted(name: string): Promise<boolean> }
 }
 
-export class ConfiguredQueues {
+export class ConfiguredQueues implements Feature {
   /** True once the node may accept messages from any source: it serves, and the queues exist or the wait has timed out. */
   isReady = false
   readonly #ready = Promise.withResolvers<void>()
@@ -39,8 +40,7 @@ export class ConfiguredQueues {
     return this.#ready.promise
   }
 
-  /** Call when the node begins to serve. */
-  start(): void {
+  serve(): void {
     if (!this.#isAnyConfigured) return this.#open()
     this.#timeoutTimer = this.#ports.clock.schedule(TIMEOUT_MS, () => {
       this.#ports.logger.warn(
@@ -72,9 +72,9 @@ export class ConfiguredQueues {
   }
 
   async #poll(): Promise<void> {
-    const { clock, isRouted } = this.#ports
+    const { clock, queues } = this.#ports
     const names = [...this.#missing]
-    const routed = await Promise.all(names.map(name => isRouted(name)))
+    const routed = await Promise.all(names.map(name => queues.isRouted(name)))
     if (this.#isStopped) return
     for (const [index, name] of names.entries()) if (routed[index] === true) this.#missing.delete(name)
     if (this.#missing.size === 0) return this.#open()

@@ -1,9 +1,11 @@
 /** Keeps this node's compiled rules equal to the cluster's, and stores the configured ones if the cluster has never had any. */
+import type { CoordinationContext } from '../../coordination/coordination-context.ts'
 import type { Coordinator } from '../../coordination/coordinator.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { isSameJson, RuleRecord } from '../../coordination/rules/rule-record.ts'
 import type { Timer } from '../../core/ports/clock.ts'
+import type { Feature } from '../../core/ports/feature.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
+import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type {
   CompiledRules,
   CompileRules,
@@ -13,7 +15,7 @@ import type {
   RuleRefusal,
 } from '../../core/ports/rules.ts'
 import type { PublishIngress } from '../mqtt/publish-ingress.ts'
-import type { BrokerOptions, BrokerPorts } from '../node/broker-ports.ts'
+import type { MqttOptions } from '../mqtt/mqtt-options.ts'
 
 const SEED_RETRY_MS = 1000
 const DRIFT =
@@ -24,33 +26,34 @@ const COUNTERS = [
   ['errors', 'Messages for which the rule could not be evaluated.'],
 ] as const
 
-interface RulePorts extends Pick<
-  BrokerPorts,
-  'clock' | 'random' | 'logger' | 'coordinationStore' | 'transport'
-> {
+interface RuleOptions {
+  readonly rules?: readonly RuleDefinition[]
+  readonly mqtt: MqttOptions
+}
+
+interface RulePorts extends CoordinationContext {
+  readonly transport: PeerTransport
   readonly compileRules: CompileRules
   readonly ingress: PublishIngress
   readonly coordinator: Pick<Coordinator, 'lacking'>
 }
 
-export class BrokerRules implements RuleControl {
+export class BrokerRules implements RuleControl, Feature {
   /** The configured rules apply until a list is stored, so that the first messages do not pass unchecked. */
   list: RuleList
   compiled: CompiledRules
   readonly #ports: RulePorts
-  readonly #options: BrokerOptions
+  readonly #options: RuleOptions
   readonly #record: RuleRecord
   /** True if the stored rules have differed from the configured ones ever since this node first saw them. */
   #hasDrift: boolean | undefined
   #seedRetry: Timer | undefined
   #isStopped = false
 
-  constructor(ports: RulePorts, options: BrokerOptions) {
-    const { clock, random, coordinationStore: store } = ports
-    const key = new CoordinationKeys(options.cluster).rules
+  constructor(ports: RulePorts, options: RuleOptions) {
     this.#ports = ports
     this.#options = options
-    this.#record = new RuleRecord({ store, key, clock, random, onChanged: list => this.#adopt(list) })
+    this.#record = new RuleRecord({ ...ports, key: ports.keys.rules, onChanged: list => this.#adopt(list) })
     this.list = { revision: 0, rules: options.rules ?? [] }
     this.compiled = this.#install(undefined)
   }
@@ -60,11 +63,14 @@ export class BrokerRules implements RuleControl {
     return this.#record.load()
   }
 
-  /** Call once the node is linked to the other members. */
-  async seed(): Promise<void> {
+  serve(): void {
+    void this.#seed()
+  }
+
+  async #seed(): Promise<void> {
     if (this.#isStopped || this.#record.list !== undefined || this.list.rules.length === 0) return
     await this.apply(this.list.rules, 0).catch(() => undefined)
-    this.#seedRetry = this.#ports.clock.schedule(SEED_RETRY_MS, () => void this.seed())
+    this.#seedRetry = this.#ports.clock.schedule(SEED_RETRY_MS, () => void this.#seed())
   }
 
   stop(): void {
@@ -145,7 +151,7 @@ export class BrokerRules implements RuleControl {
 
   #compiledFrom(rules: readonly RuleDefinition[]): CompiledRules {
     const { clock, logger, compileRules } = this.#ports
-    // `seed` retries the current list every second.
+    // `#seed` retries the current list every second.
     return rules === this.list.rules
       ? this.compiled
       : compileRules(rules, { clock, logger, limits: this.#options.mqtt })

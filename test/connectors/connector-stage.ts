@@ -35,7 +35,7 @@ export class ConnectorStage extends Stage {
   }
 
   apply(changes: Partial<ConnectorDefinition>, revision?: number): Promise<unknown> {
-    return this.run(broker => broker.connectors.apply({ ...out, ...changes }, revision))
+    return this.run(broker => broker.features.connectors.apply({ ...out, ...changes }, revision))
   }
 
   /** Runs an admin operation on the first ready node, advancing virtual time until it settles. */
@@ -66,7 +66,7 @@ export class ConnectorStage extends Stage {
 
   get status(): ConnectorStatus {
     const running = this.world.nodes.filter(({ isStopped }) => !isStopped)
-    const [status] = running.flatMap(({ broker }) => broker?.connectors.here() ?? [])
+    const [status] = running.flatMap(({ broker }) => broker?.features.connectors.here() ?? [])
     assert.ok(status, 'no node runs the connector')
     return status
   }

@@ -76,7 +76,10 @@ describe('A connector in a simulated cluster', function () {
       [stage.destination.stored[0]?.id, stage.destination.stored[0]?.topic],
       [first?.id, 't/a'],
     )
-    assert.equal(stage.world.nodes.flatMap(({ broker }) => broker?.connectors.here() ?? []).length, 3)
+    assert.equal(
+      stage.world.nodes.flatMap(({ broker }) => broker?.features.connectors.here() ?? []).length,
+      3,
+    )
   })
 
   it('keeps its stored definition when a node restarts with an older definition in the configuration', async () => {
@@ -92,14 +95,14 @@ describe('A connector in a simulated cluster', function () {
 
   it('logs an error, and leaves the queue alone, when a queue has the name of a configured connector', async () => {
     stage = await new ConnectorStage(1).start()
-    await stage.run(({ queues }) => queues.declare({ ...defaults, name: 'jobs' }))
+    await stage.run(({ features }) => features.queues.declare({ ...defaults, name: 'jobs' }))
     Object.assign(stage.world, { queues: [out, { ...out, name: 'jobs' }].map(connectorQueue) })
     stage.ownerOf('out').crash('test')
     await stage.pass(15)
     const errors = stage.world.trace.lines.filter(line => line.includes('was not created'))
     assert.equal(errors.length, 1)
     assert.match(errors.join(), /a queue has its name.*jobs/)
-    assert.equal(stage.ownerOf('jobs').broker?.queues.records.get('jobs')?.connector, undefined)
+    assert.equal(stage.ownerOf('jobs').broker?.features.queues.records.get('jobs')?.connector, undefined)
   })
 
   it('refuses updates while a node lacks connector support, and does not migrate to that node during a drain', async () => {
@@ -109,7 +112,7 @@ describe('A connector in a simulated cluster', function () {
     stage.world.mesh.features.set(old.nodeId, featuresWithout('connectors'))
     old.crash('downgrade')
     await stage.pass(8)
-    const outcome = await owner.broker?.connectors.apply({ ...out, timeoutMs: 1000 })
+    const outcome = await owner.broker?.features.connectors.apply({ ...out, timeoutMs: 1000 })
     assert.match(JSON.stringify(outcome), new RegExp(`unsupported.*${old.nodeId}`))
     owner.drain()
     await stage.pass(5)

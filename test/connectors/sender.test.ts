@@ -203,7 +203,7 @@ describe('A connector on one simulated node', function () {
     await stage.pass(4)
     assert.equal(stage.statusOf('dead')?.messages, 1)
     destination.respond = () => 'accepted'
-    await stage.run(({ queues }) => queues.redrive('dead', 1, new Set(['out', 'witness'])))
+    await stage.run(({ features }) => features.queues.redrive('dead', 1, new Set(['out', 'witness'])))
     await stage.pass(1)
     const [first, redriven] = destination.stored.map(message => ({ ...message, atMs: 0 }))
     assert.deepEqual(redriven, first)
@@ -272,7 +272,7 @@ describe('A connector on one simulated node', function () {
     for (const topic of ['t/unwanted', 't/a']) await stage.send(1, { topic })
     const redacted = 'wrong password ***\\u{a}'
     assert.deepEqual([stage.status.queue.messages, stage.status.lastError?.text], [1, redacted])
-    assert.equal(await stage.run(({ connectors }) => connectors.test(out)), redacted)
+    assert.equal(await stage.run(({ features }) => features.connectors.test(out)), redacted)
     assert.ok(!stage.world.trace.lines.join().includes('hunter2'))
   })
 })

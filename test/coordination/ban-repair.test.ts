@@ -42,8 +42,8 @@ describe('bans in a replaced coordination store', () => {
     await put(keys.epoch, '1')
     nodes = [0, 1].map(() => {
       const store = new CutOffStore(service.connect(), clock)
-      const bans = new Bans({ store, keys, clock })
-      bans.start(() => {})
+      const bans = new Bans({ store, keys, clock, disconnect() {} })
+      bans.load()
       return { store, bans }
     })
     await ban('kept')

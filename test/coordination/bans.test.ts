@@ -11,9 +11,9 @@ describe('Bans', () => {
     const service = new SimCoordinationService(clock)
     const keys = new CoordinationKeys('test')
     const store = new CutOffStore(service.connect(), clock)
-    const lagging = new Bans({ store, keys, clock })
-    const other = new Bans({ store: service.connect(), keys, clock })
-    lagging.start(() => {})
+    const lagging = new Bans({ store, keys, clock, disconnect() {} })
+    const other = new Bans({ store: service.connect(), keys, clock, disconnect() {} })
+    lagging.load()
     const ban = async (node: Bans, value: string, untilMs?: number): Promise<void> => {
       await Promise.all([node.ban({ by: 'client', value, untilMs }), clock.advance(10)])
     }

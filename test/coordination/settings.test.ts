@@ -12,13 +12,13 @@ import { planSettings, readSettings } from '../../src/backup/cluster-settings.ts
 import { settingContract } from '../contract/setting-contract.ts'
 
 settingContract('bans', context => {
-  const bans = new Bans(context)
-  bans.start(() => undefined)
+  const bans = new Bans({ ...context, disconnect() {} })
+  bans.load()
   return {
     add: value => bans.ban({ by: 'client', value, untilMs: undefined }),
     remove: value => bans.lift({ by: 'client', value }),
     names: () => bans.bans().map(({ value }) => value),
-    close: () => bans.close(),
+    close: () => bans.stop(),
   }
 })
 

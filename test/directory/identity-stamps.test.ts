@@ -37,7 +37,7 @@ describe('identity stamps', function () {
       const world = await ClusterWorld.start(2, { users: { acls: [] } })
       const record = { passwordHash: PASSWORD_HASH, superuser: true }
       const write = async (name: string, exists: boolean): Promise<void> => {
-        const { records } = world.node('node-0').broker!.directory!
+        const { records } = world.node('node-0').broker!.features.directory!
         const written = records.write(() => [{ kind: 'users', name, record: exists ? record : undefined }])
         await Promise.all([written, world.clock.advance(100)])
       }

@@ -47,7 +47,8 @@ class Scene {
       return users.put(this.ann, { passwordHash, roles: [`${prefix}reader`], ...ann }, {})
     })
     const { broker } = this.world.node('node-0')
-    for (const name of queues) await this.settle(broker!.queues.declare({ ...options, name: prefix + name }))
+    for (const name of queues)
+      await this.settle(broker!.features.queues.declare({ ...options, name: prefix + name }))
     await this.world.clock.advance(2000)
     this.#publisher = await this.world.connect('publisher', 'node-0', { username: `${prefix}admin` })
     return this

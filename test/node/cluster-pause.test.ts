@@ -96,7 +96,7 @@ describe('a pause of the whole cluster', () => {
     await world.clock.advance(2000)
     assert(client.received.some(({ cmd }) => cmd === 'publish'))
     await pauseAll()
-    const [queue] = world.node('node-0').broker!.queues.here()
+    const [queue] = world.node('node-0').broker!.features.queues.here()
     assert.deepEqual(
       queue?.consumers.map(({ underWay, isSilent }) => [underWay, isSilent]),
       [[1, false]],

@@ -10,7 +10,10 @@ describe('BrokerQueues', () => {
   it('logs queue.limit-reached for a configured queue that is not created because `limits.queuesMax` queues exist', async () => {
     const clock = new VirtualClock()
     const errors: LogFields[] = []
+    const options = { filters: [], maxBytes: 1000, inflightMax: 1, answerMs: 1000, attemptsMax: 1 }
     const queues = new BrokerQueues({
+      configured: ['queue-0', 'extra'].map(name => ({ ...options, name })),
+      mqtt: () => ({ sessions: { held: { loaded: new Map() } } }),
       ...{ nodeId: 'a', cluster: 'test', clock, random: new SeededRandom(1) },
       logger: { error: (_message: string, fields: LogFields) => void errors.push(fields) },
       store: new SimCoordinationService(clock).connect(),
@@ -22,13 +25,11 @@ describe('BrokerQueues', () => {
         ownership: { awaitedOwners: () => [] },
       },
     } as never)
-    const options = { filters: [], maxBytes: 1000, inflightMax: 1, answerMs: 1000, attemptsMax: 1 }
     for (let index = 0; index < limits.queuesMax; index++)
       void queues.records.declare({ ...options, name: `queue-${index}` })
     await clock.advance(100)
 
-    const declared = ['queue-0', 'extra'].map(name => ({ ...options, name }))
-    queues.start({ sessions: { held: { loaded: new Map() } } } as never, {} as never, declared)
+    queues.start(() => undefined)
     await clock.advance(100)
     assert.equal(queues.declared().length, limits.queuesMax)
     assert.deepEqual(errors, [{ event: 'queue.limit-reached', queue: 'extra' }])

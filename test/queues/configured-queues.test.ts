@@ -23,7 +23,7 @@ describe('A starting node with a configured queue', function () {
       }
       await stage.pass(1)
       assert.deepEqual(new Set(outcomes), new Set(['not-serving false', 'accepted true']))
-      const stored = stage.world.nodes.flatMap(({ broker }) => broker?.queues.here() ?? [])
+      const stored = stage.world.nodes.flatMap(({ broker }) => broker?.features.queues.here() ?? [])
       assert.equal(
         stored.reduce((sum, { messages }) => sum + messages, 0),
         outcomes.filter(outcome => outcome === 'accepted true').length,

@@ -19,7 +19,9 @@ describe('A queue partition', function () {
       }
     }
     const routed = (): boolean[] =>
-      world.nodes.flatMap(({ broker }) => broker?.queues.here() ?? []).map(({ isRouted }) => isRouted)
+      world.nodes
+        .flatMap(({ broker }) => broker?.features.queues.here() ?? [])
+        .map(({ isRouted }) => isRouted)
     for (const node of world.nodes) node.boot()
     await world.clock.advance(15_000)
     assert.deepEqual(routed(), [false])

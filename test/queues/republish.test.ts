@@ -11,7 +11,8 @@ describe('republishing a queue', function () {
     await stage.declare({ name: 'work', filters: ['topic'] })
     const node = stage.otherThan(stage.ownerOf('work'))
     await stage.publish(node, 'parked', 3)
-    const { queues, mqtt } = node.broker!
+    const { features, mqtt } = node.broker!
+    const { queues } = features
     const republish = async () => (await Promise.all([queues.republish('parked', 3), stage.pass(20)]))[0]
 
     // The messages are published, but their confirmations never arrive.

@@ -13,7 +13,7 @@ describe('A stream reader whose node learns of a resize late', function () {
     let queue = ''
     for (
       let number = 0;
-      queue === '' || late.broker?.queues.here().some(({ name }) => name === queue);
+      queue === '' || late.broker?.features.queues.here().some(({ name }) => name === queue);
       number++
     )
       queue = await stage.declare({ name: `log-${number}`, partitions: 2 })
@@ -34,7 +34,7 @@ describe('A stream reader whose node learns of a resize late', function () {
     await stage.pass(3)
     assert.equal(new Set([...before, ...resumed].map(({ payload }) => payload)).size, 10)
     const inNewPartitions = stage.world.nodes
-      .flatMap(({ broker }) => broker?.queues.here() ?? [])
+      .flatMap(({ broker }) => broker?.features.queues.here() ?? [])
       .filter(({ name, partition }) => name === queue && partition?.startsWith('1.') === true)
     assert.equal(
       inNewPartitions.reduce((sum, { messages }) => sum + messages, 0),

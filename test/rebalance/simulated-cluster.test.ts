@@ -190,7 +190,7 @@ describe('rebalancing after an empty fourth node joins three loaded ones', funct
   it('neither counts nor moves a durable queue', async () => {
     await begin()
     const sizes = { maxBytes: 1_000_000, inflightMax: 10, answerMs: 30_000, attemptsMax: 5 }
-    await settle(brokerOf('node-0').queues.declare({ name: 'jobs', filters: ['jobs/#'], ...sizes }))
+    await settle(brokerOf('node-0').features.queues.declare({ name: 'jobs', filters: ['jobs/#'], ...sizes }))
     await world.clock.advance(2000)
     const holder = (): string | undefined =>
       ALL.find(nodeId => brokerOf(nodeId).mqtt.sessions.sessions.has(queueClientId('jobs')))

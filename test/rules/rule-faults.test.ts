@@ -20,7 +20,7 @@ describe('rules in a simulated cluster', function () {
   let second: SimNode
 
   const apply = async (rules = RULES) => {
-    const outcome = second.broker?.rules?.apply(rules)
+    const outcome = second.broker?.features.rules?.apply(rules)
     await stage.pass(1)
     return outcome
   }
@@ -81,7 +81,7 @@ describe('rules in a simulated cluster', function () {
       const read = stage.world.service.connect().get(new CoordinationKeys(stage.world.cluster).rules)
       await stage.pass(1)
       assert.deepEqual(JSON.parse(new TextDecoder().decode((await read).entry?.value)), latest)
-      assert.deepEqual(first.broker?.rules?.list, latest)
+      assert.deepEqual(first.broker?.features.rules?.list, latest)
     })
 
   it('are refused while a member runs 0.3.0 only if that version cannot compile them', async () => {
@@ -90,13 +90,13 @@ describe('rules in a simulated cluster', function () {
     stage.world.mesh.features.set(first.nodeId, ownFeatures % 2 ** LEVEL_SHIFT)
     first.crash('downgrade')
     await stage.pass(15)
-    assert.match(String(second.broker?.rules?.warnings()), /cannot compile these rules: seconds/)
+    assert.match(String(second.broker?.features.rules?.warnings()), /cannot compile these rules: seconds/)
     assert.partialDeepStrictEqual(await apply(), { revision: 3 })
     assert.deepEqual(await apply([...RULES, ...extended]), {
       refusal: 'unsupported',
       message: `these rules need version 0.4.0 on every member: seconds; upgrade ${first.nodeId} first`,
     })
-    assert.deepEqual(second.broker?.rules?.warnings(), [])
+    assert.deepEqual(second.broker?.features.rules?.warnings(), [])
   })
 
   it('cannot be applied while an older node is a member, and a warning names it', async () => {
@@ -105,7 +105,7 @@ describe('rules in a simulated cluster', function () {
     await stage.pass(15)
     assert.partialDeepStrictEqual(await apply(), { refusal: 'unsupported' })
     assert.match(
-      String(second.broker?.rules?.warnings()),
+      String(second.broker?.features.rules?.warnings()),
       new RegExp(`${first.nodeId} runs an older release`),
     )
   })

@@ -118,7 +118,7 @@ describe("a tenant that takes a deleted tenant's name", function () {
 
   it('cannot be created while messages of the former one wait for a lagging node', async () => {
     const isReserved = () =>
-      world.node('node-0').broker!.directory!.records.cache.get('tenants', 'acme') !== undefined
+      world.node('node-0').broker!.features.directory!.records.cache.get('tenants', 'acme') !== undefined
     for (const profile of [BETA, ACME])
       (await world.subscribe(profile.username, 'node-2', 't', profile)).disconnect()
     await fill('node-2')

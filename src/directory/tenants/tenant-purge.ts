@@ -3,17 +3,20 @@ import type { Clock } from '../../../core/ports/clock.ts'
 import { directoryLimits, type Directory, type DirectoryChange } from '../../../core/ports/directory.ts'
 import { namesIn, tenantOfClientId, tenantOfName } from '../../../core/directory/tenant-names.ts'
 import type { TenantRegistry } from '../../../core/ports/tenants.ts'
-import type { ClusterParts } from '../../node/assembly/cluster-parts.ts'
-import type { MqttParts } from '../../node/assembly/mqtt-parts.ts'
-import type { RoutingParts } from '../../node/assembly/routing-parts.ts'
+import type { QueueControl } from '../../../core/ports/queues.ts'
+import type { Coordinator } from '../../../coordination/coordinator.ts'
+import type { PeerForwarder } from '../../../routing/forward/peer-forwarder.ts'
+import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
 import type { RetainedPurge } from './retained-purge.ts'
 
 export interface PurgeContext {
   readonly clock: Clock
-  readonly broker: Pick<
-    ClusterParts & RoutingParts & MqttParts,
-    'coordinator' | 'forwarder' | 'mqtt' | 'queues'
-  >
+  readonly broker: {
+    readonly coordinator: Coordinator
+    readonly forwarder: PeerForwarder
+    readonly mqtt: MqttBroker
+    readonly queues: QueueControl
+  }
   readonly directory: Directory
   readonly tenants: TenantRegistry
   readonly retainedPurge: RetainedPurge

@@ -1,4 +1,4 @@
-/** Third phase of a broker's assembly: the MQTT core, with its retained messages, bans, durable queues and connectors. */
+/** Third phase of a broker's assembly: the MQTT core, with its retained messages and the two features that it calls: bans and queues. */
 import { Bans } from '../../../coordination/members/bans.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { BatchSender } from '../../../routing/retained/batch-sender.ts'
@@ -8,24 +8,17 @@ import { RetainedSync } from '../../../routing/retained/retained-sync.ts'
 import { InboundLinks } from '../../mqtt/bridges/inbound-links.ts'
 import { MqttBroker } from '../../mqtt/mqtt-broker.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
-import { BrokerConnectors, NO_CONNECTORS } from '../../connectors/broker-connectors.ts'
 import { ClientEventRelay } from '../events/client-event-relay.ts'
 import { ClientHistory } from '../operator/client-history.ts'
 import { BrokerQueues } from '../../queues/broker-queues.ts'
-import { BrokerRules } from '../../rules/broker-rules.ts'
-import { ConfiguredQueues } from '../../queues/configured-queues.ts'
 import type { ClusterParts } from './cluster-parts.ts'
 import type { RoutingParts } from './routing-parts.ts'
-import { sources } from '../../mqtt/publish-origin.ts'
 
 export interface MqttParts {
   readonly clientEvents: ClientEventRelay
   readonly retainedPlacement: RetainedPlacement
   readonly bans: Bans
   readonly queues: BrokerQueues
-  readonly configuredQueues: ConfiguredQueues
-  readonly connectors: BrokerConnectors
-  readonly rules: BrokerRules | undefined
   readonly links: InboundLinks
   readonly history: ClientHistory
   readonly mqtt: MqttBroker
@@ -45,11 +38,19 @@ export function assembleMqtt(
     { transport, journal, clock, logger },
     { nodeId, cluster, inlineBytesMax: retained.inlineBytesMax, intervalMs: retained.digestIntervalMs },
   )
-  const bans = new Bans({ store, keys: new CoordinationKeys(cluster), clock })
+  const bans = new Bans({
+    store,
+    keys: new CoordinationKeys(cluster),
+    clock,
+    disconnect: matches => mqtt.sessions.disconnectMatching(matches),
+  })
   const offlineIncarnations = (): readonly number[] =>
     forwarder.peers.awayNodes.map(offline => coordinator.knownNodes.incarnationOf(offline) ?? 0)
   const queues = new BrokerQueues({
     ...{ nodeId, cluster, store, clock, random, logger, timeline, transport, coordinator, journal },
+    mqtt: () => mqtt,
+    barrier: interest,
+    configured: options.declared ?? [],
     growth: { router, local: localIndex, remote: remoteIndex, forwarder, offlineIncarnations },
   })
   const links = new InboundLinks({
@@ -63,7 +64,7 @@ export function assembleMqtt(
   })
   const history = new ClientHistory(clock)
   const events = new ClientEventRelay(history, ports.events)
-  const mqtt = new MqttBroker(
+  const mqtt: MqttBroker = new MqttBroker(
     {
       ...{ events, clock, timeline, random, logger, room, journal, router, forwarder, bans, links },
       interest: links.tap(interest),
@@ -103,34 +104,9 @@ export function assembleMqtt(
     { ...replication, batches: retainedBatches, journal, logger },
     retained,
   )
-  const configured = (options.declared ?? []).map(({ name }) => name)
-  const configuredQueues = new ConfiguredQueues(configured, {
-    clock,
-    logger,
-    isRouted: name => queues.isRouted(name),
-  })
-  if (configured.length > 0) void mqtt.sessions.delayConnects(configuredQueues.ready)
-  const connectors = new BrokerConnectors(queues, {
-    adapters: ports.connectors ?? NO_CONNECTORS,
-    coordinator,
-    timeline,
-    context: {
-      ...{ nodeId, cluster, clock, random, logger },
-      isOwner: () => coordinator.mayAcknowledge(),
-      openPublisher: (source = 'bridge') => mqtt.publications.open(sources[source]),
-      broker: { options: options.mqtt, timeline, retained: mqtt.retained },
-    },
-  })
-  queues.onKnown(() => {
-    forwarder.publishers.setEnabled(connectors.needsPublishers)
-    links.declarationsChanged()
-  })
-  const { compileRules } = ports
-  const rules =
-    compileRules && new BrokerRules({ ...ports, compileRules, ingress: mqtt.ingress, coordinator }, options)
   return {
     clientEvents: events,
     ...{ retainedPlacement, retainedBatches, retainedSync },
-    ...{ bans, queues, configuredQueues, connectors, rules, links, history, mqtt },
+    ...{ bans, queues, links, history, mqtt },
   }
 }

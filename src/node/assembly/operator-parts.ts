@@ -7,6 +7,7 @@ import { OperatorMessages } from '../operator/operator-messages.ts'
 import { RoutingInspector } from '../operator/routing-inspector.ts'
 import { TopicSampler } from '../operator/topic-sampler.ts'
 import type { ClusterParts } from './cluster-parts.ts'
+import type { Features } from './features.ts'
 import type { MqttParts } from './mqtt-parts.ts'
 import type { RoutingParts } from './routing-parts.ts'
 
@@ -20,7 +21,7 @@ export interface OperatorParts {
 export function assembleOperator(
   ports: BrokerPorts,
   options: BrokerOptions,
-  parts: ClusterParts & RoutingParts & MqttParts,
+  parts: ClusterParts & RoutingParts & MqttParts & Features,
   isServing: () => boolean,
 ): OperatorParts {
   const { clock, random, transport } = ports

@@ -13,7 +13,7 @@ import { PlainPacketDecoder } from '../../mqtt/wire/plain-packet-decoder.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import { TappedRouter } from '../events/tapped-router.ts'
 import { OfflineNodes } from '../offline-nodes.ts'
-import { isForRoute } from '../../queues/broker-queues.ts'
+import { isForRoute } from '../../queues/partition/key-order.ts'
 import type { ClusterParts } from './cluster-parts.ts'
 
 export interface RoutingParts {

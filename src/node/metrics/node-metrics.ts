@@ -11,7 +11,6 @@ import { forwardQueueMetrics } from './forward-queue-metrics.ts'
 import { metricBuilders } from './metric-builders.ts'
 import { modeMetrics } from './mode-metrics.ts'
 import { peerLeaseMetrics } from './peer-lease-metrics.ts'
-import { queueMetrics } from '../../queues/queue-metrics.ts'
 import { retainedMetrics } from './retained-metrics.ts'
 import { routingMetrics } from './routing-metrics.ts'
 
@@ -158,7 +157,6 @@ export function nodeMetrics(
     ),
     gauge('cluster_links_missing', 'Members this node has no link with.', unlinkedCount),
     ...claimMetrics(coordinator.ownership.claims.stats),
-    ...queueMetrics(broker.queues),
     ...peerLeaseMetrics(coordinator.peerLeases.stats),
     ...modeMetrics(coordinator, interest),
     counter(

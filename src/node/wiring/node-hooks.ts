@@ -93,7 +93,8 @@ export class NodeHooks {
       ingress.hook = new PublishHookCaller(this.#hooks, { ...this.#ports, ...options, limits, timeline })
   }
 
-  async #start({ mqtt, configuredQueues: { ready } }: BrokerNode, closers: Closers): Promise<void> {
+  async #start({ mqtt, features }: BrokerNode, closers: Closers): Promise<void> {
+    const { ready } = features.configuredQueues
     const { logger } = this.#ports
     const messaging = new NodeMessaging(mqtt, { ...this.#ports, ready }, sources.hook)
     closers.add(() => messaging.close())

@@ -14,7 +14,7 @@ const SET_ASIDE =
 /** Logs the ways in which the node departs from its configuration, and returns a function that lists them for `grapevine status`. */
 export async function watchWarnings(
   { config, components: { worker }, ports: { logger } }: Startup,
-  { queues, rules, coordinator }: BrokerNode,
+  { features: { queues, rules }, coordinator }: BrokerNode,
   etcd: EtcdMonitor,
   isTrial: boolean,
 ): Promise<() => StatusWarning[]> {

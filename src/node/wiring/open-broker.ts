@@ -116,12 +116,12 @@ export async function openBroker(
     options,
   )
   closers.add(() => broker.stop())
-  const ready = broker.configuredQueues.ready
+  const ready = broker.features.configuredQueues.ready
   const messaging = new NodeMessaging(broker.mqtt, { ...ports, ready })
   closers.add(() => messaging.close())
   return {
     broker,
-    directory: broker.directory as BrokerDirectory,
+    directory: broker.features.directory as BrokerDirectory,
     mesh,
     replication,
     events,

@@ -19,7 +19,7 @@ export async function openDirectory(
   rows?.start()
   closers.add(() => rows?.close())
   const sources = {
-    broker: opened.broker,
+    broker: { ...opened.broker.features, mqtt: opened.broker.mqtt },
     directory: directory.cache,
     configuredQueues: config.queues.declared.map(({ name }) => name),
     externalSources: externalSourcesOf(startup),

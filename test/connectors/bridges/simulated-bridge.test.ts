@@ -223,7 +223,7 @@ describe('a bridge in a simulated cluster', () => {
     ;(await cloud.client()).publish('fleet/a', '', { retain: true })
     await regions.pass(1)
     assert.deepEqual(cloud.retained(), [[]])
-    assert.equal(plant.brokers[0]?.connectors.resync('up'), 1)
+    assert.equal(plant.brokers[0]?.features.connectors.resync('up'), 1)
     await regions.pass(2)
     assert.deepEqual(cloud.retained(), [['fleet/a=1']])
   })

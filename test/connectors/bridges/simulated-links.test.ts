@@ -109,7 +109,10 @@ describe('links between simulated clusters', () => {
 
     it('if the link is named after its own cluster', async () => {
       const link = connectorSchema.parse(reverse())
-      assert.match(JSON.stringify(await eu.brokers[0]?.connectors.apply(link)), /another node.cluster/)
+      assert.match(
+        JSON.stringify(await eu.brokers[0]?.features.connectors.apply(link)),
+        /another node.cluster/,
+      )
       const config = configSchema.parse({ node: { cluster: 'eu' }, connectors: [link] })
       assert.match(JSON.stringify(crossFieldFaults(config)), /another node.cluster/)
     })
@@ -134,7 +137,7 @@ describe('links between simulated clusters', () => {
       await regions.link()
       await us.client('$share/g/fleet/shared', us.world.nodes[1])
       const queue = { name: 'q', filters: ['fleet/queued'], maxBytes: 1e6, inflightMax: 1, answerMs: 1e4 }
-      void us.brokers[0]?.queues.declare({ ...queue, attemptsMax: 1, partitions: 2 })
+      void us.brokers[0]?.features.queues.declare({ ...queue, attemptsMax: 1, partitions: 2 })
       await regions.pass(2)
       for (const topic of ['fleet/before/1', 'fleet/shared', 'fleet/queued'])
         assert.ok(await crosses(topic), topic)

@@ -122,7 +122,7 @@ describe('the options of a bridge in a simulated cluster', () => {
       heal()
       await regions.pass(5)
       assert.deepEqual(statesOf(topic), ['1', '1'])
-      await regions.settled(plant.brokers[0]?.queues.delete('cloud') ?? assert.fail('no node runs'))
+      await regions.settled(plant.brokers[0]?.features.queues.delete('cloud') ?? assert.fail('no node runs'))
       await regions.pass(2)
       assert.deepEqual(statesOf(topic), ['0', '0'])
     })
@@ -167,7 +167,9 @@ describe('the options of a bridge in a simulated cluster', () => {
         topics: OUT,
         ...options,
       })
-      return regions.settled(current.broker?.connectors.apply(definition) ?? assert.fail('the node is down'))
+      return regions.settled(
+        current.broker?.features.connectors.apply(definition) ?? assert.fail('the node is down'),
+      )
     }
     assert.equal(await apply({}), 'created')
     assert.partialDeepStrictEqual(await apply({ relay: true }), { refusal: 'unsupported' })

@@ -184,18 +184,18 @@ export class Region {
   }
 
   get statuses(): ConnectorStatus[] {
-    return this.brokers.flatMap(broker => broker.connectors.here())
+    return this.brokers.flatMap(broker => broker.features.connectors.here())
   }
 
   /** `owner` is the first node that runs a connector; `other` is a different node. */
   get roles(): { owner: SimNode; other: SimNode } {
     const { nodes } = this.world
-    const owner = nodes.find(({ broker }) => (broker?.connectors.here().length ?? 0) > 0) as SimNode
+    const owner = nodes.find(({ broker }) => (broker?.features.connectors.here().length ?? 0) > 0) as SimNode
     return { owner, other: nodes.find(node => node !== owner) as SimNode }
   }
 
   async apply(definition: object): Promise<void> {
-    const { connectors } = this.brokers[0] as BrokerNode
+    const { connectors } = (this.brokers[0] as BrokerNode).features
     assert.equal(
       typeof (await this.#regions.settled(connectors.apply(connectorSchema.parse(definition)))),
       'string',

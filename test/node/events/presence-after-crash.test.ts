@@ -55,7 +55,11 @@ describe('presence events of a node that crashes or restarts', function () {
     ;[home, , other] = world.nodes as unknown as readonly [SimNode, SimNode, SimNode]
     for (const node of world.nodes) node.boot()
     await world.clock.advance(6000)
-    assert.notEqual(home.broker?.queues.here().length, 0, 'the session of a queue must not be reported')
+    assert.notEqual(
+      home.broker?.features.queues.here().length,
+      0,
+      'the session of a queue must not be reported',
+    )
     events = []
     const prefix = `$SYS/brokers/${home.nodeId}/`
     const watcher = new InProcessClient(

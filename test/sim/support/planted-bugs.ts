@@ -264,7 +264,8 @@ function throwOnce(world: World): void {
 }
 
 /** Treats a message that a consumer rejects as completed. */
-function takeRefusedForDone({ queues: { partitionConnections } }: BrokerNode): void {
+function takeRefusedForDone({ features }: BrokerNode): void {
+  const { partitionConnections } = features.queues
   const setOpen = partitionConnections.setOpen.bind(partitionConnections)
   partitionConnections.setOpen = (name, partition) => {
     const settle = partition?.settle.bind(partition)
@@ -275,7 +276,8 @@ function takeRefusedForDone({ queues: { partitionConnections } }: BrokerNode): v
 }
 
 /** Also delivers every 20th queue message to the most recently attached consumer. */
-function deliverToTwo({ queues: { partitionConnections } }: BrokerNode): void {
+function deliverToTwo({ features }: BrokerNode): void {
+  const { partitionConnections } = features.queues
   const setOpen = partitionConnections.setOpen.bind(partitionConnections)
   let count = 0
   partitionConnections.setOpen = (name, partition) => {
@@ -302,7 +304,7 @@ function forgetKeys(): void {
 /** Holds every 20th connector message for 2 s, and then marks it done (`lose`) or delivers it (`delay`). */
 function misdeliverToSender(how: 'lose' | 'delay') {
   return (world: World): void => {
-    world.onProcess = ({ queues }) => {
+    world.onProcess = ({ features: { queues } }) => {
       const { onPartitionChanged } = queues
       queues.onPartitionChanged = (name, dispatcher) => {
         const attach = dispatcher?.attach.bind(dispatcher)
@@ -325,7 +327,7 @@ function misdeliverToSender(how: 'lose' | 'delay') {
 }
 
 /** Makes a node that hosts no queue report that it hosts every declared queue. */
-function openEverywhere({ queues }: BrokerNode): void {
+function openEverywhere({ features: { queues } }: BrokerNode): void {
   const here = queues.here.bind(queues)
   queues.here = () => {
     const found = here()

@@ -158,7 +158,9 @@ const scenes = {
   async 'partitions and a joining node'(stage: Stage) {
     const [one, other] = stage.world.nodes as [SimNode, SimNode]
     const places = (): readonly string[] =>
-      stage.world.nodes.flatMap(({ broker }) => broker?.queues.here() ?? []).map(({ nodeId }) => nodeId)
+      stage.world.nodes
+        .flatMap(({ broker }) => broker?.features.queues.here() ?? [])
+        .map(({ nodeId }) => nodeId)
     other.shouldRestart = false
     other.crash('killed')
     await stage.pass(20)
@@ -263,7 +265,7 @@ const scenes = {
       if (features === undefined) stage.world.mesh.features.delete(other.nodeId)
       else stage.world.mesh.features.set(other.nodeId, features)
       await stage.pass(20)
-      const outcome = one.broker?.queues.declare({ ...defaults, name: 'jobs', partitions: 2 })
+      const outcome = one.broker?.features.queues.declare({ ...defaults, name: 'jobs', partitions: 2 })
       await stage.pass(3)
       return outcome
     }

@@ -29,7 +29,7 @@ export class Stage {
 
   statusOf(name: string): QueueStatus | undefined {
     return this.world.nodes
-      .flatMap(({ broker }) => broker?.queues.here() ?? [])
+      .flatMap(({ broker }) => broker?.features.queues.here() ?? [])
       .find(queue => queue.name === name)
   }
 
@@ -80,11 +80,11 @@ export class Stage {
   }
 
   async #manage(
-    task: (queues: NonNullable<SimNode['broker']>['queues']) => Promise<unknown>,
+    task: (queues: NonNullable<SimNode['broker']>['features']['queues']) => Promise<unknown>,
   ): Promise<unknown> {
     const broker = this.world.nodes.find(node => node.broker !== undefined)?.broker
     let isOver = false
-    const outcome = broker && task(broker.queues).finally(() => (isOver = true))
+    const outcome = broker && task(broker.features.queues).finally(() => (isOver = true))
     outcome?.catch(() => undefined)
     while (!isOver) await this.world.clock.advance(10)
     return await outcome

@@ -51,7 +51,7 @@ export async function publish(
 /** Starts a stream reader of the queue at `sinceUs`. The returned list grows as messages arrive. */
 export function read(node: SimNode, queue: string, sinceUs = 0): { payload: string; offsetUs: number }[] {
   const got: { payload: string; offsetUs: number }[] = []
-  const attachment: QueueAttachment | undefined = node.broker?.queues.connector.connect(queue, {
+  const attachment: QueueAttachment | undefined = node.broker?.features.queues.connector.connect(queue, {
     ...{ clientId: 'reader', nodeId: node.nodeId, credit: 10, canAccept: () => true },
     start: { sinceMs: sinceUs / 1000 },
     deliver: (delivery: Delivery) => {
@@ -195,7 +195,7 @@ export const stateScenes = {
     const redriveWith = async (features: number) => {
       stage.world.mesh.features.set(older.nodeId, features)
       await disrupt(stage, older, 'restart')
-      const result = node.broker?.queues.redrive('dead', 1, new Set(['jobs']))
+      const result = node.broker?.features.queues.redrive('dead', 1, new Set(['jobs']))
       await stage.pass(5)
       return result
     }
@@ -251,7 +251,7 @@ async function crashingConsumers(stage: Stage, queue: string, node: SimNode, cou
   let deliveries = 0
   for (let round = 0; round < count; round++) {
     const held: Delivery[] = []
-    const attachment = node.broker?.queues.connector.connect(queue, {
+    const attachment = node.broker?.features.queues.connector.connect(queue, {
       ...{ clientId: 'w', nodeId: node.nodeId, credit: 10, canAccept: () => true },
       deliver: delivery => held.push(delivery) > 0,
     })
@@ -270,7 +270,7 @@ async function crashingConsumers(stage: Stage, queue: string, node: SimNode, cou
 }
 
 function outcome(stage: Stage, queue: string, deliveries: number) {
-  const queues = stage.world.nodes.flatMap(({ broker }) => broker?.queues ?? [])
+  const queues = stage.world.nodes.flatMap(({ broker }) => broker?.features.queues ?? [])
   const letters = queues.flatMap(one => one.look('dead', 50) ?? [])
   return {
     deliveries,

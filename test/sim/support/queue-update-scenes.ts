@@ -15,7 +15,7 @@ async function publish(stage: Stage, publisher: SimClient, topic: string, count:
 
 function partitions(stage: Stage, name: string) {
   return stage.world.nodes
-    .flatMap(({ broker }) => broker?.queues.here() ?? [])
+    .flatMap(({ broker }) => broker?.features.queues.here() ?? [])
     .filter(one => one.name === name)
 }
 
@@ -84,7 +84,8 @@ export const updateScenes = {
 
   async 'the coordination store loses an update'(stage: Stage) {
     const queue = await stage.declare()
-    const limits = () => stage.world.nodes.map(({ broker }) => broker?.queues.declared()[0]?.maxBytes)
+    const limits = () =>
+      stage.world.nodes.map(({ broker }) => broker?.features.queues.declared()[0]?.maxBytes)
     stage.world.backUpStore()
     await stage.update(queue, { maxBytes: 2 ** 31 })
     await stage.pass(2)
@@ -100,7 +101,7 @@ export const updateScenes = {
   /** All nodes crash and the coordination store is emptied. A node with no part of the queue restarts first and tries to redeclare it. */
   async 'a queue is declared before its owner returns'(stage: Stage) {
     const [first, ...others] = stage.world.nodes as [SimNode, ...SimNode[]]
-    const holdsQueue = ({ broker }: SimNode): boolean => broker?.queues.here().length !== 0
+    const holdsQueue = ({ broker }: SimNode): boolean => broker?.features.queues.here().length !== 0
     let queue = ''
     for (let number = 0; queue === '' || holdsQueue(first); number++) {
       if (queue !== '') await stage.delete(queue)
@@ -130,7 +131,7 @@ export const updateScenes = {
     return {
       refused: await stage.update(queue, { filters: ['a'], attemptsMax: 9 }),
       accepted: await stage.update(queue, { filters: [], answerMs: 9000 }),
-      declaration: older.broker?.queues.declared()[0],
+      declaration: older.broker?.features.queues.declared()[0],
     }
   },
 
@@ -138,13 +139,13 @@ export const updateScenes = {
     const queue = await stage.declare()
     const changes = [{ answerMs: 7000 }, { attemptsMax: 7 }, { inflightMax: 7 }]
     const outcomes = stage.world.nodes.map(async ({ broker }, index) =>
-      broker?.queues.update(queue, changes[index] ?? {}),
+      broker?.features.queues.update(queue, changes[index] ?? {}),
     )
     await stage.pass(2)
     return {
       outcomes: await Promise.all(outcomes),
       known: stage.world.nodes.map(({ broker }) => {
-        const { answerMs, attemptsMax, inflightMax } = broker?.queues.declared()[0] ?? {}
+        const { answerMs, attemptsMax, inflightMax } = broker?.features.queues.declared()[0] ?? {}
         return [answerMs, attemptsMax, inflightMax]
       }),
     }

@@ -1,0 +1,59 @@
+/** Fourth phase of a broker's assembly: the features above the MQTT core. */
+import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import type { Feature } from '../../../core/ports/feature.ts'
+import { BrokerConnectors, NO_CONNECTORS } from '../../connectors/broker-connectors.ts'
+import { BrokerDirectory } from '../../directory/broker-directory.ts'
+import { sources } from '../../mqtt/publish-origin.ts'
+import { ConfiguredQueues } from '../../queues/configured-queues.ts'
+import { BrokerRules } from '../../rules/broker-rules.ts'
+import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
+import type { ClusterParts } from './cluster-parts.ts'
+import type { MqttParts } from './mqtt-parts.ts'
+import type { RoutingParts } from './routing-parts.ts'
+
+export type Features = Readonly<ReturnType<typeof assembleFeatures>>
+
+/**
+ * Returns the list of features. Each lifecycle step runs in this order, except `stop`, which runs in reverse, so a feature belongs after
+ * those that it uses. The admin API's handlers receive the features under the same keys.
+ */
+export function assembleFeatures(
+  ports: BrokerPorts,
+  options: BrokerOptions,
+  parts: ClusterParts & RoutingParts & MqttParts,
+) {
+  const { clock, random, logger, compileRules, users } = ports
+  const { nodeId, configuredId, cluster } = options
+  const { coordinator, timeline, forwarder, mqtt, links, bans, queues } = parts
+  const keys = new CoordinationKeys(cluster)
+  const context = { ...ports, store: ports.coordinationStore, keys, nodeId, configuredId, coordinator }
+
+  const configured = (options.declared ?? []).map(({ name }) => name)
+  const configuredQueues = new ConfiguredQueues(configured, { clock, logger, queues })
+  if (configured.length > 0) void mqtt.sessions.delayConnects(configuredQueues.ready)
+
+  const connectors = new BrokerConnectors(queues, {
+    adapters: ports.connectors ?? NO_CONNECTORS,
+    coordinator,
+    timeline,
+    context: {
+      ...{ nodeId, cluster, clock, random, logger },
+      isOwner: () => coordinator.mayAcknowledge(),
+      openPublisher: (source = 'bridge') => mqtt.publications.open(sources[source]),
+      broker: { options: options.mqtt, timeline, retained: mqtt.retained },
+    },
+  })
+  queues.onKnown(() => {
+    forwarder.publishers.setEnabled(connectors.needsPublishers)
+    links.declarationsChanged()
+  })
+
+  return {
+    bans,
+    queues,
+    configuredQueues,
+    connectors,
+    rules: compileRules && new BrokerRules({ ...context, compileRules, ingress: mqtt.ingress }, options),
+    directory: users && new BrokerDirectory(users, context, parts),
+  } satisfies Record<string, Feature | undefined>
+}
