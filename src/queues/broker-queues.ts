@@ -1,5 +1,5 @@
 /** Durable queues on one node: the declarations, the queues that it owns, and connections to queues on other nodes. */
-import { QueueRecords } from '../../coordination/members/queue-records.ts'
+import { QueueRecords } from './queue-records.ts'
 import type { Coordinator } from '../../coordination/coordinator.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { decodeOwnership, type StoredOwnership } from '../../coordination/records/session-record.ts'

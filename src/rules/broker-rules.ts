@@ -1,7 +1,7 @@
 /** Keeps this node's compiled rules equal to the cluster's, and stores the configured ones if the cluster has never had any. */
 import type { CoordinationContext } from '../../coordination/coordination-context.ts'
 import type { Coordinator } from '../../coordination/coordinator.ts'
-import { isSameJson, RuleRecord } from '../../coordination/rules/rule-record.ts'
+import { isSameJson, RuleRecord } from './rule-setting.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { Feature } from '../../core/ports/feature.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { QueueRecords } from '../../coordination/members/queue-records.ts'
+import { QueueRecords } from '../../src/queues/queue-records.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'

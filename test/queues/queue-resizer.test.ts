@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { QueueRecords } from '../../coordination/members/queue-records.ts'
+import type { QueueRecords } from '../../src/queues/queue-records.ts'
 import type { QueueDeclaration } from '../../core/ports/queues.ts'
 import type { MqttBroker } from '../../src/mqtt/mqtt-broker.ts'
 import { QueueResizer, type ResizerPorts } from '../../src/queues/placement/queue-resizer.ts'

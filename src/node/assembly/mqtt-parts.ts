@@ -1,5 +1,5 @@
 /** Third phase of a broker's assembly: the MQTT core, with its retained messages and the two features that it calls: bans and queues. */
-import { Bans } from '../../../coordination/members/bans.ts'
+import { Bans } from '../../bans/bans.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { BatchSender } from '../../../routing/retained/batch-sender.ts'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'

@@ -1,4 +1,4 @@
-import { networkOf, networksWith } from '../../../coordination/members/ban-targets.ts'
+import { networkOf, networksWith } from '../../bans/ban-targets.ts'
 import { addressOf } from '../../../core/address-of.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import type { ClientId } from '../../../core/ids.ts'

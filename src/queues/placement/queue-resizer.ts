@@ -7,7 +7,7 @@
  * The new partitions of an ordered queue deliver nothing until every node has switched and the old partitions are empty. An offline node
  * gets `OFFLINE_WAIT_MS` to switch.
  */
-import type { QueueRecords } from '../../../coordination/members/queue-records.ts'
+import type { QueueRecords } from '../queue-records.ts'
 import type { Incarnation } from '../../../core/ids.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Member } from '../../../core/ports/membership.ts'

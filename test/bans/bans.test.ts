@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import { Bans } from '../../coordination/members/bans.ts'
+import { Bans } from '../../src/bans/bans.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { CutOffStore } from './support/cut-off-store.ts'
+import { CutOffStore } from '../coordination/support/cut-off-store.ts'
 
 describe('Bans', () => {
   it('deletes expired bans when it adds one, except those that another node has renewed', async () => {

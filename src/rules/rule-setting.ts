@@ -12,8 +12,8 @@ import type {
 } from '../../core/ports/coordination-store.ts'
 import type { Random } from '../../core/ports/random.ts'
 import type { RuleDefinition, RuleList, RuleRefusal } from '../../core/ports/rules.ts'
-import { encodeRecord, isCount, isFields, parseRecord } from '../records/json-record.ts'
-import { isAtRevision, keyOf, resultOf, withRetries } from '../store/store-calls.ts'
+import { encodeRecord, isCount, isFields, parseRecord } from '../../coordination/records/json-record.ts'
+import { isAtRevision, keyOf, resultOf, withRetries } from '../../coordination/store/store-calls.ts'
 
 const LOAD_TIMEOUT_MS = 30_000
 const REPAIR_RETRY_MS = 1000

@@ -12,11 +12,11 @@ import type {
 } from '../../core/ports/coordination-store.ts'
 import type { Feature } from '../../core/ports/feature.ts'
 import { limits } from '../../core/limits.ts'
-import { isAtRevision, resultOf } from '../store/store-calls.ts'
-import { BanRepair } from './ban-repair.ts'
+import { isAtRevision, resultOf } from '../../coordination/store/store-calls.ts'
+import { BanRepair } from '../../coordination/members/ban-repair.ts'
 import { nameOf, namesOf, networkOf, networksWith, parseName, type Network } from './ban-targets.ts'
-import { encodeRecord, parseRecord } from '../records/json-record.ts'
-import type { CoordinationContext } from '../coordination-context.ts'
+import { encodeRecord, parseRecord } from '../../coordination/records/json-record.ts'
+import type { CoordinationContext } from '../../coordination/coordination-context.ts'
 
 interface BansContext extends Pick<CoordinationContext, 'store' | 'clock' | 'keys'> {
   readonly disconnect: (matches: (client: BanCandidate) => boolean) => void

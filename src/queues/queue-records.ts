@@ -16,9 +16,9 @@ import { limits } from '../../core/limits.ts'
 import type { QueueCounters, QueueDeclaration, QueueOptions } from '../../core/ports/queues.ts'
 import type { Random } from '../../core/ports/random.ts'
 import { partsOf, sumCounters } from '../../core/queues/queue-partitions.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
-import { isAtRevision, newNonce, resultOf } from '../store/store-calls.ts'
-import { encodeRecord, isFields, parseRecord, type Fields } from '../records/json-record.ts'
+import type { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { isAtRevision, newNonce, resultOf } from '../../coordination/store/store-calls.ts'
+import { encodeRecord, isFields, parseRecord, type Fields } from '../../coordination/records/json-record.ts'
 
 interface QueueRecordsContext {
   readonly store: CoordinationStore
