@@ -13,14 +13,17 @@ import { limits } from '../../core/limits.ts'
 import type { ByteStream } from '../../core/ports/byte-stream.ts'
 import { AcceptBatch } from './accept-batch.ts'
 import { afterProxyHeader } from './behind-proxy.ts'
+import { ConnectionLimit } from './connection-limit.ts'
+import { NativeTls } from './native/native-tls.ts'
 import { withDescriptorReserve } from './open-files.ts'
-import { screenCertificates } from './peer-certificate.ts'
+import { CertificateScreen, screenCertificates } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
 import {
   type Listener,
   type ListenerComponents,
   type ListenerOptions,
   type TlsOptions,
+  type TlsStatus,
   isHandedOver,
   listenerKey,
 } from './listener.ts'
@@ -90,10 +93,9 @@ export async function listen(
     case 'mqtts': {
       const buffers = new ReadBuffers()
       const tls = await tlsOptions(options.tls, components)
-      const server = createTlsServer(tls, socket => {
-        onConnection(server, new SocketStream(socket, buffers))
-      })
-      return bindTls(server, options, components, tls)
+      const onStream = (stream: ByteStream): void => onConnection(server, stream)
+      const server = createTlsServer(tls, socket => onStream(new SocketStream(socket, buffers)))
+      return bindTls(server, options, components, tls, options.tls.engine === 'node' ? undefined : onStream)
     }
     case 'ws': {
       const { acceptUpgrades, upgradeServerOptions } = await import('./web-socket-upgrade.ts')
@@ -115,17 +117,11 @@ async function bind(
   server: Server,
   options: ListenerOptions,
   components: ListenerComponents,
+  limit = new ConnectionLimit(options.connectionsMax, components),
 ): Promise<Listener> {
-  const { protocol, connectionsMax, proxies = [] } = options
-  const { clock, logger, ended } = components
-  screenConnections(server, proxies, components)
-  if (connectionsMax !== undefined) {
-    server.maxConnections = connectionsMax
-    server.on('drop', ({ remoteAddress = '?', remotePort = 0 } = {}) => {
-      const detail = `${connectionsMax} connections are open on this listener`
-      ended.note('connections-max', { remote: `${remoteAddress}:${remotePort}`, detail })
-    })
-  }
+  const { protocol, proxies = [] } = options
+  const { clock, logger } = components
+  screenConnections(server, proxies, limit, components)
   const address = await open(server, options, components)
   const url = `${protocol}://${address}`
   if (!socketInternals.areAvailable)
@@ -160,7 +156,7 @@ async function open(
   options: ListenerOptions,
   { handed }: ListenerComponents,
 ): Promise<string> {
-  const { host, port, connectionsMax = Infinity } = options
+  const { host, port } = options
   if (handed === undefined || !isHandedOver(options)) {
     try {
       server.listen({ host, port, backlog: limits.listenBacklog, reusePort: handed !== undefined })
@@ -170,48 +166,47 @@ async function open(
       if (handed === undefined || systemErrorCode(error) !== 'ENOTSUP') throw listenError(error, options)
     }
   }
-  // Node applies `maxConnections` only to connections that the server accepts itself, so handed-over ones are counted here.
-  let openCount = 0
-  const onClose = (): void => {
-    openCount--
-  }
-  handed.onSocket(listenerKey(options), socket => {
-    if (openCount >= connectionsMax) {
-      server.emit('drop', { remoteAddress: socket.remoteAddress, remotePort: socket.remotePort })
-      socket.destroy()
-      return
-    }
-    if (connectionsMax < Infinity) {
-      openCount++
-      socket.on('close', onClose)
-    }
-    server.emit('connection', socket)
-  })
+  handed.onSocket(listenerKey(options), socket => server.emit('connection', socket))
   server.emit('listening') // starts the request timeouts of an HTTP server
   return `${host.includes(':') ? `[${host}]` : host}:${port}`
 }
 
-/** Enforces the file descriptor reserve and reads any PROXY header before the server's own handlers run. Call before listening. */
-function screenConnections(server: Server, proxies: readonly string[], components: ListenerComponents): void {
+/** Enforces the limit and the descriptor reserve, and reads any PROXY header, before the server's own handlers run. */
+function screenConnections(
+  server: Server,
+  proxies: readonly string[],
+  limit: ConnectionLimit,
+  components: ListenerComponents,
+): void {
   const listeners = server.listeners('connection')
   const serve = (socket: Socket): void => {
     if (closedServers.has(server)) socket.destroy()
     else for (const listener of listeners) listener.call(server, socket)
   }
+  const screen = withDescriptorReserve(components, afterProxyHeader(proxies, components, serve))
   server.removeAllListeners('connection')
-  server.on('connection', () => components.clock.coalescing?.onAccepted())
-  server.on('connection', withDescriptorReserve(components, afterProxyHeader(proxies, components, serve)))
+  server.on('connection', socket => {
+    components.clock.coalescing?.onAccepted()
+    if (limit.admit(socket)) screen(socket)
+  })
 }
 
+/** With `acceptNative`, the native engine serves the connections that it can, and passes them to that function. */
 async function bindTls(
   server: TlsServer,
   options: Extract<ListenerOptions, { readonly protocol: 'mqtts' | 'wss' }>,
   components: ListenerComponents,
   loaded: LoadedTls,
+  acceptNative?: (stream: ByteStream) => void,
 ): Promise<Listener> {
   server.prependListener('connection', remoteOf) // caches the address for logging a failed handshake
-  let { revocations } = loaded
-  screenCertificates(server, options.tls.requiresCertificate === true, () => revocations, components)
+  const nodeCount = countSecureConnections(server)
+  const screen = new CertificateScreen(
+    options.tls.requiresCertificate === true,
+    loaded.revocations,
+    components,
+  )
+  screenCertificates(server, screen)
   const ticketKeys =
     components.handed &&
     new TicketKeys(server, components.handed, {
@@ -219,7 +214,12 @@ async function bindTls(
       isHandedOver: isHandedOver(options),
       filesDigest: loaded.filesDigest,
     })
-  const listener = await bind(server, options, components)
+  const limit = new ConnectionLimit(options.connectionsMax, components)
+  const attached =
+    acceptNative && NativeTls.attach({ server, components, limit, screen, ticketKeys, accept: acceptNative })
+  const native = typeof attached === 'string' ? undefined : attached
+  native?.configure(loaded)
+  const listener = await bind(server, options, components, limit)
   // Prepended, so that an HTTPS server does not try to send an HTTP response first.
   server.prependListener('tlsClientError', (error, socket) => {
     const { cause, connection } = tlsFailure(error, socket)
@@ -232,16 +232,38 @@ async function bindTls(
     get certificateEndsMs() {
       return endsMs
     },
+    get tls(): TlsStatus {
+      const fallbackReason = typeof attached === 'string' ? attached : native?.fallbackReason
+      return {
+        engine: native !== undefined && fallbackReason === undefined ? 'native' : 'node',
+        fallbackReason,
+        connections: { native: native?.streamCount ?? 0, node: nodeCount() },
+      }
+    },
     reload: async () => {
       const context = await readTlsFiles(options.tls, components)
       return () => {
         server.setSecureContext(context)
         ticketKeys?.renew(context.filesDigest)
         endsMs = certificateExpiryMs(context)
-        revocations = context.revocations
+        screen.revocations = context.revocations
+        native?.configure(context)
       }
     },
   }
+}
+
+/** Returns a function that reports the server's established connections. */
+function countSecureConnections(server: TlsServer): () => number {
+  let count = 0
+  const onClose = (): void => {
+    count--
+  }
+  server.on('secureConnection', socket => {
+    count++
+    socket.on('close', onClose)
+  })
+  return () => count
 }
 
 function bindHttp(server: HttpServer, listener: Listener, path: string): Listener {
@@ -249,6 +271,9 @@ function bindHttp(server: HttpServer, listener: Listener, path: string): Listene
     address: listener.address,
     get certificateEndsMs() {
       return listener.certificateEndsMs ?? Infinity
+    },
+    get tls() {
+      return listener.tls
     },
     reload: () => listener.reload(),
     url: path === '*' ? listener.url : listener.url + path,

@@ -21,6 +21,17 @@ export interface ListenAddress {
 export interface TlsOptions extends TlsFiles {
   /** If true, a connection is closed unless the client presents a valid certificate that chains to a CA in `clientCaFile`. */
   readonly requiresCertificate?: boolean
+  /** Unless this is `node`, an `mqtts` listener uses the native engine if it can. */
+  readonly engine?: 'auto' | 'native' | 'node'
+}
+
+export interface TlsStatus {
+  /** The engine that new connections try first. A reload can change it. */
+  readonly engine: 'native' | 'node'
+  /** Why the native engine is not in use although it was requested. */
+  readonly fallbackReason: string | undefined
+  /** Established connections by engine. */
+  readonly connections: { readonly native: number; readonly node: number }
 }
 
 export interface UpgradeOptions {
@@ -61,6 +72,8 @@ export interface Listener {
   reload(): Promise<() => void>
   /** Expiry of the current server certificate, in wall-clock ms. Absent or Infinity without TLS. */
   readonly certificateEndsMs?: number
+  /** The current state of TLS; undefined without TLS. */
+  readonly tls?: TlsStatus | undefined
   /** Stops accepting connections, including those still in a handshake. Established connections stay open. */
   close(): Promise<void>
 }

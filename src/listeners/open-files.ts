@@ -31,13 +31,18 @@ export function openFilesMax(): number {
   }
 }
 
+/** Clients may use the descriptors below this number. */
+export function clientDescriptorsMax(filesMax = openFilesMax()): number {
+  return filesMax - Math.min(filesMax / 8, RESERVED_MAX)
+}
+
 /** Returns a handler that calls `serve`, or closes the connection if only reserved descriptors are left. */
 export function withDescriptorReserve(
   { ended }: Pick<ListenerComponents, 'ended'>,
   serve: (socket: Socket) => void,
 ): (socket: Socket) => void {
   const filesMax = openFilesMax()
-  const forClients = filesMax - Math.min(filesMax / 8, RESERVED_MAX)
+  const forClients = clientDescriptorsMax(filesMax)
   const detail = `the process may have ${filesMax} files open, and reserves the remaining ones for itself; ${RAISE_FILE_LIMIT_HINT}`
   return socket => {
     if (descriptorsInUse(socket) < forClients) return serve(socket)

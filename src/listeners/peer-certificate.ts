@@ -1,4 +1,4 @@
-import type { X509Certificate } from 'node:crypto'
+import { hash, type X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { Server, TLSSocket } from 'node:tls'
 import { errorMessage } from '../../core/errors.ts'
@@ -8,49 +8,94 @@ import { remoteOf } from './remote-address.ts'
 import type { CertificateId } from './revocation-list.ts'
 import type { Revocations } from './revocations.ts'
 
-/** The listener's current CRLs; a reload replaces them. */
-type CurrentRevocations = () => Revocations | undefined
+/** The certificates that a client sent, and OpenSSL's verdict on them. */
+export interface ClientChain {
+  readonly leaf: X509Certificate
+  /** Lazy, because only a CRL check needs them. */
+  readonly issuers: Iterable<X509Certificate>
+  /** The verification error; undefined if the chain is valid. */
+  readonly code: string | undefined
+}
 
-interface Presented {
+/** The part of a client's chain that is kept while the client is connected. */
+export interface Presented {
   readonly certificate: PeerCertificate
   readonly chain: readonly CertificateId[]
-  readonly revocations: CurrentRevocations
+  readonly screen: CertificateScreen
+}
+
+/** A listener's policy for client certificates, under either TLS engine. */
+export class CertificateScreen {
+  readonly isRequired: boolean
+  /** The listener's current CRLs; a reload replaces them. */
+  revocations: Revocations | undefined
+  readonly #components: ListenerComponents
+
+  constructor(isRequired: boolean, revocations: Revocations | undefined, components: ListenerComponents) {
+    this.isRequired = isRequired
+    this.revocations = revocations
+    this.#components = components
+  }
+
+  inspect(sent: ClientChain | undefined): Presented | undefined {
+    if (sent === undefined) return undefined
+    const { leaf, issuers, code } = sent
+    let fault = code === undefined ? undefined : faultOf(code)
+    let chain: readonly CertificateId[] = []
+    try {
+      const nowMs = this.#components.clock.wallNow()
+      const checked = fault === undefined ? this.revocations?.check(leaf, issuers, nowMs) : undefined
+      chain = checked?.ids ?? []
+      if (checked?.code !== undefined) fault = faultOf(checked.code)
+    } catch (error) {
+      fault = `the client certificate cannot be checked against tls.clientCrlFile (${errorMessage(error)})`
+    }
+    const { raw } = leaf
+    const certificate = {
+      fault,
+      commonName: commonNameOf(leaf),
+      alternativeName: firstAlternativeName(leaf),
+      fingerprint: hash('sha256', raw),
+      raw,
+    }
+    return { certificate, chain, screen: this }
+  }
+
+  /** Returns false, and records why, if a required certificate is invalid. A missing one has already failed the handshake. */
+  admits(found: Presented | undefined, remote: string): boolean {
+    const detail = found?.certificate.fault
+    if (detail === undefined || !this.isRequired) return true
+    this.#components.ended.note('tls', { remote, detail })
+    return false
+  }
 }
 
 const presented = new WeakMap<Socket, Presented>()
-/** Certificate chains saved by `captureChain`, kept until `inspect` reads them after the handshake. */
+/** Certificate chains saved by `captureChain`, kept until `chainOf` reads them after the handshake. */
 const captured = new WeakMap<Socket, X509Certificate | undefined>()
 
 /** The client's certificate, valid or not, checked against the current CRLs. Must be cheap: a reload calls it for every client. */
-export function certificateOf(socket: Socket): PeerCertificate | undefined {
-  const found = presented.get(socket)
-  if (found === undefined) return undefined
-  const { certificate, chain, revocations } = found
-  return revocations()?.revokes(chain) === true
+export function currentCertificate({ certificate, chain, screen }: Presented): PeerCertificate {
+  return screen.revocations?.revokes(chain) === true
     ? { ...certificate, fault: faultOf('CERT_REVOKED') }
     : certificate
 }
 
+export function certificateOf(socket: Socket): PeerCertificate | undefined {
+  const found = presented.get(socket)
+  return found && currentCertificate(found)
+}
+
 /** Records each client's certificate before other handlers run; closes the socket if a required one is invalid. */
-export function screenCertificates(
-  server: Server,
-  isRequired: boolean,
-  revocations: CurrentRevocations,
-  { clock, ended }: ListenerComponents,
-): void {
-  if (revocations() !== undefined) server.on('keylog', (_line, socket) => captureChain(socket))
+export function screenCertificates(server: Server, screen: CertificateScreen): void {
+  if (screen.revocations !== undefined) server.on('keylog', (_line, socket) => captureChain(socket))
   const handlers = server.listeners('secureConnection')
   server.removeAllListeners('secureConnection')
   server.on('secureConnection', socket => {
-    const found = inspect(socket, revocations, clock.wallNow())
+    const found = screen.inspect(chainOf(socket))
     if (found !== undefined) presented.set(socket, found)
-    const detail = found?.certificate.fault
-    if (detail === undefined || !isRequired) {
-      for (const handler of handlers) handler.call(server, socket)
-      return
-    }
-    ended.note('tls', { remote: remoteOf(socket), detail })
-    socket.destroy()
+    if (screen.admits(found, remoteOf(socket))) for (const handler of handlers) handler.call(server, socket)
+    else socket.destroy()
   })
 }
 
@@ -64,34 +109,21 @@ function captureChain(socket: TLSSocket): void {
   socket.prependOnceListener('secure', () => captured.set(socket, socket.getPeerX509Certificate()))
 }
 
-function inspect(socket: TLSSocket, revocations: CurrentRevocations, nowMs: number): Presented | undefined {
+function chainOf(socket: TLSSocket): ClientChain | undefined {
   const leaf = captured.get(socket) ?? socket.getPeerX509Certificate()
   captured.delete(socket)
-  if (leaf === undefined) return undefined
-  let fault = certificateFault(socket)
-  let chain: readonly CertificateId[] = []
-  try {
-    const checked = fault === undefined ? revocations()?.check(leaf, nowMs) : undefined
-    chain = checked?.ids ?? []
-    if (checked?.code !== undefined) fault = faultOf(checked.code)
-  } catch (error) {
-    fault = `the client certificate cannot be checked against tls.clientCrlFile (${errorMessage(error)})`
-  }
-  const certificate = {
-    fault,
-    commonName: commonNameOf(socket),
-    alternativeName: firstAlternativeName(leaf),
-    fingerprint: leaf.fingerprint256.replaceAll(':', '').toLowerCase(),
-    raw: leaf.raw,
-  }
-  return { certificate, chain, revocations }
+  return leaf && { leaf, issuers: issuersOf(leaf), code: verificationCode(socket) }
+}
+
+function* issuersOf(leaf: X509Certificate): Generator<X509Certificate> {
+  for (let sent = leaf.issuerCertificate; sent !== undefined; sent = sent.issuerCertificate) yield sent
 }
 
 /**
  * Returns the certificate's common name; undefined if there are several, because none of them identifies the client.
  */
-function commonNameOf(socket: TLSSocket): string | undefined {
-  const { subject } = socket.getPeerCertificate() as { readonly subject?: { readonly CN?: unknown } }
+function commonNameOf(leaf: X509Certificate): string | undefined {
+  const { subject } = leaf.toLegacyObject() as { readonly subject?: { readonly CN?: unknown } }
   return typeof subject?.CN === 'string' ? subject.CN : undefined
 }
 
@@ -107,9 +139,13 @@ function firstAlternativeName({ subjectAltName = '' }: X509Certificate): string 
 
 /** Why OpenSSL rejected the client's certificate; undefined if it did not. */
 export function certificateFault(socket: TLSSocket): string | undefined {
+  const code = verificationCode(socket)
+  return code === undefined ? undefined : faultOf(code)
+}
+
+function verificationCode(socket: TLSSocket): string | undefined {
   // Declared as an Error, but on a server socket it is the verification code.
-  const code = socket.authorizationError as unknown as string | null | undefined
-  return code === null || code === undefined ? undefined : faultOf(code)
+  return (socket.authorizationError as unknown as string | null | undefined) ?? undefined
 }
 
 function faultOf(code: string): string {

@@ -43,13 +43,11 @@ export class Revocations {
   }
 
   /** Checks the revocation of a client certificate that OpenSSL has accepted, and of the chain that the client sent. */
-  check(leaf: X509Certificate, nowMs: number): ChainCheck {
-    const candidates = [...this.#authorities]
-    let sent = leaf.issuerCertificate
-    for (let count = 0; sent !== undefined && count < SENT_CERTIFICATES_MAX; count++) {
-      candidates.push(identified(sent))
-      sent = sent.issuerCertificate
-    }
+  check(leaf: X509Certificate, sentIssuers: Iterable<X509Certificate>, nowMs: number): ChainCheck {
+    const sent: X509Certificate[] = []
+    for (const issuer of sentIssuers) if (sent.push(issuer) > SENT_CERTIFICATES_MAX) break
+    const isTooLong = sent.length > SENT_CERTIFICATES_MAX
+    const candidates = [...this.#authorities, ...sent.slice(0, SENT_CERTIFICATES_MAX).map(identified)]
     // Every possible issuer is added to the chain and visited, so that an extra certificate cannot hide a revoked one.
     const first = identified(leaf)
     const chain = new Set([first])
@@ -61,7 +59,7 @@ export class Revocations {
       if (!this.coversWholeChains) code ??= this.#listFault(link, issuers, link === first, nowMs)
     }
     const isAnchored = this.#authorities.some(root => root.issuer === root.subject && chain.has(root))
-    if (!this.coversWholeChains && (!isAnchored || sent !== undefined)) code ??= 'UNABLE_TO_GET_ISSUER_CERT'
+    if (!this.coversWholeChains && (!isAnchored || isTooLong)) code ??= 'UNABLE_TO_GET_ISSUER_CERT'
     const ids = [...chain].map(({ issuer, serial, subject }) => ({ issuer, serial, subject }))
     return { ids, code: this.revokes(ids) ? 'CERT_REVOKED' : code }
   }

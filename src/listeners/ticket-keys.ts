@@ -49,7 +49,7 @@ export class TicketKeys {
     this.#filesDigest = listener.filesDigest
     this.#use(this.#ownIndex)
     tickets.onSecretChanged(() => this.#use(this.#ownIndex))
-    server.on('connection', (socket: Socket) => this.#acceptTicket(socket))
+    server.on('connection', (socket: Socket) => this.acceptTicketOf(tickets.otherIssuerOf(socket)))
   }
 
   /** Invalidates all tickets. Call after `setSecureContext`. */
@@ -63,8 +63,7 @@ export class TicketKeys {
    * A server accepts one key name at a time, so it uses the issuer's while it reads the buffered ClientHello, which its own connection
    * handler has just scheduled for the next tick. A ClientHello that is read later gets a full handshake.
    */
-  #acceptTicket(socket: Socket): void {
-    const issuer = this.#tickets.otherIssuerOf(socket)
+  acceptTicketOf(issuer: number | undefined): void {
     if (issuer === undefined) return
     this.#use(issuer)
     process.nextTick(() => this.#use(this.#ownIndex))

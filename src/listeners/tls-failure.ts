@@ -4,21 +4,28 @@ import { errorMessage, systemErrorCode } from '../../core/errors.ts'
 import { certificateFault } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
 
-/** Classifies a failed TLS handshake and describes it for the operator. */
-export function tlsFailure(
-  error: Error & { readonly reason?: unknown },
-  socket: TLSSocket,
-): { readonly cause: EndCause; readonly connection: EndedConnection } {
+interface Failure {
+  readonly cause: EndCause
+  readonly connection: EndedConnection
+}
+
+/** Classifies a failed handshake of Node's TLS and describes it for the operator. */
+export function tlsFailure(error: Error & { readonly reason?: unknown }, socket: TLSSocket): Failure {
   const remote = remoteOf(socket)
   const code = systemErrorCode(error)
   // If OpenSSL rejects a required client certificate, Node closes the connection itself and records the reason only on the socket.
   const fault = certificateFault(socket)
   if (fault !== undefined) return { cause: 'tls', connection: { remote, detail: fault } }
-  if (code === 'ECONNRESET') {
+  const reason = typeof error.reason === 'string' ? error.reason : (code ?? errorMessage(error)) // OpenSSL errors have a reason
+  return handshakeFailure(reason, remote)
+}
+
+/** `reason` is one of Node's error codes, or a message of OpenSSL or rustls. */
+export function handshakeFailure(reason: string, remote: string): Failure {
+  if (reason === 'ECONNRESET') {
     const detail = 'the client disconnected during the TLS handshake'
     return { cause: 'silent', connection: { remote, detail } }
   }
-  const reason = typeof error.reason === 'string' ? error.reason : (code ?? errorMessage(error)) // OpenSSL errors have a reason
   return { cause: 'tls', connection: { remote, detail: explained(reason) } }
 }
 
@@ -29,11 +36,12 @@ function explained(reason: string): string {
     case 'http request':
       return 'received an HTTP request without TLS'
     case 'peer did not return a certificate':
+    case 'peer sent no certificates':
       return 'the client presented no certificate, which tls.clientCertificate requires'
     case 'wrong version number':
       return 'the input is not TLS: for plain MQTT, connect to mqtt.port'
     default:
-      return /unknown ca|certificate unknown|bad certificate/.test(reason)
+      return /unknown ?ca|certificate ?unknown|bad ?certificate/i.test(reason)
         ? `the client does not trust the certificate of this node: configure it with the issuing CA certificate (${reason})`
         : reason
   }

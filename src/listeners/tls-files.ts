@@ -14,6 +14,10 @@ const PEM_BYTES_MAX = 4 * MIB
 const CRL_BYTES_MAX = 8 * MIB
 
 export interface LoadedTls extends SecureContextOptions {
+  cert: string
+  key: string
+  ca?: string
+  crl?: Buffer[]
   /** The CRLs of `clientCrlFile`; undefined if that is not set. */
   revocations?: Revocations
   /** SHA-256 of the certificate, CA and CRL files. */
@@ -68,9 +72,9 @@ export async function readTlsFiles(
   if (clientCrlFile !== undefined) {
     const { crl, lists } = parseCrls(files, await readPem(files, 'clientCrlFile'))
     for (const list of crl) digest.update(list)
-    options.revocations = new Revocations(lists, authoritiesOf(String(options.ca)))
+    options.revocations = new Revocations(lists, certificatesOf(options.ca ?? ''))
     if (options.revocations.coversWholeChains) options.crl = crl
-    // Disable TLS session resumption: a resumed session lacks the client's intermediate certificates, which `Revocations.check` needs.
+    // Disable Node's TLS resumption: its resumed session lacks the client's intermediate certificates, which `Revocations.check` needs.
     else options.secureOptions = constants.SSL_OP_NO_TICKET
   }
   warnIfOutOfDate(certificate, certFile, clock.wallNow(), logger)
@@ -111,8 +115,8 @@ function parseCertificate(files: TlsFiles, key: FileKey, pem: string): X509Certi
   }
 }
 
-/** Parses the CA certificates. It skips a damaged one, which OpenSSL does not trust either. */
-function authoritiesOf(pem: string): X509Certificate[] {
+/** Parses the certificates of a PEM file. It skips a damaged one, which OpenSSL does not trust either. */
+export function certificatesOf(pem: string): X509Certificate[] {
   return (pem.match(/-----BEGIN [A-Z0-9 ]*CERTIFICATE-----[^-]*-----END [A-Z0-9 ]*-----/g) ?? []).flatMap(
     block => {
       try {

@@ -9,11 +9,12 @@ import type { ByteStream, PeerCertificate } from '../../core/ports/byte-stream.t
 import { listen } from '../../src/listeners/listen.ts'
 import type { Listener, TlsOptions } from '../../src/listeners/listener.ts'
 import { testComponents } from '../listeners/support/components.ts'
+import { describeBothEngines } from '../listeners/support/tls-engines.ts'
 import { startBroker } from '../support/broker.ts'
 import { TestPki } from './test-pki.ts'
 import { verdictOn } from './verdict-on.ts'
 
-describe('client certificates', function () {
+describeBothEngines('client certificates', function (engine) {
   this.timeout(60_000)
   let pki: TestPki
   let server: { readonly certFile: string; readonly keyFile: string }
@@ -45,7 +46,7 @@ describe('client certificates', function () {
     streams = []
     const clientCaFile = pki.write('cas', pki.pem(...cas))
     const clientCrlFile = crls === undefined ? undefined : pki.write('crls', crls)
-    const tls = { ...server, clientCaFile, clientCrlFile, ...more }
+    const tls = { ...server, clientCaFile, clientCrlFile, engine, ...more }
     listener = await listen(
       { protocol: 'mqtts', host: '127.0.0.1', port: 0, tls },
       testComponents(),

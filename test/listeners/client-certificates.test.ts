@@ -9,10 +9,11 @@ import { listen } from '../../src/listeners/listen.ts'
 import type { Listener, TlsOptions } from '../../src/listeners/listener.ts'
 import { Authority, type Issued } from '../support/authority.ts'
 import { testComponents } from './support/components.ts'
+import { describeBothEngines } from './support/tls-engines.ts'
 
-describe('Client certificates', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'grapevine-client-certificates-'))
-  const crlFile = join(directory, 'crl.pem')
+describeBothEngines('Client certificates', engine => {
+  let directory: string
+  let crlFile: string
   let authority: Authority
   let tls: TlsOptions
   let lamp: Issued
@@ -22,10 +23,12 @@ describe('Client certificates', () => {
   let shown: (PeerCertificate | undefined)[]
 
   before(() => {
+    directory = mkdtempSync(join(tmpdir(), 'grapevine-client-certificates-'))
+    crlFile = join(directory, 'crl.pem')
     authority = new Authority(directory, 'home')
     const { certFile, keyFile } = authority.issue('/CN=broker', { names: 'IP:127.0.0.1' })
     copyFileSync(authority.crlFile, crlFile)
-    tls = { certFile, keyFile, clientCaFile: authority.caFile, clientCrlFile: crlFile }
+    tls = { certFile, keyFile, clientCaFile: authority.caFile, clientCrlFile: crlFile, engine }
     lamp = authority.issue('/O=Home/CN=lamp', { names: 'DNS:lamp.home,URI:urn:lamp' })
   })
   after(() => rmSync(directory, { recursive: true }))

@@ -17,6 +17,7 @@ describe('A connection that stalls before MQTT starts', () => {
     const address = { host: '127.0.0.1', port: 0, path: '/', messageBytesMax: 1024 }
     const secure = [
       { ...address, protocol: 'mqtts', tls },
+      { ...address, protocol: 'mqtts', tls: { ...tls, engine: 'node' } },
       { ...address, protocol: 'wss', tls },
     ] as const
     try {

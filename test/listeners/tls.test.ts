@@ -12,10 +12,11 @@ import type { TlsFiles } from '../../src/listeners/tls-files.ts'
 import { listenerMetrics } from '../../src/node/metrics/listener-metrics.ts'
 import { Certificates } from './support/certificates.ts'
 import { testComponents } from './support/components.ts'
+import { describeBothEngines } from './support/tls-engines.ts'
 
 const DAY_MS = 86_400_000
 
-describe('TLS listener', () => {
+describeBothEngines('TLS listener', engine => {
   let certificates: Certificates
   let tls: TlsFiles
   let other: TlsFiles
@@ -41,7 +42,7 @@ describe('TLS listener', () => {
 
   async function start(files: TlsFiles): Promise<Listener> {
     const listener = await listen(
-      { protocol: 'mqtts', host: '127.0.0.1', port: 0, tls: files },
+      { protocol: 'mqtts', host: '127.0.0.1', port: 0, tls: { ...files, engine } },
       components,
       stream => {
         streams.push(stream)
@@ -148,6 +149,7 @@ describe('TLS listener', () => {
     const old = { minVersion: 'TLSv1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT@SECLEVEL=0' }
     await assert.rejects(connectTo(listener, old), /alert protocol version/)
     assert.equal(streams.length, 2)
+    assert.deepEqual(listener.tls?.connections, { native: 0, node: 0, [engine]: 2 })
   })
 
   it('closes only the connection whose handshake fails, and logs its address and the cause', async () => {

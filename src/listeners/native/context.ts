@@ -1,0 +1,30 @@
+import { createPrivateKey, type X509Certificate } from 'node:crypto'
+import { getCACertificates } from 'node:tls'
+import { certificatesOf, type LoadedTls } from '../tls-files.ts'
+import type { Addon, Context } from './addon.ts'
+
+/** Returns the addon's equivalent of Node's secure context. Throws if the addon cannot use the files. */
+export function createContext(addon: Addon, tls: LoadedTls, requiresCertificate: boolean): Context {
+  return new addon.Context({
+    chain: serverChain(tls).map(({ raw }) => raw),
+    key: createPrivateKey(tls.key).export({ type: 'pkcs8', format: 'der' }),
+    clientCa: tls.ca,
+    crls: tls.crl?.map(String) ?? [],
+    requiresCertificate,
+  })
+}
+
+/** Like OpenSSL, completes a single certificate with its issuers from the trusted CAs. */
+function serverChain({ cert, ca }: LoadedTls): X509Certificate[] {
+  const chain = certificatesOf(cert)
+  if (chain.length > 1) return chain
+  const authorities = certificatesOf(ca ?? getCACertificates('extra').join('\n'))
+  // Of a CA's renewed certificates, prefer the one that expires last.
+  authorities.sort((a, b) => b.validToDate.getTime() - a.validToDate.getTime())
+  for (const link of chain) {
+    if (link.checkIssued(link)) break
+    const issuer = authorities.find(candidate => !chain.includes(candidate) && link.checkIssued(candidate))
+    if (issuer !== undefined) chain.push(issuer)
+  }
+  return chain
+}
