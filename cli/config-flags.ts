@@ -3,15 +3,26 @@ import { acceptedKeys, configKeys, type ConfigKey } from '../src/config/config-k
 import type { ConfigSources } from '../src/config/load-config.ts'
 import { io } from './io.ts'
 
+export const CONFIG_KEYS_HEADING = 'Configuration keys'
+
 /** Adds a hidden flag for every configuration key. Non-boolean values stay strings, so that the loader validates all sources alike. */
 export function addHiddenConfigFlags<T>(yargs: Argv<T>): Argv<T> {
   yargs.options(Object.fromEntries(acceptedKeys().map(key => [key.path, optionOf(key)])))
   return yargs
 }
 
-/** Adds a flag for every configuration key and lists the keys in the help. `presets` override the defaults shown. */
-export function addConfigFlags<T>(yargs: Argv<T>, presets: Readonly<Record<string, unknown>> = {}): Argv<T> {
-  return addHiddenConfigFlags(yargs).epilogue(configHelp(configKeys(), presets))
+/**
+ * Adds a flag for every configuration key. The help lists the keys only if it was asked for, because yargs formats the help on every run
+ * and the list takes it half a second. `presets` override the defaults shown.
+ */
+export function addConfigFlags<T>(
+  yargs: Argv<T>,
+  isHelpWanted: boolean,
+  presets: Readonly<Record<string, unknown>> = {},
+): Argv<T> {
+  return addHiddenConfigFlags(yargs).epilogue(
+    isHelpWanted ? configHelp(configKeys(), presets) : CONFIG_KEYS_HEADING,
+  )
 }
 
 function optionOf({ kind }: ConfigKey): Options {
@@ -22,7 +33,7 @@ function optionOf({ kind }: ConfigKey): Options {
 /** Renders the help text for the configuration keys. Columns are separated by tabs, which yargs aligns. */
 function configHelp(keys: readonly ConfigKey[], presets: Readonly<Record<string, unknown>>): string {
   const lines = [
-    'Configuration keys, also settable in a file or environment variables (see grapevine config print).',
+    `${CONFIG_KEYS_HEADING}, also settable in a file or environment variables (see grapevine config print).`,
     'Durations and sizes may have a unit, as in 10s, 7d, 1GB or 512MiB:',
   ]
   let section: string | undefined

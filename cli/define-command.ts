@@ -1,7 +1,7 @@
 import type { ArgumentsCamelCase, Argv, CommandModule } from 'yargs'
 
 interface Command<Arguments> extends Pick<CommandModule, 'command' | 'aliases' | 'describe'> {
-  readonly builder: (yargs: Argv) => Argv<Arguments> | Promise<Argv<Arguments>>
+  readonly builder: (yargs: Argv, isHelpWanted: boolean) => Argv<Arguments> | Promise<Argv<Arguments>>
   readonly handler: (argv: ArgumentsCamelCase<Arguments>) => Promise<void>
 }
 

@@ -1,5 +1,6 @@
 import { configKeys } from '../src/config/config-keys.ts'
 import { nearestName } from '../src/config/nearest-name.ts'
+import { CONFIG_KEYS_HEADING } from './config-flags.ts'
 import { UsageError } from './errors.ts'
 
 /**
@@ -16,8 +17,8 @@ export function explainUsage({ message }: UsageError, args: readonly string[], h
   const unknown = /^Unknown arguments?: (.+)$/.exec(message)?.[1]?.split(', ')
   if (unknown === undefined) return new UsageError(message, command)
   const flags = Array.from(help.matchAll(/^ +(?:-\w, )?--([\w.-]+)/gm), ([, name = '']) => name)
-  // The help of `start` lists the configuration keys only with --help, so add them as candidates for suggestions.
-  if (command === 'grapevine start') flags.push(...configKeys().map(({ path }) => path))
+  // The help lists the configuration keys only with --help, so add them as candidates for suggestions.
+  if (help.includes(CONFIG_KEYS_HEADING)) flags.push(...configKeys().map(({ path }) => path))
   const commands = Array.from(help.matchAll(/^ +grapevine(?: ([a-z]+))+/gm), ([, name = '']) => name)
   const given = new Set(args.map(arg => arg.replace(/=.*/s, '')))
   const remarks = unknown.map(name => {

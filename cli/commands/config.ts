@@ -21,8 +21,8 @@ import { io, print, setExitCode } from '../io.ts'
 const checkCommand = defineCommand({
   command: 'check <file>',
   describe: 'Validate a configuration file and the files it refers to, listing every error',
-  builder: yargs =>
-    withCommon(yargs).positional('file', {
+  builder: (yargs, isHelpWanted) =>
+    withCommon(yargs, isHelpWanted).positional('file', {
       type: 'string',
       demandOption: true,
       describe: 'configuration file (YAML)',
@@ -47,7 +47,7 @@ const checkCommand = defineCommand({
 const printCommand = defineCommand({
   command: 'print',
   describe: 'Show the effective configuration, and where each value comes from',
-  builder: yargs => withCommon(yargs).option('config', CONFIG_OPTION),
+  builder: (yargs, isHelpWanted) => withCommon(yargs, isHelpWanted).option('config', CONFIG_OPTION),
   handler: async argv => {
     const resolved = await resolveConfig(configSources(argv.config, argv)).then(withStoredNodeId)
     const values = effectiveValues(resolved, argv.json)
@@ -85,8 +85,8 @@ export const configCommand: CommandModule = {
   handler: () => undefined,
 }
 
-function withCommon<T>(yargs: Argv<T>): Argv<T & { json: boolean }> {
-  return addConfigFlags(yargs).option('json', JSON_OPTION)
+function withCommon<T>(yargs: Argv<T>, isHelpWanted: boolean): Argv<T & { json: boolean }> {
+  return addConfigFlags(yargs, isHelpWanted).option('json', JSON_OPTION)
 }
 
 interface EffectiveValue {

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { CommandModule, Options } from 'yargs'
+import type { Options } from 'yargs'
 import { loadConfig } from '../../src/config/load-config.ts'
 import { createLogger } from '../../src/observability/logger.ts'
 import { addConfigFlags, configFlags } from '../config-flags.ts'
@@ -7,15 +7,10 @@ import { devPresets, planNodes, planRegions, shortFlags } from '../dev/dev-plan.
 import { openDevRoot } from '../dev/dev-root.ts'
 import { checkPortsFree } from '../dev/port-check.ts'
 import { runMesh } from '../dev/run-mesh.ts'
+import { defineCommand } from '../define-command.ts'
 import { UsageError } from '../errors.ts'
 import { TEXT } from '../common-options.ts'
 import { io, setExitCode } from '../io.ts'
-
-interface DevArguments {
-  readonly nodes: string
-  readonly regions: string
-  readonly fresh: boolean
-}
 
 const NODES_MAX = 64
 const REGIONS_MAX = 8
@@ -42,12 +37,12 @@ const SHORT_OPTIONS: Record<string, Options> = {
   'data-dir': { ...TEXT, describe: 'data directory', defaultDescription: '.grapevine/dev/<embedded|etcd>' },
 }
 
-export const devCommand: CommandModule<object, DevArguments> = {
+export const devCommand = defineCommand({
   command: 'dev',
   describe: 'Run a development cluster on this machine',
-  builder: yargs => {
+  builder: (yargs, isHelpWanted) => {
     yargs.options(SHORT_OPTIONS)
-    return addConfigFlags(yargs, devPresets)
+    return addConfigFlags(yargs, isHelpWanted, devPresets)
       .option('nodes', { ...TEXT, default: '3', defaultDescription: '3', describe: 'number of nodes' })
       .option('regions', {
         ...TEXT,
@@ -83,7 +78,7 @@ export const devCommand: CommandModule<object, DevArguments> = {
       await root.release()
     }
   },
-}
+})
 
 function devFlags(argv: Readonly<Record<string, unknown>>): {
   flags: Record<string, string | boolean>

@@ -7,7 +7,7 @@ import { discardsReplica, setDiscardsReplica } from '../../src/node/data-dir.ts'
 import { writeEarlyRestartNotice } from '../../src/node/wiring/early-restart-notice.ts'
 import { createLogger } from '../../src/observability/logger.ts'
 import { hasWorkers } from '../../src/workers/former-workers.ts'
-import { addConfigFlags, addHiddenConfigFlags, configSources } from '../config-flags.ts'
+import { addConfigFlags, configSources } from '../config-flags.ts'
 import { nodeLine } from '../views/node-line.ts'
 import { runNode } from '../run-node.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
@@ -19,9 +19,7 @@ import { print, setExitCode } from '../io.ts'
 export const startCommand = defineCommand({
   command: 'start',
   describe: 'Run one node',
-  // List the configuration keys only for --help: yargs formats help on every run, so listing them would slow every start.
-  builder: (yargs, isHelpWanted: boolean = false) =>
-    (isHelpWanted ? addConfigFlags(yargs) : addHiddenConfigFlags(yargs)).option('config', CONFIG_OPTION),
+  builder: (yargs, isHelpWanted) => addConfigFlags(yargs, isHelpWanted).option('config', CONFIG_OPTION),
   handler: async argv => {
     const sources = configSources(argv.config, argv)
     const loaded = await loadConfig(sources)

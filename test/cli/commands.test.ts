@@ -94,6 +94,11 @@ describe('grapevine', () => {
     assertFault(await runCli(['start', '-p', '1']), 2, / -p is unknown/)
   })
 
+  it('lists and suggests configuration keys for a subcommand too', async () => {
+    assert.match((await runCli(['config', 'print', '--help'])).stdout, /^ {2}--mqtt\.port </m)
+    assertFault(await runCli(['config', 'print', '--mqtt.prot=1']), 2, /did you mean --mqtt\.port\?/)
+  })
+
   it('accepts -c for the configuration file, as mosquitto does', async () => {
     assert.match((await runCli(['config', 'print', '-c', good])).stdout, /port: 2883 +# file/)
     assertFault(
