@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { setTimeout as delay } from 'node:timers/promises'
 import type { SessionDetailsView } from '../../src/admin/routes/control-schemas.ts'
 import type { StatsView } from '../../src/admin/routes/stats-routes.ts'
 import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
@@ -8,6 +7,7 @@ import { limits } from '../../core/limits.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh } from '../support/real-mesh.ts'
+import { eventually } from '../support/polling.ts'
 
 const [OPERATOR, VIEWER] = ['the-token-of-ann-herself', 'the-token-of-the-wall']
 const PERSISTENT = { clean: false, properties: { sessionExpiryInterval: 600 } }
@@ -229,11 +229,12 @@ describe('inspecting a cluster through the admin API', () => {
     const client = await mesh.connect(1, 'echo')
     await client.subscribeAsync('echo', { qos: 1 })
     await client.publishAsync('echo', 'x', { qos: 1 })
-    const stats = await eventually(
-      () => get<StatsView>('/api/v1/stats', VIEWER),
-      ({ history }) =>
-        [history.received, history.sent, history.propagationMs].every(series => series.some(Boolean)),
-    )
+    const stats = await eventually(async () => {
+      const view = await get<StatsView>('/api/v1/stats', VIEWER)
+      const { received, sent, propagationMs } = view.history
+      assert.ok([received, sent, propagationMs].every(series => series.some(Boolean)))
+      return view
+    })
     assert.deepEqual(
       stats.nodes.map(({ nodeId, memoryBytes }) => [nodeId, memoryBytes > 0]),
       [
@@ -243,12 +244,3 @@ describe('inspecting a cluster through the admin API', () => {
     )
   })
 })
-
-/** Polls until `isWanted` accepts the value. It has no deadline and relies on the test's timeout. */
-async function eventually<T>(read: () => Promise<T>, isWanted: (value: T) => boolean): Promise<T> {
-  for (;;) {
-    const value = await read()
-    if (isWanted(value)) return value
-    await delay(50)
-  }
-}

@@ -2,9 +2,10 @@ import assert from 'node:assert/strict'
 import type { ConnectorView } from '../../src/admin/routes/connector-views.ts'
 import { printableName } from '../../cli/views/table.ts'
 import { inProcessNodes } from '../data-tools/in-process-nodes.ts'
-import { adminRequest, createSession, publish, until, type NodeAddress } from '../data-tools/sample-data.ts'
+import { adminRequest, createSession, publish, type NodeAddress } from '../data-tools/sample-data.ts'
 import { AnsweringServer } from '../support/answering-server.ts'
 import { runCli } from './run-cli.ts'
+import { eventually } from '../support/polling.ts'
 
 async function output({ adminUrl }: NodeAddress, ...args: string[]): Promise<string> {
   const { code, stdout, stderr } = await runCli([...args, '--admin', adminUrl])
@@ -30,7 +31,7 @@ describe('what the overview commands show', () => {
     await createSession(node, 'device')
     await publish(node, [['to/device', 'x']])
     for (const [name, state] of Object.entries({ lake: 'failing', healthy: 'connected' }))
-      await until(async () =>
+      await eventually(async () =>
         assert.equal(((await adminRequest(node, 'GET', `connectors/${name}`)) as ConnectorView).state, state),
       )
 

@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { RawClient } from '../support/raw-client.ts'
 import type { NodeProcess } from '../workers/node-process.ts'
-import { eventually } from './eventually.ts'
 import { clusterDirectories } from './released.ts'
 import {
   backupFile,
@@ -18,6 +17,7 @@ import {
 } from './stored-cluster.ts'
 import { checkConnectors } from './stored-connectors.ts'
 import { resume } from './stored-mesh.ts'
+import { eventually } from '../support/polling.ts'
 
 for (const release of readdirSync(clusterDirectories)) {
   const fixture = join(clusterDirectories, release)

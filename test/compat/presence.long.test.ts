@@ -3,12 +3,13 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { processTree, untilGone } from '../cli/dev-process.ts'
-import { resume, until } from '../data-tools/sample-data.ts'
+import { resume } from '../data-tools/sample-data.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import type { RawClient } from '../support/raw-client.ts'
 import { NodeProcess, strictBarrierFlags } from '../workers/node-process.ts'
 import { releasedSoftware } from './released-software.ts'
 import { readRelease } from './released.ts'
+import { eventually } from '../support/polling.ts'
 
 describe('presence events in a cluster where one node runs the older release cd82b21', function () {
   this.timeout(600_000)
@@ -40,7 +41,7 @@ describe('presence events in a cluster where one node runs the older release cd8
   }
 
   async function nextEvent(watcher: RawClient): Promise<string> {
-    const { topic, payload, messageId = 0 } = await until(() => watcher.take('publish'))
+    const { topic, payload, messageId = 0 } = await eventually(() => watcher.take('publish'))
     watcher.send({ cmd: 'puback', messageId })
     const { reason = '' } = JSON.parse(String(payload)) as { reason?: string }
     return `${topic.replace('$SYS/brokers/', '')} ${reason}`.trim()

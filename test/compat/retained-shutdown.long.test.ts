@@ -6,9 +6,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { NodeProcess } from '../workers/node-process.ts'
-import { eventually } from './eventually.ts'
 import { releasedSoftware } from './released-software.ts'
 import { readRelease } from './released.ts'
+import { eventually } from '../support/polling.ts'
 
 const TTL_MS = 2000
 /** The time after which a running node has certainly swept a tombstone. */

@@ -14,9 +14,9 @@ import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { NodeProcess } from '../workers/node-process.ts'
 import { dumpEtcd, loadEtcd, type EtcdDump } from './etcd-dump.ts'
-import { eventually } from './eventually.ts'
 import { storedConnectors, writeConnectors } from './stored-connectors.ts'
 import { removeLogs, resume } from './stored-mesh.ts'
+import { eventually } from '../support/polling.ts'
 
 const WORKERS = { a: 2, b: 1 }
 type NodeName = keyof typeof WORKERS

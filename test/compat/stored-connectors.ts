@@ -8,7 +8,7 @@ import type { BansView } from '../../src/admin/routes/access-routes.ts'
 import type { ConnectorView } from '../../src/admin/routes/connector-views.ts'
 import { RawClient } from '../support/raw-client.ts'
 import type { NodeProcess } from '../workers/node-process.ts'
-import { eventually } from './eventually.ts'
+import { eventually } from '../support/polling.ts'
 
 /** Neither connector ever dials its address, because its secret file does not exist. Both therefore keep their backlog. */
 const definitions = {

@@ -3,9 +3,9 @@ import { ClusterLab } from '../faults/cluster-lab.ts'
 import { LabClient } from '../faults/lab-client.ts'
 import { replicasInSync } from '../faults/replicas-in-sync.ts'
 import { NetworkLab } from '../support/network-lab.ts'
-import { eventually } from './eventually.ts'
 import { releasedSoftware } from './released-software.ts'
 import { readRelease } from './released.ts'
+import { eventually } from '../support/polling.ts'
 
 const [NEW, OLD] = ['n0', 'n1']
 const TOPICS = ['a', 'b', 'c']

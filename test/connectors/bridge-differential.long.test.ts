@@ -10,7 +10,6 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import mqtt, { type MqttClient } from 'mqtt'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { configSchema } from '../../src/config/schema.ts'
@@ -20,6 +19,7 @@ import { Mosquitto } from '../support/mosquitto.ts'
 import { freePorts } from '../support/private-etcd.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import { TcpRelay } from './tcp-relay.ts'
+import { polling } from '../support/polling.ts'
 
 const FAMILIES = ['a', 'b', 'c', '$d']
 const OUTAGES = ['network', 'site', 'remote', 'network'] as const
@@ -259,14 +259,7 @@ async function assertAlike(ours: Deployment, reference: Deployment): Promise<voi
   }
 }
 
-async function eventually(check: () => void | Promise<void>): Promise<void> {
-  for (const endMs = Date.now() + 30_000; ; await delay(100))
-    try {
-      return await check()
-    } catch (error) {
-      if (Date.now() > endMs) throw error
-    }
-}
+const { eventually } = polling({ timeoutMs: 30_000, intervalMs: 100 })
 
 describe('a converted bridge, compared with the bridge of Mosquitto', function () {
   this.timeout(300_000)

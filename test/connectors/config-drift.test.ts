@@ -3,9 +3,10 @@ import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
 import type { NodeConfigInput } from '../../src/config/schema.ts'
 import type { LogFields, Logger } from '../../core/ports/logger.ts'
 import { inProcessNodes } from '../data-tools/in-process-nodes.ts'
-import { adminRequest, until } from '../data-tools/sample-data.ts'
+import { adminRequest } from '../data-tools/sample-data.ts'
 import { AnsweringServer } from '../support/answering-server.ts'
 import { silentLogger } from '../support/silent-logger.ts'
+import { eventually } from '../support/polling.ts'
 
 describe('connectors and queues that were edited in the configuration', () => {
   const { configOf, start } = inProcessNodes()
@@ -39,7 +40,7 @@ describe('connectors and queues that were edited in the configuration', () => {
 
   beforeEach(async () => {
     const { node, logged } = await startWith({ connectors: [sink('/old')], queues: { declared: [jobs] } })
-    await until(() => adminRequest(node, 'GET', 'connectors/lake'))
+    await eventually(() => adminRequest(node, 'GET', 'connectors/lake'))
     await node.stop()
     assert.deepEqual(logged, [])
   })

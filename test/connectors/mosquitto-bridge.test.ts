@@ -3,7 +3,6 @@ import { execFileSync } from 'node:child_process'
 import { copyFile, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import mqtt, { type IPublishPacket, type MqttClient } from 'mqtt'
 import { configSchema, type NodeConfigInput } from '../../src/config/schema.ts'
 import { createNode } from '../../src/node/wiring/create-node.ts'
@@ -13,6 +12,7 @@ import { Mosquitto } from '../support/mosquitto.ts'
 import { freePorts } from '../support/private-etcd.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { silentLogger } from '../support/silent-logger.ts'
+import { polling } from '../support/polling.ts'
 
 interface Observer {
   readonly client: MqttClient
@@ -200,9 +200,4 @@ describe('a bridge to Mosquitto', function () {
   })
 })
 
-async function until(isDone: () => boolean | Promise<boolean>): Promise<void> {
-  for (let tries = 0; !(await isDone()); tries++) {
-    assert.ok(tries < 2500, `timed out: ${String(isDone)}`)
-    await delay(20)
-  }
-}
+const { until } = polling({ timeoutMs: 50_000, intervalMs: 20 })

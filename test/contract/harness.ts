@@ -14,8 +14,8 @@ export async function until(
   what: string,
   condition: () => boolean,
   withinMs = 5000,
+  stepMs = 10,
 ): Promise<void> {
-  const stepMs = 10
   for (let waitedMs = 0; !condition(); waitedMs += stepMs) {
     if (waitedMs >= withinMs) throw new Error(`not within ${withinMs} ms: ${what}`)
     await harness.advance(stepMs)

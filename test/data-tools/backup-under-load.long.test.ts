@@ -10,7 +10,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { FleetClient } from '../../bench/fleet/fleet-client.ts'
 import { spawnCli } from '../cli/run-cli.ts'
 import { NodeProcess } from '../workers/node-process.ts'
-import { resume, until } from './sample-data.ts'
+import { resume } from './sample-data.ts'
+import { eventually } from '../support/polling.ts'
 
 const SESSIONS = Number(process.env['BACKUP_SESSIONS'] ?? 2000)
 const WORKERS = process.env['BACKUP_WORKERS'] ?? '1'
@@ -62,7 +63,7 @@ describe(`a backup of ${SESSIONS} sessions under load`, function () {
     await delay(BASELINE_MS)
     const baseline = load.latencies.splice(0)
     const file = join(directory, 'backup')
-    await until(() => run('backup', file, '--admin', node.adminUrl))
+    await eventually(() => run('backup', file, '--admin', node.adminUrl))
     await load.stop()
     // Use the duration that the node logged, because the run time of the command includes its startup and the file verification.
     const completed = /^.*"backup\.completed".*$/m

@@ -9,15 +9,8 @@ import { readMarker, writeMarker } from '../../src/node/data-dir.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import { inProcessNodes, quiet } from './in-process-nodes.ts'
-import {
-  assertSample,
-  assertSession,
-  createSession,
-  publish,
-  resume,
-  until,
-  writeSample,
-} from './sample-data.ts'
+import { assertSample, assertSession, createSession, publish, resume, writeSample } from './sample-data.ts'
+import { eventually } from '../support/polling.ts'
 
 describe('backup and restore of a node with the embedded store', function () {
   this.timeout(60_000)
@@ -151,7 +144,7 @@ describe('backup and restore of a node with the embedded store', function () {
     await createSession(node, 'meanwhile')
     await assert.rejects(backUp(node), /another backup of this node is running/)
     await stalled.body?.cancel()
-    await until(async () => {
+    await eventually(async () => {
       const next = await fetch(`${node.adminUrl}/api/v1/backup`, { method: 'POST' })
       await next.body?.cancel()
       assert.equal(next.status, 200)

@@ -17,10 +17,10 @@ import {
   createSession,
   publish,
   resume,
-  until,
   writeSample,
   type NodeAddress,
 } from './sample-data.ts'
+import { eventually } from '../support/polling.ts'
 
 describe('a cluster backup', function () {
   this.timeout(180_000)
@@ -84,7 +84,7 @@ describe('a cluster backup', function () {
     const [a, b, c] = [await startOriginal('a'), await startOriginal('b'), await startOriginal('c')]
     await createSession(b, 'device')
     await createSession(c, 'lost')
-    for (const name of ['earlier', 'backup']) await until(() => save(clientOf(a), name))
+    for (const name of ['earlier', 'backup']) await eventually(() => save(clientOf(a), name))
     await Promise.all([a.stop(), b.stop(), c.stop()])
 
     await restore('a')
@@ -95,10 +95,10 @@ describe('a cluster backup', function () {
       child: () => logger,
     }
     const starting = start(newConfig('a'), logger)
-    await until(async () => assert.deepEqual(pending, ['b', 'c']))
+    await eventually(async () => assert.deepEqual(pending, ['b', 'c']))
     await assert.rejects(restore('b', 'earlier'), /being restored from another backup/)
     await restore('b')
-    await until(async () => assert.deepEqual(pending, ['c']))
+    await eventually(async () => assert.deepEqual(pending, ['c']))
     const skip = (id: string) => skipRestore(id, newConfig('a'), quiet.logger)
     await assert.rejects(skip('b'), /pending nodes: c/)
     assert.deepEqual(await skip('c'), [])
@@ -115,7 +115,7 @@ describe('a cluster backup', function () {
       configOf(id, { etcd: original.url, dir, sessions: { replicationFactor: 1 } })
     const [a, b] = [await start(config('a')), await start(config('b'))]
     await createSession(b, 'device')
-    await until(() => save(clientOf(a)))
+    await eventually(() => save(clientOf(a)))
     await b.stop()
     assert.equal((await restore('b', 'backup', config('b', 'new-b'))).remaining, undefined)
     await assertSession(await start(config('b', 'new-b')), 'device', [])
@@ -126,16 +126,18 @@ describe('a cluster backup', function () {
     const client = clientOf(a)
     // As if both nodes had the same loopback address on their own machines.
     client.at = url => clientOf(url === 'tunnel' ? b : a)
-    await until(() => assert.rejects(save(client), /cannot reach the admin API of b[^]*is a different node/))
+    await eventually(() =>
+      assert.rejects(save(client), /cannot reach the admin API of b[^]*is a different node/),
+    )
     client.download = () => Promise.reject(new Error('connection lost'))
     await assert.rejects(save(client, 'backup', ['tunnel']), /connection lost/)
 
     await adminRequest(b, 'POST', 'drain', {})
-    await until(() => assert.rejects(save(client), /b is draining/))
+    await eventually(() => assert.rejects(save(client), /b is draining/))
     await adminRequest(b, 'DELETE', 'drain')
     await (await resume(b, 'without-subscriptions')).client.disconnect()
     await b.stop()
-    await until(() => assert.rejects(save(client), /b is down/))
+    await eventually(() => assert.rejects(save(client), /b is down/))
     assert(!existsSync(path('backup')))
   })
 
@@ -149,14 +151,14 @@ describe('a cluster backup', function () {
       await delay(300)
       return clientOf(b).download(...request)
     }
-    assert.equal((await until(() => save(client))).isConsistent, false)
+    assert.equal((await eventually(() => save(client))).isConsistent, false)
     assert.deepEqual(paths, ['/api/v1/backup?pauseMs=250', '/api/v1/backup?pauseMs=500'])
 
     const download = (pauseMs: number, signal?: AbortSignal) =>
       clientOf(a).download(`/api/v1/backup?pauseMs=${pauseMs}`, 'application/gzip', signal)
     await assert.rejects(download(1001), /pauseMs/)
     await download(300, AbortSignal.timeout(100)).catch(() => undefined)
-    assert(Number((await until(() => download(100))).headers.get(SNAPSHOT_AGE_HEADER)) >= 90)
+    assert(Number((await eventually(() => download(100))).headers.get(SNAPSHOT_AGE_HEADER)) >= 90)
   })
 
   it('looks for an admin API that listens on all interfaces at the mesh addresses', () => {

@@ -20,9 +20,9 @@ import {
   publish,
   resume,
   tryResume,
-  until,
   writeSample,
 } from './sample-data.ts'
+import { eventually } from '../support/polling.ts'
 
 describe('migrate, backup and restore', function () {
   this.timeout(600_000)
@@ -83,7 +83,7 @@ describe('migrate, backup and restore', function () {
   }
 
   function untilReplicated({ adminUrl }: NodeProcess, workers = 1): Promise<void> {
-    return until(async () => {
+    return eventually(async () => {
       const metrics = await (await fetch(`${adminUrl}/metrics`)).text()
       assert.equal(metrics.match(/^grapevine_store_copy_in_sync(\{.*\})? 1$/gm)?.length, workers)
     })
@@ -118,7 +118,7 @@ describe('migrate, backup and restore', function () {
       const a = await start('a', { ...onEtcd(), ...flags })
       const [b, c] = await Promise.all([start('b', onEtcd()), start('c', onEtcd())])
       await untilReplicated(a, workers)
-      await until(async () => {
+      await eventually(async () => {
         for (const { adminUrl } of [a, b, c])
           assert.doesNotMatch(
             await (await fetch(`${adminUrl}/metrics`)).text(),
@@ -147,10 +147,13 @@ describe('migrate, backup and restore', function () {
           qos: 1,
         })
     })()
-    await until(async () => assert(acknowledged > 20))
+    await eventually(async () => assert(acknowledged > 20))
     const before = acknowledged
     // Retry, because the backup fails if an overloaded machine does not schedule a worker in time.
-    assert.match(await until(() => run('backup', path('a.backup'), '--admin', node.adminUrl)), /2 workers/)
+    assert.match(
+      await eventually(() => run('backup', path('a.backup'), '--admin', node.adminUrl)),
+      /2 workers/,
+    )
     isPublishing = false
     await publishing
     await kill(node)
@@ -208,7 +211,7 @@ describe('migrate, backup and restore', function () {
       for (const id of ['a', 'b']) {
         const config = await configOption(id, `new-${id}`, 'etcd')
         // The restore is refused until the lease of the crashed node has expired.
-        await until(() => run('restore', path(`${id}.backup`), ...config, '--discard-replica'))
+        await eventually(() => run('restore', path(`${id}.backup`), ...config, '--discard-replica'))
       }
       const [, restored] = await startBoth('new-')
       await assertSample(restored, 'sample')
@@ -221,7 +224,7 @@ describe('migrate, backup and restore', function () {
       await kill(a, b)
       for (const id of ['a', 'b']) await cp(path(id), path(`copy-${id}`), { recursive: true })
       const [copy, other] = await startBoth('copy-')
-      await until(async () => {
+      await eventually(async () => {
         assert.equal((await tryResume(copy, 'sample-0')).reasonCode, 0x88)
         assert.match(copy.stderr, /run: grapevine nodes fence/)
       })

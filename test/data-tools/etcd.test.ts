@@ -19,9 +19,9 @@ import {
   createSession,
   publish,
   resume,
-  until,
   writeSample,
 } from './sample-data.ts'
+import { eventually } from '../support/polling.ts'
 
 describe('data directories and etcd', function () {
   this.timeout(120_000)
@@ -209,7 +209,7 @@ describe('data directories and etcd', function () {
 
       const config = configOf('a', { etcd, dir: 'restored' })
       await assert.rejects(restore(file, config, options), /a is a member of the cluster/)
-      await until(async () =>
+      await eventually(async () =>
         assert.match(
           await (await fetch(`${a.adminUrl}/metrics`)).text(),
           /^grapevine_store_copy_in_sync 1$/m,

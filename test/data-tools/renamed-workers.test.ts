@@ -7,7 +7,7 @@ import { openSharedCoordination } from '../../src/node/wiring/shared-coordinatio
 import { LevelStore } from '../../src/storage/level-store.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { inProcessNodes, quiet } from './in-process-nodes.ts'
-import { until } from './sample-data.ts'
+import { eventually } from '../support/polling.ts'
 
 describe('the backup of workers that joined under new member ids', () => {
   const { path, configOf } = inProcessNodes()
@@ -39,7 +39,7 @@ describe('the backup of workers that joined under new member ids', () => {
         await backup.joinWorkers(workers, id, path('sockets'))
       }
       // Retry, because a backup fails if a busy machine makes a worker's snapshot time out.
-      await until(async () => writeFile(path('backup'), (await backups[0]!.take(0)).bytes))
+      await eventually(async () => writeFile(path('backup'), (await backups[0]!.take(0)).bytes))
     } finally {
       for (const open of [...backups, ...disks, coordination]) await open.close()
     }

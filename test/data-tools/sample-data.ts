@@ -1,7 +1,7 @@
 /** Sample sessions, queues, retained messages and bans, written and checked through MQTT and the admin API. */
 import assert from 'node:assert/strict'
-import { setTimeout as delay } from 'node:timers/promises'
 import { RawClient } from '../support/raw-client.ts'
+import { eventually } from '../support/polling.ts'
 
 export interface NodeAddress {
   readonly mqttPort: number
@@ -16,17 +16,6 @@ const LARGE_PAYLOAD = 'x'.repeat(100_000)
 
 const clientIdsOf = (name: string): string[] =>
   Array.from({ length: SAMPLE_SESSIONS }, (_, index) => `${name}-${index}`)
-
-/** Polls until `check` passes; throws its last failure after a minute. */
-export async function until<T>(check: () => Promise<T>): Promise<T> {
-  for (const deadline = Date.now() + 60_000; ; await delay(50)) {
-    try {
-      return await check()
-    } catch (error) {
-      if (Date.now() > deadline) throw error
-    }
-  }
-}
 
 export async function adminRequest(
   { adminUrl }: NodeAddress,
@@ -50,7 +39,7 @@ export async function tryResume({ mqttPort }: NodeAddress, clientId: string) {
 
 /** Connects with Clean Start 0, retrying while the node refuses the client, as it does during a failover. */
 export function resume(node: NodeAddress, clientId: string): ReturnType<typeof tryResume> {
-  return until(async () => {
+  return eventually(async () => {
     const resumed = await tryResume(node, clientId)
     assert.equal(resumed.reasonCode, 0, clientId)
     return resumed
@@ -115,7 +104,7 @@ export async function writeSample(node: NodeAddress, name: string): Promise<void
 /** Checks and consumes what `writeSample` wrote. */
 export async function assertSample(node: NodeAddress, name: string): Promise<void> {
   for (const clientId of clientIdsOf(name)) await assertSession(node, clientId, [`for ${clientId}`])
-  await until(async () => assert.equal((await tryResume(node, `${name}-banned`)).reasonCode, 0x8a))
+  await eventually(async () => assert.equal((await tryResume(node, `${name}-banned`)).reasonCode, 0x8a))
   const client = await RawClient.open(node.mqttPort, 5)
   await client.connect({ clientId: `${name}-consumer` })
   for (const [filter, payloads] of [

@@ -11,14 +11,8 @@ import { dumpEtcd } from '../compat/etcd-dump.ts'
 import { AnsweringServer } from '../support/answering-server.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { inProcessNodes, quiet } from './in-process-nodes.ts'
-import {
-  adminRequest,
-  assertSession,
-  createSession,
-  publish,
-  until,
-  type NodeAddress,
-} from './sample-data.ts'
+import { adminRequest, assertSession, createSession, publish, type NodeAddress } from './sample-data.ts'
+import { eventually } from '../support/polling.ts'
 
 describe('restoring connectors and cluster settings', function () {
   this.timeout(120_000)
@@ -72,7 +66,7 @@ describe('restoring connectors and cluster settings', function () {
     )
     const node = await start(config)
     await publish(node, [['to/device', 'sent']])
-    await until(async () => assert.equal((await connector(node, 'lake')).sent, 1))
+    await eventually(async () => assert.equal((await connector(node, 'lake')).sent, 1))
   })
 
   it('keeps connectors and webhooks stopped with --trial, also after a restart and a migration to etcd', async () => {
@@ -89,7 +83,7 @@ describe('restoring connectors and cluster settings', function () {
       await publish(node, [['to/device', `message ${backlog}`]])
       await assertSession(node, 'device', [`message ${backlog}`])
       for (const name of ['lake', 'configured'])
-        await until(async () =>
+        await eventually(async () =>
           assert.partialDeepStrictEqual(await connector(node, name), { state: 'stopped', messages: backlog }),
         )
       const test = (await adminRequest(node, 'POST', 'connectors/lake/test', {})) as ConnectorTestView
@@ -124,7 +118,7 @@ describe('restoring connectors and cluster settings', function () {
     ])
     await createSession(b, 'other')
     await adminRequest(a, 'POST', 'drain', {})
-    await until(async () =>
+    await eventually(async () =>
       assert.partialDeepStrictEqual((await connector(b, 'lake')).partitions, [
         { nodeId: 'b', state: 'stopped' },
       ]),
@@ -143,14 +137,14 @@ describe('restoring connectors and cluster settings', function () {
     const config = configOf('a', { etcd: scratch.url, dir: 'plain' })
     await restore(file, config, plain)
     const node = await start(config)
-    await until(async () => assert.equal((await connector(node, 'lake')).state, 'connected'))
+    await eventually(async () => assert.equal((await connector(node, 'lake')).state, 'connected'))
   })
 
   it('restores the subscription mode, or reports that the cluster keeps its own', async () => {
     const switched = async (config: NodeConfig): Promise<string> => {
       const node = await start(config)
       await adminRequest(node, 'POST', 'mode', { mode: 'etcd' })
-      await until(async () => assert.equal(await modeOf(node), 'etcd'))
+      await eventually(async () => assert.equal(await modeOf(node), 'etcd'))
       const file = await backUp(node)
       await node.stop()
       return file

@@ -3,17 +3,8 @@ import { writeFile } from 'node:fs/promises'
 import { hashPassword } from '../../src/auth/password-hash.ts'
 import { inProcessNodes } from '../data-tools/in-process-nodes.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
-import {
-  api,
-  attempt,
-  eventually,
-  leaveSession,
-  login,
-  loginCode,
-  mayPublish,
-  PASSWORD,
-  PERSISTENT,
-} from './support.ts'
+import { api, attempt, leaveSession, login, loginCode, mayPublish, PASSWORD, PERSISTENT } from './support.ts'
+import { until } from '../support/polling.ts'
 
 describe('auth.bindClientIds', function () {
   this.timeout(120_000)
@@ -61,14 +52,14 @@ describe('auth.bindClientIds', function () {
 
     assert.equal(await loginCode(b, 'ann'), 0) // a clean session, which ends with its connection
     assert.equal(await loginCode(b, 'bob', AS_ANN), 0)
-    await eventually(async () => (await loginCode(a, 'ann')) === 0)
+    await until(async () => (await loginCode(a, 'ann')) === 0)
   })
 
   it('binds an older session at its next CONNECT, and keeps the binding through a drain', async () => {
     const [a, b] = await Promise.all([join('a', false), join('b')])
     const drain = async (node: typeof a): Promise<void> => {
-      await eventually(async () => (await api(node, 'POST', 'drain', {})).status < 300)
-      await eventually(async () => (await api(node, 'GET', 'drain'))['state'] === 'drained')
+      await until(async () => (await api(node, 'POST', 'drain', {})).status < 300)
+      await until(async () => (await api(node, 'GET', 'drain'))['state'] === 'drained')
     }
     await leaveSession(a, 'ann', '#')
     await drain(a)

@@ -9,7 +9,6 @@ import {
   assertRevoked,
   attempt,
   change,
-  eventually,
   leaveSession,
   localCounts,
   login,
@@ -17,6 +16,7 @@ import {
   mayPublish,
   PERSISTENT,
 } from './support.ts'
+import { until } from '../support/polling.ts'
 
 describe('the directory of a cluster with etcd', function () {
   this.timeout(120_000)
@@ -54,8 +54,8 @@ describe('the directory of a cluster with etcd', function () {
     await addUser(a, 'ann', { roles: ['reader'] })
     await addUser(a, 'root', { superuser: true })
     await leaveSession(a, 'ann', '#')
-    await eventually(async () => (await api(a, 'POST', 'drain', {})).status < 300)
-    await eventually(async () => (await api(a, 'GET', 'drain'))['state'] === 'drained')
+    await until(async () => (await api(a, 'POST', 'drain', {})).status < 300)
+    await until(async () => (await api(a, 'GET', 'drain'))['state'] === 'drained')
     const root = await login(b, 'root')
     await mayPublish(root, 'before')
     await change(b, 'PATCH', 'users/ann', { roles: [] })
@@ -89,7 +89,7 @@ describe('the directory of a cluster with etcd', function () {
       /may not isolate tenants: b;/,
     )
     await b.stop()
-    await eventually(async () => (await api(a, 'PUT', 'tenants/acme', {})).status === 200)
+    await until(async () => (await api(a, 'PUT', 'tenants/acme', {})).status === 200)
     await assert.rejects(start(open), { code: 'CONFIG_INVALID', message: /has tenants/ })
   })
 })

@@ -7,7 +7,6 @@ import {
   api,
   attempt,
   change,
-  eventually,
   leaveSession,
   localCounts,
   login,
@@ -15,6 +14,7 @@ import {
   mayPublish,
   PERSISTENT,
 } from './support.ts'
+import { until } from '../support/polling.ts'
 
 describe('the directory during failures', function () {
   this.timeout(180_000)
@@ -35,7 +35,7 @@ describe('the directory during failures', function () {
     assert.equal(await loginCode(b, 'ann', PERSISTENT), 0)
     assert.equal((await api(a, 'PUT', 'users/new', {})).error?.code, 'COORDINATION_UNAVAILABLE')
     await etcd.restartEmpty()
-    await eventually(async () => (await api(a, 'PUT', 'users/new', {})).status === 200)
+    await until(async () => (await api(a, 'PUT', 'users/new', {})).status === 200)
     const c = await join('c')
     assert.equal(await loginCode(c, 'deleted'), 0x87)
     assert.equal(await loginCode(c, 'bob', { clientId: 'ann' }), 0x85)
@@ -59,16 +59,16 @@ describe('the directory during failures', function () {
     await change(a, 'PUT', 'roles/reader', { acl: [allow('#')] })
     await addUser(a, 'ann', { roles: ['reader'] })
     await addUser(a, 'root', { superuser: true })
-    await eventually(async () =>
+    await until(async () =>
       JSON.stringify(await api(a, 'GET', 'status')).includes('"at":"b","behindSinceMs":null'),
     )
     await leaveSession(a, 'ann', '#')
     await a.stop()
-    await eventually(async () => (await localCounts(b)).sessions === 1)
+    await until(async () => (await localCounts(b)).sessions === 1)
     assert.equal(await loginCode(b, 'root', { clientId: 'ann' }), 0x85)
     const root = await login(b, 'root')
     await mayPublish(root, 'before')
-    await eventually(async () => (await localCounts(b)).queued === 1)
+    await until(async () => (await localCounts(b)).queued === 1)
     await change(b, 'PATCH', 'users/ann', { roles: [] })
     await mayPublish(root, 'after')
     assert.equal((await localCounts(b)).queued, 1)

@@ -13,7 +13,6 @@ import {
   api,
   assertRevoked,
   change,
-  eventually,
   leaveSession,
   login,
   loginCode,
@@ -21,6 +20,7 @@ import {
   PASSWORD,
   PERSISTENT,
 } from './support.ts'
+import { until } from '../support/polling.ts'
 
 const QUERY = 'SELECT * FROM devices WHERE username = ANY($1)'
 const hashOf = (password: string): string => `$sha256$prefix$$${hash('sha256', password)}`
@@ -57,7 +57,7 @@ describe('users in PostgreSQL', () => {
 
   const updateAnn = (columns: string) => server.query(`UPDATE devices SET ${columns} WHERE username = 'ann'`)
   const refreshAnn = (node: StartedNode) =>
-    eventually(async () => (await api(node, 'POST', 'users/ann/refresh')).pending?.length === 0)
+    until(async () => (await api(node, 'POST', 'users/ann/refresh')).pending?.length === 0)
 
   it("applies a row's roles, ACL and client ids, and passes unknown users on", async () => {
     const node = await startNode()
@@ -114,7 +114,7 @@ describe('users in PostgreSQL', () => {
     await updateAnn('superuser = true')
     const node = await startNode({ timeoutMs: 300, cacheMs: 0 })
     let ann: Awaited<ReturnType<typeof login>> | undefined
-    await eventually(async () => (ann = await login(node, 'ann').catch(() => undefined)) !== undefined)
+    await until(async () => (ann = await login(node, 'ann').catch(() => undefined)) !== undefined)
     const locker = new pg.Client(server.urlOf('admin'))
     await locker.connect()
     try {
@@ -125,7 +125,7 @@ describe('users in PostgreSQL', () => {
     } finally {
       await locker.end()
     }
-    await eventually(async () => (await loginCode(node, 'bob')) === 0)
+    await until(async () => (await loginCode(node, 'bob')) === 0)
   })
 
   it('queues for a restored session whose row cannot be read, and checks the queue before delivery', async () => {
@@ -139,7 +139,7 @@ describe('users in PostgreSQL', () => {
     const root = await login(node, 'root')
     for (const topic of ['denied', 'allowed']) await mayPublish(root, topic)
     await server.query('ALTER TABLE hidden RENAME TO devices')
-    await eventually(async () => (await loginCode(node, 'bob')) === 0)
+    await until(async () => (await loginCode(node, 'bob')) === 0)
     assert.deepEqual(await (await login(node, 'ann', PERSISTENT)).drainPayloads(), ['allowed'])
   })
 

@@ -16,7 +16,6 @@ import {
   api,
   assertRevoked,
   change,
-  eventually,
   leaveSession,
   localCounts,
   login,
@@ -25,6 +24,7 @@ import {
   PASSWORD,
   PERSISTENT,
 } from './support.ts'
+import { until } from '../support/polling.ts'
 
 async function inBrowser({ adminUrl }: NodeProcess, use: (page: Page) => Promise<void>): Promise<void> {
   const browser = await chromium.launch({
@@ -141,7 +141,7 @@ describe('the directory with broker processes', function () {
     await subscriber.subscribe('#')
     let output: string | undefined
     void importUsers(100_000).then(({ stdout, stderr }) => (output = stdout + stderr))
-    await eventually(async () => {
+    await until(async () => {
       assert.ok(await mayPublish(publisher, 'traffic'))
       return output !== undefined
     })
@@ -157,7 +157,7 @@ describe('the directory with broker processes', function () {
     await addUser(a, 'ann', { acl: [allow('allowed')] })
     await addUser(a, 'root', { superuser: true })
     await leaveSession(a, 'ann', '#')
-    await eventually(async () =>
+    await until(async () =>
       JSON.stringify(await api(a, 'GET', 'status')).includes('"at":"b","behindSinceMs":null'),
     )
     const root = await login(b, 'root')
@@ -165,7 +165,7 @@ describe('the directory with broker processes', function () {
     assert.equal(await loginCode(b, 'root', { clientId: 'ann' }), 0x85)
     for (const [index, topic] of ['denied', 'allowed'].entries())
       root.publish(topic, topic, { qos: 1, messageId: index + 1 })
-    await eventually(async () => (await localCounts(b)).queued > 0)
+    await until(async () => (await localCounts(b)).queued > 0)
     assert.equal(await loginCode(b, 'root', { clientId: 'ann' }), 0x85)
     assert.equal((await (await login(b, 'ann', PERSISTENT)).take('publish')).topic, 'allowed')
   })
@@ -191,10 +191,10 @@ describe('the directory with broker processes', function () {
       await page.getByText('An older version of Grapevine runs on old.').waitFor()
     })
     await api(a, 'POST', 'drain', {})
-    await eventually(async () => (await api(a, 'GET', 'drain'))['state'] === 'drained')
+    await until(async () => (await api(a, 'GET', 'drain'))['state'] === 'drained')
     assert.equal((await localCounts(b)).sessions, names.length)
     await old.stop()
-    await eventually(async () => (await api(b, 'PUT', 'users/new', {})).status === 200)
+    await until(async () => (await api(b, 'PUT', 'users/new', {})).status === 200)
   })
 
   it('lets a leader of release 0.2.0 publish a will that was stored with an identity', async () => {
@@ -206,7 +206,7 @@ describe('the directory with broker processes', function () {
     const watcher = await login(await startOld(unreplicated), '')
     await watcher.subscribe('status')
     await a.stop('SIGKILL')
-    await eventually(async () => {
+    await until(async () => {
       const [will] = await watcher.drain()
       if (will?.cmd !== 'publish') return false
       assert.deepEqual([String(will.payload), will.properties], ['offline', properties])

@@ -12,7 +12,6 @@ import {
   api,
   attempt,
   change,
-  eventually,
   leaveSession,
   localCounts,
   login,
@@ -20,6 +19,7 @@ import {
   PASSWORD,
   PERSISTENT,
 } from './support.ts'
+import { until } from '../support/polling.ts'
 
 const JWT_SECRET = 'a signing secret of at least 32 bytes'
 
@@ -75,7 +75,7 @@ describe('a name that is used again', function () {
     assert.deepEqual(await resume(returned, 'local'), [false])
     assert.deepEqual(await resume(returned, 'filed'), [false])
     assert.deepEqual(await resume(returned, 'edited'), [true, 'cmd'])
-    await eventually(async () => (await localCounts(returned)).sessions === 3)
+    await until(async () => (await localCounts(returned)).sessions === 3)
     assert.equal((await api(returned, 'GET', 'retained/message?topic=will')).status, 404)
   })
 
@@ -99,7 +99,7 @@ describe('a name that is used again', function () {
     }
     const file = await backUp(node)
     await change(node, 'DELETE', 'tenants/acme')
-    await eventually(async () => (await api(node, 'GET', 'tenants/acme')).status === 404)
+    await until(async () => (await api(node, 'GET', 'tenants/acme')).status === 404)
     for (const tenant of ['acme', 'beta']) await create(tenant)
     await addQueue(node, 'acme:q', { filters: ['#'] })
     await node.stop()
@@ -117,7 +117,7 @@ describe('a name that is used again', function () {
     assert.deepEqual(await found('beta'), [1, true, 'beta'])
     const consumer = await login(restored, 'acme:u', await token('acme'))
     await consumer.subscribe('$queue/q', { qos: 1 })
-    await eventually(async () => (await publish(consumer, '$queue/q/new', 'x', false)) === 0)
+    await until(async () => (await publish(consumer, '$queue/q/new', 'x', false)) === 0)
     await assertReceives(consumer, ['new=x'])
     await publish(consumer, 'own', 'x', true)
     await restored.stop()

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { setTimeout as delay } from 'node:timers/promises'
 import type { IConnectPacket } from 'mqtt-packet'
 import type { NodeAddress } from '../data-tools/sample-data.ts'
 import { RawClient } from '../support/raw-client.ts'
@@ -97,8 +96,4 @@ export async function assertRevoked(client: RawClient): Promise<void> {
 export async function localCounts(node: NodeAddress): Promise<{ sessions: number; queued: number }> {
   return ((await api(node, 'GET', 'status'))['cluster'] as { local: { sessions: number; queued: number } })
     .local
-}
-
-export async function eventually(isMet: () => Promise<boolean>): Promise<void> {
-  while (!(await isMet())) await delay(50)
 }

@@ -5,6 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { freePorts } from '../support/private-etcd.ts'
 import type { BrokerProcess } from './broker-process.ts'
 import { nodeLossCluster, connected } from './node-loss-cluster.ts'
+import { polling } from '../support/polling.ts'
 
 const SESSIONS = 5
 /** Long enough that a busy machine causes no failover. */
@@ -14,9 +15,7 @@ describe('The process of a promoted replica', function () {
   this.timeout(300_000)
   const { brokers, boot, loseNode, connect, dataDir } = nodeLossCluster()
 
-  async function until(isMet: () => Promise<boolean> | boolean): Promise<void> {
-    while (!(await isMet())) await pause(100)
-  }
+  const { until } = polling({ intervalMs: 100 })
 
   const childPids = (host: BrokerProcess): number[] =>
     host.output

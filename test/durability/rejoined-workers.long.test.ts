@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ClusterStatus } from '../../core/ports/operator/node-status.ts'
 import { spawnCli } from '../cli/run-cli.ts'
-import { until as untilPasses } from '../data-tools/sample-data.ts'
 import { nodeLossCluster, connected } from './node-loss-cluster.ts'
+import { eventually, polling } from '../support/polling.ts'
 
 /** Long enough that a busy machine causes no failover. */
 const LEASE = { leaseTtlMs: 8000, standInAfterMs: 8000 }
@@ -19,9 +19,7 @@ describe('A node with workers that is replaced during its failover', function ()
   const status = async (node: string, prefix = ''): Promise<ClusterStatus> =>
     ((await (await get(node, `${prefix}/api/v1/status`)).json()) as { cluster: ClusterStatus }).cluster
 
-  async function until(isMet: () => Promise<boolean>): Promise<void> {
-    while (!(await isMet())) await pause(200)
-  }
+  const { until } = polling({ intervalMs: 200 })
 
   async function run(...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await spawnCli(args)
@@ -63,12 +61,12 @@ describe('A node with workers that is replaced during its failover', function ()
     await assertSessions()
 
     const [file, config] = [join(dataDir('a'), '../backup'), join(dataDir('a'), '../grapevine.yaml')]
-    await untilPasses(() => run('backup', file, '--admin', brokers.get('a')?.adminUrl ?? ''))
+    await eventually(() => run('backup', file, '--admin', brokers.get('a')?.adminUrl ?? ''))
     // Both nodes are killed, so that the sessions do not fail over.
     await Promise.all(Array.from(brokers.values(), broker => broker.kill()))
     await rm(dataDir('a'), { recursive: true })
     // The restore is refused until the leases of the workers of `a` have expired.
-    const output = await untilPasses(() => run('restore', file, '--config', config, '--discard-replica'))
+    const output = await eventually(() => run('restore', file, '--config', config, '--discard-replica'))
     assert.match(output, /: 8 sessions[^\n]*\n$/)
     await Promise.all(['a', 'b'].map(id => boot(id, { ...LEASE, workers: 2, standInAfterMs: 600_000 })))
     await assertSessions()

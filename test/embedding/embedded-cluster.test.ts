@@ -2,18 +2,13 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import { connectAsync } from 'mqtt'
 import type { NodeEvent, ReceivedMessage } from '../../src/grapevine.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 import { documentedWebhooks } from '../webhooks/documented-events.ts'
+import { polling } from '../support/polling.ts'
 
-async function until(condition: () => boolean): Promise<void> {
-  for (let waitedMs = 0; !condition(); waitedMs += 10) {
-    assert.ok(waitedMs < 50_000, `timed out: ${String(condition)}`)
-    await delay(10)
-  }
-}
+const { until } = polling({ timeoutMs: 50_000, intervalMs: 10 })
 
 describe('two embedded nodes with an ACL and presence events', function () {
   this.timeout(60_000)

@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net'
 import type { ExplanationView, HoldersView, RoutesView } from '../../src/schemas/admin/routing-schemas.ts'
 import type { TracePageView, TraceStartedView } from '../../src/admin/routes/trace-schemas.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
+import { until } from '../support/polling.ts'
 
 interface ExportedSpan {
   readonly traceId: string
@@ -32,15 +33,6 @@ describe('explain, routes and trace on a mesh of two nodes', function () {
     const response = await fetch(`${mesh.node(index).adminUrl}${path}`, init)
     assert.ok(response.ok, `${path}: ${response.status}`)
     return (await response.json()) as T
-  }
-
-  /** Polls until the result satisfies `isWanted`. */
-  const until = async <T>(isWanted: (answer: T) => boolean, question: () => T | Promise<T>): Promise<T> => {
-    for (;;) {
-      const answer = await question()
-      if (isWanted(answer)) return answer
-      await new Promise(resolve => setTimeout(resolve, 20))
-    }
   }
 
   before(async () => {
@@ -164,14 +156,16 @@ describe('explain, routes and trace on a mesh of two nodes', function () {
         span => span.name === 'publish',
       )
     }
-    await until(Boolean, isTracing)
+    await until(isTracing)
     await arrived
     const isWhole = ({ spans }: TracePageView): boolean => {
       const root = spans.find(span => span.name === 'publish')
       const names = spans.filter(span => span.traceId === root?.traceId).map(span => span.name)
       return ['publish', 'forward', 'receive'].every(part => names.includes(part as 'publish'))
     }
-    const { spans } = await until(isWhole, () => ask<TracePageView>(1, `/api/v1/traces/${name}`))
+    const readTrace = () => ask<TracePageView>(1, `/api/v1/traces/${name}`)
+    await until(async () => isWhole(await readTrace()))
+    const { spans } = await readTrace()
     const root = spans.find(span => span.name === 'publish')
     const parts = spans.filter(span => span.traceId === root?.traceId)
     const steps = parts.flatMap(span => span.events.map(event => `${span.nodeId} ${span.name} ${event.name}`))
@@ -188,10 +182,9 @@ describe('explain, routes and trace on a mesh of two nodes', function () {
     assert.equal(root?.attributes['messaging.client.id'], 'publisher')
     await ask(1, `/api/v1/traces/${name}`, { method: 'DELETE' })
     assert.equal((await fetch(`${mesh.node(1).adminUrl}/api/v1/traces/${name}`)).status, 404)
-    const ofTrace = await until(
-      found => found.length >= 3,
-      () => exported.filter(span => span.traceId === root.traceId),
-    )
+    const exportedSpans = () => exported.filter(span => span.traceId === root.traceId)
+    await until(() => exportedSpans().length >= 3)
+    const ofTrace = exportedSpans()
     const receive = ofTrace.find(span => span.name === 'receive')
     assert.equal(receive?.nodeId, 'node-1')
     const forward = ofTrace.find(span => span.spanId === receive.parentSpanId)

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { Store, type IConnackPacket, type IPublishPacket, type MqttClient } from 'mqtt'
 import { RealMesh } from '../support/real-mesh.ts'
+import { polling } from '../support/polling.ts'
 
 /** Uses real libp2p links, on-disk stores, one shared embedded coordination store and MQTT.js clients. */
 describe('takeover between two nodes', function () {
@@ -28,9 +29,7 @@ describe('takeover between two nodes', function () {
     return { client, connack, received }
   }
 
-  async function until(isSo: () => boolean): Promise<void> {
-    while (!isSo()) await new Promise(resolve => setTimeout(resolve, 5))
-  }
+  const { until } = polling({ intervalMs: 5 })
 
   const texts = (received: readonly IPublishPacket[]): string[] =>
     received.map(({ payload }) => String(payload))

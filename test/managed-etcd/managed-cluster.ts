@@ -4,7 +4,6 @@ import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { resultOf } from '../../coordination/store/store-calls.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
@@ -23,22 +22,14 @@ import { cleanEnvironment, grapevine, spawnCli } from '../cli/run-cli.ts'
 import type { NodeAddress } from '../data-tools/sample-data.ts'
 import { freePortRange } from '../support/free-port-range.ts'
 import { silentLogger } from '../support/silent-logger.ts'
+import { polling } from '../support/polling.ts'
 
 export const VOTERS = ['a', 'b', 'c'] as const
 const NODES = [...VOTERS, 'd', 'e']
 export const keys = new CoordinationKeys('grapevine')
 export const clock = new SystemClock()
 
-/** Polls until `check` passes; throws its last failure after two minutes. */
-export async function eventually<T>(check: () => T | Promise<T>): Promise<T> {
-  for (const deadline = Date.now() + 120_000; ; await delay(500)) {
-    try {
-      return await check()
-    } catch (error) {
-      if (Date.now() > deadline) throw error
-    }
-  }
-}
+export const { eventually } = polling({ timeoutMs: 120_000, intervalMs: 500 })
 
 /** Call inside `describe`. Gives each test a new cluster, whose nodes are not started yet. */
 export function eachWithCluster(use: (cluster: ManagedCluster) => void): void {

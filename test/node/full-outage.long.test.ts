@@ -4,6 +4,7 @@ import { SimClient } from '../../sim/clients/sim-client.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { World } from '../../sim/world/world.ts'
+import { until as advanceUntil } from '../contract/harness.ts'
 
 /** As many members as 20 machines with 4 workers each would have. */
 const MEMBERS = 80
@@ -20,12 +21,7 @@ describe('A full outage of a simulated cluster of 80 members', function () {
     const [first, ...others] = nodes as [SimNode, ...SimNode[]]
     const history = new History()
 
-    const until = async (what: string, condition: () => boolean): Promise<void> => {
-      for (let waitedMs = 0; !condition(); waitedMs += 100) {
-        assert.ok(waitedMs < 60_000, `timed out waiting until ${what}`)
-        await clock.advance(100)
-      }
-    }
+    const until = (what: string, isDone: () => boolean) => advanceUntil(clock, what, isDone, 60_000, 100)
     const start = async (starting: readonly SimNode[]): Promise<void> => {
       for (const node of starting) {
         node.shouldRestart = true

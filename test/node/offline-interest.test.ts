@@ -6,6 +6,7 @@ import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { World } from '../../sim/world/world.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
+import { until as advanceUntil } from '../contract/harness.ts'
 
 /** Time for the others to notice a killed node: its lease plus a margin. */
 const DEATH_MS = 15_000
@@ -107,12 +108,7 @@ describe('The subscription interest of an offline node, as other nodes remember 
     await world.clock.advance(3000)
   }
 
-  const until = async (condition: () => boolean): Promise<void> => {
-    for (let ms = 0; !condition(); ms += 100) {
-      assert.ok(ms < 30_000, 'the condition was not reached')
-      await world.clock.advance(100)
-    }
-  }
+  const until = (isDone: () => boolean) => advanceUntil(world.clock, String(isDone), isDone, 30_000, 100)
 
   beforeEach(() => start(1))
 

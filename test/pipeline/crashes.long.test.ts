@@ -2,9 +2,10 @@ import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { eventually, login, PERSISTENT } from '../directory/support.ts'
+import { login, PERSISTENT } from '../directory/support.ts'
 import { BrokerProcess, type ExtraConfig } from '../durability/broker-process.ts'
 import { startPrivateEtcd } from '../support/private-etcd.ts'
+import { until } from '../support/polling.ts'
 
 const rules = [
   { name: 'move', filters: ['old/#'], rewrite: 'new/${tail(1)}' },
@@ -66,7 +67,7 @@ describe('rules in a broker process that is killed', function () {
     await local.disconnect()
     const first = await connect(victim, 'p')
     first.publish('old/a', 'once', { qos: 2, messageId: 1 })
-    await eventually(async () => (await victim.metric('grapevine_rule_applied_total{rule="copy"}')) === 1)
+    await until(async () => (await victim.metric('grapevine_rule_applied_total{rule="copy"}')) === 1)
     // The journal commits in order, so this SUBACK shows that the message is committed.
     await (await connect(victim, 'witness')).subscribe('unused')
     await victim.kill()

@@ -8,6 +8,7 @@ import { BrokerProcess } from '../durability/broker-process.ts'
 import { deliveryViolations } from '../durability/delivery-checker.ts'
 import { LoadPublisher } from '../durability/load-publisher.ts'
 import { startPrivateEtcd } from './private-etcd.ts'
+import { polling } from './polling.ts'
 
 const OUTAGE_MS = 60_000
 const WAIT_MS = 180_000
@@ -158,10 +159,6 @@ export async function survivesOutage(destination: OutageDestination): Promise<Re
   }
 }
 
-export async function until(what: string, isTrue: () => boolean | Promise<boolean>): Promise<void> {
-  const deadlineMs = Date.now() + WAIT_MS
-  while (!(await isTrue())) {
-    if (Date.now() > deadlineMs) throw new Error(`timed out waiting until ${what}`)
-    await pause(250)
-  }
+export function until(what: string, isTrue: () => boolean | Promise<boolean>): Promise<void> {
+  return polling({ timeoutMs: WAIT_MS, intervalMs: 250 }).until(isTrue, what)
 }

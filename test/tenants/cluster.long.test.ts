@@ -2,16 +2,7 @@ import assert from 'node:assert/strict'
 import { mkdir } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 import { inProcessNodes } from '../data-tools/in-process-nodes.ts'
-import {
-  addUser,
-  api,
-  attempt,
-  change,
-  eventually,
-  login,
-  loginCode,
-  PERSISTENT,
-} from '../directory/support.ts'
+import { addUser, api, attempt, change, login, loginCode, PERSISTENT } from '../directory/support.ts'
 import { BrokerProcess } from '../durability/broker-process.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import {
@@ -25,6 +16,7 @@ import {
   SECTIONS,
   subscribeEverywhere,
 } from './support.ts'
+import { until } from '../support/polling.ts'
 
 describe('tenants in a cluster', function () {
   this.timeout(200_000)
@@ -53,10 +45,10 @@ describe('tenants in a cluster', function () {
     await addNamespaces(a)
     await subscribeEverywhere(a)
     await publishEverywhere(a)
-    await eventually(async () => (await failing.metric('grapevine_replica_in_sync')) === 1)
+    await until(async () => (await failing.metric('grapevine_replica_in_sync')) === 1)
     await failing.kill()
     const owner = async (id: string) => (await api(b, 'GET', `session?clientId=${id}`))['local']
-    await eventually(async () => (await owner('$tenant/acme/all')) !== null)
+    await until(async () => (await owner('$tenant/acme/all')) !== null)
     await assertIsolated(b)
   })
 
@@ -76,7 +68,7 @@ describe('tenants in a cluster', function () {
     })
     const { sessions } = (await response.json()) as { sessions: { clientId: string }[] }
     assert.deepEqual(sessions.map(({ clientId }) => clientId).sort(), ['all', 'outside', 'queue', 'shared'])
-    await eventually(async () => (await api(node, 'GET', 'tenants/acme'))['sessions'] === 4)
+    await until(async () => (await api(node, 'GET', 'tenants/acme'))['sessions'] === 4)
     for (const publisher of await publishEverywhere(node)) await publisher.drop()
     await assertIsolated(node)
   })
@@ -86,7 +78,7 @@ describe('tenants in a cluster', function () {
     await addNamespaces(a)
     await change(a, 'PATCH', 'tenants/acme', { sessionsMax: 1 })
     await loginCode(a, 'acme:u', { clientId: 'first', ...PERSISTENT })
-    await eventually(async () => (await api(b, 'GET', 'tenants/acme'))['sessions'] === 1)
+    await until(async () => (await api(b, 'GET', 'tenants/acme'))['sessions'] === 1)
     assert.equal(await loginCode(b, 'acme:u', { clientId: 'second' }), 0x97)
     const { token } = await change(a, 'PUT', 'tenants/acme/tokens/ops', {})
     const shown = await fetch(`${b.adminUrl}/api/v1/sessions/first`, {
@@ -112,13 +104,13 @@ describe('tenants in a cluster', function () {
     await watcher.subscribe('$SYS/brokers/b/reset', { qos: 1 })
     await b.stop()
     await change(a, 'DELETE', 'tenants/acme')
-    await eventually(async () => (await api(a, 'GET', 'tenants/acme'))['retained'] === 0)
+    await until(async () => (await api(a, 'GET', 'tenants/acme'))['retained'] === 0)
     await delay(7000) // more than the rounds of the census that would release the name
     assert.equal((await api(a, 'PUT', 'tenants/acme', {})).error?.code, 'DIRECTORY_CONFLICT')
 
     const returned = await join('b', single)
     await receive(watcher, ({ length }) => length === 1)
-    await eventually(async () => (await api(a, 'GET', 'tenants/acme')).status === 404)
+    await until(async () => (await api(a, 'GET', 'tenants/acme')).status === 404)
     await change(a, 'PUT', 'tenants/acme', {})
     for (const route of ['users', 'roles', 'queues'])
       assert.doesNotMatch(JSON.stringify(await api(a, 'GET', route)), /acme/)

@@ -2,8 +2,9 @@ import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { hashPassword } from '../../src/auth/password-hash.ts'
 import { inProcessNodes, type StartedNode } from '../data-tools/in-process-nodes.ts'
-import { addUser, allow, api, change, eventually, login, loginCode, PASSWORD } from '../directory/support.ts'
+import { addUser, allow, api, change, login, loginCode, PASSWORD } from '../directory/support.ts'
 import { addNamespaces, addQueue, publish, receive, SECTIONS } from './support.ts'
+import { until } from '../support/polling.ts'
 
 describe('deleting a tenant or a user', function () {
   this.timeout(60_000)
@@ -33,7 +34,7 @@ describe('deleting a tenant or a user', function () {
     await publish(await login(node, 'acme:u'), 'kept', 'x', true)
     await receive(watcher, messages => messages.includes('acme/kept=x'))
     await change(node, 'DELETE', 'tenants/acme')
-    await eventually(async () => (await api(node, 'GET', 'tenants/acme'))['retained'] !== 1)
+    await until(async () => (await api(node, 'GET', 'tenants/acme'))['retained'] !== 1)
     await publish(await login(node, 'beta:u'), 'last', 'x')
     await receive(watcher, messages => messages.includes('beta/last=x'))
     assert.equal((await api(remote, 'GET', 'retained/message?topic=acme/kept')).status, 200)

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import type { IPublishPacket } from 'mqtt-packet'
 import type { NodeAddress } from '../data-tools/sample-data.ts'
-import { addUser, allow, api, change, eventually, login, PERSISTENT } from '../directory/support.ts'
+import { addUser, allow, api, change, login, PERSISTENT } from '../directory/support.ts'
 import type { RawClient } from '../support/raw-client.ts'
+import { until } from '../support/polling.ts'
 
 export const SECTIONS = {
   auth: { directory: true, tenants: true },
@@ -41,7 +42,7 @@ export async function receive(
   isComplete: (messages: string[]) => boolean,
 ): Promise<string[]> {
   const messages: string[] = []
-  await eventually(async () => {
+  await until(async () => {
     for (const { topic, payload, qos, messageId = 0 } of (await client.drain()) as IPublishPacket[]) {
       messages.push(`${topic}=${String(payload)}`)
       if (qos === 1) client.send({ cmd: 'puback', messageId })

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { cleanEnvironment, grapevine } from '../cli/run-cli.ts'
 import { AnsweringServer } from '../support/answering-server.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
+import { polling } from '../support/polling.ts'
 
 interface Node {
   readonly child: ChildProcess
@@ -51,12 +52,7 @@ describe('node events of three processes with etcd and default replication', fun
     return node
   }
 
-  async function until(isTrue: () => boolean | Promise<boolean>): Promise<void> {
-    for (let i = 0; !(await isTrue()); i++) {
-      assert.ok(i < 1200, `timed out after ${eventsOf('a').join()}`)
-      await new Promise(resolve => setTimeout(resolve, 100))
-    }
-  }
+  const { until } = polling({ timeoutMs: 120_000, intervalMs: 100 })
 
   const eventsOf = (nodeId: string): string[] =>
     receiver.requests

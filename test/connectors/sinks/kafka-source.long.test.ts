@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import { Producer, stringSerializers } from '@platformatic/kafka'
 import mqtt from 'mqtt'
 import type { KafkaServer } from '../../../bench/peers/kafka-server.ts'
@@ -10,10 +9,9 @@ import type { ReceivedMessage } from '../../../src/grapevine.ts'
 import { BrokerProcess } from '../../durability/broker-process.ts'
 import { assertArrived, ConnectorNode, numbered } from '../connector-node.ts'
 import { startKafka } from './kafka-records.ts'
+import { polling } from '../../support/polling.ts'
 
-async function until(isReached: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await isReached())) await pause(20)
-}
+const { until } = polling({ intervalMs: 20 })
 
 describe('Kafka source', function () {
   this.timeout(600_000)

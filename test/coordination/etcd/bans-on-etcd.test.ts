@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import type { BansView } from '../../../src/admin/routes/access-routes.ts'
 import { inProcessNodes } from '../../data-tools/in-process-nodes.ts'
-import { adminRequest, resume, tryResume, until } from '../../data-tools/sample-data.ts'
+import { adminRequest, resume, tryResume } from '../../data-tools/sample-data.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../../support/private-etcd.ts'
+import { eventually } from '../../support/polling.ts'
 
 describe('bans after etcd comes back empty', function () {
   this.timeout(120_000)
@@ -21,7 +22,7 @@ describe('bans after etcd comes back empty', function () {
     assert.equal((await tryResume(a, 'banned')).reasonCode, 0x8a)
 
     const b = await start(configOf('b', { etcd: server.url }))
-    await until(async () => {
+    await eventually(async () => {
       const { bans } = (await adminRequest(b, 'GET', 'bans')) as BansView
       assert.deepEqual(bans, [{ by: 'client', value: 'banned', untilMs: null }])
     })

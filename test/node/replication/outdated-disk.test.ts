@@ -4,6 +4,7 @@ import { payloadOf } from '../../../sim/clients/history.ts'
 import type { SimClient } from '../../../sim/clients/sim-client.ts'
 import type { DiskSnapshot, SimNode } from '../../../sim/world/sim-node.ts'
 import { ClusterWorld } from '../support/cluster-world.ts'
+import { until as advanceUntil } from '../../contract/harness.ts'
 
 const BEFORE = payloadOf('publisher', 1)
 const AFTER = payloadOf('publisher', 2)
@@ -36,10 +37,8 @@ describe('A replicated node that restarts', function () {
 
   afterEach(() => assert.deepEqual(world.uncaughtErrors, []))
 
-  async function until(isDone: () => boolean, withinMs = 40_000): Promise<void> {
-    for (const endMs = world.clock.now() + withinMs; !isDone(); await world.clock.advance(20))
-      assert.ok(world.clock.now() < endMs, `not within ${withinMs} ms: ${String(isDone)}`)
-  }
+  const until = (isDone: () => boolean, withinMs = 40_000) =>
+    advanceUntil(world.clock, String(isDone), isDone, withinMs, 20)
 
   async function publish(): Promise<void> {
     publisher.publish('t', 1)

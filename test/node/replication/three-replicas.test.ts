@@ -5,6 +5,7 @@ import { payloadOf } from '../../../sim/clients/history.ts'
 import type { SimClient } from '../../../sim/clients/sim-client.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
 import { ClusterWorld } from '../support/cluster-world.ts'
+import { until as advanceUntil } from '../../contract/harness.ts'
 
 /** The simulated `sessions.replicaLagMsMax`, plus the time to update the replica record. */
 const STALL_MS_MAX = 1100
@@ -41,10 +42,8 @@ describe('A node with a replication factor of 3 and a minimum of 2 in sync', fun
     return record()?.copies.map(({ nodeId }) => nodeId) ?? []
   }
 
-  async function until(isDone: () => boolean, withinMs: number): Promise<void> {
-    for (const endMs = world.clock.now() + withinMs; !isDone(); await world.clock.advance(2))
-      assert.ok(world.clock.now() < endMs, `not within ${withinMs} ms: ${String(isDone)}`)
-  }
+  const until = (isDone: () => boolean, withinMs: number) =>
+    advanceUntil(world.clock, String(isDone), isDone, withinMs, 2)
 
   async function publish(withinMs = 100): Promise<void> {
     publisher.publish('t', 1)
