@@ -24,7 +24,7 @@ export const CI_TAG = '@ci'
 export const SOAK_TAG = '@soak'
 
 const MEASURES = /\b(performance\.now|memoryUsage|cpuUsage)\(/
-const BROKER_PROCESSES = /\/((broker|dev|node)-process|cluster-lab)\.ts'/
+const BROKER_PROCESSES = /\/(broker-process|cluster-lab)\.ts'/
 const SIMULATED_CLUSTER =
   /\/(sim\/(world|chaos)\/.*|migration-cluster\.ts|sim-cluster\.ts|sim-leaders\.ts|mode-world\.ts)'/
 const REAL_SERVICES =

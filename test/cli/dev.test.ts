@@ -1,20 +1,21 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { mkdtemp, mkdir, readFile, readdir, rm, writeFile } from 'node:fs/promises'
-import { createServer } from 'node:net'
+import { createServer, connect } from 'node:net'
 import { tmpdir, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { readMarker, writeMarker } from '../../src/node/data-dir.ts'
 import { freePorts, isFree } from '../support/private-etcd.ts'
-import { DevProcess, listens, processTree, untilGone, type AnnouncedNode } from './dev-process.ts'
 import { spawnCli } from './run-cli.ts'
+import { BrokerProcess, type AnnouncedNode } from '../support/broker-process.ts'
+import { processTree, untilGone } from '../support/process-tree.ts'
 
 describe('grapevine dev', function () {
   this.timeout(60_000)
   this.slow(20_000)
 
   let directory: string
-  const running: DevProcess[] = []
+  const running: BrokerProcess[] = []
 
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'grapevine-dev-'))
@@ -23,7 +24,7 @@ describe('grapevine dev', function () {
   afterEach(async () => {
     for (const dev of running.splice(0)) {
       const tree = processTree(dev.pid)
-      dev.kill('SIGKILL')
+      dev.signal('SIGKILL')
       await dev.exited
       await untilGone(tree)
     }
@@ -32,15 +33,15 @@ describe('grapevine dev', function () {
 
   const start = (...args: string[]) => {
     const ports = args.includes('--port') ? [] : ['--port', '0', '--admin-port', '0']
-    const dev = new DevProcess(['--data-dir', join(directory, 'mesh'), ...ports, ...args])
+    const dev = BrokerProcess.dev(['--data-dir', join(directory, 'mesh'), ...ports, ...args])
     running.push(dev)
     return dev
   }
 
-  const stopCleanly = async (dev: DevProcess, signal: NodeJS.Signals) => {
+  const stopCleanly = async (dev: BrokerProcess, signal: NodeJS.Signals) => {
     const tree = processTree(dev.pid)
     const nodes = dev.announced
-    dev.kill(signal)
+    dev.signal(signal)
     assert.equal(await dev.exited, 0, dev.stderr)
     await untilGone(tree)
     for (const { mqttPort, adminUrl } of nodes) {
@@ -110,7 +111,7 @@ describe('grapevine dev', function () {
     let [port = 0] = await freePorts(1)
     while (!(await isFree(port + 1))) [port = 0] = await freePorts(1)
     const dev = start('--regions', '2', '--nodes', '1', '--port', String(port), '--admin-port', '0')
-    const [first, second] = await dev.untilReady()
+    const [first, second] = (await dev.untilReady()).announced
     assert.match(dev.stdout, /^region-0:\nnode-0 .*\nregion-1:\nnode-1 /)
     await assertDelivers(second, first)
     await stopCleanly(dev, 'SIGTERM')
@@ -118,9 +119,9 @@ describe('grapevine dev', function () {
 
   it('disables concurrent GC marking on a single core', async () => {
     const args = ['--data-dir', join(directory, 'mesh'), '--port', '0', '--admin-port', '0', '--nodes', '1']
-    const dev = new DevProcess(args, ['taskset', '-c', '0'])
+    const dev = BrokerProcess.dev(args, { wrapper: ['taskset', '-c', '0'] })
     running.push(dev)
-    const [node] = await dev.untilReady()
+    const [node] = (await dev.untilReady()).announced
     const commandLine = await readFile(`/proc/${node?.pid}/cmdline`, 'utf8')
     assert.match(commandLine, /--v8-pool-size=1\0--no-concurrent-marking\0/)
   })
@@ -131,7 +132,7 @@ describe('grapevine dev', function () {
 
   it('raises the V8 semi-space size to 16 MiB for six nodes in one process', async () => {
     const dev = start('--nodes', '6')
-    const [node] = await dev.untilReady()
+    const [node] = (await dev.untilReady()).announced
     const commandLine = await readFile(`/proc/${node?.pid}/cmdline`, 'utf8')
     assert.match(commandLine, /--max-semi-space-size=16\0/)
   })
@@ -140,7 +141,7 @@ describe('grapevine dev', function () {
     describe(`with coordination ${coordination}`, () => {
       it('prints its nodes and "mesh ready", delivers between nodes, and exits with 0 on SIGTERM', async () => {
         const dev = start('--coordination', coordination)
-        const nodes = await dev.untilReady()
+        const nodes = (await dev.untilReady()).announced
         assert.deepEqual(
           nodes.map(({ nodeId }) => nodeId),
           ['node-0', 'node-1', 'node-2'],
@@ -170,9 +171,9 @@ describe('grapevine dev', function () {
 
       it('leaves no processes behind when killed, and restarts on the same data', async () => {
         const killed = start('--coordination', coordination)
-        const nodes = await killed.untilReady()
+        const nodes = (await killed.untilReady()).announced
         const tree = processTree(killed.pid)
-        killed.kill('SIGKILL')
+        killed.signal('SIGKILL')
         await killed.exited
         await untilGone(tree)
         for (const { mqttPort } of nodes) assert.equal(await listens(mqttPort), false)
@@ -192,7 +193,7 @@ describe('grapevine dev', function () {
       '--coordination.renewIntervalMs',
       '500',
     )
-    const [node0, node1, node2] = await dev.untilReady()
+    const [node0, node1, node2] = (await dev.untilReady()).announced
     assert.ok(node1 !== undefined)
     process.kill(node1.pid, 'SIGKILL')
     await assertDelivers(node2, node0)
@@ -257,3 +258,14 @@ describe('grapevine dev', function () {
     assert.equal(dev.stdout, '')
   })
 })
+
+function listens(port: number): Promise<boolean> {
+  return new Promise(resolve => {
+    const socket = connect(port, '127.0.0.1')
+    socket.once('connect', () => {
+      socket.destroy()
+      resolve(true)
+    })
+    socket.once('error', () => resolve(false))
+  })
+}

@@ -3,9 +3,9 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import mqtt from 'mqtt'
-import { BrokerProcess } from '../durability/broker-process.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { runCli } from './run-cli.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 const SESSIONS = 20
 
@@ -59,7 +59,7 @@ describe('grapevine status and nodes with replication', function () {
 
   it('show the replica hosts, the progress of a failover, and its completion', async () => {
     for (let i = 0; i < SESSIONS; i++) {
-      const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${a.port}`, {
+      const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${a.mqttPort}`, {
         ...{ protocolVersion: 5, clientId: `sensor-${i}`, clean: false },
         properties: { sessionExpiryInterval: 3600 },
       })

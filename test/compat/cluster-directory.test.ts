@@ -4,7 +4,6 @@ import { cp, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { RawClient } from '../support/raw-client.ts'
-import type { NodeProcess } from '../workers/node-process.ts'
 import { clusterDirectories } from './released.ts'
 import {
   backupFile,
@@ -18,6 +17,7 @@ import {
 import { checkConnectors } from './stored-connectors.ts'
 import { resume } from './stored-mesh.ts'
 import { eventually } from '../support/polling.ts'
+import type { BrokerProcess } from '../support/broker-process.ts'
 
 for (const release of readdirSync(clusterDirectories)) {
   const fixture = join(clusterDirectories, release)
@@ -71,7 +71,7 @@ for (const release of readdirSync(clusterDirectories)) {
   })
 }
 
-async function checkSessions({ mqttPort }: NodeProcess, clientIds: readonly string[]): Promise<void> {
+async function checkSessions({ mqttPort }: BrokerProcess, clientIds: readonly string[]): Promise<void> {
   for (const clientId of clientIds) {
     let client!: RawClient
     // Retry, because a client of a failed node may be refused until that node's replica has been promoted.
@@ -89,7 +89,7 @@ async function checkSessions({ mqttPort }: NodeProcess, clientIds: readonly stri
 }
 
 /** Consumes every stored queue, and asserts that it held the expected messages and is then empty. */
-async function checkQueues(node: NodeProcess): Promise<void> {
+async function checkQueues(node: BrokerProcess): Promise<void> {
   await untilQueuesAreWhole(node)
   for (const [name, { options, payloads }] of Object.entries(storedQueues)) {
     const consumer = await RawClient.open(node.mqttPort, 5)

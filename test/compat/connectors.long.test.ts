@@ -8,8 +8,8 @@ import type { QueuesView } from '../../src/admin/routes/queue-schemas.ts'
 import { AnsweringServer } from '../support/answering-server.ts'
 import { until } from '../support/connector-outage.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
-import { NodeProcess } from '../workers/node-process.ts'
 import { releasedSoftware } from './released-software.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 /** The last release without connectors. */
 const RELEASE = 'cd82b21270cb123dca1060973ab2d9b22b40e6d3'
@@ -22,39 +22,39 @@ describe('a connector in a cluster with a member that runs cd82b21, a release wi
   let isDestinationUp = true
   let publishedCount = 0
   const arrivals: { id: string; payload: string }[] = []
-  const nodes: NodeProcess[] = []
+  const nodes: BrokerProcess[] = []
 
-  async function start(id: 'old' | 'new'): Promise<NodeProcess> {
+  async function start(id: 'old' | 'new'): Promise<BrokerProcess> {
     const flags = {
       ...{ 'node.id': id, 'mesh.host': '127.0.0.1', 'mesh.port': '0', 'coordination.store': 'etcd' },
       ...{ 'coordination.etcd.endpoints': etcd.url, 'coordination.leaseTtlMs': '10000' },
     }
     const options = id === 'old' ? { program: join(await releasedSoftware(RELEASE), 'bin/grapevine.js') } : {}
-    const node = new NodeProcess(join(directory, id), flags, options)
+    const node = BrokerProcess.withFlags(join(directory, id), flags, options)
     nodes.push(node)
     return node.untilReady()
   }
 
-  async function apply({ adminUrl }: NodeProcess): Promise<string> {
+  async function apply({ adminUrl }: BrokerProcess): Promise<string> {
     const body = JSON.stringify({ definition: { type: 'http', url: server.url, filters: ['t/#'] } })
     const request = { method: 'PUT', headers: { 'content-type': 'application/json' }, body }
     return (await fetch(`${adminUrl}/api/v1/connectors/lake`, request)).text()
   }
 
   /** Publishes the next 20 numbers. */
-  async function publish({ mqttPort }: NodeProcess): Promise<void> {
+  async function publish({ mqttPort }: BrokerProcess): Promise<void> {
     const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${mqttPort}`, { protocolVersion: 5 })
     for (let i = 0; i < 20; i++) await client.publishAsync('t/a', String(publishedCount++), { qos: 1 })
     await client.endAsync()
   }
 
-  const untilBacklog = (node: NodeProcess, count: number, owner: string) =>
+  const untilBacklog = (node: BrokerProcess, count: number, owner: string) =>
     until(`${owner} has a backlog of ${count}`, async () => {
       const [{ status } = { status: null }] = (await node.ask<QueuesView>('/api/v1/queues')).queues
       return status?.messages === count && status.nodeId === owner && status.isRouted
     })
 
-  const untilReplicated = (...members: NodeProcess[]) =>
+  const untilReplicated = (...members: BrokerProcess[]) =>
     until('every node has an in-sync replica', async () => {
       const texts = await Promise.all(
         members.map(async one => (await fetch(`${one.adminUrl}/metrics`)).text()),

@@ -6,9 +6,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { SessionPageView } from '../../src/admin/routes/control-schemas.ts'
 import { startPrivateEtcd } from '../support/private-etcd.ts'
 import { RawClient } from '../support/raw-client.ts'
-import { NodeProcess } from '../workers/node-process.ts'
 import { releasedSoftware } from './released-software.ts'
 import { readRelease } from './released.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 describe('operator tasks in a cluster where one node runs release 114a115', function () {
   this.timeout(600_000)
@@ -25,8 +25,8 @@ describe('operator tasks in a cluster where one node runs release 114a115', func
       'sessions.copies': '1',
       'sessions.drainTimeoutMs': '0',
     }
-    const old = new NodeProcess(join(directory, 'old'), { ...flags, 'node.id': 'old' }, { program })
-    const node = new NodeProcess(join(directory, 'new'), flags)
+    const old = BrokerProcess.withFlags(join(directory, 'old'), { ...flags, 'node.id': 'old' }, { program })
+    const node = BrokerProcess.withFlags(join(directory, 'new'), flags)
     try {
       await Promise.all([old.untilReady(), node.untilReady()])
       const client = await RawClient.open(old.mqttPort, 5)

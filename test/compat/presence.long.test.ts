@@ -2,20 +2,20 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { processTree, untilGone } from '../cli/dev-process.ts'
 import { resume } from '../data-tools/sample-data.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import type { RawClient } from '../support/raw-client.ts'
-import { NodeProcess, strictBarrierFlags } from '../workers/node-process.ts'
 import { releasedSoftware } from './released-software.ts'
 import { readRelease } from './released.ts'
 import { eventually } from '../support/polling.ts'
+import { BrokerProcess, strictBarrierFlags } from '../support/broker-process.ts'
+import { processTree, untilGone } from '../support/process-tree.ts'
 
 describe('presence events in a cluster where one node runs the older release cd82b21', function () {
   this.timeout(600_000)
   let directory: string
   let etcd: PrivateEtcd
-  const nodes: NodeProcess[] = []
+  const nodes: BrokerProcess[] = []
 
   before(async () => {
     directory = await mkdtemp(join(tmpdir(), 'grapevine-presence-'))
@@ -29,13 +29,13 @@ describe('presence events in a cluster where one node runs the older release cd8
     await rm(directory, { recursive: true })
   })
 
-  function start(id: string, flags: Record<string, string>, program?: string): Promise<NodeProcess> {
+  function start(id: string, flags: Record<string, string>, program?: string): Promise<BrokerProcess> {
     const all = {
       ...{ 'node.id': id, 'mesh.host': '127.0.0.1', 'mesh.port': '0', 'sessions.standInAfterMs': '600000' },
       ...{ 'coordination.store': 'etcd', 'coordination.etcd.endpoints': etcd.url },
       ...{ 'coordination.leaseTtlMs': '10000', ...strictBarrierFlags, ...flags },
     }
-    const node = new NodeProcess(join(directory, id), all, program === undefined ? {} : { program })
+    const node = BrokerProcess.withFlags(join(directory, id), all, program === undefined ? {} : { program })
     nodes.push(node)
     return node.untilReady()
   }
@@ -49,7 +49,7 @@ describe('presence events in a cluster where one node runs the older release cd8
 
   it('reach a subscriber on the old node, for the clients of the new node only', async () => {
     const software = await releasedSoftware((await readRelease('cd82b21')).commit)
-    const startNew = (): Promise<NodeProcess> => start('new', { 'mqtt.presenceEvents': 'true' })
+    const startNew = (): Promise<BrokerProcess> => start('new', { 'mqtt.presenceEvents': 'true' })
     const old = await start('old', {}, join(software, 'bin/grapevine.js'))
     const current = await startNew()
     const { client: watcher } = await resume(old, 'watcher')

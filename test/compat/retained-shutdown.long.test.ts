@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { RawClient } from '../support/raw-client.ts'
-import { NodeProcess } from '../workers/node-process.ts'
 import { releasedSoftware } from './released-software.ts'
 import { readRelease } from './released.ts'
 import { eventually } from '../support/polling.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 const TTL_MS = 2000
 /** The time after which a running node has certainly swept a tombstone. */
@@ -19,7 +19,7 @@ describe('retained messages on real nodes that were offline for longer than reta
   let directory: string
   let etcd: PrivateEtcd
   let released: string
-  const nodes = new Map<string, NodeProcess>()
+  const nodes = new Map<string, BrokerProcess>()
 
   beforeEach(async () => {
     released = join(await releasedSoftware((await readRelease('114a115')).commit), 'bin/grapevine.js')
@@ -39,7 +39,7 @@ describe('retained messages on real nodes that were offline for longer than reta
       ...{ 'coordination.store': 'etcd', 'coordination.etcd.endpoints': etcd.url },
       ...{ 'retained.tombstoneTtlMs': String(TTL_MS), 'sessions.drainTimeoutMs': '0' },
     }
-    const node = new NodeProcess(join(directory, id), flags, program === undefined ? {} : { program })
+    const node = BrokerProcess.withFlags(join(directory, id), flags, program === undefined ? {} : { program })
     nodes.set(id, node)
     await node.untilReady()
   }

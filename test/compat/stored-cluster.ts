@@ -8,15 +8,15 @@ import { glob, mkdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { QueuesView } from '../../src/admin/routes/queue-schemas.ts'
 import { dataDirId } from '../../src/node/data-dir.ts'
-import { processTree, untilGone } from '../cli/dev-process.ts'
 import { spawnCli } from '../cli/run-cli.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { RawClient } from '../support/raw-client.ts'
-import { NodeProcess } from '../workers/node-process.ts'
 import { dumpEtcd, loadEtcd, type EtcdDump } from './etcd-dump.ts'
 import { storedConnectors, writeConnectors } from './stored-connectors.ts'
 import { removeLogs, resume } from './stored-mesh.ts'
 import { eventually } from '../support/polling.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
+import { processTree, untilGone } from '../support/process-tree.ts'
 
 const WORKERS = { a: 2, b: 1 }
 type NodeName = keyof typeof WORKERS
@@ -46,7 +46,7 @@ export const storedQueues = {
 export class StoredCluster {
   readonly #directory: string
   readonly #etcd: PrivateEtcd
-  readonly #nodes: NodeProcess[] = []
+  readonly #nodes: BrokerProcess[] = []
 
   private constructor(directory: string, etcd: PrivateEtcd) {
     this.#directory = directory
@@ -66,8 +66,8 @@ export class StoredCluster {
     return cluster
   }
 
-  start(name: NodeName, flags: Readonly<Record<string, string>> = {}): Promise<NodeProcess> {
-    const node = new NodeProcess(join(this.#directory, name), { ...this.#flagsOf(name), ...flags })
+  start(name: NodeName, flags: Readonly<Record<string, string>> = {}): Promise<BrokerProcess> {
+    const node = BrokerProcess.withFlags(join(this.#directory, name), { ...this.#flagsOf(name), ...flags })
     this.#nodes.push(node)
     return node.untilReady()
   }
@@ -97,7 +97,7 @@ export class StoredCluster {
   }
 
   /** Starts both nodes with failover delayed, so that neither replaces the other during a slow start. */
-  startBoth(flags: Readonly<Record<string, string>> = {}): Promise<[NodeProcess, NodeProcess]> {
+  startBoth(flags: Readonly<Record<string, string>> = {}): Promise<[BrokerProcess, BrokerProcess]> {
     const all = { 'sessions.standInAfterMs': '600000', ...flags }
     return Promise.all([this.start('a', all), this.start('b', all)])
   }
@@ -142,13 +142,13 @@ async function relocated(dump: EtcdDump, directory: string): Promise<EtcdDump> {
 }
 
 /** Returns the number of messages in the reachable partitions of each queue; undefined if none is reachable. */
-export async function queueDepths(node: NodeProcess): Promise<Record<string, number | undefined>> {
+export async function queueDepths(node: BrokerProcess): Promise<Record<string, number | undefined>> {
   const { queues } = await node.ask<QueuesView>('/api/v1/queues')
   const own = queues.filter(({ name }) => !storedConnectors.includes(name))
   return Object.fromEntries(own.map(({ name, status }) => [name, status?.messages]))
 }
 
-export function untilQueuesAreWhole(node: NodeProcess): Promise<void> {
+export function untilQueuesAreWhole(node: BrokerProcess): Promise<void> {
   const expected = Object.entries(storedQueues).map(([name, { payloads }]) => [name, payloads.length])
   return eventually(async () => assert.deepEqual(await queueDepths(node), Object.fromEntries(expected)))
 }
@@ -199,7 +199,7 @@ export async function writeStoredCluster(directory: string): Promise<void> {
   }
 }
 
-async function writeSessions({ mqttPort }: NodeProcess, clientIds: readonly string[]): Promise<void> {
+async function writeSessions({ mqttPort }: BrokerProcess, clientIds: readonly string[]): Promise<void> {
   for (const clientId of clientIds) {
     const { client } = await resume(mqttPort, clientId)
     await client.subscribe(['to/all', `to/${clientId}`].map(topic => ({ topic, qos: 1 })))
@@ -208,7 +208,7 @@ async function writeSessions({ mqttPort }: NodeProcess, clientIds: readonly stri
 }
 
 /** Turns the first message of a queue into a dead letter. */
-async function rejectOne({ mqttPort }: NodeProcess, queue: string): Promise<void> {
+async function rejectOne({ mqttPort }: BrokerProcess, queue: string): Promise<void> {
   const consumer = await RawClient.open(mqttPort, 5)
   await consumer.connect({ clientId: 'consumer' })
   await consumer.subscribe(`$queue/${queue}`, { qos: 1 })

@@ -7,8 +7,8 @@ import { json } from 'node:stream/consumers'
 import type { BansView } from '../../src/admin/routes/access-routes.ts'
 import type { ConnectorView } from '../../src/admin/routes/connector-views.ts'
 import { RawClient } from '../support/raw-client.ts'
-import type { NodeProcess } from '../workers/node-process.ts'
 import { eventually } from '../support/polling.ts'
+import type { BrokerProcess } from '../support/broker-process.ts'
 
 /** Neither connector ever dials its address, because its secret file does not exist. Both therefore keep their backlog. */
 const definitions = {
@@ -34,7 +34,7 @@ const BAN = { by: 'client', value: 'banned' }
 
 export const storedConnectors = Object.keys(definitions)
 
-export async function writeConnectors(node: NodeProcess): Promise<void> {
+export async function writeConnectors(node: BrokerProcess): Promise<void> {
   for (const [name, definition] of Object.entries(definitions)) await apply(node, name, definition)
   await send(node, 'POST', '/api/v1/bans', BAN)
   const publisher = await RawClient.open(node.mqttPort, 5)
@@ -46,7 +46,7 @@ export async function writeConnectors(node: NodeProcess): Promise<void> {
 }
 
 /** Asserts that everything from `writeConnectors` is there, and that the sink sends its backlog once it has a destination. */
-export async function checkConnectors(node: NodeProcess): Promise<void> {
+export async function checkConnectors(node: BrokerProcess): Promise<void> {
   await untilBacklogsAreWhole(node)
   const { bans } = await node.ask<BansView>('/api/v1/bans')
   assert.deepEqual(
@@ -79,7 +79,7 @@ export async function checkConnectors(node: NodeProcess): Promise<void> {
   }
 }
 
-function untilBacklogsAreWhole(node: NodeProcess): Promise<void> {
+function untilBacklogsAreWhole(node: BrokerProcess): Promise<void> {
   return eventually(async () => {
     for (const name of storedConnectors) {
       const { messages, lastError } = await node.ask<ConnectorView>(`/api/v1/connectors/${name}`)
@@ -90,11 +90,11 @@ function untilBacklogsAreWhole(node: NodeProcess): Promise<void> {
   })
 }
 
-function apply(node: NodeProcess, name: string, definition: object): Promise<void> {
+function apply(node: BrokerProcess, name: string, definition: object): Promise<void> {
   return send(node, 'PUT', `/api/v1/connectors/${name}`, { definition })
 }
 
-async function send({ adminUrl }: NodeProcess, method: string, path: string, body: object): Promise<void> {
+async function send({ adminUrl }: BrokerProcess, method: string, path: string, body: object): Promise<void> {
   const headers = { 'content-type': 'application/json' }
   const response = await fetch(adminUrl + path, { method, headers, body: JSON.stringify(body) })
   assert.equal(response.status, 200, await response.text())

@@ -5,8 +5,8 @@
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { IPublishPacket } from 'mqtt-packet'
-import { DevProcess } from '../cli/dev-process.ts'
 import { RawClient } from '../support/raw-client.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 /** A PUBLISH in JSON form, with payload and correlation data as text. */
 export interface ExpectedMessage {
@@ -47,8 +47,8 @@ const flags = [
   ...['--routing.subackBarrier', 'all'],
 ]
 
-export function startStoredMesh(directory: string, nodes: number): DevProcess {
-  return new DevProcess([...flags, '--data-dir', directory, '--nodes', String(nodes)])
+export function startStoredMesh(directory: string, nodes: number): BrokerProcess {
+  return BrokerProcess.dev([...flags, '--data-dir', directory, '--nodes', String(nodes)])
 }
 
 /** Connects a client without Clean Start; an MQTT 5 client asks for a session that never expires. Returns the CONNACK's result. */
@@ -181,13 +181,13 @@ export async function withMesh(
 ): Promise<void> {
   const mesh = startStoredMesh(directory, nodes)
   try {
-    const announced = await mesh.untilReady()
+    const announced = (await mesh.untilReady()).announced
     await use(
       announced.map(({ mqttPort }) => mqttPort),
       announced.map(({ adminUrl }) => adminUrl),
     )
   } finally {
-    mesh.kill('SIGTERM')
+    mesh.signal('SIGTERM')
     await mesh.exited
   }
 }

@@ -6,10 +6,10 @@ import { isDeepStrictEqual } from 'node:util'
 import mqtt, { type MqttClient } from 'mqtt'
 import { DelayProxy } from '../../bench/peers/delay-proxy.ts'
 import type { ConnectorsView, ConnectorView } from '../../src/admin/routes/connector-views.ts'
-import { BrokerProcess } from '../durability/broker-process.ts'
 import { deliveryViolations, payloadOf } from '../durability/delivery-checker.ts'
 import { until } from '../support/connector-outage.ts'
 import { startPrivateEtcd } from '../support/private-etcd.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 const ROUND_TRIP_MS = 100
 const TICK_MS = 50
@@ -52,12 +52,12 @@ describe('three linked clusters of two broker processes and an etcd each, 100 ms
     }
     // Each cluster accepts its two links on different nodes.
     for (const [index, from] of othersThan(cluster).entries())
-      route(from, cluster).proxy.targetPort = brokers[cluster][index]?.port ?? 0
+      route(from, cluster).proxy.targetPort = brokers[cluster][index]?.mqttPort ?? 0
   }
 
   async function connect(broker: BrokerProcess | undefined): Promise<MqttClient> {
     const options = { protocolVersion: 5, reconnectPeriod: 0, keepalive: 0 } as const
-    const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${broker?.port}`, options)
+    const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${broker?.mqttPort}`, options)
     cleanup.push(() => client.endAsync(true))
     return client
   }

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import mqtt, { type MqttClient } from 'mqtt'
 import type { ConnectorsView, ConnectorView } from '../../src/admin/routes/connector-views.ts'
-import { processTree, untilGone } from '../cli/dev-process.ts'
 import { AnsweringServer } from '../support/answering-server.ts'
 import { until } from '../support/connector-outage.ts'
 import { freePorts } from '../support/private-etcd.ts'
-import { NodeProcess, strictBarrierFlags } from '../workers/node-process.ts'
+import { BrokerProcess, strictBarrierFlags } from '../support/broker-process.ts'
+import { processTree, untilGone } from '../support/process-tree.ts'
 
 /** Enough clients that each worker has some. */
 const clientIds = Array.from({ length: 16 }, (_, index) => `c${index}`)
@@ -17,14 +17,14 @@ describe('connectors on nodes with two workers', function () {
   this.timeout(600_000)
   let directory: string
   let server: AnsweringServer
-  let eu: NodeProcess
-  let us: NodeProcess
+  let eu: BrokerProcess
+  let us: BrokerProcess
   let ports: Record<'eu' | 'us', number>
   let isSinkUp = false
   const stored = new Set<string>()
   const clients: MqttClient[] = []
 
-  function start(cluster: 'eu' | 'us'): NodeProcess {
+  function start(cluster: 'eu' | 'us'): BrokerProcess {
     const other = cluster === 'eu' ? 'us' : 'eu'
     const urls = [`mqtt://127.0.0.1:${ports[other]}`]
     const link = { name: other, type: 'link', urls, filters: ['fleet/#'], partitions: 2 }
@@ -34,20 +34,20 @@ describe('connectors on nodes with two workers', function () {
         { name: 'lake', type: 'http', url: server.url, filters: ['lake/#'], partitions: 4 },
         { name: 'bridge', type: 'mqtt', urls, topics: [{ filter: 'plant/#', direction: 'both' }] },
       )
-    return new NodeProcess(join(directory, cluster), {
+    return BrokerProcess.withFlags(join(directory, cluster), {
       ...{ 'node.cluster': cluster, 'node.workers': '2', 'mqtt.port': String(ports[cluster]) },
       ...{ connectors: JSON.stringify(connectors), ...strictBarrierFlags },
     })
   }
 
-  async function connect(node: NodeProcess, clientId: string): Promise<MqttClient> {
+  async function connect(node: BrokerProcess, clientId: string): Promise<MqttClient> {
     const options = { clientId, protocolVersion: 5, reconnectPeriod: 0 } as const
     const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${node.mqttPort}`, options)
     clients.push(client.on('error', () => undefined))
     return client
   }
 
-  const untilConnector = (node: NodeProcess, name: string, holds: (view: ConnectorView) => boolean) =>
+  const untilConnector = (node: BrokerProcess, name: string, holds: (view: ConnectorView) => boolean) =>
     until(`${name} is ${String(holds)}`, async () => {
       const { connectors } = await node.ask<ConnectorsView>('/api/v1/connectors')
       return connectors.some(view => view.name === name && view.isRouted && holds(view))
@@ -57,7 +57,7 @@ describe('connectors on nodes with two workers', function () {
    * For each of `clientIds`, connects a subscriber on node `to` and a publisher on node `from`, with their own topic under `prefix`.
    * Publishes until every subscriber has a message.
    */
-  async function assertCrosses(prefix: string, from: NodeProcess, to: NodeProcess): Promise<void> {
+  async function assertCrosses(prefix: string, from: BrokerProcess, to: BrokerProcess): Promise<void> {
     const reached = new Set<string>()
     const publishers = new Map<string, MqttClient>()
     for (const id of clientIds) {

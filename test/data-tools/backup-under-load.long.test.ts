@@ -9,9 +9,9 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { FleetClient } from '../../bench/fleet/fleet-client.ts'
 import { spawnCli } from '../cli/run-cli.ts'
-import { NodeProcess } from '../workers/node-process.ts'
 import { resume } from './sample-data.ts'
 import { eventually } from '../support/polling.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 const SESSIONS = Number(process.env['BACKUP_SESSIONS'] ?? 2000)
 const WORKERS = process.env['BACKUP_WORKERS'] ?? '1'
@@ -24,7 +24,7 @@ const BASELINE_MS = 5000
 describe(`a backup of ${SESSIONS} sessions under load`, function () {
   this.timeout(3_600_000)
   let directory: string
-  const nodes: NodeProcess[] = []
+  const nodes: BrokerProcess[] = []
 
   before(async () => {
     directory = await mkdtemp(join(tmpdir(), 'grapevine-backup-'))
@@ -35,8 +35,11 @@ describe(`a backup of ${SESSIONS} sessions under load`, function () {
     await rm(directory, { recursive: true, force: true })
   })
 
-  function start(name: string): Promise<NodeProcess> {
-    const node = new NodeProcess(join(directory, name), { 'node.workers': WORKERS, 'log.level': 'info' })
+  function start(name: string): Promise<BrokerProcess> {
+    const node = BrokerProcess.withFlags(join(directory, name), {
+      'node.workers': WORKERS,
+      'log.level': 'info',
+    })
     nodes.push(node)
     return node.untilReady()
   }
@@ -100,7 +103,7 @@ describe(`a backup of ${SESSIONS} sessions under load`, function () {
   })
 })
 
-async function connect({ mqttPort }: NodeProcess, clientId: string): Promise<FleetClient> {
+async function connect({ mqttPort }: BrokerProcess, clientId: string): Promise<FleetClient> {
   return (await FleetClient.connect(mqttPort, clientId)) ?? assert.fail(`${clientId} could not connect`)
 }
 
@@ -112,7 +115,7 @@ async function forEachDevice(act: (clientId: string, lane: number) => Promise<vo
   await Promise.all(Array.from({ length: CONCURRENT_CONNECTS }, work))
 }
 
-async function publishToDevices(node: NodeProcess, subscription: number, payload: string): Promise<void> {
+async function publishToDevices(node: BrokerProcess, subscription: number, payload: string): Promise<void> {
   const clients = await Promise.all(
     Array.from({ length: CONCURRENT_CONNECTS }, (_, lane) => connect(node, `publisher-${lane}`)),
   )
@@ -129,7 +132,7 @@ interface Latency {
 }
 
 /** Each publisher sends QoS 1 messages to its own persistent session, so every PUBACK waits for the store. */
-async function startLoad(node: NodeProcess): Promise<{ latencies: Latency[]; stop(): Promise<unknown> }> {
+async function startLoad(node: BrokerProcess): Promise<{ latencies: Latency[]; stop(): Promise<unknown> }> {
   const latencies: Latency[] = []
   let isRunning = true
   const clients = await Promise.all(

@@ -8,11 +8,9 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { stringify } from 'yaml'
 import { readMarker } from '../../src/node/data-dir.ts'
-import { processTree, untilGone } from '../cli/dev-process.ts'
 import { cleanEnvironment, grapevine, spawnCli } from '../cli/run-cli.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { RawClient } from '../support/raw-client.ts'
-import { NodeProcess } from '../workers/node-process.ts'
 import {
   assertSample,
   assertSession,
@@ -23,12 +21,14 @@ import {
   writeSample,
 } from './sample-data.ts'
 import { eventually } from '../support/polling.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
+import { processTree, untilGone } from '../support/process-tree.ts'
 
 describe('migrate, backup and restore', function () {
   this.timeout(600_000)
   let directory: string
   let etcd: PrivateEtcd
-  const running = new Set<NodeProcess>()
+  const running = new Set<BrokerProcess>()
 
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'grapevine-data-'))
@@ -47,14 +47,18 @@ describe('migrate, backup and restore', function () {
     ...{ 'mesh.host': '127.0.0.1', 'mesh.port': '0', 'sessions.failoverAfterMs': '10000' },
   })
 
-  function start(id: string, flags: Record<string, string> = {}, dir = id): Promise<NodeProcess> {
-    const node = new NodeProcess(path(dir), { 'node.id': id, 'routing.subackBarrier': 'all', ...flags })
+  function start(id: string, flags: Record<string, string> = {}, dir = id): Promise<BrokerProcess> {
+    const node = BrokerProcess.withFlags(path(dir), {
+      'node.id': id,
+      'routing.subackBarrier': 'all',
+      ...flags,
+    })
     running.add(node)
     void node.exited.then(() => running.delete(node))
     return node.untilReady()
   }
 
-  async function kill(...victims: NodeProcess[]): Promise<void> {
+  async function kill(...victims: BrokerProcess[]): Promise<void> {
     const pids = victims
       .filter(victim => running.has(victim) && victim.pid > 0)
       .flatMap(({ pid }) => processTree(pid))
@@ -82,7 +86,7 @@ describe('migrate, backup and restore', function () {
     return stdout
   }
 
-  function untilReplicated({ adminUrl }: NodeProcess, workers = 1): Promise<void> {
+  function untilReplicated({ adminUrl }: BrokerProcess, workers = 1): Promise<void> {
     return eventually(async () => {
       const metrics = await (await fetch(`${adminUrl}/metrics`)).text()
       assert.equal(metrics.match(/^grapevine_store_copy_in_sync(\{.*\})? 1$/gm)?.length, workers)

@@ -9,7 +9,6 @@ import { runCli, spawnCli } from '../cli/run-cli.ts'
 import { readRelease } from '../compat/released.ts'
 import { releasedSoftware } from '../compat/released-software.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
-import { NodeProcess } from '../workers/node-process.ts'
 import {
   addUser,
   allow,
@@ -25,8 +24,9 @@ import {
   PERSISTENT,
 } from './support.ts'
 import { until } from '../support/polling.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
-async function inBrowser({ adminUrl }: NodeProcess, use: (page: Page) => Promise<void>): Promise<void> {
+async function inBrowser({ adminUrl }: BrokerProcess, use: (page: Page) => Promise<void>): Promise<void> {
   const browser = await chromium.launch({
     executablePath: String(execFileSync('which', ['chromium'])).trim(),
   })
@@ -43,7 +43,7 @@ describe('the directory with broker processes', function () {
   this.timeout(600_000)
   let directory: string
   let etcd: PrivateEtcd
-  const nodes: NodeProcess[] = []
+  const nodes: BrokerProcess[] = []
 
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'grapevine-users-'))
@@ -59,19 +59,23 @@ describe('the directory with broker processes', function () {
     id: string,
     flags: Record<string, string> = { 'auth.directory': 'true' },
     options = {},
-  ): Promise<NodeProcess> {
+  ): Promise<BrokerProcess> {
     const cluster = {
       'mesh.host': '127.0.0.1',
       'mesh.port': '0',
       'coordination.store': 'etcd',
       'coordination.etcd.endpoints': etcd.url,
     }
-    const node = new NodeProcess(join(directory, id), { 'node.id': id, ...cluster, ...flags }, options)
+    const node = BrokerProcess.withFlags(
+      join(directory, id),
+      { 'node.id': id, ...cluster, ...flags },
+      options,
+    )
     nodes.push(node)
     return node.untilReady()
   }
 
-  async function startOld(flags = {}): Promise<NodeProcess> {
+  async function startOld(flags = {}): Promise<BrokerProcess> {
     const program = join(await releasedSoftware((await readRelease('114a115')).commit), 'bin/grapevine.js')
     return start('old', flags, { program })
   }

@@ -3,10 +3,10 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
-import { BrokerProcess } from './broker-process.ts'
 import { deliveryViolations } from './delivery-checker.ts'
 import { LoadPublisher } from './load-publisher.ts'
 import { LoadSubscriber } from './load-subscriber.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 const deadlineMs = 30_000
 const config = {
@@ -40,12 +40,12 @@ describe('kill -9 under load, with storage.sync always', () => {
     const random = new SeededRandom(seed)
     for (let round = 0; round < rounds; round++) {
       broker = await BrokerProcess.start(directory, config)
-      await subscriber.connect(broker.port)
-      for (const publisher of publishers) void publisher.connect(broker.port)
+      await subscriber.connect(broker.mqttPort)
+      for (const publisher of publishers) void publisher.connect(broker.mqttPort)
       await loadAndKill(broker, random)
     }
     broker = await BrokerProcess.start(directory, config)
-    const { port } = broker
+    const port = broker.mqttPort
     for (const publisher of publishers) void publisher.connect(port)
     await within('the acknowledgements', Promise.all(publishers.map(publisher => publisher.finish())))
     await within('the connection of the subscriber', subscriber.connect(port))
@@ -76,7 +76,7 @@ describe('kill -9 under load, with storage.sync always', () => {
       await new Promise(resolve => setTimeout(resolve, between(20, 150)))
       isOnline = !isOnline
       if (!isOnline) subscriber.drop()
-      else if (running.isRunning) await subscriber.connect(running.port)
+      else if (running.isRunning) await subscriber.connect(running.mqttPort)
     }
     await killed
     for (const client of [...publishers, subscriber]) client.drop()

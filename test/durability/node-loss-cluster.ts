@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import mqtt, { type IConnackPacket, type MqttClient } from 'mqtt'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
-import { BrokerProcess } from './broker-process.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 interface Boot {
   readonly zone?: string
@@ -59,7 +59,7 @@ export function nodeLossCluster() {
   }
 
   function connect(id: string, options: { clientId: string; clean: boolean }): MqttClient {
-    const port = brokers.get(id)?.port ?? 0
+    const port = brokers.get(id)?.mqttPort ?? 0
     const client = mqtt.connect(`mqtt://127.0.0.1:${port}`, {
       ...{ ...options, protocolVersion: 5, reconnectPeriod: 200, reconnectOnConnackError: true },
       properties: { sessionExpiryInterval: 3600 },

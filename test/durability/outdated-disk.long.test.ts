@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs'
 import { cp, readdir, rename, rm, stat, truncate, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { BrokerProcess } from './broker-process.ts'
 import { connected, nodeLossCluster } from './node-loss-cluster.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 /** Enough clients that every worker holds a session. */
 const DEVICES = ['device-0', 'device-1', 'device-2', 'device-3']

@@ -3,9 +3,9 @@ import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { freePorts } from '../support/private-etcd.ts'
-import type { BrokerProcess } from './broker-process.ts'
 import { nodeLossCluster, connected } from './node-loss-cluster.ts'
 import { polling } from '../support/polling.ts'
+import type { BrokerProcess } from '../support/broker-process.ts'
 
 const SESSIONS = 5
 /** Long enough that a busy machine causes no failover. */

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { BrokerProcess } from '../durability/broker-process.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { Bystanders } from './bystanders.ts'
 import { fuzzConnection } from './fuzz-connection.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 const concurrency = 8
 const settleDeadlineMs = 20_000
@@ -38,7 +38,7 @@ export class FuzzRun {
   static async start(): Promise<FuzzRun> {
     const directory = await mkdtemp(join(tmpdir(), 'grapevine-fuzz-'))
     const broker = await BrokerProcess.start(directory, config)
-    const bystanders = await Bystanders.start(broker.port)
+    const bystanders = await Bystanders.start(broker.mqttPort)
     return new FuzzRun(directory, broker, bystanders, await levelsOf(broker))
   }
 
@@ -58,7 +58,7 @@ export class FuzzRun {
       while (isGoingOn(next)) {
         const seed = next++
         this.#underWay.add(seed)
-        await fuzzConnection(this.broker.port, seed)
+        await fuzzConnection(this.broker.mqttPort, seed)
         this.#underWay.delete(seed)
         this.#lastSeeds = [...this.#lastSeeds.slice(-2 * concurrency), seed]
         this.#assertRunning()
@@ -73,7 +73,7 @@ export class FuzzRun {
     this.#assertRunning()
     try {
       await this.#bystanders.awaitMessages()
-      const newcomer = await RawClient.open(this.broker.port, 5)
+      const newcomer = await RawClient.open(this.broker.mqttPort, 5)
       const { reasonCode } = await newcomer.connect({ clientId: 'newcomer' })
       assert.equal(reasonCode, 0)
       await newcomer.disconnect()

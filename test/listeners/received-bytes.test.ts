@@ -7,9 +7,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { generate, parser, type Packet, type PacketCmd } from 'mqtt-packet'
 import type { ByteStreamPeer } from '../contract/byte-stream-contract.ts'
 import { RawClient } from '../support/raw-client.ts'
-import { NodeProcess, strictBarrierFlags } from '../workers/node-process.ts'
 import { Certificates } from './support/certificates.ts'
 import { connectPeer } from './support/peers.ts'
+import { BrokerProcess, strictBarrierFlags } from '../support/broker-process.ts'
 
 const PUBLISHES_PER_SECOND = 100
 /** Payloads of a burst that the rate limit delays by half a second. */
@@ -34,7 +34,7 @@ for (const { title, workers, isLimited } of setups) {
     this.timeout(60_000)
     let certificates: Certificates
     let dataDir: string
-    let node: NodeProcess
+    let node: BrokerProcess
     let endpoints: Endpoint[]
     let clientCount = 0
     const peers: ByteStreamPeer[] = []
@@ -53,7 +53,7 @@ for (const { title, workers, isLimited } of setups) {
         'mqtt.listeners': JSON.stringify(listeners),
         'limits.publishesPerSecond': String(isLimited ? PUBLISHES_PER_SECOND : 0),
       }
-      node = new NodeProcess(dataDir, flags)
+      node = BrokerProcess.withFlags(dataDir, flags)
       await node.untilReady()
       endpoints = (await node.listenerUrls())
         .slice(1)

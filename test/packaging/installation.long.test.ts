@@ -4,7 +4,7 @@ import { access, cp, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/prom
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { DevProcess } from '../cli/dev-process.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 const root = join(import.meta.dirname, '..', '..')
 const run = promisify(execFile)
@@ -68,13 +68,12 @@ describe('the package, installed in an empty folder', function () {
       const installed = join(project, 'node_modules', 'grapevine-mqtt')
       await access(join(installed, 'dist', 'src', 'grapevine.d.ts'))
 
-      const dev = new DevProcess(
+      const dev = BrokerProcess.dev(
         ['--nodes', '2', '--port', '0', '--admin-port', '0', '--data-dir', join(project, 'data')],
-        [],
-        join(installed, 'bin', 'grapevine.js'),
+        { program: join(installed, 'bin', 'grapevine.js') },
       )
-      assert.equal((await dev.untilReady()).length, 2)
-      dev.kill('SIGTERM')
+      assert.equal((await dev.untilReady()).announced.length, 2)
+      dev.signal('SIGTERM')
       assert.equal(await dev.exited, 0)
 
       const examples = join(project, 'examples')

@@ -3,9 +3,9 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { login, PERSISTENT } from '../directory/support.ts'
-import { BrokerProcess, type ExtraConfig } from '../durability/broker-process.ts'
 import { startPrivateEtcd } from '../support/private-etcd.ts'
 import { until } from '../support/polling.ts'
+import { BrokerProcess, type ExtraConfig } from '../support/broker-process.ts'
 
 const rules = [
   { name: 'move', filters: ['old/#'], rewrite: 'new/${tail(1)}' },
@@ -30,8 +30,7 @@ describe('rules in a broker process that is killed', function () {
     cleanups.push(() => broker.kill())
     return broker
   }
-  const connect = ({ port, adminUrl }: BrokerProcess, clientId: string) =>
-    login({ mqttPort: port, adminUrl }, '', { clientId, ...PERSISTENT })
+  const connect = (broker: BrokerProcess, clientId: string) => login(broker, '', { clientId, ...PERSISTENT })
 
   beforeEach(async () => (directory = await mkdtemp(join(tmpdir(), 'grapevine-pipeline-'))))
   afterEach(async () => {

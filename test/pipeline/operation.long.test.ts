@@ -8,9 +8,9 @@ import { parse } from 'yaml'
 import { PostgresServer } from '../../bench/peers/postgres-server.ts'
 import type { RulesView } from '../../src/admin/routes/rule-schemas.ts'
 import { spawnCli } from '../cli/run-cli.ts'
-import { BrokerProcess, type ExtraConfig } from '../durability/broker-process.ts'
 import { startPrivateEtcd } from '../support/private-etcd.ts'
 import { codeBlock } from './code-block.ts'
+import { BrokerProcess, type ExtraConfig } from '../support/broker-process.ts'
 
 const HOOKS = `export default {
   authenticate: () => true,
@@ -32,7 +32,7 @@ describe('rules and hooks in broker processes', function () {
     cleanups.push(() => (workers > 1 ? broker.stop() : broker.kill()))
     return broker
   }
-  const connect = async ({ port }: BrokerProcess, options: IClientOptions = {}) => {
+  const connect = async ({ mqttPort: port }: BrokerProcess, options: IClientOptions = {}) => {
     const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${port}`, {
       protocolVersion: 5,
       reconnectPeriod: 0,

@@ -13,7 +13,7 @@ import type { NodesView } from '../../src/admin/routes/control-schemas.ts'
 import type { RebalanceReport } from '../../cli/rebalance/rebalancer.ts'
 import { cleanEnvironment, grapevine, runCli, type CliResult } from '../cli/run-cli.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
-import { NodeProcess } from '../workers/node-process.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 describe('grapevine rebalance', function () {
   this.timeout(120_000)
@@ -21,8 +21,8 @@ describe('grapevine rebalance', function () {
   describe('on an empty node and a two-worker node that starts with all sessions', () => {
     let directory: string
     let etcd: PrivateEtcd
-    let full: NodeProcess
-    let empty: NodeProcess
+    let full: BrokerProcess
+    let empty: BrokerProcess
     const clients: MqttClient[] = []
 
     const rebalance = (...args: string[]): Promise<CliResult> =>
@@ -36,8 +36,8 @@ describe('grapevine rebalance', function () {
     before(async () => {
       directory = await mkdtemp(join(tmpdir(), 'grapevine-rebalance-'))
       etcd = await startPrivateEtcd()
-      const start = (nodeId: string, workers: string): NodeProcess =>
-        new NodeProcess(join(directory, nodeId), {
+      const start = (nodeId: string, workers: string): BrokerProcess =>
+        BrokerProcess.withFlags(join(directory, nodeId), {
           ...{ 'node.id': nodeId, 'node.workers': workers, 'mesh.host': '127.0.0.1', 'mesh.port': '0' },
           ...{ 'coordination.store': 'etcd', 'coordination.etcd.endpoints': etcd.url },
           // A busy test machine must not expire a lease.

@@ -4,11 +4,11 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { BrokerProcess } from '../durability/broker-process.ts'
 import { deliveryViolations } from '../durability/delivery-checker.ts'
 import { LoadPublisher } from '../durability/load-publisher.ts'
 import { startPrivateEtcd } from './private-etcd.ts'
 import { polling } from './polling.ts'
+import { BrokerProcess } from './broker-process.ts'
 
 const OUTAGE_MS = 60_000
 const WAIT_MS = 180_000
@@ -65,14 +65,14 @@ export async function survivesOutage(destination: OutageDestination): Promise<Re
       coordination: { store: 'etcd', etcd: { endpoints: [etcd.url] }, leaseTtlMs: 10_000 },
       connectors: [{ name: NAME, ...destination.connector }],
     }
-    brokers.set(id, await BrokerProcess.start(home, configuration, [], WAIT_MS))
+    brokers.set(id, await BrokerProcess.start(home, configuration))
   }
 
   async function connect(client: (typeof clients)[number], nodeId: string): Promise<void> {
     client.nodeId = nodeId
     await until(`${nodeId} accepts a publisher`, async () => {
       for (const payload of client.publisher.unacknowledged) resent.add(payload)
-      return (await client.publisher.connect(brokers.get(nodeId)?.port ?? 0)) === 0
+      return (await client.publisher.connect(brokers.get(nodeId)?.mqttPort ?? 0)) === 0
     })
   }
 

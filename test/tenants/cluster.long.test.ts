@@ -3,7 +3,6 @@ import { mkdir } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 import { inProcessNodes } from '../data-tools/in-process-nodes.ts'
 import { addUser, api, attempt, change, login, loginCode, PERSISTENT } from '../directory/support.ts'
-import { BrokerProcess } from '../durability/broker-process.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import {
   addNamespaces,
@@ -17,6 +16,7 @@ import {
   subscribeEverywhere,
 } from './support.ts'
 import { until } from '../support/polling.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 describe('tenants in a cluster', function () {
   this.timeout(200_000)
@@ -41,7 +41,7 @@ describe('tenants in a cluster', function () {
       coordination: { store: 'etcd', etcd: { endpoints: [etcd.url] } },
       routing: { subackBarrier: 'all', barrierTimeoutMs: 30_000 },
     }))
-    const a = { mqttPort: failing.port, adminUrl: failing.adminUrl }
+    const a = { mqttPort: failing.mqttPort, adminUrl: failing.adminUrl }
     await addNamespaces(a)
     await subscribeEverywhere(a)
     await publishEverywhere(a)
@@ -59,7 +59,7 @@ describe('tenants in a cluster', function () {
       node: { id: 'a', dataDir: path('a'), workers: 2 },
       routing: { subackBarrier: 'all', barrierTimeoutMs: 30_000 },
     })
-    const node = { mqttPort: child.port, adminUrl: child.adminUrl }
+    const node = { mqttPort: child.mqttPort, adminUrl: child.adminUrl }
     await addNamespaces(node)
     await subscribeEverywhere(node)
     const { token } = await change(node, 'PUT', 'tenants/acme/tokens/ops', {})

@@ -7,7 +7,7 @@ import { generate } from 'mqtt-packet'
 import { createWebSocketStream, WebSocket } from 'ws'
 import type { SessionDetailsView } from '../../src/admin/routes/control-schemas.ts'
 import { Certificates } from '../listeners/support/certificates.ts'
-import { NodeProcess } from './node-process.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 interface VisitOptions extends Pick<ConnectionOptions, 'session' | 'maxVersion'> {
   /** The source address to send in a PROXY header. */
@@ -27,7 +27,7 @@ const CLIENTS = 9
 describe('TLS and WebSocket clients of a node with two workers', function () {
   this.timeout(120_000)
   let certificates: Certificates
-  let node: NodeProcess
+  let node: BrokerProcess
   const urls = new Map<string, URL>()
 
   before(async () => {
@@ -42,7 +42,7 @@ describe('TLS and WebSocket clients of a node with two workers', function () {
       { name: 'wss', ws: {}, tls, proxyProtocol },
       { name: 'http-proxy', ws: {}, trustedProxies: ['127.0.0.1'] },
     ].map(listener => ({ ...listener, host: '127.0.0.1', port: 0 }))
-    node = new NodeProcess(join(certificates.dir, 'data'), {
+    node = BrokerProcess.withFlags(join(certificates.dir, 'data'), {
       'node.workers': '2',
       'mqtt.listeners': JSON.stringify(listeners),
     })

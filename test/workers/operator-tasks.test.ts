@@ -8,20 +8,23 @@ import type { SessionDetailsView, SessionPageView } from '../../src/admin/routes
 import type { LogLevelView } from '../../src/admin/routes/log-level-routes.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { RawClient } from '../support/raw-client.ts'
-import { NodeProcess } from './node-process.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
 
 describe('operator tasks on a node with workers', function () {
   this.timeout(180_000)
   const clientIds = Array.from({ length: 30 }, (_, index) => `c${index}`)
   let directory: string
   let config: string
-  let node: NodeProcess
+  let node: BrokerProcess
 
   before(async () => {
     directory = await mkdtemp(join(tmpdir(), 'grapevine-tasks-'))
     config = join(directory, 'node.yaml')
     await writeFile(config, '')
-    node = await new NodeProcess(join(directory, 'data'), { 'node.workers': '2', config }).untilReady()
+    node = await BrokerProcess.withFlags(join(directory, 'data'), {
+      'node.workers': '2',
+      config,
+    }).untilReady()
   })
   after(async () => {
     await node.stop()

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { processTree, untilGone } from '../cli/dev-process.ts'
 import { RawClient } from '../support/raw-client.ts'
-import { NodeProcess, strictBarrierFlags } from './node-process.ts'
+import { BrokerProcess, strictBarrierFlags } from '../support/broker-process.ts'
+import { processTree, untilGone } from '../support/process-tree.ts'
 
 interface Presence {
   readonly node: string
@@ -16,7 +16,7 @@ interface Presence {
 describe('presence events of a node with workers', function () {
   this.timeout(180_000)
   let dataDir: string
-  let node: NodeProcess
+  let node: BrokerProcess
 
   before(async () => {
     dataDir = await mkdtemp(join(tmpdir(), 'grapevine-presence-'))
@@ -27,7 +27,7 @@ describe('presence events of a node with workers', function () {
   })
 
   async function start(): Promise<void> {
-    node = new NodeProcess(dataDir, {
+    node = BrokerProcess.withFlags(dataDir, {
       'node.workers': '2',
       'mqtt.presenceEvents': 'true',
       ...strictBarrierFlags,

@@ -10,16 +10,18 @@ import type { StatsView } from '../../src/admin/routes/stats-routes.ts'
 import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
 import type { TopicsView } from '../../src/admin/routes/topic-routes.ts'
 import { runCli, spawnCli } from '../cli/run-cli.ts'
-import { processTree, untilGone } from '../cli/dev-process.ts'
 import { RawClient } from '../support/raw-client.ts'
-import { NodeProcess, strictBarrierFlags } from './node-process.ts'
+import { BrokerProcess, strictBarrierFlags } from '../support/broker-process.ts'
+import { processTree, untilGone } from '../support/process-tree.ts'
 
 const EXPIRY = { sessionExpiryInterval: 3600 }
+
+const LIMIT_OPEN_FILES = ['/bin/sh', '-c', 'ulimit -n 200; exec "$0" "$@"']
 
 describe('a node with workers', function () {
   this.timeout(180_000)
   let dataDir: string
-  let node: NodeProcess
+  let node: BrokerProcess
   const clients: RawClient[] = []
 
   beforeEach(async () => {
@@ -31,7 +33,7 @@ describe('a node with workers', function () {
   })
 
   const start = async (workers: number, flags: Readonly<Record<string, string>> = {}): Promise<void> => {
-    node = await new NodeProcess(dataDir, { 'node.workers': String(workers), ...flags }).untilReady()
+    node = await BrokerProcess.withFlags(dataDir, { 'node.workers': String(workers), ...flags }).untilReady()
   }
   const connectClient = async (clientId: string, clean = true): Promise<RawClient> => {
     const client = await RawClient.open(node.mqttPort, 5)
@@ -224,10 +226,10 @@ describe('a node with workers', function () {
 
   for (const workers of [1, 2]) {
     it(`logs that file descriptors are running low and keeps storing messages, with ${workers} worker(s)`, async () => {
-      node = await new NodeProcess(
+      node = await BrokerProcess.withFlags(
         dataDir,
         { 'node.workers': String(workers) },
-        { filesMax: 200 },
+        { wrapper: LIMIT_OPEN_FILES },
       ).untilReady()
       const publisher = await connectClient('publisher')
       let refused = 0
@@ -246,7 +248,7 @@ describe('a node with workers', function () {
   }
 
   it('keeps every session and message when the worker count grows and shrinks', async () => {
-    node = await new NodeProcess(dataDir).untilReady()
+    node = await BrokerProcess.withFlags(dataDir).untilReady()
     const first = await Promise.all(names(30).map(name => connectClient(name, false)))
     for (const [index, client] of first.entries()) {
       await client.subscribe(`to/${index}`, { qos: 1 })
@@ -285,7 +287,7 @@ describe('a node with workers', function () {
     await start(2)
     for (const name of names(10)) await connectClient(name, false)
     await node.stop()
-    node = new NodeProcess(dataDir)
+    node = BrokerProcess.withFlags(dataDir)
     await node.until(() => node.adminUrl !== '')
     while (!(await node.ask<{ ready: boolean }>('/ready')).ready) await delay(10)
     await Promise.all(names(10).map(name => connectClient(name, false)))
@@ -298,7 +300,7 @@ describe('a node with workers', function () {
     const socketDirs = async (): Promise<string[]> =>
       (await readdir(deep)).filter(name => name.startsWith('sockets-'))
     const startDeep = async (TMPDIR: string): Promise<void> => {
-      node = await new NodeProcess(deep, { 'node.workers': '2' }, { env: { TMPDIR } }).untilReady()
+      node = await BrokerProcess.withFlags(deep, { 'node.workers': '2' }, { env: { TMPDIR } }).untilReady()
     }
     await startDeep(join(dataDir, 'missing'))
     const tree = processTree(node.pid)
@@ -323,7 +325,7 @@ describe('a node with workers', function () {
   it('enforces a listener’s connectionsMax per worker if SO_REUSEPORT is unavailable', async () => {
     const listeners = [{ name: 'small', host: '127.0.0.1', port: 0, connectionsMax: 1 }]
     const env = { NODE_OPTIONS: `--import=${new URL('no-reuse-port.ts', import.meta.url).href}` }
-    node = new NodeProcess(
+    node = BrokerProcess.withFlags(
       dataDir,
       { 'node.workers': '2', 'mqtt.listeners': JSON.stringify(listeners) },
       { env },
@@ -343,7 +345,11 @@ describe('a node with workers', function () {
 
   it('hands over, closes and limits connections without socket internals', async () => {
     const env = { NODE_OPTIONS: `--import=${new URL('no-socket-internals.ts', import.meta.url).href}` }
-    node = await new NodeProcess(dataDir, { 'node.workers': '2' }, { env, filesMax: 200 }).untilReady()
+    node = await BrokerProcess.withFlags(
+      dataDir,
+      { 'node.workers': '2' },
+      { env, wrapper: LIMIT_OPEN_FILES },
+    ).untilReady()
     await node.until(() => node.stderr.includes('unknown socket internals'))
     const replaced = await connectClient('twice')
     await connectClient('twice')
@@ -389,7 +395,7 @@ async function listeningPorts(pids: readonly number[]): Promise<Set<number>> {
 }
 
 /** Waits until `count` former workers, left over from a higher `node.workers`, have migrated their sessions and left the cluster. */
-async function untilRetired(node: NodeProcess, count: number): Promise<void> {
+async function untilRetired(node: BrokerProcess, count: number): Promise<void> {
   // Former workers start only after the node is ready, so at first the member list does not show them.
   await node.until(() => (node.stderr.match(/"event":"worker\.retired"/g) ?? []).length === count)
   for (;;) {

@@ -8,10 +8,10 @@ import type { KafkaServer } from '../../../bench/peers/kafka-server.ts'
 import type { LogFields } from '../../../core/ports/logger.ts'
 import { entriesOf } from '../../../src/connectors/sinks/kafka-batches.ts'
 import { fetchFrom } from '../../../src/connectors/sinks/kafka-fetch.ts'
-import { BrokerProcess } from '../../durability/broker-process.ts'
 import { silentLogger } from '../../support/silent-logger.ts'
 import { ConnectorNode } from '../connector-node.ts'
 import { startKafka } from './kafka-records.ts'
+import { BrokerProcess } from '../../support/broker-process.ts'
 
 describe('Kafka source, as its topic changes or a record fails,', function () {
   this.timeout(600_000)

@@ -6,10 +6,10 @@ import { Producer, stringSerializers } from '@platformatic/kafka'
 import mqtt from 'mqtt'
 import type { KafkaServer } from '../../../bench/peers/kafka-server.ts'
 import type { ReceivedMessage } from '../../../src/grapevine.ts'
-import { BrokerProcess } from '../../durability/broker-process.ts'
 import { assertArrived, ConnectorNode, numbered } from '../connector-node.ts'
 import { startKafka } from './kafka-records.ts'
 import { polling } from '../../support/polling.ts'
+import { BrokerProcess } from '../../support/broker-process.ts'
 
 const { until } = polling({ intervalMs: 20 })
 
@@ -96,7 +96,11 @@ describe('Kafka source', function () {
     const arrived: string[] = []
     const connect = () =>
       mqtt
-        .connect(`mqtt://127.0.0.1:${broker.port}`, { clientId: 'device', clean: false, reconnectPeriod: 0 })
+        .connect(`mqtt://127.0.0.1:${broker.mqttPort}`, {
+          clientId: 'device',
+          clean: false,
+          reconnectPeriod: 0,
+        })
         .on('message', (_topic, payload) => arrived.push(String(payload)))
         .on('error', () => {})
     try {
