@@ -6,6 +6,7 @@ import { directoryLimits, type DirectoryHead } from '../../core/ports/directory.
 import type { CoordinationContext } from '../coordination-context.ts'
 import { encodeRecord, isCount, parseRecord } from '../records/json-record.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
+import type { SettingKind } from '../settings/setting-kind.ts'
 import { isAbsent, isAtRevision, resultOf } from '../store/store-calls.ts'
 import type { RecordTexts } from './directory-cache.ts'
 
@@ -19,6 +20,24 @@ export interface DirectoryContents {
 
 const LOCK_TTL_MS = 15_000
 
+/** Two directories are never merged, because that would revive deleted users. */
+export const directorySetting: SettingKind = {
+  name: 'directory',
+  prefix: keys => keys.directory,
+  merge(imported, stored) {
+    const [ours, theirs] = [decodeHead(imported), decodeHead(stored)]
+    return ours && theirs && ours.id !== theirs.id ? { conflict: ours.id } : {}
+  },
+  whole: {
+    head: keys => keys.directoryHead,
+    async replace(context, settings, headRevision) {
+      const contents = decodeDirectory(context.keys, settings)
+      if (contents.head !== undefined || headRevision > 0)
+        await rewriteDirectory(context, contents, headRevision)
+    },
+  },
+}
+
 /** Returns undefined if the value is absent or malformed. */
 export function decodeHead(value: Uint8Array | undefined): DirectoryHead | undefined {
   const { id, sequence, nonce, parent, changes } = (value && parseRecord(value)) ?? {}
@@ -28,7 +47,7 @@ export function decodeHead(value: Uint8Array | undefined): DirectoryHead | undef
 }
 
 /** Extracts the directory from keys and values of the coordination store. Malformed records are left out. */
-export function decodeDirectory(
+function decodeDirectory(
   keys: CoordinationKeys,
   entries: Iterable<readonly [key: string, value: Uint8Array]>,
 ): DirectoryContents {

@@ -21,8 +21,6 @@ export class CoordinationKeys {
   /** Prefix of the wills a leader is publishing. */
   readonly firings: string
   readonly sessions: string
-  /** The message rules; see `rule-record.ts`. */
-  readonly rules: string
   /** The subscription mode and any switch in progress; see `mode-record.ts`. */
   readonly mode: string
   /** Prefix of the nodes' acknowledgements of mode switch phases. It starts with `mode`, so one watch covers both. */
@@ -33,48 +31,40 @@ export class CoordinationKeys {
   readonly trial: string
   /** Prefix of the nodes of a cluster backup that are still to restore; see `pending-restores.ts`. */
   readonly restoring: string
-  /** Prefix of operator bans. Ban and kick keys continue with `<client | user | address>/<value>`. */
-  readonly bans: string
   /** Prefix of the replica records, one per node. */
   readonly copies: string
-  readonly kicks: string
   /** Prefixes of the leased keys of `position-query.ts`. A replica's name follows. */
   readonly positionQueries: string
   readonly positionReports: string
-  /** Prefix of the durable queue declarations, keyed by name, and of the resize counter `#growth`. */
-  readonly queues: string
   /** Prefix of the directory's records, which continue with `<kind>/<name>`, and of its head. */
   readonly directory: string
   readonly directoryHead: string
   /** Leased key that exists while the directory is being repaired or restored. */
   readonly directoryLock: string
-  readonly #root: string
+  /** Each `SettingKind` builds its own keys from this. */
+  readonly root: string
 
   constructor(cluster: string) {
-    this.#root = `/grapevine/${cluster}/`
-    this.members = `${this.#root}members/`
-    this.incarnations = `${this.#root}incarnations/`
-    this.leader = `${this.#root}leader`
-    this.epoch = `${this.#root}settings/epoch`
-    this.wills = `${this.#root}wills/`
-    this.deathRecords = `${this.#root}dead/`
-    this.firings = `${this.#root}firing/`
-    this.sessions = `${this.#root}sessions/`
-    this.rules = `${this.#root}settings/rules`
-    this.mode = `${this.#root}settings/mode`
+    this.root = `/grapevine/${cluster}/`
+    this.members = `${this.root}members/`
+    this.incarnations = `${this.root}incarnations/`
+    this.leader = `${this.root}leader`
+    this.epoch = `${this.root}settings/epoch`
+    this.wills = `${this.root}wills/`
+    this.deathRecords = `${this.root}dead/`
+    this.firings = `${this.root}firing/`
+    this.sessions = `${this.root}sessions/`
+    this.mode = `${this.root}settings/mode`
     this.modeAcks = `${this.mode}-acks/`
-    this.generation = `${this.#root}settings/generation`
-    this.trial = `${this.#root}settings/trial`
-    this.restoring = `${this.#root}restoring/`
-    this.bans = `${this.#root}bans/`
-    this.copies = `${this.#root}copies/`
-    this.positionQueries = `${this.#root}position-queries/`
-    this.positionReports = `${this.#root}position-reports/`
-    this.kicks = `${this.#root}kicks/`
-    this.queues = `${this.#root}queues/`
-    this.directory = `${this.#root}directory/`
+    this.generation = `${this.root}settings/generation`
+    this.trial = `${this.root}settings/trial`
+    this.restoring = `${this.root}restoring/`
+    this.copies = `${this.root}copies/`
+    this.positionQueries = `${this.root}position-queries/`
+    this.positionReports = `${this.root}position-reports/`
+    this.directory = `${this.root}directory/`
     this.directoryHead = `${this.directory}head`
-    this.directoryLock = `${this.#root}directory-lock`
+    this.directoryLock = `${this.root}directory-lock`
   }
 
   /** Prefix of one node's member keys, across its incarnations. */
@@ -97,7 +87,7 @@ export class CoordinationKeys {
 
   /** Prefix of the records that summarize one incarnation's subscriptions for mode `etcd`. They are attached to the incarnation's lease. */
   routesOf(nodeId: NodeId, incarnation: Incarnation): string {
-    return `${this.#root}routes/${nodeId}/${incarnation}/`
+    return `${this.root}routes/${nodeId}/${incarnation}/`
   }
 
   /** Key of a node's incarnation record. It is rewritten at each start; that write's epoch and revision give the incarnation. */
@@ -116,12 +106,12 @@ export class CoordinationKeys {
 
   /** Key of a position that all listed replicas of the node have reached. A replica that is behind it has lost writes. */
   checkpoint(nodeId: NodeId): string {
-    return `${this.#root}checkpoints/${nodeId}`
+    return `${this.root}checkpoints/${nodeId}`
   }
 
   /** Key that exists while the node asks for failover to be postponed; see `restart-notice.ts`. */
   restarting(nodeId: NodeId): string {
-    return `${this.#root}restarting/${nodeId}`
+    return `${this.root}restarting/${nodeId}`
   }
 
   session(clientId: ClientId): string {
@@ -140,12 +130,12 @@ export class CoordinationKeys {
 
   /** Prefix of the sessions taken from one incarnation. The client id follows. */
   lostOf(nodeId: NodeId, incarnation: Incarnation): string {
-    return `${this.#root}lost/${nodeId}/${incarnation}/`
+    return `${this.root}lost/${nodeId}/${incarnation}/`
   }
 
   /** Prefix of the handoff requests to that incarnation from nodes without a link to it (see `session-handoff.ts`). */
   handoffsTo({ nodeId, incarnation }: IncarnationRef): string {
-    return `${this.#root}handoff/${nodeId}/${incarnation}/`
+    return `${this.root}handoff/${nodeId}/${incarnation}/`
   }
 
   /** Prefix of the handoff requests from `claimant` to `owner`, on the claimant's lease. A request number follows. */
@@ -155,7 +145,7 @@ export class CoordinationKeys {
 
   /** Returns the node that made the handoff request; undefined if the key is not a handoff key. */
   claimantOf(handoffKey: string): NodeId | undefined {
-    const prefix = `${this.#root}handoff/`
+    const prefix = `${this.root}handoff/`
     const [, , claimant = ''] = handoffKey.startsWith(prefix)
       ? handoffKey.slice(prefix.length).split('/')
       : []
@@ -168,7 +158,7 @@ export class CoordinationKeys {
   }
 
   get witnessLists(): string {
-    return `${this.#root}relies/`
+    return `${this.root}relies/`
   }
 
   parseWitnessList(key: string): IncarnationRef | undefined {

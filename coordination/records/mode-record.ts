@@ -11,6 +11,7 @@ import type {
   SubscriptionMode,
   SwitchPhase,
 } from '../../core/ports/subscription-mode.ts'
+import type { SettingKind } from '../settings/setting-kind.ts'
 import { encodeRecord, isFields, parseRecord } from './json-record.ts'
 
 export const SWITCH_PHASES: readonly SwitchPhase[] = ['write-both', 'compare', 'cut-over', 'stop-old']
@@ -41,6 +42,22 @@ export interface ModeAck {
   readonly epoch: number
   readonly compared: readonly string[]
   readonly fault: string | undefined
+}
+
+export const modeSetting: SettingKind = {
+  name: 'mode',
+  prefix: keys => keys.mode,
+  isAlwaysMerged: true,
+  /** A switch in progress counts as complete: the incarnations that it waits for do not exist after an import. */
+  merge(imported, stored) {
+    const ours = decodeMode(imported)
+    if (ours === undefined) return {}
+    const mode = ours.current?.to ?? ours.mode
+    if (stored === undefined)
+      return { write: encodeMode({ ...ours, mode, epoch: ours.epoch + 1, current: undefined }) }
+    const theirs = decodeMode(stored)
+    return theirs && (theirs.current?.to ?? theirs.mode) !== mode ? { conflict: mode } : {}
+  },
 }
 
 export function encodeMode(record: ModeRecord): Uint8Array {

@@ -15,12 +15,7 @@ import { queueOfPartition } from '../../core/queues/queue-partitions.ts'
 import { IMPORTED_COVERAGE } from '../../core/retained/retained-coverage.ts'
 import { dataDirId } from '../node/data-dir.ts'
 import { storeJournals } from '../storage/store-journals.ts'
-import {
-  importDirectory,
-  planSettings,
-  writeSettings,
-  type SettingsPlan,
-} from '../backup/cluster-settings.ts'
+import { importSettings, planSettings, type SettingsPlan } from '../backup/cluster-settings.ts'
 import { readMember, registerDirectory, type MemberState } from './member-records.ts'
 import {
   claim,
@@ -98,9 +93,8 @@ export async function importIntoCluster(context: ImportContext, plan: ImportRepo
   }
   const report = await claimSessions(context, { epoch, incarnations }, plan)
   // Write the settings after the sessions: a member that sees a declared queue without an owner creates it, empty.
-  await retrying(async () => writeSettings(store, await planSettings(store, keys, context.settings)))
   progress('writing users and roles')
-  await retrying(() => importDirectory(store, keys, context.settings))
+  await retrying(() => importSettings(store, keys, context.settings))
 
   const { revision } = await retrying(() => store.get(keys.epoch))
   for (const [index, memory] of memories.entries()) {

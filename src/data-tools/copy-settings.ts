@@ -1,13 +1,7 @@
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import {
-  importDirectory,
-  planSettings,
-  readSettings,
-  writeSettings,
-  type SettingsPlan,
-} from '../backup/cluster-settings.ts'
+import { importSettings, planSettings, readSettings, type SettingsPlan } from '../backup/cluster-settings.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { Closers } from '../node/wiring/closers.ts'
 import { connectEtcd } from '../node/wiring/open-coordination.ts'
@@ -47,8 +41,7 @@ export async function copySettings(from: NodeConfig, to: NodeConfig, logger: Log
     const plan = await planSettings(target, keys, settings)
     if (plan.hasConflictingDirectory)
       throw conflict('the new etcd has the users of another cluster; use an empty one')
-    await importDirectory(target, keys, settings)
-    await writeSettings(target, plan)
+    await importSettings(target, keys, settings)
     return plan
   } finally {
     await closers.closeAll()

@@ -24,12 +24,13 @@ import type { StorePage } from '../../core/ports/storage/store.ts'
 import { contentsOf, readMarker, removeMarker, saveJoinedName, writeMarker } from '../node/data-dir.ts'
 import { openCoordination } from '../node/wiring/open-coordination.ts'
 import type { SharedCoordination } from '../node/wiring/shared-coordination.ts'
+import { queueSetting } from '../queues/queue-setting.ts'
 import { SystemClock } from '../system/system-clock.ts'
 import { SystemRandom } from '../system/system-random.ts'
 import { WORKERS_DIR } from '../config/worker-plan.ts'
 import { openBackup, type BackupHeader, type BackupReader } from '../backup/backup-file.ts'
 import { importIntoCluster, planImport, type ImportReport, type Progress } from './cluster-import.ts'
-import { readQueues } from '../backup/cluster-settings.ts'
+import { queuesIn, readSettings } from '../backup/cluster-settings.ts'
 import { readMember, type MemberState } from './member-records.ts'
 import { RETRY_MS, type ClusterContext } from './session-records.ts'
 import { checkTrial } from './trial-import.ts'
@@ -115,7 +116,10 @@ async function restoreFrom(
       joinClusterRestore(context, id, clusterNodes),
     )
     const report = await importIntoCluster(importing, plan)
-    const queues = await withRetries(context, RETRY_MS, () => readQueues(context.store, context.keys))
+    const merged = await withRetries(context, RETRY_MS, () =>
+      readSettings(context.store, context.keys, [queueSetting]),
+    )
+    const queues = new Map(queuesIn(context.keys, merged).map(({ name, connector }) => [name, connector]))
     const connectors = [...queues.values(), ...config.connectors.filter(({ name }) => !queues.has(name))]
     const remaining = isPending
       ? await withRetries(context, RETRY_MS, () => removePendingRestore(context, id))

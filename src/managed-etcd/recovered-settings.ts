@@ -4,14 +4,19 @@
  * Invariant: a disk replaces only settings that came from an older disk, never those that a node or an operator has written since.
  */
 import { createHash } from 'node:crypto'
-import { decodeDirectory, rewriteDirectory } from '../../coordination/directory/stored-directory.ts'
 import type { MemberReport } from '../../coordination/etcd/etcd-admin.ts'
 import { encodeRecord, parseRecord } from '../../coordination/records/json-record.ts'
 import type { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { isAbsent, resultOf } from '../../coordination/store/store-calls.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
-import { planSettings, readSettings, settingPrefixes, writeSettings } from '../backup/cluster-settings.ts'
+import {
+  planSettings,
+  readSettings,
+  recordsUnder,
+  settingKinds,
+  writeSettings,
+} from '../backup/cluster-settings.ts'
 
 const RECOVERY_KEY = '/grapevine-managed-etcd/recovery'
 const LOCK_KEY = '/grapevine-managed-etcd/recovery-lock'
@@ -97,28 +102,31 @@ async function applySettings(
 ): Promise<string[]> {
   const digests: Record<string, string> = {}
   const conflicts: string[] = []
-  const additions = settings.filter(([key]) => key === keys.mode)
-  // The directory's head identifies its whole content.
-  for (const [kind, prefix] of Object.entries({ directory: keys.directoryHead, ...settingPrefixes(keys) })) {
-    const wanted = new Map(settings.filter(([key]) => key.startsWith(prefix)))
+  const additions: StorePage[] = []
+  for (const kind of settingKinds) {
+    const prefix = kind.whole?.head(keys) ?? kind.prefix(keys)
+    const wanted = new Map(recordsUnder(prefix, settings))
+    if (kind.isAlwaysMerged === true) {
+      additions.push([...wanted])
+      continue
+    }
     const { entries } = await store.range(prefix)
-    const previous = previousDigests[kind] ?? digestOf([])
+    const previous = previousDigests[kind.name] ?? digestOf([])
     const current = digestOf(entries.map(({ key, value }) => [key, value]))
-    digests[kind] = digestOf([...wanted])
-    if (digests[kind] === previous || digests[kind] === current) continue
+    digests[kind.name] = digestOf([...wanted])
+    if (digests[kind.name] === previous || digests[kind.name] === current) continue
     const revisions = new Map(entries.map(({ key, modRevision }) => [key, modRevision]))
     if (current !== previous) {
-      conflicts.push(kind)
-      for (const entry of wanted) additions.push(entry)
-    } else if (prefix === keys.directoryHead)
-      await rewriteDirectory({ store, keys }, decodeDirectory(keys, settings), revisions.get(prefix) ?? 0)
+      conflicts.push(kind.name)
+      additions.push([...wanted])
+    } else if (kind.whole) await kind.whole.replace({ store, keys }, settings, revisions.get(prefix) ?? 0)
     else {
       const all = [...new Set([...revisions.keys(), ...wanted.keys()])]
       const writes = all.map(key => ({ key, value: wanted.get(key), atRevision: revisions.get(key) ?? 0 }))
-      await writeSettings(store, { writes })
+      await writeSettings(store, writes)
     }
   }
-  await writeSettings(store, await planSettings(store, keys, additions))
+  await writeSettings(store, (await planSettings(store, keys, additions.flat())).writes)
   await put(store, RECOVERY_KEY, encodeRecord({ clusterId, revision, digests } satisfies RecoveryRecord))
   return conflicts
 }

@@ -248,7 +248,6 @@ export class BrokerQueues implements QueueControl, Feature {
       },
     })
     this.#checkTimer = clock.repeat(CHECK_INTERVAL_MS, () => {
-      this.records.repair()
       this.#declareMissing()
       this.#resizer?.check()
       reclaims.check()

@@ -1,7 +1,9 @@
 /** Keeps this node's compiled rules equal to the cluster's, and stores the configured ones if the cluster has never had any. */
 import type { CoordinationContext } from '../../coordination/coordination-context.ts'
 import type { Coordinator } from '../../coordination/coordinator.ts'
-import { isSameJson, RuleRecord } from './rule-setting.ts'
+import { SettingFollower } from '../../coordination/settings/setting-follower.ts'
+import { withRetries } from '../../coordination/store/store-calls.ts'
+import { ruleSetting } from './rule-setting.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { Feature } from '../../core/ports/feature.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
@@ -17,6 +19,7 @@ import type {
 import type { PublishIngress } from '../mqtt/publish-ingress.ts'
 import type { MqttOptions } from '../mqtt/mqtt-options.ts'
 
+const LOAD_TIMEOUT_MS = 30_000
 const SEED_RETRY_MS = 1000
 const DRIFT =
   "the rules differ between this node's configuration and the cluster, and the cluster's stay in use; correct the configuration, or run grapevine rules apply --file FILE"
@@ -44,7 +47,9 @@ export class BrokerRules implements RuleControl, Feature {
   compiled: CompiledRules
   readonly #ports: RulePorts
   readonly #options: RuleOptions
-  readonly #record: RuleRecord
+  readonly #follower: SettingFollower<RuleList>
+  /** False while the cluster has never stored rules. */
+  #isStored = false
   /** True if the stored rules have differed from the configured ones ever since this node first saw them. */
   #hasDrift: boolean | undefined
   #seedRetry: Timer | undefined
@@ -53,14 +58,15 @@ export class BrokerRules implements RuleControl, Feature {
   constructor(ports: RulePorts, options: RuleOptions) {
     this.#ports = ports
     this.#options = options
-    this.#record = new RuleRecord({ ...ports, key: ports.keys.rules, onChanged: list => this.#adopt(list) })
+    this.#follower = new SettingFollower(ruleSetting, ports, { onRecord: (_name, list) => this.#adopt(list) })
     this.list = { revision: 0, rules: options.rules ?? [] }
     this.compiled = this.#install(undefined)
   }
 
   /** Must finish before the node publishes anything. */
-  load(): Promise<void> {
-    return this.#record.load()
+  async load(): Promise<void> {
+    await withRetries(this.#ports, LOAD_TIMEOUT_MS, () => this.#refresh())
+    this.#follower.start()
   }
 
   serve(): void {
@@ -68,7 +74,7 @@ export class BrokerRules implements RuleControl, Feature {
   }
 
   async #seed(): Promise<void> {
-    if (this.#isStopped || this.#record.list !== undefined || this.list.rules.length === 0) return
+    if (this.#isStopped || this.#isStored || this.list.rules.length === 0) return
     await this.apply(this.list.rules, 0).catch(() => undefined)
     this.#seedRetry = this.#ports.clock.schedule(SEED_RETRY_MS, () => void this.#seed())
   }
@@ -76,7 +82,7 @@ export class BrokerRules implements RuleControl, Feature {
   stop(): void {
     this.#isStopped = true
     this.#seedRetry?.cancel()
-    this.#record.close()
+    this.#follower.close()
   }
 
   async apply(rules: readonly RuleDefinition[], revision?: number): Promise<RuleList | RuleRefusal> {
@@ -91,7 +97,7 @@ export class BrokerRules implements RuleControl, Feature {
       const message = `these rules need version 0.4.0 on every member: ${extended.join(', ')}; upgrade ${older.join(', ')} first`
       return { refusal: 'unsupported', message }
     }
-    return this.#record.update(() => {
+    return this.#update(() => {
       if (revision === undefined || revision === this.list.revision) return rules
       const message = `the rules have revision ${this.list.revision}, not ${revision}; review them and try again`
       return { refusal: 'conflict', message }
@@ -99,7 +105,7 @@ export class BrokerRules implements RuleControl, Feature {
   }
 
   delete(name: string): Promise<RuleList | RuleRefusal> {
-    return this.#record.update(() => {
+    return this.#update(() => {
       const kept = this.list.rules.filter(rule => rule.name !== name)
       return kept.length < this.list.rules.length
         ? kept
@@ -136,7 +142,28 @@ export class BrokerRules implements RuleControl, Feature {
     return [...ofRules, ...(this.#ports.ingress.hook?.metrics ?? [])]
   }
 
-  #adopt(list: RuleList): void {
+  /** Replaces the rules by compare-and-swap. `change` is called when `list` is current, and again after a conflict. */
+  async #update(change: () => readonly RuleDefinition[] | RuleRefusal): Promise<RuleList | RuleRefusal> {
+    for (;;) {
+      const atRevision = await this.#refresh()
+      const rules = change()
+      if ('refusal' in rules) return rules
+      if (this.#isStored && isSameJson(rules, this.list.rules)) return this.list
+      const list = { revision: this.list.revision + 1, rules }
+      if (await this.#follower.write('', list, atRevision)) return list
+    }
+  }
+
+  /** Makes `list` current, and returns the record's mod revision. */
+  async #refresh(): Promise<number> {
+    const stored = await this.#follower.read('')
+    if (stored !== undefined) this.#follower.remember('', stored)
+    return stored?.revision ?? 0
+  }
+
+  #adopt(list: RuleList | undefined): void {
+    if (list === undefined || (this.#isStored && isSameJson(list, this.list))) return
+    this.#isStored = true
     const { logger } = this.#ports
     const { rules: configured = [] } = this.#options
     const differs = configured.length > 0 && !isSameJson(configured, list.rules)
@@ -163,4 +190,8 @@ export class BrokerRules implements RuleControl, Feature {
     ingress.rules = this.list.rules.length === 0 ? undefined : compiled
     return compiled
   }
+}
+
+function isSameJson(a: unknown, b: unknown): boolean {
+  return JSON.stringify(a) === JSON.stringify(b)
 }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { Bans } from '../../src/bans/bans.ts'
+import { Bans, banSetting } from '../../src/bans/bans.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
@@ -20,7 +20,9 @@ describe('bans in a replaced coordination store', () => {
     settled(nodes[0]!.bans.ban({ by: 'client', value, untilMs }))
   const lift = (value: string) => settled(nodes[0]!.bans.lift({ by: 'client', value }))
   const stored = () =>
-    service.state.range(keys.bans).map(({ key }) => key.slice(`${keys.bans}client/`.length))
+    service.state
+      .range(banSetting.prefix(keys))
+      .map(({ key }) => key.slice(`${banSetting.prefix(keys)}client/`.length))
   const enforced = () =>
     nodes.map(({ bans }) =>
       bans
@@ -79,12 +81,12 @@ describe('bans in a replaced coordination store', () => {
   it('replace the shorter ban of a restored snapshot', async () => {
     service = new SimCoordinationService(clock)
     await put(keys.epoch, '1')
-    await put(`${keys.bans}client/kept`, '{"untilMs":1}')
+    await put(`${banSetting.prefix(keys)}client/kept`, '{"untilMs":1}')
     await reconnect()
     assert.deepEqual(enforced()[1], ['kept', 'lifted'])
     await put(keys.epoch, '2')
     assert.deepEqual(
-      service.state.range(keys.bans).map(({ value }) => Buffer.from(value).toString()),
+      service.state.range(banSetting.prefix(keys)).map(({ value }) => Buffer.from(value).toString()),
       ['{"untilMs":null}', '{"untilMs":null}'],
     )
   })

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { Bans } from '../../src/bans/bans.ts'
+import { Bans, banSetting } from '../../src/bans/bans.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
@@ -24,7 +24,9 @@ describe('Bans', () => {
     await clock.advance(2000)
     await ban(lagging, 'new')
     assert.deepEqual(
-      service.state.range(keys.bans).map(({ key }) => key.slice(keys.bans.length)),
+      service.state
+        .range(banSetting.prefix(keys))
+        .map(({ key }) => key.slice(banSetting.prefix(keys).length)),
       ['client/new', 'client/renewed'],
     )
   })

@@ -5,12 +5,7 @@ import type { StorePage } from '../../core/ports/storage/store.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import {
-  importDirectory,
-  planSettings,
-  readSettings,
-  writeSettings,
-} from '../../src/backup/cluster-settings.ts'
+import { importSettings, readSettings } from '../../src/backup/cluster-settings.ts'
 import { seedSettings, updateSettings } from '../../src/managed-etcd/recovered-settings.ts'
 import { CutOffStore } from '../coordination/support/cut-off-store.ts'
 import { silentLogger } from '../support/silent-logger.ts'
@@ -43,12 +38,7 @@ export function settingContract(kind: string, start: StartSetting): void {
     }
     const setEpoch = (epoch: number) => put([[keys.epoch, Buffer.from(String(epoch))]])
     const backUp = () => settled(readSettings(service.connect(), keys))
-
-    async function restore(settings: StorePage): Promise<void> {
-      const store = service.connect()
-      await writeSettings(store, await planSettings(store, keys, settings))
-      await importDirectory(store, keys, settings)
-    }
+    const restore = (settings: StorePage) => importSettings(service.connect(), keys, settings)
 
     async function startNode(): Promise<typeof first> {
       const store = new CutOffStore(service.connect(), clock)

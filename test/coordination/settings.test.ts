@@ -5,10 +5,11 @@ import { Bans } from '../../src/bans/bans.ts'
 import { QueueRecords } from '../../src/queues/queue-records.ts'
 import { encodeRecord } from '../../coordination/records/json-record.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
-import { RuleRecord } from '../../src/rules/rule-setting.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { planSettings, readSettings } from '../../src/backup/cluster-settings.ts'
+import { BrokerRules } from '../../src/rules/broker-rules.ts'
+import { compileRules } from '../../src/rules/pipeline/rule-set.ts'
 import { settingContract } from '../contract/setting-contract.ts'
 
 settingContract('bans', context => {
@@ -25,7 +26,6 @@ settingContract('bans', context => {
 settingContract('queues', context => {
   const records = new QueueRecords({ ...context, onChanged: () => undefined })
   records.start([])
-  const timer = context.clock.repeat(1000, () => records.repair())
   const options = {
     filters: [],
     maxBytes: 1000,
@@ -38,22 +38,24 @@ settingContract('queues', context => {
     add: name => records.declare({ ...options, name }),
     remove: name => records.delete(name),
     names: () => [...records.all()].map(({ name }) => name),
-    close: () => {
-      timer.cancel()
-      records.close()
-    },
+    close: () => records.close(),
   }
 })
 
 settingContract('rules', async context => {
-  const record = new RuleRecord({ ...context, key: context.keys.rules, onChanged: () => undefined })
-  await record.load()
-  const rules = () => record.list?.rules ?? []
+  const ports = { ...context, compileRules, ingress: {}, coordinator: { lacking: () => [] } }
+  const rules = new BrokerRules(ports as never, { mqtt: {} as never })
+  await rules.load()
+  const add = async (name: string): Promise<void> => {
+    const { list } = rules
+    const rule = { name, filters: ['#'], drop: true }
+    if ('refusal' in (await rules.apply([...list.rules, rule], list.revision))) await add(name)
+  }
   return {
-    add: name => record.update(() => [...rules(), { name, filters: ['#'] }]),
-    remove: name => record.update(() => rules().filter(rule => rule.name !== name)),
-    names: () => rules().map(({ name }) => name),
-    close: () => record.close(),
+    add,
+    remove: name => rules.delete(name),
+    names: () => rules.list.rules.map(({ name }) => name),
+    close: () => rules.stop(),
   }
 })
 

@@ -11,6 +11,7 @@ import type { StorePage } from '../../core/ports/storage/store.ts'
 import { queueClientId } from '../../core/queues/queue-names.ts'
 import { importIntoCluster, planImport } from '../../src/data-tools/cluster-import.ts'
 import type { WorkerStore } from '../../src/data-tools/worker-stores.ts'
+import { queueSetting } from '../../src/queues/queue-setting.ts'
 import { LevelStore } from '../../src/storage/level-store.ts'
 import { clientPrefix, sessionKey } from '../../src/storage/session-keys.ts'
 import { decodeSession, encodeSession } from '../../src/storage/session-record-codec.ts'
@@ -143,8 +144,16 @@ describe('importing a standalone node into a cluster', () => {
 
   it('discards the partition of a conflicting queue even if the owner’s record has the same token', async () => {
     const partition = queueClientId('jobs')
-    const key = `${keys.queues}jobs`
-    const declaration = (id: string) => Buffer.from(JSON.stringify({ id }))
+    const key = `${queueSetting.prefix(keys)}jobs`
+    const options = {
+      name: 'jobs',
+      filters: [],
+      maxBytes: 1000,
+      inflightMax: 1,
+      answerMs: 1000,
+      attemptsMax: 1,
+    }
+    const declaration = (id: string) => queueSetting.encode({ ...options, id })
     await store.transact({
       compare: [],
       success: [

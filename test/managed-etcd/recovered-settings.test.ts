@@ -2,12 +2,14 @@ import assert from 'node:assert/strict'
 import { EmbeddedCoordinationStore } from '../../coordination/embedded/embedded-coordination-store.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { readSettings } from '../../src/backup/cluster-settings.ts'
+import { banSetting } from '../../src/bans/bans.ts'
 import {
   NO_SETTINGS,
   seedSettings,
   updateSettings,
   type SavedSettings,
 } from '../../src/managed-etcd/recovered-settings.ts'
+import { ruleSetting } from '../../src/rules/rule-setting.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { SystemRandom } from '../../src/system/system-random.ts'
@@ -17,8 +19,8 @@ const keys = new CoordinationKeys('test')
 /** A disk at `revision`, with one user and one ban that are named after it. */
 function disk(revision: number, clusterId = 'former'): SavedSettings {
   const records = {
-    [`${keys.bans}client/${revision}`]: {},
-    [keys.rules]: { revision, rules: [] },
+    [`${banSetting.prefix(keys)}client/${revision}`]: {},
+    [ruleSetting.prefix(keys)]: { revision, rules: [] },
     [keys.directoryHead]: { id: 'id', sequence: revision, nonce: String(revision), parent: '', changes: [] },
     [`${keys.directory}users/${revision}`]: { fieldOfLaterRelease: true },
   }
@@ -61,8 +63,8 @@ describe('the settings of a recovered etcd', () => {
     await seedSettings(store, keys, disk(10))
     const success = disk(11).settings.map(([key, value]) => ({ type: 'put', key, value }) as const)
     await store.transact({ compare: [], success, failure: [] })
-    const expected = (await stored()).set(`${keys.bans}client/20`, '{}')
-    assert.deepEqual(await updateSettings(store, keys, disk(20)), ['directory', 'bans', 'rules'])
+    const expected = (await stored()).set(`${banSetting.prefix(keys)}client/20`, '{}')
+    assert.deepEqual(await updateSettings(store, keys, disk(20)), ['bans', 'rules', 'directory'])
     assert.deepEqual(await stored(), expected)
   })
 })

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { resultOf } from '../../coordination/store/store-calls.ts'
 import { ownVoter } from '../../src/managed-etcd/operator-commands.ts'
 import { openEtcdAdmin } from '../../src/managed-etcd/survey.ts'
+import { ruleSetting } from '../../src/rules/rule-setting.ts'
 import { adminRequest } from '../data-tools/sample-data.ts'
 import { clock, eachWithCluster, eventually, keys, VOTERS, type ManagedCluster } from './managed-cluster.ts'
 
@@ -34,7 +35,7 @@ describe('the recovery of a managed etcd', function () {
 
   it('needs no command if one voter’s address changed while all were down', async () => {
     await cluster.form()
-    await cluster.put('a', { [keys.rules]: '{}' })
+    await cluster.put('a', { [ruleSetting.prefix(keys)]: '{}' })
     await stopAll()
     cluster.moved = ['c']
     await cluster.supervise('c', 'a', 'b')
@@ -44,7 +45,7 @@ describe('the recovery of a managed etcd', function () {
     await eventually(async () =>
       assert((await admin.report(clientUrl)).members.some(member => member.peerUrl === peerUrl)),
     ).finally(() => admin.close())
-    assert.deepEqual(await cluster.dump('c'), { [keys.rules]: '{}' })
+    assert.deepEqual(await cluster.dump('c'), { [ruleSetting.prefix(keys)]: '{}' })
   })
 
   it('keeps a starting broker waiting while etcd is full, and frees space although a voter is down', async () => {

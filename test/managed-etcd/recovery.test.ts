@@ -1,13 +1,19 @@
 import assert from 'node:assert/strict'
 import { readFile, writeFile } from 'node:fs/promises'
-import { BanRepair } from '../../coordination/members/ban-repair.ts'
+import { SettingRepair } from '../../coordination/settings/setting-repair.ts'
+import { banSetting } from '../../src/bans/bans.ts'
+import { ruleSetting } from '../../src/rules/rule-setting.ts'
 import { clock, eachWithCluster, eventually, keys, type ManagedCluster } from './managed-cluster.ts'
 
 describe('etcd init --force', function () {
   this.timeout(180_000)
   let cluster: ManagedCluster
   eachWithCluster(created => (cluster = created))
-  const settings = { [`${keys.bans}client/stolen`]: '{}', [keys.rules]: '{}', [keys.trial]: '' }
+  const settings = {
+    [`${banSetting.prefix(keys)}client/stolen`]: '{}',
+    [ruleSetting.prefix(keys)]: '{}',
+    [keys.trial]: '',
+  }
 
   beforeEach(async () => {
     await cluster.request('a', 'init')
@@ -26,15 +32,14 @@ describe('etcd init --force', function () {
   it('lets a running node add bans that exceed the size of one etcd request', async () => {
     await cluster.supervise('a')
     await cluster.withStore('a', async store => {
-      const repair = new BanRepair({ store, clock, keys })
-      for (let index = 0; index < 20; index++)
-        repair.missing.set(`${keys.bans}user/${index}`.padEnd(60_000, 'x'), {
-          value: Buffer.from('{}'),
-          atRevision: 0,
-        })
-      repair.check(1)
-      await eventually(() => assert.equal(repair.missing.size, 0)).finally(() => repair.close())
-      assert.equal((await store.range(keys.bans)).entries.length, 21)
+      const repair = new SettingRepair({ store, clock, keys }, false)
+      for (let index = 0; index < 20; index++) {
+        const key = `${banSetting.prefix(keys)}user/${index}`.padEnd(60_000, 'x')
+        repair.missing.set(key, { key, value: Buffer.from('{}'), atRevision: 0 })
+      }
+      repair.run(1)
+      await eventually(() => assert.equal(repair.missing.size, 0)).finally(() => repair.cancel())
+      assert.equal((await store.range(banSetting.prefix(keys))).entries.length, 21)
     })
   })
 

@@ -5,6 +5,7 @@ import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { limits } from '../../core/limits.ts'
+import { queueSetting } from '../../src/queues/queue-setting.ts'
 
 describe('QueueRecords', () => {
   const keys = new CoordinationKeys('test')
@@ -16,7 +17,7 @@ describe('QueueRecords', () => {
     clock = new VirtualClock()
     service = new SimCoordinationService(clock)
     const random = new SeededRandom(1)
-    records = new QueueRecords({ store: service.connect(), keys, random, onChanged: () => undefined })
+    records = new QueueRecords({ store: service.connect(), keys, clock, random, onChanged: () => undefined })
   })
 
   const settled = async <T>(call: Promise<T>): Promise<T> =>
@@ -31,13 +32,13 @@ describe('QueueRecords', () => {
       await declare(1, `queue-${index}`)
       await settled(records.delete(`queue-${index}`))
     }
-    assert.equal(service.state.range(keys.queues).length, limits.queuesMax)
-    assert.equal(service.state.get(`${keys.queues}queue-2`), undefined)
+    assert.equal(service.state.range(queueSetting.prefix(keys)).length, limits.queuesMax)
+    assert.equal(service.state.get(`${queueSetting.prefix(keys)}queue-2`), undefined)
   })
 
   for (const restored of ['declaration', 'tombstone'])
     it(`rewrites the record of a deleted and redeclared queue if a backup restores the old ${restored}`, async () => {
-      const key = `${keys.queues}jobs`
+      const key = `${queueSetting.prefix(keys)}jobs`
       records.start([])
       await declare(1)
       const declaration = service.state.get(key)
@@ -57,11 +58,11 @@ describe('QueueRecords', () => {
     const known = records.get('jobs')
     service.state.transact({
       compare: [],
-      success: [{ type: 'delete', key: `${keys.queues}jobs` }],
+      success: [{ type: 'delete', key: `${queueSetting.prefix(keys)}jobs` }],
       failure: [],
     })
     assert.equal(await declare(1), 'exists')
     assert.deepEqual(records.get('jobs'), known)
-    assert.notEqual(service.state.get(`${keys.queues}jobs`), undefined)
+    assert.notEqual(service.state.get(`${queueSetting.prefix(keys)}jobs`), undefined)
   })
 })

@@ -3,6 +3,7 @@ import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { LEVEL_SHIFT, ownFeatures } from '../../core/capabilities.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { compileRules } from '../../src/rules/pipeline/rule-set.ts'
+import { ruleSetting } from '../../src/rules/rule-setting.ts'
 import { Stage } from '../sim/support/queue-stage.ts'
 import { featuresWithout } from '../support/peer-features.ts'
 
@@ -78,7 +79,9 @@ describe('rules in a simulated cluster', function () {
       const latest = await apply(RULES.slice(1))
       stage.world.replaceStore(replacement)
       await stage.pass(20)
-      const read = stage.world.service.connect().get(new CoordinationKeys(stage.world.cluster).rules)
+      const read = stage.world.service
+        .connect()
+        .get(ruleSetting.prefix(new CoordinationKeys(stage.world.cluster)))
       await stage.pass(1)
       assert.deepEqual(JSON.parse(new TextDecoder().decode((await read).entry?.value)), latest)
       assert.deepEqual(first.broker?.features.rules?.list, latest)

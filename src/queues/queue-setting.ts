@@ -1,0 +1,84 @@
+/** The stored form of queue and connector declarations, and the order of their versions. */
+import { encodeRecord, isFields, parseRecord, type Fields } from '../../coordination/records/json-record.ts'
+import type { FollowedKind } from '../../coordination/settings/setting-kind.ts'
+import type { QueueDeclaration } from '../../core/ports/queues.ts'
+import { fromStoredConnector, toStoredConnector } from '../../core/queues/connector-queue.ts'
+
+interface Tombstone {
+  readonly name: string
+  /** Ids of the deleted queues that had this name, newest last. */
+  readonly former: readonly string[]
+  readonly id?: undefined
+}
+
+export type QueueRecord = QueueDeclaration | Tombstone
+
+/** Record name of the cluster-wide counter of queue resizes. It is not a valid queue name. */
+export const RESIZE_COUNTER = '#growth'
+
+export const queueSetting: FollowedKind<QueueRecord> = {
+  name: 'queues',
+  prefix: ({ root }) => `${root}queues/`,
+  isVersioned: true,
+
+  encode(record) {
+    const { partitions = 1, growth = 0, name, connector } = record as Partial<QueueDeclaration>
+    const stored = connector === undefined ? record : { ...record, connector: toStoredConnector(connector) }
+    // A node without partition support ignores the wrapper, instead of misreading the declaration.
+    return encodeRecord(partitions > 1 || growth > 0 ? { name, partitioned: stored } : stored)
+  },
+
+  decode(bytes, name) {
+    const outer = parseRecord(bytes)
+    const record = isFields(outer?.['partitioned']) ? outer['partitioned'] : outer
+    if (record?.['name'] !== name) return undefined
+    if (!isDeclaration(record)) return isTombstone(record) ? record : undefined
+    const { connector } = record
+    return typeof connector?.type === 'string'
+      ? { ...record, connector: fromStoredConnector(connector) }
+      : record
+  },
+
+  /** Versions of one queue are ordered by `growth`, then `revision`, so two nodes never undo each other's repairs. */
+  supersedes(cached, stored) {
+    if (cached.id === undefined) return false
+    if (stored === undefined) return true
+    if (stored.id !== cached.id)
+      return cached.former?.includes(stored.id ?? stored.former.at(-1) ?? '') === true
+    return (
+      ((cached.growth ?? 0) - (stored.growth ?? 0) || (cached.revision ?? 0) - (stored.revision ?? 0)) > 0
+    )
+  },
+
+  /** A queue conflicts if the store has deleted it, or uses its name for another. The tombstone of another queue is overwritten. */
+  merge(imported, stored, name) {
+    if (stored === undefined) return { write: imported }
+    if (name === RESIZE_COUNTER) return counterOf(imported) > counterOf(stored) ? { write: imported } : {}
+    const id = queueSetting.decode(imported, name)?.id
+    const theirs = queueSetting.decode(stored, name)
+    if (id === undefined || id === theirs?.id) return {}
+    const isTaken = theirs !== undefined && (theirs.id !== undefined || theirs.former.includes(id))
+    return isTaken ? { conflict: name } : { write: imported }
+  },
+}
+
+export function counterOf(value: Uint8Array | undefined): number {
+  return Number(new TextDecoder().decode(value)) || 0
+}
+
+function isDeclaration(record: object): record is QueueDeclaration {
+  const { name, id, filters, maxBytes, inflightMax, answerMs, attemptsMax } = record as Fields
+  const numbers = [maxBytes, inflightMax, answerMs, attemptsMax]
+  return (
+    typeof name === 'string' &&
+    typeof id === 'string' &&
+    Array.isArray(filters) &&
+    filters.every(filter => typeof filter === 'string') &&
+    numbers.every(number => typeof number === 'number' && number > 0)
+  )
+}
+
+function isTombstone(record: object): record is Tombstone {
+  const { former, id } = record as Fields
+  return id === undefined && Array.isArray(former) && former.every(one => typeof one === 'string')
+}
