@@ -7,6 +7,7 @@ import { systemErrorCode } from '../core/errors.ts'
 import { keepingAlive } from '../src/system/keep-alive.ts'
 import { COMMAND_MISSING, reportError, UsageError } from './errors.ts'
 import { io, print, setExitCode, withIo, type CommandIo } from './io.ts'
+import { addCommands } from './commands/all-commands.ts'
 
 const HELP_COLUMNS_MAX = 140
 
@@ -66,14 +67,8 @@ async function parse(args: readonly string[]): Promise<void> {
   }
 }
 
-/** Registers all commands. For `start` it loads only that command, because recovery from a crash must be fast. */
-async function withCommands(parser: Argv, name: string | undefined): Promise<Argv> {
-  if (name === 'start') return parser.command((await import('./commands/start.ts')).startCommand)
-  return (await import('./commands/all-commands.ts')).addCommands(parser)
-}
-
 async function parserOf(args: readonly string[]): Promise<Argv> {
-  return (await withCommands(yargs([...args]), args[0]))
+  return (await addCommands(yargs([...args]), args[0]))
     .scriptName('grapevine')
     .usage('$0 <command>\n\nA clustered MQTT broker.')
     .version(packageVersion())

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
+import type { NodeStatusView } from '../../src/schemas/admin/status.ts'
 import type { RunningBroker } from '../peers/broker-peer.ts'
 import { type NodeStart, type StartedNode, ownNode } from '../peers/grapevine.ts'
 import { RunFailure, type Scope, type CoreRole } from '../scope.ts'

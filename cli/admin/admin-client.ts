@@ -1,21 +1,10 @@
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { requestOf, requiredFields, type Operation } from '../../src/schemas/admin/operation.ts'
 
 const TIMEOUT_MS = 5000
 
 /** Thrown if a Grapevine node responds with NOT_FOUND for a route, usually because it runs an older version. */
 export class UnknownRouteError extends GrapevineError {}
-
-export interface AdminRequest {
-  /** Includes the query string. */
-  readonly path: string
-  /** Default GET. */
-  readonly method?: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
-  /** Sent as JSON. */
-  readonly body?: unknown
-  /** A field that a successful response always has, which distinguishes a Grapevine node from another HTTP server. */
-  readonly mark: string
-  readonly timeoutMs?: number
-}
 
 /** HTTP client for a node's admin API. */
 export class AdminClient {
@@ -43,44 +32,44 @@ export class AdminClient {
    * Returns the parsed JSON response. Throws ADMIN_UNREACHABLE if no node responds at `url`, the token is missing or wrong, or the
    * route is unknown. Throws TOPIC_INVALID if the node responds with that code, and ADMIN_REFUSED for any other API error.
    */
-  async ask<T>({ path, method = 'GET', body, mark, timeoutMs = TIMEOUT_MS }: AdminRequest): Promise<T> {
+  call<Input extends object, View>(
+    operation: Operation<Input, View> & (object extends Input ? unknown : never),
+  ): Promise<View>
+  call<Input extends object, View>(operation: Operation<Input, View>, input: NoInfer<Input>): Promise<View>
+  async call(operation: Operation, input = {}): Promise<unknown> {
     let response: Response
     let answer: unknown
     try {
-      response = await fetch(new URL(this.#prefix + path, this.url), {
-        method,
-        signal: AbortSignal.timeout(timeoutMs),
-        headers: {
-          ...this.#authorization(),
-          ...(body === undefined ? {} : { 'content-type': 'application/json' }),
-        },
-        ...(body === undefined ? {} : { body: JSON.stringify(body) }),
-      })
+      response = await this.#fetch(operation, input, AbortSignal.timeout(operation.timeoutMs ?? TIMEOUT_MS))
       answer = await response.json()
     } catch (error) {
       throw unreachable(this.url, error)
     }
-    if (response.ok && isObject(answer) && mark in answer) return answer as T
+    if (response.ok && resembles(answer, operation)) return answer
     return this.#fail(response, answer)
   }
 
-  /** Sends a POST and returns the response, whose content type must be `type`. Throws like `ask`. */
-  async download(
-    path: string,
-    type: string,
+  /** Returns the response of an operation that sends a gzip file. Throws like `call`. */
+  async download<Input extends object>(
+    operation: Operation<Input, string>,
+    input: NoInfer<Input>,
     signal: AbortSignal | null = null,
   ): Promise<{ body: AsyncIterable<Uint8Array>; headers: Headers }> {
-    const request = { method: 'POST', headers: this.#authorization(), signal }
-    const response = await fetch(new URL(this.#prefix + path, this.url), request).catch((error: unknown) => {
+    const response = await this.#fetch(operation, input, signal).catch((error: unknown) => {
       throw unreachable(this.url, error)
     })
-    if (response.ok && response.body !== null && response.headers.get('content-type') === type)
+    if (response.ok && response.body !== null && response.headers.get('content-type') === 'application/gzip')
       return { body: response.body, headers: response.headers }
     return this.#fail(response, await response.json().catch(() => undefined))
   }
 
-  #authorization(): Record<string, string> {
-    return this.#token === undefined ? {} : { authorization: `Bearer ${this.#token}` }
+  #fetch(operation: Operation, input: object, signal: AbortSignal | null): Promise<Response> {
+    const { method, url, body = null } = requestOf(operation, input)
+    const headers = {
+      ...(this.#token !== undefined && { authorization: `Bearer ${this.#token}` }),
+      ...(body !== null && { 'content-type': 'application/json' }),
+    }
+    return fetch(new URL(this.#prefix + url, this.url), { method, headers, body, signal })
   }
 
   #fail(response: Response, answer: unknown): never {
@@ -100,6 +89,12 @@ export class AdminClient {
       `${this.url} responded (HTTP ${response.status}), but not as a Grapevine node${fault === undefined ? '' : ' that supports this request; is it an older version?'}; check --admin`,
     )
   }
+}
+
+/** Tells a node from another HTTP server by the first two required fields of the response. An older node may lack the later ones. */
+function resembles(answer: unknown, operation: Operation): boolean {
+  const fields = requiredFields(operation).slice(0, 2)
+  return isObject(answer) && fields.every(field => field in answer)
 }
 
 function isObject(value: unknown): value is object {

@@ -3,6 +3,8 @@ import { TEXT } from '../common-options.ts'
 import { withProgress } from '../waiting.ts'
 import type { AdminClient } from './admin-client.ts'
 import { wholeNumber } from './admin-options.ts'
+import type { ListingPage } from '../../src/schemas/admin/common-schemas.ts'
+import type { Operation } from '../../src/schemas/admin/operation.ts'
 
 const LIMIT_MAX = 1_000_000
 const PAGE_MAX = 1000
@@ -17,32 +19,14 @@ export interface ListingArguments {
   readonly next?: string | undefined
 }
 
-interface Page {
-  readonly next: string | null
-  readonly silent?: string[] | undefined
-  readonly outdated?: string[] | undefined
-}
-
-type Query = Readonly<Record<string, string | number | boolean | undefined>>
-
-/** Appends the defined values of `query` to `path`. */
-export function withQuery(path: string, query: Query): string {
-  const parameters = new URLSearchParams()
-  for (const [name, value] of Object.entries(query))
-    if (value !== undefined) parameters.set(name, String(value))
-  return `${path}?${parameters}`
-}
-
-/** Fetches pages until `field` has `--limit` items or none are left, and returns them as one page. */
-export function fetchListing<View extends Page>(
+/** Fetches pages until there are `--limit` items or none are left, and returns them as one page. */
+export function fetchListing<Query extends object, View extends ListingPage>(
   client: AdminClient,
-  {
-    path,
-    field,
-    query,
-  }: { readonly path: string; readonly field: keyof View & string; readonly query: Query },
+  operation: Operation<Query, View>,
+  query: NoInfer<Query>,
   argv: ListingArguments,
 ): Promise<View> {
+  const field = operation.items as keyof View
   const wanted = wholeNumber('limit', argv.limit ?? '100', 1, LIMIT_MAX)
   const limit = Math.min(PAGE_MAX, wanted)
   const items: unknown[] = []
@@ -50,7 +34,7 @@ export function fetchListing<View extends Page>(
     let silent: string[] = []
     let outdated: string[] | undefined
     for (let { next } = argv; ;) {
-      const page = await client.ask<View>({ path: withQuery(path, { ...query, limit, next }), mark: field })
+      const page = await client.call(operation, { ...query, limit, next })
       items.push(...(page[field] as unknown[]))
       silent = [...new Set([...silent, ...(page.silent ?? [])])]
       outdated ??= page.outdated
@@ -68,7 +52,7 @@ export function fetchListing<View extends Page>(
 }
 
 /** Returns the lines that follow a listing which has more pages or lacks some nodes. */
-export function listingNotes({ next, silent = [], outdated = [] }: Page): string[] {
+export function listingNotes({ next, silent = [], outdated = [] }: ListingPage): string[] {
   return [
     next !== null && `there are more: --limit N shows more per page, --next ${next} shows the next page`,
     silent.length > 0 &&

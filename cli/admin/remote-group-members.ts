@@ -1,8 +1,7 @@
-import type { ExplanationView } from '../../src/schemas/admin/routing-schemas.ts'
+import { routingOps, type ExplanationView } from '../../src/schemas/admin/routing.ts'
 import type { AdminClient } from './admin-client.ts'
-import { clientOf, fetchExplanation } from './admin-requests.ts'
-
-type Question = Parameters<typeof fetchExplanation>[1]
+import { clientOf } from './member-clients.ts'
+import type { InputOf } from '../../src/schemas/admin/operation.ts'
 
 /**
  * Completes the result of `grapevine explain`. For each shared subscription that would be routed to another node, asks that node which
@@ -10,7 +9,7 @@ type Question = Parameters<typeof fetchExplanation>[1]
  */
 export async function withRemoteGroupMembers(
   client: AdminClient,
-  question: Question,
+  question: InputOf<typeof routingOps.explain>,
   explanation: ExplanationView,
 ): Promise<ExplanationView> {
   const { nodeId, groups } = explanation
@@ -22,7 +21,7 @@ export async function withRemoteGroupMembers(
       try {
         // `clientOf` throws for an id that `grapevine nodes` does not list, such as a worker's, so fall back to the proxy.
         const member = await clientOf(client, name).catch(() => client.viaProxy(name))
-        return await fetchExplanation(member, question)
+        return await member.call(routingOps.explain, question)
       } catch {
         return undefined // the node is down, or rejects this token
       }

@@ -9,12 +9,12 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { BACKUP_PAUSE_MS_MAX, SNAPSHOT_AGE_HEADER } from '../../core/backup-pause.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import { isNodeId } from '../../core/ids.ts'
-import type { ClusterStatusView } from '../../src/admin/routes/status-schemas.ts'
+import { statusOps, type ClusterStatusView } from '../../src/schemas/admin/status.ts'
 import { nodeFile, writeManifest, type Manifest } from '../../src/backup/manifest.ts'
 import type { AdminClient } from '../admin/admin-client.ts'
-import { fetchStatus } from '../admin/admin-requests.ts'
 import { withProgress } from '../waiting.ts'
 import { saveBackup } from './save-backup.ts'
+import { recoveryOps } from '../../src/schemas/admin/recovery.ts'
 
 const FIRST_PAUSE_MS = 250
 /** Lets the nodes release the abandoned snapshots, and catch up on their writes. */
@@ -69,7 +69,7 @@ export async function backUpCluster(
 
 /** Throws unless all data of the cluster is on ready nodes. */
 async function fetchStableCluster(client: AdminClient): Promise<ClusterStatusView> {
-  const { cluster } = await fetchStatus(client)
+  const { cluster } = await client.call(statusOps.show)
   const obstacles = [
     ...cluster.members
       .filter(({ state, standIn }) => state !== 'ready' || standIn !== undefined)
@@ -96,7 +96,7 @@ async function locate(
   if (self) return { nodeId, client: entry }
   const attempts = [...extraUrls, ...adminUrls].map(async url => {
     const client = entry.at(url)
-    const own = (await fetchStatus(client)).cluster.members.find(member => member.self)
+    const own = (await client.call(statusOps.show)).cluster.members.find(member => member.self)
     if (own?.nodeId !== nodeId || own.startedAtMs !== startedAtMs)
       throw new Error(`${url} is a different node`)
     return { nodeId, client }
@@ -120,8 +120,7 @@ async function takeSnapshots(
   const sentMs = performance.now()
   const downloads = await Promise.all(
     sources.map(async ({ nodeId, client }) => {
-      const path = `/api/v1/backup?pauseMs=${pauseMs}`
-      const { body, headers } = await client.download(path, 'application/gzip', attempt.signal)
+      const { body, headers } = await client.download(recoveryOps.backup, { pauseMs }, attempt.signal)
       // Version 0.2 does not pause, and sends no age.
       const ageMs = Number(headers.get(SNAPSHOT_AGE_HEADER) ?? NaN)
       return { nodeId, body, takenAfterMs: performance.now() - ageMs - sentMs }

@@ -1,74 +1,46 @@
-import type { Argv } from 'yargs'
-import { backupCommand } from './admin/backup.ts'
-import { banCommand, kickCommand } from './admin/ban.ts'
-import { benchCommand } from './bench.ts'
-import { configCommand } from './config.ts'
-import { migrateCommand, restoreCommand } from './data.ts'
-import { devCommand } from './dev.ts'
-import { devNodeCommand } from './dev-node.ts'
-import { drainCommand } from './admin/drain.ts'
-import { etcdCommand } from './etcd.ts'
-import { explainCommand } from './admin/explain.ts'
-import { leaderCommand } from './admin/leader.ts'
-import { logLevelCommand } from './admin/log-level.ts'
-import { modeCommand } from './admin/mode.ts'
-import { nodesCommand } from './admin/nodes.ts'
-import { passwdCommand } from './passwd.ts'
-import { publishCommand } from './admin/publish.ts'
-import { connectorsCommand } from './admin/connectors.ts'
-import { rulesCommand } from './admin/rules.ts'
-import { queuesCommand } from './admin/queues.ts'
-import { rebalanceCommand } from './admin/rebalance.ts'
-import { reloadCommand } from './admin/reload.ts'
-import { retainedCommand } from './admin/retained.ts'
-import { routesCommand } from './admin/routes.ts'
-import { sessionsCommand } from './admin/sessions.ts'
-import { simCommand } from './sim.ts'
-import { startCommand } from './start.ts'
-import { historyCommand } from './admin/history.ts'
-import { subscribersCommand } from './admin/subscribers.ts'
-import { traceCommand } from './admin/trace.ts'
-import { statusCommand } from './admin/status.ts'
-import { rolesCommand } from './admin/roles.ts'
-import { usersCommand } from './admin/users.ts'
-import { tenantsCommand } from './admin/tenants.ts'
+import type { Argv, CommandModule } from 'yargs'
 
-/** Registers all commands, including the internal ones. */
-export function addCommands<T>(yargs: Argv<T>): Argv<T> {
-  return yargs
-    .command(devCommand)
-    .command(startCommand)
-    .command(statusCommand)
-    .command(nodesCommand)
-    .command(leaderCommand)
-    .command(sessionsCommand)
-    .command(historyCommand)
-    .command(drainCommand)
-    .command(rebalanceCommand)
-    .command(modeCommand)
-    .command(routesCommand)
-    .command(explainCommand)
-    .command(subscribersCommand)
-    .command(traceCommand)
-    .command(publishCommand)
-    .command(retainedCommand)
-    .command(queuesCommand)
-    .command(connectorsCommand)
-    .command(rulesCommand)
-    .command(configCommand)
-    .command(usersCommand)
-    .command(rolesCommand)
-    .command(tenantsCommand)
-    .command(passwdCommand)
-    .command(reloadCommand)
-    .command(logLevelCommand)
-    .command(kickCommand)
-    .command(banCommand)
-    .command(backupCommand)
-    .command(restoreCommand)
-    .command(migrateCommand)
-    .command(etcdCommand)
-    .command(benchCommand)
-    .command(simCommand)
-    .command(devNodeCommand)
+/** All commands, including the internal ones, in the order of the help. */
+const COMMANDS: Readonly<Record<string, () => Promise<object>>> = {
+  dev: async () => (await import('./dev.ts')).devCommand,
+  start: async () => (await import('./start.ts')).startCommand,
+  status: async () => (await import('./admin/status.ts')).statusCommand,
+  nodes: async () => (await import('./admin/nodes.ts')).nodesCommand,
+  leader: async () => (await import('./admin/leader.ts')).leaderCommand,
+  sessions: async () => (await import('./admin/sessions.ts')).sessionsCommand,
+  history: async () => (await import('./admin/history.ts')).historyCommand,
+  drain: async () => (await import('./admin/drain.ts')).drainCommand,
+  rebalance: async () => (await import('./admin/rebalance.ts')).rebalanceCommand,
+  mode: async () => (await import('./admin/mode.ts')).modeCommand,
+  routes: async () => (await import('./admin/routes.ts')).routesCommand,
+  explain: async () => (await import('./admin/explain.ts')).explainCommand,
+  subscribers: async () => (await import('./admin/subscribers.ts')).subscribersCommand,
+  trace: async () => (await import('./admin/trace.ts')).traceCommand,
+  publish: async () => (await import('./admin/publish.ts')).publishCommand,
+  retained: async () => (await import('./admin/retained.ts')).retainedCommand,
+  queues: async () => (await import('./admin/queues.ts')).queuesCommand,
+  connectors: async () => (await import('./admin/connectors.ts')).connectorsCommand,
+  rules: async () => (await import('./admin/rules.ts')).rulesCommand,
+  config: async () => (await import('./config.ts')).configCommand,
+  users: async () => (await import('./admin/users.ts')).usersCommand,
+  roles: async () => (await import('./admin/roles.ts')).rolesCommand,
+  tenants: async () => (await import('./admin/tenants.ts')).tenantsCommand,
+  passwd: async () => (await import('./passwd.ts')).passwdCommand,
+  reload: async () => (await import('./admin/reload.ts')).reloadCommand,
+  'log-level': async () => (await import('./admin/log-level.ts')).logLevelCommand,
+  kick: async () => (await import('./admin/ban.ts')).kickCommand,
+  ban: async () => (await import('./admin/ban.ts')).banCommand,
+  backup: async () => (await import('./admin/backup.ts')).backupCommand,
+  restore: async () => (await import('./data.ts')).restoreCommand,
+  migrate: async () => (await import('./data.ts')).migrateCommand,
+  etcd: async () => (await import('./etcd.ts')).etcdCommand,
+  bench: async () => (await import('./bench.ts')).benchCommand,
+  sim: async () => (await import('./sim.ts')).simCommand,
+  'dev-node': async () => (await import('./dev-node.ts')).devNodeCommand,
+}
+
+/** Loads only the named command, so that it starts quickly. Any other name loads all commands, for the help and for aliases. */
+export async function addCommands(yargs: Argv, name = ''): Promise<Argv> {
+  const loaders = Object.hasOwn(COMMANDS, name) ? [COMMANDS[name]!] : Object.values(COMMANDS)
+  return yargs.command((await Promise.all(loaders.map(load => load()))) as CommandModule[])
 }

@@ -1,12 +1,11 @@
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { anyToken } from '../../src/admin/callers.ts'
-import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
+import { statusOps, type NodeStatusView } from '../../src/schemas/admin/status.ts'
 import type { NodeConfig } from '../../src/config/schema.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { AdminClient } from '../admin/admin-client.ts'
-import { fetchStatus } from '../admin/admin-requests.ts'
 import { nodeLine } from '../views/node-line.ts'
 import { withProgress, stopInTime } from '../waiting.ts'
 import { untilStopped } from '../process-handlers.ts'
@@ -179,7 +178,7 @@ class MeshRun {
       const status =
         node === undefined
           ? undefined
-          : await fetchStatus(new AdminClient(node.adminUrl, anyToken(admin))).catch(() => undefined)
+          : await new AdminClient(node.adminUrl, anyToken(admin)).call(statusOps.show).catch(() => undefined)
       return [id, status] as const
     })
     return new Map(await Promise.all(answers))

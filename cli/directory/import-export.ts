@@ -7,11 +7,16 @@ import { tenantOfName } from '../../core/directory/tenant-names.ts'
 import { counted } from '../../core/plural.ts'
 import { directoryLimits, DirectoryRefusal, type RoleRecord } from '../../core/ports/directory.ts'
 import type { NamedUser } from '../../core/ports/operator/users.ts'
-import type { Confirmation, DirectoryView, RoleView } from '../../src/admin/directory/directory-schemas.ts'
+import {
+  directoryOps,
+  recordOps,
+  type Confirmation,
+  type RoleView,
+  type TenantView,
+} from '../../src/schemas/admin/directory.ts'
 import type { ImportedRecords } from '../../src/auth/import/imported-records.ts'
-import type { TenantView } from '../../src/admin/tenants/tenant-routes.ts'
 import { assertWithinTenants } from '../../src/auth/tenants/tenant-constraints.ts'
-import type { AdminClient, AdminRequest } from '../admin/admin-client.ts'
+import type { AdminClient } from '../admin/admin-client.ts'
 import { adminClient, type AdminArguments } from '../admin/admin-options.ts'
 import { TEXT } from '../common-options.ts'
 import { say, UsageError } from '../errors.ts'
@@ -19,7 +24,7 @@ import { printResult } from '../print-result.ts'
 import { progressBar } from '../progress-bar.ts'
 import { LIST, withLists } from '../list-options.ts'
 import { IMPORT_FORMATS, readImport, type ImportSource } from './read-import.ts'
-import { fetchRecords, recordPath, reportConfirmation, WRITE_TIMEOUT_MS } from './record-requests.ts'
+import { fetchRecords, recordName, reportConfirmation } from './record-requests.ts'
 import { print } from '../io.ts'
 
 interface ImportArguments extends AdminArguments, ImportSource {
@@ -108,18 +113,14 @@ export async function importUsers(argv: ImportArguments): Promise<void> {
 }
 
 async function fetchContents(client: AdminClient): Promise<Contents> {
-  const users = await fetchRecords<NamedUser>(client, 'users', {
-    method: 'POST',
-    path: '/api/v1/directory/export',
-  })
+  const users = await fetchRecords<NamedUser>(client, 'users', directoryOps.exportUsers)
   const roles = await fetchRecords<RoleView>(client, 'roles')
   return { users, roles: roles.map(({ name, acl }) => ({ name, acl })) }
 }
 
 /** Returns the active tenants, or undefined if the node does not enforce tenants. */
 async function fetchTenants(client: AdminClient): Promise<Map<string, TenantView> | undefined> {
-  if (!(await client.ask<DirectoryView>({ path: '/api/v1/directory', mark: 'members' })).tenants)
-    return undefined
+  if (!(await client.call(directoryOps.show)).tenants) return undefined
   const tenants = await fetchRecords<TenantView>(client, 'tenants')
   return new Map(tenants.filter(({ deleting }) => !deleting).map(tenant => [tenant.name, tenant]))
 }
@@ -159,16 +160,16 @@ async function write(
   { roles, users }: Contents,
   overwrite: boolean,
 ): Promise<Confirmation | undefined> {
-  const requests: Omit<AdminRequest, 'mark'>[] = []
+  const requests: (() => Promise<Confirmation>)[] = []
   for (const { name, acl } of roles)
-    requests.push({ method: 'PUT', path: recordPath('roles', name), body: { acl } })
+    requests.push(() => client.call(recordOps.roles.put, { name: recordName('roles', name), acl }))
   for (const batch of batches(users, directoryLimits.requestRecords, REQUEST_BYTES_MAX))
-    requests.push({ method: 'POST', path: '/api/v1/users', body: { users: batch, overwrite } })
+    requests.push(() => client.call(directoryOps.putUsers, { users: batch as { name: string }[], overwrite }))
   const bar = progressBar('importing')
   let confirmation: Confirmation | undefined
   try {
     for (const [index, request] of requests.entries()) {
-      confirmation = await client.ask({ ...request, mark: 'pending', timeoutMs: WRITE_TIMEOUT_MS })
+      confirmation = await request()
       bar.show((index + 1) / requests.length)
     }
   } catch (error) {

@@ -1,9 +1,9 @@
 import type { Argv } from 'yargs'
-import type { RecordKind } from '../../core/ports/directory.ts'
 import { adminClient, type AdminArguments } from '../admin/admin-options.ts'
 import { printResult } from '../print-result.ts'
 import { printableName } from '../views/table.ts'
-import { fetchRecords, recordPath, writeRecord } from './record-requests.ts'
+import { fetchRecords, recordName, writeRecord } from './record-requests.ts'
+import { recordOps, type EditableKind } from '../../src/schemas/admin/directory.ts'
 
 export function withName(yargs: Argv<AdminArguments>): Argv<AdminArguments & { name: string }> {
   return yargs.positional('name', { type: 'string', demandOption: true })
@@ -12,7 +12,7 @@ export function withName(yargs: Argv<AdminArguments>): Argv<AdminArguments & { n
 /** Adds the subcommands that every kind of directory record has: `list`, which is the default, `show` and `delete`. */
 export function addRecordCommands<View>(
   yargs: Argv<AdminArguments>,
-  kind: RecordKind,
+  kind: EditableKind,
   renderAll: (views: readonly View[]) => string,
   renderOne: (view: View) => string,
 ): Argv<AdminArguments> {
@@ -34,12 +34,12 @@ export function addRecordCommands<View>(
       },
     )
     .command('show <name>', `Show a ${noun}`, withName, async argv => {
-      const path = recordPath(kind, argv.name)
-      printResult(argv, await adminClient(argv).ask<View>({ path, mark: 'revision' }), renderOne)
+      const view = await adminClient(argv).call(recordOps[kind].show, { name: recordName(kind, argv.name) })
+      printResult(argv, view as View, renderOne)
     })
     .command('delete <name>', `Delete a ${noun}`, deleteOptions, async argv => {
-      const query = argv['force'] === true ? '?force=true' : ''
-      const written = await writeRecord(argv, 'DELETE', recordPath(kind, argv.name) + query)
+      const input = { name: recordName(kind, argv.name), force: argv['force'] === true || undefined }
+      const written = await writeRecord(argv, recordOps[kind].delete, input)
       printResult(argv, written, () => `deleted ${noun} ${printableName(argv.name)}`)
     })
 }

@@ -1,37 +1,39 @@
 /** The requests and output that the commands for all kinds of directory records share. */
-import { directoryLimits, type RecordKind } from '../../core/ports/directory.ts'
-import type { Confirmation, PageView, WrittenView } from '../../src/admin/directory/directory-schemas.ts'
+import { directoryLimits } from '../../core/ports/directory.ts'
 import { nameFault } from '../../src/auth/directory/record-faults.ts'
-import type { AdminClient, AdminRequest } from '../admin/admin-client.ts'
+import {
+  recordOps,
+  type Confirmation,
+  type EditableKind,
+  type PageView,
+  type WrittenView,
+} from '../../src/schemas/admin/directory.ts'
+import type { Operation } from '../../src/schemas/admin/operation.ts'
+import type { AdminClient } from '../admin/admin-client.ts'
 import { adminClient, type AdminArguments } from '../admin/admin-options.ts'
 import { say, UsageError } from '../errors.ts'
-import { progressBar } from '../progress-bar.ts'
 import { setExitCode } from '../io.ts'
+import { progressBar } from '../progress-bar.ts'
 
-type Method = 'PUT' | 'PATCH' | 'DELETE'
-
-/** Longer than a node waits for the coordination store and for the members' confirmations. */
-export const WRITE_TIMEOUT_MS = 30_000
-
-export function recordPath(kind: RecordKind, name: string): string {
+/** Returns the name, or throws a UsageError if it is invalid. */
+export function recordName(kind: EditableKind, name: string): string {
   const fault = nameFault(name)
   if (fault !== undefined) throw new UsageError(fault, `grapevine ${kind}`)
-  return `/api/v1/${kind}/${encodeURIComponent(name)}`
+  return name
 }
 
 /** Returns the records of all pages. */
 export async function fetchRecords<View>(
   client: AdminClient,
-  kind: RecordKind,
-  route: Pick<AdminRequest, 'method' | 'path'> = { path: `/api/v1/${kind}` },
+  kind: EditableKind,
+  operation = recordOps[kind].list,
 ): Promise<View[]> {
   const records: View[] = []
   const bar = progressBar(`reading ${kind}`)
   try {
     for (let next: string | null = ''; next !== null;) {
-      const path = `${route.path}?limit=${directoryLimits.requestRecords}&next=${encodeURIComponent(next)}`
-      const page: PageView & Record<RecordKind, View[]> = await client.ask({ ...route, path, mark: kind })
-      records.push(...page[kind])
+      const page: PageView = await client.call(operation, { limit: directoryLimits.requestRecords, next })
+      records.push(...(page as PageView & Record<EditableKind, View[]>)[kind])
       bar.show(records.length / Math.max(1, page.total))
       next = page.next
     }
@@ -41,9 +43,11 @@ export async function fetchRecords<View>(
   }
 }
 
-export async function writeRecord(argv: AdminArguments, method: Method, path: string, body?: object) {
-  const request = { method, path, ...(body && { body }), mark: 'pending', timeoutMs: WRITE_TIMEOUT_MS }
-  const written = await adminClient(argv).ask<WrittenView>(request)
+export async function writeRecord<
+  Input extends object,
+  View extends Confirmation & Pick<WrittenView, 'references'>,
+>(argv: AdminArguments, operation: Operation<Input, View>, input: NoInfer<Input>): Promise<View> {
+  const written = await adminClient(argv).call(operation, input)
   reportConfirmation(written)
   if (written.references !== undefined)
     say(`the name is still referred to by: ${written.references.join('; ')}`)

@@ -1,16 +1,13 @@
 /** The admin requests of a rebalance. The node named by `--admin` proxies them to the other members. */
-import type { NodesView } from '../../src/admin/routes/control-schemas.ts'
-import type { RebalanceLoad } from '../../core/ports/operator/rebalancing.ts'
+import { clusterOps, type NodesView } from '../../src/schemas/admin/cluster.ts'
 import { UnknownRouteError, type AdminClient } from '../admin/admin-client.ts'
-import { fetchNodes } from '../admin/admin-requests.ts'
 import { sum, type NodeLoad, type Transfer } from './plan.ts'
 import type { SkippedNode, Survey } from './rebalancer.ts'
-
-const PATH = '/api/v1/rebalance'
+import { rebalanceOps } from '../../src/schemas/admin/rebalance.ts'
 
 /** Asks every member for its counts, because the loads in the member list lag behind and omit small changes. */
 export async function surveyCluster(client: AdminClient): Promise<Survey> {
-  const { nodes } = await fetchNodes(client)
+  const { nodes } = await client.call(clusterOps.nodes)
   const results = await Promise.all(nodes.map(node => surveyNode(client, node)))
   return {
     nodes: results.filter(result => 'workers' in result),
@@ -19,10 +16,7 @@ export async function surveyCluster(client: AdminClient): Promise<Survey> {
 }
 
 export async function requestStep(client: AdminClient, { from, ...body }: Transfer): Promise<number> {
-  const answer = await client
-    .viaProxy(from)
-    .ask<{ done: number }>({ path: PATH, method: 'POST', body, mark: 'done' })
-  return answer.done
+  return (await client.viaProxy(from).call(rebalanceOps.step, body)).done
 }
 
 async function surveyNode(
@@ -31,8 +25,7 @@ async function surveyNode(
 ): Promise<NodeLoad | SkippedNode> {
   if (standIn !== undefined) return { nodeId, reason: 'promoted-replica' }
   if (state !== 'ready') return { nodeId, reason: state }
-  const loadOf = (member: string): Promise<RebalanceLoad> =>
-    client.viaProxy(member).ask({ path: PATH, mark: 'workers' })
+  const loadOf = (member: string) => client.viaProxy(member).call(rebalanceOps.load)
   try {
     const first = await loadOf(nodeId)
     const workers = await Promise.all(

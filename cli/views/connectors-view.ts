@@ -1,4 +1,4 @@
-import type { ConnectorsView, ConnectorView } from '../../src/admin/routes/connector-views.ts'
+import type { ConnectorsView, ConnectorView } from '../../src/schemas/admin/connectors.ts'
 import { counted } from '../../core/plural.ts'
 import { dateTime, duration, indentedTable, table } from './table.ts'
 

@@ -1,4 +1,4 @@
-import type { DirectoryView, RoleView, UserView } from '../../src/admin/directory/directory-schemas.ts'
+import type { DirectoryView, RoleView, UserView } from '../../src/schemas/admin/directory.ts'
 import { indentedTable, printableName, table } from './table.ts'
 
 const USER_COLUMNS = ['USER', 'STATE', 'PASSWORD', 'SUPERUSER', 'ROLES', 'CLIENT IDS']

@@ -1,4 +1,4 @@
-import type { DrainStatusView } from '../../src/admin/routes/control-schemas.ts'
+import type { DrainStatusView } from '../../src/schemas/admin/drain.ts'
 import { counted } from '../../core/plural.ts'
 
 export function renderDrainProgress(status: DrainStatusView): string {

@@ -1,4 +1,4 @@
-import type { ExplanationView } from '../../src/schemas/admin/routing-schemas.ts'
+import type { ExplanationView } from '../../src/schemas/admin/routing.ts'
 import { duration, indentedTable, printable, printableName } from './table.ts'
 
 type NodeView = ExplanationView['nodes']['list'][number]

@@ -1,4 +1,4 @@
-import type { LeaderView } from '../../src/admin/routes/control-schemas.ts'
+import type { LeaderView } from '../../src/schemas/admin/cluster.ts'
 import { counted } from '../../core/plural.ts'
 import { dateTime, duration, indentedTable, mebibytes } from './table.ts'
 

@@ -1,4 +1,4 @@
-import type { ModeStatusView } from '../../src/admin/routes/mode-schemas.ts'
+import type { ModeStatusView } from '../../src/schemas/admin/mode.ts'
 import { dateTime, printable } from './table.ts'
 
 export function renderModeProgress({ switch: current }: ModeStatusView): string {

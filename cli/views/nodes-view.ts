@@ -1,4 +1,4 @@
-import type { NodesView } from '../../src/admin/routes/control-schemas.ts'
+import type { NodesView } from '../../src/schemas/admin/cluster.ts'
 import { replicationColumns, replicationLines, stateText } from './replication-view.ts'
 import { duration, markedNodeId, printable, table } from './table.ts'
 

@@ -1,9 +1,4 @@
-import type {
-  RepublishView,
-  QueuesView,
-  QueueView,
-  RedriveView,
-} from '../../src/admin/routes/queue-schemas.ts'
+import type { QueuesView, QueueView, RedriveView, RepublishView } from '../../src/schemas/admin/queues.ts'
 import type { QueuePause } from '../../core/ports/queues.ts'
 import { sumCounters } from '../../core/queues/queue-partitions.ts'
 import { counted } from '../../core/plural.ts'

@@ -1,4 +1,4 @@
-import type { ClusterStatusView } from '../../src/admin/routes/status-schemas.ts'
+import type { ClusterStatusView } from '../../src/schemas/admin/status.ts'
 import { counted } from '../../core/plural.ts'
 import { dateTime, duration } from './table.ts'
 

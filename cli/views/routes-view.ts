@@ -1,4 +1,4 @@
-import type { HoldersView, RoutesView } from '../../src/schemas/admin/routing-schemas.ts'
+import type { HoldersView, RoutesView } from '../../src/schemas/admin/routing.ts'
 import { isPartitionRoute, partitionOfRoute } from '../../core/queues/queue-partitions.ts'
 import { percent } from './explain-view.ts'
 import { indentedTable, markedNodeId, printableName, table } from './table.ts'

@@ -1,7 +1,7 @@
 import { stringify } from 'yaml'
 import { counted } from '../../core/plural.ts'
 import type { DryRun, ResultingMessage } from '../../core/ports/rules.ts'
-import type { RulesView } from '../../src/admin/routes/rule-schemas.ts'
+import type { RulesView } from '../../src/schemas/admin/rules.ts'
 import { dateTime, printable, printableName, table } from './table.ts'
 
 const HEADER = ['RULE', 'ACTION', 'FILTERS', 'MATCHED', 'APPLIED', 'ERRORS', 'LAST ERROR']

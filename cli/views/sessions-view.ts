@@ -2,11 +2,11 @@ import { NEVER_EXPIRES } from '../../core/limits.ts'
 import { counted } from '../../core/plural.ts'
 import type {
   LocalSessionView,
+  RemovedView,
   SessionContentsView,
   SessionDetailsView,
   SessionPageView,
-} from '../../src/admin/routes/control-schemas.ts'
-import type { RemovedView } from '../../src/admin/routes/client-routes.ts'
+} from '../../src/schemas/admin/sessions.ts'
 import { listingNotes } from '../admin/listing.ts'
 import { dateTime, duration, indentedTable, printableName, table } from './table.ts'
 

@@ -1,4 +1,4 @@
-import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
+import type { NodeStatusView } from '../../src/schemas/admin/status.ts'
 import { counted } from '../../core/plural.ts'
 import { replicationColumns, replicationLines, stateText } from './replication-view.ts'
 import { duration, indentedTable, markedNodeId, printable, table } from './table.ts'

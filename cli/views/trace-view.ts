@@ -1,4 +1,4 @@
-import type { TraceSpanView } from '../../src/admin/routes/trace-schemas.ts'
+import type { TraceSpanView } from '../../src/schemas/admin/traces.ts'
 import { printableName, table } from './table.ts'
 
 interface Step {

@@ -32,3 +32,7 @@ export interface ApplicationLogger {
   error(message: string, fields?: LogFields): void
   child(fields: LogFields): ApplicationLogger
 }
+
+export const LOG_LEVELS = ['debug', 'info', 'warn', 'error'] as const
+/** Maximum duration of a temporary log level. */
+export const LOG_LEVEL_SECONDS_MAX = 7 * 86_400

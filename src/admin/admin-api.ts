@@ -1,62 +1,118 @@
-import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from 'fastify'
-import type { z } from 'zod'
-import type { ClusterStatus, NodeStatusSource } from '../../core/ports/operator/node-status.ts'
-import type { AskMember } from './member-proxy.ts'
-import { jsonSchema, responseSchemas } from './route-schemas.ts'
+/** Serves the operations that src/schemas/admin declares. */
+import type { Readable } from 'node:stream'
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { NodeStatusSource } from '../schemas/admin/node-status.ts'
+import {
+  requiredFields,
+  type Fields,
+  type Operation,
+  type ParsedInputOf,
+  type Plain,
+  type ViewOf,
+} from '../schemas/admin/operation.ts'
+import { askMembersAs, type AskMembers } from './ask-members.ts'
+import type { Caller } from './callers.ts'
+import type { SendToMember } from './member-proxy.ts'
+import { mergeWorkers } from './merge-workers.ts'
+import { pathsOf, routeSchemaOf } from './route-schemas.ts'
 
-type Handler<Params, Query, Body> = (
-  request: FastifyRequest<{ Params: Params; Querystring: Query; Body: Body }>,
-  reply: FastifyReply,
-) => unknown
-
-/** The schemas validate and document a route, and give its handler the types of the request. */
-interface RouteSpec<Params, Query, Body> extends Pick<RouteOptions, 'config' | 'bodyLimit' | 'errorHandler'> {
-  readonly params?: z.ZodType<Params>
-  readonly query?: z.ZodType<Query>
-  readonly body?: z.ZodType<Body>
-  readonly response: z.ZodType
-  /** The HTTP statuses with which `response` is sent. Default: 200. */
-  readonly statuses?: readonly number[]
-  readonly preHandler?: Handler<Params, Query, Body>
+declare module 'fastify' {
+  interface FastifyContextConfig {
+    /** The least role that a token needs. Default: `operator`. */
+    readonly role?: Operation['role']
+    readonly operation?: Operation
+  }
 }
 
-type AddRoute = <Params, Query, Body>(
-  url: string,
-  summary: string,
-  spec: RouteSpec<Params, Query, Body>,
-  handler: Handler<Params, Query, Body>,
-) => void
+interface MemberRequest {
+  /** Undefined only if the operation needs no token. */
+  readonly caller: Caller | undefined
+  /** For the status and headers. */
+  readonly reply: FastifyReply
+}
 
-/** Adds documented routes to a node's admin server, and gives their handlers access to the cluster. */
-export interface AdminApi extends Record<'get' | 'post' | 'put' | 'patch' | 'delete', AddRoute> {
+export interface ClusterRequest extends MemberRequest {
+  readonly ask: AskMembers
+}
+
+/** The server adds `nodeId` unless the handler sets it, and drops the fields that the response schema lacks. */
+export type Result<View> = View extends string
+  ? Readable
+  : View extends object
+    ? Plain<Omit<View, 'nodeId'>, null | undefined>
+    : unknown
+
+/** Refuses a request by throwing an `AdminError`. */
+export type Handler<Op extends Operation> = (
+  input: ParsedInputOf<Op>,
+  request: Op['scope'] extends 'member' ? MemberRequest : ClusterRequest,
+) => Result<ViewOf<Op>> | Promise<Result<ViewOf<Op>>>
+
+export class AdminApi {
   readonly server: FastifyInstance
-  readonly askMember: AskMember
-  nodeId(): string
-  clusterStatus(): ClusterStatus
-}
+  /** The operations that are served. */
+  readonly operations: Operation[] = []
+  readonly #source: NodeStatusSource
+  readonly #send: SendToMember
+  readonly #workers: readonly string[]
 
-export function adminApi(server: FastifyInstance, source: NodeStatusSource, askMember: AskMember): AdminApi {
-  function addRoute(method: string): AddRoute {
-    return (url, summary, { params, query, body, response, statuses = [200], ...options }, handler) => {
-      const schema = {
-        summary,
-        ...(params && { params: jsonSchema(params) }),
-        ...(query && { querystring: jsonSchema(query) }),
-        ...(body && { body: jsonSchema(body) }),
-        response: responseSchemas(Object.fromEntries(statuses.map(status => [status, response]))),
-      }
-      server.route({ ...options, method, url, schema, handler } as RouteOptions)
+  /** `workers` is empty unless this member is the first worker of a node. */
+  constructor(
+    server: FastifyInstance,
+    source: NodeStatusSource,
+    send: SendToMember,
+    workers: readonly string[],
+  ) {
+    this.server = server
+    this.#source = source
+    this.#send = send
+    this.#workers = workers
+  }
+
+  get nodeId(): string {
+    return this.#source.clusterStatus().nodeId
+  }
+
+  /** Serves each operation with the handler of the same name. */
+  serve<Ops extends Record<string, Operation>>(
+    operations: Ops,
+    handlers: NoInfer<{ [Name in keyof Ops]: Handler<Ops[Name]> }>,
+  ): void {
+    for (const [name, operation] of Object.entries(operations)) {
+      const { method, role, bodyBytesMax } = operation
+      this.operations.push(operation)
+      for (const url of pathsOf(operation))
+        this.server.route({
+          method,
+          url,
+          schema: routeSchemaOf(operation),
+          config: { role, operation },
+          ...(bodyBytesMax !== undefined && { bodyLimit: bodyBytesMax }),
+          // A node that is only probed never loads the schema compiler.
+          ...(role === 'none' && { serializerCompiler: () => JSON.stringify }),
+          handler: (_request, reply) => this.#respond(operation, handlers[name] as Handler<Operation>, reply),
+        })
     }
   }
+
+  async #respond(operation: Operation, handler: Handler<Operation>, reply: FastifyReply): Promise<unknown> {
+    const { caller } = reply.request
+    const input = inputOf(operation, reply.request)
+    const ask = askMembersAs(caller, this.#send, this.#source)
+    const isMerged = operation.scope === 'node' && this.#workers.length > 1 && caller?.isWorker !== true
+    void reply.code(operation.statuses?.[0] ?? 200)
+    const merged = isMerged ? await mergeWorkers(operation, input, this.#workers, ask, reply) : undefined
+    const result = merged ?? (await handler(input, { caller, reply, ask }))
+    const hasNodeId = requiredFields(operation).includes('nodeId')
+    return hasNodeId ? { nodeId: this.nodeId, ...(result as object) } : result
+  }
+}
+
+/** Takes only the parts of a request that the operation's schemas have validated. */
+export function inputOf({ query, body }: Operation, request: FastifyRequest): Fields {
   return {
-    server,
-    askMember,
-    nodeId: () => source.clusterStatus().nodeId,
-    clusterStatus: () => source.clusterStatus(),
-    get: addRoute('GET'),
-    post: addRoute('POST'),
-    put: addRoute('PUT'),
-    patch: addRoute('PATCH'),
-    delete: addRoute('DELETE'),
+    ...(query && (request.query as Fields)),
+    ...(body && (request.body as Fields)),
+    ...(request.params as Fields),
   }
 }

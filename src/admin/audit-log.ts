@@ -2,40 +2,32 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { limits } from '../../core/limits.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { printable } from '../../core/logging/printable.ts'
-import { sendError } from './route-schemas.ts'
 import type { Caller } from './callers.ts'
-import { formerRoute } from './renamed-api.ts'
-import { requiredRole } from './required-role.ts'
+import { refuse } from './admin-error.ts'
 
 declare module 'fastify' {
   interface FastifyRequest {
-    /** Undefined for an unauthenticated request, which can reach only `openPaths`. */
+    /** Undefined for an unauthenticated request, which can reach only routes whose role is `none`. */
     caller: Caller | undefined
-  }
-  interface FastifyContextConfig {
-    /** Marks a non-GET route as read-only: viewers may use it, and it is not audited. */
-    readonly isReadOnly?: boolean
-    /** For a route that receives secrets: the only fields that are logged, so that a misspelt field leaks nothing either. */
-    readonly auditedFields?: string[]
   }
 }
 
 /** Refuses mutating requests from viewers, and writes an audit log line for each authenticated mutating request. */
 export function auditRequests(app: FastifyInstance, logger: Logger): void {
-  app.addHook('onRequest', async (request, reply) => {
+  app.addHook('onRequest', async request => {
     if (!isMutating(request) || request.caller?.role !== 'viewer') return
     const fault = `${request.caller.name} is a viewer and has read-only access; this request needs an operator token`
-    await sendError(reply, 'FORBIDDEN', fault)
+    refuse('FORBIDDEN', fault)
   })
   app.addHook('onSend', async (request, reply, payload) => {
-    const { caller } = request
+    const { caller, routeOptions } = request
     if (!isMutating(request) || caller === undefined) return
     logger.info('admin order', {
       event: 'admin.audit',
       who: caller.name,
       from: caller.from,
       through: caller.through,
-      order: `${request.method} ${formerRoute(request.routeOptions.url ?? '')}`,
+      order: `${request.method} ${routeOptions.config.operation?.formerPath ?? routeOptions.url ?? ''}`,
       details: details(request, reply.statusCode < 400),
       outcome: reply.statusCode < 400 ? 'done' : errorCode(payload),
     })
@@ -43,8 +35,8 @@ export function auditRequests(app: FastifyInstance, logger: Logger): void {
 }
 
 /** True if the request matches a route that requires the operator role. */
-function isMutating({ method, routeOptions }: FastifyRequest): boolean {
-  return routeOptions.url !== undefined && requiredRole(method, routeOptions) === 'operator'
+function isMutating({ routeOptions }: FastifyRequest): boolean {
+  return routeOptions.url !== undefined && (routeOptions.config.role ?? 'operator') === 'operator'
 }
 
 /**
@@ -55,7 +47,7 @@ function details({ params, query, body, routeOptions }: FastifyRequest, isDone: 
   const fields = typeof body === 'object' && !Array.isArray(body) ? body : undefined
   const all = { ...(params as object), ...(query as object), ...fields }
   const hidden = isDone ? ['payload'] : ['payload', 'definition']
-  const { auditedFields } = routeOptions.config
+  const auditedFields = routeOptions.config.operation?.auditedFields
   const text = auditedFields
     ? JSON.stringify(all, auditedFields)
     : JSON.stringify(all, (name, value: unknown) => (hidden.includes(name) ? undefined : value))

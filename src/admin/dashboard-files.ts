@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises'
 import { dirname, extname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { FastifyInstance } from 'fastify'
-import { sendError } from './route-schemas.ts'
+import { refuse } from './admin-error.ts'
 
 const DASHBOARD_DIR = join(import.meta.dirname, 'dashboard')
 const UPLOT_DIR = dirname(fileURLToPath(import.meta.resolve('uplot/dist/uPlot.esm.js')))
@@ -17,14 +17,6 @@ const TYPES: Readonly<Record<string, string>> = {
 const POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-/** Routes that need no token: the dashboard's static files, and the probes for kubelets and load balancers. */
-export const openPaths: ReadonlySet<string | undefined> = new Set([
-  '/health',
-  '/ready',
-  '/',
-  '/dashboard/:file',
-])
-
 /** Serves the dashboard's static files. Its scripts use the ordinary admin API. */
 export function addDashboard(app: FastifyInstance): void {
   const serve = async (file: string): Promise<Buffer | undefined> => {
@@ -36,10 +28,10 @@ export function addDashboard(app: FastifyInstance): void {
     ['/', 'index.html'],
     ['/dashboard/:file', undefined],
   ] as const) {
-    app.get<{ Params: { file?: string } }>(url, async ({ params }, reply) => {
+    app.get<{ Params: { file?: string } }>(url, { config: { role: 'none' } }, async ({ params }, reply) => {
       const file = index ?? params.file ?? ''
       const content = await serve(file)
-      if (content === undefined) return await sendError(reply, 'NOT_FOUND', `the dashboard has no ${file}`)
+      if (content === undefined) refuse('NOT_FOUND', `the dashboard has no ${file}`)
       return await reply
         .header('content-security-policy', POLICY)
         .header('x-content-type-options', 'nosniff')

@@ -3,8 +3,7 @@ import type { Socket } from 'node:net'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import type { AdminErrorCode } from './error-codes.ts'
-import { errorBody, sendError } from './route-schemas.ts'
+import { AdminError, refuse } from './admin-error.ts'
 
 const { STATUS_CODES } = process.getBuiltinModule('node:http')
 
@@ -17,14 +16,14 @@ const BODY_DEPTH_MAX = 32
 
 /** Handles unknown routes, excessively nested bodies and errors thrown by routes. */
 export function addErrorResponses(app: FastifyInstance, logger: Logger): void {
-  app.addHook('preValidation', async (request, reply) => {
+  app.addHook('preValidation', async request => {
     if (!isDeeperThan(request.body, BODY_DEPTH_MAX)) return
     // Drop the body, because the audit log would otherwise serialize it.
     request.body = undefined
-    await sendError(reply, 'BAD_REQUEST', `the body is nested more than ${BODY_DEPTH_MAX} levels deep`)
+    refuse('BAD_REQUEST', `the body is nested more than ${BODY_DEPTH_MAX} levels deep`)
   })
-  app.setNotFoundHandler((request, reply) =>
-    sendError(reply, 'NOT_FOUND', `there is no ${request.method} ${request.url.split('?')[0] ?? ''} here`),
+  app.setNotFoundHandler(request =>
+    refuse('NOT_FOUND', `there is no ${request.method} ${request.url.split('?')[0] ?? ''} here`),
   )
   app.setErrorHandler(errorHandler(logger))
 }
@@ -34,8 +33,9 @@ export function errorHandler(
   logger: Logger,
 ): (error: unknown, request: FastifyRequest, reply: FastifyReply) => void {
   return (error, request, reply) => {
-    const send = (status: number, code: AdminErrorCode, message: string): void =>
-      void reply.code(status).type('application/json').send(errorBody(code, message))
+    const send = (status: number, code: AdminError['code'], message: string): void =>
+      void reply.code(status).type('application/json').send({ error: { code, message } })
+    if (error instanceof AdminError) return send(error.status, error.code, error.message)
     const { statusCode = 500 } = (error ?? {}) as { statusCode?: number }
     const code = error instanceof GrapevineError ? error.code : undefined
     if (statusCode === 415) return send(415, 'BAD_REQUEST', NOT_JSON)
@@ -60,7 +60,7 @@ export function clientErrorHandler(error: Error, socket: Socket): void {
       : code === 'HPE_HEADER_OVERFLOW'
         ? [431, 'the request headers are too large']
         : [400, 'the request is not valid HTTP']
-  const body = JSON.stringify(errorBody('BAD_REQUEST', message))
+  const body = JSON.stringify({ error: { code: 'BAD_REQUEST', message } })
   if (socket.writable && code !== 'ECONNRESET')
     socket.write(
       `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\nConnection: close\r\n` +

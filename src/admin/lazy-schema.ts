@@ -2,6 +2,7 @@ export interface JsonSchema {
   readonly description?: string
   readonly deprecated?: boolean
   readonly format?: string
+  readonly nullable?: boolean
   readonly items?: JsonSchema
   readonly properties?: Readonly<Record<string, JsonSchema>>
   readonly required?: readonly string[]
@@ -23,9 +24,6 @@ export class LazySchema {
 
 /** The `schema` option of an admin route. */
 export interface RouteSchema {
-  readonly summary?: string
-  readonly deprecated?: boolean
-  readonly security?: readonly object[]
   readonly params?: LazySchema
   readonly querystring?: LazySchema
   readonly body?: LazySchema

@@ -2,7 +2,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import type { Caller, Callers } from './callers.ts'
-import { sendError } from './route-schemas.ts'
+import type { HttpRequest } from '../schemas/admin/operation.ts'
+import { refuse } from './admin-error.ts'
 
 const PREFIX = '/nodes/'
 /**
@@ -13,11 +14,7 @@ const WORKER_TIMEOUT_MS = 3000
 const NODE_TIMEOUT_MS = 3500
 
 /** An admin request forwarded to another member; src/mesh/WIRE.md describes its framing. */
-interface ForwardedRequest {
-  readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
-  readonly url: string
-  /** The request body as JSON text. */
-  readonly body?: string
+interface ForwardedRequest extends HttpRequest {
   /** The caller, as authenticated by the forwarding member. */
   readonly caller: Caller
 }
@@ -29,15 +26,28 @@ export interface ForwardedResponse {
 }
 
 /** Sends a request to a member on behalf of a caller. Returns its response of any status, or undefined if none arrives in time. */
-export type AskMember = (
+export type SendToMember = (
   nodeId: string,
-  question: {
-    readonly method?: string
-    readonly url: string
-    readonly body?: unknown
-    readonly caller: Caller
-  },
+  request: HttpRequest,
+  caller: Caller,
 ) => Promise<ForwardedResponse | undefined>
+
+/** Runs a request on this member, for a caller that has already been authenticated. */
+export async function injectRequest(
+  app: FastifyInstance,
+  callers: Callers,
+  { method, url, body, caller }: ForwardedRequest,
+): Promise<ForwardedResponse> {
+  const { statusCode, headers, payload } = await callers.as(caller, authorization =>
+    app.inject({
+      method,
+      url,
+      headers: { authorization, ...(body !== undefined && { 'content-type': 'application/json' }) },
+      ...(body !== undefined && { payload: body }),
+    }),
+  )
+  return { status: statusCode, type: headers['content-type'] ?? 'text/plain', body: payload }
+}
 
 /**
  * Proxies `/nodes/<node id>/…` to that node over the mesh, because admin ports usually listen on loopback. The target
@@ -49,18 +59,8 @@ export function addMemberProxy(
   questions: MemberRequests,
   callers: Callers,
   memberIdOf: (name: string) => string = name => name,
-): AskMember {
-  const answer = async ({ method, url, body, caller }: ForwardedRequest): Promise<ForwardedResponse> => {
-    const { statusCode, headers, payload } = await callers.as(caller, authorization =>
-      app.inject({
-        method,
-        url,
-        headers: { authorization, ...(body !== undefined && { 'content-type': 'application/json' }) },
-        ...(body !== undefined && { payload: body }),
-      }),
-    )
-    return { status: statusCode, type: headers['content-type'] ?? 'text/plain', body: payload }
-  }
+): SendToMember {
+  const answer = (request: ForwardedRequest) => injectRequest(app, callers, request)
   const ask = async (member: string, question: ForwardedRequest): Promise<ForwardedResponse> =>
     memberIdOf(member) === memberIdOf(nodeId())
       ? await answer(question)
@@ -69,18 +69,14 @@ export function addMemberProxy(
   app.route<{ Params: { nodeId: string } }>({
     method: ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'],
     url: `${PREFIX}:nodeId/*`,
-    // Read-only for every method, because the target node checks the caller's role and audits the request.
-    config: { isReadOnly: true },
+    // Open to viewers for every method, because the target node checks the caller's role and audits the request.
+    config: { role: 'viewer' },
     handler: async (request, reply) => {
       const { caller } = request
       if (caller === undefined) throw new Error('an unauthenticated request passed the token check')
       const url = request.url.slice(request.url.indexOf('/', PREFIX.length))
       if (url.startsWith(PREFIX))
-        return sendError(
-          reply,
-          'BAD_REQUEST',
-          'a request can be forwarded only once; remove the second /nodes/ prefix',
-        )
+        refuse('BAD_REQUEST', 'a request can be forwarded only once; remove the second /nodes/ prefix')
       const question: ForwardedRequest = {
         method: request.method as ForwardedRequest['method'],
         url,
@@ -91,13 +87,8 @@ export function addMemberProxy(
       return reply.code(status).type(type).send(body)
     },
   })
-  return async (member, { method = 'GET', url, body, caller }) => {
-    const question: ForwardedRequest = {
-      method: method as ForwardedRequest['method'],
-      url,
-      caller: { ...caller, through: nodeId() },
-      ...(body === undefined || body === null ? {} : { body: JSON.stringify(body) }),
-    }
+  return async (member, request, caller) => {
+    const question = { ...request, caller: { ...caller, through: nodeId() } }
     const timeoutMs = caller.isWorker === true ? WORKER_TIMEOUT_MS : NODE_TIMEOUT_MS
     const late = delay(timeoutMs, undefined, { ref: false })
     return await Promise.race([ask(member, question).catch(() => undefined), late])

@@ -1,88 +1,54 @@
-import type { FastifyInstance, RouteOptions } from 'fastify'
-import type { JsonSchema, RouteSchema } from './lazy-schema.ts'
-import { requiredRole } from './required-role.ts'
+import type { Operation } from '../schemas/admin/operation.ts'
+import type { JsonSchema, LazySchema } from './lazy-schema.ts'
+import { pathsOf, routeSchemaOf } from './route-schemas.ts'
 
-interface Operation {
-  readonly path: string
-  readonly method: string
-  readonly description: object
-}
+/** Version of the API, not of the software. */
+const API_VERSION = '1'
 
-declare module 'fastify' {
-  interface FastifySchema {
-    readonly summary?: string
-    readonly deprecated?: boolean
-    /** Overrides the document's security requirement. */
-    readonly security?: readonly object[]
-  }
-}
-
-/**
- * Collects the schemas of the documented routes added to `app` from now on. Returns a function that builds the OpenAPI 3.0
- * document.
- */
-export function describeRoutes(app: FastifyInstance, top: Readonly<Record<string, unknown>>): () => object {
-  const operations: (() => Operation)[] = []
-  app.addHook('onRoute', route => {
-    // Routes without a summary are undocumented: the dashboard's files and the proxy to other nodes.
-    if ((route.schema as RouteSchema | undefined)?.summary === undefined) return
-    // Omit the HEAD route that Fastify adds for every GET.
-    for (const method of [route.method].flat())
-      if (method !== 'HEAD') operations.push(() => describeRoute(route, method))
-  })
-  return () => ({
-    openapi: '3.0.3',
-    ...top,
-    paths: Object.fromEntries(
-      Array.from(
-        Map.groupBy(
-          operations.map(describe => describe()),
-          ({ path }) => path,
-        ),
-        ([path, own]) => [
-          path,
-          Object.fromEntries(own.map(({ method, description }) => [method, description])),
-        ],
-      ),
-    ),
-  })
-}
-
-function describeRoute({ url, schema, config = {} }: RouteOptions, method: string): Operation {
-  const { summary, deprecated, security, params, querystring, body, response } = (schema ?? {}) as RouteSchema
-  const parameters = [...parametersIn('query', querystring?.json), ...parametersIn('path', params?.json)]
-  const responses: Record<string, { readonly json: JsonSchema }> = response ?? { 200: { json: {} } }
+export function openApiDocument(operations: readonly Operation[], requiresToken: boolean): object {
+  const paths: Record<string, Record<string, object>> = {}
+  for (const operation of operations)
+    for (const path of pathsOf(operation)) {
+      const methods = (paths[path.replace(/:(\w+)/g, '{$1}')] ??= {})
+      methods[operation.method.toLowerCase()] = describe(operation, path)
+    }
   return {
-    path: url.replace(/:(\w+)/g, '{$1}'),
-    method: method.toLowerCase(),
-    description: {
-      summary,
-      deprecated,
-      'x-role': requiredRole(method, { url, config }),
-      ...(body === undefined ? {} : { requestBody: { required: true, content: json(body.json) } }),
-      ...(parameters.length === 0 ? {} : { parameters }),
-      security,
-      responses: Object.fromEntries(
-        Object.entries(responses).map(([status, { json: answer }]) => [
-          status.toUpperCase(),
-          {
-            description: answer.description ?? 'Default Response',
-            ...(response === undefined
-              ? {}
-              : { content: answer.format === 'binary' ? gzip(answer) : json(answer) }),
-          },
-        ]),
-      ),
+    openapi: '3.0.3',
+    info: {
+      title: 'Grapevine admin interface',
+      version: API_VERSION,
+      description: 'Prefix any path with /nodes/<node id> to send the request to that member.',
     },
+    components: { securitySchemes: { token: { type: 'http', scheme: 'bearer' } } },
+    security: requiresToken ? [{ token: [] }] : [],
+    paths,
   }
 }
 
-function json(schema: JsonSchema): object {
-  return { 'application/json': { schema } }
+function describe(operation: Operation, path: string): object {
+  const { params, querystring, body, response = { 200: undefined } } = routeSchemaOf(operation)
+  const parameters = [...parametersIn('query', querystring?.json), ...parametersIn('path', params?.json)]
+  return {
+    summary: operation.summary,
+    deprecated: path === operation.formerPath || undefined,
+    'x-role': operation.role,
+    requestBody: body && { required: true, content: contentOf(body.json) },
+    parameters: parameters.length === 0 ? undefined : parameters,
+    security: operation.role === 'none' ? [] : undefined,
+    responses: Object.fromEntries(
+      Object.entries<LazySchema | undefined>(response).map(([status, schema]) => [
+        status.toUpperCase(),
+        {
+          description: schema?.json.description ?? 'Default Response',
+          content: schema && contentOf(schema.json),
+        },
+      ]),
+    ),
+  }
 }
 
-function gzip(schema: JsonSchema): object {
-  return { 'application/gzip': { schema } }
+function contentOf(schema: JsonSchema): object {
+  return { [schema.format === 'binary' ? 'application/gzip' : 'application/json']: { schema } }
 }
 
 function parametersIn(place: 'path' | 'query', schema: JsonSchema | undefined): object[] {

@@ -1,16 +1,10 @@
 /**
- * Serves renamed routes and JSON fields under both names. Route handlers, the audit log, the CLI and requests between nodes use the former
- * field names, which every release understands.
+ * Serves renamed JSON fields under both names. Handlers, the audit log, the CLI and requests between nodes use the former names, which
+ * every release understands.
  */
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { LazySchema, type JsonSchema, type RouteSchema } from './lazy-schema.ts'
-import { sendError } from './route-schemas.ts'
-
-const FORMER_ROUTES = new Map([
-  ['/api/v1/history', '/api/v1/story'],
-  ['/api/v1/history/here', '/api/v1/story/here'],
-  ['/api/v1/queues/:name/republish', '/api/v1/queues/:name/put-back'],
-])
+import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { refuse } from './admin-error.ts'
+import type { JsonSchema, RouteSchema } from './lazy-schema.ts'
 
 const CURRENT_FIELDS = new Map([
   ['copy', 'replica'],
@@ -25,28 +19,8 @@ const CURRENT_FIELDS = new Map([
 
 type Fields = Record<string, unknown>
 
-/** Returns the path under which a route was first released. */
-export function formerRoute(url: string): string {
-  return FORMER_ROUTES.get(url) ?? url
-}
-
 /** Applies to the routes that are added to `app` from now on. */
 export function serveBothNames(app: FastifyInstance): void {
-  app.addHook('onRoute', route => {
-    const former = FORMER_ROUTES.get(route.url)
-    // Fastify adds the HEAD route of each GET itself.
-    if (former !== undefined && route.method !== 'HEAD')
-      app.route({ ...route, url: former, schema: { ...route.schema, deprecated: true } })
-    const { body, response } = (route.schema ?? {}) as RouteSchema
-    if (response === undefined) return
-    const withBoth = (schema: LazySchema): LazySchema => new LazySchema(() => schemaWithBoth(schema.json))
-    const responses = Object.entries(response).map(([status, schema]) => [status, withBoth(schema)] as const)
-    route.schema = {
-      ...route.schema,
-      ...(body && { body: withBoth(body) }),
-      response: Object.fromEntries(responses),
-    }
-  })
   app.addHook('preValidation', copyToFormerFields)
   app.addHook('preHandler', (request, _reply, done) => {
     for (const [, current] of renamedBodyFields(request))
@@ -59,7 +33,7 @@ export function serveBothNames(app: FastifyInstance): void {
   })
 }
 
-function schemaWithBoth(schema: JsonSchema): JsonSchema {
+export function schemaWithBoth(schema: JsonSchema): JsonSchema {
   const { items, properties } = schema
   if (items !== undefined) return { ...schema, items: schemaWithBoth(items) }
   if (properties === undefined) return schema
@@ -73,8 +47,9 @@ function schemaWithBoth(schema: JsonSchema): JsonSchema {
   return { ...schema, properties: both }
 }
 
-/** Follows the schema, so that keys which are user data are left alone. */
-function valueWithBoth(value: unknown, { items, properties }: JsonSchema = {}): unknown {
+/** Follows the schema, so that keys which are user data are left alone. Also turns an undefined nullable value into null. */
+function valueWithBoth(value: unknown, { items, properties, nullable }: JsonSchema = {}): unknown {
+  if (value === undefined && nullable === true) return null
   if (Array.isArray(value)) return value.map(item => valueWithBoth(item, items))
   if (properties === undefined || typeof value !== 'object' || value === null) return value
   const both: Fields = { ...value }
@@ -84,11 +59,11 @@ function valueWithBoth(value: unknown, { items, properties }: JsonSchema = {}): 
   return both
 }
 
-async function copyToFormerFields(request: FastifyRequest, reply: FastifyReply): Promise<void> {
+async function copyToFormerFields(request: FastifyRequest): Promise<void> {
   const body = request.body as Fields
   for (const [former, current] of renamedBodyFields(request))
     if ((body[former] ??= body[current]) !== body[current])
-      return await sendError(reply, 'BAD_REQUEST', `${current} conflicts with ${former}, its former name`)
+      refuse('BAD_REQUEST', `${current} conflicts with ${former}, its former name`)
 }
 
 /** Returns the renamed fields that the request's body has under their current names. */

@@ -1,34 +1,33 @@
-import type { FastifyReply, FastifySchemaValidationError } from 'fastify'
+import type { FastifySchemaValidationError } from 'fastify'
 import { z } from 'zod'
-import type { ErrorCode } from '../../core/errors.ts'
-import { adminErrorCodes, type AdminErrorCode } from './error-codes.ts'
-import { LazySchema, type JsonSchema } from './lazy-schema.ts'
-import { errorSchema } from './routes/status-schemas.ts'
+import { errorSchema } from '../schemas/admin/common-schemas.ts'
+import type { Operation } from '../schemas/admin/operation.ts'
+import { LazySchema, type JsonSchema, type RouteSchema } from './lazy-schema.ts'
+import { schemaWithBoth } from './renamed-api.ts'
 
-/** Returns the JSON Schema that validates and documents a request. */
-export function jsonSchema(schema: z.ZodType): LazySchema {
-  return new LazySchema(() => z.toJSONSchema(schema, { target: 'openapi-3.0', io: 'input' }) as JsonSchema)
+/** Returns the JSON Schemas that validate, serialize and document an operation. */
+export function routeSchemaOf({ params, query, body, response, statuses = [200] }: Operation): RouteSchema {
+  const responses = (success: z.ZodType) => ({
+    ...Object.fromEntries(statuses.map(status => [status, lazy(success, 'output')])),
+    '4xx': lazy(errorSchema, 'output'),
+    '5xx': lazy(errorSchema, 'output'),
+  })
+  return {
+    ...(params && { params: lazy(params, 'input') }),
+    ...(query && { querystring: lazy(query, 'input') }),
+    ...(body && { body: lazy(body, 'input') }),
+    ...(response && { response: responses(response) }),
+  }
 }
 
-/** Returns response schemas by status, including the error responses that every route can send. */
-export function responseSchemas(byStatus: Readonly<Record<number, z.ZodType>>): Record<string, LazySchema> {
-  return Object.fromEntries(
-    Object.entries({ ...byStatus, '4xx': errorSchema, '5xx': errorSchema }).map(([status, schema]) => [
-      status,
-      new LazySchema(() => z.toJSONSchema(schema, { target: 'openapi-3.0' }) as JsonSchema),
-    ]),
+function lazy(schema: z.ZodType, io: 'input' | 'output'): LazySchema {
+  return new LazySchema(() =>
+    schemaWithBoth(z.toJSONSchema(schema, { target: 'openapi-3.0', io }) as JsonSchema),
   )
 }
 
-/** Returns the body of an error response. Admin API codes are defined in error-codes.ts. */
-export function errorBody(code: AdminErrorCode | ErrorCode, message: string): z.output<typeof errorSchema> {
-  return { error: { code, message } }
-}
-
-/** Sends an error response with the HTTP status that error-codes.ts documents for `code`. */
-export function sendError(reply: FastifyReply, code: AdminErrorCode, message: string): FastifyReply {
-  const [status] = adminErrorCodes[code]
-  return reply.code(status).send(errorBody(code, message))
+export function pathsOf({ path, formerPath }: Operation): string[] {
+  return formerPath === undefined ? [path] : [formerPath, path]
 }
 
 /** Turns validation errors into one message that names the offending fields. `place` is body, querystring or params. */

@@ -29,12 +29,8 @@ import {
   type Member,
   type MemberReplica,
 } from '../../core/ports/membership.ts'
-import type {
-  ClusterStatus,
-  Metric,
-  NodeStatusSource,
-  ReadinessCheck,
-} from '../../core/ports/operator/node-status.ts'
+import type { Metric, ReadinessCheck } from '../../core/ports/operator/node-status.ts'
+import type { ClusterStatus, NodeStatusSource } from '../schemas/admin/node-status.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import { counted } from '../../core/plural.ts'
 import type { InboundLinks } from '../mqtt/bridges/inbound-links.ts'

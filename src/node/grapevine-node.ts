@@ -1,6 +1,6 @@
 import type { NodeId } from '../../core/ids.ts'
-import type { DrainStatus } from '../../core/ports/operator/node-control.ts'
-import type { NodeStatusSource } from '../../core/ports/operator/node-status.ts'
+import type { DrainStatus } from '../schemas/admin/node-control.ts'
+import type { NodeStatusSource } from '../schemas/admin/node-status.ts'
 import type { NodeEventSource } from '../embedding/event-api.ts'
 import type { Messaging } from '../embedding/messaging-api.ts'
 

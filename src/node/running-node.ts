@@ -1,5 +1,6 @@
-import type { DrainStatus } from '../../core/ports/operator/node-control.ts'
-import type { ClusterStatus, Metric, ReadinessCheck } from '../../core/ports/operator/node-status.ts'
+import type { DrainStatus } from '../schemas/admin/node-control.ts'
+import type { Metric, ReadinessCheck } from '../../core/ports/operator/node-status.ts'
+import type { ClusterStatus } from '../schemas/admin/node-status.ts'
 import type { NodeEventListener, NodeEventName, NodeEventSource } from '../embedding/event-api.ts'
 import type { MessageHandler, Messaging, SubscribeOptions, Subscription } from '../embedding/messaging-api.ts'
 import type { OutgoingMessage } from '../mqtt/in-process/messages.ts'

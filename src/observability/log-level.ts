@@ -1,5 +1,4 @@
-export const LOG_LEVELS = ['debug', 'info', 'warn', 'error'] as const
-export const LOG_LEVEL_SECONDS_MAX = 7 * 86_400
+import { LOG_LEVELS } from '../../core/ports/logger.ts'
 
 export type LogLevelName = (typeof LOG_LEVELS)[number]
 

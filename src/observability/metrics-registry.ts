@@ -1,9 +1,5 @@
-import type {
-  HistogramMetric,
-  Metric,
-  NodeStatusSource,
-  NumberMetric,
-} from '../../core/ports/operator/node-status.ts'
+import type { HistogramMetric, Metric, NumberMetric } from '../../core/ports/operator/node-status.ts'
+import type { NodeStatusSource } from '../schemas/admin/node-status.ts'
 import { LoopDelay } from './loop-delay.ts'
 
 /** One node's metrics in the Prometheus text format. */

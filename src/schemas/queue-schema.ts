@@ -3,7 +3,7 @@ import { limits } from '../../core/limits.ts'
 import { isGroupName, isQueueName } from '../../core/queues/queue-names.ts'
 import { topicFilterFault } from '../../core/topic.ts'
 import { TENANT_PREFIX, tenantOfName } from '../../core/directory/tenant-names.ts'
-import { integer, milliseconds } from './schema-values.ts'
+import { IDENTIFIER_EXPECTED, integer, milliseconds } from './schema-values.ts'
 
 const queueName = z
   .string()
@@ -92,3 +92,11 @@ export const queueSchema = z.strictObject({ name, ...queueOptions }).check(deadL
 export const declaredQueueSchema = z
   .strictObject({ name, ...otherOptions, ackTimeoutMs })
   .check(deadLettersCheck, namespaceCheck)
+
+export const connectorName = z
+  .string()
+  .refine(
+    name => isQueueName(name) && !isGroupName(name) && tenantOfName(name) === undefined,
+    IDENTIFIER_EXPECTED,
+  )
+  .describe('name of the connector and of its queue')

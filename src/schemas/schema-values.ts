@@ -35,3 +35,6 @@ export function notExpanded(variable: string): string {
 export function entryAndValue(entry: string): string[] {
   return [entry, entry.slice(entry.indexOf('=') + 1)]
 }
+
+export const RULES_MAX = 200
+export const ruleName = z.string().regex(/^[A-Za-z0-9][\w.-]{0,63}$/, IDENTIFIER_EXPECTED)

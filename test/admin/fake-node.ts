@@ -13,18 +13,17 @@ import type {
 import { connectorQueue } from '../../core/queues/connector-queue.ts'
 import type { QueueControl, QueueStatus } from '../../core/ports/queues.ts'
 import type { ModeAnswer, ModeStatus, SubscriptionMode } from '../../core/ports/subscription-mode.ts'
+import type { LeaderCensus, LocalSession } from '../../core/ports/operator/node-control.ts'
 import type {
   DrainAnswer,
   DrainOptions,
   DrainStatus,
-  LeaderCensus,
   LeaderDutyCounts,
   LeaderStatus,
-  LocalSession,
   NodeControl,
   SessionDetails,
   SessionQuery,
-} from '../../core/ports/operator/node-control.ts'
+} from '../../src/schemas/admin/node-control.ts'
 import type {
   ExplainQuery,
   Explanation,
@@ -36,11 +35,8 @@ import type {
 } from '../../src/schemas/admin/routing-control.ts'
 import type { FinishedSpan, TraceControl, TracePage, TraceRequest } from '../../core/ports/tracing.ts'
 import { topicFilterFault, topicNameFault } from '../../core/topic.ts'
-import type {
-  ClusterStatus,
-  NodeStatusSource,
-  ReadinessCheck,
-} from '../../core/ports/operator/node-status.ts'
+import type { ReadinessCheck } from '../../core/ports/operator/node-status.ts'
+import type { ClusterStatus, NodeStatusSource } from '../../src/schemas/admin/node-status.ts'
 import { parseProxyHeader } from '../../src/listeners/proxy-header.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import { MqttHarness } from '../mqtt/support/mqtt-harness.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { createAdminServer, type AdminServer } from '../../src/admin/admin-server.ts'
-import type { ModeStatusView } from '../../src/admin/routes/mode-schemas.ts'
+import type { ModeStatusView } from '../../src/schemas/admin/mode.ts'
 import type { ModeStatus, PastSwitch, SwitchStatus } from '../../core/ports/subscription-mode.ts'
 import { adminOptions, FakeControl } from '../admin/fake-node.ts'
 import { runCli } from './run-cli.ts'

@@ -2,8 +2,9 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createAdminServer, type AdminServer } from '../../src/admin/admin-server.ts'
-import type { ClusterStatus, MemberStatus } from '../../core/ports/operator/node-status.ts'
-import type { DrainStatus, SessionDetails, LocalSession } from '../../core/ports/operator/node-control.ts'
+import type { ClusterStatus, MemberStatus } from '../../src/schemas/admin/node-status.ts'
+import type { LocalSession } from '../../core/ports/operator/node-control.ts'
+import type { DrainStatus, SessionDetails } from '../../src/schemas/admin/node-control.ts'
 import {
   adminOptions,
   census,

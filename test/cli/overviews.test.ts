@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { ConnectorView } from '../../src/admin/routes/connector-views.ts'
+import type { ConnectorView } from '../../src/schemas/admin/connectors.ts'
 import { printableName } from '../../cli/views/table.ts'
 import { inProcessNodes } from '../data-tools/in-process-nodes.ts'
 import { adminRequest, createSession, publish, type NodeAddress } from '../data-tools/sample-data.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
+import type { NodeStatusView } from '../../src/schemas/admin/status.ts'
 import { renderStatus } from '../../cli/views/status-view.ts'
 
 describe('the output of grapevine status', () => {

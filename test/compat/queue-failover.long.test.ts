@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { QueuesView, QueueView } from '../../src/admin/routes/queue-schemas.ts'
+import type { QueuesView, QueueView } from '../../src/schemas/admin/queues.ts'
 import { PacketSocket } from '../durability/packet-socket.ts'
 import { ClusterLab } from '../faults/cluster-lab.ts'
 import { replicasInSync } from '../faults/replicas-in-sync.ts'

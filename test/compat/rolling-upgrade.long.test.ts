@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
+import type { NodeStatusView } from '../../src/schemas/admin/status.ts'
 import { packageVersion } from '../../src/config/package-version.ts'
 import { replicasInSync } from '../faults/replicas-in-sync.ts'
 import { LabClient } from '../faults/lab-client.ts'

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { glob, mkdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import type { QueuesView } from '../../src/admin/routes/queue-schemas.ts'
+import type { QueuesView } from '../../src/schemas/admin/queues.ts'
 import { dataDirId } from '../../src/node/data-dir.ts'
 import { spawnCli } from '../cli/run-cli.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { QueuesView } from '../../src/admin/routes/queue-schemas.ts'
+import type { QueuesView } from '../../src/schemas/admin/queues.ts'
 import { limits } from '../../core/limits.ts'
 import { ClusterLab } from '../faults/cluster-lab.ts'
 import { LabClient } from '../faults/lab-client.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
+import type { NodeStatusView } from '../../src/schemas/admin/status.ts'
 import type { NodeConfigInput } from '../../src/config/schema.ts'
 import type { LogFields, Logger } from '../../core/ports/logger.ts'
 import { inProcessNodes } from '../data-tools/in-process-nodes.ts'

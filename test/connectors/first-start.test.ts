@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { ConnectorView } from '../../src/admin/routes/connector-views.ts'
+import type { ConnectorView } from '../../src/schemas/admin/connectors.ts'
 import { freePorts } from '../support/private-etcd.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 

@@ -21,6 +21,8 @@ import {
   type NodeAddress,
 } from './sample-data.ts'
 import { eventually } from '../support/polling.ts'
+import { requestOf } from '../../src/schemas/admin/operation.ts'
+import { recoveryOps } from '../../src/schemas/admin/recovery.ts'
 
 describe('a cluster backup', function () {
   this.timeout(180_000)
@@ -146,7 +148,7 @@ describe('a cluster backup', function () {
     const client = clientOf(b)
     const paths: string[] = []
     client.download = async (...request) => {
-      if (paths.push(request[0]) > 1)
+      if (paths.push(requestOf(request[0], request[1]).url) > 1)
         return { ...(await clientOf(b).download(...request)), headers: new Headers() }
       await delay(300)
       return clientOf(b).download(...request)
@@ -155,7 +157,7 @@ describe('a cluster backup', function () {
     assert.deepEqual(paths, ['/api/v1/backup?pauseMs=250', '/api/v1/backup?pauseMs=500'])
 
     const download = (pauseMs: number, signal?: AbortSignal) =>
-      clientOf(a).download(`/api/v1/backup?pauseMs=${pauseMs}`, 'application/gzip', signal)
+      clientOf(a).download(recoveryOps.backup, { pauseMs }, signal)
     await assert.rejects(download(1001), /pauseMs/)
     await download(300, AbortSignal.timeout(100)).catch(() => undefined)
     assert(Number((await eventually(() => download(100))).headers.get(SNAPSHOT_AGE_HEADER)) >= 90)

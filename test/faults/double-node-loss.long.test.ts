@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { ClusterStatusView } from '../../src/admin/routes/status-schemas.ts'
+import type { ClusterStatusView } from '../../src/schemas/admin/status.ts'
 import { NetworkLab } from '../support/network-lab.ts'
 import { IdleSessions } from './idle-sessions.ts'
 import { DEFAULT_SETTINGS, LoadedCluster } from './loaded-cluster.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { QueuesView } from '../../src/admin/routes/queue-schemas.ts'
+import type { QueuesView } from '../../src/schemas/admin/queues.ts'
 import { payloadOf } from '../durability/delivery-checker.ts'
 import { LoadPublisher } from '../durability/load-publisher.ts'
 import { NetworkLab } from '../support/network-lab.ts'

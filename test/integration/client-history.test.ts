@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { ClientHistoryView } from '../../src/admin/routes/history-routes.ts'
+import type { ClientHistoryView } from '../../src/schemas/admin/history.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { IClientOptions } from 'mqtt'
-import type { DrainStatusView, SessionDetailsView } from '../../src/admin/routes/control-schemas.ts'
+import type { DrainStatusView } from '../../src/schemas/admin/drain.ts'
+import type { SessionDetailsView } from '../../src/schemas/admin/sessions.ts'
 import type { GrapevineNode } from '../../src/node/grapevine-node.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 

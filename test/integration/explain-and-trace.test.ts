@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import type { ExplanationView, HoldersView, RoutesView } from '../../src/schemas/admin/routing-schemas.ts'
-import type { TracePageView, TraceStartedView } from '../../src/admin/routes/trace-schemas.ts'
+import type { ExplanationView, HoldersView, RoutesView } from '../../src/schemas/admin/routing.ts'
+import type { TracePageView, TraceStartedView } from '../../src/schemas/admin/traces.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 import { until } from '../support/polling.ts'
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { ModeStatusView } from '../../src/admin/routes/mode-schemas.ts'
+import type { ModeStatusView } from '../../src/schemas/admin/mode.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { deliveryViolations } from '../durability/delivery-checker.ts'
 import { LoadPublisher } from '../durability/load-publisher.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { MqttClient } from 'mqtt'
-import type { ExplanationView } from '../../src/schemas/admin/routing-schemas.ts'
+import type { ExplanationView } from '../../src/schemas/admin/routing.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
 const GROUP = '$share/workers/work'

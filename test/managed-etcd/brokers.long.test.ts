@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
-import type { QueuesHereView } from '../../src/admin/routes/queue-schemas.ts'
+import type { QueuesHereView } from '../../src/schemas/admin/queues.ts'
 import { runCli } from '../cli/run-cli.ts'
 import {
   adminRequest,

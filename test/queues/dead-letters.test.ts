@@ -1,12 +1,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { IPublishPacket } from 'mqtt-packet'
-import type {
-  QueueLookView,
-  QueuesView,
-  QueueView,
-  RedriveView,
-} from '../../src/admin/routes/queue-schemas.ts'
+import type { QueueLookView, QueuesView, QueueView, RedriveView } from '../../src/schemas/admin/queues.ts'
 import { configSchema } from '../../src/config/schema.ts'
 import type { Publication } from '../../core/publication.ts'
 import { deadLetterOf, lateMessageOf, originOf, parseTarget } from '../../src/queues/partition/dead-letter.ts'

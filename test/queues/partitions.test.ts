@@ -1,11 +1,6 @@
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
-import type {
-  RepublishView,
-  QueueLookView,
-  QueuesView,
-  QueueView,
-} from '../../src/admin/routes/queue-schemas.ts'
+import type { QueueLookView, QueuesView, QueueView, RepublishView } from '../../src/schemas/admin/queues.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 

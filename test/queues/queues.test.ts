@@ -6,12 +6,7 @@ import { promisify } from 'node:util'
 import { runInNewContext } from 'node:vm'
 import type { IClientOptions } from 'mqtt'
 import type { IPublishPacket } from 'mqtt-packet'
-import type {
-  RepublishView,
-  QueueLookView,
-  QueuesView,
-  QueueView,
-} from '../../src/admin/routes/queue-schemas.ts'
+import type { QueueLookView, QueuesView, QueueView, RepublishView } from '../../src/schemas/admin/queues.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { QueuesView, QueueView } from '../../src/admin/routes/queue-schemas.ts'
+import type { QueuesView, QueueView } from '../../src/schemas/admin/queues.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh } from '../support/real-mesh.ts'

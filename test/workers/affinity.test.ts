@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { connect as connectTls, type ConnectionOptions } from 'node:tls'
 import { generate } from 'mqtt-packet'
 import { createWebSocketStream, WebSocket } from 'ws'
-import type { SessionDetailsView } from '../../src/admin/routes/control-schemas.ts'
+import type { SessionDetailsView } from '../../src/schemas/admin/sessions.ts'
 import { Certificates } from '../listeners/support/certificates.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 

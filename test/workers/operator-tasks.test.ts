@@ -3,9 +3,13 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { RemovedView, SubscribersView } from '../../src/admin/routes/client-routes.ts'
-import type { SessionDetailsView, SessionPageView } from '../../src/admin/routes/control-schemas.ts'
-import type { LogLevelView } from '../../src/admin/routes/log-level-routes.ts'
+import type {
+  RemovedView,
+  SessionDetailsView,
+  SessionPageView,
+  SubscribersView,
+} from '../../src/schemas/admin/sessions.ts'
+import type { LogLevelView } from '../../src/schemas/admin/node-settings.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { BrokerProcess } from '../support/broker-process.ts'

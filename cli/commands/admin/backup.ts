@@ -11,6 +11,7 @@ import { progressBar } from '../../progress-bar.ts'
 import { printResult } from '../../print-result.ts'
 import { mebibytes } from '../../views/table.ts'
 import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
+import { recoveryOps } from '../../../src/schemas/admin/recovery.ts'
 
 type BackupArguments = ArgumentsOf<typeof backupCommand>
 
@@ -39,7 +40,7 @@ export const backupCommand = defineCommand({
 })
 
 async function saveNode(argv: BackupArguments): Promise<void> {
-  const { body } = await adminClient(argv).download('/api/v1/backup', 'application/gzip')
+  const { body } = await adminClient(argv).download(recoveryOps.backup, {})
   printResult(
     argv,
     await showingBytes(onReceived => saveBackup(body, argv.file, onReceived)),

@@ -3,12 +3,13 @@ import { parseQuantity } from '../../../src/config/quantity.ts'
 import type { BanTarget } from '../../../core/ports/operator/bans.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
-import { addBan, fetchBans, fetchSession, kick, liftBan } from '../../admin/admin-requests.ts'
 import { UsageError } from '../../errors.ts'
 import { duration, printableName, table } from '../../views/table.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
 import { defineCommand } from '../../define-command.ts'
+import { banOps } from '../../../src/schemas/admin/bans.ts'
+import { sessionOps } from '../../../src/schemas/admin/sessions.ts'
 
 interface KickArguments extends AdminArguments {
   readonly client?: string | undefined
@@ -25,7 +26,7 @@ export const kickCommand = defineCommand({
     if (target === undefined) throw new UsageError('specify a client id, --user NAME or --address IP')
     const client = adminClient(argv)
     const isKnown = argv.json || (await mayExist(client, target))
-    const answer = await kick(client, target)
+    const answer = await client.call(banOps.kick, target)
     const outcome = isKnown
       ? `${describe(target)} is disconnected`
       : `no client was disconnected: there is no session ${printableName(target.value)}; check the client id`
@@ -46,7 +47,7 @@ export const banCommand = defineCommand({
     if (target === undefined) {
       if (argv.lift || argv.for !== undefined)
         throw new UsageError('specify a client id, --user NAME or --address IP')
-      const view = await fetchBans(client)
+      const view = await client.call(banOps.list)
       const rows = view.bans.map(({ by, value, untilMs }) => [
         by,
         printableName(value),
@@ -56,7 +57,9 @@ export const banCommand = defineCommand({
       return
     }
     const seconds = argv.for === undefined ? undefined : secondsOf(argv.for)
-    const answer = argv.lift ? await liftBan(client, target) : await addBan(client, { ...target, seconds })
+    const answer = argv.lift
+      ? await client.call(banOps.lift, target)
+      : await client.call(banOps.add, { ...target, seconds })
     const outcome = argv.lift
       ? 'is no longer banned'
       : `is banned${argv.for === undefined ? '' : ` for ${argv.for}`}`
@@ -90,7 +93,7 @@ function targetOf({ client, user, address }: KickArguments): BanTarget | undefin
 async function mayExist(client: AdminClient, { by, value }: BanTarget): Promise<boolean> {
   if (by !== 'client') return true
   try {
-    return (await fetchSession(client, value)).owner !== null
+    return (await client.call(sessionOps.show, { clientId: value })).owner !== null
   } catch {
     return true // a failed lookup must not prevent the kick
   }

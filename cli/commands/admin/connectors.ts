@@ -1,10 +1,8 @@
-import type {
-  AppliedView,
-  ConnectorsView,
-  ConnectorTestView,
-  ConnectorView,
-  ResyncView,
-} from '../../../src/admin/routes/connector-views.ts'
+import {
+  connectorOps,
+  type AppliedView,
+  type ConnectorTestView,
+} from '../../../src/schemas/admin/connectors.ts'
 import { loadConnectors } from '../../../src/config/load-config.ts'
 import { connectorSchema } from '../../../src/connectors/types/connector-types.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
@@ -18,9 +16,6 @@ import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
 import { setExitCode } from '../../io.ts'
 
 type ConnectorsArguments = ArgumentsOf<typeof connectorsCommand>
-
-/** Timeout of all requests except `delete`. It is long because the node first queries the other nodes or connects to the destination. */
-const TIMEOUT_MS = 30_000
 
 export const connectorsCommand = defineCommand({
   command: 'connectors [action] [name]',
@@ -57,7 +52,6 @@ export const connectorsCommand = defineCommand({
   handler: async (argv): Promise<void> => {
     const client = adminClient(argv)
     const { action, name } = argv
-    const timeoutMs = TIMEOUT_MS
     if (argv.topic !== undefined) return preview(client, argv, argv.topic)
     if (action === 'apply')
       return printResult(argv, await apply(client, argv), all =>
@@ -79,30 +73,17 @@ export const connectorsCommand = defineCommand({
       )
     }
     if (argv.file !== undefined) throw new UsageError('--file is only for connectors apply and test')
-    if (action === 'list')
-      return printResult(
-        argv,
-        await client.ask<ConnectorsView>({ path: '/api/v1/connectors', mark: 'connectors', timeoutMs }),
-        renderConnectors,
-      )
+    if (action === 'list') return printResult(argv, await client.call(connectorOps.list), renderConnectors)
     if (name === undefined) throw new UsageError(`connectors ${action} needs the name of a connector`)
-    const path = pathOf(name)
-    if (action === 'show')
-      printResult(argv, await client.ask<ConnectorView>({ path, mark: 'state', timeoutMs }), renderConnector)
+    if (action === 'show') printResult(argv, await client.call(connectorOps.show, { name }), renderConnector)
     else if (action === 'delete')
       printResult(
         argv,
-        await client.ask({ path, method: 'DELETE', mark: 'deleted' }),
+        await client.call(connectorOps.delete, { name }),
         () => `deleted connector ${name} and its backlog`,
       )
     else {
-      const view = await client.ask<ResyncView>({
-        path: `${path}/resync`,
-        method: 'POST',
-        body: {},
-        mark: 'partitions',
-        timeoutMs,
-      })
+      const view = await client.call(connectorOps.resync, { name })
       if (view.partitions === 0 || view.missed !== undefined) setExitCode(1)
       printResult(argv, view, ({ partitions, missed }) =>
         partitions === 0
@@ -115,10 +96,6 @@ export const connectorsCommand = defineCommand({
     }
   },
 })
-
-function pathOf(name: string): string {
-  return `/api/v1/connectors/${encodeURIComponent(name)}`
-}
 
 /** Validates every connector in the file, and returns the one called `name`, or all of them. */
 async function definitionsOf(file: string, name: string | undefined): ReturnType<typeof loadConnectors> {
@@ -141,13 +118,8 @@ async function apply(
     throw new UsageError('--revision needs the name of one connector')
   const applied: AppliedView[] = []
   for (const definition of definitions) {
-    const request = {
-      path: pathOf(definition.name),
-      body: { definition, revision, force },
-      timeoutMs: TIMEOUT_MS,
-    }
     const view = await client
-      .ask<AppliedView>({ ...request, method: 'PUT', mark: 'outcome' })
+      .call(connectorOps.apply, { name: definition.name, definition: { ...definition }, revision, force })
       .catch((error: unknown) => {
         const done = applied.map(({ connector }) => connector.name).join(', ')
         if (definitions.length > 1) say(`stopped at ${definition.name}; applied so far: ${done || 'none'}`)
@@ -165,7 +137,7 @@ async function preview(client: AdminClient, argv: ConnectorsArguments, topic: st
   if (action !== 'test') throw new UsageError('--topic is only for connectors test')
   const stored = async () => {
     if (name === undefined) throw new UsageError('connectors test needs the name of a connector, or --file')
-    const view = await client.ask<ConnectorView>({ path: pathOf(name), mark: 'state', timeoutMs: TIMEOUT_MS })
+    const view = await client.call(connectorOps.show, { name })
     return connectorSchema.parse(view.definition)
   }
   const definitions = file === undefined ? [await stored()] : await definitionsOf(file, name)
@@ -178,10 +150,10 @@ async function test(
   client: AdminClient,
   { file, name }: ConnectorsArguments,
 ): Promise<(ConnectorTestView & { readonly name: string })[]> {
-  const run = async (name: string, definition?: object) => {
-    const request = { path: `${pathOf(name)}/test`, body: { definition }, timeoutMs: TIMEOUT_MS }
-    return { name, ...(await client.ask<ConnectorTestView>({ ...request, method: 'POST', mark: 'ok' })) }
-  }
+  const run = async (name: string, definition?: { type: string }) => ({
+    name,
+    ...(await client.call(connectorOps.test, { name, definition })),
+  })
   if (file !== undefined) return Promise.all((await definitionsOf(file, name)).map(one => run(one.name, one)))
   if (name === undefined) throw new UsageError('connectors test needs the name of a connector, or --file')
   return [await run(name)]

@@ -1,7 +1,7 @@
-import type { DrainStatusView } from '../../../src/admin/routes/control-schemas.ts'
+import { drainOps, type DrainStatusView } from '../../../src/schemas/admin/drain.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
-import { cancelDrain, clientOf, fetchDrain, startDrain } from '../../admin/admin-requests.ts'
+import { clientOf } from '../../admin/member-clients.ts'
 import { renderDrain, renderDrainProgress } from '../../views/drain-view.ts'
 import { say } from '../../errors.ts'
 import { pollWithProgress } from '../../waiting.ts'
@@ -37,8 +37,12 @@ export const drainCommand = defineCommand({
     const any = adminClient(argv)
     const client = argv.node === undefined ? any : await clientOf(any, argv.node)
     const status = argv.cancel
-      ? await cancelDrain(client)
-      : await untilDrained(client, await startDrain(client, { ratePerSecond, force: argv.force }), argv.force)
+      ? await client.call(drainOps.cancel)
+      : await untilDrained(
+          client,
+          await client.call(drainOps.start, { ratePerSecond, force: argv.force }),
+          argv.force,
+        )
     printResult(argv, status, renderDrain)
     if (argv.cancel && status.silent !== undefined) setExitCode(1)
   },
@@ -60,7 +64,7 @@ async function untilDrained(
     intervalMs: POLL_INTERVAL_MS,
     isDone: () => status.state !== 'draining' || isStuck(),
     poll: async () => {
-      status = await fetchDrain(client)
+      status = await client.call(drainOps.show)
       if (status.targets.length > 0 || (isForced && status.connections > 0)) movingAtMs = performance.now()
     },
   })

@@ -1,11 +1,11 @@
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
-import { fetchExplanation } from '../../admin/admin-requests.ts'
 import { renderExplanation } from '../../views/explain-view.ts'
 import { UsageError } from '../../errors.ts'
 import { withRemoteGroupMembers } from '../../admin/remote-group-members.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
 import { defineCommand } from '../../define-command.ts'
+import { routingOps } from '../../../src/schemas/admin/routing.ts'
 
 /** Maximum length of percent-encoded query values. It keeps a request below Node.js's limit of 16 KiB for HTTP headers. */
 const QUERY_LENGTH_MAX = 12_000
@@ -29,7 +29,12 @@ export const explainCommand = defineCommand({
         default: '',
         describe: 'client id of the publisher, for No Local and sticky shared subscriptions',
       })
-      .option('qos', { ...TEXT, default: '1', choices: ['0', '1', '2'], describe: 'QoS of the message' }),
+      .option('qos', {
+        ...TEXT,
+        default: '1' as const,
+        choices: ['0', '1', '2'] as const,
+        describe: 'QoS of the message',
+      }),
   handler: async argv => {
     const client = adminClient(argv)
     // yargs does not assign arguments after -- to positionals.
@@ -40,7 +45,7 @@ export const explainCommand = defineCommand({
     if (isTooLongForQuery(question.topic + question.publisher)) {
       throw new UsageError('the topic is too long for the admin API')
     }
-    const asked = await fetchExplanation(client, question)
+    const asked = await client.call(routingOps.explain, question)
     const explanation = await withRemoteGroupMembers(client, question, asked)
     printResult(argv, explanation, renderExplanation)
   },

@@ -1,6 +1,5 @@
-import type { ClientHistoryView } from '../../../src/admin/routes/history-routes.ts'
+import { historyOps, type ClientHistoryView } from '../../../src/schemas/admin/history.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
-import { fetchClientHistory } from '../../admin/admin-requests.ts'
 import { UsageError } from '../../errors.ts'
 import { dateTime, printableName, table } from '../../views/table.ts'
 import { printResult } from '../../print-result.ts'
@@ -20,7 +19,7 @@ export const historyCommand = defineCommand({
     const clientId = argv.client ?? argv._[1]
     if (clientId === undefined)
       throw new UsageError('a client id is required; example: grapevine history sensor-7')
-    const history = await fetchClientHistory(adminClient(argv), String(clientId))
+    const history = await adminClient(argv).call(historyOps.show, { clientId: String(clientId) })
     printResult(argv, history, render)
   },
 })

@@ -1,14 +1,14 @@
 import { errorMessage } from '../../../core/errors.ts'
-import type { LogLevelView } from '../../../src/admin/routes/log-level-routes.ts'
-import { LOG_LEVELS, LOG_LEVEL_SECONDS_MAX } from '../../../src/observability/log-level.ts'
+import { nodeSettingOps, type LogLevelView } from '../../../src/schemas/admin/node-settings.ts'
+import { LOG_LEVEL_SECONDS_MAX, LOG_LEVELS } from '../../../core/ports/logger.ts'
 import { addAdminOptions, adminClient, quantity } from '../../admin/admin-options.ts'
-import { fetchNodes } from '../../admin/admin-requests.ts'
 import { TEXT } from '../../common-options.ts'
-import { say, UsageError } from '../../errors.ts'
+import { UsageError } from '../../errors.ts'
 import { printResult } from '../../print-result.ts'
 import { dateTime, table } from '../../views/table.ts'
 import { defineCommand } from '../../define-command.ts'
-import { setExitCode } from '../../io.ts'
+import type { AdminClient } from '../../admin/admin-client.ts'
+import { collect, fetchAdminNodes, reportFailure } from '../../admin/member-clients.ts'
 
 export const logLevelCommand = defineCommand({
   command: 'log-level [level]',
@@ -24,30 +24,23 @@ export const logLevelCommand = defineCommand({
       argv.for === undefined ? undefined : quantity('for', argv.for, 'seconds', 1, LOG_LEVEL_SECONDS_MAX)
     if (level === undefined && seconds !== undefined)
       throw new UsageError('--for needs a level; example: grapevine log-level debug --for 10m')
-    const change = level === undefined ? {} : ({ method: 'POST', body: { level, seconds } } as const)
-    const request = { path: '/api/v1/log-level', mark: 'level', ...change }
     const client = adminClient(argv)
-    const askAll = async (): Promise<LogLevelView[]> => {
-      const nodes = (await fetchNodes(client)).nodes.filter(({ standIn }) => standIn === undefined)
-      const responses = nodes.map(({ nodeId }) =>
-        client
-          .viaProxy(nodeId)
-          .ask<LogLevelView>(request)
-          .catch((error: unknown) => fail(`${nodeId}: ${errorMessage(error)}`)),
-      )
-      return (await Promise.all(responses)).filter(view => view !== undefined)
-    }
-    const views = argv.all ? await askAll() : [await client.ask<LogLevelView>(request)]
+    const ask = (node: AdminClient) =>
+      level === undefined
+        ? node.call(nodeSettingOps.logLevel)
+        : node.call(nodeSettingOps.setLogLevel, { level, seconds })
+    const askMember = ({ nodeId }: { nodeId: string }) =>
+      ask(client.viaProxy(nodeId)).catch((error: unknown) => {
+        throw new Error(`${nodeId}: ${errorMessage(error)}`)
+      })
+    const views = argv.all
+      ? await collect((await fetchAdminNodes(client)).map(askMember))
+      : [await ask(client)]
     printResult(argv, argv.all ? views : views[0], () => render(views))
     for (const worker of views.flatMap(({ silent = [] }) => silent))
-      fail(`${worker} did not respond; run the command again`)
+      reportFailure(`${worker} did not respond; run the command again`)
   },
 })
-
-function fail(message: string): undefined {
-  say(message)
-  setExitCode(1)
-}
 
 function render(views: readonly LogLevelView[]): string {
   const rows = views.map(({ nodeId, level, untilMs }) => [

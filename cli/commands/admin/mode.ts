@@ -1,14 +1,14 @@
-import type { ModeAnswerView, ModeStatusView } from '../../../src/admin/routes/mode-schemas.ts'
+import { modeOps, type ModeAnswerView, type ModeStatusView } from '../../../src/schemas/admin/mode.ts'
 import { GrapevineError } from '../../../core/errors.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
-import { fetchMemberClients } from '../../admin/admin-requests.ts'
 import { say, UsageError } from '../../errors.ts'
 import { renderMode, renderModeProgress, renderPastSwitch } from '../../views/mode-view.ts'
 import { pollWithProgress } from '../../waiting.ts'
 import { printResult } from '../../print-result.ts'
 import { defineCommand } from '../../define-command.ts'
 import { print, setExitCode } from '../../io.ts'
+import { fetchAdminNodes } from '../../admin/member-clients.ts'
 
 const POLL_INTERVAL_MS = 200
 
@@ -23,7 +23,7 @@ export const modeCommand = defineCommand({
     const client = adminClient(argv)
     const { action, to } = argv
     if (action === 'get' && to === undefined) {
-      const status = await fetchMode(client)
+      const status = await client.call(modeOps.show)
       printResult(argv, status, renderMode)
     } else if (action === 'set' && (to === 'gossip' || to === 'etcd')) {
       await setMode(client, to, argv.json)
@@ -35,13 +35,7 @@ export const modeCommand = defineCommand({
 
 async function setMode(client: AdminClient, to: 'gossip' | 'etcd', isJson: boolean): Promise<void> {
   const others = await othersOf(client)
-  const body = { mode: to }
-  const begun: ModeAnswerView = await client.ask({
-    path: '/api/v1/mode',
-    method: 'POST',
-    body,
-    mark: 'change',
-  })
+  const begun = await client.call(modeOps.set, { mode: to })
   const status = await untilSwitchEnds([client, ...others], begun)
   if (status.switch !== null) {
     say(
@@ -75,7 +69,7 @@ async function fetchModeFromAny(clients: readonly AdminClient[]): Promise<ModeSt
   let fault: unknown
   for (const client of clients) {
     try {
-      return await fetchMode(client)
+      return await client.call(modeOps.show)
     } catch (error) {
       if (!(error instanceof GrapevineError) || error.code !== 'ADMIN_UNREACHABLE') throw error
       fault = error
@@ -84,11 +78,7 @@ async function fetchModeFromAny(clients: readonly AdminClient[]): Promise<ModeSt
   throw fault
 }
 
-function fetchMode(client: AdminClient): Promise<ModeStatusView> {
-  return client.ask({ path: '/api/v1/mode', mark: 'mode' })
-}
-
 /** Returns clients for the other members, as fallbacks in case the node of `client` stops during the switch. */
 async function othersOf(client: AdminClient): Promise<AdminClient[]> {
-  return (await fetchMemberClients(client)).filter(member => member !== client)
+  return (await fetchAdminNodes(client)).filter(({ self }) => !self).map(node => client.at(node.adminUrl))
 }

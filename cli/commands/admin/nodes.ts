@@ -1,9 +1,10 @@
-import { fenceEarlierProcesses, fetchNodes, forgetNode } from '../../admin/admin-requests.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { UsageError } from '../../errors.ts'
 import { renderNodes } from '../../views/nodes-view.ts'
 import { printResult } from '../../print-result.ts'
 import { defineCommand } from '../../define-command.ts'
+import { clusterOps } from '../../../src/schemas/admin/cluster.ts'
+import { recoveryOps } from '../../../src/schemas/admin/recovery.ts'
 
 export const nodesCommand = defineCommand({
   command: 'nodes [action] [node]',
@@ -25,17 +26,17 @@ export const nodesCommand = defineCommand({
     const client = adminClient(argv)
     const { action, node, force } = argv
     if (action === undefined) {
-      const nodes = await fetchNodes(client)
+      const nodes = await client.call(clusterOps.nodes)
       printResult(argv, nodes, renderNodes)
     } else if (action === 'forget' && node !== undefined) {
-      const answer = await forgetNode(client, node, force)
+      const answer = await client.call(clusterOps.forgetNode, { nodeId: node, force: force || undefined })
       printResult(argv, answer, () =>
         answer.hadNothing === true
           ? `nothing is kept for ${answer.forgotten}: its sessions have migrated to other nodes, or it was already forgotten`
           : `${answer.forgotten} is forgotten: messages are no longer kept for it, and those not yet delivered to its sessions are lost`,
       )
     } else if (action === 'fence' && node === undefined) {
-      const answer = await fenceEarlierProcesses(client)
+      const answer = await client.call(recoveryOps.fence)
       const nodes = [...new Set(answer.fenced.map(({ nodeId }) => nodeId))].join(', ')
       printResult(argv, answer, () =>
         nodes === ''

@@ -1,12 +1,13 @@
 import { buffer } from 'node:stream/consumers'
 import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
-import { publish } from '../../admin/admin-requests.ts'
 import { say, UsageError } from '../../errors.ts'
 import { printableName } from '../../views/table.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
 import { defineCommand } from '../../define-command.ts'
 import { io } from '../../io.ts'
+import type { QoS } from '../../../core/qos.ts'
+import { messageOps } from '../../../src/schemas/admin/messages.ts'
 
 export const publishCommand = defineCommand({
   command: 'publish [topic] [message]',
@@ -32,12 +33,12 @@ export const publishCommand = defineCommand({
     )
     if (topic === undefined)
       throw new UsageError('a topic is required; example: grapevine publish site/7/lamp on')
-    const qos = wholeNumber('qos', argv.qos, 0, 2)
+    const qos = wholeNumber('qos', argv.qos, 0, 2) as QoS
     if (message === undefined && io().stdin.isTTY)
       throw new UsageError('a message is required; give it after the topic or on standard input')
     const payload = message === undefined ? await buffer(io().stdin) : Buffer.from(message)
-    const encoded = { payload: payload.toString('base64'), encoding: 'base64' }
-    const answer = await publish(adminClient(argv), { topic, qos, retain, ...encoded })
+    const encoded = { payload: payload.toString('base64'), encoding: 'base64' } as const
+    const answer = await adminClient(argv).call(messageOps.publish, { topic, qos, retain, ...encoded })
     if (!answer.accepted) say('a node is lagging and will receive the message later')
     printResult(argv, answer, () => `published to ${printableName(topic)}`)
   },

@@ -1,9 +1,9 @@
-import type {
-  RepublishView,
-  QueuesView,
-  QueueView,
-  RedriveView,
-} from '../../../src/admin/routes/queue-schemas.ts'
+import {
+  queueOps,
+  type QueueView,
+  type RedriveView,
+  type RepublishView,
+} from '../../../src/schemas/admin/queues.ts'
 import type { Unit } from '../../../src/config/quantity.ts'
 import {
   addAdminOptions,
@@ -20,9 +20,6 @@ import { printResult } from '../../print-result.ts'
 import { defineCommand } from '../../define-command.ts'
 import { withLists } from '../../list-options.ts'
 import { setExitCode } from '../../io.ts'
-
-/** Timeout of all actions except list, show and delete. A redrive or republish responds only when it has finished. */
-const ACTION_TIMEOUT_MS = 300_000
 
 export const queuesCommand = defineCommand({
   command: 'queues [action] [name]',
@@ -85,25 +82,18 @@ export const queuesCommand = defineCommand({
   handler: async argv => {
     const client = adminClient(argv)
     const { action, name } = argv
-    const list = (): Promise<QueuesView> => client.ask({ path: '/api/v1/queues', mark: 'queues' })
     if (action === 'list') {
-      printResult(argv, await list(), renderQueues)
+      printResult(argv, await client.call(queueOps.list), renderQueues)
       return
     }
     if (name === undefined) throw new UsageError(`queues ${action} needs the name of a queue`)
-    const path = `/api/v1/queues/${encodeURIComponent(name)}`
-    const post = <View>(body: object, mark: string, route = action): Promise<View> =>
-      client.ask({ path: `${path}/${route}`, method: 'POST', body, mark, timeoutMs: ACTION_TIMEOUT_MS })
     if (action === 'create') {
-      const body = optionsOf({ ...argv }, undefined)
-      const request = { path, method: 'PUT', body, mark: 'filters', timeoutMs: ACTION_TIMEOUT_MS } as const
-      printChanged(argv, await client.ask<QueueView>(request))
+      printChanged(argv, await client.call(queueOps.create, { name, ...optionsOf({ ...argv }, undefined) }))
     } else if (action === 'update') {
       const changes = optionsOf({ ...argv }, null)
       if (Object.values(changes).every(value => value === undefined))
         throw new UsageError('queues update needs an option to change, such as --max-bytes 10GB')
-      const view = await post<QueueView>({ ...changes, force: argv.force }, 'filters')
-      printChanged(argv, view)
+      printChanged(argv, await client.call(queueOps.update, { name, ...changes, force: argv.force }))
       if (changes['maxAgeMs'] !== undefined)
         say('the age limit applies to new messages; stored messages keep their expiry time')
     } else if (action === 'resize') {
@@ -111,17 +101,16 @@ export const queuesCommand = defineCommand({
       if (Object.values(others).some(value => value !== undefined))
         throw new UsageError('queues resize changes only --partitions; use queues update for other options')
       if (typeof partitions !== 'number') throw new UsageError('queues resize needs --partitions')
-      printChanged(argv, await post<QueueView>({ partitions }, 'filters'))
+      printChanged(argv, await client.call(queueOps.resize, { name, partitions }))
     } else if (action === 'redrive') {
-      printMoved(argv, await post<RedriveView>({}, 'redriven'), renderRedrive)
+      printMoved(argv, await client.call(queueOps.redrive, { name }), renderRedrive)
     } else if (action === 'republish') {
-      // The former route, which nodes of every release serve.
-      printMoved(argv, await post<RepublishView>({}, 'published', 'put-back'), renderRepublish)
+      printMoved(argv, await client.call(queueOps.republish, { name }), renderRepublish)
     } else if (action === 'delete') {
-      const view = await client.ask({ path, method: 'DELETE', mark: 'deleted' })
+      const view = await client.call(queueOps.delete, { name })
       printResult(argv, view, () => `deleted queue ${name} and its messages`)
     } else {
-      const view = (await list()).queues.find(queue => queue.name === name)
+      const view = (await client.call(queueOps.list)).queues.find(queue => queue.name === name)
       if (view === undefined) throw new UsageError(`there is no queue ${name}`)
       printResult(argv, view, renderQueue)
     }

@@ -1,10 +1,12 @@
-import { errorMessage } from '../../../core/errors.ts'
 import { counted } from '../../../core/plural.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
-import { reloadAll, reloadFiles } from '../../admin/admin-requests.ts'
 import { say } from '../../errors.ts'
 import { defineCommand } from '../../define-command.ts'
-import { print, setExitCode } from '../../io.ts'
+import { print } from '../../io.ts'
+import type { NodesView } from '../../../src/schemas/admin/cluster.ts'
+import { nodeSettingOps, type ReloadedView } from '../../../src/schemas/admin/node-settings.ts'
+import type { AdminClient } from '../../admin/admin-client.ts'
+import { collect, fetchAdminNodes, reach, reportFailure } from '../../admin/member-clients.ts'
 
 export const reloadCommand = defineCommand({
   command: 'reload',
@@ -17,9 +19,11 @@ export const reloadCommand = defineCommand({
       describe: 'reload on every node; each reads its own files',
     }),
   handler: async argv => {
-    const asked = adminClient(argv)
-    const answers = await (argv.all ? reloadAll(asked) : Promise.allSettled([reloadFiles(asked)]))
-    const done = answers.flatMap(answer => (answer.status === 'fulfilled' ? [answer.value] : []))
+    const client = adminClient(argv)
+    const nodes = argv.all ? await fetchAdminNodes(client) : undefined
+    const done = await collect(
+      nodes?.map(node => reloadNode(client, node)) ?? [client.call(nodeSettingOps.reload)],
+    )
     if (argv.json) print(JSON.stringify(argv.all ? done : done[0], null, 2))
     else {
       for (const { nodeId, disconnected, applied = [], needsRestart = [] } of done) {
@@ -35,14 +39,16 @@ export const reloadCommand = defineCommand({
           `the configuration file is not reloaded on ${without.join(', ')}: there is none, or the node runs an older version`,
         )
     }
-    for (const worker of done.flatMap(({ silent = [] }) => silent)) {
-      say(`${worker} did not confirm the reload; check its log, and run the command again`)
-      setExitCode(1)
-    }
-    for (const answer of answers) {
-      if (answer.status === 'fulfilled') continue
-      say(errorMessage(answer.reason))
-      setExitCode(1)
-    }
+    for (const worker of done.flatMap(({ silent = [] }) => silent))
+      reportFailure(`${worker} did not confirm the reload; check its log, and run the command again`)
   },
 })
+
+/** Checks the responder's id, since a loopback admin URL may reach the wrong node. */
+async function reloadNode(client: AdminClient, node: NodesView['nodes'][number]): Promise<ReloadedView> {
+  const reloaded = await (node.self ? client : await reach(client, node)).call(nodeSettingOps.reload)
+  if (node.self || reloaded.nodeId === node.nodeId) return reloaded
+  throw new Error(
+    `${node.nodeId} was not reloaded, because ${node.adminUrl} leads to ${reloaded.nodeId}; run grapevine reload on its machine`,
+  )
+}

@@ -1,12 +1,12 @@
 import { counted } from '../../../core/plural.ts'
-import type {
-  RetainedDeletedView,
-  RetainedPageView,
-  WholeRetainedView,
-} from '../../../src/admin/routes/message-schemas.ts'
+import {
+  messageOps,
+  type RetainedPageView,
+  type WholeRetainedView,
+} from '../../../src/schemas/admin/messages.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
-import { fetchListing, LISTING_OPTIONS, listingNotes, withQuery } from '../../admin/listing.ts'
+import { fetchListing, LISTING_OPTIONS, listingNotes } from '../../admin/listing.ts'
 import { say, UsageError } from '../../errors.ts'
 import { printResult } from '../../print-result.ts'
 import { dateTime, printable, printableName, table } from '../../views/table.ts'
@@ -16,9 +16,7 @@ import { setExitCode } from '../../io.ts'
 
 type RetainedArguments = ArgumentsOf<typeof retainedCommand>
 
-const PATH = '/api/v1/retained'
 const ACTIONS = ['list', 'show', 'delete']
-const DELETE_TIMEOUT_MS = 30_000
 
 export const retainedCommand = defineCommand({
   command: 'retained [action] [filter]',
@@ -36,13 +34,11 @@ export const retainedCommand = defineCommand({
     const client = adminClient(argv)
     const { action, filter } = actionOf(argv)
     if (action === 'list') {
-      const listing = { path: PATH, field: 'messages', query: { filter } } as const
-      printResult(argv, await fetchListing<RetainedPageView>(client, listing, argv), renderList)
+      printResult(argv, await fetchListing(client, messageOps.listRetained, { filter }, argv), renderList)
     } else if (filter === undefined) {
       throw new UsageError(`retained ${action} needs a ${action === 'show' ? 'topic' : 'topic or filter'}`)
     } else if (action === 'show') {
-      const path = withQuery(`${PATH}/message`, { topic: filter })
-      printResult(argv, await client.ask<WholeRetainedView>({ path, mark: 'payload' }), renderMessage)
+      printResult(argv, await client.call(messageOps.showRetained, { topic: filter }), renderMessage)
     } else {
       await deleteMatching(client, filter, argv)
     }
@@ -67,13 +63,7 @@ async function deleteMatching(client: AdminClient, filter: string, argv: Retaine
     `${dryRun ? 'would delete' : 'deleted'} ${counted(result.count, 'retained message')}`
   let next: string | undefined
   const poll = async (): Promise<void> => {
-    const path = withQuery(PATH, { filter, dryRun, next })
-    const step = await client.ask<RetainedDeletedView>({
-      path,
-      method: 'DELETE',
-      mark: 'count',
-      timeoutMs: DELETE_TIMEOUT_MS,
-    })
+    const step = await client.call(messageOps.deleteRetained, { filter, dryRun, next })
     next = step.next ?? undefined
     result.count += step.count ?? 0
     result.complete = next === undefined

@@ -8,11 +8,12 @@ import { addAdminOptions, type AdminArguments } from '../../admin/admin-options.
 import { TEXT } from '../../common-options.ts'
 import { LIST, withLists } from '../../list-options.ts'
 import { addRecordCommands, withName } from '../../directory/record-commands.ts'
-import { recordPath, writeRecord } from '../../directory/record-requests.ts'
+import { recordName, writeRecord } from '../../directory/record-requests.ts'
 import { UsageError } from '../../errors.ts'
 import { printResult } from '../../print-result.ts'
 import { renderRole, renderRoles } from '../../views/directory-view.ts'
 import { printableName } from '../../views/table.ts'
+import { recordOps } from '../../../src/schemas/admin/directory.ts'
 
 /** Denials come first, because the first matching rule decides. */
 const RULE_FLAGS = ['deny-publish', 'deny-subscribe', 'allow-publish', 'allow-subscribe'] as const
@@ -55,7 +56,10 @@ async function setRole(argv: SetArguments): Promise<void> {
   const body = { acl: argv.file === undefined ? rulesOf(argv) : await readRules(argv.file) }
   const fault = roleRecordFault(body)
   if (fault !== undefined) throw new UsageError(fault)
-  const written = await writeRecord(argv, 'PUT', recordPath('roles', argv.name), body)
+  const written = await writeRecord(argv, recordOps.roles.put, {
+    name: recordName('roles', argv.name),
+    ...body,
+  })
   printResult(argv, written, () => `set role ${printableName(argv.name)}`)
 }
 

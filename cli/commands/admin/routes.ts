@@ -1,7 +1,6 @@
 import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
-import { fetchHolders, fetchRoutes } from '../../admin/admin-requests.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
-import type { RoutesView } from '../../../src/schemas/admin/routing-schemas.ts'
+import { routingOps, type RoutesView } from '../../../src/schemas/admin/routing.ts'
 import { GrapevineError } from '../../../core/errors.ts'
 import { UsageError } from '../../errors.ts'
 import { renderHolders, renderRoutes } from '../../views/routes-view.ts'
@@ -33,7 +32,7 @@ export const routesCommand = defineCommand({
     const filter = argv.filter ?? argv._[1]
     if (filter !== undefined) {
       if (isTooLongForQuery(String(filter))) throw new UsageError('the filter is too long for the admin API')
-      const view = await fetchHolders(client, String(filter))
+      const view = await client.call(routingOps.holders, { filter: String(filter) })
       const holders = view.holders.filter(({ nodeId }) => argv.node === undefined || nodeId === argv.node)
       const shown = { ...view, holders }
       printResult(argv, shown, renderHolders)
@@ -51,7 +50,11 @@ async function list(client: AdminClient, { node, ...argv }: RoutesArguments): Pr
   const patterns: RoutesView['patterns']['list'] = []
   for (;;) {
     const wanted = Math.min(PAGE_MAX, limit - patterns.length)
-    const page = await fetchRoutes(client, node, offset + patterns.length, wanted)
+    const page = await client.call(routingOps.routes, {
+      node,
+      offset: offset + patterns.length,
+      limit: wanted,
+    })
     if (node !== undefined && !page.nodes.some(({ nodeId }) => nodeId === node)) {
       const known = page.nodes.map(({ nodeId }) => nodeId).join(', ')
       throw new GrapevineError('NODE_UNKNOWN', `unknown node ${node}; known nodes are ${known}`)

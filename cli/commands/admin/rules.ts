@@ -2,7 +2,7 @@ import { GrapevineError } from '../../../core/errors.ts'
 import type { DryRun, RuleSample } from '../../../core/ports/rules.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { topicNameFault } from '../../../core/topic.ts'
-import type { RulesView } from '../../../src/admin/routes/rule-schemas.ts'
+import { ruleOps, type RulesView } from '../../../src/schemas/admin/rules.ts'
 import { loadRules } from '../../../src/config/load-config.ts'
 import { configSchema } from '../../../src/config/schema.ts'
 import { compileRules } from '../../../src/rules/pipeline/rule-set.ts'
@@ -16,8 +16,6 @@ import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
 import { io, setExitCode } from '../../io.ts'
 
 type RulesArguments = ArgumentsOf<typeof rulesCommand>
-
-const RULES = { path: '/api/v1/rules', mark: 'rules', timeoutMs: 30_000 } as const
 
 /** The arguments that each action takes. */
 const ARGUMENTS: Readonly<Record<string, readonly (keyof RulesArguments)[]>> = {
@@ -57,13 +55,10 @@ export const rulesCommand = defineCommand({
     if (action === 'test') return printResult(argv, await test(argv), renderDryRun)
     if (action === 'apply') return printChange(argv, await apply(argv))
     const client = adminClient(argv)
-    if (action === 'list') return printResult(argv, await client.ask<RulesView>(RULES), renderRules)
+    if (action === 'list') return printResult(argv, await client.call(ruleOps.list), renderRules)
     if (name === undefined) throw new UsageError(`rules ${action} needs the name of a rule`)
-    if (action === 'delete') {
-      const path = `${RULES.path}/${encodeURIComponent(name)}`
-      return printChange(argv, await client.ask<RulesView>({ ...RULES, path, method: 'DELETE' }))
-    }
-    const rule = (await client.ask<RulesView>(RULES)).rules.find(one => one.name === name)
+    if (action === 'delete') return printChange(argv, await client.call(ruleOps.delete, { name }))
+    const rule = (await client.call(ruleOps.list)).rules.find(one => one.name === name)
     if (rule === undefined) throw new Error('there is no rule of that name; see grapevine rules')
     printResult(argv, rule, renderRule)
   },
@@ -79,7 +74,7 @@ async function apply(argv: RulesArguments): Promise<RulesView> {
   const revision =
     argv.revision === undefined ? undefined : wholeNumber('revision', argv.revision, 0, 2 ** 40)
   const body = { rules: await loadRules(argv.file), revision }
-  return adminClient(argv).ask<RulesView>({ ...RULES, method: 'PUT', body })
+  return adminClient(argv).call(ruleOps.apply, body)
 }
 
 async function test(argv: RulesArguments): Promise<DryRun> {
@@ -87,13 +82,7 @@ async function test(argv: RulesArguments): Promise<DryRun> {
   if (topic === undefined)
     throw new UsageError(`rules test needs a topic; example: grapevine rules test a/b '{"x":1}'`)
   const sample: RuleSample = { topic, payload, clientId, user, retain, qos: Number(argv.qos ?? 0) as QoS }
-  if (file === undefined)
-    return adminClient(argv).ask<DryRun>({
-      path: `${RULES.path}/test`,
-      method: 'POST',
-      body: sample,
-      mark: 'outcome',
-    })
+  if (file === undefined) return adminClient(argv).call(ruleOps.test, sample) as Promise<DryRun>
   const limits = configSchema.parse({}).mqtt
   const fault = topicNameFault(topic, limits.topicLevelsMax)
   if (fault !== undefined) throw new GrapevineError('TOPIC_INVALID', `the topic ${fault}`)

@@ -1,10 +1,14 @@
-import type { SessionDetailsView, SessionPageView } from '../../../src/admin/routes/control-schemas.ts'
+import {
+  sessionOps,
+  type RemovedView,
+  type SessionDetailsView,
+  type SessionPageView,
+} from '../../../src/schemas/admin/sessions.ts'
 import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
-import { clientOf, fetchSession } from '../../admin/admin-requests.ts'
-import { fetchListing, LISTING_OPTIONS, withQuery } from '../../admin/listing.ts'
-import type { RemovedView } from '../../../src/admin/routes/client-routes.ts'
+import { clientOf } from '../../admin/member-clients.ts'
+import { fetchListing, LISTING_OPTIONS } from '../../admin/listing.ts'
 import { UsageError } from '../../errors.ts'
 import { renderRemoval, renderSession, renderSessions } from '../../views/sessions-view.ts'
 import { printableName } from '../../views/table.ts'
@@ -15,7 +19,6 @@ import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
 type SessionsArguments = ArgumentsOf<typeof sessionsCommand>
 
 const LISTING_FLAGS = ['prefix', 'connected', 'disconnected', 'limited', 'user', 'address', 'all'] as const
-const REMOVAL_TIMEOUT_MS = 15_000
 
 export const sessionsCommand = defineCommand({
   command: 'sessions [id]',
@@ -92,7 +95,7 @@ function list(client: AdminClient, argv: SessionsArguments): Promise<SessionPage
     limited: argv.limited || undefined,
     all: isClusterWide(argv) || undefined,
   }
-  return fetchListing<SessionPageView>(client, { path: '/api/v1/sessions', field: 'sessions', query }, argv)
+  return fetchListing(client, sessionOps.list, query, argv)
 }
 
 function remove(
@@ -107,12 +110,10 @@ function remove(
     throw new UsageError(
       '--delete and --unsubscribe take one client id and no listing options; example: grapevine sessions sensor-7 --delete',
     )
-  const path = withQuery(argv.delete ? '/api/v1/session' : '/api/v1/session/subscriptions', {
-    clientId,
-    filter,
-    dryRun,
-  })
-  return client.ask({ path, method: 'DELETE', mark: 'dryRun', timeoutMs: REMOVAL_TIMEOUT_MS })
+  const removal = { clientId: String(clientId), dryRun }
+  return filter === undefined
+    ? client.call(sessionOps.delete, removal)
+    : client.call(sessionOps.unsubscribe, { ...removal, filter })
 }
 
 /**
@@ -122,7 +123,7 @@ async function lookUp(
   client: AdminClient,
   clientId: string,
 ): Promise<{ details: SessionDetailsView; remark: string | undefined }> {
-  const details = await fetchSession(client, clientId)
+  const details = await client.call(sessionOps.show, { clientId })
   const { owner } = details
   if (details.local !== null) return { details, remark: undefined }
   if (owner === null) {
@@ -137,7 +138,7 @@ async function lookUp(
   }
   try {
     const there = await clientOf(client, owner.nodeId)
-    const found = await fetchSession(there, clientId)
+    const found = await there.call(sessionOps.show, { clientId })
     const isPartial = found.local === null && found.silent !== undefined
     const remark = `details are missing: ${found.silent?.join(', ') ?? ''} did not respond; run the command again`
     return { details: found, remark: isPartial ? remark : undefined }

@@ -1,17 +1,17 @@
-import type { ConnectorsView } from '../../../src/admin/routes/connector-views.ts'
-import type { DirectoryView } from '../../../src/admin/directory/directory-schemas.ts'
-import type { NodeStatusView } from '../../../src/admin/routes/status-schemas.ts'
+import { directoryOps, type DirectoryView } from '../../../src/schemas/admin/directory.ts'
+import { statusOps, type NodeStatusView } from '../../../src/schemas/admin/status.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import type { ManagedEtcdStatus } from '../../../core/ports/managed-etcd.ts'
 import { UnknownRouteError, type AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
-import { fetchStatus } from '../../admin/admin-requests.ts'
 import { connectorWarning } from '../../views/connectors-view.ts'
 import { renderSequences } from '../../views/directory-view.ts'
 import { renderEtcd } from '../../views/etcd-view.ts'
 import { renderStatus } from '../../views/status-view.ts'
 import { printResult } from '../../print-result.ts'
 import { defineCommand } from '../../define-command.ts'
+import { clusterOps } from '../../../src/schemas/admin/cluster.ts'
+import { connectorOps } from '../../../src/schemas/admin/connectors.ts'
 
 export const statusCommand = defineCommand({
   command: 'status',
@@ -20,7 +20,7 @@ export const statusCommand = defineCommand({
   handler: async argv => {
     const client = adminClient(argv)
     const [status, warnings, etcd, directory] = await Promise.all([
-      fetchStatus(client),
+      client.call(statusOps.show),
       fetchConnectorWarnings(client),
       fetchEtcd(client),
       fetchDirectory(client),
@@ -45,10 +45,7 @@ export const statusCommand = defineCommand({
 async function fetchConnectorWarnings(client: AdminClient): Promise<NodeStatusView['checks']> {
   const warning = (name: string, detail: string) => ({ name, ok: true, warns: true, detail })
   try {
-    const { connectors } = await client.ask<ConnectorsView>({
-      path: '/api/v1/connectors',
-      mark: 'connectors',
-    })
+    const { connectors } = await client.call({ ...connectorOps.list, timeoutMs: 5000 })
     return connectors.flatMap(connector => {
       const detail = connectorWarning(connector)
       return detail === undefined ? [] : [warning(`connector ${connector.name}`, detail)]
@@ -62,16 +59,14 @@ async function fetchConnectorWarnings(client: AdminClient): Promise<NodeStatusVi
 
 /** Returns undefined unless the cluster uses the directory. Never rejects. */
 async function fetchDirectory(client: AdminClient): Promise<DirectoryView | undefined> {
-  const view = await client
-    .ask<DirectoryView>({ path: '/api/v1/directory', mark: 'members' })
-    .catch(() => undefined)
+  const view = await client.call(directoryOps.show).catch(() => undefined)
   return view?.members.length ? view : undefined
 }
 
 /** Returns undefined unless etcd is managed. Never rejects. */
 async function fetchEtcd(client: AdminClient): Promise<ManagedEtcdStatus | undefined> {
   try {
-    const etcd = await client.ask<ManagedEtcdStatus>({ path: '/api/v1/etcd', mark: 'warnings' })
+    const etcd = await client.call(clusterOps.etcd)
     return etcd.members.length === 0 ? undefined : etcd
   } catch (error) {
     return error instanceof UnknownRouteError

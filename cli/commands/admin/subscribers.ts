@@ -1,4 +1,4 @@
-import type { SubscribersView } from '../../../src/admin/routes/client-routes.ts'
+import { sessionOps, type SubscribersView } from '../../../src/schemas/admin/sessions.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { fetchListing, LISTING_OPTIONS, listingNotes } from '../../admin/listing.ts'
 import { printResult } from '../../print-result.ts'
@@ -17,12 +17,8 @@ export const subscribersCommand = defineCommand({
       })
       .options(LISTING_OPTIONS),
   handler: async argv => {
-    const listing = {
-      path: '/api/v1/subscribers',
-      field: 'subscribers',
-      query: { topic: argv.topic },
-    } as const
-    printResult(argv, await fetchListing<SubscribersView>(adminClient(argv), listing, argv), render)
+    const page = await fetchListing(adminClient(argv), sessionOps.subscribers, { topic: argv.topic }, argv)
+    printResult(argv, page, render)
   },
 })
 

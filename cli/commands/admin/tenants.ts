@@ -1,9 +1,9 @@
 import type { CommandModule } from 'yargs'
 import type { TenantQuotas } from '../../../core/ports/tenants.ts'
-import type { TenantView, TokenView } from '../../../src/admin/tenants/tenant-routes.ts'
+import { directoryOps, recordOps, type TenantView } from '../../../src/schemas/admin/directory.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { addRecordCommands, withName } from '../../directory/record-commands.ts'
-import { fetchRecords, recordPath, writeRecord } from '../../directory/record-requests.ts'
+import { fetchRecords, recordName, writeRecord } from '../../directory/record-requests.ts'
 import { UsageError } from '../../errors.ts'
 import { printResult } from '../../print-result.ts'
 import { printableName, table } from '../../views/table.ts'
@@ -61,16 +61,20 @@ async function setTenant(argv: NamedArguments, body: TenantQuotas): Promise<void
     throw new UsageError('a quota must be a whole number, 0 or more')
   const client = adminClient(argv)
   const exists = (await fetchRecords<TenantView>(client, 'tenants')).some(({ name }) => name === argv.name)
-  const written = await writeRecord(argv, exists ? 'PATCH' : 'PUT', recordPath('tenants', argv.name), body)
+  const { put, patch } = recordOps.tenants
+  const written = await writeRecord(argv, exists ? patch : put, {
+    name: recordName('tenants', argv.name),
+    ...body,
+  })
   printResult(argv, written, () => `set tenant ${printableName(argv.name)}`)
 }
 
 async function writeToken(argv: TokenArguments): Promise<void> {
-  const path = `${recordPath('tenants', argv.tenant)}/tokens/${encodeURIComponent(argv.name)}`
-  const body = { role: argv.viewer === true ? 'viewer' : 'operator' }
-  const write =
-    argv.delete === true ? writeRecord(argv, 'DELETE', path) : writeRecord(argv, 'PUT', path, body)
-  const { name, token }: TokenView = await write
+  const input = { tenant: recordName('tenants', argv.tenant), name: argv.name }
+  const role = argv.viewer === true ? 'viewer' : 'operator'
+  const { name, token } = await (argv.delete === true
+    ? writeRecord(argv, directoryOps.deleteToken, input)
+    : writeRecord(argv, directoryOps.putToken, { ...input, role }))
   printResult(argv, { name, token }, () => token ?? `deleted token ${printableName(name)}`)
 }
 

@@ -1,8 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import type { TraceSpanView } from '../../../src/admin/routes/trace-schemas.ts'
+import { traceOps, type TraceSpanView } from '../../../src/schemas/admin/traces.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, quantity, wholeNumber } from '../../admin/admin-options.ts'
-import { readTrace, startTrace, stopTrace } from '../../admin/admin-requests.ts'
 import { say, UsageError } from '../../errors.ts'
 import { printableName } from '../../views/table.ts'
 import { renderTrace } from '../../views/trace-view.ts'
@@ -66,7 +65,7 @@ async function follow(
   request: { readonly filter: string; readonly seconds: number; readonly count: number },
   isSilent: boolean,
 ): Promise<TraceReport> {
-  const { name, nodeId } = await startTrace(client, request)
+  const { name, nodeId } = await client.call(traceOps.start, request)
   say(
     `tracing up to ${counted(request.count, 'message')} on ${printableName(request.filter)} for ${request.seconds} s`,
   )
@@ -93,7 +92,7 @@ async function follow(
   let dropped = 0
   try {
     for (;;) {
-      const page = await readTrace(client, name, from)
+      const page = await client.call(traceOps.read, { name, from })
       from = page.next
       dropped = page.dropped
       for (const span of page.spans) {
@@ -107,7 +106,7 @@ async function follow(
       if (show(isEnd) >= request.count || isEnd) break
       await delay(POLL_INTERVAL_MS, undefined, { signal: interrupt.signal }).catch(() => undefined)
     }
-    await stopTrace(client, name)
+    await client.call(traceOps.stop, { name })
   } finally {
     process.off('SIGINT', onSignal)
   }

@@ -1,16 +1,16 @@
 import type { Argv, CommandModule } from 'yargs'
-import type { Confirmation } from '../../../src/admin/directory/directory-schemas.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { addImportOptions, exportUsers, importUsers } from '../../directory/import-export.ts'
 import { LIST, withLists } from '../../list-options.ts'
 import { addRecordCommands, withName } from '../../directory/record-commands.ts'
-import { recordPath, writeRecord } from '../../directory/record-requests.ts'
+import { recordName, writeRecord } from '../../directory/record-requests.ts'
 import { say, UsageError } from '../../errors.ts'
 import { printResult } from '../../print-result.ts'
 import { readPassword } from '../../read-password.ts'
 import { renderUser, renderUsers } from '../../views/directory-view.ts'
 import { printableName } from '../../views/table.ts'
 import { setExitCode } from '../../io.ts'
+import { directoryOps, recordOps } from '../../../src/schemas/admin/directory.ts'
 
 interface UserArguments extends AdminArguments {
   readonly name: string
@@ -82,8 +82,8 @@ function addUserOptions(yargs: Argv<AdminArguments>, password: string): Argv<Use
 }
 
 async function writeUser(argv: UserArguments, isNew: boolean): Promise<void> {
-  const { name, superuser, generate, enable } = argv
-  const path = recordPath('users', name)
+  const { superuser, generate, enable } = argv
+  const name = recordName('users', argv.name)
   if (!isNew && argv.password === false)
     throw new UsageError('a password cannot be removed; replace it with --generate')
   const body = {
@@ -97,7 +97,7 @@ async function writeUser(argv: UserArguments, isNew: boolean): Promise<void> {
   }
   if (Object.values(body).every(value => value === undefined))
     throw new UsageError('specify a change, such as --disable or --role NAME')
-  const written = await writeRecord(argv, isNew ? 'PUT' : 'PATCH', path, body)
+  const written = await writeRecord(argv, recordOps.users[isNew ? 'put' : 'patch'], { name, ...body })
   const outcome = `${isNew ? 'added' : 'updated'} user ${printableName(name)}`
   // A secret is the only text on stdout, so that a script can capture it.
   if (written.secret !== undefined && !argv.json) say(`${outcome}; its secret is not shown again`)
@@ -105,8 +105,8 @@ async function writeUser(argv: UserArguments, isNew: boolean): Promise<void> {
 }
 
 async function refreshUser(argv: AdminArguments & { readonly name: string }): Promise<void> {
-  const path = `${recordPath('users', argv.name)}/refresh`
-  const confirmation = await adminClient(argv).ask<Confirmation>({ method: 'POST', path, mark: 'pending' })
+  const name = recordName('users', argv.name)
+  const confirmation = await adminClient(argv).call(directoryOps.refreshUser, { name })
   if (confirmation.pending.length > 0) setExitCode(1)
   printResult(argv, confirmation, ({ pending }) =>
     pending.length === 0

@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { BansView } from '../routes/access-routes.ts' */
+/** @import { BansView } from '../../schemas/admin/bans.ts' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
 import { button, element, untrusted, moment, table } from './dom.js'

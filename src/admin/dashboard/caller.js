@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { CallerView } from '../routes/status-schemas.ts' */
+/** @import { CallerView } from '../../schemas/admin/status.ts' */
 /** @import { Child } from './dom.js' */
 import { ask } from './api.js'
 import { element } from './dom.js'

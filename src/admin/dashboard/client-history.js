@@ -1,6 +1,6 @@
 // @ts-check
-/** @import { BansView } from '../routes/access-routes.ts' */
-/** @import { ClientHistoryView } from '../routes/history-routes.ts' */
+/** @import { BansView } from '../../schemas/admin/bans.ts' */
+/** @import { ClientHistoryView } from '../../schemas/admin/history.ts' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
 import { button, confirmed, element, missingData, untrusted, moment, table } from './dom.js'

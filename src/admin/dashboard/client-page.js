@@ -1,6 +1,5 @@
 // @ts-check
-/** @import { SessionContentsView, SessionDetailsView } from '../routes/control-schemas.ts' */
-/** @import { RemovedView } from '../routes/client-routes.ts' */
+/** @import { RemovedView, SessionContentsView, SessionDetailsView } from '../../schemas/admin/sessions.ts' */
 /** @import { Child } from './dom.js' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'

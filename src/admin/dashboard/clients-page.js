@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { LocalSessionView, SessionPageView } from '../routes/control-schemas.ts' */
+/** @import { LocalSessionView, SessionPageView } from '../../schemas/admin/sessions.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import {

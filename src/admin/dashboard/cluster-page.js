@@ -1,7 +1,7 @@
 // @ts-check
-/** @import { ConnectorsView, ConnectorView } from '../routes/connector-views.ts' */
-/** @import { StatsView } from '../routes/stats-routes.ts' */
-/** @import { NodeStatusView } from '../routes/status-schemas.ts' */
+/** @import { ConnectorsView, ConnectorView } from '../../schemas/admin/connectors.ts' */
+/** @import { StatsView } from '../../schemas/admin/stats.ts' */
+/** @import { NodeStatusView } from '../../schemas/admin/status.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { Chart } from './chart.js'

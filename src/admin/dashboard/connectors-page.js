@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { ConnectorsView, ConnectorTestView, ConnectorView } from '../routes/connector-views.ts' */
+/** @import { ConnectorsView, ConnectorTestView, ConnectorView } from '../../schemas/admin/connectors.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'

@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { NodeStatusView } from '../routes/status-schemas.ts' */
+/** @import { NodeStatusView } from '../../schemas/admin/status.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { loadRole } from './caller.js'

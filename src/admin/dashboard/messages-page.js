@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { PublishedView, RetainedPageView, WholeRetainedView } from '../routes/message-schemas.ts' */
+/** @import { PublishedView, RetainedPageView, WholeRetainedView } from '../../schemas/admin/messages.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'

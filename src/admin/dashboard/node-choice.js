@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { NodeStatusView } from '../routes/status-schemas.ts' */
+/** @import { NodeStatusView } from '../../schemas/admin/status.ts' */
 import { element } from './dom.js'
 
 /** A drop-down for the node that a page queries. The node that serves the dashboard proxies requests to the selected node. */

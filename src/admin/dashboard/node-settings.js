@@ -1,7 +1,6 @@
 // @ts-check
-/** @import { ReloadedView } from '../routes/access-routes.ts' */
-/** @import { LogLevelView } from '../routes/log-level-routes.ts' */
-/** @import { NodeStatusView } from '../routes/status-schemas.ts' */
+/** @import { LogLevelView, ReloadedView } from '../../schemas/admin/node-settings.ts' */
+/** @import { NodeStatusView } from '../../schemas/admin/status.ts' */
 /** @import { Child } from './dom.js' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'

@@ -1,6 +1,6 @@
 // @ts-check
-/** @import { DrainStatusView } from '../routes/control-schemas.ts' */
-/** @import { ModeStatusView } from '../routes/mode-schemas.ts' */
+/** @import { DrainStatusView } from '../../schemas/admin/drain.ts' */
+/** @import { ModeStatusView } from '../../schemas/admin/mode.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { BanList } from './ban-list.js'

@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { NodeStatusView } from '../routes/status-schemas.ts' */
+/** @import { NodeStatusView } from '../../schemas/admin/status.ts' */
 
 /**
  * A page is created on navigation, and receives the cluster status about every two seconds while the tab is visible, until it is closed.

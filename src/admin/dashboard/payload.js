@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { PayloadView } from '../routes/payload-view.ts' */
+/** @import { PayloadView } from '../../schemas/admin/common-schemas.ts' */
 import { button, element, size, untrustedText } from './dom.js'
 
 /** @typedef {'Text' | 'JSON' | 'Hex'} Format */

@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { RepublishView, QueueLookView, QueuesView, QueueView, RedriveView } from '../routes/queue-schemas.ts' */
+/** @import { QueueLookView, QueuesView, QueueView, RedriveView, RepublishView } from '../../schemas/admin/queues.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'

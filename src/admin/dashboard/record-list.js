@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { PageView, WrittenView } from '../directory/directory-schemas.ts' */
+/** @import { PageView, WrittenView } from '../../schemas/admin/directory.ts' */
 /** @import { Child } from './dom.js' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'

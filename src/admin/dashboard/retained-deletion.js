@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { RetainedDeletedView } from '../routes/message-schemas.ts' */
+/** @import { RetainedDeletedView } from '../../schemas/admin/messages.ts' */
 import { ask } from './api.js'
 import { confirmed, counted } from './dom.js'
 

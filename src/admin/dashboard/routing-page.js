@@ -1,6 +1,6 @@
 // @ts-check
-/** @import { ExplanationView } from '../../schemas/admin/routing-schemas.ts' */
-/** @import { TracePageView, TraceSpanView, TraceStartedView } from '../routes/trace-schemas.ts' */
+/** @import { ExplanationView } from '../../schemas/admin/routing.ts' */
+/** @import { TracePageView, TraceSpanView, TraceStartedView } from '../../schemas/admin/traces.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { amount, connectorLink, clientLink, element, size, untrusted, submitted, table } from './dom.js'

@@ -1,6 +1,6 @@
 // @ts-check
 /** @import { DryRun, ResultingMessage } from '../../../core/ports/rules.ts' */
-/** @import { RulesView } from '../routes/rule-schemas.ts' */
+/** @import { RulesView } from '../../schemas/admin/rules.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { amount, element, moment, submitted, table, untrusted, untrustedText } from './dom.js'

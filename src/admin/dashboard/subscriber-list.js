@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { SubscribersView } from '../routes/client-routes.ts' */
+/** @import { SubscribersView } from '../../schemas/admin/sessions.ts' */
 import { ask } from './api.js'
 import { button, clientLink, element, missingData, table, untrusted } from './dom.js'
 

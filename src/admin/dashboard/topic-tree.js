@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { TopicsView } from '../routes/topic-routes.ts' */
+/** @import { TopicsView } from '../../schemas/admin/topics.ts' */
 import { counted, element, untrusted, untrustedText } from './dom.js'
 import { preview } from './payload.js'
 

@@ -1,6 +1,6 @@
 // @ts-check
-/** @import { WholeRetainedView } from '../routes/message-schemas.ts' */
-/** @import { TopicsView } from '../routes/topic-routes.ts' */
+/** @import { WholeRetainedView } from '../../schemas/admin/messages.ts' */
+/** @import { TopicsView } from '../../schemas/admin/topics.ts' */
 /** @import { Page } from './page.js' */
 /** @import { Sample } from './topic-tree.js' */
 import { ask } from './api.js'

@@ -1,6 +1,5 @@
 // @ts-check
-/** @import { RoleView, UserView } from '../directory/directory-schemas.ts' */
-/** @import { TenantView } from '../tenants/tenant-routes.ts' */
+/** @import { RoleView, TenantView, UserView } from '../../schemas/admin/directory.ts' */
 /** @import { Page } from './page.js' */
 import { operatorControls } from './caller.js'
 import { button, element, untrustedText } from './dom.js'

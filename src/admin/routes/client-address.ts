@@ -1,12 +1,17 @@
-import { isIP, SocketAddress } from 'node:net'
 import ipaddr from 'ipaddr.js'
+import { isIP, SocketAddress } from 'node:net'
 import type { BanTarget } from '../../../core/ports/operator/bans.ts'
+import { refuse } from '../admin-error.ts'
 
 /** Length of the prefix of IPv4-mapped IPv6 addresses, `::ffff:0:0/96`. */
 const MAPPED_PREFIX_BITS = 96
 
-export const INVALID_ADDRESS =
-  'not an IP address or network; write it like 10.0.0.7 or 10.0.0.0/8, without a port'
+const INVALID_ADDRESS = 'not an IP address or network; write it like 10.0.0.7 or 10.0.0.0/8, without a port'
+
+/** Like `normalized`, but refuses the request if the address is invalid. */
+export function validTarget(target: BanTarget): BanTarget {
+  return normalized(target) ?? refuse('BAD_REQUEST', INVALID_ADDRESS)
+}
 
 /** Normalizes an IP address or network, so that it matches the addresses that connections report. Returns undefined if it is invalid. */
 export function normalized({ by, value }: BanTarget): BanTarget | undefined {

@@ -1,14 +1,5 @@
-import { z } from 'zod'
+import type { PayloadView } from '../../schemas/admin/common-schemas.ts'
 import type { Caller } from '../callers.ts'
-
-/** The payload fields of topic samples and session contents. These responses show the payload itself only to operators. */
-export const payloadShape = {
-  bytes: z.number().describe('Size of the whole payload.'),
-  payload: z.string().nullable().describe('The start of the payload; null unless the caller is an operator.'),
-  encoding: z.enum(['text', 'base64']).describe('text if the start of the payload is valid UTF-8.'),
-}
-
-export type PayloadView = z.output<z.ZodObject<typeof payloadShape>>
 
 /** `head` is the start of the payload, and `bytes` its full size. Only operators get the contents. */
 export function payloadView(head: Uint8Array, bytes: number, caller: Caller | undefined): PayloadView {

@@ -1,8 +1,9 @@
 import { isUtf8 } from 'node:buffer'
 import { StringDecoder } from 'node:string_decoder'
-import type { QueueDeclaration, QueueMessage, QueueStatus } from '../../../core/ports/queues.ts'
+import type { QueueDeclaration, QueueMessage } from '../../../core/ports/queues.ts'
 import { partsOf, sumCounters } from '../../../core/queues/queue-partitions.ts'
-import type { QueueLookView, QueuesHereView, QueueView } from './queue-schemas.ts'
+import { totals } from '../../schemas/admin/common-schemas.ts'
+import type { QueueLookView, QueuesHereView, QueueView } from '../../schemas/admin/queues.ts'
 
 /** Maximum payload bytes per message in a response. */
 const SHOWN_BYTES = 2000
@@ -19,17 +20,11 @@ export function sumOf(
   const labels = declaration?.retired && new Set(partsOf(declaration).map(({ part }) => part?.label))
   const partitions = reported.filter(({ partition }) => labels?.has(partition) ?? true)
   const pauses = partitions.flatMap(({ paused }) => paused ?? [])
-  const total = (of: (partition: Partition) => number): number =>
-    partitions.reduce((sum, partition) => sum + of(partition), 0)
   const oldest = partitions.flatMap(({ oldestMs }) => oldestMs ?? [])
   return {
     nodeId: [...new Set(partitions.map(({ nodeId }) => nodeId))].sort().join(', '),
     oldestMs: oldest.length === 0 ? null : Math.max(...oldest),
-    messages: total(({ messages }) => messages),
-    bytes: total(({ bytes }) => bytes),
-    underWay: total(({ underWay }) => underWay),
-    again: total(({ again }) => again),
-    parked: total(({ parked }) => parked),
+    ...totals(partitions, 'messages', 'bytes', 'underWay', 'again', 'parked'),
     consumers: partitions
       .reduce<readonly Consumer[]>((all, { consumers }) => joined(all, consumers), [])
       .slice(),
@@ -105,10 +100,6 @@ export function viewOf(
             isRouted: status.isRouted && status.partitions.length === partsOf(declaration).length,
           },
   }
-}
-
-export function statusViewOf(status: QueueStatus): QueuesHereView['queues'][number] {
-  return { ...status, oldestMs: status.oldestMs ?? null, consumers: [...status.consumers] }
 }
 
 export function messageViewOf({ publication, ...rest }: QueueMessage): QueueLookView['messages'][number] {

@@ -1,35 +1,24 @@
-import type { Explanation, RoutingControl } from '../../schemas/admin/routing-control.ts'
 import type { QueueControl } from '../../../core/ports/queues.ts'
 import type { RuleControl } from '../../../core/ports/rules.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { queueBase, queueNameOf, queuePrefix, routedFilters } from '../../../core/queues/queue-names.ts'
 import { isPartitionRoute } from '../../../core/queues/queue-partitions.ts'
 import { topicMatches } from '../../../core/topic.ts'
-import { sendError } from '../route-schemas.ts'
-import {
-  explainQuerySchema,
-  explanationSchema,
-  holdersQuerySchema,
-  holdersSchema,
-  routesQuerySchema,
-  routesSchema,
-} from '../../schemas/admin/routing-schemas.ts'
+import type { Explanation, RoutingControl } from '../../schemas/admin/routing-control.ts'
+import { routingOps } from '../../schemas/admin/routing.ts'
 import type { AdminApi } from '../admin-api.ts'
+import { checkTopic } from '../admin-error.ts'
 
-/** Adds the read-only routes that explain how a message would be routed and show which nodes subscribe to which filters. */
-export function addRoutingRoutes(
-  api: AdminApi,
-  routing: RoutingControl,
-  queues: Pick<QueueControl, 'declared'>,
-  rules: RuleControl | undefined,
-): void {
-  api.get(
-    '/api/v1/explain',
-    'Explain how a message would be routed, without publishing it',
-    { query: explainQuerySchema, response: explanationSchema },
-    ({ query: { topic: published, qos, publisher } }, reply) => {
-      const fault = routing.topicFault(published)
-      if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the topic ${fault}`)
+interface Ports {
+  readonly routing: RoutingControl
+  readonly queues: QueueControl
+  readonly rules?: RuleControl | undefined
+}
+
+export function addRoutingRoutes(api: AdminApi, { routing, queues, rules }: Ports): void {
+  api.serve(routingOps, {
+    explain({ topic: published, qos, publisher }) {
+      checkTopic('topic', routing.topicFault(published))
       const pipeline = rules?.explain(published)
       const topic = pipeline?.routedTopic ?? published
       const matching = queues.declared().flatMap(({ name, connector, filters }) => {
@@ -38,36 +27,20 @@ export function addRoutingRoutes(
         )
         return filter === undefined ? [] : [{ name, type: connector?.type, filter }]
       })
-      const explanation = routing.explain({ topic, qos: Number(qos) as QoS, publisher })
       return {
-        nodeId: api.nodeId(),
-        ...withoutQueueSessions(explanation),
+        ...withoutQueueSessions(routing.explain({ topic, qos: Number(qos) as QoS, publisher })),
         ...pipeline,
         topic: published,
         queues: matching.filter(({ type }) => type === undefined),
-        connectors: matching.filter(({ type }) => type !== undefined),
+        connectors: matching.flatMap(({ type, ...one }) => (type === undefined ? [] : { type, ...one })),
       }
     },
-  )
-  api.get(
-    '/api/v1/routes',
-    'Show the known interest of each node, with its wildcard filters paginated',
-    { query: routesQuerySchema, response: routesSchema },
-    ({ query: { node, offset, limit } }) => ({
-      nodeId: api.nodeId(),
-      ...routing.routes({ nodeId: node, offset, limit }),
-    }),
-  )
-  api.get(
-    '/api/v1/routes/holders',
-    'List the nodes that subscribe to a given filter',
-    { query: holdersQuerySchema, response: holdersSchema },
-    ({ query: { filter } }, reply) => {
-      const fault = routing.filterFault(filter)
-      if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the filter ${fault}`)
-      return { nodeId: api.nodeId(), filter, holders: routing.holders(filter) }
+    routes: ({ node, offset, limit }) => routing.routes({ nodeId: node, offset, limit }),
+    holders({ filter }) {
+      checkTopic('filter', routing.filterFault(filter))
+      return { filter, holders: routing.holders(filter) }
     },
-  )
+  })
 }
 
 /** Removes the sessions and routes that implement queues and connectors, which the response lists by name instead. */

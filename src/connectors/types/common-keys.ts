@@ -1,10 +1,9 @@
 /** Building blocks for the schemas of connector types. */
 import { z } from 'zod'
 import type { ConnectorDefinition } from '../../../core/ports/queues.ts'
-import { queueOptions } from '../../schemas/queue-schema.ts'
+import { connectorName, queueOptions } from '../../schemas/queue-schema.ts'
 import { milliseconds } from '../../schemas/schema-values.ts'
 import type { ConnectorType } from '../../../core/ports/connectors.ts'
-import { isGroupName, isQueueName } from '../../../core/queues/queue-names.ts'
 import { tenantOfName } from '../../../core/directory/tenant-names.ts'
 
 /** The name of a file in `node.secretsDir`. Paths are refused, so that the admin API cannot be used to read other files. */
@@ -27,13 +26,7 @@ export const tlsFiles = z
 
 /** Keys to spread into a connector type's schema. A type may omit `includeRemote`, and may derive `filters` from its own keys. */
 export const commonKeys = {
-  name: z
-    .string()
-    .refine(
-      name => isQueueName(name) && !isGroupName(name) && tenantOfName(name) === undefined,
-      'expected 1–64 of A-Z a-z 0-9 . _ -, a letter or digit first',
-    )
-    .describe('name of the connector and of its queue'),
+  name: connectorName,
   filters: queueOptions.filters
     .unwrap()
     .min(1, 'expected at least one topic filter')

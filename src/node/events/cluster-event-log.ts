@@ -2,7 +2,7 @@ import type { Clock } from '../../../core/ports/clock.ts'
 import type { LogEvent, Logger } from '../../../core/ports/logger.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { Member } from '../../../core/ports/membership.ts'
-import type { ClusterEvent } from '../../../core/ports/operator/node-status.ts'
+import type { ClusterEvent } from '../../schemas/admin/node-status.ts'
 
 const EVENTS_MAX = 100
 

@@ -12,19 +12,18 @@ import type { ForwardPeers } from '../../../routing/forward/forward-peers.ts'
 import type { ClientId, NodeId } from '../../../core/ids.ts'
 import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import { configuredIdOf, findConfigured, machineOf, type Member } from '../../../core/ports/membership.ts'
+import type { LeaderCensus, LocalSession } from '../../../core/ports/operator/node-control.ts'
 import type {
   DrainAnswer,
   DrainOptions,
   DrainStatus,
-  LeaderCensus,
   LeaderDutyCounts,
   LeaderStatus,
   NodeControl,
   SessionDetails,
   SessionOwner,
-  LocalSession,
   SessionQuery,
-} from '../../../core/ports/operator/node-control.ts'
+} from '../../schemas/admin/node-control.ts'
 import type { ClientControl } from '../../../core/ports/operator/client-control.ts'
 import type { ReadinessCheck } from '../../../core/ports/operator/node-status.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'

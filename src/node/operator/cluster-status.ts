@@ -1,10 +1,10 @@
 import { machineOf, type Member, type MemberReplica } from '../../../core/ports/membership.ts'
 import type {
   ClusterStatus,
-  ReplicaStatus,
   LoadStatus,
   MemberStatus,
-} from '../../../core/ports/operator/node-status.ts'
+  ReplicaStatus,
+} from '../../schemas/admin/node-status.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
 import type { ClusterParts } from '../assembly/cluster-parts.ts'
 import type { MqttParts } from '../assembly/mqtt-parts.ts'

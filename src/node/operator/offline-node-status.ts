@@ -3,7 +3,7 @@ import type { Coordinator } from '../../../coordination/coordinator.ts'
 import type { ForwardPeers } from '../../../routing/forward/forward-peers.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import { findConfigured, machineOf } from '../../../core/ports/membership.ts'
-import type { OfflineNodeStatus } from '../../../core/ports/operator/node-status.ts'
+import type { OfflineNodeStatus } from '../../schemas/admin/node-status.ts'
 
 interface Cluster {
   readonly coordinator: Pick<Coordinator, 'absentNodes' | 'members' | 'hasReplicaOnMember'> & {

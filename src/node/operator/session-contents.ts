@@ -1,5 +1,5 @@
 import { limits } from '../../../core/limits.ts'
-import type { SessionContents, SessionMessage } from '../../../core/ports/operator/node-control.ts'
+import type { SessionContents, SessionMessage } from '../../schemas/admin/node-control.ts'
 import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'

@@ -1,4 +1,4 @@
-import type { SessionWill } from '../../../core/ports/operator/node-control.ts'
+import type { SessionWill } from '../../schemas/admin/node-control.ts'
 import type { Will } from '../../mqtt/session/will.ts'
 import { property, uint16, walkProperties, WILL_PROPERTIES } from '../../mqtt/wire/properties.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'

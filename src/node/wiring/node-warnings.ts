@@ -1,4 +1,4 @@
-import type { StatusWarning } from '../../admin/admin-server.ts'
+import type { StatusWarning } from '../../admin/routes/status-routes.ts'
 import { swapDeclaredNames } from '../data-dir.ts'
 import type { BrokerNode } from '../broker-node.ts'
 import { ConfigDrift } from './config-drift.ts'

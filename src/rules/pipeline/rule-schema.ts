@@ -6,8 +6,8 @@ import { reason } from '../../mqtt/reason-codes.ts'
 import { compiled, expressionKeys } from './expression-keys.ts'
 import { compileSchema } from './json-schema.ts'
 import { MESSAGE_VARIABLES } from './scope.ts'
+import { ruleName, RULES_MAX } from '../../schemas/schema-values.ts'
 
-export const RULES_MAX = 200
 /** The list is one value in the coordination store. */
 const LIST_BYTES_MAX = limits.coordinationValueBytesMax
 
@@ -23,10 +23,6 @@ export const REJECTIONS = {
 const ACTIONS = ['reject', 'drop', 'schema', 'rewrite', 'stamp', 'republish'] as const
 
 const values = expressionKeys(RULE_VARIABLES)
-
-export const ruleName = z
-  .string()
-  .regex(/^[A-Za-z0-9][\w.-]{0,63}$/, 'expected 1–64 of A-Z a-z 0-9 . _ -, a letter or digit first')
 
 export const publishFilter = z
   .string()

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../core/ids.ts'
 import type { QoS } from '../../../core/qos.ts'
-import type { ExplanationView, HoldersView, RoutesView } from './routing-schemas.ts'
+import type { ExplanationView, HoldersView, RoutesView } from './routing.ts'
 
 export type Explanation = Omit<ExplanationView, 'nodeId'>
 export type LocalRecipient = Explanation['local']['clients'][number]

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { BansView } from '../../../src/admin/routes/access-routes.ts'
+import type { BansView } from '../../../src/schemas/admin/bans.ts'
 import { inProcessNodes } from '../../data-tools/in-process-nodes.ts'
 import { adminRequest, resume, tryResume } from '../../data-tools/sample-data.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../../support/private-etcd.ts'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import type { ClientId, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
-import type { DrainOptions } from '../../../core/ports/operator/node-control.ts'
+import type { DrainOptions } from '../../../src/schemas/admin/node-control.ts'
 import { Drain } from '../../../src/node/drain/drain.ts'
 import { silentLogger } from '../../support/silent-logger.ts'
 

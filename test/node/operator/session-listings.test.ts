@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { limits } from '../../../core/limits.ts'
-import type { LocalSession, SessionQuery } from '../../../core/ports/operator/node-control.ts'
+import type { LocalSession } from '../../../core/ports/operator/node-control.ts'
+import type { SessionQuery } from '../../../src/schemas/admin/node-control.ts'
 import { SessionListings } from '../../../src/node/operator/session-listings.ts'
 import type { Page } from '../../../core/ports/operator/page.ts'
 

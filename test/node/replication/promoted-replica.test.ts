@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import type { DrainStatus } from '../../../core/ports/operator/node-control.ts'
+import type { DrainStatus } from '../../../src/schemas/admin/node-control.ts'
 import { drainPromotedReplica } from '../../../src/node/replication/promoted-replica.ts'
 import { idle } from '../../admin/fake-node.ts'
 import { RecordingLogger } from '../../coordination/support/recording-logger.ts'

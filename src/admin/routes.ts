@@ -1,0 +1,39 @@
+import { addBanRoutes } from './routes/ban-routes.ts'
+import { addClusterRoutes } from './routes/cluster-routes.ts'
+import { addConnectorRoutes } from './routes/connector-routes.ts'
+import { addDirectoryRoutes } from './routes/directory-routes.ts'
+import { addHistoryRoutes } from './routes/history-routes.ts'
+import { addMessageRoutes } from './routes/message-routes.ts'
+import { addNodeSettingRoutes } from './routes/node-setting-routes.ts'
+import { addQueueRoutes } from './routes/queue-routes.ts'
+import { addRecoveryRoutes } from './routes/recovery-routes.ts'
+import { addRoutingRoutes } from './routes/routing-routes.ts'
+import { addRuleRoutes } from './routes/rule-routes.ts'
+import { addSessionRoutes } from './routes/session-routes.ts'
+import { addStatusRoutes } from './routes/status-routes.ts'
+import { addTopicRoutes } from './routes/topic-routes.ts'
+import { addTraceRoutes } from './routes/trace-routes.ts'
+
+/** Each function serves a group of operations, and declares the ports that it needs. */
+export const ROUTES = [
+  addStatusRoutes,
+  addNodeSettingRoutes,
+  addClusterRoutes,
+  addRecoveryRoutes,
+  addSessionRoutes,
+  addHistoryRoutes,
+  addBanRoutes,
+  addRoutingRoutes,
+  addTraceRoutes,
+  addMessageRoutes,
+  addTopicRoutes,
+  addQueueRoutes,
+  addConnectorRoutes,
+  addRuleRoutes,
+  addDirectoryRoutes,
+] as const
+
+/** The ports of all routes together. */
+export type RoutePorts = (typeof ROUTES)[number] extends (api: never, ports: infer Ports) => void
+  ? Ports
+  : never

@@ -1,0 +1,120 @@
+import { limits } from '../../../core/limits.ts'
+import type { RemovalRefusal, SessionRemoval } from '../../../core/ports/operator/client-control.ts'
+import type { NodeControl, SessionDetails, SessionMessage } from '../../schemas/admin/node-control.ts'
+import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
+import type { RoutingControl } from '../../schemas/admin/routing-control.ts'
+import { sessionOps, type RemovedView } from '../../schemas/admin/sessions.ts'
+import type { AdminApi, ClusterRequest, Handler } from '../admin-api.ts'
+import { checkTopic, refuse } from '../admin-error.ts'
+import { relayError } from '../ask-members.ts'
+import type { Caller } from '../callers.ts'
+import { clusterPage, refusePage } from '../cluster-listing.ts'
+import type { AdminErrorCode } from '../error-codes.ts'
+import { validTarget } from './client-address.ts'
+import { payloadView } from './payload-view.ts'
+
+/** Maximum length of a topic or filter shown in a session's contents; longer ones are truncated. */
+const TOPIC_LENGTH_MAX = 1024
+
+const REFUSALS: Readonly<Record<RemovalRefusal, readonly [code: AdminErrorCode, message: string]>> = {
+  'no-session': ['SESSION_UNKNOWN', 'no session has that client id'],
+  'no-subscription': ['SUBSCRIPTION_UNKNOWN', 'the session has no subscription with exactly that filter'],
+  internal: ['BAD_REQUEST', 'that session belongs to a queue, a connector or the embedding program'],
+  unavailable: [
+    'SESSION_UNAVAILABLE',
+    'the session is migrating, or its owner is not ready; nothing was changed',
+  ],
+}
+
+interface Ports {
+  readonly source: NodeStatusSource
+  readonly control: NodeControl
+  readonly routing: RoutingControl
+}
+
+export function addSessionRoutes(api: AdminApi, { source, control, routing }: Ports): void {
+  const { clients } = control
+  const show: Handler<typeof sessionOps.show> = async ({ clientId }, { caller }) =>
+    detailsView(await control.session(clientId), caller)
+  const remove = async (
+    operation: typeof sessionOps.delete,
+    removal: SessionRemoval,
+    request: ClusterRequest,
+  ) => {
+    const outcome = await clients.remove(removal)
+    if (typeof outcome === 'string') refuse(...REFUSALS[outcome])
+    return 'owner' in outcome
+      ? askOwner(outcome.owner, operation, removal, request)
+      : { ...removal, ...outcome }
+  }
+  api.serve(sessionOps, {
+    list(input, { ask }) {
+      const { next, all, connected, ...query } = input
+      if (query.address !== undefined)
+        query.address = validTarget({ by: 'address', value: query.address }).value
+      if (all === true) return clusterPage(sessionOps.list, input, source.clusterStatus(), ask)
+      const page = next === undefined ? control.sessions({ ...query, connected }) : control.moreSessions(next)
+      return page === undefined ? refusePage() : { sessions: page.items, next: page.next }
+    },
+    show,
+    showByPath: show,
+    delete: (removal, request) => remove(sessionOps.delete, removal, request),
+    unsubscribe: (removal, request) => remove(sessionOps.unsubscribe, removal, request),
+    subscribersHere({ topic, limit, next }) {
+      checkTopic('topic', routing.topicFault(topic))
+      const page = next === undefined ? clients.subscribers(topic, limit) : clients.moreSubscribers(next)
+      return page === undefined ? refusePage() : { subscribers: page.items, next: page.next }
+    },
+    subscribers(query, { ask }) {
+      checkTopic('topic', routing.topicFault(query.topic))
+      return clusterPage(sessionOps.subscribersHere, query, source.clusterStatus(), ask)
+    },
+  })
+}
+
+async function askOwner(
+  owner: string,
+  operation: typeof sessionOps.delete,
+  removal: SessionRemoval,
+  { caller, ask }: ClusterRequest,
+): Promise<RemovedView> {
+  // `isWorker` marks a request for this member alone, which is not forwarded again.
+  if (caller?.isWorker === true) refuse(...REFUSALS.unavailable)
+  const { response, view } = (await ask(operation, removal, [owner], { isWorker: true })).each[0]!
+  if (response === undefined)
+    refuse(
+      'MEMBER_SILENT',
+      `${owner}, which owns the session, did not respond; check the session when it is back or has failed over`,
+    )
+  if (response.status === 404 && response.body.includes('"NOT_FOUND"'))
+    refuse('SESSION_UNAVAILABLE', `${owner}, which owns the session, must be upgraded first`)
+  return view ?? relayError(response)
+}
+
+function detailsView({ owner, will, contents, ...details }: SessionDetails, caller: Caller | undefined) {
+  const shown = (payload: Uint8Array = new Uint8Array()) =>
+    payloadView(payload.subarray(0, limits.shownPayloadBytesMax), payload.length, caller)
+  const messageView = ({ content, ...message }: SessionMessage) => ({
+    ...message,
+    topic: content && truncated(content.topic),
+    ...shown(content?.payload),
+  })
+  return {
+    ...details,
+    owner: owner && { ...owner, live: owner.isLive },
+    will: will && {
+      ...will,
+      ...shown(will.payload),
+      properties: caller?.role === 'operator' ? will.properties : [],
+    },
+    contents: contents && {
+      subscriptions: contents.subscriptions.map(one => ({ ...one, filter: truncated(one.filter) })),
+      inflight: contents.inflight.map(messageView),
+      queued: contents.queued.map(messageView),
+    },
+  }
+}
+
+function truncated(topic: string): string {
+  return topic.length > TOPIC_LENGTH_MAX ? `${topic.slice(0, TOPIC_LENGTH_MAX)}…` : topic
+}

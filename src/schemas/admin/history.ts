@@ -1,0 +1,65 @@
+import { z } from 'zod'
+import { responderSchema } from './common-schemas.ts'
+import { operation } from './operation.ts'
+import { sessionPathSchema } from './sessions.ts'
+
+const eventSchema = z.object({
+  atMs: z.number().describe('Unix time in milliseconds, by the clock of that node.'),
+  nodeId: z.string().describe('The node where the event occurred.'),
+  event: z
+    .enum([
+      'connected',
+      'disconnected',
+      'taken-over',
+      'refused',
+      'dropping',
+      'dropped',
+      'limited',
+      'session-ended',
+    ])
+    .describe(
+      'taken-over: replaced by a new connection with the same client id. dropping, dropped: start and end of a period in which messages for the client were dropped. limited: the client hit a rate limit.',
+    ),
+  remote: z.string().nullable().describe('Address and port of the client.'),
+  username: z.string().nullable(),
+  cause: z
+    .string()
+    .nullable()
+    .describe(
+      'Why the connection ended, as in logs and metrics; left means that the client sent DISCONNECT.',
+    ),
+  detail: z.string().describe('Human-readable explanation.'),
+})
+
+const clientHistorySchema = z
+  .object({
+    nodeId: responderSchema,
+    clientId: z.string(),
+    events: z.array(eventSchema).describe('Oldest first. Each node keeps only recent events.'),
+    silent: z.array(z.string()).describe('Members that did not respond, whose events are missing.'),
+  })
+  .describe('The recent history of a client.')
+
+export type ClientHistoryView = z.output<typeof clientHistorySchema>
+
+export const historyOps = {
+  here: operation('GET /api/v1/history/here', {
+    formerPath: '/api/v1/story/here',
+    summary: 'Show the recent history of a client on this node',
+    scope: 'node',
+    merge: views => ({ ...views[0], events: mergeEvents(views) }),
+    query: sessionPathSchema,
+    response: clientHistorySchema,
+  }),
+  show: operation('GET /api/v1/history', {
+    formerPath: '/api/v1/story',
+    summary: 'Show the recent history of a client on all nodes',
+    scope: 'cluster',
+    query: sessionPathSchema,
+    response: clientHistorySchema,
+  }),
+}
+
+export function mergeEvents(views: readonly ClientHistoryView[]): ClientHistoryView['events'] {
+  return views.flatMap(({ events }) => events).sort((a, b) => a.atMs - b.atMs)
+}

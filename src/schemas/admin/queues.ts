@@ -1,0 +1,256 @@
+import { z } from 'zod'
+import { localClientId, localName } from '../../../core/directory/tenant-names.ts'
+import { queueOptions, queueSchema } from '../queue-schema.ts'
+import { coverageShape, responderSchema } from './common-schemas.ts'
+import { operation } from './operation.ts'
+
+const declarationSchema = z.object(queueSchema.shape)
+
+const statusSchema = z.object({
+  nodeId: z.string().describe('The owner of the queue, or the comma-separated owners of its partitions.'),
+  oldestMs: z
+    .number()
+    .nullable()
+    .describe('Time since the oldest message was enqueued; null if the queue is empty.'),
+  messages: z.number().describe('Messages that have not been acknowledged.'),
+  bytes: z.number(),
+  underWay: z.number().describe('Messages in flight to consumers.'),
+  again: z.number().describe('Negatively acknowledged messages that await a retry.'),
+  parked: z.number().describe('Dead letters that the dead-letter queue has not accepted yet.'),
+  consumers: z.array(
+    z.object({
+      clientId: z.string(),
+      nodeId: z.string().describe('The node that the consumer is connected to.'),
+      underWay: z.number(),
+      isSilent: z.boolean().describe('The consumer timed out, and receives no messages until it responds.'),
+      isReader: z.boolean().describe('A stream reader, which removes no messages.'),
+    }),
+  ),
+  done: z
+    .number()
+    .describe(
+      'This counter and the next four restart when a node opens a partition. A resize does not reset them.',
+    ),
+  refused: z.number(),
+  deadLetters: z.number(),
+  dropped: z
+    .number()
+    .describe('Dropped because the queue was full, or rejected without a dead-letter queue.'),
+  expired: z.number().describe('Discarded because of maxAgeMs or their Message Expiry Interval.'),
+  paused: z
+    .object({
+      reason: z
+        .enum(['migration', 'resize'])
+        .describe(
+          'migration: earlier messages are still on other nodes. resize: the old partitions are not empty.',
+        ),
+      nodeIds: z.array(z.string()).describe('The nodes that a migration waits for.'),
+    })
+    .optional()
+    .describe('Present while an ordered queue withholds messages to keep their order.'),
+  isRouted: z
+    .boolean()
+    .describe(
+      'Whether the owner has applied the latest update, and every node routes matching messages to the queue.',
+    ),
+})
+
+const partitionSchema = statusSchema.extend({
+  partition: z.string().optional().describe('The name of the partition, if the queue has several.'),
+  revision: z
+    .number()
+    .optional()
+    .describe('How many updates of the queue the owner has applied; absent if it runs an older release.'),
+})
+
+const silentSchema = coverageShape.silent
+  .optional()
+  .describe('Nodes or workers that did not respond, whose partitions are missing; absent if all responded.')
+
+const hereSchema = z
+  .object({
+    nodeId: responderSchema,
+    queues: z.array(partitionSchema.extend({ name: z.string() })),
+    silent: silentSchema,
+  })
+  .describe('The queues that the responding node owns.')
+
+const queueViewSchema = declarationSchema.extend({
+  isConnector: z
+    .literal(true)
+    .optional()
+    .describe(
+      'Set if the queue is the backlog of the connector of the same name, and cannot be changed here.',
+    ),
+  status: statusSchema
+    .extend({
+      partitions: z
+        .array(partitionSchema)
+        .describe('The reachable partitions; the totals of the queue are their sum.'),
+    })
+    .nullable()
+    .describe('Null if the owner is unreachable or the queue is being created.'),
+})
+
+const queuesSchema = z
+  .object({
+    nodeId: responderSchema,
+    queues: z.array(queueViewSchema),
+    silent: silentSchema,
+  })
+  .describe('Every durable queue of the cluster.')
+
+const lookSchema = z
+  .object({
+    nodeId: z.string().describe('The owner of the queue.'),
+    messages: z.array(
+      z.object({
+        position: z.number(),
+        topic: z.string(),
+        state: z.enum(['waiting', 'under-way', 'again', 'parked']),
+        attempts: z.number().describe('Delivery attempts so far.'),
+        bytes: z.number(),
+        payload: z.string().describe('The start of the payload.'),
+        encoding: z.enum(['text', 'base64']),
+        deadLetter: z
+          .object({
+            source: z.string().describe('The queue that dead-lettered the message.'),
+            reason: z.string().describe('rejected, attempts-max or deliveries-max.'),
+          })
+          .optional(),
+      }),
+    ),
+  })
+  .describe('The first messages of a queue.')
+
+const unreachableSchema = z
+  .number()
+  .optional()
+  .describe('Partitions whose owners did not respond, and whose messages are not counted.')
+
+const republishSchema = z
+  .object({
+    nodeId: responderSchema,
+    published: z.number().describe('Messages that were republished and removed from the queue.'),
+    remaining: z
+      .number()
+      .optional()
+      .describe('Messages that were not republished. Absent in older releases.'),
+    unreachablePartitions: unreachableSchema,
+  })
+  .describe('The messages of the queue were republished to their original topics.')
+
+const redriveSchema = z
+  .object({
+    nodeId: responderSchema,
+    unreachablePartitions: unreachableSchema,
+    redriven: z.number().describe('Dead letters that were returned to their source queues and removed.'),
+    remaining: z
+      .number()
+      .describe(
+        'Messages that were not returned: their source queue is unknown, deleted, unreachable or full.',
+      ),
+  })
+  .describe('The result of a redrive.')
+
+/** The body of a queue update. It has no defaults: an omitted option keeps its value. */
+export const queueUpdateSchema = z
+  .strictObject({
+    filters: queueOptions.filters.unwrap(),
+    maxBytes: queueOptions.maxBytes.unwrap(),
+    maxAgeMs: queueOptions.maxAgeMs.unwrap().nullable(),
+    inflightMax: queueOptions.inflightMax.unwrap(),
+    answerMs: queueOptions.answerMs.unwrap(),
+    attemptsMax: queueOptions.attemptsMax.unwrap(),
+    deliveriesMax: queueOptions.deliveriesMax.unwrap().nullable(),
+    deadLetters: queueOptions.deadLetters.unwrap().nullable(),
+    ackTopics: queueOptions.ackTopics.unwrap().describe('Must equal the current value.'),
+    ordered: queueOptions.ordered.unwrap().describe('Must equal the current value.'),
+    partitions: queueOptions.partitions.unwrap().describe('Must equal the current value.'),
+    force: z.boolean().describe('Lower maxBytes even if stored messages will be dropped.'),
+  })
+  .partial()
+  .describe('The options to change. Null removes maxAgeMs, deliveriesMax or deadLetters.')
+const deletedSchema = z
+  .object({ nodeId: responderSchema, deleted: z.string() })
+  .describe('The queue and its messages were deleted.')
+
+export type QueueLookView = z.output<typeof lookSchema>
+export type RepublishView = z.output<typeof republishSchema>
+export type RedriveView = z.output<typeof redriveSchema>
+export type QueueView = z.output<typeof queueViewSchema>
+export type QueuesView = z.output<typeof queuesSchema>
+export type QueuesHereView = z.output<typeof hereSchema>
+
+const params = z.strictObject({ name: queueSchema.shape.name })
+/** The timeout is long because a redrive or republish responds only when it has finished. */
+const change = { scope: 'cluster', params, timeoutMs: 300_000 } as const
+
+export const queueOps = {
+  here: operation('GET /api/v1/queues/here', {
+    summary: 'Durable queues of this node',
+    scope: 'node',
+    merge: views => ({ ...views[0], queues: views.flatMap(({ queues }) => queues) }),
+    response: hereSchema,
+  }),
+  list: operation('GET /api/v1/queues', {
+    summary: 'Durable queues of the cluster',
+    scope: 'cluster',
+    tenant: {
+      names: {},
+      others: [],
+      response: { name: localName, deadLetters: localName, clientId: localClientId },
+    },
+    response: queuesSchema,
+  }),
+  create: operation('PUT /api/v1/queues/:name', {
+    summary: 'Create a durable queue; responds once every node routes messages to it',
+    ...change,
+    body: z.strictObject(queueOptions),
+    response: queueViewSchema,
+    statuses: [201],
+  }),
+  update: operation('POST /api/v1/queues/:name/update', {
+    summary:
+      'Change options of a durable queue and keep its messages; responds once its owners have applied them',
+    ...change,
+    body: queueUpdateSchema,
+    response: queueViewSchema,
+  }),
+  resize: operation('POST /api/v1/queues/:name/resize', {
+    summary: 'Change the number of partitions; an ordered queue delivers its existing messages first',
+    ...change,
+    body: z.strictObject({ partitions: queueOptions.partitions.unwrap() }),
+    response: queueViewSchema,
+  }),
+  // Members of every release send this to each worker that owns a partition, so merging would repeat messages.
+  messagesHere: operation('GET /api/v1/queues/:name/here', {
+    summary: 'The first messages of a queue that this node owns',
+    scope: 'member',
+    params,
+    response: lookSchema,
+  }),
+  messages: operation('GET /api/v1/queues/:name/messages', {
+    summary: 'The first messages of a queue on any node',
+    scope: 'cluster',
+    params,
+    response: lookSchema,
+  }),
+  republish: operation('POST /api/v1/queues/:name/republish', {
+    formerPath: '/api/v1/queues/:name/put-back',
+    summary: 'Republish the messages of a queue to their original topics, and remove them',
+    ...change,
+    response: republishSchema,
+  }),
+  redrive: operation('POST /api/v1/queues/:name/redrive', {
+    summary: 'Return the dead letters in a queue to their source queues, and to no other queue or subscriber',
+    ...change,
+    response: redriveSchema,
+  }),
+  delete: operation('DELETE /api/v1/queues/:name', {
+    summary: 'Delete a durable queue and its messages',
+    scope: 'member',
+    params,
+    response: deletedSchema,
+  }),
+}
