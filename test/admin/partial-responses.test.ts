@@ -7,6 +7,7 @@ import type { ClusterStatusView, NodeStatusView } from '../../src/schemas/admin/
 import { renderStatus } from '../../cli/views/status-view.ts'
 import { renderSessions } from '../../cli/views/sessions-view.ts'
 import { adminOptions, FakeControl, FakeMembers, FakeNode, idle } from './fake-node.ts'
+import type { LeaderView } from '../../src/schemas/admin/cluster.ts'
 
 const WORKERS = ['edge', 'edge.w1']
 
@@ -80,6 +81,27 @@ describe('admin responses of a node with two workers', () => {
     assert.deepEqual(await samples(), [up(0, 1), up(1, 0)])
     await start('edge.w1')
     assert.deepEqual(await samples(), [up(0, 1), up(1, 1)])
+  })
+
+  it('include the census and the duties of a leader that is not the first worker', async () => {
+    const [follower, leader] = [new FakeControl(), new FakeControl()]
+    const duties = leader.leaderDuties()
+    follower.census = () => undefined
+    follower.leaderDuties = () => ({ ...duties, willsPublished: 1 })
+    leader.census = () => ({
+      sessionsOfNode: new Map([['edge', 7]]),
+      countedAtMs: 1,
+      store: undefined,
+      dead: [],
+    })
+    leader.leaderDuties = () => ({ ...duties, willsPublished: 2 })
+    url = await start('edge', { control: follower })
+    await start('edge.w1', { control: leader })
+    const view = await get<LeaderView>('/api/v1/leader')
+    assert.deepEqual(
+      [view.census?.sessions, view.duties.willsPublished],
+      [[{ nodeId: 'edge', sessions: 7 }], 3],
+    )
   })
 
   it('do not report the node as drained while one worker is unreachable', async () => {

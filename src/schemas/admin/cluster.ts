@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { responderSchema, timeSchema } from './common-schemas.ts'
-import { operation } from './operation.ts'
+import { responderSchema, timeSchema, totals } from './common-schemas.ts'
+import { operation, type WorkerViews } from './operation.ts'
 import { goneNodesSchema, memberSchema } from './status.ts'
 
 const NODE_ID_LENGTH_MAX = 64
@@ -124,7 +124,8 @@ export const clusterOps = {
   }),
   leader: operation('GET /api/v1/leader', {
     summary: 'Show the leader of the cluster',
-    scope: 'member',
+    scope: 'node',
+    merge: mergeLeader,
     response: leaderSchema,
   }),
   etcd: operation('GET /api/v1/etcd', {
@@ -132,4 +133,14 @@ export const clusterOps = {
     scope: 'member',
     response: etcdSchema,
   }),
+}
+
+/** Any worker can be the leader, and only that worker has the census. */
+function mergeLeader(views: WorkerViews<LeaderView>): LeaderView {
+  const duties = views.map(view => view.duties)
+  return {
+    ...views[0],
+    duties: totals(duties, ...leaderSchema.shape.duties.keyof().options),
+    census: views.find(({ census }) => census !== null)?.census ?? null,
+  }
 }
