@@ -2,7 +2,10 @@ import assert from 'node:assert/strict'
 import { availableParallelism } from 'node:os'
 import { chaos, chaosPool, describeFailure } from '../../sim/chaos/chaos-command.ts'
 
-/** Short ranges of seeds. chaos.long.test.ts runs 1,000 seeds per configuration. */
+/**
+ * Short ranges of seeds. chaos.long.test.ts runs 1,000 seeds per configuration. Do not add a seed that found a bug: any change in the
+ * order of events makes it miss that bug. Script the scenario in test/regressions instead.
+ */
 const blocks = [
   { nodes: 3, isRoaming: false, from: 1, seeds: 8 },
   { nodes: 3, isRoaming: true, from: 1, seeds: 8 },
@@ -12,7 +15,6 @@ const blocks = [
   { nodes: 3, isRoaming: true, hasPowerCuts: true, copies: 2, from: 1, seeds: 4 },
   { nodes: 3, isRoaming: true, hasRetained: true, minutes: 2, copies: 2, from: 1, seeds: 3 },
   { nodes: 3, isRoaming: true, isOperated: true, hasDevices: true, copies: 2, from: 1, seeds: 4 },
-  // This seed loses two nodes at once, and a host right after its promotion.
   {
     nodes: 5,
     isRoaming: true,
@@ -23,58 +25,7 @@ const blocks = [
     from: 3_100_000,
     seeds: 1,
   },
-  // A seed reaches the case that it guards only while the simulation's order of events is unchanged.
-  // Seed 132 guards against reordering when a publisher's node learns of a subscription late, and the session migrates to that node.
-  { nodes: 5, isRoaming: true, from: 132, seeds: 1, keptFaults: [] },
-  // Seed 1110005 guards against message loss when, after a resize and a failover, a QoS 2 retransmission maps to a different partition.
-  {
-    nodes: 3,
-    isRoaming: true,
-    isOperated: true,
-    hasConnectors: true,
-    hasPowerCuts: true,
-    copies: 2,
-    from: 1_110_005,
-    seeds: 1,
-    keptFaults: [0, 1, 2],
-  },
-  // Seed 2930159 guards against a renamed node that returns to its old id when the store is restored during a full shutdown.
-  {
-    nodes: 3,
-    isRoaming: true,
-    isOperated: true,
-    hasRetained: true,
-    hasPowerCuts: true,
-    copies: 2,
-    minutes: 2,
-    from: 2_930_159,
-    seeds: 1,
-    keptFaults: [15, 18, 19],
-  },
-  // Seed 2950169 guards against a will that waits for the leader's scan of all sessions, because its client has connected again.
-  {
-    nodes: 3,
-    isRoaming: true,
-    isOperated: true,
-    hasRetained: true,
-    hasPowerCuts: true,
-    copies: 2,
-    minutes: 2,
-    from: 2_950_169,
-    seeds: 1,
-    keptFaults: [0, 1, 2],
-  },
-  // Seed 1320161 guards against message loss when a previous owner restarts after withdrawing a session's routes, before the migration ends.
-  {
-    nodes: 3,
-    isRoaming: true,
-    isOperated: true,
-    hasQueues: true,
-    hasPowerCuts: true,
-    copies: 2,
-    from: 1_320_161,
-    seeds: 1,
-  },
+  { nodes: 3, isRoaming: true, isOperated: true, hasConnectors: true, copies: 2, from: 1, seeds: 1 },
 ]
 /** A generous real-time limit, after which a hung simulation fails its test. It allows for running at a low priority. */
 const TIMEOUT_MS = 1_490_000

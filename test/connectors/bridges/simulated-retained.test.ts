@@ -203,8 +203,7 @@ describe('retained values of a bridge in a simulated cluster', () => {
     assert.deepEqual([plant.statuses[0]?.failures, plant.statuses[0]?.queue.messages], [failures, 0])
   })
 
-  // With the seeds 40 and 109, the connection ends during SUBSCRIBE several times in a row.
-  for (const seed of new Set([40, 109, ...Array(Number(process.env['SEEDS'] ?? 2)).keys()]))
+  for (const seed of Array(Number(process.env['SEEDS'] ?? 4)).keys())
     it(`converge after random changes and outages (seed ${seed})`, async () => {
       const random = new SeededRandom(seed)
       const pick = (count: number): number => random.uint32() % count

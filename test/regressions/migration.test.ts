@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict'
+import { ClusterWorld } from '../node/support/cluster-world.ts'
+import { advanceUntil, brokerOf } from './support.ts'
+
+describe('A migrating session', () => {
+  it('receives a delayed message although its previous owner restarted after withdrawing its routes', async () => {
+    const world = await ClusterWorld.start(1)
+    const previous = world.node('node-0')
+    const departure = () => brokerOf(previous).mqtt.sessions.sessions.get('device')?.departure
+    await world.subscribe('bystander', 'node-0', 'news')
+    const publisher = await world.connect('p', 'node-2')
+    const device = await world.subscribe('device', 'node-0', 'commands')
+    device.disconnect()
+    device.connect('node-1')
+    await advanceUntil(world, () => departure()?.isWithdrawn === true, 0.1)
+    // The withdrawal is committed, but the tail's last frame is lost.
+    world.conditions.block('node-0', 'node-1')
+    await world.clock.advance(100)
+    previous.crash('killed by the test')
+    world.conditions.unblock('node-0', 'node-1')
+    await advanceUntil(world, () => previous.isReady)
+    await world.clock.advance(2000)
+
+    // The second message raises the previous owner's watermark above the first, which is routed only to the new owner.
+    world.conditions.block('node-2', 'node-1')
+    publisher.publish('commands', 1)
+    publisher.publish('news', 1)
+    await advanceUntil(world, () => world.receivedBy('bystander').length === 1)
+    assert.deepEqual(world.holdersOf('device'), ['node-0', 'node-1'])
+    await advanceUntil(world, () => departure() === undefined)
+    world.conditions.unblock('node-2', 'node-1')
+    await world.clock.advance(3000)
+
+    assert.equal(publisher.outstanding, 0)
+    assert.deepEqual(world.receivedBy('device'), ['p-1'])
+  })
+
+  it('receives messages in order from a new owner that learns late of its subscription on the previous owner', async () => {
+    const world = await ClusterWorld.start(1)
+    const publisher = await world.connect('p', 'node-1')
+    const device = await world.connect('device', 'node-0')
+    const { faultRates } = world.gossip
+    world.gossip.faultRates = { ...faultRates, lost: 1 }
+    device.subscribe({ filter: 'commands', qos: 1, barrier: 'local' })
+    await world.clock.advance(50)
+    world.gossip.faultRates = faultRates
+    assert.deepEqual(brokerOf(world.node('node-1')).remoteIndex.match('commands'), [])
+
+    // The tail stays open until node-2 has flushed. Meanwhile a digest repairs the routes, and node-1 begins to feed the tail.
+    world.conditions.block('node-2', 'node-0')
+    device.disconnect()
+    device.connect('node-1')
+    const sent: string[] = []
+    while (sent.length < 25) {
+      await world.clock.advance(100)
+      publisher.publish('commands', 1)
+      sent.push(`p-${String(sent.length + 1)}`)
+    }
+    world.conditions.unblock('node-2', 'node-0')
+    await world.clock.advance(1000)
+
+    // With a local barrier, the first messages may precede the subscription.
+    const received = world.receivedBy('device')
+    assert.deepEqual(received, sent.slice(-received.length))
+  })
+})

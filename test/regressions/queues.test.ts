@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict'
+import { RECEIVE_MAX } from '../../sim/clients/connect-packet.ts'
+import type { SimNode } from '../../sim/world/sim-node.ts'
+import { ClusterWorld } from '../node/support/cluster-world.ts'
+import { defaults } from '../sim/support/queue-stage.ts'
+import { advanceUntil, brokerOf, resultOf } from './support.ts'
+
+/** Offers the partitions to a node until no other node holds one. */
+function migratePartitions(world: ClusterWorld, to: string): Promise<void> {
+  const { tails } = brokerOf(world.node(to)).mqtt.sessions
+  const offerAll = (node: SimNode): Promise<boolean>[] =>
+    [...brokerOf(node).mqtt.sessions.sessions.values()]
+      .filter(({ isClient }) => !isClient)
+      .map(({ clientId, expiryIntervalSeconds }) => tails.adopt(clientId, expiryIntervalSeconds, node.nodeId))
+  const others = world.nodes.filter(({ nodeId }) => nodeId !== to)
+  return advanceUntil(world, () => others.flatMap(offerAll).length === 0, 200)
+}
+
+describe('A durable queue', () => {
+  it('keeps a dead letter whose redrive fails', async () => {
+    const world = await ClusterWorld.start(1, { nodes: 1 })
+    const { queues } = brokerOf(world.node('node-0'))
+    await resultOf(world, queues.declare({ ...defaults, name: 'dead' }))
+    await resultOf(world, queues.declare({ ...defaults, name: 'jobs', deadLetters: 'dead', attemptsMax: 1 }))
+    const deadLetters = () => queues.here().find(({ name }) => name === 'dead')?.messages
+    const answer = () => ({ reasonCode: 0x80, delayMs: 0 })
+    const consumer = await world.subscribe('consumer', 'node-0', '$queue/jobs', { answer })
+    consumer.publish('$queue/jobs/1', 1)
+    await advanceUntil(world, () => deadLetters() === 1)
+
+    const { redriven } = await resultOf(world, queues.redrive('dead', 1, new Set()))
+    await world.clock.advance(1000)
+    assert.deepEqual([redriven, deadLetters()], [0, 1])
+  })
+
+  it('stores a QoS 2 retransmission that a resize routes to a partition whose previous owner saw the original', async () => {
+    const world = await ClusterWorld.start(1)
+    const ingress = world.node('node-0')
+    const { queues } = brokerOf(world.node('node-1'))
+    await resultOf(world, queues.declare({ ...defaults, name: 'jobs', filters: ['jobs/#'], partitions: 2 }))
+    await world.clock.advance(1000)
+    await migratePartitions(world, 'node-2')
+    await world.subscribe('bystander', 'node-1', 'jobs/#')
+    const publisher = await world.connect('p', 'node-0')
+
+    // The originals reach node-1, but not the queue on node-2. There are enough of them to hash to every partition.
+    world.conditions.block('node-0', 'node-2')
+    const sent = Array.from({ length: RECEIVE_MAX }, (_, index) => `p-${String(index + 1)}`)
+    for (const payload of sent) publisher.publish(`jobs/${payload}`, 2)
+    await world.clock.advance(100)
+    ingress.crash('killed by the test')
+    publisher.dropConnection(false)
+    world.conditions.unblock('node-0', 'node-2')
+    await advanceUntil(world, () => ingress.isReady)
+    assert.deepEqual(world.receivedBy('bystander'), sent)
+
+    // Each node creates one new partition. That of node-1 takes the node's watermarks to node-2.
+    await resultOf(world, queues.resize('jobs', 3))
+    await advanceUntil(world, () => brokerOf(ingress).router.resizeGeneration > 0)
+    await migratePartitions(world, 'node-2')
+    await world.subscribe('consumer', 'node-2', '$queue/jobs')
+    assert.deepEqual(world.receivedBy('consumer'), [])
+    publisher.connect()
+    await world.clock.advance(2000)
+
+    assert.equal(publisher.outstanding, 0)
+    assert.deepEqual(world.receivedBy('consumer').sort(), sent.sort())
+  })
+})

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict'
+import { STORE } from '../../sim/world/network-conditions.ts'
+import { ClusterWorld } from '../node/support/cluster-world.ts'
+import { advanceUntil, brokerOf } from './support.ts'
+
+describe('A will', () => {
+  it('of a dead node’s client that has reconnected elsewhere does not wait for the leader’s scan of all sessions', async () => {
+    const world = await ClusterWorld.start(1)
+    const leader = brokerOf(world.node('node-0')).coordinator.leadership.leader ?? assert.fail('no leader')
+    const [failing, other] = world.nodes.filter(({ nodeId }) => nodeId !== leader)
+    assert.ok(failing && other)
+    await world.subscribe('observer', other.nodeId, 'w/#')
+    const device = await world.connect('device', failing.nodeId, { willDelaySeconds: 600 })
+
+    // At this latency the scan takes minutes.
+    world.conditions.slow(leader, STORE, 200)
+    failing.shouldRestart = false
+    failing.crash('killed by the test')
+    device.dropConnection(false)
+    // Clean Start ends the old session, which makes its will due.
+    const returned = await world.connect('device', other.nodeId, { cleanStart: true })
+    await advanceUntil(world, () => returned.isConnected)
+    await world.clock.advance(30_000)
+
+    assert.deepEqual(world.receivedBy('observer'), ['will:device:2'])
+  })
+})
