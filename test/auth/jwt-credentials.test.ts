@@ -184,6 +184,14 @@ describe('JwtCredentials', () => {
     )
   })
 
+  it('refuses a client without a user name if a required claim contains %u, even if that claim is empty', async () => {
+    const jwt = { from: 'password', secretFile: join(directory, 'secret'), claims: ['name=%u'] } as const
+    const source = await loadJwtCredentials({ jwt }, { clock, logger: silentLogger })
+    assert.ok(source)
+    const password = Buffer.from(await sign({ name: '' }, SECRET, { alg: 'HS256' }))
+    assertRefused(await verdictOn(source, { username: undefined, password }), /claim name is not/)
+  })
+
   it('refuses a token with an invalid ACL', async () => {
     assertRefused(await judge(sign({ acl: ['t/#'] }, SECRET, { alg: 'HS256' })), /ACL rule has no permission/)
   })

@@ -89,6 +89,19 @@ describe('the result of a successful authentication', () => {
     assert.deepEqual(topicsOf(plain), [])
   })
 
+  it('replaces the ACL of a session that the same user resumes', async () => {
+    const login = { username: 'u', clean: false, properties: { sessionExpiryInterval: 600 } }
+    grants['u'] = rulesFor('#')
+    await harness.subscribe(await harness.connect('c', login), '#')
+    grants['u'] = rulesFor('kept')
+    const resumed = await harness.connect('c', login)
+    const publisher = await harness.connect('publisher', { username: 'plain' })
+    for (const topic of ['revoked', 'kept'])
+      publisher.send({ cmd: 'publish', topic, payload: 'x', qos: 0, dup: false, retain: false })
+    await harness.settle()
+    assert.deepEqual(topicsOf(resumed), ['kept'])
+  })
+
   it('can exempt the client from all ACLs', async () => {
     grants['root'] = { rules: 'any' }
     const root = await harness.connect('root', { username: 'root' })

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { encodePublish } from '../../routing/wire/forward-codec.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
 import { limits } from '../../core/limits.ts'
+import { JournalWriter } from '../../src/storage/journal-writer.ts'
+import { HeldStore } from '../coordination/support/held-store.ts'
 import { StoreOutboxJournal } from '../../src/storage/store-outbox-journal.ts'
 import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
 import type { SimDisk } from '../support/simulated/sim-store.ts'
@@ -48,6 +50,24 @@ describe('the outbox of a peer', () => {
   beforeEach(() => {
     clock = new VirtualClock()
     network = new SimPeerNetwork(clock)
+  })
+
+  it('does not take a record for lost because only earlier ones are committed', async () => {
+    const store = new HeldStore(clock)
+    const outbox = new Outbox(
+      'b',
+      new StoreOutboxJournal(new JournalWriter(store, () => Promise.resolve(false))),
+    )
+    const add = (): number => outbox.add(new Uint8Array(32), undefined, 'p')
+    const readPositions = () => Array.fromAsync(outbox.read(), ({ position }) => position)
+    add()
+    await clock.advance(1)
+    add()
+    outbox.onCommitted(store.committed)
+    assert.deepEqual(await readPositions(), [1])
+    await clock.advance(1)
+    outbox.onCommitted(store.committed)
+    assert.deepEqual(await readPositions(), [1, 2])
   })
 
   it('releases waiting publishers when it was full of refused messages and their redispatch completes', async () => {
