@@ -15,6 +15,7 @@ import { describeThrown } from './describe-thrown.ts'
 import { hookMessageOf, verdictOf } from './hook-messages.ts'
 import type { Hooks, PublishContext } from './hooks-api.ts'
 import { PendingCalls } from './pending-calls.ts'
+import { counter } from '../../core/metric-builders.ts'
 
 const COUNTERS = [
   ['calls', 'Messages that matched publishFilters.'],
@@ -52,12 +53,7 @@ export class PublishHookCaller implements PublishHook {
   }
 
   get metrics(): Metric[] {
-    return COUNTERS.map(([counter, help]) => ({
-      name: `hook_${counter}_total`,
-      type: 'counter',
-      help,
-      read: () => this.#counts[counter],
-    }))
+    return COUNTERS.map(([name, help]) => counter(`hook_${name}`, help, () => this.#counts[name]))
   }
 
   matches(topic: string): boolean {

@@ -1,13 +1,9 @@
 import type { MeshStats } from './peer-connector.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
+import { metricBuilders } from '../../core/metric-builders.ts'
 
 export function meshMetrics({ stats }: { readonly stats: Readonly<MeshStats> }): Metric[] {
-  const counter = (name: string, help: string, read: () => number): Metric => ({
-    name: `mesh_${name}_total`,
-    type: 'counter',
-    help,
-    read,
-  })
+  const { counter } = metricBuilders('mesh_')
   return [
     counter('dials', 'Attempts by this node to open a link to another member.', () => stats.dials),
     counter('dials_failed', 'Failed attempts to open a link to another member.', () => stats.dialsFailed),

@@ -8,6 +8,7 @@ import type { LoadShedding } from '../../core/ports/load-shedding.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import { ConnectPacer } from './connect-pacer.ts'
+import { counter, gauge } from '../../core/metric-builders.ts'
 
 type Client = Parameters<LoadShedding['admitsConnect']>[0]
 
@@ -75,18 +76,16 @@ export class LoadShedder implements LoadShedding {
 
   get metrics(): readonly Metric[] {
     return [
-      {
-        name: 'overload_stage',
-        type: 'gauge',
-        help: '1 while background work is slowed because the event loop is delayed by more than 100 ms; 2 while new CONNECTs are delayed too.',
-        read: () => Number(this.#lateSamples > 0) + Number(this.#isDelayingConnects),
-      },
-      {
-        name: 'overload_connects_delayed_total',
-        type: 'counter',
-        help: 'CONNECT packets that had to wait because the node was overloaded.',
-        read: () => this.#connectsDelayed,
-      },
+      gauge(
+        'overload_stage',
+        '1 while background work is slowed because the event loop is delayed by more than 100 ms; 2 while new CONNECTs are delayed too.',
+        () => Number(this.#lateSamples > 0) + Number(this.#isDelayingConnects),
+      ),
+      counter(
+        'overload_connects_delayed',
+        'CONNECT packets that had to wait because the node was overloaded.',
+        () => this.#connectsDelayed,
+      ),
     ]
   }
 

@@ -12,6 +12,7 @@ import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { Resources, Capacity } from '../../core/ports/capacity.ts'
+import { gauge } from '../../core/metric-builders.ts'
 
 const INTERVAL_MS = 250
 /** Maximum reads of `isFull` or `isExhausted` between heap checks. If each admits a 64 KiB topic, the heap grows by only a few MB. */
@@ -123,22 +124,17 @@ export class ResourceMonitor implements Capacity {
   }
 
   get metrics(): readonly Metric[] {
-    const full = (what: string, read: () => boolean): Metric => ({
-      name: 'storage_full',
-      type: 'gauge',
-      help: '1 while this node stores no new data because its heap or data disk is nearly full; /ready gives the remedy.',
-      labels: { what },
-      read: () => Number(read()),
-    })
+    const full = (what: string, read: () => boolean): Metric =>
+      gauge(
+        'storage_full',
+        '1 while this node stores no new data because its heap or data disk is nearly full; /ready gives the remedy.',
+        () => Number(read()),
+        { what },
+      )
     return [
       full('heap', () => this.#isHeapFull),
       full('disk', () => this.#isDiskFull),
-      {
-        name: 'storage_free_bytes',
-        type: 'gauge',
-        help: 'Free bytes on the data disk.',
-        read: () => this.#freeBytes ?? 0,
-      },
+      gauge('storage_free_bytes', 'Free bytes on the data disk.', () => this.#freeBytes ?? 0),
     ]
   }
 

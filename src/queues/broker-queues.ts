@@ -18,7 +18,6 @@ import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type {
   QueueChanges,
   QueueControl,
-  QueueCounters,
   QueueDeclaration,
   QueueMessage,
   QueueOptions,
@@ -282,11 +281,7 @@ export class BrokerQueues implements QueueControl, Feature {
   }
 
   metrics(): readonly Metric[] {
-    return queueMetrics(this)
-  }
-
-  get totals(): Readonly<QueueCounters> {
-    return this.#owned?.totals ?? ZERO_COUNTERS
+    return queueMetrics(() => this.here(), this.#owned?.totals ?? sumCounters([]))
   }
 
   declared(): readonly QueueDeclaration[] {
@@ -475,5 +470,3 @@ function ownDeclarations({ sessions }: MqttBroker): readonly QueueDeclaration[] 
       : [],
   )
 }
-
-const ZERO_COUNTERS = sumCounters([])

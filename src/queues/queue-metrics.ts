@@ -1,28 +1,16 @@
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { QueueCounters, QueueStatus } from '../../core/ports/queues.ts'
+import { metricBuilders } from '../../core/metric-builders.ts'
 
-interface Queues {
-  readonly totals: Readonly<QueueCounters>
-  here(): readonly QueueStatus[]
-}
+const { counter, gauge } = metricBuilders('queue_')
 
 /**
  * Durable queue metrics. The gauges cover the partitions that are open on this node; the counters also include those that were open here
  * earlier in this process. `grapevine queues` shows figures per queue.
  */
-export function queueMetrics(queues: Queues): Metric[] {
-  const now = (name: string, help: string, of: (status: QueueStatus) => number): Metric => ({
-    name: `queue_${name}`,
-    type: 'gauge',
-    help,
-    read: () => queues.here().reduce((sum, status) => sum + of(status), 0),
-  })
-  const total = (name: keyof QueueCounters, help: string): Metric => ({
-    name: `queue_${name.replace(/[A-Z]/g, letter => `_${letter.toLowerCase()}`)}_total`,
-    type: 'counter',
-    help,
-    read: () => queues.totals[name],
-  })
+export function queueMetrics(here: () => readonly QueueStatus[], totals: Readonly<QueueCounters>): Metric[] {
+  const now = (name: string, help: string, of: (status: QueueStatus) => number): Metric =>
+    gauge(name, help, () => here().reduce((sum, status) => sum + of(status), 0))
   return [
     now(
       'messages',
@@ -44,22 +32,27 @@ export function queueMetrics(queues: Queues): Metric[] {
       'Ordered queues or partitions that withhold messages until a previous owner has transferred earlier ones.',
       ({ paused }) => Number(paused?.reason === 'migration'),
     ),
-    {
-      name: 'queue_consumers',
-      type: 'gauge',
-      help: 'Consumers, on any node, of the durable queues on this node; excludes stream readers.',
-      read: () => consumerCount(queues.here()),
-    },
-    total('done', 'Durable queue messages acknowledged by a consumer.'),
-    total('refused', 'Negative acknowledgements by consumers, and acknowledgement timeouts.'),
-    total(
+    gauge(
+      'consumers',
+      'Consumers, on any node, of the durable queues on this node; excludes stream readers.',
+      () => consumerCount(here()),
+    ),
+    counter('done', 'Durable queue messages acknowledged by a consumer.', () => totals.done),
+    counter(
+      'refused',
+      'Negative acknowledgements by consumers, and acknowledgement timeouts.',
+      () => totals.refused,
+    ),
+    counter(
       'expired',
       'Messages of durable queues discarded because of maxAgeMs or their Message Expiry Interval.',
+      () => totals.expired,
     ),
-    total('deadLetters', 'Messages that became dead letters.'),
-    total(
+    counter('dead_letters', 'Messages that became dead letters.', () => totals.deadLetters),
+    counter(
       'dropped',
       'Durable queue messages dropped for lack of space, or rejected without a dead-letter queue.',
+      () => totals.dropped,
     ),
   ]
 }

@@ -18,6 +18,7 @@ import type {
 } from '../../core/ports/rules.ts'
 import type { PublishIngress } from '../mqtt/publish-ingress.ts'
 import type { MqttOptions } from '../mqtt/mqtt-options.ts'
+import { counter } from '../../core/metric-builders.ts'
 
 const LOAD_TIMEOUT_MS = 30_000
 const SEED_RETRY_MS = 1000
@@ -131,13 +132,7 @@ export class BrokerRules implements RuleControl, Feature {
 
   metrics(): Metric[] {
     const ofRules = this.compiled.counters.flatMap(rule =>
-      COUNTERS.map(([counter, help]): Metric => ({
-        name: `rule_${counter}_total`,
-        type: 'counter',
-        help,
-        labels: { rule: rule.name },
-        read: () => rule[counter],
-      })),
+      COUNTERS.map(([name, help]) => counter(`rule_${name}`, help, () => rule[name], { rule: rule.name })),
     )
     return [...ofRules, ...(this.#ports.ingress.hook?.metrics ?? [])]
   }

@@ -12,6 +12,7 @@ import { clientEventView, messageView, type EventFields } from './event-views.ts
 import { LossRecord, type PersistentText } from './loss-record.ts'
 import { WebhookCaller } from './webhook-caller.ts'
 import { WebhookTarget, type Loss, type QueuedEvent } from './webhook-target.ts'
+import { metricBuilders } from '../../core/metric-builders.ts'
 
 interface WebhookConfig {
   readonly name: string
@@ -94,19 +95,18 @@ export class Webhooks implements NodeEvents {
   }
 
   get metrics(): readonly Metric[] {
+    const { counter, gauge } = metricBuilders('webhook_')
     return this.#targets.flatMap(target => {
       const { name: webhook, stats } = target
-      const counter = (name: string, help: string, read: () => number): Metric => {
-        return { name: `webhook_${name}_total`, type: 'counter', help, labels: { webhook }, read }
-      }
       return [
-        counter('events_sent', 'Events delivered to the webhook receiver.', () => stats.sent),
-        counter('events_dropped', 'Events dropped without being delivered.', () => stats.dropped),
-        counter('failures', 'Webhook requests that failed or were rejected.', () => stats.failures),
-        {
-          ...{ name: 'webhook_events_waiting', type: 'gauge', labels: { webhook } },
-          ...{ help: 'Events queued for the webhook.', read: () => target.queuedCount },
-        },
+        counter('events_sent', 'Events delivered to the webhook receiver.', () => stats.sent, { webhook }),
+        counter('events_dropped', 'Events dropped without being delivered.', () => stats.dropped, {
+          webhook,
+        }),
+        counter('failures', 'Webhook requests that failed or were rejected.', () => stats.failures, {
+          webhook,
+        }),
+        gauge('events_waiting', 'Events queued for the webhook.', () => target.queuedCount, { webhook }),
       ]
     })
   }

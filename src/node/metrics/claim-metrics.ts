@@ -1,6 +1,6 @@
 import type { ClaimStats } from '../../../coordination/claims/claim-stats.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
-import { metricBuilders } from './metric-builders.ts'
+import { metricBuilders } from '../../../core/metric-builders.ts'
 
 const { counter } = metricBuilders('claims_')
 

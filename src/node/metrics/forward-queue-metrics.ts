@@ -4,9 +4,7 @@ import type { PeerForwarder } from '../../../routing/forward/peer-forwarder.ts'
 import type { SharedGroups } from '../../../routing/index/shared-groups.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { OfflineNodes } from '../offline-nodes.ts'
-import { metricBuilders } from './metric-builders.ts'
-
-const { counter, gauge } = metricBuilders()
+import { counter, gauge } from '../../../core/metric-builders.ts'
 
 /** Metrics of the forward queues and outboxes for other nodes, acceptance latency, and shared-subscription routing. */
 export function forwardQueueMetrics(

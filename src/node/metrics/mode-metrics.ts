@@ -2,7 +2,7 @@ import type { Coordinator } from '../../../coordination/coordinator.ts'
 import type { InterestExchange } from '../../../gossip/interest-exchange.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { SwitchPhase } from '../../../core/ports/subscription-mode.ts'
-import { metricBuilders } from './metric-builders.ts'
+import { metricBuilders } from '../../../core/metric-builders.ts'
 
 const { counter, gauge } = metricBuilders('mode_')
 

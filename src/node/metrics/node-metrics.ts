@@ -8,13 +8,11 @@ import type { MqttParts } from '../assembly/mqtt-parts.ts'
 import type { RoutingParts } from '../assembly/routing-parts.ts'
 import { claimMetrics } from './claim-metrics.ts'
 import { forwardQueueMetrics } from './forward-queue-metrics.ts'
-import { metricBuilders } from './metric-builders.ts'
+import { counter, gauge } from '../../../core/metric-builders.ts'
 import { modeMetrics } from './mode-metrics.ts'
 import { peerLeaseMetrics } from './peer-lease-metrics.ts'
 import { retainedMetrics } from './retained-metrics.ts'
 import { routingMetrics } from './routing-metrics.ts'
-
-const { counter, gauge } = metricBuilders()
 
 /** Returns the MQTT, routing and coordination metrics. Adapters add theirs through `BrokerPorts.portMetrics`. */
 export function nodeMetrics(
@@ -47,13 +45,14 @@ export function nodeMetrics(
       'Refused CONNECTs and rejected connections.',
       () => stats.connectsRefused,
     ),
-    ...endCauses.map((reason): Metric => ({
-      name: 'mqtt_connections_ended_total',
-      type: 'counter',
-      help: 'Client connections refused or ended involuntarily, by the same reasons as in the log.',
-      labels: { reason },
-      read: () => ended.count(reason),
-    })),
+    ...endCauses.map(reason =>
+      counter(
+        'mqtt_connections_ended',
+        'Client connections refused or ended involuntarily, by the same reasons as in the log.',
+        () => ended.count(reason),
+        { reason },
+      ),
+    ),
     counter('mqtt_packet_faults', 'Connections closed because of a bad packet.', () => stats.packetFaults),
     counter('mqtt_publishes_received', 'PUBLISH packets from clients.', () => stats.publishesReceived),
     counter(
@@ -164,13 +163,14 @@ export function nodeMetrics(
       'Session requests sent to the owning node.',
       () => coordinator.ownership.transfer.asks.asked,
     ),
-    ...(['consent', 'retry', 'unreachable'] as const).map((answer): Metric => ({
-      name: 'session_ask_answers_total',
-      type: 'counter',
-      help: 'Outcomes of session requests; unreachable means no link or no response.',
-      labels: { answer },
-      read: () => coordinator.ownership.transfer.asks[answer],
-    })),
+    ...(['consent', 'retry', 'unreachable'] as const).map(answer =>
+      counter(
+        'session_ask_answers',
+        'Outcomes of session requests; unreachable means no link or no response.',
+        () => coordinator.ownership.transfer.asks[answer],
+        { answer },
+      ),
+    ),
     {
       type: 'histogram',
       name: 'session_takeover_seconds',
@@ -188,13 +188,14 @@ export function nodeMetrics(
       'Session requests made through the coordination store because there was no link to the owner.',
       () => coordinator.ownership.handoff.stats.asked,
     ),
-    ...(['consent', 'moved', 'retry', 'refused', 'unanswered'] as const).map((answer): Metric => ({
-      name: 'session_handoff_answers_total',
-      type: 'counter',
-      help: 'Outcomes of session requests made through the coordination store; moved: a third node took the session as an intermediary; refused: no third node could.',
-      labels: { answer },
-      read: () => coordinator.ownership.handoff.stats[answer],
-    })),
+    ...(['consent', 'moved', 'retry', 'refused', 'unanswered'] as const).map(answer =>
+      counter(
+        'session_handoff_answers',
+        'Outcomes of session requests made through the coordination store; moved: a third node took the session as an intermediary; refused: no third node could.',
+        () => coordinator.ownership.handoff.stats[answer],
+        { answer },
+      ),
+    ),
     counter('leader_terms', 'Leader terms seen by this node.', () => coordinator.leadership.stats.terms),
     counter(
       'leader_terms_won',

@@ -1,9 +1,7 @@
 import type { MemberReplica } from '../../../core/ports/membership.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { StoreReplication } from '../../../core/ports/replication/store-replication.ts'
-import { metricBuilders } from './metric-builders.ts'
-
-const { gauge } = metricBuilders()
+import { gauge } from '../../../core/metric-builders.ts'
 
 const FORMER_NAMES = new Map([
   ['replica_in_sync', 'store_copy_in_sync'],

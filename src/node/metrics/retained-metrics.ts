@@ -1,6 +1,6 @@
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { MqttParts } from '../assembly/mqtt-parts.ts'
-import { metricBuilders } from './metric-builders.ts'
+import { metricBuilders } from '../../../core/metric-builders.ts'
 
 const { counter, gauge } = metricBuilders('retained_')
 

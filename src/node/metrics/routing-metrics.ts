@@ -1,20 +1,10 @@
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { MqttParts } from '../assembly/mqtt-parts.ts'
 import type { RoutingParts } from '../assembly/routing-parts.ts'
-
-type Labels = Readonly<Record<string, string>>
-
-function counter(name: string, help: string, labels: Labels, read: () => number): Metric {
-  return { name: `${name}_total`, type: 'counter', help, labels, read }
-}
+import { counter } from '../../../core/metric-builders.ts'
 
 /** Metrics of routing destinations, unnecessary forwards, interest digests, offline nodes' interest and dropped messages. */
-export function routingMetrics(
-  broker: Pick<
-    RoutingParts & MqttParts,
-    'mqtt' | 'router' | 'forwarder' | 'interest' | 'sharedGroups' | 'retainedPlacement'
-  >,
-): Metric[] {
+export function routingMetrics(broker: RoutingParts & MqttParts): Metric[] {
   const { router, interest, forwarder } = broker
   const { receiverStats } = forwarder
   const routed = (to: keyof typeof router.stats): Metric =>
@@ -22,32 +12,32 @@ export function routingMetrics(
       'routing_publications',
       'Publications from clients of this node, by known location of their non-shared subscribers: nowhere, here, elsewhere, both. ' +
         '(here + nowhere) / all is the fraction that stays on this node.',
-      { to },
       () => router.stats[to],
+      { to },
     )
   const unmatched = (sender: string, read: () => number): Metric =>
     counter(
       'forward_unmatched',
       'Publications from other nodes that matched no subscriber here. sender="knows": Bloom filter false positives and ' +
         'recently removed filters. sender="waits": the sender does not know the subscriptions of this node yet.',
-      { sender },
       read,
+      { sender },
     )
   const digests = (verdict: string, read: () => number): Metric =>
     counter(
       'gossip_digests',
       'Interest digests from other nodes, by result of the comparison: agrees, behind (changes were lost; repaired), ' +
         'differs (checksum mismatch; repaired), unknown (nothing to compare with yet).',
-      { verdict },
       read,
+      { verdict },
     )
   const gone = (way: string, read: () => number): Metric =>
     counter(
       'gossip_gone_interests',
       'Last known interests of offline nodes: restored (from disk), taken (from a peer), given (to a peer), corrupt (on disk; ' +
         'then fetched from a peer, or the node matches everything).',
-      { way },
       read,
+      { way },
     )
   return [
     routed('nowhere'),
@@ -77,7 +67,7 @@ function dropMetrics({
   forwarder,
   sharedGroups,
   retainedPlacement,
-}: Pick<RoutingParts & MqttParts, 'mqtt' | 'forwarder' | 'sharedGroups' | 'retainedPlacement'>): Metric[] {
+}: RoutingParts & MqttParts): Metric[] {
   const { stats } = mqtt
   const dropped = (cause: string, read: () => number): Metric =>
     counter(
@@ -88,8 +78,8 @@ function dropMetrics({
         'outbox_expired: in the outbox for a lagging or offline node. node_forgotten: spooled for a node that was forgotten. ' +
         'group_empty: the shared subscription had no member left. payload_missing: no reachable node had the payload of a large ' +
         'retained message; counted once for all waiting subscribers.',
-      { cause },
       read,
+      { cause },
     )
   return [
     dropped('slow_consumer', () => stats.droppedSlowConsumer),

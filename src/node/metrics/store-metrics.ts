@@ -3,7 +3,7 @@ import type { StoreGuard } from '../../../coordination/store/store-guard.ts'
 import type { StoreSize } from '../../../coordination/store/store-size.ts'
 import { storeCalls, storeFailures } from '../../../coordination/store/store-stats.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
-import { metricBuilders } from './metric-builders.ts'
+import { metricBuilders } from '../../../core/metric-builders.ts'
 
 const { counter, gauge } = metricBuilders('coordination_store_')
 

@@ -4,6 +4,7 @@ import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import { votersOf } from '../../config/etcd-voters.ts'
 import { managedEtcdStatus } from './open-coordination.ts'
 import type { Startup } from './startup.ts'
+import { gauge } from '../../../core/metric-builders.ts'
 
 const CHECK_INTERVAL_MS = 10_000
 const DAY_MS = 86_400_000
@@ -16,18 +17,16 @@ type MonitorContext = Pick<Startup, 'config' | 'components' | 'ports' | 'closers
 /** Reports the expiry of this node's etcd certificates and the health of a managed etcd's members. */
 export class EtcdMonitor {
   readonly metrics: readonly Metric[] = [
-    {
-      name: 'etcd_certificate_expires_seconds',
-      type: 'gauge',
-      help: 'Unix time at which the etcd certificate of this node or its CA expires; 0 if there is none.',
-      read: () => (this.#expiryMs === Infinity ? 0 : this.#expiryMs / 1000),
-    },
-    {
-      name: 'etcd_members_unhealthy',
-      type: 'gauge',
-      help: 'Voters and members of a managed etcd that are unreachable, have no quorum or have not joined. Only the first worker counts them.',
-      read: () => this.#unhealthyMembers,
-    },
+    gauge(
+      'etcd_certificate_expires_seconds',
+      'Unix time at which the etcd certificate of this node or its CA expires; 0 if there is none.',
+      () => (this.#expiryMs === Infinity ? 0 : this.#expiryMs / 1000),
+    ),
+    gauge(
+      'etcd_members_unhealthy',
+      'Voters and members of a managed etcd that are unreachable, have no quorum or have not joined. Only the first worker counts them.',
+      () => this.#unhealthyMembers,
+    ),
   ]
   readonly #context: MonitorContext
   readonly #isVoter: boolean
