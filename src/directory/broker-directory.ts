@@ -54,7 +54,7 @@ export class BrokerDirectory implements Feature {
     this.#context = ports
     this.records = new ClusterDirectory(
       {
-        ...this.#context,
+        ...ports,
         epoch: coordinator.epoch,
         outdated: () => ports.transport.capabilities.outdated('directory'),
         assertSupported: changes => assertRolesSupported(changes, coordinator.members),

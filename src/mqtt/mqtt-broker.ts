@@ -82,36 +82,21 @@ export class MqttBroker {
   #sys: SysTopics | undefined
 
   constructor(ports: MqttPorts, options: MqttOptions) {
-    const { retainedIndex, retainedJournal, retainedPayloads, access, ...shared } = ports
+    const { retainedIndex, retainedJournal, retainedPayloads, access, ...rest } = ports
     this.#ports = ports
     this.#options = options
     this.#access = { policy: access }
     this.ended = new ConnectionEndLog(ports.clock, ports.logger)
-    const { stats, ended } = this
     this.#scheduler = new OutputScheduler(ports.clock)
     this.slow = new SlowSubscribers(ports)
     this.#reader = new QueueReader(ports)
-    this.retained = new RetainedMessages(retainedIndex, retainedJournal, retainedPayloads, {
-      ...shared,
-      access: this.#access,
-      stats,
-      options,
-    })
-    const { slow, retained } = this
-    const ingress = (this.ingress = new PublishIngress({
-      ...shared,
-      access: this.#access,
-      options,
-      stats,
-      slow,
-      retained,
-    }))
+    const { stats, ended, slow } = this
+    const shared = { ...rest, options, stats, ended, slow, access: this.#access, scheduler: this.#scheduler }
+    this.retained = new RetainedMessages(retainedIndex, retainedJournal, retainedPayloads, shared)
+    const ingress = (this.ingress = new PublishIngress({ ...shared, retained: this.retained }))
     this.publications = new OwnPublications({
       ...shared,
-      options,
-      stats,
       ingress,
-      scheduler: this.#scheduler,
       phase: () => {
         const { takesConnects, isDraining, connectionCount } = this.sessions
         if (!takesConnects) return 'starting'
@@ -120,8 +105,7 @@ export class MqttBroker {
     })
     if (options.presenceEvents === true)
       this.presence = new PresenceEvents({
-        ...ports,
-        access: this.#access,
+        ...shared,
         publications: this.publications,
         saveSession: clientId => this.sessions.sessions.get(clientId)?.saveRecord(),
       })
@@ -130,14 +114,8 @@ export class MqttBroker {
       ingress,
       publications: this.publications,
       presence: this.presence,
-      options,
-      stats,
-      slow: this.slow,
-      ended,
       reader: this.#reader,
       retained: this.retained,
-      access: this.#access,
-      scheduler: this.#scheduler,
       pool: new BufferPool(),
       connectMemory: new ConnectMemory(),
       connectLimits: new ConnectLimits(ports.clock, options.limits),

@@ -107,3 +107,11 @@ export function malformed(detail: string): PacketFault {
 export function protocolError(detail: string): PacketFault {
   return { reasonCode: reason.protocolError, detail }
 }
+
+/** Returns text such as `0x87 Not authorized`. */
+export function describeReason(code: number): string {
+  const name = Object.entries(reason).findLast(([, value]) => value === code)?.[0] ?? ''
+  const words = name.replace(/[A-Z]/g, letter => ` ${letter.toLowerCase()}`)
+  const hex = code.toString(16).toUpperCase().padStart(2, '0')
+  return `0x${hex} ${words.charAt(0).toUpperCase()}${words.slice(1)}`.trimEnd()
+}

@@ -1,7 +1,7 @@
 /** Durable queues on one node: the declarations, the queues that it owns, and connections to queues on other nodes. */
 import { QueueRecords } from './queue-records.ts'
 import type { Coordinator } from '../../coordination/coordinator.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import type { CoordinationContext } from '../../coordination/coordination-context.ts'
 import { decodeOwnership, type StoredOwnership } from '../../coordination/records/session-record.ts'
 import { QueueChannel } from './consumers/queue-channel.ts'
 import type { Capability } from '../../core/capabilities.ts'
@@ -9,11 +9,9 @@ import { connectorFeature } from '../../core/queues/connector-queue.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type { Feature } from '../../core/ports/feature.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type {
   QueueChanges,
@@ -27,7 +25,6 @@ import type {
 } from '../../core/ports/queues.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../core/publication.ts'
-import type { Random } from '../../core/ports/random.ts'
 import { isGroupName, queueBase, queueClientId, queueNameOf } from '../../core/queues/queue-names.ts'
 import { sumCounters } from '../../core/queues/queue-partitions.ts'
 import type { Timeline } from '../../core/timeline.ts'
@@ -53,14 +50,8 @@ import { sources, type PublishSource } from '../mqtt/publish-origin.ts'
 const CHECK_INTERVAL_MS = 1000
 const LOAD_TIMEOUT_MS = 30_000
 
-interface QueuePorts {
-  readonly nodeId: NodeId
-  readonly cluster: string
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly random: Random
+interface QueuePorts extends CoordinationContext {
   readonly timeline: Timeline
-  readonly store: CoordinationStore
   readonly transport: Pick<PeerTransport, 'addPeerListener' | 'isUp' | 'capabilities'>
   readonly coordinator: Coordinator
   readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
@@ -88,7 +79,6 @@ export class BrokerQueues implements QueueControl, Feature {
   /** Returns the capability that a member needs to run a connector. */
   requirementOf: (connector: NonNullable<QueueOptions['connector']>) => Capability = connectorFeature
   readonly #ports: QueuePorts
-  readonly #keys: CoordinationKeys
   #owned: OwnedQueues | undefined
   #resizer: QueueResizer | undefined
   #checkTimer: Timer | undefined
@@ -108,12 +98,10 @@ export class BrokerQueues implements QueueControl, Feature {
   readonly #onKnown: (() => void)[] = []
 
   constructor(ports: QueuePorts) {
-    const { nodeId, cluster, transport, coordinator } = ports
+    const { nodeId, transport, coordinator } = ports
     this.#ports = ports
-    const keys = (this.#keys = new CoordinationKeys(cluster))
     this.records = new QueueRecords({
       ...ports,
-      keys,
       onChanged: () => {
         this.#declareMissing()
         this.#changed()
@@ -457,7 +445,7 @@ export class BrokerQueues implements QueueControl, Feature {
   }
 
   async #recordOf(clientId: string): Promise<StoredOwnership | undefined> {
-    const { entry } = await this.#ports.store.get(this.#keys.session(clientId))
+    const { entry } = await this.#ports.store.get(this.#ports.keys.session(clientId))
     return entry && decodeOwnership(entry)
   }
 }

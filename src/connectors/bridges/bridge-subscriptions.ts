@@ -2,9 +2,9 @@
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { DriverContext, SenderStatus } from '../../../core/ports/connectors.ts'
 import { isSharedFilter, levelsMatch } from '../../../core/topic.ts'
-import { reason } from '../../mqtt/reason-codes.ts'
+import { describeReason, reason } from '../../mqtt/reason-codes.ts'
 import type { RemoteClient } from './remote-client.ts'
-import { describeReason, RemoteError } from './remote-error.ts'
+import { RemoteError } from './remote-error.ts'
 import type { Mapping } from './topic-map.ts'
 
 const RETRY_MS = 30_000

@@ -9,9 +9,9 @@ import type {
   SendVerdict,
 } from '../../../core/ports/connectors.ts'
 import type { Publication } from '../../../core/publication.ts'
-import { reason } from '../../mqtt/reason-codes.ts'
+import { describeReason, reason } from '../../mqtt/reason-codes.ts'
 import { RemoteClient, type RemoteListener, type RemoteOptions } from './remote-client.ts'
-import { describeReason, RemoteError } from './remote-error.ts'
+import { RemoteError } from './remote-error.ts'
 
 /** Messages accepted for sending, as a multiple of the in-flight window, so that one is ready after each PUBACK. */
 const WINDOWS_AHEAD = 4

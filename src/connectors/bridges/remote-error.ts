@@ -1,4 +1,4 @@
-import { reason } from '../../mqtt/reason-codes.ts'
+import { describeReason, reason } from '../../mqtt/reason-codes.ts'
 
 /** Reason codes with which a broker may disconnect because of one PUBLISH. */
 const MESSAGE_FAULTS: readonly number[] = [
@@ -50,14 +50,6 @@ export class RemoteError extends Error {
     const message = `the remote broker refused the connection with ${describeReason(code)}${suffix(detail)}`
     return new RemoteError(message, false, code)
   }
-}
-
-/** Returns text such as `0x87 Not authorized`. */
-export function describeReason(code: number): string {
-  const name = Object.entries(reason).findLast(([, value]) => value === code)?.[0] ?? ''
-  const words = name.replace(/[A-Z]/g, letter => ` ${letter.toLowerCase()}`)
-  const hex = code.toString(16).toUpperCase().padStart(2, '0')
-  return `0x${hex} ${words.charAt(0).toUpperCase()}${words.slice(1)}`.trimEnd()
 }
 
 function suffix(detail: string | undefined): string {

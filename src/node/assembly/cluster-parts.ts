@@ -1,5 +1,6 @@
 /** First phase of a broker's assembly: its cluster membership. Replication depends only on this phase. */
 import { Coordinator } from '../../../coordination/coordinator.ts'
+import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import type { Member } from '../../../core/ports/membership.ts'
 import { Timeline } from '../../../core/timeline.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
@@ -7,20 +8,15 @@ import { ClusterEventLog } from '../events/cluster-event-log.ts'
 import { NodeEventReporter } from '../events/node-event-reporter.ts'
 import { ReplicaManager } from '../replication/replica-manager.ts'
 
-export interface ClusterParts {
-  readonly eventLog: ClusterEventLog
-  readonly timeline: Timeline
-  readonly coordinator: Coordinator
-  readonly nodeEvents: NodeEventReporter
-}
+export type ClusterParts = Readonly<ReturnType<typeof assembleCluster>>
 
-export function assembleCluster(ports: BrokerPorts, options: BrokerOptions): ClusterParts {
-  const { clock, logger, transport } = ports
+export function assembleCluster(ports: BrokerPorts, options: BrokerOptions) {
+  const { clock, logger, transport, coordinationStore: store } = ports
   const { nodeId, configuredId } = options
   const eventLog = new ClusterEventLog(clock, logger)
   const timeline = new Timeline(clock)
   const coordinator = new Coordinator(
-    { ...ports, timeline, store: ports.coordinationStore },
+    { ...ports, timeline, store },
     {
       ...options.coordination,
       // A promoted replica gets the longer lease of an unreplicated node: it is busy, and a second failover would reload every session.
@@ -39,7 +35,10 @@ export function assembleCluster(ports: BrokerPorts, options: BrokerOptions): Clu
     isLinked: peer => transport.isUp(peer),
     isActive: () => coordinator.mayAcknowledge(),
   })
-  return { eventLog, timeline, coordinator, nodeEvents }
+  const keys = new CoordinationKeys(options.cluster)
+  // The dependencies that all features share.
+  const context = { ...ports, store, keys, nodeId, configuredId, timeline, coordinator }
+  return { eventLog, timeline, coordinator, nodeEvents, context }
 }
 
 /** Creates the replica manager. Returns undefined if the node can neither have nor host a replica. */

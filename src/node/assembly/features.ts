@@ -1,5 +1,4 @@
 /** Fourth phase of a broker's assembly: the features above the MQTT core. */
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import type { Feature } from '../../../core/ports/feature.ts'
 import { BrokerConnectors, NO_CONNECTORS } from '../../connectors/broker-connectors.ts'
 import { BrokerDirectory } from '../../directory/broker-directory.ts'
@@ -23,10 +22,8 @@ export function assembleFeatures(
   parts: ClusterParts & RoutingParts & MqttParts,
 ) {
   const { clock, random, logger, compileRules, users } = ports
-  const { nodeId, configuredId, cluster } = options
-  const { coordinator, timeline, forwarder, mqtt, links, bans, queues } = parts
-  const keys = new CoordinationKeys(cluster)
-  const context = { ...ports, store: ports.coordinationStore, keys, nodeId, configuredId, coordinator }
+  const { nodeId, cluster } = options
+  const { context, coordinator, timeline, forwarder, mqtt, links, bans, queues } = parts
 
   const configured = (options.declared ?? []).map(({ name }) => name)
   const configuredQueues = new ConfiguredQueues(configured, { clock, logger, queues })

@@ -1,6 +1,5 @@
 /** Third phase of a broker's assembly: the MQTT core, with its retained messages and the two features that it calls: bans and queues. */
 import { Bans } from '../../bans/bans.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { BatchSender } from '../../../routing/retained/batch-sender.ts'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
 import { RetainedPlacement } from '../../../routing/retained/retained-placement.ts'
@@ -14,40 +13,25 @@ import { BrokerQueues } from '../../queues/broker-queues.ts'
 import type { ClusterParts } from './cluster-parts.ts'
 import type { RoutingParts } from './routing-parts.ts'
 
-export interface MqttParts {
-  readonly clientEvents: ClientEventRelay
-  readonly retainedPlacement: RetainedPlacement
-  readonly bans: Bans
-  readonly queues: BrokerQueues
-  readonly links: InboundLinks
-  readonly history: ClientHistory
-  readonly mqtt: MqttBroker
-  readonly retainedBatches: BatchSender
-  readonly retainedSync: RetainedSync
-}
+export type MqttParts = Readonly<ReturnType<typeof assembleMqtt>>
 
 export function assembleMqtt(
   ports: BrokerPorts,
   options: BrokerOptions,
-  { coordinator, timeline }: ClusterParts,
+  { context, coordinator, timeline }: ClusterParts,
   { secret, localIndex, remoteIndex, interest, forwarder, router }: RoutingParts,
-): MqttParts {
-  const { clock, random, logger, room, journal, transport, coordinationStore: store } = ports
+) {
+  const { clock, random, logger, room, journal, transport } = ports
   const { nodeId, cluster, retained } = options
   const retainedPlacement = new RetainedPlacement(
     { transport, journal, clock, logger },
     { nodeId, cluster, inlineBytesMax: retained.inlineBytesMax, intervalMs: retained.digestIntervalMs },
   )
-  const bans = new Bans({
-    store,
-    keys: new CoordinationKeys(cluster),
-    clock,
-    disconnect: matches => mqtt.sessions.disconnectMatching(matches),
-  })
+  const bans = new Bans({ ...context, disconnect: matches => mqtt.sessions.disconnectMatching(matches) })
   const offlineIncarnations = (): readonly number[] =>
     forwarder.peers.awayNodes.map(offline => coordinator.knownNodes.incarnationOf(offline) ?? 0)
   const queues = new BrokerQueues({
-    ...{ nodeId, cluster, store, clock, random, logger, timeline, transport, coordinator, journal },
+    ...context,
     mqtt: () => mqtt,
     barrier: interest,
     configured: options.declared ?? [],

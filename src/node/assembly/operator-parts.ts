@@ -11,19 +11,12 @@ import type { Features } from './features.ts'
 import type { MqttParts } from './mqtt-parts.ts'
 import type { RoutingParts } from './routing-parts.ts'
 
-export interface OperatorParts {
-  readonly control: BrokerControl
-  readonly inspector: RoutingInspector
-  readonly topics: TopicSampler
-  readonly messages: OperatorMessages
-}
-
 export function assembleOperator(
   ports: BrokerPorts,
   options: BrokerOptions,
   parts: ClusterParts & RoutingParts & MqttParts & Features,
   isServing: () => boolean,
-): OperatorParts {
+) {
   const { clock, random, transport } = ports
   const { nodeId, cluster } = options
   const { coordinator, timeline, forwarder, interest, localIndex, remoteIndex, sharedGroups } = parts

@@ -16,27 +16,16 @@ import { OfflineNodes } from '../offline-nodes.ts'
 import { isForRoute } from '../../queues/partition/key-order.ts'
 import type { ClusterParts } from './cluster-parts.ts'
 
-export interface RoutingParts {
-  /** Seeds the hashes of the topic indexes. */
-  readonly secret: number
-  readonly localIndex: TrieLocalIndex
-  readonly remoteIndex: HashedRemoteIndex
-  readonly interest: InterestExchange
-  readonly localRouter: LocalRouter
-  readonly forwarder: PeerForwarder
-  readonly offlineNodes: OfflineNodes
-  readonly sharedGroups: SharedGroups
-  readonly router: MeshRouter
-  readonly tracer: PublishTracer
-}
+export type RoutingParts = Readonly<ReturnType<typeof assembleRouting>>
 
 export function assembleRouting(
   ports: BrokerPorts,
   options: BrokerOptions,
   { coordinator, timeline }: ClusterParts,
-): RoutingParts {
+) {
   const { clock, random, logger, room, journal, outboxJournal, transport, gossip, store } = ports
   const { nodeId, cluster } = options
+  // Seeds the hashes of the topic indexes.
   const secret = random.uint32()
   const localIndex = new TrieLocalIndex(secret)
   const remoteIndex = new HashedRemoteIndex(cluster, secret)
