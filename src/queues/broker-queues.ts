@@ -269,7 +269,10 @@ export class BrokerQueues implements QueueControl, Feature {
   }
 
   metrics(): readonly Metric[] {
-    return queueMetrics(() => this.here(), this.#owned?.totals ?? sumCounters([]))
+    return queueMetrics(
+      () => this.here(),
+      () => this.#owned?.totals ?? sumCounters([]),
+    )
   }
 
   declared(): readonly QueueDeclaration[] {

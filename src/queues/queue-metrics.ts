@@ -8,7 +8,10 @@ const { counter, gauge } = metricBuilders('queue_')
  * Durable queue metrics. The gauges cover the partitions that are open on this node; the counters also include those that were open here
  * earlier in this process. `grapevine queues` shows figures per queue.
  */
-export function queueMetrics(here: () => readonly QueueStatus[], totals: Readonly<QueueCounters>): Metric[] {
+export function queueMetrics(
+  here: () => readonly QueueStatus[],
+  totals: () => Readonly<QueueCounters>,
+): Metric[] {
   const now = (name: string, help: string, of: (status: QueueStatus) => number): Metric =>
     gauge(name, help, () => here().reduce((sum, status) => sum + of(status), 0))
   return [
@@ -37,22 +40,22 @@ export function queueMetrics(here: () => readonly QueueStatus[], totals: Readonl
       'Consumers, on any node, of the durable queues on this node; excludes stream readers.',
       () => consumerCount(here()),
     ),
-    counter('done', 'Durable queue messages acknowledged by a consumer.', () => totals.done),
+    counter('done', 'Durable queue messages acknowledged by a consumer.', () => totals().done),
     counter(
       'refused',
       'Negative acknowledgements by consumers, and acknowledgement timeouts.',
-      () => totals.refused,
+      () => totals().refused,
     ),
     counter(
       'expired',
       'Messages of durable queues discarded because of maxAgeMs or their Message Expiry Interval.',
-      () => totals.expired,
+      () => totals().expired,
     ),
-    counter('dead_letters', 'Messages that became dead letters.', () => totals.deadLetters),
+    counter('dead_letters', 'Messages that became dead letters.', () => totals().deadLetters),
     counter(
       'dropped',
       'Durable queue messages dropped for lack of space, or rejected without a dead-letter queue.',
-      () => totals.dropped,
+      () => totals().dropped,
     ),
   ]
 }
