@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../core/limits.ts'
 import { BACKPRESSURE_TIMEOUT_MS } from '../../src/mqtt/session/slow-subscribers.ts'
+import { MemoryStore } from '../../src/storage/memory-store.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 import { wantRemotely } from '../support/remote-filters.ts'
 
@@ -32,6 +33,20 @@ describe('the acknowledgement of a PUBLISH', () => {
     two?.acceptance?.settle()
     await harness.settle()
     assert.equal(client.of('puback')[0]?.messageId, 1)
+  })
+
+  it('waits until a retained message is committed, even if it has no subscriber', async () => {
+    let disk: Promise<unknown> = Promise.resolve()
+    const harness = new MqttHarness({}, new MemoryStore({ clock: { defer: task => void disk.then(task) } }))
+    const client = await harness.connect('c')
+    const stall = Promise.withResolvers()
+    disk = stall.promise
+    client.send({ cmd: 'publish', topic: 'a', payload: 'x', qos: 1, dup: false, retain: true, messageId: 1 })
+    await harness.settle()
+    assert.equal(client.of('puback').length, 0)
+    stall.resolve(undefined)
+    await harness.settle()
+    assert.equal(client.of('puback').length, 1)
   })
 
   it('[MQTT-4.6.0-2] is sent in PUBLISH order, even if only the earlier message has to wait for another node', async () => {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { type DirectoryEdit, editDirectory } from '../../sim/world/directory-admin.ts'
 import { PASSWORD_HASH } from '../../sim/world/sim-users.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
+import { defaults } from '../sim/support/queue-stage.ts'
 import { resultOf } from './support.ts'
 
 describe('Access control', () => {
@@ -16,7 +17,11 @@ describe('Access control', () => {
   }
 
   beforeEach(async () => {
-    world = await ClusterWorld.start(1, { nodes: 1, users: { acls: [] } })
+    world = await ClusterWorld.start(1, {
+      nodes: 1,
+      users: { acls: [] },
+      queues: [{ ...defaults, name: 'jobs' }],
+    })
   })
 
   it('discards an offline client’s delayed will when its topic is revoked, even if the right is granted again', async () => {
@@ -34,5 +39,13 @@ describe('Access control', () => {
       world.history.deliveries.map(({ topic }) => topic),
       ['w/kept'],
     )
+  })
+
+  it('refuses a subscription to a queue that the user may not read', async () => {
+    await allow('worker', '$queue/jobs')
+    await allow('stranger', 'other')
+    const worker = await world.subscribe('worker', 'node-0', '$queue/jobs', { username: 'worker' })
+    const stranger = await world.subscribe('stranger', 'node-0', '$queue/jobs', { username: 'stranger' })
+    assert.deepEqual([worker.isSubscribed, stranger.isConnected, stranger.isSubscribed], [true, true, false])
   })
 })

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { STORE } from '../../sim/world/network-conditions.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
 import { advanceUntil, brokerOf } from './support.ts'
 
@@ -62,5 +63,49 @@ describe('A migrating session', () => {
     // With a local barrier, the first messages may precede the subscription.
     const received = world.receivedBy('device')
     assert.deepEqual(received, sent.slice(-received.length))
+  })
+
+  it('keeps its messages if a third node requests it from a new owner that missed the result of its claim', async () => {
+    const world = await ClusterWorld.start(1)
+    const { arrivals } = brokerOf(world.node('node-1')).mqtt.sessions
+    const device = await world.subscribe('device', 'node-0', 'commands')
+    device.disconnect()
+    const publisher = await world.connect('p', 'node-0')
+    publisher.publish('commands', 1)
+    await advanceUntil(world, () => publisher.outstanding === 0)
+
+    device.connect('node-1')
+    await advanceUntil(world, () => arrivals.isStaged('device'), 0.1)
+    // The store applies the claim. Neither its response nor the tail tells node-1 so.
+    for (const from of [STORE, 'node-0']) world.conditions.block(from, 'node-1')
+    device.dropConnection(false)
+    await world.clock.advance(5000)
+    const returned = await world.connect('device', 'node-2')
+    await world.clock.advance(2000)
+    for (const from of [STORE, 'node-0']) world.conditions.unblock(from, 'node-1')
+    await advanceUntil(world, () => returned.isConnected)
+    await world.clock.advance(1000)
+
+    assert.deepEqual(world.receivedBy('device'), ['p-1'])
+  })
+
+  it('stays ended if a restored store names its previous owner again', async () => {
+    const world = await ClusterWorld.start(1)
+    const device = await world.subscribe('device', 'node-0', 'commands')
+    world.backUpStore()
+    // The previous owner keeps its copy until node-2 has flushed.
+    world.conditions.block('node-2', 'node-0')
+    device.disconnect()
+    device.connect('node-1')
+    await advanceUntil(world, () => device.isConnected)
+    await world.clock.advance(200)
+    device.disconnect(true)
+    await world.clock.advance(200)
+    assert.deepEqual(world.holdersOf('device'), ['node-0'])
+
+    world.replaceStore('backup')
+    world.conditions.unblock('node-2', 'node-0')
+    await world.clock.advance(20_000)
+    assert.deepEqual(world.holdersOf('device'), [])
   })
 })

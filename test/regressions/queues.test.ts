@@ -19,7 +19,7 @@ function migratePartitions(world: ClusterWorld, to: string): Promise<void> {
 describe('A durable queue', () => {
   it('keeps a dead letter whose redrive fails', async () => {
     const world = await ClusterWorld.start(1, { nodes: 1 })
-    const { queues } = brokerOf(world.node('node-0'))
+    const { queues } = brokerOf(world.node('node-0')).features
     await resultOf(world, queues.declare({ ...defaults, name: 'dead' }))
     await resultOf(world, queues.declare({ ...defaults, name: 'jobs', deadLetters: 'dead', attemptsMax: 1 }))
     const deadLetters = () => queues.here().find(({ name }) => name === 'dead')?.messages
@@ -36,7 +36,7 @@ describe('A durable queue', () => {
   it('stores a QoS 2 retransmission that a resize routes to a partition whose previous owner saw the original', async () => {
     const world = await ClusterWorld.start(1)
     const ingress = world.node('node-0')
-    const { queues } = brokerOf(world.node('node-1'))
+    const { queues } = brokerOf(world.node('node-1')).features
     await resultOf(world, queues.declare({ ...defaults, name: 'jobs', filters: ['jobs/#'], partitions: 2 }))
     await world.clock.advance(1000)
     await migratePartitions(world, 'node-2')

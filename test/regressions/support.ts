@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
+import { until } from '../contract/harness.ts'
 import type { ClusterWorld } from '../node/support/cluster-world.ts'
 
 export function brokerOf({ broker, nodeId }: SimNode): BrokerNode {
@@ -8,16 +9,8 @@ export function brokerOf({ broker, nodeId }: SimNode): BrokerNode {
 }
 
 /** Stops within `stepMs` of the moment at which the condition becomes true, so that a fault can be injected there. */
-export async function advanceUntil(
-  world: ClusterWorld,
-  condition: () => boolean,
-  stepMs = 10,
-): Promise<void> {
-  const endMs = world.clock.now() + 60_000
-  while (!condition()) {
-    assert.ok(world.clock.now() < endMs, `never true: ${String(condition)}`)
-    await world.clock.advance(stepMs)
-  }
+export function advanceUntil(world: ClusterWorld, condition: () => boolean, stepMs = 10): Promise<void> {
+  return until(world.clock, String(condition), condition, 60_000, stepMs)
 }
 
 export async function resultOf<T>(world: ClusterWorld, promise: Promise<T>): Promise<T> {
