@@ -1,4 +1,4 @@
-import { writeFileSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import type { ProtocolVersion } from './load/mqtt-packets.ts'
 import { aedes } from './peers/aedes.ts'
 import type { BrokerPeer } from './peers/broker-peer.ts'
@@ -12,7 +12,7 @@ import { htmlReport } from './report/html-report.ts'
 import { scenarioText, summaryText } from './report/text-report.ts'
 import { runBench } from './run-bench.ts'
 import { allScenarios, replacedScenarios } from './scenarios/all-scenarios.ts'
-import type { Scenario } from './scenarios/scenario.ts'
+import type { Scenario, ScenarioFlags } from './scenarios/scenario.ts'
 
 const knownPeers: readonly BrokerPeer[] = [mosquitto, aedes, nats, flashmq]
 
@@ -25,6 +25,8 @@ export interface BenchArguments {
   /** Comma-separated names of the brokers to compare against, or `none`. */
   against: string
   mqtt: string
+  /** Contains only the flags that were given. */
+  flags: Partial<ScenarioFlags>
   /** File for the JSON report, or `-` to print only the JSON on standard output. */
   json: string | undefined
   html: string | undefined
@@ -47,12 +49,19 @@ export interface BenchPlan {
 export function planBench(args: BenchArguments): BenchPlan | { mistake: string } {
   const isNamed = ({ id, group }: Scenario, name: string): boolean =>
     id === name || group === name || replacedScenarios.get(name)?.includes(id) === true
-  const scenarios = allScenarios.filter(
+  const selected = allScenarios.filter(
     scenario => args.scenarios.length === 0 || args.scenarios.some(name => isNamed(scenario, name)),
   )
   const unknown = args.scenarios.find(name => !allScenarios.some(scenario => isNamed(scenario, name)))
   if (unknown !== undefined)
     return { mistake: `there is no scenario ${unknown}; grapevine bench --list shows them` }
+  for (const flag of Object.keys(args.flags)) {
+    if (!selected.some(({ flags }) => flags?.names.includes(flag)))
+      return {
+        mistake: `--${flag} applies to none of the selected scenarios; grapevine bench --list shows their flags`,
+      }
+  }
+  const scenarios = selected.map(scenario => scenario.flags?.apply(args.flags) ?? scenario)
   const names = args.against === 'none' ? [] : args.against.split(',').map(name => name.trim())
   const stranger = names.find(name => !knownPeers.some(peer => peer.name === name))
   if (stranger !== undefined) {
@@ -67,15 +76,21 @@ export function planBench(args: BenchArguments): BenchPlan | { mistake: string }
   }
   const version = args.mqtt === '3.1.1' ? 4 : args.mqtt === '5.0' ? 5 : undefined
   if (version === undefined) return { mistake: '--mqtt must be 3.1.1 or 5.0' }
+  const { mload } = args.flags
+  if (mload !== undefined && version === 5) return { mistake: '--mload supports only MQTT 3.1.1' }
+  if (mload !== undefined && !existsSync(mload))
+    return { mistake: `--mload ${mload}: no such file; compile bench/devices/mload.c first` }
   const peers = knownPeers.filter(({ name }) => names.includes(name))
   const { json, html, command } = args
   return { scenarios, peers, seconds, repeat, version, json, html, command }
 }
 
-/** Formats the scenarios and their descriptions for `--list`. */
+/** Formats the scenarios with their descriptions and flags for `--list`. */
 export function listScenarios(): string {
   const width = Math.max(...allScenarios.map(({ id }) => id.length))
-  return allScenarios.map(({ id, description }) => `${id.padEnd(width)}  ${description}`).join('\n')
+  const line = ({ id, description, flags }: Scenario) =>
+    [id.padEnd(width), description, ...(flags?.names.map(name => `[--${name}]`) ?? [])].join('  ')
+  return allScenarios.map(line).join('\n')
 }
 
 /** The command's outputs. Progress is separate from the tables, so that the tables can be piped. */

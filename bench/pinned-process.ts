@@ -48,11 +48,11 @@ export function spawnPinned({ command, args, core, stdio, signal }: PinnedComman
     : spawn('taskset', ['-c', String(core), command, ...args], options)
 }
 
-/** Sends SIGTERM, then SIGKILL after five seconds, and waits for the child to exit. */
-export async function stopChild(child: ChildProcess): Promise<void> {
+/** Sends SIGTERM, then SIGKILL after `graceMs`, and waits for the child to exit. */
+export async function stopChild(child: ChildProcess, graceMs = 5000): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return
   await new Promise<void>(resolve => {
-    const forced = setTimeout(() => child.kill('SIGKILL'), 5000)
+    const forced = setTimeout(() => child.kill('SIGKILL'), graceMs)
     child.once('exit', () => {
       clearTimeout(forced)
       resolve()

@@ -98,7 +98,8 @@ function reasonToSkip(
   if (needs.tls === true && !hasOpenssl()) return 'needs openssl on PATH to create a certificate'
   if (role !== 'subject' && role !== 'peer') return undefined
   if (needs.tls === true && peer.hasTls !== true) return 'the bench does not configure TLS for this broker'
-  if (!capabilities.protocolVersions.includes(version)) return 'the broker does not support this MQTT version'
+  if (!capabilities.protocolVersions.includes(needs.version ?? version))
+    return 'the broker does not support this MQTT version'
   if (capabilities.qosMax < (needs.qos ?? 0)) return `the broker announces Maximum QoS ${capabilities.qosMax}`
   if (needs.retained === true && !capabilities.retained) return 'the broker announces Retain Available 0'
   if (needs.shared === true && !capabilities.shared) return 'the broker has no shared subscriptions'
@@ -112,8 +113,18 @@ async function attempt(
 ): Promise<RunReport> {
   const { version, timing, cores, signal } = settings
   const { storageSync, entrant } = contestant
+  const progress = (step: string) => settings.onProgress(`${scenario.id}: ${step}`)
   try {
-    return await singleRun({ scenario, peer: entrant.peer, storageSync, version, timing, cores, signal })
+    return await singleRun({
+      scenario,
+      peer: entrant.peer,
+      storageSync,
+      version,
+      timing,
+      cores,
+      signal,
+      progress,
+    })
   } catch (error) {
     signal.throwIfAborted()
     if (!(error instanceof RunFailure) && !(error instanceof BrokerStartError)) throw error

@@ -15,6 +15,7 @@ export interface SingleRunOptions extends Placement {
   storageSync: StorageSync | undefined
   version: ProtocolVersion
   timing: LoadTiming
+  progress: (step: string) => void
 }
 
 /**
@@ -22,7 +23,7 @@ export interface SingleRunOptions extends Placement {
  * measurement fails and `BrokerStartError` if the broker does not start. Other errors, such as an abort, pass through.
  */
 export async function singleRun(options: SingleRunOptions): Promise<RunReport> {
-  const { scenario, version, timing, cores } = options
+  const { scenario, version, timing, cores, progress } = options
   const { signal, storageSync } = options
   const tuneFor = scenario.tuneFor ?? ('throughput' as const)
   const start = {
@@ -33,7 +34,7 @@ export async function singleRun(options: SingleRunOptions): Promise<RunReport> {
     ...(storageSync === undefined ? {} : { storageSync }),
   }
   return await withBroker(options.peer, start, (broker, certFile) =>
-    scoped({ broker, timing, cores, signal }, async scope => {
+    scoped({ broker, timing, cores, signal, progress }, async scope => {
       const load = startLoad(scope)
       const watch = watchOthers()
       const address = certFile === undefined ? { port: broker.port } : { port: broker.tlsPort ?? 0, certFile }

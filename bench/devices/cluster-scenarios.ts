@@ -1,78 +1,128 @@
-import { untilInSync, startCluster } from '../mesh/linked-nodes.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { cpuSecondsDuring } from '../load/cpu-meter.ts'
+import { startSettledCluster } from '../mesh/linked-nodes.ts'
 import type { RunningBroker } from '../peers/broker-peer.ts'
 import { nats, startNatsCluster } from '../peers/nats.ts'
-import type { Measurement, RunContext, Scenario } from '../scenarios/scenario.ts'
+import { missingRabbitmq, startRabbitmqCluster } from '../peers/rabbitmq.ts'
+import { type Measurement, type RunContext, type Scenario, withFlags } from '../scenarios/scenario.ts'
 import { scoped } from '../scope.ts'
-import { deviceMeasurement, deviceMetrics, deviceWarmupMs } from './device-scenarios.ts'
+import { deviceMetrics } from './device-scenarios.ts'
 import type { DeviceSpec } from './device-spec.ts'
+import { measureDevices } from './measure-devices.ts'
 
-const roles = ['unpinned', 'unpinned', 'unpinned'] as const
-const base: DeviceSpec = { shape: 'pairs', devices: 999, qos: 0, topicsPerDevice: 1, ratePerSecond: 3000 }
-const durable: DeviceSpec = { ...base, qos: 1, reconnectsPerSecond: 0 }
+const guarantees = {
+  qos0: { title: 'QoS 0', qos: 0 },
+  qos1: { title: 'QoS 1, clean sessions', qos: 1 },
+  durable: { title: 'QoS 1, persistent sessions', qos: 1, reconnectsPerSecond: 0 },
+  qos2: { title: 'QoS 2, persistent sessions', qos: 2, reconnectsPerSecond: 0 },
+} as const
 
-function clusterScenario(id: string, guarantee: string, spec: DeviceSpec): Scenario {
-  return {
-    id: `cluster-${id}`,
-    title: `Devices across three nodes, ${guarantee}`,
-    group: 'cluster',
-    description:
-      `${spec.devices} devices, each to a subscriber of its own on another node; 256 B; ${spec.ratePerSecond} per second, ` +
-      'then saturation; the nodes are not pinned',
-    metrics: deviceMetrics,
-    against: 'etcd',
-    contestant: 'three nodes',
-    openFiles: 2 * spec.devices + 500,
-    async measure(context) {
-      const nodes = await startCluster(context, roles, { sessions: { drainTimeoutMs: 0 } })
-      for (const { adminUrl } of nodes) await untilInSync(adminUrl)
-      return drive(context, spec, nodes)
-    },
-  }
+const peers = {
+  nats: { name: 'NATS', start: startNatsCluster, requirement: { beside: nats } },
+  rabbitmq: { name: 'RabbitMQ', start: startRabbitmqCluster, requirement: { missing: missingRabbitmq } },
+}
+type PeerId = keyof typeof peers
+
+const idleMsMax = 10_000
+
+interface Workload {
+  nodes: number
+  spec: DeviceSpec
+  mload: string | undefined
 }
 
-/** Runs the workload on Grapevine and then on NATS. */
-function besideNats(id: string, guarantee: string, spec: DeviceSpec): Scenario {
-  const own = clusterScenario(`${id}-nats`, `${guarantee}, compared with NATS`, spec)
+function clusterScenario(
+  guarantee: keyof typeof guarantees,
+  peer?: PeerId,
+  size = { devices: 999, rate: 3000 },
+): Scenario {
+  const { title, ...delivery } = guarantees[guarantee]
+  return withFlags({ nodes: 3, ...size, mload: undefined }, ({ nodes, devices, rate, mload }) => {
+    const spec: DeviceSpec = { shape: 'pairs', devices, topicsPerDevice: 1, ratePerSecond: rate, ...delivery }
+    const workload = { nodes, spec, mload }
+    const own: Scenario = {
+      id: `cluster-${guarantee}`,
+      title: `Devices across nodes, ${title}`,
+      group: 'cluster',
+      description:
+        `${devices} devices, each to a subscriber of its own on another of ${nodes} nodes; 256 B; ${rate} per second, ` +
+        'then saturation; the nodes are not pinned',
+      metrics: [...deviceMetrics, { key: 'idleCores', title: 'idle', unit: 'cores' }],
+      against: 'etcd',
+      contestant: `${nodes === 3 ? 'three' : nodes} nodes`,
+      openFiles: 2 * devices + 500,
+      measure: async context =>
+        drive(context, workload, await startSettledCluster(context, nodes), context.broker),
+    }
+    return peer === undefined ? own : compared(own, peer, workload)
+  })
+}
+
+/** Runs the workload on Grapevine and then on a cluster of the peer. */
+function compared(own: Scenario, peer: PeerId, workload: Workload): Scenario {
+  const { name, start, requirement } = peers[peer]
+  const columns = [
+    [{ key: 'saturatedPerSecond', title: 'saturated', unit: '/s' }, `${peer}PerSecond`],
+    [{ key: 'perBrokerCore', title: 'per core at the fixed rate', unit: '/s' }, `${peer}PerCore`],
+    [{ key: 'p99Ms', title: 'p99', unit: 'ms' }, `${peer}P99Ms`],
+    [{ key: 'idleCores', title: 'idle', unit: 'cores' }, `${peer}IdleCores`],
+  ] as const
   return {
     ...own,
-    beside: nats,
+    ...requirement,
+    id: `${own.id}-${peer}`,
+    title: `${own.title}, compared with ${name}`,
     metrics: [
-      { key: 'share', title: 'of the NATS rate', unit: '%', better: 'higher' },
-      { key: 'saturatedPerSecond', title: 'saturated', unit: '/s' },
-      { key: 'natsPerSecond', title: 'NATS', unit: '/s' },
-      { key: 'perBrokerCore', title: 'per core at the fixed rate', unit: '/s' },
-      { key: 'natsPerCore', title: 'NATS', unit: '/s' },
+      { key: 'share', title: `of the ${name} rate`, unit: '%', better: 'higher' },
+      ...columns.flatMap(([metric, key]) => [metric, { ...metric, key, title: name }]),
     ],
     async measure(context) {
       const ours = await scoped(context, scope => own.measure(scope))
-      const theirs = await drive(context, spec, await startNatsCluster(context, roles))
-      const { saturatedPerSecond: natsPerSecond = NaN, perBrokerCore: natsPerCore = NaN } = theirs.metrics
-      const share = (100 * (ours.metrics['saturatedPerSecond'] ?? NaN)) / natsPerSecond
-      return {
-        ...(theirs.fault !== undefined && { fault: `NATS: ${theirs.fault}` }),
-        ...ours,
-        metrics: { ...ours.metrics, share, natsPerSecond, natsPerCore },
-      }
+      context.progress(`starting ${name}`)
+      const theirs = await drive(context, workload, await start(context, workload.nodes))
+      const { metrics } = ours
+      for (const [{ key }, peerKey] of columns) metrics[peerKey] = theirs.metrics[key] ?? NaN
+      metrics['share'] = (100 * (metrics['saturatedPerSecond'] ?? NaN)) / (metrics[`${peer}PerSecond`] ?? NaN)
+      return { ...(theirs.fault !== undefined && { fault: `${name}: ${theirs.fault}` }), ...ours }
     },
   }
 }
 
+/** Sends messages between every pair of brokers, and then measures them without clients. The CPU time includes that of `etcd`. */
 async function drive(
   context: RunContext,
-  spec: DeviceSpec,
+  { spec, mload }: Workload,
   brokers: readonly RunningBroker[],
+  etcd?: RunningBroker,
 ): Promise<Measurement> {
-  const target = { ...context.target, nodes: brokers.map(({ port, pid }) => ({ port, pid })) }
-  const timing = { ...context.timing, warmupMs: deviceWarmupMs }
-  return deviceMeasurement(spec, await context.load.call('devices', spec, target, timing))
+  const ports = brokers.map(({ port }) => port)
+  const routes = ports
+    .slice(1)
+    .flatMap((_, gap) => ports.map((sub, i) => ({ sub, pub: ports[(i + 1 + gap) % ports.length]! })))
+  const nodes = brokers.concat(etcd ?? []).map(({ port, pid }) => ({ port, pid }))
+  // Like the nodes, mload is not pinned.
+  const result = await measureDevices(
+    { ...context, cores: null },
+    spec,
+    { ...context.target, nodes, routes },
+    mload,
+  )
+  const idleMs = Math.min(2 * context.timing.measureMs, idleMsMax)
+  const pause = (ms: number) => sleep(ms, undefined, { signal: context.signal })
+  await pause(idleMs / 2)
+  result.metrics['idleCores'] = (1000 * (await cpuSecondsDuring(nodes, () => pause(idleMs)))) / idleMs
+  return result
 }
 
 /** Device traffic in which every message crosses nodes. */
 export const clusterScenarios: readonly Scenario[] = [
-  clusterScenario('qos0', 'QoS 0', base),
-  clusterScenario('qos1', 'QoS 1, clean sessions', { ...base, qos: 1 }),
-  clusterScenario('durable', 'QoS 1, replicated sessions', durable),
-  besideNats('qos0', 'QoS 0', base),
+  clusterScenario('qos0'),
+  clusterScenario('qos1'),
+  clusterScenario('durable'),
+  clusterScenario('qos2'),
+  clusterScenario('qos0', 'nats'),
   // On two cores, NATS cannot sustain the larger durable workload.
-  besideNats('durable', 'QoS 1, replicated sessions', { ...durable, devices: 99, ratePerSecond: 300 }),
+  clusterScenario('durable', 'nats', { devices: 99, rate: 300 }),
+  clusterScenario('qos0', 'rabbitmq'),
+  clusterScenario('durable', 'rabbitmq'),
 ]

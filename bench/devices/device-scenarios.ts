@@ -1,14 +1,15 @@
-import { backends, type DevicePhase, type DeviceResult, type DeviceSpec } from './device-spec.ts'
 import { connectStormScenario } from '../scenarios/connect-storm-scenario.ts'
-import type { Measurement, Metric, Scenario } from '../scenarios/scenario.ts'
+import { type Metric, type Scenario, withFlags } from '../scenarios/scenario.ts'
+import { backends, type DeviceSpec } from './device-spec.ts'
+import { measureDevices } from './measure-devices.ts'
+import { memoryScenario } from './memory-scenario.ts'
 
 const devices = 5000
-/** On one core, V8 needs several seconds of traffic to optimize the Node brokers' code. */
-export const deviceWarmupMs = 4000
 const base: DeviceSpec = { shape: 'pairs', devices, qos: 0, topicsPerDevice: 1, ratePerSecond: 10_000 }
 
 export const deviceMetrics: readonly [Metric, ...Metric[]] = [
   { key: 'perBrokerCore', title: 'per broker core', unit: '/s', better: 'higher' },
+  { key: 'cpuUs', title: 'CPU per delivery', unit: 'µs', better: 'lower' },
   { key: 'p50Ms', title: 'p50', unit: 'ms', better: 'lower' },
   { key: 'p99Ms', title: 'p99', unit: 'ms', better: 'lower' },
   { key: 'saturatedPerSecond', title: 'saturated', unit: '/s', better: 'higher' },
@@ -18,25 +19,6 @@ export const deviceMetrics: readonly [Metric, ...Metric[]] = [
   { key: 'loadCores', title: 'load', unit: 'cores' },
 ]
 
-export function deviceMeasurement({ qos }: DeviceSpec, result: DeviceResult): Measurement {
-  const { fixed, saturated, latency, lost, duplicated, reconnects } = result
-  const mean = (key: keyof DevicePhase) => (fixed[0][key] + fixed[1][key]) / 2
-  const isEmpty = mean('deliveredPerSecond') === 0
-  return {
-    metrics: {
-      perBrokerCore: mean('deliveredPerSecond') / mean('brokerCores'),
-      ...{ p50Ms: latency.p50Ms, p99Ms: latency.p99Ms, lost, duplicated, reconnects },
-      saturatedPerSecond: saturated.deliveredPerSecond,
-      saturatedPerBrokerCore: saturated.deliveredPerSecond / saturated.brokerCores,
-      ...{ brokerCores: mean('brokerCores'), loadCores: mean('loadCores') },
-      ...{ halfwayMib: fixed[0].residentMib, endMib: fixed[1].residentMib },
-    },
-    latencyCurve: latency.curve,
-    ...(isEmpty && { fault: 'nothing was delivered' }),
-    ...(qos > 0 && lost > 0 && { fault: `${lost} deliveries at QoS ${qos} were lost` }),
-  }
-}
-
 /** Builds a device scenario. `factor` is the required ratio of deliveries per CPU second to Mosquitto's. */
 function deviceScenario(
   id: string,
@@ -45,18 +27,17 @@ function deviceScenario(
   spec: DeviceSpec,
   factor?: number,
 ): Scenario {
-  return {
+  const build = (mload?: string): Scenario => ({
     ...{ id: `devices-${id}`, title, group: 'devices', against: 'brokers', tuneFor: 'latency' },
     description: `${what}; ${spec.ratePerSecond} per second, then saturation`,
     metrics: deviceMetrics,
     budgets: factor === undefined ? [] : [{ kind: 'times', peer: 'mosquitto', factor }],
     needs: { ...(spec.qos === 1 && { qos: 1 }), ...(spec.shape === 'fan-in' && { shared: true }) },
     openFiles: 2 * spec.devices + 2000,
-    async measure({ load, target, timing: { measureMs } }) {
-      const timing = { warmupMs: deviceWarmupMs, measureMs }
-      return deviceMeasurement(spec, await load.call('devices', spec, target, timing))
-    },
-  }
+    measure: context => measureDevices(context, spec, context.target, mload),
+  })
+  const suitsMload = (spec.shape === 'pairs' || spec.shape === 'broadcast') && spec.topicsPerDevice === 1
+  return suitsMload ? withFlags({ mload: undefined }, ({ mload }) => build(mload)) : build()
 }
 
 const pairs = `${devices} devices, each to a subscriber of its own; 256 B`
@@ -71,6 +52,12 @@ const overTcp: readonly Scenario[] = [
     { ...base, shape: 'fan-in', qos: 1, ratePerSecond: 5000 },
     1,
   ),
+  deviceScenario(
+    'backends',
+    'Devices to backends by topic, QoS 1',
+    `${devices} devices to ${backends} backends, each with a topic of its own; 256 B`,
+    { ...base, subscribers: backends, qos: 1 },
+  ),
   deviceScenario('broadcast', 'Broadcast to devices, QoS 0', `1 publisher to ${devices} devices; 256 B`, {
     ...base,
     shape: 'broadcast',
@@ -81,6 +68,7 @@ const overTcp: readonly Scenario[] = [
     shape: 'keep-alive',
   }),
   connectStormScenario,
+  memoryScenario(15_000),
 ]
 
 const manyTopics = deviceScenario(
@@ -90,7 +78,8 @@ const manyTopics = deviceScenario(
   { ...base, topicsPerDevice: 20 },
 )
 
-function overTls(scenario: Scenario): Scenario {
+/** The TLS variant takes no flags, because mload has no TLS. */
+function overTls({ flags: _flags, ...scenario }: Scenario): Scenario {
   const { id, title, needs } = scenario
   return {
     ...scenario,

@@ -9,7 +9,9 @@ export interface DeviceSpec {
    */
   shape: 'pairs' | 'fan-in' | 'broadcast' | 'keep-alive'
   devices: number
-  qos: 0 | 1
+  /** For `pairs`: the devices share this many subscribers, each with a topic of its own. Default: one per device. */
+  subscribers?: number
+  qos: 0 | 1 | 2
   /** Number of topics that each publisher cycles through. */
   topicsPerDevice: number
   /** Total packets per second of all senders during the fixed-rate phase. */
@@ -21,8 +23,10 @@ export interface DeviceSpec {
 }
 
 export interface DeviceTarget extends LoadTarget {
-  /** The nodes of a cluster, over which the clients are distributed. If set, `port` and `pid` are ignored. */
+  /** The servers of a cluster, whose CPU time is added up. If set, `port` and `pid` are ignored. */
   nodes?: readonly { port: number; pid: number }[]
+  /** The ports that the pairs use in turn. Default: each of `nodes` publishes to the next. */
+  routes?: readonly { pub: number; sub: number }[]
 }
 
 /** One measured phase. Deliveries are PINGRESPs for `keep-alive`; `brokerCores` and `residentMib` are sums over all nodes. */
@@ -31,6 +35,13 @@ export interface DevicePhase {
   brokerCores: number
   loadCores: number
   residentMib: number
+}
+
+/** The result of a fixed-rate phase that is measured alone. */
+export interface RateResult extends Omit<DevicePhase, 'residentMib'> {
+  p50Ms: number
+  p99Ms: number
+  lost: number
 }
 
 export interface DeviceResult {

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { packetType } from '../../src/mqtt/wire/packet-types.ts'
 import { connectMany, forEachConcurrently } from '../load/connect-many.ts'
 import { cpuSecondsOf, ownCpuSeconds, rssKiB } from '../load/cpu-meter.ts'
 import { SharedLedger } from '../load/delivery-ledger.ts'
@@ -9,11 +10,12 @@ import {
   type DeviceResult,
   type DeviceSpec,
   type DeviceTarget,
+  type RateResult,
 } from './device-spec.ts'
 import { userOf, type LoadTiming } from '../load/flow-spec.ts'
 import { LatencyRecorder } from '../load/latency-recorder.ts'
 import { BrokerFault, LoadConnection, type LoadConnectionOptions } from '../load/load-connection.ts'
-import { disconnectPacket, pingreqPacket } from '../load/mqtt-packets.ts'
+import { acknowledgementHead, disconnectPacket, pingreqPacket } from '../load/mqtt-packets.ts'
 import { stampedPublish } from '../load/publish-batch.ts'
 import { Subscriber } from '../load/subscriber.ts'
 
@@ -83,9 +85,19 @@ export class Devices {
     return this.#measure(() => this.#saturate(measureMs).then(() => this.#drain()))
   }
 
+  /** Measures the connected devices at the fixed rate. */
+  async fixedRateTurn({ warmupMs, measureMs }: LoadTiming): Promise<RateResult> {
+    await this.#sendAtRate(warmupMs)
+    this.#latency.measure(performance.now(), Infinity)
+    const phase = await this.#measure(() => this.#sendAtRate(measureMs))
+    await this.#drain()
+    const { p50Ms, p99Ms } = this.#latency.summary()
+    return { ...phase, p50Ms, p99Ms, lost: this.#ledger.totals(this.#sent * this.#copies).lost }
+  }
+
   async connect(): Promise<void> {
-    const { shape, devices, qos } = this.#spec
-    const count = shape === 'keep-alive' ? 0 : shape === 'fan-in' ? backends : devices
+    const { shape, devices, subscribers = devices, qos } = this.#spec
+    const count = shape === 'keep-alive' ? 0 : shape === 'fan-in' ? backends : subscribers
     this.#subscribers = await forEachConcurrently(count, async index => {
       const connection = await this.#openSubscriber(index, index + 1)
       const filter = `${this.#prefixOf(shape === 'pairs' ? index : 0)}/+`
@@ -94,6 +106,7 @@ export class Devices {
     })
     const senders = shape === 'broadcast' ? 1 : devices
     this.#senders = await connectMany(senders, index => this.#optionsOf('pub', index, index))
+    if (qos === 2) this.#senders.forEach(releaseOnPubrec)
     if (shape !== 'keep-alive') return
     for (const connection of this.#senders) {
       const pings: [number, number][] = []
@@ -110,9 +123,10 @@ export class Devices {
   }
 
   #optionsOf(role: 'pub' | 'sub', index: number, node: number): LoadConnectionOptions {
+    const { routes } = this.#target
     return {
       ...this.#target,
-      port: this.#nodes[node % this.#nodes.length]?.port ?? 0,
+      port: routes?.[index % routes.length]?.[role] ?? this.#nodes[node % this.#nodes.length]?.port ?? 0,
       clientId: `bench-${role}-${index}`,
       cleanSession: role === 'pub' || this.#spec.reconnectsPerSecond === undefined,
       user: userOf(this.#target, index),
@@ -150,7 +164,7 @@ export class Devices {
 
   /** Sends the next message from the next sender. */
   #send(sentAt: number): void {
-    const { shape, qos, topicsPerDevice } = this.#spec
+    const { shape, qos, topicsPerDevice, devices, subscribers = devices } = this.#spec
     const number = this.#sent++
     const device = number % this.#senders.length
     const round = Math.floor(number / this.#senders.length)
@@ -160,7 +174,7 @@ export class Devices {
       connection.write(pingreqPacket)
       return
     }
-    const topic = `${this.#prefixOf(device)}/${round % topicsPerDevice}`
+    const topic = `${this.#prefixOf(device % subscribers)}/${round % topicsPerDevice}`
     const options = { version: this.#target.version, topic, qos, payloadBytes: devicePayloadBytes }
     connection.write(stampedPublish(options, round, number, sentAt))
   }
@@ -233,5 +247,17 @@ export class Devices {
       loadCores: (ownCpuSeconds() - loadCpu) / seconds,
       residentMib: sum(rssKiB) / 1024,
     }
+  }
+}
+
+function releaseOnPubrec(connection: LoadConnection): void {
+  connection.receiver = {
+    onChunkStart() {},
+    onChunkEnd() {},
+    onPublish() {},
+    onAcknowledgement(type, id) {
+      if (type === packetType.pubrec)
+        connection.write(Uint8Array.of(acknowledgementHead.pubrel, 2, id >> 8, id & 0xff))
+    },
   }
 }

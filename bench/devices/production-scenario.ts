@@ -1,7 +1,8 @@
 import { writeAccess } from '../scenarios/access-scenarios.ts'
 import type { DeviceSpec } from './device-spec.ts'
 import { createCertificate } from '../peers/certificate.ts'
-import { deviceMeasurement, deviceMetrics } from './device-scenarios.ts'
+import { deviceMetrics } from './device-scenarios.ts'
+import { deviceMeasurement } from './measure-devices.ts'
 import type { Scenario } from '../scenarios/scenario.ts'
 import { untilInSync, startCluster } from '../mesh/linked-nodes.ts'
 

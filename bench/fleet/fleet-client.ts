@@ -1,36 +1,49 @@
-import { connect, type Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import { generate, parser, type Packet } from 'mqtt-packet'
+import { openSocket, type SocketOptions } from '../load/load-socket.ts'
 
 const V5 = { protocolVersion: 5 } as const
 const SESSION_EXPIRY_SECONDS = 86_400
 /** Longer than the time for which a node holds a CONNECT during a failover. */
 const RESPONSE_TIMEOUT_MS = 30_000
 
-/** An MQTT 5 client that uses a persistent session and QoS 1, and sends one request at a time. No method rejects. */
+export interface FleetClientOptions extends Omit<SocketOptions, 'port'> {
+  /** By default, the session is persistent. */
+  cleanSession?: boolean
+}
+
+/** An MQTT 5 client that publishes at QoS 1, and sends one request or batch at a time. No method rejects. */
 export class FleetClient {
   isSessionPresent = false
+  /** By default, keeps the payload for `receive`. */
+  onMessage = (_topic: string, payload: string): void => this.#payloads.put(payload)
   readonly #socket: Socket
   readonly #responses = new Mailbox<Packet>()
   readonly #payloads = new Mailbox<string>()
 
-  private constructor(port: number) {
+  private constructor(options: SocketOptions) {
     const packets = parser(V5)
-    this.#socket = connect({ host: '127.0.0.1', port, noDelay: true })
+    this.#socket = openSocket(options)
+      .setNoDelay()
       .on('data', chunk => packets.parse(chunk))
       .on('error', () => undefined) // `close` follows
       .on('close', () => [this.#responses, this.#payloads].forEach(mailbox => mailbox.close()))
     packets.on('packet', packet => {
       if (packet.cmd !== 'publish') return this.#responses.put(packet)
-      this.#send({ cmd: 'puback', messageId: packet.messageId ?? 0 })
-      this.#payloads.put(packet.payload.toString())
+      if (packet.qos > 0) this.#send({ cmd: 'puback', messageId: packet.messageId ?? 0 })
+      this.onMessage(packet.topic, packet.payload.toString())
     })
   }
 
   /** Resolves with undefined if the connection fails or is refused. */
-  static async connect(port: number, clientId: string): Promise<FleetClient | undefined> {
-    const client = new FleetClient(port)
-    const properties = { sessionExpiryInterval: SESSION_EXPIRY_SECONDS }
-    const connack = await client.#request({ cmd: 'connect', ...V5, clientId, clean: false, properties })
+  static async connect(
+    port: number,
+    clientId: string,
+    { cleanSession: clean = false, ...socket }: FleetClientOptions = {},
+  ): Promise<FleetClient | undefined> {
+    const client = new FleetClient({ ...socket, port })
+    const properties = { sessionExpiryInterval: clean ? 0 : SESSION_EXPIRY_SECONDS }
+    const connack = await client.#request({ cmd: 'connect', ...V5, clientId, clean, properties })
     if (connack?.cmd !== 'connack' || connack.reasonCode !== 0) return void client.#socket.destroy()
     client.isSessionPresent = connack.sessionPresent
     return client
@@ -40,17 +53,34 @@ export class FleetClient {
     return !this.#socket.destroyed
   }
 
-  async subscribe(filters: readonly string[]): Promise<boolean> {
-    const subscriptions = filters.map(topic => ({ topic, qos: 1 as const }))
+  async subscribe(filters: readonly string[], qos: 0 | 1 = 1): Promise<boolean> {
+    const subscriptions = filters.map(topic => ({ topic, qos }))
     const suback = await this.#request({ cmd: 'subscribe', messageId: 1, subscriptions })
-    return suback?.cmd === 'suback' && suback.granted.every(code => code === 1)
+    return suback?.cmd === 'suback' && suback.granted.every(code => code === qos)
   }
 
   /** Resolves with true once the broker has acknowledged the message. */
-  async publish(topic: string, payload: string): Promise<boolean> {
-    const flags = { qos: 1, dup: false, retain: false } as const
-    const puback = await this.#request({ cmd: 'publish', messageId: 1, topic, payload, ...flags })
-    return puback?.cmd === 'puback' && (puback.reasonCode ?? 0) < 0x80
+  publish(topic: string, payload: string): Promise<boolean> {
+    return this.publishBatch([{ topic, payload, retain: false }])
+  }
+
+  /** Sends the messages in one write, and resolves with true once the broker has acknowledged them all. */
+  async publishBatch(
+    messages: readonly { topic: string; payload: string; retain: boolean }[],
+  ): Promise<boolean> {
+    this.#socket.cork()
+    for (const [i, message] of messages.entries())
+      this.#send({ cmd: 'publish', messageId: i + 1, qos: 1, dup: false, ...message })
+    this.#socket.uncork()
+    for (let pending = messages.length; pending > 0; pending--) {
+      const puback = await this.#responses.take()
+      if (puback?.cmd !== 'puback' || (puback.reasonCode ?? 0) >= 0x80) return false
+    }
+    return true
+  }
+
+  async ping(): Promise<boolean> {
+    return (await this.#request({ cmd: 'pingreq' }))?.cmd === 'pingresp'
   }
 
   /** Resolves with the next payload, or with undefined on a timeout or when the connection closes. */

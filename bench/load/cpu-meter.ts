@@ -37,7 +37,7 @@ export function nanosecondsOf(pid: number): number {
  * Returns a process's descendants, following only the children of each main thread. Throws if the kernel does not list children, or if one
  * of the processes no longer exists.
  */
-function childrenOf(pid: number): number[] {
+export function childrenOf(pid: number): number[] {
   const text = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')
   const children = text.split(' ').filter(Boolean).map(Number)
   return children.flatMap(child => [child, ...childrenOf(child)])
@@ -55,6 +55,17 @@ function statSeconds(pid: number, userField: number): number {
   }
 }
 
+/** Returns the CPU seconds that the servers use while `work` runs. */
+export async function cpuSecondsDuring(
+  servers: readonly { pid: number }[],
+  work: () => Promise<unknown>,
+): Promise<number> {
+  const used = () => servers.reduce((sum, { pid }) => sum + cpuSecondsOf(pid), 0)
+  const before = used()
+  await work()
+  return used() - before
+}
+
 /** CPU seconds that this process has used. */
 export function ownCpuSeconds(): number {
   const { user, system } = process.cpuUsage()
@@ -63,8 +74,21 @@ export function ownCpuSeconds(): number {
 
 /** Resident set size of a process, or NaN without /proc. */
 export function rssKiB(pid: number): number {
+  return statusKiB(pid, 'VmRSS')
+}
+
+/** Resident memory of a process and its descendants, without mapped files such as LevelDB's tables. NaN without /proc. */
+export function anonymousKiB(pid: number): number {
   try {
-    return Number(/^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1])
+    return [pid, ...childrenOf(pid)].reduce((sum, each) => sum + statusKiB(each, 'RssAnon'), 0)
+  } catch {
+    return statusKiB(pid, 'RssAnon')
+  }
+}
+
+function statusKiB(pid: number, field: string): number {
+  try {
+    return parseInt(readFileSync(`/proc/${pid}/status`, 'utf8').split(`${field}:`)[1] ?? '')
   } catch {
     return Number.NaN
   }

@@ -1,5 +1,6 @@
 import { preferredWorker } from '../../core/preferred-worker.ts'
 import type { LatencySummary } from './latency-recorder.ts'
+import type { SocketOptions } from './load-socket.ts'
 import type { ProtocolVersion } from './mqtt-packets.ts'
 
 /**
@@ -25,10 +26,7 @@ export interface FlowSpec {
 }
 
 /** The broker under test, and how the load generator's clients connect to it. */
-export interface LoadTarget {
-  port: number
-  /** The broker's self-signed certificate, if `port` is a TLS port. */
-  certFile?: string | undefined
+export interface LoadTarget extends SocketOptions {
   version: ProtocolVersion
   /** The broker's process id, for measuring its CPU time. */
   pid: number

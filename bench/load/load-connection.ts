@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import { packetType } from '../../src/mqtt/wire/packet-types.ts'
-import { openSocket } from './load-socket.ts'
+import { openSocket, type SocketOptions } from './load-socket.ts'
 import { encodeConnect, encodeSubscribe, type ProtocolVersion, type SubackBarrier } from './mqtt-packets.ts'
 import { PacketScanner, type PacketSink } from './packet-scanner.ts'
 
@@ -19,10 +19,7 @@ const responseTimeoutMs = 15_000
 export const readBuffer = Buffer.alloc(128 * 1024)
 const readView = new DataView(readBuffer.buffer, readBuffer.byteOffset, readBuffer.length)
 
-export interface LoadConnectionOptions {
-  port: number
-  /** The broker's self-signed certificate, if `port` is a TLS port. */
-  certFile?: string | undefined
+export interface LoadConnectionOptions extends SocketOptions {
   version: ProtocolVersion
   clientId: string
   cleanSession: boolean

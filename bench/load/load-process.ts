@@ -24,6 +24,7 @@ const api = {
     new Devices(spec, target).run(timing),
   'devices-open': (spec: DeviceSpec, target: DeviceTarget) => (devices = new Devices(spec, target)).connect(),
   'devices-turn': (timing: LoadTiming) => devices.saturatedTurn(timing),
+  'devices-rate': (timing: LoadTiming) => devices.fixedRateTurn(timing),
   /** Resolves after the warm-up. The flow is then measured until `flow-stop`. */
   'flow-start': (spec: FlowSpec, target: LoadTarget, warmupMs: number) =>
     new Promise<void>((resolve, reject) => {

@@ -1,19 +1,30 @@
 import { readFileSync } from 'node:fs'
 import { connect, type OnReadOpts, type Socket } from 'node:net'
 import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls'
-import type { LoadTarget } from './flow-spec.ts'
 
-/** TLS contexts cached by certificate file, so that connections do not each spend CPU time on creating one. */
+export interface SocketOptions {
+  port: number
+  /** The broker's self-signed certificate, if `port` is a TLS port. */
+  certFile?: string | undefined
+  /** The only key exchange that a TLS client offers. Default: those of Node.js. */
+  keyExchange?: 'X25519' | 'P-384' | undefined
+  /** The client's own loopback address. */
+  localAddress?: string
+}
+
+/** TLS contexts are cached, so that connections do not each spend CPU time on creating one. */
 const contexts = new Map<string, SecureContext>()
 
 /** Connects to a broker on loopback, over TLS if the target has a certificate. */
 export function openSocket(
-  { port, certFile }: Pick<LoadTarget, 'port' | 'certFile'>,
-  onread: OnReadOpts,
+  { port, certFile, keyExchange, localAddress }: SocketOptions,
+  onread?: OnReadOpts,
 ): Socket {
-  const options = { port, host: '127.0.0.1', onread }
+  const options = { port, host: '127.0.0.1', localAddress, onread }
   if (certFile === undefined) return connect(options)
-  const secureContext = contexts.get(certFile) ?? createSecureContext({ ca: readFileSync(certFile) })
-  contexts.set(certFile, secureContext)
+  const key = [certFile, keyExchange].join()
+  const secureContext =
+    contexts.get(key) ?? createSecureContext({ ca: readFileSync(certFile), ecdhCurve: keyExchange })
+  contexts.set(key, secureContext)
   return connectTls({ ...options, secureContext })
 }

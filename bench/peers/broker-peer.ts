@@ -27,7 +27,8 @@ export interface RunningBroker {
   collectGarbage(): void
   /** Returns the exit status, if the broker has exited, and the tail of its output. Empty if there is neither. */
   exitOutput(): string
-  stop(): Promise<void>
+  /** Sends SIGTERM, and SIGKILL after `graceMs` (default: five seconds). */
+  stop(graceMs?: number): Promise<void>
 }
 
 /** A broker that the bench can run. */

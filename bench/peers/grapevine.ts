@@ -5,7 +5,7 @@ import { packageDirectory, packageVersion } from '../../src/config/package-versi
 import { type Scope, type CoreRole, placeOn } from '../scope.ts'
 import type { BrokerPeer, RunningBroker, StartOptions } from './broker-peer.ts'
 import { freePorts } from './free-ports.ts'
-import { collectingNodeArgs, launch, respondsOk } from './launch.ts'
+import { collectingNodeArgs, launch, type LaunchOptions, respondsOk } from './launch.ts'
 
 export const launcherPath = join(packageDirectory(), 'bin', 'grapevine.js')
 
@@ -30,8 +30,12 @@ export const grapevine: BrokerPeer = {
   },
 }
 
-export interface NodeStart extends Pick<StartOptions, 'core' | 'directory' | 'signal' | 'certificate'> {
+export interface NodeStart
+  extends
+    Pick<StartOptions, 'core' | 'directory' | 'signal' | 'certificate'>,
+    Pick<LaunchOptions, 'startTimeoutMs' | 'onOutput'> {
   id: string
+  workers?: number
   /** Configuration sections; each replaces the bench's default section of the same name. */
   configuration: object
   /** Keys that are added to the bench's `mqtt` section. */
@@ -46,18 +50,18 @@ export interface StartedNode extends RunningBroker {
 
 /** Starts a node as an operator would. Throws `BrokerStartError`. */
 export async function startNode(options: NodeStart): Promise<StartedNode> {
-  const { id, directory, core, signal, certificate } = options
-  const [port = 0, adminPort = 0, meshPort = 0, tlsPort = 0] = await freePorts(4)
+  const { id, directory, workers, certificate } = options
+  const [port = 0, adminPort = 0, tlsPort = 0] = await freePorts(3)
   const file = join(directory, `${id}.yaml`)
   const configuration = {
-    node: { id, cluster: 'bench', dataDir: join(directory, id) },
+    node: { id, cluster: 'bench', dataDir: join(directory, id), workers },
     mqtt: {
       host: '127.0.0.1',
       port,
-      ...(certificate && { tls: { port: tlsPort, ...certificate } }),
+      ...(certificate && { tls: { host: '127.0.0.1', port: tlsPort, ...certificate } }),
       ...options.mqtt,
     },
-    mesh: { host: '127.0.0.1', port: meshPort },
+    mesh: { host: '127.0.0.1', port: 0 },
     admin: { host: '127.0.0.1', port: adminPort },
     auth: { anonymous: true },
     log: { level: 'warn' },
@@ -65,11 +69,10 @@ export async function startNode(options: NodeStart): Promise<StartedNode> {
   }
   writeFileSync(file, stringify(configuration))
   const broker = await launch({
+    ...options,
     name: id === 'bench' ? 'grapevine' : `grapevine ${id}`,
     command: process.execPath,
     args: [...collectingNodeArgs(), launcherPath, 'start', '--config', file],
-    core,
-    signal,
     port,
     collectsOnSignal: true,
     isReady: () => respondsOk(`http://127.0.0.1:${adminPort}/ready`),
@@ -93,7 +96,5 @@ export async function ownNode(
 
 /** Starts a node that has `workers` workers, all on the broker core. */
 export function startWithWorkers(scope: Scope, workers: number): Promise<StartedNode> {
-  const id = `bench-${workers}`
-  const node = { id, cluster: 'bench', dataDir: join(scope.directory, id), workers }
-  return ownNode(scope, { node, sessions: { inflightMax: 1000 } }, { id })
+  return ownNode(scope, { sessions: { inflightMax: 1000 } }, { id: `bench-${workers}`, workers })
 }

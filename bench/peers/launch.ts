@@ -4,7 +4,6 @@ import { spawnPinned, stopChild } from '../pinned-process.ts'
 import { siblingScript } from '../sibling-script.ts'
 import { BrokerStartError, type RunningBroker } from './broker-peer.ts'
 
-const startTimeoutMs = 60_000
 const pollMs = 25
 
 /** How much of a broker's output is kept to explain a failed start or run. */
@@ -21,14 +20,18 @@ export interface LaunchOptions {
   isReady?: () => Promise<boolean>
   /** True if the process preloads collecting-process.ts, so that SIGUSR2 triggers a garbage collection. */
   collectsOnSignal?: boolean
+  startTimeoutMs?: number
+  /** Receives everything that the process prints. */
+  onOutput?: (text: string) => void
 }
 
 /** Starts a broker process and waits until it is ready. On failure, stops it and throws `BrokerStartError`. */
 export async function launch(options: LaunchOptions): Promise<RunningBroker> {
-  const { name, command, args, core, port, signal } = options
+  const { name, command, args, core, port, signal, startTimeoutMs = 60_000 } = options
   const child = spawnPinned({ command, args, core, signal })
   let output = ''
   const keepTail = (chunk: Buffer) => {
+    options.onOutput?.(chunk.toString())
     output = (output + chunk.toString()).slice(-outputTailChars)
   }
   child.stdout?.on('data', keepTail)
@@ -58,9 +61,7 @@ export async function launch(options: LaunchOptions): Promise<RunningBroker> {
       if (options.collectsOnSignal === true) child.kill('SIGUSR2')
     },
     exitOutput: () => [ended, output.trim()].filter(Boolean).join(': '),
-    stop: async () => {
-      await stopChild(child)
-    },
+    stop: graceMs => stopChild(child, graceMs),
   }
 }
 

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Scope, type CoreRole, placeOn } from '../scope.ts'
+import { type Scope, placeOn } from '../scope.ts'
 import type { BrokerPeer, RunningBroker, StartOptions } from './broker-peer.ts'
 import { acceptsClients } from './capabilities.ts'
 import { freePorts } from './free-ports.ts'
@@ -47,13 +47,13 @@ async function startServer(
   return await launch({ name, command: 'nats-server', args: ['-c', file], core, port, signal, isReady })
 }
 
-/** Starts a cluster with one server per role, and waits until all accept clients. Throws `BrokerStartError`. */
-export async function startNatsCluster(scope: Scope, roles: readonly CoreRole[]): Promise<RunningBroker[]> {
-  const ports = await freePorts(roles.length)
+/** Starts a cluster of unpinned servers, and waits until all accept clients. Throws `BrokerStartError`. */
+export async function startNatsCluster(scope: Scope, count: number): Promise<RunningBroker[]> {
+  const ports = await freePorts(count)
   const routes = ports.map(port => `nats://127.0.0.1:${port}`).join(', ')
-  const starts = roles.map((role, i) => {
-    const cluster = `cluster { name: bench, listen: "127.0.0.1:${ports[i]}", routes: [${routes}] }`
-    return startServer(placeOn(scope, role), `nats-${i}`, [cluster]).then(scope.own)
+  const starts = ports.map((port, i) => {
+    const cluster = `cluster { name: bench, listen: "127.0.0.1:${port}", routes: [${routes}] }`
+    return startServer(placeOn(scope, 'unpinned'), `nats-${i}`, [cluster]).then(scope.own)
   })
   // The scope must own every server that starts before a failure ends it.
   await Promise.allSettled(starts)

@@ -2,7 +2,9 @@ import type { Metric } from '../scenarios/scenario.ts'
 
 const decimals: Record<Metric['unit'], number> = {
   '/s': 0,
+  s: 1,
   ms: 2,
+  µs: 0,
   ns: 0,
   B: 1,
   KiB: 2,

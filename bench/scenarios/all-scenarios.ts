@@ -7,6 +7,9 @@ import { forwardScenarios } from '../mesh/forward-scenarios.ts'
 import { clusterScenarios } from '../devices/cluster-scenarios.ts'
 import { productionScenario } from '../devices/production-scenario.ts'
 import { spreadScenarios } from '../mesh/spread-scenarios.ts'
+import { reconnectScenarios } from '../scale/reconnect-scenarios.ts'
+import { retainedScenarios } from '../scale/retained-scenarios.ts'
+import { workerShareScenario } from '../scale/worker-share-scenario.ts'
 import { accessScenarios } from './access-scenarios.ts'
 import { backlogScenarios } from './backlog-scenarios.ts'
 import { deviceScenarios } from '../devices/device-scenarios.ts'
@@ -25,6 +28,9 @@ export const allScenarios: readonly Scenario[] = [
   ...deviceScenarios,
   productionScenario,
   ...clusterScenarios,
+  ...reconnectScenarios,
+  ...retainedScenarios,
+  workerShareScenario,
   ...flowScenarios,
   ...idleMemoryScenarios,
   ...backlogScenarios,

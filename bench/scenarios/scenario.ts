@@ -7,7 +7,7 @@ import type { Scope } from '../scope.ts'
 export interface Metric {
   key: string
   title: string
-  unit: '/s' | 'ms' | 'ns' | 'B' | 'KiB' | 'MiB' | 'cores' | '%' | ''
+  unit: '/s' | 's' | 'ms' | 'µs' | 'ns' | 'B' | 'KiB' | 'MiB' | 'cores' | '%' | ''
   /** The direction of improvement; absent for purely informational metrics. */
   better?: 'higher' | 'lower'
 }
@@ -37,6 +37,8 @@ export interface RunContext extends Scope {
   load: LoadGenerator
   target: LoadTarget
   timing: LoadTiming
+  /** Reports a step of a long run. */
+  progress: (step: string) => void
 }
 
 export interface Scenario {
@@ -51,7 +53,7 @@ export interface Scenario {
   metrics: readonly [Metric, ...Metric[]]
   budgets?: readonly Budget[]
   /** Required broker features. A broker without them is skipped, with the reason. */
-  needs?: { qos?: 1 | 2; retained?: true; shared?: true; tls?: true }
+  needs?: { version?: 5; qos?: 1 | 2; retained?: true; shared?: true; tls?: true }
   /** A broker that the scenario starts itself for comparison. The scenario is skipped if that broker is not installed. */
   beside?: BrokerPeer
   /** Returns installation advice if another required program is missing; the scenario is then skipped. */
@@ -69,6 +71,30 @@ export interface Scenario {
   tuneFor?: 'latency'
   /** Grapevine is measured once for each of these fsync policies. */
   storageSyncs?: readonly StorageSync[]
+  /** The flags that change this scenario; see `withFlags`. */
+  flags?: { names: readonly string[]; apply(given: Partial<ScenarioFlags>): Scenario }
   /** Runs one measurement. Throws `RunFailure` if the broker misbehaves. */
   measure(context: RunContext): Promise<Measurement>
+}
+
+/** The flags of `grapevine bench` that only some scenarios take. */
+export interface ScenarioFlags {
+  nodes: number
+  sessions: number
+  devices: number
+  rate: number
+  topics: number
+  /** Path of the compiled mload.c, which then replaces the built-in load generator. */
+  mload: string | undefined
+}
+
+/** Builds a scenario that takes the flags named in `defaults`. */
+export function withFlags<Name extends keyof ScenarioFlags>(
+  defaults: Pick<ScenarioFlags, Name>,
+  build: (flags: Pick<ScenarioFlags, Name>) => Scenario,
+): Scenario {
+  return {
+    ...build(defaults),
+    flags: { names: Object.keys(defaults), apply: given => build({ ...defaults, ...given }) },
+  }
 }

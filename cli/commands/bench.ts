@@ -1,3 +1,4 @@
+import type { ScenarioFlags } from '../../bench/scenarios/scenario.ts'
 import { parseQuantity } from '../../src/config/quantity.ts'
 import { wholeNumber } from '../admin/admin-options.ts'
 import { say, UsageError } from '../errors.ts'
@@ -9,6 +10,15 @@ import { withLists } from '../list-options.ts'
 
 /** Default of `--sessions`: one worker's share of a cluster with ten million clients. */
 const FLEET_SESSIONS = '125000'
+
+/** The minimum and maximum of each flag that resizes scenarios. */
+const SIZE_RANGES = [
+  ['nodes', 2, 20],
+  ['sessions', 100, 10_000_000],
+  ['devices', 10, 20_000],
+  ['rate', 1, 1_000_000],
+  ['topics', 100, 50_000_000],
+] as const
 
 export const benchCommand = defineCommand({
   command: 'bench [scenarios..]',
@@ -22,15 +32,26 @@ export const benchCommand = defineCommand({
       })
       .option('sessions', {
         ...TEXT,
-        describe: `fleet only: offline sessions on the node (default: ${FLEET_SESSIONS})`,
+        describe: `offline sessions (default for fleet: ${FLEET_SESSIONS})`,
       })
-      .option('nodes', { ...TEXT, describe: 'fleet only: nodes in the cluster (default: 3)' })
+      .option('nodes', { ...TEXT, describe: 'nodes in the cluster (default for fleet: 3)' })
+      .option('devices', { ...TEXT, describe: 'connected devices' })
+      .option('rate', { ...TEXT, describe: 'messages per second in the fixed-rate phase' })
+      .option('topics', { ...TEXT, describe: 'topics with a retained message' })
+      .option('mload', {
+        ...TEXT,
+        describe: 'compiled bench/devices/mload.c, a load generator that needs less CPU',
+      })
       .option('events', {
         ...TEXT,
         describe:
           'fleet only: a list of restart, crash, death, to-etcd and to-gossip (default: the first three)',
       })
-      .option('list', { type: 'boolean', default: false, describe: 'list the scenarios' })
+      .option('list', {
+        type: 'boolean',
+        default: false,
+        describe: 'list the scenarios, with their default sizes and the flags that they take',
+      })
       .option('seconds', { ...TEXT, default: '3', describe: 'measured time of one run' })
       .option('repeat', {
         ...TEXT,
@@ -45,9 +66,10 @@ export const benchCommand = defineCommand({
       .option('mqtt', { ...TEXT, default: '3.1.1', describe: 'version: 3.1.1 or 5.0' })
       .option('json', { ...TEXT, describe: 'file for the results as JSON, - for stdout' })
       .option('html', { ...TEXT, describe: 'file for a report with charts' }),
-  handler: async ({ scenarios = [], list, sessions, nodes, events, ...argv }) => {
+  handler: async ({ scenarios = [], list, events, mload, ...argv }) => {
     if (scenarios.includes('fleet')) {
-      if (scenarios.length > 1 || argv.html !== undefined)
+      const { sessions, nodes, html, devices, rate, topics } = argv
+      if (scenarios.length > 1 || [html, devices, rate, topics, mload].some(flag => flag !== undefined))
         throw new UsageError(
           'bench fleet runs alone, and takes only --sessions, --nodes, --events and --json',
         )
@@ -62,8 +84,12 @@ export const benchCommand = defineCommand({
       process.exitCode = (await benchFleet(plan, argv.json, untilInterrupted(new Error('stopped')))) ? 0 : 1
       return
     }
-    for (const [flag, value] of Object.entries({ sessions, nodes, events }))
-      if (value !== undefined) throw new UsageError(`--${flag} applies only to grapevine bench fleet`)
+    if (events !== undefined) throw new UsageError('--events applies only to grapevine bench fleet')
+    const flags: Partial<ScenarioFlags> = mload === undefined ? {} : { mload }
+    for (const [name, min, max] of SIZE_RANGES) {
+      const text = argv[name]
+      if (text !== undefined) flags[name] = wholeNumber(name, text, min, max)
+    }
     const bench = await import('../../bench/bench-command.ts')
     if (list) {
       console.log(bench.listScenarios())
@@ -73,7 +99,7 @@ export const benchCommand = defineCommand({
     const runMs = parseQuantity(argv.seconds, 'milliseconds')
     const seconds = runMs === undefined ? argv.seconds : String(runMs / 1000)
     const command = ['grapevine', ...process.argv.slice(2)].join(' ')
-    const plan = bench.planBench({ scenarios, seconds, repeat, against, mqtt, json, html, command })
+    const plan = bench.planBench({ scenarios, seconds, repeat, against, mqtt, flags, json, html, command })
     if ('mistake' in plan) throw new UsageError(plan.mistake)
     const table = json === '-' ? console.error : console.log
     const sound = await bench.executeBench(

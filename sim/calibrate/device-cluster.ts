@@ -1,11 +1,10 @@
 import type { DevicePhase, DeviceSpec } from '../../bench/devices/device-spec.ts'
 import { startLoad } from '../../bench/load-generator.ts'
-import { untilInSync, startCluster } from '../../bench/mesh/linked-nodes.ts'
+import { startSettledCluster, withoutDrain } from '../../bench/mesh/linked-nodes.ts'
 import { createCertificate } from '../../bench/peers/certificate.ts'
 import type { StartedNode } from '../../bench/peers/grapevine.ts'
 import { sized, type Lab } from './lab.ts'
 import { withEtcd } from './store-readings.ts'
-import { waitForCensus } from './wait-for-census.ts'
 
 export const DEVICE_NODES = 3
 /** Messages per second in the whole cluster, which two cores sustain in every variant. */
@@ -45,15 +44,7 @@ export async function withDeviceCluster<T>(
     const load = startLoad(scope)
     const certificate = createCertificate(scope.directory)
     const { certFile } = certificate
-    const nodes = await startCluster(
-      scope,
-      ['unpinned', 'unpinned', 'unpinned'],
-      { sessions: { drainTimeoutMs: 0 } },
-      { certificate },
-    )
-    const adminUrls = nodes.map(({ adminUrl }) => adminUrl)
-    for (const adminUrl of adminUrls) await untilInSync(adminUrl)
-    await waitForCensus(lab, adminUrls)
+    const nodes = await startSettledCluster(scope, DEVICE_NODES, withoutDrain, { certificate })
     const costOf: DeviceCluster['costOf'] = async (spec, tls) => {
       const ends = nodes.map(({ port, tlsPort = 0, pid }) => ({ port: tls ? tlsPort : port, pid }))
       const target = { version: 4, port: 0, pid: 0, nodes: ends, certFile: tls && certFile } as const

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { startLoad } from '../../bench/load-generator.ts'
 import type { FlowResult, FlowSpec } from '../../bench/load/flow-spec.ts'
 import { type LinkedNodes, startCluster } from '../../bench/mesh/linked-nodes.ts'
-import { waitForCensus } from './wait-for-census.ts'
+import { waitForCensus } from '../../bench/mesh/wait-for-census.ts'
 import type { Lab } from './lab.ts'
 import { withEtcd } from './store-readings.ts'
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { listScenarios, planBench, type BenchArguments } from '../../bench/bench-command.ts'
-import { replacedScenarios } from '../../bench/scenarios/all-scenarios.ts'
+import { allScenarios, replacedScenarios } from '../../bench/scenarios/all-scenarios.ts'
 
 const given: BenchArguments = {
   ...{ scenarios: [], seconds: '3', repeat: '3', against: 'mosquitto,aedes', mqtt: '3.1.1' },
-  ...{ json: undefined, html: undefined, command: 'grapevine bench' },
+  ...{ flags: {}, json: undefined, html: undefined, command: 'grapevine bench' },
 }
 
 function mistakeOf(changes: Partial<BenchArguments>): string {
@@ -68,11 +68,23 @@ describe('planBench', () => {
     }
   })
 
+  it('resizes only the scenarios that take a flag', () => {
+    const plan = planBench({ ...given, scenarios: ['cluster-qos0', 'qos1'], flags: { nodes: 5, rate: 70 } })
+    assert(!('mistake' in plan))
+    const [cluster, flow] = plan.scenarios
+    assert.match(cluster?.description ?? '', /^999 devices, .* of 5 nodes; 256 B; 70 per second/)
+    assert(flow !== undefined && allScenarios.includes(flow))
+  })
+
   it('returns an error for each invalid argument', () => {
     assert.match(mistakeOf({ scenarios: ['fan-sideways'] }), /no scenario fan-sideways; .*--list/)
     assert.match(mistakeOf({ against: 'emqx' }), /--against emqx: .*mosquitto, aedes/)
     assert.match(mistakeOf({ seconds: 'long' }), /--seconds/)
     assert.match(mistakeOf({ repeat: '1.5' }), /--repeat/)
     assert.match(mistakeOf({ mqtt: '4' }), /--mqtt/)
+    assert.match(mistakeOf({ scenarios: ['qos1'], flags: { nodes: 5 } }), /--nodes applies to none/)
+    assert.match(mistakeOf({ scenarios: ['devices-tls'], flags: { mload: 'x' } }), /--mload applies to none/)
+    assert.match(mistakeOf({ flags: { mload: 'absent' } }), /--mload absent: no such file/)
+    assert.match(mistakeOf({ flags: { mload: 'x' }, mqtt: '5.0' }), /only MQTT 3.1.1/)
   })
 })

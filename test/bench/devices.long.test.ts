@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { Devices } from '../../bench/devices/devices.ts'
 import { productionScenario } from '../../bench/devices/production-scenario.ts'
-import { etcd } from '../../bench/peers/etcd.ts'
 import { grapevine } from '../../bench/peers/grapevine.ts'
-import { relay } from '../../bench/peers/relay.ts'
-import { runBench } from '../../bench/run-bench.ts'
 import { withBroker } from '../../bench/single-run.ts'
+import { measureOnce } from './measure-once.ts'
 
 describe('device workloads of the bench', function () {
   this.timeout(300_000)
@@ -24,21 +23,20 @@ describe('device workloads of the bench', function () {
     })
   })
 
-  it('lose no message while clients reconnect in the production scenario', async () => {
-    const report = await runBench({
-      ...{
-        scenarios: [productionScenario],
-        subject: grapevine,
-        peers: [],
-        reference: relay,
-        coordination: etcd,
+  it('keep the anonymous TLS listener on loopback', async () => {
+    await withBroker(
+      grapevine,
+      { core: null, signal, tuneFor: 'latency', isTls: true },
+      async ({ tlsPort = 0 }) => {
+        const listening = new RegExp(`(\\w{8}):0*${tlsPort.toString(16)} 0{8}:0000 0A`, 'i')
+        assert.equal(listening.exec(readFileSync('/proc/net/tcp', 'utf8'))?.[1], '0100007F')
       },
-      ...{ seconds: 10, repeat: 1, version: 5, command: '', signal },
-      onProgress: () => {},
-      onScenario: () => {},
-    })
-    const { status, reason, median } = report.scenarios[0]?.results[0] ?? assert.fail()
-    assert.deepEqual([status, reason, median['lost']], ['ok', undefined, 0])
+    )
+  })
+
+  it('lose no message while clients reconnect in the production scenario', async () => {
+    const median = await measureOnce(productionScenario, 10)
+    assert.equal(median['lost'], 0)
     assert((median['reconnects'] ?? 0) > 0)
   })
 })

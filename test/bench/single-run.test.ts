@@ -41,6 +41,7 @@ describe('singleRun', () => {
       timing: { warmupMs: 0, measureMs: 0 },
       signal: new AbortController().signal,
       cores: null,
+      progress: () => {},
     })
     return otherCores
   }

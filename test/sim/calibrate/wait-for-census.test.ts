@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { waitForCensus } from '../../../sim/calibrate/wait-for-census.ts'
+import { waitForCensus } from '../../../bench/mesh/wait-for-census.ts'
 import type { Lab } from '../../../sim/calibrate/lab.ts'
 
 /** Runs `use` with a fake admin API that returns `answers` in order and then repeats the last one. */

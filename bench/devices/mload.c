@@ -2,6 +2,7 @@
 // modes: fanout (all subs on one topic), p2p (pub i -> sub i % S), conn (connect rate). -k: persistent sessions.
 // -p: the subscribers' ports, -x: the publishers' ports, -B: the broker's process ids, -r: messages per second.
 // -S, -P: subscribers and publishers, -q: QoS, -A: delay of each subscriber's PUBACK in ms, -W, -d: seconds of warm-up and measurement.
+// -w: deliveries in flight, -l: payload bytes, -f: topic prefix, -G: seconds between the last SUBACK and the first PUBLISH.
 #define _GNU_SOURCE
 #include <stdio.h>
 #include <stdlib.h>
@@ -506,7 +507,7 @@ int main(int ac, char **av) {
     poll_(10);
   qsort(lat, nlat, sizeof(double), cmp);
   printf("subs=%d pubs=%d qos=%d size=%d win=%d pub/s=%.0f recv/s=%.0f lost=%ld closed=%ld p50=%.3fms p99=%.3fms max=%.3fms "
-         "conn=%.2fs broker=%.2f gen=%.2f other=%.2f percore=%.0f\n",
+         "conn=%.2fs broker=%.4f gen=%.2f other=%.2f percore=%.0f\n",
          S, P, Q, L, W, SN / T, R / T, sent * fan - recvd, closed, nlat ? lat[nlat / 2] * 1e3 : 0,
          nlat ? lat[(long)(nlat * .99)] * 1e3 : 0, nlat ? lat[nlat - 1] * 1e3 : 0, tc, B, G, O, B > 0 ? R / T / B : 0);
 }

@@ -1,0 +1,48 @@
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
+import { memoryScenario } from '../../bench/devices/memory-scenario.ts'
+import { allScenarios } from '../../bench/scenarios/all-scenarios.ts'
+import type { ScenarioFlags } from '../../bench/scenarios/scenario.ts'
+import { scoped } from '../../bench/scope.ts'
+import { measureOnce } from './measure-once.ts'
+
+const tiny = { nodes: 2, sessions: 100, devices: 20, rate: 100, topics: 1234 }
+
+function measureTiny(id: string, flags: Partial<ScenarioFlags> = {}) {
+  const scenario = allScenarios.find(scenario => scenario.id === id)
+  return measureOnce(scenario?.flags?.apply({ ...tiny, ...flags }) ?? assert.fail(id))
+}
+
+describe('cluster scenarios of the bench', function () {
+  this.timeout(300_000)
+
+  // The test runner installs the programs that a file runs.
+  before(() => execFileSync('etcd', ['--version']))
+
+  for (const id of [
+    'cluster-qos2',
+    'retained-status',
+    'retained-topics',
+    'retained-busy',
+    'worker-share',
+    'reconnect-tls',
+  ])
+    it(`${id} passes its checks and reports every metric`, () => measureTiny(id))
+
+  it('devices-memory passes its checks and reports every metric', () => measureOnce(memoryScenario(100)))
+
+  it('counts an etcd write for each client that returns to another node', async () => {
+    const { etcdWritesPer1000 = 0 } = await measureTiny('reconnect-roaming')
+    assert(etcdWritesPer1000 >= 1000, String(etcdWritesPer1000))
+  })
+
+  it('takes the load from mload if it is given', () =>
+    scoped({ cores: null, signal: new AbortController().signal }, async ({ directory }) => {
+      const mload = join(directory, 'mload')
+      execFileSync('gcc', ['-O2', '-o', mload, 'bench/devices/mload.c'])
+      const { lost, duplicated } = await measureTiny('cluster-durable', { mload })
+      // Only the built-in generator counts duplicates.
+      assert.deepEqual([lost, duplicated], [0, undefined])
+    }))
+})
