@@ -49,7 +49,9 @@ describe('presence events in a cluster where one node runs the older release cd8
 
   it('reach a subscriber on the old node, for the clients of the new node only', async () => {
     const software = await releasedSoftware((await readRelease('cd82b21')).commit)
-    const startNew = (): Promise<BrokerProcess> => start('new', { 'mqtt.presenceEvents': 'true' })
+    // With a replica on the old node, the crash would end in a failover there, and that release publishes no presence events.
+    const startNew = (): Promise<BrokerProcess> =>
+      start('new', { 'mqtt.presenceEvents': 'true', 'sessions.replicationFactor': '1' })
     const old = await start('old', {}, join(software, 'bin/grapevine.js'))
     const current = await startNew()
     const { client: watcher } = await resume(old, 'watcher')
