@@ -65,7 +65,7 @@ async function renderedPod(): Promise<Pod | undefined> {
   }
 }
 
-describe('pods of the Helm chart, on separate hosts and under load', function () {
+describe('pods of the Helm chart, on separate hosts and under load @soak', function () {
   this.timeout(600_000)
   let pod: Pod
   let programs: string

@@ -28,7 +28,7 @@ async function run({ command: [program = '', ...first], env }: Tool, ...args: st
   return stdout
 }
 
-describe('the Helm chart', function () {
+describe('the Helm chart @soak', function () {
   this.timeout(600_000)
   let tool: Tool
 
