@@ -1,7 +1,7 @@
 /**
  * Watches, caches and writes the records of one kind of cluster setting.
  *
- * Invariant: a cached record that an emptied or restored store has lost stays in the cache, and is written back.
+ * Invariant: a cached record that an emptied or restored store has lost is written back.
  */
 import type {
   CoordinationEntry,

@@ -93,7 +93,7 @@ export async function importIntoCluster(context: ImportContext, plan: ImportRepo
   }
   const report = await claimSessions(context, { epoch, incarnations }, plan)
   // Write the settings after the sessions: a member that sees a declared queue without an owner creates it, empty.
-  progress('writing users and roles')
+  progress('writing settings, users and roles')
   await retrying(() => importSettings(store, keys, context.settings))
 
   const { revision } = await retrying(() => store.get(keys.epoch))
