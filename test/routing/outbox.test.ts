@@ -59,7 +59,11 @@ describe('the outbox of a peer', () => {
       new StoreOutboxJournal(new JournalWriter(store, () => Promise.resolve(false))),
     )
     const add = (): number => outbox.add(new Uint8Array(32), undefined, 'p')
-    const readPositions = () => Array.fromAsync(outbox.read(), ({ position }) => position)
+    const readPositions = async (): Promise<number[]> => {
+      const positions: number[] = []
+      for await (const { position } of outbox.read()) positions.push(position)
+      return positions
+    }
     add()
     await clock.advance(1)
     add()
