@@ -35,6 +35,8 @@ const STARTS_ETCD = /\bstartPrivateEtcd\w*\(|RealMesh\.start\((?![^)]*'shared')/
 export function describeFile(path: string): TestFile {
   const own = sourceOf(path)
   const sources = new Map([...withHelpers(path)].map(file => [file, sourceOf(file)]))
+  // fault-free-mesh.ts imports from sim/world, but simulates no cluster.
+  sources.delete('test/support/simulated/fault-free-mesh.ts')
   const all = [...sources.values()].join('\n')
   return {
     path,

@@ -8,7 +8,7 @@
 import { ownFeatures, PeerCapabilities } from '../../core/capabilities.ts'
 import { limits } from '../../core/limits.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
-import type { Timer } from '../../core/ports/clock.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type {
   PeerAddress,
   PeerChannel,
@@ -16,7 +16,6 @@ import type {
   PeerTransport,
 } from '../../core/ports/peer-transport.ts'
 import type { Random } from '../../core/ports/random.ts'
-import type { VirtualClock } from '../ports/virtual-clock.ts'
 import type { NetworkConditions } from './network-conditions.ts'
 import { Pipe } from './pipe.ts'
 import type { ProcessClock } from './process-clock.ts'
@@ -30,10 +29,12 @@ const HEARTBEAT_BYTES = 8
 const HANDSHAKE_MS = 10_000
 
 export interface MeshContext {
-  readonly clock: VirtualClock
+  readonly clock: Clock
   readonly conditions: NetworkConditions
   readonly random: Random
   readonly trace: Trace
+  /** Makes the network fault-free: handshakes and frames take this long, nothing in flight is lost, and idle links run no timers. */
+  readonly fixedDelayMs?: number
 }
 
 export class MeshNetwork {
@@ -109,8 +110,8 @@ class LinkEnd {
   join(other: LinkEnd): void {
     this.#other = other
     this.owner.attach(this)
-    const { clock, conditions } = this.#context
-    const delayMs = 2 * conditions.delayMs(this.owner.nodeId, other.owner.nodeId, 100)
+    const { clock, conditions, fixedDelayMs } = this.#context
+    const delayMs = fixedDelayMs ?? 2 * conditions.delayMs(this.owner.nodeId, other.owner.nodeId, 100)
     const isInTime = delayMs <= HANDSHAKE_MS
     clock.schedule(Math.min(delayMs, HANDSHAKE_MS), () =>
       this.owner.clock.deliver(() => (isInTime ? this.#goUp() : this.close())),
@@ -166,7 +167,8 @@ class LinkEnd {
     this.#state = 'up'
     this.#lastReceivedMs = this.owner.clock.now()
     this.#context.trace.detail(this.owner.nodeId, `link with ${this.peer.nodeId} is up`)
-    this.#heartbeatTimer = this.owner.clock.repeat(HEARTBEAT_MS, () => this.#sendHeartbeat())
+    if (this.#context.fixedDelayMs === undefined)
+      this.#heartbeatTimer = this.owner.clock.repeat(HEARTBEAT_MS, () => this.#sendHeartbeat())
     for (const listener of this.owner.peerListeners)
       listener.onPeerUp(this.peer, this.owner.featuresOf(this.peer.nodeId))
     for (const task of this.#early.splice(0)) task()
@@ -213,10 +215,11 @@ class LinkEnd {
     return true
   }
 
-  #pipe(channel: PeerChannel | 'control'): Pipe {
+  #pipe(channel: PeerChannel | 'control'): Pick<Pipe, 'push'> {
     const found = this.#pipes.get(channel)
     if (found !== undefined) return found
-    const { clock, conditions } = this.#context
+    const { clock, conditions, fixedDelayMs } = this.#context
+    if (fixedDelayMs !== undefined) return { push: (_, deliver) => clock.schedule(fixedDelayMs, deliver) }
     const pipe = new Pipe(clock, conditions, this.owner.nodeId, this.#other.owner.nodeId)
     this.#pipes.set(channel, pipe)
     return pipe
@@ -237,7 +240,7 @@ export class MeshTransport implements PeerTransport {
   readonly frameListeners = new Map<PeerChannel, (from: PeerAddress, frame: Uint8Array) => void>()
   onSessionFrameSent: ((to: PeerAddress, frame: Uint8Array) => void) | undefined
   readonly #network: MeshNetwork
-  readonly #random: Random
+  readonly #context: MeshContext
   readonly #ends = new Map<string, LinkEnd>()
   #identity: { readonly nodeId: NodeId; readonly incarnation: Incarnation } | undefined
   #members: readonly PeerAddress[] = []
@@ -249,13 +252,13 @@ export class MeshTransport implements PeerTransport {
     nodeId: NodeId,
     clock: ProcessClock,
     network: MeshNetwork,
-    { random }: MeshContext,
+    context: MeshContext,
   ) {
     this.self = { peerId, addresses: [`/sim/${nodeId}`] }
     this.nodeId = nodeId
     this.clock = clock
     this.#network = network
-    this.#random = random
+    this.#context = context
   }
 
   featuresOf(nodeId: NodeId): number {
@@ -284,7 +287,7 @@ export class MeshTransport implements PeerTransport {
 
   detach(end: LinkEnd): void {
     if (this.#ends.get(end.peer.peerId) === end) this.#ends.delete(end.peer.peerId)
-    this.#dialSoon()
+    this.#dialSoon(true)
   }
 
   hasEndTo(peerId: string): boolean {
@@ -364,17 +367,24 @@ export class MeshTransport implements PeerTransport {
     return undefined
   }
 
-  #dialSoon(): void {
+  #dialSoon(isRedial = false): void {
     if (this.#isClosed || this.#dialTimer !== undefined) return
-    const delayMs = DIAL_MIN_MS + this.#random.fraction() * (DIAL_MAX_MS - DIAL_MIN_MS) * 0.3
+    const { random, fixedDelayMs } = this.#context
+    if (fixedDelayMs !== undefined) {
+      this.clock.schedule(isRedial ? fixedDelayMs + DIAL_MIN_MS : 0, () => this.#dialMembers())
+      return
+    }
+    const delayMs = DIAL_MIN_MS + random.fraction() * (DIAL_MAX_MS - DIAL_MIN_MS) * 0.3
     this.#dialTimer = this.clock.schedule(delayMs, () => {
       this.#dialTimer = undefined
-      let isMissing = false
-      for (const peer of this.members) {
-        if (this.#ends.has(peer.peerId)) continue
-        if (!this.#network.dial(this, peer)) isMissing = true
-      }
-      if (isMissing) this.#dialSoon()
+      if (!this.#dialMembers()) this.#dialSoon()
     })
+  }
+
+  /** Dials every member without a link. Returns false if a dial failed. */
+  #dialMembers(): boolean {
+    return this.members
+      .map(peer => this.hasEndTo(peer.peerId) || this.#network.dial(this, peer))
+      .every(Boolean)
   }
 }

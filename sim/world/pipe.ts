@@ -1,4 +1,4 @@
-import type { VirtualClock } from '../ports/virtual-clock.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 import type { NetworkConditions, Site } from './network-conditions.ts'
 
 interface Item {
@@ -11,7 +11,7 @@ interface Item {
  * blocked. Only `close` loses data: it drops undelivered items.
  */
 export class Pipe {
-  readonly #clock: VirtualClock
+  readonly #clock: Clock
   readonly #conditions: NetworkConditions
   readonly #from: Site
   readonly #to: Site
@@ -21,7 +21,7 @@ export class Pipe {
   #isPumping = false
   #isClosed = false
 
-  constructor(clock: VirtualClock, conditions: NetworkConditions, from: Site, to: Site) {
+  constructor(clock: Clock, conditions: NetworkConditions, from: Site, to: Site) {
     this.#clock = clock
     this.#conditions = conditions
     this.#from = from

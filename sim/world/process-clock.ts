@@ -1,5 +1,4 @@
 import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { VirtualClock } from '../ports/virtual-clock.ts'
 
 /**
  * The clock of one simulated process, through which its timers and external events run. `GossipMesh` transmissions bypass it.
@@ -9,7 +8,7 @@ import type { VirtualClock } from '../ports/virtual-clock.ts'
  * Promise continuations bypass this clock: pausing or killing the process does not stop them.
  */
 export class ProcessClock implements Clock {
-  readonly #world: VirtualClock
+  readonly #world: Clock
   readonly #onThrown: (error: unknown) => void
   #state: 'running' | 'stopped' | 'dead' = 'running'
   #held: (() => void)[] = []
@@ -18,7 +17,7 @@ export class ProcessClock implements Clock {
   #wallOffsetMs: number
 
   /** `onThrown` receives every exception that a task throws. The process keeps running unless the callback kills it. */
-  constructor(world: VirtualClock, wallOffsetMs: number, onThrown: (error: unknown) => void) {
+  constructor(world: Clock, wallOffsetMs: number, onThrown: (error: unknown) => void) {
     this.#world = world
     this.#wallOffsetMs = wallOffsetMs
     this.#onThrown = onThrown

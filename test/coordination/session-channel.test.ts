@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { PIGGYBACK_MS_MAX } from '../../coordination/transfer/piggybacking.ts'
 import { SessionChannel } from '../../coordination/transfer/session-channel.ts'
-import { SimPeerNetwork, type SimPeerTransport } from '../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh, type MeshTransport } from '../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { limits } from '../../core/limits.ts'
 
 describe('SessionChannel', () => {
   let clock: VirtualClock
-  let here: SimPeerTransport
-  let there: SimPeerTransport
+  let here: MeshTransport
+  let there: MeshTransport
   let channel: SessionChannel
   let sender: SessionChannel
   const heard: string[] = []
@@ -16,7 +16,7 @@ describe('SessionChannel', () => {
   beforeEach(async () => {
     heard.length = 0
     clock = new VirtualClock()
-    const network = new SimPeerNetwork(clock)
+    const network = new FaultFreeMesh(clock)
     here = network.transport('here')
     there = network.transport('there')
     channel = new SessionChannel(here, clock)

@@ -2,8 +2,8 @@ import { encodeDeltas, ExactChanges } from '../../gossip/wire/delta-codec.ts'
 import { InterestExchange } from '../../gossip/interest-exchange.ts'
 import type { SimGossip } from '../support/simulated/sim-gossip.ts'
 import { SimGossipBus } from '../support/simulated/sim-gossip.ts'
-import type { SimPeerTransport } from '../support/simulated/sim-peer-network.ts'
-import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
+import type { MeshTransport } from '../support/simulated/fault-free-mesh.ts'
+import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { TopicHasher } from '../../core/interest-hash.ts'
@@ -153,7 +153,7 @@ export class LossyGossip implements Gossip {
 /** One node's interest exchange with simulated dependencies. */
 export class InterestNode {
   readonly address: PeerAddress
-  readonly transport: SimPeerTransport
+  readonly transport: MeshTransport
   readonly gossip: LossyGossip
   readonly index = new ObservedRemoteIndex()
   readonly logger = new MemoryLogger()
@@ -226,7 +226,7 @@ export class InterestNode {
 /** A cluster in virtual time. `join` and `leave` simulate membership. */
 export class InterestWorld {
   readonly clock = new VirtualClock()
-  readonly network = new SimPeerNetwork(this.clock)
+  readonly network = new FaultFreeMesh(this.clock)
   readonly bus = new SimGossipBus(this.clock)
   /** Applies to the nodes that join afterwards. */
   batchIntervalMs = 20

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
-import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { frameKind } from '../../routing/wire/forward-codec.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CountedAcceptance, ForwardingNode, publication } from './support/forwarding-node.ts'
 
 describe('FlushRounds, which waits until peers have delivered what they had queued for this node', () => {
   let clock: VirtualClock
-  let network: SimPeerNetwork
+  let network: FaultFreeMesh
   let a: ForwardingNode
   let b: ForwardingNode
   let c: ForwardingNode
@@ -16,7 +16,7 @@ describe('FlushRounds, which waits until peers have delivered what they had queu
 
   beforeEach(async () => {
     clock = new VirtualClock()
-    network = new SimPeerNetwork(clock)
+    network = new FaultFreeMesh(clock)
     a = node('a', 1)
     b = node('b', 2)
     c = node('c', 3)

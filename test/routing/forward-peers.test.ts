@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { idOf } from '../../routing/wire/forward-codec.ts'
 import { limits } from '../../core/limits.ts'
-import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CountedAcceptance, ForwardingNode, publication } from './support/forwarding-node.ts'
 
@@ -11,7 +11,7 @@ describe('ForwardPeers', () => {
   let b: ForwardingNode
   beforeEach(async () => {
     clock = new VirtualClock()
-    const network = new SimPeerNetwork(clock)
+    const network = new FaultFreeMesh(clock)
     a = new ForwardingNode({ network, clock, nodeId: 'a', incarnation: 1 })
     b = new ForwardingNode({ network, clock, nodeId: 'b', incarnation: 2 })
     a.know(b)

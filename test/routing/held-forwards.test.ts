@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../core/limits.ts'
 import type { BackPressure, HeldPublisher } from '../../core/ports/routing.ts'
-import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CountedAcceptance, ForwardingNode, publication } from './support/forwarding-node.ts'
 
@@ -35,7 +35,7 @@ class Subscribers implements BackPressure {
 
 describe('a publisher whose message goes to a slow subscriber on another node', () => {
   let clock: VirtualClock
-  let network: SimPeerNetwork
+  let network: FaultFreeMesh
   let a: ForwardingNode
   let b: ForwardingNode
   let subscribers: Subscribers
@@ -43,7 +43,7 @@ describe('a publisher whose message goes to a slow subscriber on another node', 
 
   beforeEach(async () => {
     clock = new VirtualClock()
-    network = new SimPeerNetwork(clock)
+    network = new FaultFreeMesh(clock)
     a = new ForwardingNode({ network, clock, nodeId: 'a', incarnation: 1 })
     b = new ForwardingNode({ network, clock, nodeId: 'b', incarnation: 2 })
     a.know(b)

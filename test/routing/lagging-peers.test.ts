@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CountedAcceptance, ForwardingNode, publication } from './support/forwarding-node.ts'
 
@@ -10,7 +10,7 @@ describe('LaggingPeers', () => {
 
   beforeEach(async () => {
     clock = new VirtualClock()
-    const network = new SimPeerNetwork(clock)
+    const network = new FaultFreeMesh(clock)
     a = new ForwardingNode({ network, clock, nodeId: 'a', incarnation: 1 })
     b = new ForwardingNode({ network, clock, nodeId: 'b', incarnation: 2 })
     a.interested = ['b']

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { heapGrowth } from '../../bench/calls/heap-growth.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { ForwardingNode, publication } from './support/forwarding-node.ts'
 
 describe('LocalRouter', () => {
   it('deduplicates messages for a very long group name without keeping a copy of the name for each', () => {
     const clock = new VirtualClock()
-    const network = new SimPeerNetwork(clock)
+    const network = new FaultFreeMesh(clock)
     const { index, local } = new ForwardingNode({ network, clock, nodeId: 'a', incarnation: 1 })
     const target = { group: 'g'.repeat(60_000), filter: 't' }
     let delivered = 0

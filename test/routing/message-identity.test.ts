@@ -3,7 +3,7 @@ import { limits } from '../../core/limits.ts'
 import { MessageIds } from '../../routing/forward/message-ids.ts'
 import { RESERVED_FROM } from '../../core/publication.ts'
 import { SeenMessages } from '../../routing/forward/seen-messages.ts'
-import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { ForwardingNode, publication } from './support/forwarding-node.ts'
 
@@ -64,11 +64,11 @@ describe('SeenMessages', () => {
 
 describe('message ids', () => {
   let clock: VirtualClock
-  let network: SimPeerNetwork
+  let network: FaultFreeMesh
   let nodes: ForwardingNode[]
   beforeEach(async () => {
     clock = new VirtualClock()
-    network = new SimPeerNetwork(clock)
+    network = new FaultFreeMesh(clock)
     nodes = ['a', 'b', 'c'].map(
       (nodeId, i) => new ForwardingNode({ network, clock, nodeId, incarnation: i + 1 }),
     )

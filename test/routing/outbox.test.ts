@@ -5,7 +5,7 @@ import { limits } from '../../core/limits.ts'
 import { JournalWriter } from '../../src/storage/journal-writer.ts'
 import { HeldStore } from '../coordination/support/held-store.ts'
 import { StoreOutboxJournal } from '../../src/storage/store-outbox-journal.ts'
-import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import type { SimDisk } from '../support/simulated/sim-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { Outbox } from '../../routing/forward/outbox.ts'
@@ -21,7 +21,7 @@ const isFull = ({ forwarder }: ForwardingNode): boolean =>
 
 describe('the outbox of a peer', () => {
   let clock: VirtualClock
-  let network: SimPeerNetwork
+  let network: FaultFreeMesh
   let a: ForwardingNode
   let b: ForwardingNode
 
@@ -49,7 +49,7 @@ describe('the outbox of a peer', () => {
 
   beforeEach(() => {
     clock = new VirtualClock()
-    network = new SimPeerNetwork(clock)
+    network = new FaultFreeMesh(clock)
   })
 
   it('does not take a record for lost because only earlier ones are committed', async () => {

@@ -4,7 +4,7 @@ import { headOfPackets } from '../../routing/wire/forward-codec.ts'
 import type { Publication } from '../../core/publication.ts'
 import { PlainPacketDecoder } from '../../src/mqtt/wire/plain-packet-decoder.ts'
 import { limits } from '../../core/limits.ts'
-import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CountedAcceptance, ForwardingNode, publication } from './support/forwarding-node.ts'
 
@@ -13,14 +13,14 @@ const isFull = ({ forwarder }: ForwardingNode): boolean =>
 
 describe('PeerForwarder', () => {
   let clock: VirtualClock
-  let network: SimPeerNetwork
+  let network: FaultFreeMesh
   let a: ForwardingNode
   let b: ForwardingNode
   const node = (nodeId: string, incarnation: number): ForwardingNode =>
     new ForwardingNode({ network, clock, nodeId, incarnation })
   beforeEach(async () => {
     clock = new VirtualClock()
-    network = new SimPeerNetwork(clock)
+    network = new FaultFreeMesh(clock)
     a = node('a', 1)
     b = node('b', 2)
     a.know(b)

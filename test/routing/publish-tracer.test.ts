@@ -3,7 +3,7 @@ import { encodePublish, decodePublish, frameKind, traceContextOf } from '../../r
 import { PublishTracer } from '../../routing/trace/publish-tracer.ts'
 import { decodeTrace, encodeTrace } from '../../routing/wire/trace-codec.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
-import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { limits } from '../../core/limits.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
@@ -31,7 +31,7 @@ class Answer implements Acceptance {
 
 describe('PublishTracer', () => {
   let clock: VirtualClock
-  let network: SimPeerNetwork
+  let network: FaultFreeMesh
   let a: ForwardingNode
   let b: ForwardingNode
   let exported: FinishedSpan[]
@@ -65,7 +65,7 @@ describe('PublishTracer', () => {
 
   beforeEach(async () => {
     clock = new VirtualClock()
-    network = new SimPeerNetwork(clock)
+    network = new FaultFreeMesh(clock)
     exported = []
     tracers = []
     a = new ForwardingNode({ network, clock, nodeId: 'a', incarnation: 1 })

@@ -6,12 +6,12 @@ import type { Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 import { PlainPacketDecoder } from '../../src/mqtt/wire/plain-packet-decoder.ts'
 import { featuresWithout } from '../support/peer-features.ts'
-import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { ForwardingNode, publication } from './support/forwarding-node.ts'
 
 describe('client ids of forwarded publications', () => {
   let clock: VirtualClock
-  let network: SimPeerNetwork
+  let network: FaultFreeMesh
   let a: ForwardingNode
   let b: ForwardingNode
   /** Number of PUBLISHER frames that `a` has sent. */
@@ -27,7 +27,7 @@ describe('client ids of forwarded publications', () => {
 
   beforeEach(() => {
     clock = new VirtualClock()
-    network = new SimPeerNetwork(clock)
+    network = new FaultFreeMesh(clock)
     a = new ForwardingNode({ network, clock, nodeId: 'a', incarnation: 1 })
     b = new ForwardingNode({ network, clock, nodeId: 'b', incarnation: 2 })
     frameCount = 0

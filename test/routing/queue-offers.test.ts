@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { QoS } from '../../core/qos.ts'
-import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { CountedAcceptance, ForwardingNode, publication } from './support/forwarding-node.ts'
 
 describe('Messages addressed to a durable queue on another node', () => {
@@ -13,7 +13,7 @@ describe('Messages addressed to a durable queue on another node', () => {
 
   beforeEach(async () => {
     clock = new VirtualClock()
-    const network = new SimPeerNetwork(clock)
+    const network = new FaultFreeMesh(clock)
     a = new ForwardingNode({ network, clock, nodeId: 'a', incarnation: 1 })
     b = new ForwardingNode({ network, clock, nodeId: 'b', incarnation: 2 })
     refusals = 0

@@ -9,7 +9,7 @@ import { everyGroup } from '../../routing/index/every-group.ts'
 import { SharedGroups } from '../../routing/index/shared-groups.ts'
 import { SharedTickets, type SharedStrategy } from '../../routing/index/shared-tickets.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
-import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CountedAcceptance, ForwardingNode, publication } from './support/forwarding-node.ts'
 
@@ -126,7 +126,7 @@ describe('SharedGroups', () => {
 
 describe('a shared subscription across nodes', () => {
   let clock: VirtualClock
-  let network: SimPeerNetwork
+  let network: FaultFreeMesh
   let nodes: ForwardingNode[]
   let a: ForwardingNode
   let b: ForwardingNode
@@ -175,7 +175,7 @@ describe('a shared subscription across nodes', () => {
   beforeEach(async () => {
     states.clear()
     clock = new VirtualClock()
-    network = new SimPeerNetwork(clock)
+    network = new FaultFreeMesh(clock)
     nodes = ['a', 'b', 'c'].map(
       (nodeId, i) => new ForwardingNode({ network, clock, nodeId, incarnation: i + 1 }),
     )

@@ -4,7 +4,7 @@ import type { RemoteGroup } from '../../core/ports/routing.ts'
 import type { Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 import type { SharedStrategy } from '../../routing/index/shared-tickets.ts'
-import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CountedAcceptance, ForwardingNode, publication } from './support/forwarding-node.ts'
 
@@ -21,7 +21,7 @@ class Group {
   #count = 0
 
   constructor(strategy: SharedStrategy, joinOrder: readonly number[] = [0, 1, 2]) {
-    const network = new SimPeerNetwork(this.clock)
+    const network = new FaultFreeMesh(this.clock)
     this.nodes = ['a', 'b', 'c'].map(
       (nodeId, i) => new ForwardingNode({ network, clock: this.clock, nodeId, incarnation: i + 1, strategy }),
     )

@@ -18,7 +18,7 @@ import { SharedTickets } from '../../routing/index/shared-tickets.ts'
 import { TopicTreeRetainedIndex } from '../../routing/retained/retained-index.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
-import { SimPeerNetwork, type SimPeerTransport } from './simulated/sim-peer-network.ts'
+import { FaultFreeMesh, type MeshTransport } from './simulated/fault-free-mesh.ts'
 import { SimStore, type SimDisk } from './simulated/sim-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { ClientId, FencingToken, NodeId } from '../../core/ids.ts'
@@ -63,7 +63,7 @@ export class MigrationNode {
   readonly transfer: SessionTransfer
   readonly handoff: SessionHandoff
   readonly handoffOwner: HandoffOwner
-  readonly transport: SimPeerTransport
+  readonly transport: MeshTransport
   readonly store: CutOffStore
   readonly journal: StoreSessionJournal
   readonly local: LocalRouter
@@ -444,7 +444,7 @@ class Counting implements Acceptance {
 export class MigrationCluster {
   readonly clock = new VirtualClock()
   readonly service = new SimCoordinationService(this.clock)
-  readonly network = new SimPeerNetwork(this.clock)
+  readonly network = new FaultFreeMesh(this.clock)
   readonly nodes = new Map<NodeId, MigrationNode>()
   /** The latest incarnation of every node, including nodes that are down. */
   readonly #everyNode = new Map<NodeId, MigrationNode>()

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Coordinator } from '../../../coordination/coordinator.ts'
 import { EtcdCoordinationStore } from '../../../coordination/etcd/etcd-coordination-store.ts'
-import { SimPeerNetwork, type SimPeerTransport } from '../../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh, type MeshTransport } from '../../support/simulated/fault-free-mesh.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import { Timeline } from '../../../core/timeline.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
@@ -14,7 +14,7 @@ import { plainClaim } from '../support/sim-cluster.ts'
 
 interface RunningNode {
   readonly coordinator: Coordinator
-  readonly transport: SimPeerTransport
+  readonly transport: MeshTransport
   readonly store: EtcdCoordinationStore
   readonly holding: Set<string>
 }
@@ -25,12 +25,12 @@ const time = { advance: (ms: number) => new Promise<void>(resolve => setTimeout(
 describe('Coordinator on a real etcd', function () {
   this.timeout(60_000)
   let etcd: PrivateEtcd
-  let network: SimPeerNetwork
+  let network: FaultFreeMesh
   const running: RunningNode[] = []
 
   before(async () => {
     etcd = await startPrivateEtcd()
-    network = new SimPeerNetwork(clock)
+    network = new FaultFreeMesh(clock)
   })
   after(async () => {
     for (const { coordinator, store } of running) {

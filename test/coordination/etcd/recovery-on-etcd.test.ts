@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Coordinator } from '../../../coordination/coordinator.ts'
 import { EtcdCoordinationStore } from '../../../coordination/etcd/etcd-coordination-store.ts'
-import { SimPeerNetwork, type SimPeerTransport } from '../../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh, type MeshTransport } from '../../support/simulated/fault-free-mesh.ts'
 import type { ClientId, NodeId } from '../../../core/ids.ts'
 import { Timeline } from '../../../core/timeline.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
@@ -21,13 +21,13 @@ const time = { advance: (ms: number) => new Promise<void>(resolve => setTimeout(
 class Node {
   readonly nodeId: NodeId
   readonly coordinator: Coordinator
-  readonly transport: SimPeerTransport
+  readonly transport: MeshTransport
   readonly store: CutOffStore
   readonly holding = new Set<ClientId>()
   readonly events: string[] = []
   #isMeshWhole = true
 
-  constructor(nodeId: NodeId, etcd: EtcdCoordinationStore, network: SimPeerNetwork) {
+  constructor(nodeId: NodeId, etcd: EtcdCoordinationStore, network: FaultFreeMesh) {
     const [random, logger] = [new SystemRandom(), new RecordingLogger()]
     this.nodeId = nodeId
     this.store = new CutOffStore(etcd, clock)
@@ -77,7 +77,7 @@ describe('A node that lost its lease on a real etcd', function () {
 
   before(async () => {
     etcd = await startPrivateEtcd()
-    const network = new SimPeerNetwork(clock)
+    const network = new FaultFreeMesh(clock)
     const create = async (nodeId: NodeId): Promise<Node> => {
       const [random, logger] = [new SystemRandom(), new RecordingLogger()]
       const options = { endpoints: [etcd.url], clock, random, logger, timeoutMs: 1000 }

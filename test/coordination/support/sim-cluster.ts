@@ -3,7 +3,7 @@ import { Coordinator } from '../../../coordination/coordinator.ts'
 import { KeyValueState } from '../../../coordination/embedded/key-value-state.ts'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { SimCoordinationService } from '../../../sim/ports/sim-coordination-store.ts'
-import { SimPeerNetwork, type SimPeerTransport } from '../../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh, type MeshTransport } from '../../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import type { ClientId, FencingToken, NodeId } from '../../../core/ids.ts'
 import type { CoordinationEntry } from '../../../core/ports/coordination-store.ts'
@@ -53,7 +53,7 @@ export class SimNode {
   readonly coordinator: Coordinator
   /** The session ports given to the coordinator; tests override their methods. */
   readonly sessions: SessionPorts
-  readonly transport: SimPeerTransport
+  readonly transport: MeshTransport
   readonly store: CutOffStore
   readonly clock: PausableClock
   readonly logger = new RecordingLogger()
@@ -68,7 +68,7 @@ export class SimNode {
   constructor(
     clock: VirtualClock,
     service: SimCoordinationService,
-    network: SimPeerNetwork,
+    network: FaultFreeMesh,
     nodeId: NodeId,
     seed: number,
     onOwnerLost: OwnerLostPolicy,
@@ -175,7 +175,7 @@ export class SimNode {
 export class SimCluster {
   readonly clock = new VirtualClock()
   service = new SimCoordinationService(this.clock)
-  readonly network = new SimPeerNetwork(this.clock)
+  readonly network = new FaultFreeMesh(this.clock)
   readonly #onOwnerLost: OwnerLostPolicy
   readonly #areCopied: boolean
   readonly #nodes: SimNode[] = []

@@ -5,7 +5,7 @@ import { HashedRemoteIndex } from '../../../routing/index/remote-index.ts'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { SimCoordinationService } from '../../../sim/ports/sim-coordination-store.ts'
 import { SimGossipBus, type SimGossip } from '../../support/simulated/sim-gossip.ts'
-import { SimPeerNetwork, type SimPeerTransport } from '../../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh, type MeshTransport } from '../../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { CoordinationOutcome, CoordinationTransaction } from '../../../core/ports/coordination-store.ts'
@@ -92,7 +92,7 @@ export class ModeNode {
   readonly index = new HashedRemoteIndex(CLUSTER)
   readonly store: AlteringStore
   readonly gossip: AlteringGossip
-  readonly transport: SimPeerTransport
+  readonly transport: MeshTransport
   readonly logger = new RecordingLogger()
   readonly filters = new Set<string>()
   readonly groups = new Map<string, LocalGroup>()
@@ -235,7 +235,7 @@ export class ModeNode {
 export class ModeWorld {
   readonly clock = new VirtualClock()
   readonly service = new SimCoordinationService(this.clock)
-  readonly network = new SimPeerNetwork(this.clock)
+  readonly network = new FaultFreeMesh(this.clock)
   readonly bus = new SimGossipBus(this.clock)
   readonly nodes: ModeNode[] = []
   readonly #random: SeededRandom

@@ -12,14 +12,14 @@ import { JournalWriter } from '../../../src/storage/journal-writer.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'
 import { StoreRetainedJournal } from '../../../src/storage/store-retained-journal.ts'
 import { featuresWithout } from '../../support/peer-features.ts'
-import { SimPeerNetwork } from '../../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../../support/simulated/fault-free-mesh.ts'
 import { DIGEST_MS, meet, RetainedNode } from '../support/retained-node.ts'
 
 const TTL_MS = 30_000
 
 describe('retained messages after an absence that outlasts tombstones', () => {
   let clock: VirtualClock
-  let network: SimPeerNetwork
+  let network: FaultFreeMesh
   let running: Map<string, RetainedNode>
   let disks: Map<string, Map<string, Uint8Array>>
   let incarnation: number
@@ -28,7 +28,7 @@ describe('retained messages after an absence that outlasts tombstones', () => {
 
   function reset(): void {
     clock = new VirtualClock()
-    network = new SimPeerNetwork(clock)
+    network = new FaultFreeMesh(clock)
     running = new Map()
     disks = new Map()
     incarnation = 0
@@ -42,7 +42,7 @@ describe('retained messages after an absence that outlasts tombstones', () => {
     for (const name of names) {
       const options = { retainedTombstoneTtlMs: TTL_MS }
       const started = new RetainedNode(clock, network, name, ++incarnation, disks.get(name), options)
-      if (name.startsWith('old')) started.transport.features = featuresWithout('retainedCoverage')
+      if (name.startsWith('old')) network.features.set(name, featuresWithout('retainedCoverage'))
       await Promise.all([started.restore(), clock.advance(10)])
       disks.set(name, started.disk)
       running.set(name, started)
@@ -209,7 +209,7 @@ describe('retained messages after an absence that outlasts tombstones', () => {
 
   it('survive on both sides when data from another cluster is imported', async () => {
     await start('member')
-    const foreign = new RetainedNode(clock, new SimPeerNetwork(clock), 'foreign', 99)
+    const foreign = new RetainedNode(clock, new FaultFreeMesh(clock), 'foreign', 99)
     await settle()
     foreign.publish('imported', 'value')
     publish('member', 'kept', 'value')

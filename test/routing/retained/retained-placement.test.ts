@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { encodePublish, stampPublish } from '../../../routing/wire/forward-codec.ts'
 import { encodeRetainedFrame } from '../../../routing/wire/retained-frame-codec.ts'
 import { RetainedHolders } from '../../../routing/retained/retained-holders.ts'
-import { SimPeerNetwork } from '../../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { limits } from '../../../core/limits.ts'
 import { withoutPayload } from '../../../core/retained/retained-entry.ts'
@@ -15,7 +15,7 @@ const TOPIC = 'firmware/plan'
 
 describe('payloads of large retained messages', () => {
   let clock: VirtualClock
-  let network: SimPeerNetwork
+  let network: FaultFreeMesh
   /** The live nodes. */
   let nodes: RetainedNode[]
   /** The two nodes chosen to store the payload of TOPIC. `others` lists the remaining two. */
@@ -63,7 +63,7 @@ describe('payloads of large retained messages', () => {
 
   beforeEach(async () => {
     clock = new VirtualClock()
-    network = new SimPeerNetwork(clock)
+    network = new FaultFreeMesh(clock)
     nodes = Array.from({ length: 4 }, (_, i) => new RetainedNode(clock, network, `n${i}`, 10 + i))
     meet(nodes)
     await advance(100)

@@ -4,7 +4,7 @@ import { FramePump } from '../../../routing/wire/frame-pump.ts'
 import { decodeRetainedFrame, encodeRetainedFrame } from '../../../routing/wire/retained-frame-codec.ts'
 import type { RetainedFrame } from '../../../routing/wire/retained-frame-codec.ts'
 import { featuresWithout } from '../../support/peer-features.ts'
-import { SimPeerNetwork } from '../../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh } from '../../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { limits } from '../../../core/limits.ts'
 import { until } from '../../contract/harness.ts'
@@ -13,13 +13,13 @@ import { DIGEST_MS, meet, NOW_MS, RetainedNode as Node } from '../support/retain
 
 describe('retained message synchronization', () => {
   let clock: VirtualClock
-  let network: SimPeerNetwork
+  let network: FaultFreeMesh
   let nodes: Node[]
   const advance = (ms: number): Promise<void> => clock.advance(ms)
 
   beforeEach(() => {
     clock = new VirtualClock()
-    network = new SimPeerNetwork(clock)
+    network = new FaultFreeMesh(clock)
     nodes = []
   })
 
@@ -191,7 +191,8 @@ describe('retained message synchronization', () => {
 
   it('exchanges messages in both directions with a member that can only list whole buckets', async () => {
     const [a, b] = ['a', 'b'].map(name => new Node(clock, network, name, 1)) as [Node, Node]
-    a.transport.features = b.transport.features = featuresWithout('retainedBatches')
+    for (const { transport } of [a, b])
+      network.features.set(transport.nodeId, featuresWithout('retainedBatches'))
     for (let i = 0; i < 5000; i++) a.publish(`topic/${i}`, 'x')
     b.publish('only/b', 'x')
     meet([a, b])
@@ -323,7 +324,7 @@ describe('RetainedSync with a peer that floods it with requests', () => {
 
   beforeEach(async () => {
     clock = new VirtualClock()
-    const network = new SimPeerNetwork(clock)
+    const network = new FaultFreeMesh(clock)
     victim = new Node(clock, network, 'victim', 1)
     flooder = new Node(clock, network, 'flooder', 2)
     for (let i = 0; i < 50; i++) victim.publish(`topic/${i}`, 'x')

@@ -14,7 +14,7 @@ import { SharedGroups } from '../../../routing/index/shared-groups.ts'
 import { SharedTickets, type SharedStrategy } from '../../../routing/index/shared-tickets.ts'
 import { PeerForwarder, type ForwarderOptions } from '../../../routing/forward/peer-forwarder.ts'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
-import type { SimPeerNetwork, SimPeerTransport } from '../../support/simulated/sim-peer-network.ts'
+import type { FaultFreeMesh, MeshTransport } from '../../support/simulated/fault-free-mesh.ts'
 import type { SimDisk } from '../../support/simulated/sim-store.ts'
 import type { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import type { LogFields } from '../../../core/ports/logger.ts'
@@ -54,7 +54,7 @@ export function publication(payload: string, qos: QoS, expiresAtMs?: number): Pu
 }
 
 interface Placement {
-  readonly network: SimPeerNetwork
+  readonly network: FaultFreeMesh
   readonly clock: VirtualClock
   readonly nodeId: string
   readonly incarnation: number
@@ -72,7 +72,7 @@ export class ForwardingNode {
   readonly disk: SimDisk
   readonly store: MemoryStore
   readonly writer: JournalWriter
-  readonly transport: SimPeerTransport
+  readonly transport: MeshTransport
   readonly index = new TrieLocalIndex()
   readonly local: LocalRouter
   readonly forwarder: PeerForwarder

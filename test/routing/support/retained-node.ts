@@ -2,7 +2,7 @@ import { BatchSender } from '../../../routing/retained/batch-sender.ts'
 import { RetainedPlacement } from '../../../routing/retained/retained-placement.ts'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
 import { RetainedSync } from '../../../routing/retained/retained-sync.ts'
-import type { SimPeerNetwork, SimPeerTransport } from '../../support/simulated/sim-peer-network.ts'
+import type { FaultFreeMesh, MeshTransport } from '../../support/simulated/fault-free-mesh.ts'
 import type { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { LogFields, Logger } from '../../../core/ports/logger.ts'
@@ -28,7 +28,7 @@ export class RetainedNode {
   readonly nodeId: string
   readonly incarnation: number
   readonly startedAtMs: number
-  readonly transport: SimPeerTransport
+  readonly transport: MeshTransport
   readonly messages: RetainedMessages
   readonly placement: RetainedPlacement
   readonly sync: RetainedSync
@@ -43,7 +43,7 @@ export class RetainedNode {
   /** `disk` is the disk of an earlier incarnation. */
   constructor(
     time: VirtualClock,
-    network: SimPeerNetwork,
+    network: FaultFreeMesh,
     nodeId: string,
     incarnation: number,
     disk = new Map<string, Uint8Array>(),

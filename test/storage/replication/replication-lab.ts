@@ -17,9 +17,9 @@ import {
 import { LocalStoreReplication } from '../../../src/storage/replication/local-store-replication.ts'
 import { allocate, bodyEnd, seal } from '../../../src/storage/record-seal.ts'
 import { silentLogger as logger } from '../../support/silent-logger.ts'
-import { SimPeerNetwork, type SimPeerTransport } from '../../support/simulated/sim-peer-network.ts'
+import { FaultFreeMesh, type MeshTransport } from '../../support/simulated/fault-free-mesh.ts'
 import { openIntegrity } from '../../../sim/world/sim-startup.ts'
-import { LEVEL_SHIFT } from '../../../core/capabilities.ts'
+import { LEVEL_SHIFT, ownFeatures } from '../../../core/capabilities.ts'
 
 /** Issues an id each time a disk is opened. All labs share it, so that ids stay unique when a test copies rows between labs. */
 const nextOpening = openingIds()
@@ -44,7 +44,7 @@ export const OWNER_KEYS = [
 
 interface Process {
   readonly clock: ProcessClock
-  readonly transport: SimPeerTransport
+  readonly transport: MeshTransport
   readonly incarnation: number
 }
 
@@ -55,7 +55,7 @@ interface Owner extends Process {
 /** Simulates a store's owner, its replica host (the follower), their network, and the ledger of in-sync replicas. */
 export class ReplicationLab {
   readonly #clock = new VirtualClock(() => setImmediate())
-  readonly #network = new SimPeerNetwork(this.#clock)
+  readonly #network = new FaultFreeMesh(this.#clock)
   readonly #random: SeededRandom
   readonly #options
   readonly ownerDisk: CrashDisk
@@ -274,7 +274,8 @@ export class ReplicationLab {
         heard(from, frame)
       })
     const send = transport.send.bind(transport)
-    if (this.isOwnerOld) transport.features %= 1 << LEVEL_SHIFT
+    if (this.isOwnerOld) this.#network.features.set('owner', ownFeatures % 2 ** LEVEL_SHIFT)
+    else this.#network.features.delete('owner')
     this.sent = []
     transport.send = (peer, channel, frame) => {
       this.sent.push(decodeReplicationFrame(frame) as ReplicationFrame)
