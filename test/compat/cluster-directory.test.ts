@@ -15,7 +15,7 @@ import {
   untilQueuesAreWhole,
 } from './stored-cluster.ts'
 import { checkConnectors } from './stored-connectors.ts'
-import { resume } from './stored-mesh.ts'
+import { resume } from './expected-data.ts'
 import { eventually } from '../support/polling.ts'
 import type { BrokerProcess } from '../support/broker-process.ts'
 

@@ -6,15 +6,8 @@ import { join } from 'node:path'
 import type { IPublishPacket } from 'mqtt-packet'
 import { RawClient } from '../support/raw-client.ts'
 import { dataDirectories } from './released.ts'
-import {
-  asExpected,
-  outboxMessages,
-  readExpected,
-  resume,
-  withMesh,
-  type Expected,
-  type ExpectedMessage,
-} from './stored-mesh.ts'
+import { asExpected, readExpected, resume, type Expected, type ExpectedMessage } from './expected-data.ts'
+import { outboxMessages, withMesh } from './stored-mesh.ts'
 
 for (const release of readdirSync(dataDirectories)) {
   describe(`a two-node cluster started on a data directory written by release ${release}`, function () {

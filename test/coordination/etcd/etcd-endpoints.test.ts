@@ -13,6 +13,7 @@ import {
   type PrivateEtcdCluster,
 } from '../../support/private-etcd.ts'
 import { RecordingLogger } from '../support/recording-logger.ts'
+import { polling } from '../../support/polling.ts'
 
 const time = { advance: (ms: number) => new Promise<void>(resolve => setTimeout(resolve, ms)) }
 
@@ -34,10 +35,8 @@ describe('an etcd endpoint that responds but cannot serve', function () {
     const outcome = await store.transact({ compare: [], success, failure: [] })
     return outcome.outcome === 'done' ? 'done' : `${outcome.outcome}: ${outcome.reason}`
   }
-  const putAtLast = async (key: string): Promise<void> => {
-    const ends = performance.now() + 20_000
-    for (let last = ''; last !== 'done'; last = await put(key)) assert.ok(performance.now() < ends, last)
-  }
+  const putAtLast = (key: string): Promise<void> =>
+    polling({ timeoutMs: 20_000 }).eventually(async () => assert.equal(await put(key), 'done'))
   const refused = (pattern: RegExp) => (error: unknown) => {
     assert.ok(error instanceof GrapevineError && error.code === 'ETCD_REFUSED', String(error))
     assert.match(error.message, pattern)
