@@ -33,6 +33,10 @@ interface LaunchOptions {
   readonly env?: NodeJS.ProcessEnv
 }
 
+// A test that times out during a start never gets the process, so its cleanup cannot stop it.
+const starting = new Set<BrokerProcess>()
+process.once('exit', () => starting.forEach(broker => broker.signal('SIGKILL')))
+
 /** `grapevine start` or `grapevine dev` in a child process. The caller owns the data directory. */
 export class BrokerProcess {
   stdout = ''
@@ -88,6 +92,7 @@ export class BrokerProcess {
     const broker = new BrokerProcess(['start', '--config', file], {
       nodeArgs: [...collectingNodeArgs(), ...nodeArgs],
     })
+    starting.add(broker)
     try {
       await polling({ timeoutMs: START_TIMEOUT_MS, intervalMs: 20 }).until(async () => {
         if (broker.#isClosed) throw new Error('the process ended')
@@ -97,6 +102,8 @@ export class BrokerProcess {
     } catch (cause) {
       broker.signal('SIGKILL')
       throw new Error(`the broker did not start:\n${broker.output}`, { cause })
+    } finally {
+      starting.delete(broker)
     }
   }
 
