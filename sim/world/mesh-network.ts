@@ -32,7 +32,7 @@ export interface MeshContext {
   readonly clock: Clock
   readonly conditions: NetworkConditions
   readonly random: Random
-  readonly trace: Trace
+  readonly trace?: Trace
   /** Makes the network fault-free: handshakes and frames take this long, nothing in flight is lost, and idle links run no timers. */
   readonly fixedDelayMs?: number
 }
@@ -130,8 +130,8 @@ class LinkEnd {
     const { buffer, byteOffset } = Buffer.from(frame)
     const copy = new Uint8Array(buffer, byteOffset, frame.length)
     const { trace } = this.#context
-    trace.detail(this.owner.nodeId, `→ ${this.peer.nodeId} ${channel} ${copy.length} B`)
-    trace.bytes(copy)
+    trace?.detail(this.owner.nodeId, `→ ${this.peer.nodeId} ${channel} ${copy.length} B`)
+    trace?.bytes(copy)
     if (channel === 'session') this.owner.onSessionFrameSent?.(this.peer, copy)
     this.#pipe(channel).push(copy.length, () => {
       this.#other.arrive(() => this.#other.#receive(channel, copy))
@@ -166,7 +166,7 @@ class LinkEnd {
     if (this.#state !== 'opening' || this.owner.isClosed) return
     this.#state = 'up'
     this.#lastReceivedMs = this.owner.clock.now()
-    this.#context.trace.detail(this.owner.nodeId, `link with ${this.peer.nodeId} is up`)
+    this.#context.trace?.detail(this.owner.nodeId, `link with ${this.peer.nodeId} is up`)
     if (this.#context.fixedDelayMs === undefined)
       this.#heartbeatTimer = this.owner.clock.repeat(HEARTBEAT_MS, () => this.#sendHeartbeat())
     for (const listener of this.owner.peerListeners)
@@ -209,7 +209,7 @@ class LinkEnd {
     this.#early = []
     this.owner.detach(this)
     if (wasUp && !this.owner.isClosed) {
-      this.#context.trace.detail(this.owner.nodeId, `link with ${this.peer.nodeId} is down`)
+      this.#context.trace?.detail(this.owner.nodeId, `link with ${this.peer.nodeId} is down`)
       for (const listener of this.owner.peerListeners) listener.onPeerDown(this.peer)
     }
     return true

@@ -4,7 +4,6 @@ import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { MeshNetwork, type MeshTransport } from '../../../sim/world/mesh-network.ts'
 import { NetworkConditions } from '../../../sim/world/network-conditions.ts'
 import { ProcessClock } from '../../../sim/world/process-clock.ts'
-import { Trace } from '../../../sim/world/trace.ts'
 
 export type { MeshTransport }
 
@@ -15,10 +14,9 @@ export class FaultFreeMesh extends MeshNetwork {
   readonly #clock: ProcessClock
 
   constructor(clock: Clock) {
-    const now = (): number => clock.now()
     const random = new SeededRandom(1)
-    const conditions = new NetworkConditions(LATENCY, random, now)
-    super({ clock, conditions, random, trace: new Trace(now), fixedDelayMs: LATENCY.baseMs })
+    const conditions = new NetworkConditions(LATENCY, random, () => clock.now())
+    super({ clock, conditions, random, fixedDelayMs: LATENCY.baseMs })
     this.#clock = new ProcessClock(clock, 0, error => {
       throw error
     })
