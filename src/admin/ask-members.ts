@@ -14,13 +14,13 @@ interface MemberResponses<View> {
   readonly outdated: string[]
 }
 
-/**
- * Sends an operation to several members at once; by default to all nodes. `input` may be a function of the member, which returns undefined
- * to count it as silent without asking. `as` overrides fields of the caller.
- */
+/** Returns undefined to count the member as silent without asking it. */
+type InputByMember<Input> = (member: string, index: number) => Input | undefined
+
+/** Sends an operation to several members at once; by default to all nodes. `as` overrides fields of the caller. */
 export type AskMembers = <Op extends Operation>(
   operation: Op,
-  input: InputOf<Op> | ((member: string, index: number) => InputOf<Op> | undefined),
+  input: InputOf<Op> | InputByMember<InputOf<Op>>,
   members?: Iterable<string>,
   as?: Partial<Caller>,
 ) => Promise<MemberResponses<ViewOf<Op>>>
@@ -37,8 +37,9 @@ export function askMembersAs(
   source: NodeStatusSource,
 ): AskMembers {
   return async (operation, input, members = adminNodes(source.clusterStatus()), as = {}) => {
+    const inputFor = (typeof input === 'function' ? input : () => input) as InputByMember<object>
     const askOne = async (nodeId: string, index: number) => {
-      const own = (typeof input === 'function' ? input(nodeId, index) : input) as object | undefined
+      const own = inputFor(nodeId, index)
       const response = caller && own && (await send(nodeId, requestOf(operation, own), { ...caller, ...as }))
       if (response === undefined || response.status >= 300) return { nodeId, response, view: undefined }
       const view: unknown = operation.response === undefined ? response.body : JSON.parse(response.body)

@@ -13,6 +13,9 @@ import { defineCommand } from '../../define-command.ts'
 import { clusterOps } from '../../../src/schemas/admin/cluster.ts'
 import { connectorOps } from '../../../src/schemas/admin/connectors.ts'
 
+/** Shorter than for `grapevine connectors`, so that a node which hangs does not hold up the overview. */
+const CONNECTORS_TIMEOUT_MS = 5000
+
 export const statusCommand = defineCommand({
   command: 'status',
   describe: 'Show an overview of the cluster',
@@ -45,7 +48,7 @@ export const statusCommand = defineCommand({
 async function fetchConnectorWarnings(client: AdminClient): Promise<NodeStatusView['checks']> {
   const warning = (name: string, detail: string) => ({ name, ok: true, warns: true, detail })
   try {
-    const { connectors } = await client.call({ ...connectorOps.list, timeoutMs: 5000 })
+    const { connectors } = await client.call({ ...connectorOps.list, timeoutMs: CONNECTORS_TIMEOUT_MS })
     return connectors.flatMap(connector => {
       const detail = connectorWarning(connector)
       return detail === undefined ? [] : [warning(`connector ${connector.name}`, detail)]

@@ -114,7 +114,8 @@ export function operation<
 
 /** Returns the top-level fields that every successful response has. */
 export function requiredFields({ response }: Operation): string[] {
-  const shape: z.ZodRawShape = response instanceof z.ZodObject ? response.shape : {}
+  if (!(response instanceof z.ZodObject)) return []
+  const { shape } = response as z.ZodObject<z.ZodRawShape>
   return Object.keys(shape).filter(field => !(shape[field] instanceof z.ZodOptional))
 }
 
