@@ -1,5 +1,15 @@
 # Image of a Grapevine node. Build it in the root of a clone:
 #   docker build -t grapevine -f deploy/container/Dockerfile .
+
+# The native TLS engine. This image has a C compiler, and the same C library as the final one.
+FROM node:24 AS native
+COPY --from=rust:1-slim /usr/local/rustup /usr/local/rustup
+COPY --from=rust:1-slim /usr/local/cargo /usr/local/cargo
+ENV RUSTUP_HOME=/usr/local/rustup CARGO_HOME=/usr/local/cargo PATH=/usr/local/cargo/bin:$PATH
+WORKDIR /build
+COPY . .
+RUN node scripts/native.ts build && node scripts/native.ts pack
+
 FROM node:24-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json ./
@@ -19,6 +29,7 @@ COPY --from=etcd /etcd/etcd /usr/local/bin/etcd
 COPY --from=build /build/package.json /opt/grapevine/
 COPY --from=build /build/bin /opt/grapevine/bin
 COPY --from=build /build/dist /opt/grapevine/dist
+COPY --from=native /build/dist/native /opt/grapevine/dist/native
 COPY --from=build /build/node_modules /opt/grapevine/node_modules
 RUN ln -s /opt/grapevine/bin/grapevine.js /usr/local/bin/grapevine \
   && install -d -o node -g node /var/lib/grapevine

@@ -4,9 +4,9 @@ import { ADDON_PATH, loadAddon } from '../../../src/listeners/native/addon.ts'
 
 export type TlsEngine = 'native' | 'node'
 
-/** Defines a suite that is skipped if the addon has not been built, and fails if it has been built but does not load. */
+/** Defines a suite that fails if the addon does not load. Outside CI, it is skipped if the addon has not been built. */
 export function describeNative(title: string, suite: (this: Mocha.Suite) => void): void {
-  const define = existsSync(ADDON_PATH) ? describe : describe.skip
+  const define = existsSync(ADDON_PATH) || process.env['CI'] === 'true' ? describe : describe.skip
   define(title, function () {
     before(() => {
       const addon = loadAddon()
