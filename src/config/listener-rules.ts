@@ -73,10 +73,12 @@ function hasUsers(
   return config.auth.scram.file !== undefined || order.some(name => given[name] !== undefined)
 }
 
-function ownFaults({ tls, auth }: ListenerConfig): string[] {
+function ownFaults({ tls, ws, auth }: ListenerConfig): string[] {
   const faults: string[] = []
   if (tls?.clientCrlFile !== undefined && tls.clientCaFile === undefined)
     faults.push('tls.clientCaFile: is required with clientCrlFile')
+  if (tls?.engine === 'native' && ws !== undefined)
+    faults.push('tls.engine: the native engine does not serve WebSocket; use auto or node')
   if (new Set(auth.order).size < (auth.order?.length ?? 0)) faults.push('auth.order: lists a source twice')
   return faults
 }

@@ -24,6 +24,13 @@ export const proxies = z.array(
   z.union([z.ipv4(), z.ipv6(), z.cidrv4(), z.cidrv6()], 'expected an address or network like 10.0.0.0/8'),
 )
 
+export const tlsEngine = z
+  .enum(['auto', 'native', 'node'])
+  .default('auto')
+  .describe(
+    'TLS implementation: auto uses the native addon if it loads, native refuses to start without it, and node never uses it; secure WebSocket always uses node',
+  )
+
 /** The mTLS keys shared by `mqtt.tls` and `mqtt.listeners`. */
 export const clientCertificateKeys = {
   clientCaFile: path
@@ -61,6 +68,7 @@ export const listenerSchema = z.strictObject({
         'PEM file of the server certificate and its chain; without a tls section the listener is unencrypted',
       ),
       keyFile: path.describe('PEM file of the server certificate’s private key'),
+      engine: tlsEngine,
       ...clientCertificateKeys,
     })
     .optional(),

@@ -7,6 +7,7 @@ import {
   path,
   port,
   proxies,
+  tlsEngine,
   webSocketPath,
 } from './listener-schema.ts'
 import { integer } from '../schemas/schema-values.ts'
@@ -77,6 +78,7 @@ export const mqttSchema = z.strictObject({
         .optional()
         .describe('PEM file of the server certificate and its chain, for TLS and secure WebSocket'),
       keyFile: path.optional().describe('PEM file of the server certificate’s private key'),
+      engine: tlsEngine,
       ...clientCertificateKeys,
     })
     .prefault({}),

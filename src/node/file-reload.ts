@@ -18,6 +18,7 @@ export interface FileReloadParts {
   readonly configFile: { reload(): Promise<() => ConfigChanges> } | undefined
   readonly loadAccess: () => Promise<AccessPolicy>
   readonly listeners: readonly Reloadable[]
+  readonly tlsEngines: { logChanges(): void }
   readonly webhooks: Reloadable
   /** Applying returns the configuration keys whose files need a restart. */
   readonly etcd: { reload(): Promise<() => string[]> }
@@ -45,7 +46,7 @@ export class FileReload {
   }
 
   async #run(): Promise<Reloaded> {
-    const { configFile, loadAccess, listeners, webhooks, etcd, broker, logger } = this.#parts
+    const { configFile, loadAccess, listeners, tlsEngines, webhooks, etcd, broker, logger } = this.#parts
     try {
       const [policy, applyConfig, applyEtcd, ...certificates] = await Promise.all([
         loadAccess(),
@@ -55,6 +56,7 @@ export class FileReload {
         ...listeners.map(listener => listener.reload()),
       ])
       for (const apply of certificates) apply()
+      tlsEngines.logChanges()
       const reloaded = { ...applyConfig?.(), disconnected: broker.setAccess(policy) }
       for (const key of applyEtcd()) reloaded.needsRestart = [...new Set(reloaded.needsRestart).add(key)]
       logger.info('reloaded users, ACLs and certificates', { event: 'reload.complete', ...reloaded })

@@ -6,6 +6,7 @@ import type { Logger } from '../../core/ports/logger.ts'
 import { writeEarlyRestartNotice } from '../node/wiring/early-restart-notice.ts'
 import { onChildExit } from '../system/child-exit.ts'
 import { heapFlags } from '../system/heap-flags.ts'
+import { tlsFlags } from '../system/tls-policy.ts'
 import type { FromNodeProcess, ToNodeProcess } from './node-protocol.ts'
 import type { NodeEndpoints, RunningNodes } from './running-nodes.ts'
 import { SupervisedProcess, type ProcessHandle } from './supervised-process.ts'
@@ -101,7 +102,8 @@ function spawnNode(
   shouldDrain: boolean,
   processes: number,
 ): ProcessHandle {
-  const child = spawn(process.execPath, [...heapFlags(processes), process.argv[1] ?? '', 'dev-node'], {
+  const flags = [...heapFlags(processes), ...tlsFlags()]
+  const child = spawn(process.execPath, [...flags, process.argv[1] ?? '', 'dev-node'], {
     detached: true,
     stdio: ['ignore', STDERR, STDERR, 'ipc'],
     serialization: 'advanced',

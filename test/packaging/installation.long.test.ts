@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { access, cp, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { BrokerProcess } from '../support/broker-process.ts'
+import { ADDON_PATH } from '../../src/listeners/native/addon.ts'
 
 const root = join(import.meta.dirname, '..', '..')
 const run = promisify(execFile)
@@ -48,7 +50,7 @@ describe('the package, installed in an empty folder', function () {
     const copy = await mkdtemp(join(directory, 'copy-'))
     await cp(root, copy, {
       recursive: true,
-      filter: path => !/\/(\.git|dist|coverage|\.grapevine|node_modules)$/.test(path),
+      filter: path => !/\/(\.git|dist|coverage|\.grapevine|node_modules|native\/target)$/.test(path),
     })
     await run('cp', ['-al', join(root, 'node_modules'), copy])
     await npm(copy, 'pack')
@@ -67,6 +69,18 @@ describe('the package, installed in an empty folder', function () {
       await npm(project, 'install', await source())
       const installed = join(project, 'node_modules', 'grapevine-mqtt')
       await access(join(installed, 'dist', 'src', 'grapevine.d.ts'))
+
+      await writeFile(
+        join(project, 'native.yaml'),
+        '{ auth: { anonymous: true }, mqtt: { tls: { engine: native } } }',
+      )
+      const check = run(
+        process.execPath,
+        [join(installed, 'bin', 'grapevine.js'), 'config', 'check', 'native.yaml'],
+        { cwd: project, env: environment },
+      )
+      const hasAddon = source === pack && existsSync(ADDON_PATH)
+      await (hasAddon ? check : assert.rejects(check, /is native, but .* does not exist/))
 
       const dev = BrokerProcess.dev(
         ['--nodes', '2', '--port', '0', '--admin-port', '0', '--data-dir', join(project, 'data')],

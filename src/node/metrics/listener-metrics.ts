@@ -1,11 +1,14 @@
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
 
+const TLS_ENGINES = ['native', 'node'] as const
+
 interface Port {
   /** Wall-clock expiry time of a TLS listener's certificate. */
   readonly certificateEndsMs?: number
+  readonly tls?: { readonly connections: Readonly<Record<(typeof TLS_ENGINES)[number], number>> } | undefined
 }
 
-/** Returns the certificate expiry gauge. `listeners` is read on every scrape, so it may grow after this call. */
+/** Returns the TLS gauges. `listeners` is read on every scrape, so it may grow after this call. */
 export function listenerMetrics(listeners: readonly Port[]): Metric[] {
   return [
     {
@@ -17,5 +20,12 @@ export function listenerMetrics(listeners: readonly Port[]): Metric[] {
         return endMs === Infinity ? 0 : endMs / 1000
       },
     },
+    ...TLS_ENGINES.map((engine): Metric => ({
+      name: 'mqtt_tls_connections',
+      type: 'gauge',
+      help: 'Open TLS and secure WebSocket connections, by the TLS engine that serves them.',
+      labels: { engine },
+      read: () => listeners.reduce((sum, { tls }) => sum + (tls?.connections[engine] ?? 0), 0),
+    })),
   ]
 }

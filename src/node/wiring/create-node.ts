@@ -37,6 +37,7 @@ import { openMembership, type NodeMembership } from './open-membership.ts'
 import { openStorage, type NodeStorage } from './open-storage.ts'
 import type { NodeComponents, Startup } from './startup.ts'
 import { openDirectory } from './open-directory.ts'
+import { checkTlsEngine, TlsEngines } from './tls-engines.ts'
 import { brokerClock } from './tune-process.ts'
 import { UserStores } from './user-stores.ts'
 import type { UserControl } from '../../../core/ports/operator/users.ts'
@@ -72,6 +73,7 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const stores = new UserStores(config, ports)
     const readAccess = (): Promise<AccessPolicy> => loadAccess(config, ports, hooks.access, stores)
     const access = await readAccess().catch(failEarly)
+    await Promise.resolve(config).then(checkTlsEngine).catch(failEarly)
     storage = await openStorage(startup).catch(failEarly)
     membership = await openMembership(startup, storage)
     const etcd = await EtcdMonitor.open(startup)
@@ -79,13 +81,14 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const users = await openDirectory(startup, stores, opened)
     await hooks.attach(opened.broker, closers)
     hooks.listenTo(opened.events)
-    await openListeners(startup, opened)
+    const tlsEngines = await openListeners(startup, opened)
     const { broker, listeners, webhooks } = opened
     const configFile = await openConfigReload(startup, broker)
     const files = new FileReload({
       configFile,
       loadAccess: readAccess,
       listeners,
+      tlsEngines,
       webhooks,
       etcd,
       broker,
@@ -108,13 +111,21 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
 async function openListeners(
   { config, components, ports: { clock, logger }, closers }: Startup,
   { broker, listeners }: OpenBroker,
-): Promise<void> {
+): Promise<TlsEngines> {
   const ports = { clock, logger, ended: broker.mqtt.ended, handed: components.worker?.sockets }
+  const workers = components.worker?.workers ?? [config.node.id]
+  const tlsEngines = new TlsEngines(workers[0] === config.node.id ? logger : undefined, workers.length)
   for (const options of listenerOptions(config)) {
-    const listener = await listen(options, ports, stream => broker.accept(stream, options.name))
+    const listener = await tlsEngines.open(options, selected =>
+      listen(selected, ports, stream => {
+        broker.accept(stream, options.name)
+        if (options.protocol === 'mqtts') tlsEngines.onAccepted()
+      }),
+    )
     closers.add(() => listener.close())
     listeners.push(listener)
   }
+  return tlsEngines
 }
 
 /** Opens the admin server and its backup service, and returns the server's URL, which is empty on a worker other than `workers[0]`. */

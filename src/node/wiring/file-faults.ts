@@ -14,6 +14,7 @@ import { SystemRandom } from '../../system/system-random.ts'
 import { tlsOptions } from './listener-options.ts'
 import { loadAccess } from './load-access.ts'
 import { NodeHooks } from './node-hooks.ts'
+import { checkTlsEngine } from './tls-engines.ts'
 
 /**
  * Returns a message per `file` or `*File` setting that names an unreadable file or, if there are none, the first problem that each loader
@@ -35,7 +36,7 @@ export async function fileFaults(config: NodeConfig, logger: Logger): Promise<st
 
   const { coordination, mqtt } = config
   const { certFile, keyFile, ...tls } = mqtt.tls
-  const uses: Promise<unknown>[] = []
+  const uses: Promise<unknown>[] = [Promise.resolve(config).then(checkTlsEngine)]
   const clock = new SystemClock()
   for (const warning of compileRules(config.rules, { clock, logger, limits: mqtt }).warnings)
     logger.warn('a part of a schema is not enforced', { event: 'rule.not-enforced', warning })

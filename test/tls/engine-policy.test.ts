@@ -1,0 +1,70 @@
+import assert from 'node:assert/strict'
+import tls from 'node:tls'
+import { TlsEngines } from '../../src/node/wiring/tls-engines.ts'
+import { nodeTlsSetting, tlsFlags } from '../../src/system/tls-policy.ts'
+import { MemoryLogger, type LogLine } from '../listeners/support/components.ts'
+
+describe("settings that select Node's TLS", () => {
+  const plain = { execArgv: ['--expose-gc'], env: { NODE_OPTIONS: '--use-openssl-ca' } }
+
+  it('are FIPS mode, TLS flags and an OpenSSL configuration', () => {
+    assert.equal(nodeTlsSetting(plain, false), undefined)
+    assert.equal(nodeTlsSetting(plain, true), 'FIPS mode')
+    assert.equal(nodeTlsSetting({ ...plain, env: { OPENSSL_CONF: 'policy.cnf' } }, false), 'OPENSSL_CONF')
+    for (const flag of ['--tls-cipher-list', '--tls_keylog', '--openssl-config']) {
+      assert.equal(nodeTlsSetting({ ...plain, execArgv: [flag, 'x'] }, false), flag)
+      assert.equal(
+        nodeTlsSetting({ ...plain, env: { NODE_OPTIONS: `--no-warnings "${flag}=x"` } }, false),
+        flag,
+      )
+    }
+  })
+
+  for (const [name, value] of [
+    ['DEFAULT_CIPHERS', 'HIGH'],
+    ['DEFAULT_ECDH_CURVE', 'P-384'],
+    ['DEFAULT_MAX_VERSION', 'TLSv1.2'],
+  ] as const)
+    it(`include a changed tls.${name}`, () => {
+      const original = tls[name]
+      Object.assign(tls, { [name]: value })
+      const setting = nodeTlsSetting(plain, false)
+      Object.assign(tls, { [name]: original })
+      assert.equal(setting, `tls.${name}`)
+    })
+
+  it('are passed to workers with their values', () => {
+    const flags = ['--force-fips', '--tls-cipher-list', 'HIGH', '--tls-keylog=keys']
+    assert.deepEqual(tlsFlags(['--inspect', ...flags, '--import', 'hook.js']), flags)
+  })
+})
+
+describe('the recommendation of the native TLS engine', () => {
+  /** Returns the recommendations that the first of two workers logs while it accepts `count` clients on Node's TLS. */
+  async function hints(count: number, fallbackReason: string | undefined): Promise<LogLine[]> {
+    const logger = new MemoryLogger()
+    const engines = new TlsEngines(logger, 2)
+    const connections = { native: 0, node: 0 }
+    const listener = {
+      url: 'mqtts://127.0.0.1:8883',
+      tls: { engine: 'node', fallbackReason, connections },
+    } as const
+    await engines.open(
+      { protocol: 'mqtts', host: '127.0.0.1', port: 8883, tls: { certFile: '', keyFile: '' } },
+      () => Promise.resolve(listener),
+    )
+    while (connections.node++ < count) engines.onAccepted()
+    return logger.lines.filter(({ fields }) => fields['event'] === 'tls.native-engine-recommended')
+  }
+
+  it('is logged once, with the saving, when the node has 5,000 TLS clients', async () => {
+    assert.deepEqual(await hints(2499, 'no addon'), [])
+    const [hint, ...others] = await hints(10_000, 'no addon')
+    assert.match(hint?.message ?? '', /would save about 171 MiB/)
+    assert.deepEqual(others, [])
+  })
+
+  it("is not logged if the operator chose Node's TLS", async () => {
+    assert.deepEqual(await hints(10_000, undefined), [])
+  })
+})
