@@ -8,7 +8,10 @@ const EVENTS_SHOWN = 8
 /**
  * Renders the output of `grapevine status`: the cluster, its nodes, the responding node's clients and recent events.
  */
-export function renderStatus({ ready, checks, cluster }: NodeStatusView, nowMs: number): string {
+export function renderStatus(
+  { ready, checks, cluster, tlsListeners = [] }: NodeStatusView,
+  nowMs: number,
+): string {
   const { local, members, gone, silent } = cluster
   const [copyHeader, copies] = replicationColumns(members, nowMs)
   const header = [
@@ -65,6 +68,11 @@ export function renderStatus({ ready, checks, cluster }: NodeStatusView, nowMs: 
     `${cluster.nodeId}: ${counted(local.connections, 'client')} connected, ${counted(local.sessions, 'session')} with ${counted(local.queued, 'message')}, ` +
       `${counted(local.subscriptions, 'subscription')}, ${counted(local.filters, 'filter')}`,
     ...(silent === undefined ? [] : [`these counts are incomplete: ${silent.join(', ')} did not respond`]),
+    ...tlsListeners.map(({ url, engine, fallbackReason }) =>
+      printable(
+        `${url}: TLS engine ${engine}${fallbackReason === undefined ? '' : `, because ${fallbackReason}`}`,
+      ),
+    ),
     ...(events.length === 0 ? [] : ['', 'recent events', ...indentedTable(events)]),
   ].join('\n')
 }

@@ -2,7 +2,7 @@ import { createMetricsRegistry } from '../../observability/metrics-registry.ts'
 import { STATS_INTERVAL_MS, StatsHistory } from '../../observability/stats-history.ts'
 import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
 import { mergeHistories, statsOps } from '../../schemas/admin/stats.ts'
-import { statusOps } from '../../schemas/admin/status.ts'
+import { statusOps, type NodeStatusView } from '../../schemas/admin/status.ts'
 import type { AdminApi } from '../admin-api.ts'
 import { anyToken, type AdminTokens } from '../callers.ts'
 import { openApiDocument } from '../openapi-document.ts'
@@ -16,6 +16,7 @@ export interface StatusWarning {
 interface Ports extends AdminTokens {
   readonly source: NodeStatusSource
   readonly warnings?: () => readonly StatusWarning[]
+  readonly tlsListeners?: () => NodeStatusView['tlsListeners']
 }
 
 export function addStatusRoutes(api: AdminApi, ports: Ports): void {
@@ -41,7 +42,12 @@ export function addStatusRoutes(api: AdminApi, ports: Ports): void {
     },
     show() {
       const checks = [...source.readiness(), ...warnings().map(one => ({ ...one, ok: true, warns: true }))]
-      return { ready: checks.every(({ ok }) => ok), checks, cluster: source.clusterStatus() }
+      return {
+        ready: checks.every(({ ok }) => ok),
+        checks,
+        cluster: source.clusterStatus(),
+        tlsListeners: ports.tlsListeners?.(),
+      }
     },
     whoami: (_, { caller }) => caller!,
     openApi: () => openApiDocument(api.operations, anyToken(ports) !== undefined),

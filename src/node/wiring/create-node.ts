@@ -94,7 +94,7 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
       broker,
       logger,
     })
-    const adminUrl = await openAdmin(startup, storage, membership, opened, files, users, etcd)
+    const adminUrl = await openAdmin(startup, storage, membership, opened, files, users, etcd, tlsEngines)
     return await joinCluster(startup, membership, opened, files, adminUrl)
   } catch (error) {
     const mustRetry = membership !== undefined && (await isCausedByFailover(error, config, membership))
@@ -137,6 +137,7 @@ async function openAdmin(
   files: FileReload,
   users: UserControl,
   etcd: EtcdMonitor,
+  tlsEngines: TlsEngines,
 ): Promise<string> {
   const { config, components, ports, closers } = startup
   const { worker, siblings } = components
@@ -157,6 +158,7 @@ async function openAdmin(
     ...broker.features,
     source: broker,
     warnings: await watchWarnings(startup, broker, etcd, isTrial),
+    tlsListeners: () => tlsEngines.status(),
     control: broker.control,
     rebalancing: broker.control.rebalancing,
     routing: broker.routing,

@@ -151,8 +151,22 @@ const clusterStatusSchema = z
   })
   .describe('The cluster as the responding node sees it.')
 
+const tlsListenerSchema = z.object({
+  url: z.string(),
+  engine: z.enum(['native', 'node']),
+  fallbackReason: z.string().optional().describe('Why the listener cannot use the native TLS engine.'),
+})
+
 const nodeStatusSchema = z
-  .object({ ready: z.boolean(), checks: z.array(readinessCheckSchema), cluster: clusterStatusSchema })
+  .object({
+    ready: z.boolean(),
+    checks: z.array(readinessCheckSchema),
+    cluster: clusterStatusSchema,
+    tlsListeners: z
+      .array(tlsListenerSchema)
+      .optional()
+      .describe('The TLS listeners of the responding node; absent before 0.4.0.'),
+  })
   .describe('Readiness and cluster status.')
 
 const callerSchema = z
