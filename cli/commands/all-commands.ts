@@ -42,5 +42,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<object>>> = {
 /** Loads only the named command, so that it starts quickly. Any other name loads all commands, for the help and for aliases. */
 export async function addCommands(yargs: Argv, name = ''): Promise<Argv> {
   const loaders = Object.hasOwn(COMMANDS, name) ? [COMMANDS[name]!] : Object.values(COMMANDS)
-  return yargs.command((await Promise.all(loaders.map(load => load()))) as CommandModule[])
+  for (const command of await Promise.all(loaders.map(load => load())))
+    yargs.command(command as CommandModule)
+  return yargs
 }

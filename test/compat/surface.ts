@@ -128,7 +128,7 @@ async function describeCommands(lines: Lines): Promise<void> {
     return proxy as Argv
   }
 
-  addCommands(recorder('command'))
+  await addCommands(recorder('command'))
   for (const { parent, module } of commands) {
     const { command, aliases = [], describe, builder } = module
     const isInternal = describe === false

@@ -14,7 +14,11 @@ import type { DrainStatusView } from './drain.ts'
 import type { ParsedInputOf, Plain } from './operation.ts'
 import type { SessionContentsView, SessionDetailsView, sessionOps } from './sessions.ts'
 
-export type DrainStatus = Plain<Omit<DrainStatusView, 'nodeId' | 'silent'>>
+export interface DrainStatus extends Plain<Omit<DrainStatusView, 'nodeId' | 'silent'>> {
+  /** `idle`: no drain is in effect. `draining`: moving clients and sessions off. `drained`: none are left; safe to stop. */
+  readonly state: DrainStatusView['state']
+}
+
 export type LeaderStatus = Plain<Omit<LeaderView, 'nodeId' | 'duties' | 'census'>>
 export type LeaderDutyCounts = Plain<LeaderView['duties']>
 export type SessionSubscription = Plain<SessionContentsView['subscriptions'][number]>
