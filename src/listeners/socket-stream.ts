@@ -136,6 +136,7 @@ function onEnd(this: ClientSocket): void {
 function onError(this: ClientSocket, error: Error): void {
   const stream = this[STREAM]
   if (stream !== undefined) stream.error = systemErrorCode(error) ?? error.message
+  this.destroy() // Node reports a corrupt TLS record but leaves the socket open
 }
 
 function onClose(this: ClientSocket): void {
