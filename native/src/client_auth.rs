@@ -4,6 +4,7 @@
 //! verified afterwards (`Handshake::verify_client`), and the listener acts on the result.
 
 use std::ffi::CStr;
+use std::sync::LazyLock;
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -12,6 +13,7 @@ use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, PeerMisbehaved, SignatureScheme,
 };
 
+use crate::first_flights::signature_schemes;
 use crate::openssl::{self, Certificate, TrustStore};
 use Algorithm::{Ecdsa, Legacy, Pss, Pure};
 
@@ -30,7 +32,7 @@ enum Algorithm {
     Legacy(&'static CStr, &'static CStr),
 }
 
-/// The signature schemes that OpenSSL 3 accepts by default.
+/// The signature schemes of OpenSSL 3.0, without SHA-1.
 const SCHEMES: &[(u16, Algorithm)] = &[
     (0x0403, Ecdsa("prime256v1", c"SHA256")),
     (0x0503, Ecdsa("secp384r1", c"SHA384")),
@@ -54,8 +56,8 @@ const SCHEMES: &[(u16, Algorithm)] = &[
     (0x0602, Legacy(c"DSA", c"SHA512")),
 ];
 
-/// The further schemes that OpenSSL 3.5 accepts, in TLS 1.3 only.
-const NEWER_SCHEMES: &[(u16, Algorithm)] = &[
+/// Later additions, which TLS 1.2 does not allow.
+const TLS13_SCHEMES: &[(u16, Algorithm)] = &[
     (0x081a, Ecdsa("brainpoolP256r1", c"SHA256")),
     (0x081b, Ecdsa("brainpoolP384r1", c"SHA384")),
     (0x081c, Ecdsa("brainpoolP512r1", c"SHA512")),
@@ -64,9 +66,13 @@ const NEWER_SCHEMES: &[(u16, Algorithm)] = &[
     (0x0906, Pure(c"ML-DSA-87")),
 ];
 
+/// The schemes that this OpenSSL and its configuration enable.
+static ENABLED: LazyLock<Vec<u16>> =
+    LazyLock::new(|| openssl::default_client_hello().and_then(|hello| signature_schemes(&hello)).unwrap_or_default());
+
 fn schemes(is_tls13: bool) -> impl Iterator<Item = (SignatureScheme, Algorithm)> {
-    let newer = if is_tls13 && openssl::version() >= (3, 5) { NEWER_SCHEMES } else { &[] };
-    SCHEMES.iter().chain(newer).map(|&(code, algorithm)| (code.into(), algorithm))
+    let known = SCHEMES.iter().chain(if is_tls13 { TLS13_SCHEMES } else { &[] });
+    known.filter(|(code, _)| ENABLED.contains(code)).map(|&(code, algorithm)| (code.into(), algorithm))
 }
 
 #[derive(Debug)]
@@ -79,6 +85,13 @@ pub struct ClientAuth {
 impl ClientAuth {
     pub fn new(ca_pem: &str, crl_pems: &[String], is_required: bool) -> Result<Self, &'static str> {
         let authorities = Certificate::all_from_pem(ca_pem);
+        if ENABLED.is_empty() {
+            return Err("OpenSSL's signature algorithms are unknown");
+        }
+        // Over TLS 1.2, rustls cannot request client keys of these types, which such a CA is likely to certify.
+        if authorities.iter().filter_map(Certificate::public_key).any(|key| key.is_a(c"RSA-PSS") || key.is_a(c"DSA")) {
+            return Err("a CA in tls.clientCaFile has an RSA-PSS or DSA key");
+        }
         let store = TrustStore::new(&authorities, crl_pems).ok_or("OpenSSL cannot load the CAs or CRLs")?;
         let names: Vec<_> = authorities.iter().filter_map(Certificate::subject).collect();
         if names.iter().map(|name| 2 + name.len()).sum::<usize>() > CA_NAME_BYTES_MAX {

@@ -11,6 +11,7 @@ use rustls::server::{ServerConnectionData, UnbufferedServerConnection};
 use rustls::unbuffered::{ConnectionState, EncodeError, EncodeTlsData, EncryptError, WriteTraffic};
 
 use crate::event_loop::error_code;
+use crate::first_flights::split_records;
 
 /// Size of the read buffer that a thread's connections share.
 pub const READ_BYTES: usize = 64 * 1024;
@@ -176,6 +177,14 @@ impl Connection {
                 Err(error) => return Err(io::Error::other(error)),
             }
         }
+    }
+
+    /// Sends the response to the ClientHello.
+    pub fn flush_first_flight(&mut self) {
+        if let Some(records) = split_records(&self.output) {
+            self.output = records;
+        }
+        self.flush();
     }
 
     /// Hands as much output to the kernel as it takes. After a write error, output is discarded.

@@ -1,16 +1,16 @@
 //! A listener's TLS configuration. A handshake keeps the configuration that it was submitted with.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use napi::bindgen_prelude::Buffer;
 use napi::{Error, Result};
 use napi_derive::napi;
-use rustls::ServerConfig;
-use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::{cipher_suite, sign};
+use rustls::crypto::{CipherSuiteCommon, CryptoProvider};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{ServerConfig, SupportedCipherSuite, Tls12CipherSuite};
 
 use crate::client_auth::ClientAuth;
 use crate::post_quantum::X25519MlKem768;
@@ -47,7 +47,7 @@ impl Context {
             .map(|ca| ClientAuth::new(&ca, &options.crls, options.requires_certificate).map(Arc::new))
             .transpose()
             .map_err(Error::from_reason)?;
-        let builder = ServerConfig::builder_with_provider(Arc::new(provider()))
+        let builder = ServerConfig::builder_with_provider(PROVIDER.clone())
             .with_safe_default_protocol_versions()
             .map_err(|error| Error::from_reason(error.to_string()))?;
         let builder = match &client_auth {
@@ -67,11 +67,13 @@ impl Context {
     }
 }
 
+static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(provider()));
+
 /// The cipher suites are in Node's order of preference.
 fn provider() -> CryptoProvider {
     #[expect(deprecated, reason = "only for its lack of a post-quantum key exchange, which is added below")]
     let mut provider = rustls::crypto::ring::default_provider();
-    provider.cipher_suites = vec![
+    provider.cipher_suites = [
         cipher_suite::TLS13_AES_256_GCM_SHA384,
         cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
         cipher_suite::TLS13_AES_128_GCM_SHA256,
@@ -81,9 +83,19 @@ fn provider() -> CryptoProvider {
         cipher_suite::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
         cipher_suite::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
         cipher_suite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
-    ];
+    ]
+    .map(without_record_limit)
+    .into();
     if X25519MlKem768::is_available() {
         provider.kx_groups.insert(0, &X25519MlKem768);
     }
     provider
+}
+
+/// TLS 1.2 cannot update its keys, so rustls closes a connection after 2^24 records, however small: within
+/// hours for a busy subscriber. OpenSSL has no such limit.
+fn without_record_limit(suite: SupportedCipherSuite) -> SupportedCipherSuite {
+    let SupportedCipherSuite::Tls12(tls12) = suite else { return suite };
+    let common = CipherSuiteCommon { confidentiality_limit: u64::MAX, ..tls12.common };
+    SupportedCipherSuite::Tls12(Box::leak(Box::new(Tls12CipherSuite { common, ..*tls12 })))
 }

@@ -4,9 +4,9 @@ use std::net::TcpStream;
 use std::sync::Arc;
 
 use crate::client_auth::ClientAuth;
-use crate::client_hello;
 use crate::connection::{Connection, InputEnd};
 use crate::context::Context;
+use crate::first_flights;
 
 /// Node's code for a client that disconnects during the handshake.
 const DISCONNECTED: &str = "ECONNRESET";
@@ -38,7 +38,7 @@ impl Handshake {
     pub fn advance(&mut self, buffer: &mut [u8]) -> Option<Outcome> {
         if let Some(mut hello) = self.hello.take() {
             hello.extend_from_slice(self.connection.read_socket(buffer));
-            match client_hello::is_supported(&hello) {
+            match first_flights::is_supported(&hello) {
                 Some(true) => return self.answer(hello),
                 Some(false) => return Some(Outcome::Unsupported(hello)),
                 None => self.hello = Some(hello),
@@ -64,7 +64,7 @@ impl Handshake {
         if self.connection.input_end().is_some() {
             return Some(Outcome::Unsupported(hello));
         }
-        self.connection.flush();
+        self.connection.flush_first_flight();
         None
     }
 

@@ -4,11 +4,11 @@
 //! A connection is identified by its file descriptor.
 
 mod client_auth;
-mod client_hello;
 mod connection;
 mod context;
 mod epoll;
 mod event_loop;
+mod first_flights;
 mod handshake;
 mod handshake_pool;
 mod openssl;

@@ -27,6 +27,9 @@ unsafe extern "C" {
     fn OPENSSL_sk_push(stack: Ptr, item: Ptr) -> c_int;
     fn OPENSSL_sk_free(stack: Ptr);
     fn BIO_new_mem_buf(bytes: *const u8, length: c_int) -> Ptr;
+    fn BIO_s_mem() -> Ptr;
+    fn BIO_new(method: Ptr) -> Ptr;
+    fn BIO_read_ex(bio: Ptr, out: *mut u8, size: usize, length: &mut usize) -> c_int;
     fn BIO_vfree(bio: Ptr);
     fn PEM_read_bio_X509_AUX(bio: Ptr, out: Ptr, callback: Ptr, password: Name) -> Ptr;
     fn PEM_read_bio_X509_CRL(bio: Ptr, out: Ptr, callback: Ptr, password: Name) -> Ptr;
@@ -35,6 +38,10 @@ unsafe extern "C" {
     fn SSL_CTX_new(method: Ptr) -> Ptr;
     fn SSL_CTX_get_security_level(context: Ptr) -> c_int;
     fn SSL_CTX_free(context: Ptr);
+    fn SSL_new(context: Ptr) -> Ptr;
+    fn SSL_set_bio(ssl: Ptr, input: Ptr, output: Ptr);
+    fn SSL_connect(ssl: Ptr) -> c_int;
+    fn SSL_free(ssl: Ptr);
 
     fn d2i_X509(out: Ptr, cursor: &mut *const u8, length: c_long) -> Ptr;
     fn X509_get_pubkey(certificate: Ptr) -> Ptr;
@@ -250,6 +257,21 @@ impl TrustStore {
             ERR_clear_error();
             Some(X509_STORE_CTX_get_error(context.0))
         }
+    }
+}
+
+/// Returns OpenSSL's default ClientHello, which shows the algorithms that its version and configuration allow.
+pub fn default_client_hello() -> Option<Vec<u8>> {
+    unsafe {
+        let context = own(SSL_CTX_new(TLS_method()), SSL_CTX_free)?;
+        let client = own(SSL_new(context.0), SSL_free)?;
+        let output = BIO_new(BIO_s_mem());
+        SSL_set_bio(client.0, BIO_new(BIO_s_mem()), output); // takes ownership of both
+        check(SSL_connect(client.0)); // stops to wait for a response
+        let (mut hello, mut length) = (vec![0; 16 * 1024], 0);
+        check(BIO_read_ex(output, hello.as_mut_ptr(), hello.len(), &mut length))?;
+        hello.truncate(length);
+        Some(hello)
     }
 }
 

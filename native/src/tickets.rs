@@ -13,8 +13,8 @@ const NAME_BYTES: usize = 16;
 const SALT_BYTES: usize = 16;
 /// The same as OpenSSL's.
 const LIFETIME_SECONDS: u32 = 7200;
-/// A session includes the client's chain. A larger one gets no ticket, which must fit into one record.
-const SESSION_BYTES_MAX: usize = 12 * 1024;
+/// A session includes the client's chain. A larger one gets no ticket, which a device must return from a 4 KiB buffer.
+const SESSION_BYTES_MAX: usize = 3500;
 
 #[derive(Debug)]
 pub struct Tickets {

@@ -108,7 +108,7 @@ describeBothEngines('client certificates', function (engine) {
       it('need a CRL of the issuing CA only', async () => {
         await start([...cas], pki.crl('issuing', { revoked: ['retired'] }))
         assert.equal(await faultOf('good', ...sent), 'valid')
-        // The server must not resume from this ticket: a resumed session lacks the intermediate certificates.
+        // Node's TLS must not resume from this ticket: its resumed session lacks the intermediate certificates.
         assert.ok(ticket)
         const withTicket = await present(['good', ...sent], ticket)
         assert.ok(withTicket)
