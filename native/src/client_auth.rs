@@ -67,8 +67,9 @@ const TLS13_SCHEMES: &[(u16, Algorithm)] = &[
 ];
 
 /// The schemes that this OpenSSL and its configuration enable.
-static ENABLED: LazyLock<Vec<u16>> =
-    LazyLock::new(|| openssl::default_client_hello().and_then(|hello| signature_schemes(&hello)).unwrap_or_default());
+static ENABLED: LazyLock<Vec<u16>> = LazyLock::new(|| {
+    openssl::default_client_hello().and_then(|hello| signature_schemes(&hello)).unwrap_or_default()
+});
 
 fn schemes(is_tls13: bool) -> impl Iterator<Item = (SignatureScheme, Algorithm)> {
     let known = SCHEMES.iter().chain(if is_tls13 { TLS13_SCHEMES } else { &[] });
@@ -89,7 +90,11 @@ impl ClientAuth {
             return Err("OpenSSL's signature algorithms are unknown");
         }
         // Over TLS 1.2, rustls cannot request client keys of these types, which such a CA is likely to certify.
-        if authorities.iter().filter_map(Certificate::public_key).any(|key| key.is_a(c"RSA-PSS") || key.is_a(c"DSA")) {
+        if authorities
+            .iter()
+            .filter_map(Certificate::public_key)
+            .any(|key| key.is_a(c"RSA-PSS") || key.is_a(c"DSA"))
+        {
             return Err("a CA in tls.clientCaFile has an RSA-PSS or DSA key");
         }
         let store = TrustStore::new(&authorities, crl_pems).ok_or("OpenSSL cannot load the CAs or CRLs")?;

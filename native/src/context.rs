@@ -37,7 +37,7 @@ impl Context {
     pub fn new(options: ContextOptions) -> Result<Self> {
         let key = sign::any_supported_type(&PrivateKeyDer::Pkcs8(options.key[..].into())).map_err(|_| {
             Error::from_reason(
-                "the server key is not RSA of 2048, 3072 or 4096 bits, P-256, P-384 or Ed25519",
+                "the server key is not an ordinary RSA (2048, 3072, 4096), P-256, P-384 or Ed25519 key",
             )
         })?;
         // Unlike `with_single_cert`, this does not parse the certificate, so X.509 v1 works.

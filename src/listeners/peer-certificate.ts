@@ -8,6 +8,8 @@ import { remoteOf } from './remote-address.ts'
 import type { CertificateId } from './revocation-list.ts'
 import type { Revocations } from './revocations.ts'
 
+export const MISSING_CERTIFICATE = 'the client presented no certificate, which tls.clientCertificate requires'
+
 /** The certificates that a client sent, and OpenSSL's verdict on them. */
 export interface ClientChain {
   readonly leaf: X509Certificate
@@ -61,9 +63,9 @@ export class CertificateScreen {
     return { certificate, chain, screen: this }
   }
 
-  /** Returns false, and records why, if a required certificate is invalid. A missing one has already failed the handshake. */
+  /** Returns false, and records why, if a required certificate is missing or invalid. */
   admits(found: Presented | undefined, remote: string): boolean {
-    const detail = found?.certificate.fault
+    const detail = found === undefined ? MISSING_CERTIFICATE : found.certificate.fault
     if (detail === undefined || !this.isRequired) return true
     this.#components.ended.note('tls', { remote, detail })
     return false

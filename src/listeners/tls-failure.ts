@@ -1,7 +1,7 @@
 import type { TLSSocket } from 'node:tls'
 import type { EndCause, EndedConnection } from '../../core/logging/connection-end-log.ts'
 import { errorMessage, systemErrorCode } from '../../core/errors.ts'
-import { certificateFault } from './peer-certificate.ts'
+import { certificateFault, MISSING_CERTIFICATE } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
 
 interface Failure {
@@ -37,7 +37,7 @@ function explained(reason: string): string {
       return 'received an HTTP request without TLS'
     case 'peer did not return a certificate':
     case 'peer sent no certificates':
-      return 'the client presented no certificate, which tls.clientCertificate requires'
+      return MISSING_CERTIFICATE
     case 'wrong version number':
       return 'the input is not TLS: for plain MQTT, connect to mqtt.port'
     default:

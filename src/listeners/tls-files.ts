@@ -115,17 +115,17 @@ function parseCertificate(files: TlsFiles, key: FileKey, pem: string): X509Certi
   }
 }
 
-/** Parses the certificates of a PEM file. It skips a damaged one, which OpenSSL does not trust either. */
+/** Parses the certificates of a PEM file. It skips a damaged or commented-out one, which OpenSSL does not trust either. */
 export function certificatesOf(pem: string): X509Certificate[] {
-  return (pem.match(/-----BEGIN [A-Z0-9 ]*CERTIFICATE-----[^-]*-----END [A-Z0-9 ]*-----/g) ?? []).flatMap(
-    block => {
-      try {
-        return new X509Certificate(block)
-      } catch {
-        return []
-      }
-    },
-  )
+  return (
+    pem.match(/^\ufeff?-----BEGIN [A-Z0-9 ]*CERTIFICATE-----[^-]*-----END [A-Z0-9 ]*-----/gm) ?? []
+  ).flatMap(block => {
+    try {
+      return new X509Certificate(block)
+    } catch {
+      return []
+    }
+  })
 }
 
 /** Parses each CRL separately, because Node loads only the first of a PEM string. Throws if any is damaged. */

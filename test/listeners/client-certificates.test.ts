@@ -38,9 +38,9 @@ describeBothEngines('Client certificates', engine => {
   })
   afterEach(() => listener.close())
 
-  async function start(options: Partial<TlsOptions> = {}): Promise<void> {
+  async function start(options: Partial<TlsOptions> = {}, connectionsMax?: number): Promise<void> {
     listener = await listen(
-      { protocol: 'mqtts', host: '127.0.0.1', port: 0, tls: { ...tls, ...options } },
+      { protocol: 'mqtts', host: '127.0.0.1', port: 0, connectionsMax, tls: { ...tls, ...options } },
       components,
       stream => {
         shown.push(stream.certificate)
@@ -112,6 +112,26 @@ describeBothEngines('Client certificates', engine => {
     const details = components.logger.lines.map(({ fields }) => fields['detail'])
     assert.match(String(details[0]), /presented no certificate, which tls\.clientCertificate requires/)
     assert.match(String(details[1]), /has expired/)
+  })
+
+  it('cannot be avoided by resuming a session from before they were required', async () => {
+    // Real workers never share ticket keys across policies. `connectionsMax` makes this one bind its own port.
+    const handed = {
+      workerIndex: 0,
+      secret: Buffer.alloc(32),
+      onSocket: () => {},
+      onSecretChanged: () => {},
+      renewSecret: () => {},
+      otherIssuerOf: () => undefined,
+    }
+    components = { ...components, handed }
+    await start({}, 10)
+    const { ticket } = await visit()
+    assert.equal((await visit(undefined, ticket)).isResumed, true)
+    await listener.close()
+    await start({ requiresCertificate: true }, 10)
+    await visit(undefined, ticket)
+    assert.equal(shown.length, 2)
   })
 
   it('are invalid after revocation, even if the client tries to resume its TLS session', async () => {

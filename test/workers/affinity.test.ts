@@ -6,10 +6,11 @@ import { connect as connectTls, type ConnectionOptions } from 'node:tls'
 import { generate } from 'mqtt-packet'
 import { createWebSocketStream, WebSocket } from 'ws'
 import type { SessionDetailsView } from '../../src/schemas/admin/sessions.ts'
+import { CBC_ONLY } from '../listeners/native/echo-listener.ts'
 import { Certificates } from '../listeners/support/certificates.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 
-interface VisitOptions extends Pick<ConnectionOptions, 'session' | 'maxVersion'> {
+interface VisitOptions extends Pick<ConnectionOptions, 'session' | 'maxVersion' | 'ciphers'> {
   /** The source address to send in a PROXY header. */
   readonly from?: string
   readonly forwardedFor?: string
@@ -136,15 +137,22 @@ describe('TLS and WebSocket clients of a node with two workers', function () {
     })
   }
 
-  it('use both workers if they share an address and a ticket, and resume TLS on both', async () => {
-    const from = '203.0.113.200'
-    const { session } = await visit('tls', 'shared', { from })
-    const before = await sessionsPerWorker()
-    for (let index = 0; index < 150; index++)
-      assert.ok((await visit('tls', `shared-${index}`, { from, session })).isTlsResumed, `client ${index}`)
-    for (const [worker, count] of (await sessionsPerWorker()).entries())
-      assert.ok(count - before[worker]! > 15)
-  })
+  for (const [kind, options] of Object.entries({
+    modern: { from: '203.0.113.200' },
+    cbc: { from: '203.0.113.199', ...CBC_ONLY },
+  })) {
+    it(`use both workers if they share an address and a ticket, and resume TLS on both (${kind} ciphers)`, async () => {
+      const { session } = await visit('tls', kind, options)
+      const before = await sessionsPerWorker()
+      for (let index = 0; index < 150; index++)
+        assert.ok(
+          (await visit('tls', `${kind}-${index}`, { ...options, session })).isTlsResumed,
+          `client ${index}`,
+        )
+      for (const [worker, count] of (await sessionsPerWorker()).entries())
+        assert.ok(count - before[worker]! > 15)
+    })
+  }
 
   it('resume TLS on either worker of a listener with connectionsMax', async () => {
     const { session } = await visit('limited', 'limited')

@@ -5,9 +5,12 @@ import type { Addon, Context } from './addon.ts'
 
 /** Returns the addon's equivalent of Node's secure context. Throws if the addon cannot use the files. */
 export function createContext(addon: Addon, tls: LoadedTls, requiresCertificate: boolean): Context {
+  const chain = serverChain(tls)
+  const key = createPrivateKey(tls.key)
+  if (chain[0]?.checkPrivateKey(key) !== true) throw new Error('tls.certFile has an unusual PEM format')
   return new addon.Context({
-    chain: serverChain(tls).map(({ raw }) => raw),
-    key: createPrivateKey(tls.key).export({ type: 'pkcs8', format: 'der' }),
+    chain: chain.map(({ raw }) => raw),
+    key: key.export({ type: 'pkcs8', format: 'der' }),
     clientCa: tls.ca,
     crls: tls.crl?.map(String) ?? [],
     requiresCertificate,

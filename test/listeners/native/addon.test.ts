@@ -75,7 +75,8 @@ describeNative('The TLS addon', function () {
     const clients = [tlsClient({ port })]
     while (await echoes(clients.at(-1)!)) clients.push(tlsClient({ port }))
     assert.ok(await echoes(clients[0]!))
-    assert.equal(Math.max(...readdirSync(`/proc/${pid}/fd`).map(Number)), 69)
+    const open = readdirSync(`/proc/${pid}/fd`).map(Number)
+    assert.equal(Math.max(...open.filter(fd => fd < 80)), 69) // higher ones can only be inherited
     for (const client of clients) await closed(client.end())
     assert.ok(await echoes(tlsClient({ port })))
     await stop()

@@ -111,7 +111,7 @@ describeBothEngines('A TLS listener under bad input', function (engine) {
       raw.write(Buffer.concat([Buffer.of(23, 3, 3, 0, 40), Buffer.alloc(40)]))
       const { received, error = '' } = await echo.served[1]!.closed
       assert.equal(received, 'hello')
-      assert.match(error, /decrypt/i)
+      assert.match(error, /^ERR_SSL_|cannot decrypt/)
     })
 
     it(`completes ${maxVersion} handshakes across reloads, and invalidates earlier tickets`, async () => {

@@ -189,6 +189,11 @@ describeNative('The native TLS engine, compared with Node’s TLS,', function ()
     }
   })
 
+  it('skips a server certificate that is commented out', async () => {
+    await start('p256', { certFile: pki.write('edited.pem', `# ${pki.pem('stranger', 'p256')}`) })
+    assert.equal(await compare({}), 'native')
+  })
+
   it('completes the server’s chain from the client CAs', async () => {
     await start('below', { clientCaFile: pki.write('cas', pki.pem('root', 'issuing')) })
     assert.equal(
