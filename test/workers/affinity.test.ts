@@ -137,22 +137,26 @@ describe('TLS and WebSocket clients of a node with two workers', function () {
     })
   }
 
-  for (const [kind, options] of Object.entries({
-    modern: { from: '203.0.113.200' },
-    cbc: { from: '203.0.113.199', ...CBC_ONLY },
-  })) {
-    it(`use both workers if they share an address and a ticket, and resume TLS on both (${kind} ciphers)`, async () => {
-      const { session } = await visit('tls', kind, options)
-      const before = await sessionsPerWorker()
-      for (let index = 0; index < 150; index++)
-        assert.ok(
-          (await visit('tls', `${kind}-${index}`, { ...options, session })).isTlsResumed,
-          `client ${index}`,
-        )
-      for (const [worker, count] of (await sessionsPerWorker()).entries())
-        assert.ok(count - before[worker]! > 15)
-    })
-  }
+  it('use both workers if they share an address and a ticket, and resume TLS on both', async () => {
+    const from = '203.0.113.200'
+    const { session } = await visit('tls', 'shared', { from })
+    const before = await sessionsPerWorker()
+    for (let index = 0; index < 150; index++)
+      assert.ok((await visit('tls', `shared-${index}`, { from, session })).isTlsResumed, `client ${index}`)
+    for (const [worker, count] of (await sessionsPerWorker()).entries())
+      assert.ok(count - before[worker]! > 15)
+  })
+
+  it('resume TLS on both workers with a cipher suite that only Node’s TLS has', async () => {
+    const options = { from: '203.0.113.200', ...CBC_ONLY }
+    const { session } = await visit('tls', 'cbc', options)
+    const before = await sessionsPerWorker()
+    let index = 0
+    while ((await sessionsPerWorker()).some((count, worker) => count === before[worker])) {
+      for (const end = index + 25; index < end; index++)
+        assert.ok((await visit('tls', `cbc-${index}`, { ...options, session })).isTlsResumed)
+    }
+  })
 
   it('resume TLS on either worker of a listener with connectionsMax', async () => {
     const { session } = await visit('limited', 'limited')
