@@ -23,7 +23,7 @@ const GROWTH_BYTES_MAX = 16 * MIB
 /** Allows for the files of the store and the test's own admin connections. */
 const EXTRA_DESCRIPTORS_MAX = 8
 
-describeNative('the native TLS engine under connection churn', function () {
+describeNative('the native TLS engine under connection churn @soak', function () {
   this.timeout(1_800_000)
   let pki: TestPki
   let started: TlsBroker | undefined
