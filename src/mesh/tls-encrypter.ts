@@ -43,7 +43,12 @@ export function tlsEncrypter(
   return ({ privateKey }) => {
     let context: SecureContext | undefined
     const secure = async (connection: MessageStream, end: End, options?: SecureConnectionOptions) => {
-      context ??= createSecureContext({ ...throwawayCertificate(), minVersion: 'TLSv1.3' })
+      // Without maxVersion, Node's --tls-max-v1.2 would leave no usable version.
+      context ??= createSecureContext({
+        ...throwawayCertificate(),
+        minVersion: 'TLSv1.3',
+        maxVersion: 'TLSv1.3',
+      })
       const socket = takeSocket(connection)
       const tls =
         end === 'caller'

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
+import tls from 'node:tls'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import { identify } from '@libp2p/identify'
 import type { MultiaddrConnection, SecuredConnection } from '@libp2p/interface'
@@ -42,6 +43,20 @@ describe('a connection between hosts', () => {
     assert.equal(connection.encryption, '/grapevine/tls/1')
     const { socket } = (connection as unknown as { maConn: { socket: Socket } }).maConn
     assert.equal(socket.listenerCount('data'), 0, 'libp2p still reads the socket, so TLS uses its slow path')
+  })
+
+  it('opens although --tls-max-v1.2 has lowered the default version', async () => {
+    const [{ host: a }, { host: b }] = [await harness.node(), await harness.node()]
+    const peer = { nodeId: 'b', incarnation: 1, peerId: b.peerId, addresses: b.addresses }
+    a.admit([peer])
+    b.admit([{ nodeId: 'a', incarnation: 1, peerId: a.peerId, addresses: a.addresses }])
+    const original = tls.DEFAULT_MAX_VERSION
+    tls.DEFAULT_MAX_VERSION = 'TLSv1.2'
+    try {
+      assert.equal((await a.connect(peer, signal)).encryption, '/grapevine/tls/1')
+    } finally {
+      tls.DEFAULT_MAX_VERSION = original
+    }
   })
 
   it('opens at neither end if the listening host has not admitted the dialling host', async () => {

@@ -77,7 +77,7 @@ describeNative('clients on other TLS libraries', function () {
     itExchangesMessages(
       (port, mode, caFile, ...[cert, key = '']) => [
         ...['openssl', 's_client', '-quiet', '-verify_quiet', '-verify_return_error', '-CAfile', caFile],
-        ...['-connect', `127.0.0.1:${port}`, ...mode.split(' ')],
+        ...['-connect', `127.0.0.1:${port}`, '-servername', 'localhost', ...mode.split(' ')],
         ...(cert === undefined ? [] : ['-cert', cert, '-key', key]),
       ],
       { '-tls1_3': 'native', '-tls1_2': 'native', '-maxfraglen 512': 'node' },
