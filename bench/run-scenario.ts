@@ -1,7 +1,7 @@
 import type { LoadTiming } from './load/flow-spec.ts'
 import type { ProtocolVersion } from './load/mqtt-packets.ts'
 import { openFilesMax } from '../src/listeners/open-files.ts'
-import { BrokerStartError, type BrokerPeer, type StorageSync } from './peers/broker-peer.ts'
+import { BrokerStartError, type BrokerPeer, type VariantSettings } from './peers/broker-peer.ts'
 import type { Capabilities } from './peers/capabilities.ts'
 import { hasOpenssl } from './peers/certificate.ts'
 import type { BrokerEntry, ContestantResult, RunReport, ScenarioReport } from './report/bench-report.ts'
@@ -27,11 +27,11 @@ export interface ScenarioSettings {
   onProgress: (line: string) => void
 }
 
-/** One row of a scenario's results: an entrant. Grapevine has one row per fsync policy if the scenario sets `storageSyncs`. */
+/** One row of a scenario's results: an entrant. Grapevine has one row per variant of the scenario. */
 interface Contestant {
   entrant: Entrant
   label: string
-  storageSync: StorageSync | undefined
+  variant: VariantSettings
   skipped: string | undefined
   runs: RunReport[]
 }
@@ -72,12 +72,14 @@ function takesPart({ against }: Scenario, role: BrokerEntry['role']): boolean {
 function contestantsOf(entrant: Entrant, scenario: Scenario, { version }: ScenarioSettings): Contestant[] {
   const name = scenario.contestant ?? entrant.peer.name
   const skipped = reasonToSkip(entrant, scenario, version)
-  if (scenario.storageSyncs === undefined || entrant.role !== 'subject') {
-    return [{ entrant, label: name, storageSync: undefined, skipped, runs: [] }]
+  if (scenario.variants === undefined || entrant.role !== 'subject') {
+    return [{ entrant, label: name, variant: {}, skipped, runs: [] }]
   }
-  return scenario.storageSyncs.map(storageSync => ({
-    ...{ entrant, storageSync, skipped },
-    label: `${name}, sync ${storageSync}`,
+  return scenario.variants.map(({ label, settings, missing }) => ({
+    entrant,
+    label: `${name}, ${label}`,
+    variant: settings,
+    skipped: skipped ?? missing?.(),
     runs: [],
   }))
 }
@@ -112,13 +114,13 @@ async function attempt(
   settings: ScenarioSettings,
 ): Promise<RunReport> {
   const { version, timing, cores, signal } = settings
-  const { storageSync, entrant } = contestant
+  const { variant, entrant } = contestant
   const progress = (step: string) => settings.onProgress(`${scenario.id}: ${step}`)
   try {
     return await singleRun({
       scenario,
       peer: entrant.peer,
-      storageSync,
+      variant,
       version,
       timing,
       cores,

@@ -3,7 +3,7 @@ import type { LoadTiming } from './load/flow-spec.ts'
 import type { ProtocolVersion } from './load/mqtt-packets.ts'
 import { startLoad } from './load-generator.ts'
 import { machineCpuSeconds } from './machine.ts'
-import type { BrokerPeer, RunningBroker, StartOptions, StorageSync } from './peers/broker-peer.ts'
+import type { BrokerPeer, RunningBroker, StartOptions, VariantSettings } from './peers/broker-peer.ts'
 import { createCertificate } from './peers/certificate.ts'
 import type { RunReport } from './report/bench-report.ts'
 import type { Scenario } from './scenarios/scenario.ts'
@@ -12,7 +12,7 @@ import { type Placement, scoped } from './scope.ts'
 export interface SingleRunOptions extends Placement {
   scenario: Scenario
   peer: BrokerPeer
-  storageSync: StorageSync | undefined
+  variant: VariantSettings
   version: ProtocolVersion
   timing: LoadTiming
   progress: (step: string) => void
@@ -24,14 +24,14 @@ export interface SingleRunOptions extends Placement {
  */
 export async function singleRun(options: SingleRunOptions): Promise<RunReport> {
   const { scenario, version, timing, cores, progress } = options
-  const { signal, storageSync } = options
+  const { signal, variant } = options
   const tuneFor = scenario.tuneFor ?? ('throughput' as const)
   const start = {
     core: cores?.broker ?? null,
     signal,
     tuneFor,
     isTls: scenario.needs?.tls === true && options.peer.hasTls === true,
-    ...(storageSync === undefined ? {} : { storageSync }),
+    ...variant,
   }
   return await withBroker(options.peer, start, (broker, certFile) =>
     scoped({ broker, timing, cores, signal, progress }, async scope => {

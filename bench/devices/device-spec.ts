@@ -22,6 +22,9 @@ export interface DeviceSpec {
   ackDelayMs?: number
 }
 
+/** The parts of a spec that can change while the devices are connected. `qos` and `subscribers` must not exceed their first values. */
+export type Traffic = Pick<DeviceSpec, 'qos' | 'ratePerSecond' | 'subscribers'>
+
 export interface DeviceTarget extends LoadTarget {
   /** The servers of a cluster, whose CPU time is added up. If set, `port` and `pid` are ignored. */
   nodes?: readonly { port: number; pid: number }[]

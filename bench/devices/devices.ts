@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { packetType } from '../../src/mqtt/wire/packet-types.ts'
 import { connectMany, forEachConcurrently } from '../load/connect-many.ts'
-import { cpuSecondsOf, ownCpuSeconds, rssKiB } from '../load/cpu-meter.ts'
+import { cpuSecondsDuring, cpuSecondsOf, ownCpuSeconds, rssKiB } from '../load/cpu-meter.ts'
 import { SharedLedger } from '../load/delivery-ledger.ts'
 import {
   backends,
@@ -11,6 +11,7 @@ import {
   type DeviceSpec,
   type DeviceTarget,
   type RateResult,
+  type Traffic,
 } from './device-spec.ts'
 import { userOf, type LoadTiming } from '../load/flow-spec.ts'
 import { LatencyRecorder } from '../load/latency-recorder.ts'
@@ -31,6 +32,7 @@ const stallMs = { qos0: 2000, qos1: 15_000 }
 /** Drives device traffic through a broker, at a fixed rate and then at saturation. An instance runs only once. */
 export class Devices {
   readonly #spec: DeviceSpec
+  #traffic: Traffic
   readonly #target: DeviceTarget
   readonly #nodes: readonly { port: number; pid: number }[]
   /** Deliveries expected per message: the device count for `broadcast`, otherwise 1. */
@@ -49,7 +51,7 @@ export class Devices {
   #fault: BrokerFault | undefined
 
   constructor(spec: DeviceSpec, target: DeviceTarget) {
-    this.#spec = spec
+    this.#spec = this.#traffic = spec
     this.#target = target
     this.#nodes = target.nodes ?? [target]
     this.#copies = spec.shape === 'broadcast' ? spec.devices : 1
@@ -85,17 +87,25 @@ export class Devices {
     return this.#measure(() => this.#saturate(measureMs).then(() => this.#drain()))
   }
 
-  /** Measures the connected devices at the fixed rate. */
-  async fixedRateTurn({ warmupMs, measureMs }: LoadTiming): Promise<RateResult> {
+  /** Measures the connected devices at a fixed rate, for `measureMs` or until `stop` aborts. It can be repeated. */
+  async fixedRateTurn(
+    traffic: Traffic,
+    { warmupMs, measureMs }: LoadTiming,
+    stop?: AbortSignal,
+  ): Promise<RateResult> {
+    this.#traffic = traffic
+    const lostBefore = this.#writtenOff
     await this.#sendAtRate(warmupMs)
+    this.#latency.reset()
     this.#latency.measure(performance.now(), Infinity)
-    const phase = await this.#measure(() => this.#sendAtRate(measureMs))
+    const phase = await this.#measure(() => this.#sendAtRate(measureMs, stop))
     await this.#drain()
     const { p50Ms, p99Ms } = this.#latency.summary()
-    return { ...phase, p50Ms, p99Ms, lost: this.#ledger.totals(this.#sent * this.#copies).lost }
+    return { ...phase, p50Ms, p99Ms, lost: this.#writtenOff - lostBefore }
   }
 
-  async connect(): Promise<void> {
+  /** Returns the broker's CPU time in µs per connect of a sender. The subscribers connect first, and warm up the broker. */
+  async connect(): Promise<number> {
     const { shape, devices, subscribers = devices, qos } = this.#spec
     const count = shape === 'keep-alive' ? 0 : shape === 'fan-in' ? backends : subscribers
     this.#subscribers = await forEachConcurrently(count, async index => {
@@ -105,9 +115,15 @@ export class Devices {
       return connection
     })
     const senders = shape === 'broadcast' ? 1 : devices
-    this.#senders = await connectMany(senders, index => this.#optionsOf('pub', index, index))
+    const cpuSeconds = await cpuSecondsDuring(this.#nodes, async () => {
+      this.#senders = await connectMany(senders, index => this.#optionsOf('pub', index, index))
+    })
     if (qos === 2) this.#senders.forEach(releaseOnPubrec)
-    if (shape !== 'keep-alive') return
+    if (shape === 'keep-alive') this.#countPingResponses()
+    return (1e6 * cpuSeconds) / senders
+  }
+
+  #countPingResponses(): void {
     for (const connection of this.#senders) {
       const pings: [number, number][] = []
       this.#pings.push(pings)
@@ -164,7 +180,8 @@ export class Devices {
 
   /** Sends the next message from the next sender. */
   #send(sentAt: number): void {
-    const { shape, qos, topicsPerDevice, devices, subscribers = devices } = this.#spec
+    const { shape, topicsPerDevice, devices } = this.#spec
+    const { qos, subscribers = devices } = this.#traffic
     const number = this.#sent++
     const device = number % this.#senders.length
     const round = Math.floor(number / this.#senders.length)
@@ -179,14 +196,14 @@ export class Devices {
     connection.write(stampedPublish(options, round, number, sentAt))
   }
 
-  async #sendAtRate(durationMs: number): Promise<void> {
-    const intervalMs = 1000 / this.#spec.ratePerSecond
+  async #sendAtRate(durationMs: number, stop?: AbortSignal): Promise<void> {
+    const intervalMs = 1000 / this.#traffic.ratePerSecond
     const start = performance.now()
     let dueAt = start
     await this.#until(now => {
       for (; dueAt <= now && dueAt < start + durationMs; dueAt += intervalMs)
         this.#send(Math.min(performance.now(), dueAt + timerSlackMs))
-      return now >= start + durationMs
+      return now >= start + durationMs || stop?.aborted === true
     })
   }
 
@@ -220,7 +237,7 @@ export class Devices {
   }
 
   async #drain(): Promise<void> {
-    const patienceMs = this.#spec.qos === 0 ? stallMs.qos0 : stallMs.qos1
+    const patienceMs = this.#traffic.qos === 0 ? stallMs.qos0 : stallMs.qos1
     let [outstanding, changedAt] = [this.#outstanding, performance.now()]
     await this.#until(now => {
       if (this.#outstanding !== outstanding) [outstanding, changedAt] = [this.#outstanding, now]

@@ -1,7 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { forEachConcurrently } from '../load/connect-many.ts'
 import { anonymousKiB } from '../load/cpu-meter.ts'
-import { connectActiveDevice, memorySettleMs } from '../scale/clients.ts'
+import { memorySettleMs } from '../scale/clients.ts'
 import type { Scenario } from '../scenarios/scenario.ts'
 
 /** Unlike `idle-memory`, forces no garbage collection, and includes the buffers that a client's traffic leaves allocated. */
@@ -16,10 +15,10 @@ export function memoryScenario(clients: number): Scenario {
     against: 'brokers',
     needs: { version: 5 },
     openFiles: clients + 200,
-    async measure({ target, progress, signal }) {
+    async measure({ load, target, progress, signal }) {
       const kibWith = async (first: number, end: number) => {
         progress(`connecting ${end - first} clients`)
-        await forEachConcurrently(end - first, i => connectActiveDevice(target, first + i), 16)
+        await load.call('connect-active', target, first, end - first)
         await sleep(memorySettleMs, undefined, { signal })
         return anonymousKiB(target.pid)
       }

@@ -40,6 +40,10 @@ export class LatencyRecorder {
     this.#to = to
   }
 
+  reset(): void {
+    this.#histogram.reset()
+  }
+
   /** Sets the receive time of all messages recorded until `chunkEnd`. */
   chunkStart(now: number): void {
     this.#receivedAt = now

@@ -2,8 +2,10 @@
  * The load generator process. Publishers and subscribers share it, so that send and receive times come from one clock.
  * It exits when its parent does.
  */
-import type { DeviceSpec, DeviceTarget } from '../devices/device-spec.ts'
+import { constants, setPriority } from 'node:os'
+import type { DeviceSpec, DeviceTarget, RateResult, Traffic } from '../devices/device-spec.ts'
 import { serve } from '../helper-process.ts'
+import { connectActiveDevices } from '../scale/clients.ts'
 import { runBacklog } from './backlog.ts'
 import { connectAtOnce, runConnectStorm } from './connect-storm.ts'
 import { Devices } from '../devices/devices.ts'
@@ -15,6 +17,7 @@ import { Takeover } from './takeover.ts'
 import { runWork } from './work.ts'
 
 let devices: Devices
+let turn: { stop: AbortController; result: Promise<RateResult> }
 let running: { flow: Flow; result: Promise<FlowResult> }
 let idle = new IdleClients()
 let spread: Spread | undefined
@@ -24,7 +27,19 @@ const api = {
     new Devices(spec, target).run(timing),
   'devices-open': (spec: DeviceSpec, target: DeviceTarget) => (devices = new Devices(spec, target)).connect(),
   'devices-turn': (timing: LoadTiming) => devices.saturatedTurn(timing),
-  'devices-rate': (timing: LoadTiming) => devices.fixedRateTurn(timing),
+  'devices-rate': (traffic: Traffic, timing: LoadTiming) => devices.fixedRateTurn(traffic, timing),
+  /** The traffic is measured until `devices-stop`, which also reports a failure. */
+  'devices-start': (traffic: Traffic) => {
+    const stop = new AbortController()
+    turn = { stop, result: devices.fixedRateTurn(traffic, { warmupMs: 0, measureMs: Infinity }, stop.signal) }
+    turn.result.catch(() => {})
+  },
+  'devices-stop': () => {
+    turn.stop.abort()
+    return turn.result
+  },
+  'connect-active': connectActiveDevices,
+  'lower-priority': () => setPriority(constants.priority.PRIORITY_LOW),
   /** Resolves after the warm-up. The flow is then measured until `flow-stop`. */
   'flow-start': (spec: FlowSpec, target: LoadTarget, warmupMs: number) =>
     new Promise<void>((resolve, reject) => {

@@ -2,7 +2,15 @@ import type { Certificate } from './certificate.ts'
 
 export type StorageSync = 'always' | 'batch' | 'never'
 
-export interface StartOptions {
+/** Settings of Grapevine that a scenario compares. Other brokers ignore them. */
+export interface VariantSettings {
+  /** `storage.sync` */
+  storageSync?: StorageSync
+  /** `mqtt.tls.engine` */
+  tlsEngine?: 'native' | 'node'
+}
+
+export interface StartOptions extends VariantSettings {
   /** The core to pin the broker to; null leaves it unpinned. */
   core: number | null
   /** A temporary directory for the broker's files. The caller removes it after `stop`. */
@@ -11,8 +19,6 @@ export interface StartOptions {
   signal: AbortSignal
   /** Whether to tune the broker's settings for throughput or for latency. Only Mosquitto uses it. */
   tuneFor: 'throughput' | 'latency'
-  /** Grapevine's `storage.sync`. Other brokers ignore it. */
-  storageSync?: StorageSync
   /** If set, a broker whose `hasTls` is true also opens a TLS listener with this certificate. */
   certificate?: Certificate | undefined
 }

@@ -32,7 +32,7 @@ export const grapevine: BrokerPeer = {
 
 export interface NodeStart
   extends
-    Pick<StartOptions, 'core' | 'directory' | 'signal' | 'certificate'>,
+    Pick<StartOptions, 'core' | 'directory' | 'signal' | 'certificate' | 'tlsEngine'>,
     Pick<LaunchOptions, 'startTimeoutMs' | 'onOutput'> {
   id: string
   workers?: number
@@ -58,7 +58,9 @@ export async function startNode(options: NodeStart): Promise<StartedNode> {
     mqtt: {
       host: '127.0.0.1',
       port,
-      ...(certificate && { tls: { host: '127.0.0.1', port: tlsPort, ...certificate } }),
+      ...(certificate && {
+        tls: { host: '127.0.0.1', port: tlsPort, engine: options.tlsEngine, ...certificate },
+      }),
       ...options.mqtt,
     },
     mesh: { host: '127.0.0.1', port: 0 },

@@ -1,5 +1,6 @@
 /** Client actions that fail the run if the broker refuses them. Connections that stay open end when their broker stops. */
 import { FleetClient, type FleetClientOptions } from '../fleet/fleet-client.ts'
+import { forEachConcurrently } from '../load/connect-many.ts'
 import type { SocketOptions } from '../load/load-socket.ts'
 import { RunFailure } from '../scope.ts'
 
@@ -20,8 +21,16 @@ export async function connectClient(
   return client
 }
 
-/** Connects a device that subscribes, sends itself a message of 256 B, and stays connected. */
-export async function connectActiveDevice(target: SocketOptions, device: number): Promise<void> {
+/** Connects `count` devices, numbered from `first`. Each subscribes, sends itself a message of 256 B, and stays connected. */
+export async function connectActiveDevices(
+  target: SocketOptions,
+  first: number,
+  count: number,
+): Promise<void> {
+  await forEachConcurrently(count, i => connectActiveDevice(target, first + i))
+}
+
+async function connectActiveDevice(target: SocketOptions, device: number): Promise<void> {
   const client = await connectClient(target, `device-${device}`)
   const [topic, payload] = [`fleet/${device}`, 'x'.repeat(256)]
   const isSent = (await client.subscribe([topic])) && (await client.publish(topic, payload))

@@ -57,7 +57,7 @@ export const workerShareScenario = withFlags(defaults, ({ nodes, sessions, devic
     const timing = { ...context.timing, warmupMs }
     const result =
       mload === undefined
-        ? await load.call('devices-open', spec, target).then(() => load.call('devices-rate', timing))
+        ? await load.call('devices-open', spec, target).then(() => load.call('devices-rate', spec, timing))
         : await runMload(context, mload, spec, target, timing)
     return rateMeasurement(spec, result, { memoryMib: anonymousKiB(pid) / 1024 })
   },

@@ -6,6 +6,7 @@ import { queueReplicationScenario } from '../mesh/queue-replication-scenario.ts'
 import { forwardScenarios } from '../mesh/forward-scenarios.ts'
 import { clusterScenarios } from '../devices/cluster-scenarios.ts'
 import { productionScenario } from '../devices/production-scenario.ts'
+import { tlsScenario } from '../devices/tls-scenario.ts'
 import { spreadScenarios } from '../mesh/spread-scenarios.ts'
 import { reconnectScenarios } from '../scale/reconnect-scenarios.ts'
 import { retainedScenarios } from '../scale/retained-scenarios.ts'
@@ -25,6 +26,7 @@ import { workerScenarios } from './worker-scenarios.ts'
 
 /** Every scenario, in the order in which they run and are reported. */
 export const allScenarios: readonly Scenario[] = [
+  tlsScenario,
   ...deviceScenarios,
   productionScenario,
   ...clusterScenarios,

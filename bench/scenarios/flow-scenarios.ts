@@ -51,7 +51,10 @@ export const flowScenarios: readonly Scenario[] = [
       'as qos1, with persistent subscriber sessions; Grapevine with each storage.sync setting, the peers in ' +
       'memory',
     spec: { ...pairs, qos: 1, window: acknowledgedWindow, cleanSession: false },
-    storageSyncs: ['always', 'batch', 'never'],
+    variants: (['always', 'batch', 'never'] as const).map(storageSync => ({
+      label: `sync ${storageSync}`,
+      settings: { storageSync },
+    })),
   }),
   flowScenario({
     id: 'medium-payload',

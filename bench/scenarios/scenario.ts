@@ -1,6 +1,6 @@
 import type { LoadTarget, LoadTiming } from '../load/flow-spec.ts'
 import type { LoadGenerator } from '../load-generator.ts'
-import type { BrokerPeer, RunningBroker, StorageSync } from '../peers/broker-peer.ts'
+import type { BrokerPeer, RunningBroker, VariantSettings } from '../peers/broker-peer.ts'
 import type { Scope } from '../scope.ts'
 
 /** A quantity that a scenario measures. `key` names it in the JSON result. */
@@ -41,6 +41,13 @@ export interface RunContext extends Scope {
   progress: (step: string) => void
 }
 
+interface Variant {
+  label: string
+  settings: VariantSettings
+  /** Returns why the variant cannot run here; it is then skipped. */
+  missing?: () => string | undefined
+}
+
 export interface Scenario {
   /** The name on the command line. */
   id: string
@@ -69,8 +76,8 @@ export interface Scenario {
   contestant?: string
   /** Tunes Mosquitto for latency; no other broker has such a setting here. Default: for throughput. */
   tuneFor?: 'latency'
-  /** Grapevine is measured once for each of these fsync policies. */
-  storageSyncs?: readonly StorageSync[]
+  /** Grapevine is measured once for each of these. */
+  variants?: readonly Variant[]
   /** The flags that change this scenario; see `withFlags`. */
   flags?: { names: readonly string[]; apply(given: Partial<ScenarioFlags>): Scenario }
   /** Runs one measurement. Throws `RunFailure` if the broker misbehaves. */

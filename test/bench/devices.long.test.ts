@@ -2,8 +2,10 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { Devices } from '../../bench/devices/devices.ts'
 import { productionScenario } from '../../bench/devices/production-scenario.ts'
+import { tlsScenario } from '../../bench/devices/tls-scenario.ts'
 import { grapevine } from '../../bench/peers/grapevine.ts'
 import { withBroker } from '../../bench/single-run.ts'
+import { loadAddon } from '../../src/listeners/native/addon.ts'
 import { measureOnce } from './measure-once.ts'
 
 describe('device workloads of the bench', function () {
@@ -23,6 +25,15 @@ describe('device workloads of the bench', function () {
     })
   })
 
+  it('measure each available TLS engine', async () => {
+    const results = await measureOnce(tlsScenario.flags?.apply({ devices: 30 }) ?? assert.fail())
+    const engines = typeof loadAddon() === 'string' ? ['node'] : ['native', 'node']
+    assert.deepEqual(
+      results.map(({ label }) => label),
+      engines.map(engine => `grapevine, ${engine}`),
+    )
+  })
+
   it('keep the anonymous TLS listener on loopback', async () => {
     await withBroker(
       grapevine,
@@ -35,7 +46,7 @@ describe('device workloads of the bench', function () {
   })
 
   it('lose no message while clients reconnect in the production scenario', async () => {
-    const median = await measureOnce(productionScenario, 10)
+    const [{ median }] = await measureOnce(productionScenario, 10)
     assert.equal(median['lost'], 0)
     assert((median['reconnects'] ?? 0) > 0)
   })

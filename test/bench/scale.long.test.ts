@@ -9,9 +9,10 @@ import { measureOnce } from './measure-once.ts'
 
 const tiny = { nodes: 2, sessions: 100, devices: 20, rate: 100, topics: 1234 }
 
-function measureTiny(id: string, flags: Partial<ScenarioFlags> = {}) {
+async function measureTiny(id: string, flags: Partial<ScenarioFlags> = {}) {
   const scenario = allScenarios.find(scenario => scenario.id === id)
-  return measureOnce(scenario?.flags?.apply({ ...tiny, ...flags }) ?? assert.fail(id))
+  const [{ median }] = await measureOnce(scenario?.flags?.apply({ ...tiny, ...flags }) ?? assert.fail(id))
+  return median
 }
 
 describe('cluster scenarios of the bench', function () {

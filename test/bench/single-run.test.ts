@@ -36,7 +36,7 @@ describe('singleRun', () => {
         },
       },
       peer: ownNodes,
-      storageSync: undefined,
+      variant: {},
       version: 4,
       timing: { warmupMs: 0, measureMs: 0 },
       signal: new AbortController().signal,
