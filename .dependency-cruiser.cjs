@@ -1,8 +1,11 @@
 /** Import rules; see "Code map" in ARCHITECTURE.md. */
 const cores = ['src/mqtt', 'src/storage', 'src/mesh', 'src/listeners', 'gossip', 'coordination', 'routing']
 
-/** The features above the MQTT core. Like the cores, they run in the simulator, except for their adapters. */
-const features = '^src/(bans|queues|connectors|rules|directory)/'
+const otherFolders =
+  'admin|auth|backup|config|data-tools|embedding|listeners|managed-etcd|mesh|mqtt|node|observability|postgres|schemas|storage|system|webhooks|workers'
+
+/** Every remaining folder of src is a feature above the MQTT core. Like the cores, features run in the simulator, except for their adapters. */
+const features = `^src/(?!(?:${otherFolders})/)[^/]+/`
 const featureAdapters = '^src/(connectors/(types|mapping|sinks)|rules/pipeline)/'
 
 /** The only cores that may use Node's socket internals. */

@@ -492,7 +492,7 @@ const noQueues: QueueControl = {
 
 /** Returns options for an admin server on a free port, backed by a fake node. `given` overrides any of the options. */
 export function adminOptions(given: Partial<AdminServerOptions> = {}): AdminServerOptions {
-  return {
+  const fakes: Partial<AdminServerOptions> = {
     host: '127.0.0.1',
     port: 0,
     source: new FakeNode(),
@@ -519,6 +519,7 @@ export function adminOptions(given: Partial<AdminServerOptions> = {}): AdminServ
     },
     logger: silentLogger,
     parseProxyHeader,
-    ...given,
   }
+  // A feature needs a fake only in the tests that request its routes.
+  return { ...fakes, ...given } as AdminServerOptions
 }
