@@ -1,9 +1,11 @@
 import type { NodeId } from '../../../core/ids.ts'
 import type { Metric, ReadinessCheck } from '../../../core/ports/operator/node-status.ts'
-import type { Plain } from './operation.ts'
 import type { ClusterStatusView } from './status.ts'
 
-export type MemberStatus = Plain<ClusterStatusView['members'][number], null>
+/** Read-only, and without the `| undefined` that zod adds to optional fields, which the public `ClusterStatus` does not have. */
+type Exact<T> = T extends object ? { readonly [Key in keyof T]: Exact<Exclude<T[Key], undefined>> } : T
+
+export type MemberStatus = Exact<ClusterStatusView['members'][number]>
 export type ReplicaStatus = NonNullable<MemberStatus['copy']>
 export type LoadStatus = NonNullable<MemberStatus['load']>
 export type OfflineNodeStatus = Readonly<NonNullable<ClusterStatusView['gone']>[number]>
@@ -17,7 +19,7 @@ export interface ClusterEvent extends Readonly<ClusterStatusView['events'][numbe
     | 'resumed'
 }
 
-export interface ClusterStatus extends Plain<Omit<ClusterStatusView, 'leader' | 'events' | 'silent'>, null> {
+export interface ClusterStatus extends Exact<Omit<ClusterStatusView, 'leader' | 'events' | 'silent'>> {
   readonly leader: NodeId | undefined
   readonly events: readonly ClusterEvent[]
 }
