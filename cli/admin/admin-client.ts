@@ -37,6 +37,7 @@ export class AdminClient {
   ): Promise<View>
   call<Input extends object, View>(operation: Operation<Input, View>, input: NoInfer<Input>): Promise<View>
   async call(operation: Operation, input = {}): Promise<unknown> {
+    checkPathNames(operation, input)
     let response: Response
     let answer: unknown
     try {
@@ -89,6 +90,13 @@ export class AdminClient {
       `${this.url} responded (HTTP ${response.status}), but not as a Grapevine node${fault === undefined ? '' : ' that supports this request; is it an older version?'}; check --admin`,
     )
   }
+}
+
+/** `fetch` resolves the path segments `.` and `..`, even if they are percent-encoded, so the request would reach a different route. */
+function checkPathNames({ path }: Operation, input: object): void {
+  for (const [field, value] of Object.entries(input))
+    if ((value === '.' || value === '..') && path.split('/').includes(`:${field}`))
+      throw new Error('the names . and .. cannot be part of a URL')
 }
 
 /** Tells a node from another HTTP server by the first two required fields of the response. An older node may lack the later ones. */
