@@ -2,8 +2,11 @@ import type { TestFile } from './groups.ts'
 
 /** Path prefixes below `test/`. With the unit tests, they must pass within five minutes on two cores. */
 const QUICK = [
+  'admin/callers.',
   'conformance/',
   'compat/surface.',
+  'coordination/coordinator-membership.',
+  'coordination/failover.',
   'docs/',
   'durability/node-loss.',
   'node/replication/node-loss.',
