@@ -17,31 +17,16 @@ async function assertCurrent(page: string, markdown: string): Promise<void> {
   assert.equal(read(page), await format(markdown, options))
 }
 
-/**
- * Returns the responses in `source` that have a literal 4xx or 5xx status. If `codeOf` cannot find the error code, `code` holds the
- * unresolved expression instead.
- */
+/** Returns the error responses in `source` that have a literal status. `code` is an expression unless it is a literal too. */
 function literalErrorResponses(source: string): { status: number; code: string }[] {
   const patterns = [
-    /\.code\((?<status>[45]\d\d)\)[^]*?\.send\(\s*(?:errorBody\(\s*)?(?<sent>[\w.']+)/g,
-    /\bsend\((?<status>[45]\d\d), (?<sent>'\w+')/g,
-    /code === (?<sent>'\w+')\) return send\((?<status>[45]\d\d), code\b/g,
+    /new AdminError\('?(?<code>[\w.]+).*, (?<status>[45]\d\d)\)/g,
+    /\bsend\((?<status>[45]\d\d), '(?<code>\w+)'/g,
+    /code === '(?<code>\w+)'\) return send\((?<status>[45]\d\d), code\b/g,
   ]
   return patterns
     .flatMap(pattern => [...source.matchAll(pattern)])
-    .map(({ groups }) => ({
-      status: Number(groups?.['status']),
-      code: codeOf(source, groups?.['sent'] ?? ''),
-    }))
-}
-
-/** Resolves a string literal, or a constant or function in `source` that calls `errorBody`, to its error code. */
-function codeOf(source: string, sent: string): string {
-  if (sent.startsWith("'")) return sent.slice(1, -1)
-  const called = new RegExp(`const ${sent} = (\\w+)\\(`).exec(source)?.[1]
-  if (called !== undefined && called !== 'errorBody') return codeOf(source, called)
-  const declaration = `(?:const ${sent} = |function ${sent}\\((?:(?!\\n\\})[^])*?)`
-  return new RegExp(`${declaration}errorBody\\(\\s*'(\\w+)'`).exec(source)?.[1] ?? sent
+    .map(({ groups }) => ({ status: Number(groups?.['status']), code: groups?.['code'] ?? '' }))
 }
 
 describe('docs/API.md', () => {
@@ -77,7 +62,7 @@ describe('docs/ERRORS.md', () => {
     for (const code of Object.keys(adminErrorCodes)) assert.ok(source.includes(`'${code}'`), code)
   })
 
-  // `sendError` needs no check, because it takes the status from `adminErrorCodes`.
+  // `refuse` needs no check, because it takes the status from `adminErrorCodes`.
   it('agrees with the status of each admin API code that is sent with a literal status', () => {
     const differing = globSync('src/admin/**/*.ts', { cwd: root }).flatMap(file =>
       literalErrorResponses(read(file))
@@ -91,11 +76,9 @@ describe('docs/ERRORS.md', () => {
       new Set(differing),
       new Set([
         // The text above the table describes these: a failed reload, a body that is not JSON and a failed backup.
-        'access-routes.ts: 409 error.code',
+        'node-setting-routes.ts: 409 error.code',
         'error-responses.ts: 415 BAD_REQUEST',
         'recovery-routes.ts: 409 error.code',
-        // This forwards a worker's 404 response.
-        'merge-workers.ts: 404 unknown.body',
       ]),
     )
   })

@@ -86,7 +86,8 @@ async function test(argv: RulesArguments): Promise<DryRun> {
   const limits = configSchema.parse({}).mqtt
   const fault = topicNameFault(topic, limits.topicLevelsMax)
   if (fault !== undefined) throw new GrapevineError('TOPIC_INVALID', `the topic ${fault}`)
-  const rules = compileRules(await loadRules(file), { clock: new SystemClock(), logger: console, limits })
-  for (const warning of rules.warnings) io().stderr.write(`warning: ${warning}\n`)
+  const warn = (warning: string): void => void io().stderr.write(`warning: ${warning}\n`)
+  const rules = compileRules(await loadRules(file), { clock: new SystemClock(), logger: { warn }, limits })
+  for (const warning of rules.warnings) warn(warning)
   return rules.test(sample)
 }
