@@ -124,7 +124,11 @@ describe('grapevine rebalance', function () {
       const isKnown = url === '/api/v1/nodes'
       response.statusCode = isKnown ? 200 : 404
       response.end(
-        JSON.stringify(isKnown ? { nodes } : { error: { code: 'NOT_FOUND', message: 'no such route' } }),
+        JSON.stringify(
+          isKnown
+            ? { cluster: 'test', nodeId: 'old', nodes }
+            : { error: { code: 'NOT_FOUND', message: 'no such route' } },
+        ),
       )
     })
     await once(older.listen(0, '127.0.0.1'), 'listening')
