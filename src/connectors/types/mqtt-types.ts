@@ -215,10 +215,7 @@ const dial: Dial = async (...args) => (await import('./dial.ts')).dial(...args)
 export const bridgeType = defineConnectorType(bridgeSchema, {
   hasExtendedSyntax,
   createDriver: async (definition, context) =>
-    withMapping(
-      definition,
-      new (await import('../bridges/bridge.ts')).Bridge(definition, context, dial),
-    ),
+    withMapping(definition, new (await import('../bridges/bridge.ts')).Bridge(definition, context, dial)),
 })
 
 /** The cluster link type. It has no `includeRemote` key, so it never forwards messages from another link. */
