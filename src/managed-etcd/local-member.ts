@@ -31,6 +31,8 @@ export class LocalMember {
   #nextStartMs = -Infinity
   /** Since when every survey has preferred this member's cluster. */
   #preferredSinceMs = Infinity
+  /** The request that is founding a cluster. It is repeated if etcd exits before it has created its data. */
+  #founding: MemberRequest | undefined
   #isClosed = false
 
   constructor(context: MemberContext) {
@@ -52,6 +54,7 @@ export class LocalMember {
     await this.#recovery.contribute(survey)
     const request = await directory.readRequest()
     if (request !== undefined) return this.#carryOut(request, survey)
+    if (directory.hasData) this.#founding = undefined
     const identity = await directory.readIdentity()
     if (directory.hasData && isSuperseded(identity, survey)) {
       // Otherwise enough of such members could revive their cluster beside the one in use.
@@ -62,6 +65,7 @@ export class LocalMember {
     }
     if (this.isRunning) return this.#completeJoin(identity, survey)
     if (clock.now() < this.#nextStartMs) return
+    if (this.#founding !== undefined) return this.#carryOut(this.#founding, survey)
     if (directory.hasData && !this.#hasLostMembership(identity, survey)) {
       await assertPortsFree(self)
       this.#start({ peers: [{ name: self.nodeId, peerUrl: self.peerUrl }] })
@@ -77,6 +81,7 @@ export class LocalMember {
   async #carryOut(request: MemberRequest, survey: Survey): Promise<void> {
     const { directory, self, logger } = this.#context
     if (!this.isRunning) await assertPortsFree(self)
+    this.#founding = undefined
     // The command has checked this too, but possibly long ago.
     const reason = await refusalOf(request, survey, self, directory)
     if (reason !== undefined) {
@@ -93,8 +98,9 @@ export class LocalMember {
     await directory.saveRequest(undefined)
     await directory.setDataAside()
     await directory.saveIdentity({ isForced: request === 'init --force --empty' })
-    if (request !== 'join --force')
-      this.#start({ peers: [{ name: self.nodeId, peerUrl: self.peerUrl }], token: randomUUID() })
+    if (request === 'join --force') return
+    this.#founding = request
+    this.#start({ peers: [{ name: self.nodeId, peerUrl: self.peerUrl }], token: randomUUID() })
   }
 
   /** True if the data's own cluster lists no such voter: it was removed or replaced, has a new address, or never finished joining. */

@@ -85,6 +85,17 @@ describe('a managed etcd', function () {
       .finally(() => server.close())
   })
 
+  it('is still founded if etcd fails at its first start', async () => {
+    const program = cluster.path('program')
+    const failOnce = `[ "$1" != --version ] && mkdir "$0.failed" 2>/dev/null && exit 1`
+    await writeFile(program, `#!/bin/sh\n${failOnce}\nexec etcd "$@"\n`, { mode: 0o755 })
+    cluster.etcd = { managed: { ...cluster.config('a').coordination.etcd.managed, program } }
+    await cluster.request('a', 'init')
+    await cluster.supervise('a')
+    await cluster.logged('a', /etcd.member-exited/)
+    await eventually(async () => assert.equal((await cluster.status()).members[0]?.state, 'leader'))
+  })
+
   it('is used once a majority has joined, requires certificates, is founded once, and is not orphaned by kill -9', async () => {
     cluster.etcd = { timeoutMs: 1500 }
     const connect = async (): Promise<void> =>
@@ -94,7 +105,7 @@ describe('a managed etcd', function () {
     for (const id of ['a', 'b']) await cluster.request(id, 'init')
     await cluster.launch('a', ['etcd', 'run'])
     await eventually(async () =>
-      assert.match((await cluster.status()).warnings.join(), /not used until 2 voters/),
+      assert.match((await cluster.status()).warnings.join(), /not used until 2 voters/, cluster.log('a')),
     )
     await assert.rejects(connect(), { code: 'ETCD_UNREACHABLE' })
     await assert.rejects(cluster.request('c', 'init'), { code: 'CLUSTER_CONFLICT' })
