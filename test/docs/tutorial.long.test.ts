@@ -5,7 +5,7 @@ import { mkdtemp, readdir, readFile, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { cleanEnvironment } from '../cli/run-cli.ts'
-import { freePortRange } from '../support/free-port-range.ts'
+import { reservePorts } from '../support/free-port-range.ts'
 
 const root = join(import.meta.dirname, '../..')
 /** Every five-digit number on the page that begins with 1 is a port. */
@@ -22,7 +22,7 @@ async function readSteps(): Promise<Step[]> {
   const page = await readFile(join(root, 'docs/TUTORIAL.md'), 'utf8')
   const written = [...new Set(page.match(PORT))]
   // A voter also uses the port after the one that is written.
-  const first = await freePortRange(2 * written.length)
+  const { first } = await reservePorts(2 * written.length)
   const text = page.replace(PORT, port => String(first + 2 * written.indexOf(port)))
   const blocks = text.matchAll(/^```sh\n([^`]*)```\n(?:\n```text\n([^`]*)```)?/gm)
   const steps = [...blocks].map(([, commands = '', expected = '']) => ({ commands, expected }))

@@ -20,7 +20,7 @@ import { SystemClock } from '../../src/system/system-clock.ts'
 import { SystemRandom } from '../../src/system/system-random.ts'
 import { cleanEnvironment, grapevine, spawnCli } from '../cli/run-cli.ts'
 import type { NodeAddress } from '../data-tools/sample-data.ts'
-import { freePortRange } from '../support/free-port-range.ts'
+import { reservePorts, type PortRange } from '../support/free-port-range.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import { polling } from '../support/polling.ts'
 
@@ -56,20 +56,20 @@ export class ManagedCluster {
   sections: object = {}
   program = grapevine
   readonly #directory: string
-  readonly #firstPort: number
+  readonly #ports: PortRange
   readonly #processes = new Map<string, ChildProcess>()
   readonly #supervisors = new Map<string, EtcdSupervisor>()
   readonly #logs = new Map<string, string>()
 
-  constructor(directory: string, firstPort: number) {
+  constructor(directory: string, ports: PortRange) {
     this.#directory = directory
-    this.#firstPort = firstPort
+    this.#ports = ports
   }
 
   static async create(): Promise<ManagedCluster> {
     const cluster = new ManagedCluster(
       await mkdtemp(join(tmpdir(), 'grapevine-managed-')),
-      await freePortRange(4 * NODES.length),
+      await reservePorts(4 * NODES.length),
     )
     const hosts = NODES.map(nodeId => ({ nodeId, host: '127.0.0.1' }))
     await createCertificates(cluster.path('certs'), hosts, Date.now())
@@ -226,6 +226,7 @@ export class ManagedCluster {
       for (const [id, log] of this.#logs)
         console.error(`--- ${id}\n${log.replace(/.*"etcd\.output".*\n/g, '').slice(-6000)}`)
     await this.destroy(...NODES)
+    this.#ports.release()
     await rm(this.#directory, { recursive: true, force: true, maxRetries: 5 })
   }
 
@@ -236,7 +237,7 @@ export class ManagedCluster {
   #settings(id: string): object {
     const certs = this.path('certs', this.voters.includes(id) ? `voters/${id}` : 'client')
     const portOf = (name: string): number =>
-      this.#firstPort + 4 * NODES.indexOf(name) + (this.moved.includes(name) ? 2 : 0)
+      this.#ports.first + 4 * NODES.indexOf(name) + (this.moved.includes(name) ? 2 : 0)
     const voters = this.voters.map(name => `${name}=127.0.0.1:${portOf(name)}`)
     const files = { caFile: `${certs}/ca.pem`, certFile: `${certs}/node.pem`, keyFile: `${certs}/node.key` }
     return {
