@@ -214,7 +214,7 @@ export const limits = {
   offlineInterestBytesMax: 32 * 1024 * 1024,
   /** Pending waits per barrier level, such as those of SUBACKs; a further one ends at once, as if it had timed out. */
   barrierWaitsMax: 250_000,
-  /** How long the `settled` barrier waits for confirmations once the subscription's batch has been sent. SUBACK then follows anyway. */
+  /** How long the `settled` barrier waits for confirmations once they are due (PROTOCOL 1.4). SUBACK then follows anyway. */
   settledMs: 200,
 
   /** Size of a value in the coordination store; larger writes are refused. */

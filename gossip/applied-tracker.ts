@@ -32,6 +32,7 @@ interface Wait {
 export class AppliedTracker {
   readonly #clock: Clock
   readonly #stats: InterestStats
+  readonly #graceMs: () => number
   readonly #applied = new Map<NodeId, number>()
   /** Members whose link is down. */
   readonly #unlinked = new Set<NodeId>()
@@ -43,7 +44,9 @@ export class AppliedTracker {
   #unseen = 0
   #batches: Batch[] = []
 
-  constructor(clock: Clock, stats: InterestStats) {
+  /** `graceMs` returns how long batching may currently delay the acknowledgement of a healthy member. */
+  constructor(clock: Clock, stats: InterestStats, graceMs: () => number) {
+    this.#graceMs = graceMs
     this.#clock = clock
     this.#stats = stats
   }
@@ -118,10 +121,15 @@ export class AppliedTracker {
     else this.#begin(wait, sequence)
   }
 
-  /** The timeout starts only when the awaited changes have been sent, because the batch interval may be longer than the timeout. */
+  /** The timeout starts only when the changes are sent and their acknowledgements are due. Either can take longer than the timeout. */
   #begin(wait: Wait, sequence: number): void {
     wait.sequence = sequence
-    wait.timer = this.#clock.schedule(wait.timeoutMs, () => this.#end(wait, false))
+    const startTimeout = (): void => {
+      wait.timer = this.#clock.schedule(wait.timeoutMs, () => this.#end(wait, false))
+    }
+    const graceMs = this.#graceMs()
+    if (graceMs === 0) startTimeout()
+    else wait.timer = this.#clock.schedule(graceMs, startTimeout)
   }
 
   /** True if every sent batch whose first change was made by `timeMs` has reached level `all` (see `RouteBarrier.whenApplied`). */

@@ -114,7 +114,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#hasher = new TopicHasher(options.cluster)
     const stats = createInterestStats()
     this.stats = this.#stats = stats
-    this.#tracker = new AppliedTracker(clock, stats)
+    this.#tracker = new AppliedTracker(clock, stats, () => this.#spreader.acknowledgementDelayMsMax)
     this.#sender = new RepairSender(transport, clock, stats)
     this.#spreader = new DeltaSender({ gossip, transport, clock, stats, members: () => this.#members })
     this.#backlog = new DeltaBacklog(transport, stats)

@@ -414,7 +414,7 @@ export type AppliedLevel = 'settled' | 'quorum' | 'all'
 export interface RouteBarrier {
   /**
    * Calls `done` once, never synchronously: with true when the members required by `level` have applied all of this node's interest changes
-   * so far, or with false after `timeoutMs` (at once beyond `limits.barrierWaitsMax`). The timeout starts once those changes are sent.
+   * so far, or with false after `timeoutMs` (at once beyond `limits.barrierWaitsMax`). The timeout excludes batching delays.
    * Completes promptly if there are no other members. A non-member incarnation that may be running on peer leases counts as a member that
    * is unlinked and applies nothing.
    */

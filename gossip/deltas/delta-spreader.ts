@@ -82,6 +82,11 @@ export class DeltaSender {
     return this.#isGossipFree() ? leastMs : Math.max(leastMs, streamIntervalMs(peers, changes))
   }
 
+  /** The longest time for which batching may currently delay a healthy peer's acknowledgement. */
+  get acknowledgementDelayMsMax(): number {
+    return this.intervalMs(0, Infinity)
+  }
+
   /** Returns the ms that this node's rate of subscription changes adds to a batch interval of `usualMs`. */
   churnDelayMs(usualMs: number): number {
     const isClusterBusy = !this.#isGossipFree()
