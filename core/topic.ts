@@ -86,7 +86,11 @@ export function levelsMatch(filter: readonly string[], topic: readonly string[])
 
 /** True if some topic may match both valid filters. Ignores that a leading wildcard does not match `$`. */
 export function filtersOverlap(one: string, other: string): boolean {
-  const [a, b] = [one.split('/'), other.split('/')]
+  return levelsOverlap(one.split('/'), other.split('/'))
+}
+
+/** Like `filtersOverlap`, for filters that are already split into levels. */
+export function levelsOverlap(a: readonly string[], b: readonly string[]): boolean {
   for (let i = 0; i < Math.max(a.length, b.length); i++) {
     if (a[i] === '#' || b[i] === '#') return true
     if (a[i] === undefined || b[i] === undefined) return false

@@ -1,4 +1,3 @@
-import { bloomBitsFor } from './bloom-sizing.ts'
 import { CountingBloom } from './counting-bloom.ts'
 
 /** Hashes are grouped by bits 16–23 of their low word, so that the parts of the Bloom filter that one group touches fit the CPU cache. */
@@ -34,10 +33,10 @@ export class InitialHashes {
     this.#runLength = 0
   }
 
-  /** Builds the Bloom filter. Yields between groups, whenever at least `hashesPerSlice` more hashes have been added. */
-  *build(hashesPerSlice: number): Generator<undefined, CountingBloom> {
+  /** Builds a Bloom filter of 2^bits positions. Yields between groups, after at least `hashesPerSlice` more hashes. */
+  *build(bits: number, hashesPerSlice: number): Generator<undefined, CountingBloom> {
     this.#endRun()
-    const bloom = new CountingBloom(bloomBitsFor(this.count))
+    const bloom = new CountingBloom(bits)
     let inSlice = 0
     for (let group = 0; group < GROUPS; group++) {
       for (const { lanes, starts } of this.#sorted) {

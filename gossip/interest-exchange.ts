@@ -173,8 +173,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   }
 
   /** Builds the initial interest without blocking the event loop; see `LocalInterest.load`. */
-  load(): Promise<void> {
-    return this.#local.load()
+  load(peerCount?: number): Promise<void> {
+    return this.#local.load(peerCount)
   }
 
   /** Starts this node's incarnation with the current filters. Nothing is sent before this call. */
@@ -246,6 +246,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#byPeerId = new Map(
       members.map(({ nodeId, peerId }) => [peerId, this.#members.get(nodeId) as MemberInterest]),
     )
+    this.#local.setPeerCount(members.length)
     this.feeds.setMembers(members)
     this.#changed()
   }

@@ -14,7 +14,7 @@ import type { Clock, Timer } from '../core/ports/clock.ts'
 import type { LocalIndex } from '../core/ports/routing.ts'
 import { hasWildcard } from '../core/topic.ts'
 import { BloomRebuild, FILTERS_PER_TURN } from './bloom-rebuild.ts'
-import { bloomBitsAfter, bloomBitsFor } from './bloom-sizing.ts'
+import { bloomBitsAfter, bloomBitsFor, minimumBloomBits } from './bloom-sizing.ts'
 import { CountingBloom } from './counting-bloom.ts'
 import { InitialHashes } from './initial-hashes.ts'
 import { encodeDeltas, ExactChanges } from './wire/delta-codec.ts'
@@ -27,6 +27,8 @@ import type { Segment } from './wire/segment-codec.ts'
 
 /** Longest wait of the changes that concurrent migrations make. */
 const MIGRATION_BATCH_MS = 100
+/** Rebuilds that are not urgent are spread over this much time per peer, because each sends a whole Bloom filter to every peer. */
+const REBUILD_STAGGER_MS = 1000
 
 /** The data that brings a peer's view of this node's interest up to one sequence. */
 export interface InterestRepair {
@@ -64,6 +66,9 @@ export class LocalInterest {
   readonly #unhashing = new Set<string>()
   /** Collects the hashes of the filters added before `load` or `start`; undefined afterwards. */
   #initial: InitialHashes | undefined = new InitialHashes()
+  /** The same hashes between `load` and `start`, in case the cluster needs a larger Bloom filter. */
+  #loaded: InitialHashes | undefined
+  #peerCount = 0
   #self: { readonly nodeId: NodeId; readonly incarnation: Incarnation } | undefined
   /** Unannounced changes of the filters in the Bloom filter: true if added, false if removed. */
   #pendingExact = new Map<string, boolean>()
@@ -80,8 +85,9 @@ export class LocalInterest {
   #batchChanges = 0
   #generation = 1
   #exactCount = 0
-  #bloom = new CountingBloom(bloomBitsFor(0))
+  #bloom = new CountingBloom(minimumBloomBits(0))
   #rebuild: BloomRebuild | undefined
+  #staggeredResize: Timer | undefined
 
   constructor(
     components: LocalInterestComponents,
@@ -133,9 +139,11 @@ export class LocalInterest {
 
   /**
    * Builds the Bloom filter of the filters added so far, yielding to the event loop between slices. If it is called, it must resolve
-   * before `start`; if it is not called, `start` does the same work in one turn.
+   * before `start`; if it is not called, `start` does the same work in one turn. Once it has resolved, it may be called again with the
+   * number of peers, so that they do not fetch a Bloom filter that is about to be rebuilt.
    */
-  async load(): Promise<void> {
+  async load(peerCount = 0): Promise<void> {
+    this.#peerCount = peerCount
     const slices = this.#loadInSlices()
     while (!this.#isStopped && slices.next().done !== true)
       await new Promise<void>(resolve => this.#components.clock.defer(resolve))
@@ -144,17 +152,26 @@ export class LocalInterest {
   /** Begins an incarnation at sequence 0 with the current filters. */
   start(nodeId: NodeId, incarnation: Incarnation): void {
     Array.from(this.#loadInSlices())
+    this.#loaded = undefined
     this.#applyPending()
     this.#self = { nodeId, incarnation }
     this.#removeUnhashed()
   }
 
   *#loadInSlices(): Generator<undefined, void> {
-    const initial = this.#initial
-    if (initial === undefined) return
+    const hashes = this.#initial ?? this.#loaded
+    if (hashes === undefined) return
+    const bits = bloomBitsFor(hashes.count, this.#lookups)
+    if (hashes === this.#loaded && bits <= this.#bloom.bits) return
     this.#initial = undefined
-    this.#bloom = yield* initial.build(FILTERS_PER_TURN)
-    this.#exactCount = initial.count
+    this.#loaded = hashes
+    this.#bloom = yield* hashes.build(bits, FILTERS_PER_TURN)
+    this.#exactCount = hashes.count
+  }
+
+  setPeerCount(count: number): void {
+    this.#peerCount = count
+    if (this.#wantedBits > this.#bloom.bits) this.#resizeLater()
   }
 
   /** Call exactly when a non-shared filter enters or leaves `LocalIndex.filters`, also before `start`. */
@@ -272,6 +289,7 @@ export class LocalInterest {
   stop(): void {
     this.#isStopped = true
     this.#migrationBatch?.cancel()
+    this.#staggeredResize?.cancel()
     this.#summaries.stop()
     this.#rebuild = undefined
     this.#pendingExact = new Map()
@@ -359,11 +377,39 @@ export class LocalInterest {
     }
   }
 
-  /** Starts a rebuild if the Bloom filter is too small or far too large. No changes may be pending. */
+  /** See bloom-sizing.ts. Assuming that peers have this node's summaries gives every member an equal share of the wasted forwards. */
+  get #lookups(): number {
+    return this.#peerCount * (1 + this.#summaries.matchesMax)
+  }
+
+  get #wantedBits(): number {
+    return bloomBitsAfter(this.#bloom.bits, this.#exactCount, this.#lookups)
+  }
+
+  /** Growth beyond the minimum size is staggered, because all members need it at about the same time. */
   #resizeIfDue(): void {
-    if (this.#rebuild !== undefined) return
-    const bits = bloomBitsAfter(this.#bloom.bits, this.#exactCount)
-    if (bits === this.#bloom.bits) return
+    const { bits } = this.#bloom
+    if (this.#wantedBits > bits && minimumBloomBits(this.#exactCount) <= bits) this.#resizeLater()
+    else this.#resize()
+  }
+
+  /** Resizes after a delay that depends on the node id, if that is still necessary then. */
+  #resizeLater(): void {
+    if (this.#staggeredResize !== undefined || this.#self === undefined || this.#isStopped) return
+    this.#hasher.hash(this.#self.nodeId)
+    const delayMs = ((this.#hasher.low >>> 0) / 2 ** 32) * this.#peerCount * REBUILD_STAGGER_MS
+    this.#staggeredResize = this.#components.clock.schedule(delayMs, () => {
+      // A flush can leave the removal of an evicted summary's hashes pending.
+      while (this.hasPending) this.#flush()
+      this.#staggeredResize = undefined
+      this.#resize()
+    })
+  }
+
+  /** Starts a rebuild if the Bloom filter is too small or far too large. No changes may be pending. */
+  #resize(): void {
+    const bits = this.#wantedBits
+    if (this.#rebuild !== undefined || bits === this.#bloom.bits) return
     const rebuild = new BloomRebuild(
       bits,
       this.#components.local.filters(),
@@ -386,6 +432,7 @@ export class LocalInterest {
       this.#bloom = rebuild.bloom
       this.#generation++
       this.#components.onNewGeneration()
+      if (this.#wantedBits > this.#bloom.bits) this.#resizeLater()
     })
   }
 }

@@ -8,6 +8,7 @@
 import { shapeOf, summaryGroup } from '../core/filter-shape.ts'
 import { limits } from '../core/limits.ts'
 import type { Clock } from '../core/ports/clock.ts'
+import { levelsOverlap } from '../core/topic.ts'
 import { FILTERS_PER_TURN } from './bloom-rebuild.ts'
 import type { Pattern } from './wire/pattern-codec.ts'
 
@@ -57,6 +58,8 @@ export class WildcardSummaries {
   readonly #evicted: Family[] = []
   /** The filters of the first evicted family that were removed since its scan took the snapshot. */
   readonly #removed = new Set<string>()
+  /** Caches `matchesMax` until a cover changes. */
+  #matchesMax: number | undefined
   #isStopped = false
 
   /** Without `ports`, no summary is evicted. */
@@ -64,6 +67,16 @@ export class WildcardSummaries {
     this.#ports = ports
     this.#verbatimMax = verbatimMax
     this.#announce = announce
+  }
+
+  /** An upper bound on the number of summaries that match one topic. Each costs a peer one more Bloom filter lookup. */
+  get matchesMax(): number {
+    if (this.#matchesMax === undefined) {
+      const all = Array.from(this.#summarized, ({ cover }) => cover.split('/'))
+      const overlaps = all.map(cover => all.filter(other => levelsOverlap(cover, other)).length)
+      this.#matchesMax = Math.max(0, ...overlaps)
+    }
+    return this.#matchesMax
   }
 
   /** Registers a new wildcard filter. Returns true if the caller must hash it, false if it must announce it verbatim. */
@@ -160,6 +173,7 @@ export class WildcardSummaries {
     if (cover !== '') this.#announce({ group, filter: cover, members: 1 })
     if (family.cover !== '') this.#announce({ group, filter: family.cover, members: 0 })
     family.cover = cover
+    this.#matchesMax = undefined
   }
 }
 

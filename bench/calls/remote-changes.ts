@@ -14,7 +14,7 @@ export function fillIndex(nodes: number, filtersPerNode: number): HashedRemoteIn
   const hasher = new TopicHasher('bench')
   const index = new HashedRemoteIndex('bench')
   for (let node = 0; node < nodes; node++) {
-    const bloom = new CountingBloom(bloomBitsFor(filtersPerNode))
+    const bloom = new CountingBloom(bloomBitsFor(filtersPerNode, nodes))
     for (let i = 0; i < filtersPerNode; i++) {
       hasher.hash(filterOf(node, i))
       bloom.add(hasher.low, hasher.high)

@@ -2,7 +2,7 @@ import type { Constants } from '../constants/constants.ts'
 import type { ThreadPlan } from './build-in-threads.ts'
 import type { BuildTask } from './build-result.ts'
 import { nodeSubscriptions, type CapacityPlan } from './capacity-plan.ts'
-import { expectedStructures } from './node-load.ts'
+import { expectedStructures, probesPerMessage } from './node-load.ts'
 import { MAP_ENTRIES_MAX } from './resources.ts'
 
 /** Heap size relative to live data, allowing for garbage and for the collector's working space. */
@@ -27,8 +27,9 @@ export function buildPlan(plan: CapacityPlan, constants: Constants): BuildPlan {
   const { clients, exactFilters, device, deviceShapes, wildcard, shared, all } = nodeSubscriptions(workload)
   const { seed } = run
   const expected = expectedStructures(workload)
+  const lookups = probesPerMessage(workload)
   const remote: BuildTask = {
-    ...{ kind: 'remote', seed, nodes, exactFilters, wildcardFilters, sharedGroups },
+    ...{ kind: 'remote', seed, lookups, nodes, exactFilters, wildcardFilters, sharedGroups },
     ...{
       wildcardSubscriptions: wildcard,
       sharedSubscriptions: shared,
@@ -41,12 +42,17 @@ export function buildPlan(plan: CapacityPlan, constants: Constants): BuildPlan {
   const sample = Math.min(run.localSample, (0.99 * MAP_ENTRIES_MAX) / Math.max(1, exactFilters))
   const sampled = Math.max(1, Math.round(clients * sample))
   const local: BuildTask = {
-    ...{ kind: 'local', seed, clients: sampled, subscriptionsPerClient, distinctShare },
+    ...{ kind: 'local', seed, lookups, clients: sampled, subscriptionsPerClient, distinctShare },
     ...{ deviceWildcards, wildcardShare, sharedShare, wildcardFilters, sharedGroups },
   }
   const filters = plan.sizes.map((size): BuildTask => {
     const { hashedFilters: theirs } = nodeSubscriptions({ ...workload, clients: size })
-    return { kind: 'filter', seed, exactFilters: theirs }
+    return {
+      kind: 'filter',
+      seed,
+      lookups: probesPerMessage({ ...workload, clients: size }),
+      exactFilters: theirs,
+    }
   })
   const { values } = constants
   const patternHeap =

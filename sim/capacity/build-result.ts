@@ -6,6 +6,8 @@ export type BuildTask = RemoteTask | LocalTask | FilterTask
 export interface RemoteTask {
   readonly kind: 'remote'
   readonly seed: number
+  /** Bloom filter lookups per message; see `bloomBitsFor`. */
+  readonly lookups: number
   readonly nodes: number
   /** Distinct non-wildcard filters per remote node. */
   readonly exactFilters: number
@@ -26,6 +28,8 @@ export interface RemoteTask {
 export interface LocalTask {
   readonly kind: 'local'
   readonly seed: number
+  /** Bloom filter lookups per message; see `bloomBitsFor`. */
+  readonly lookups: number
   readonly clients: number
   readonly subscriptionsPerClient: number
   /** Ratio of distinct non-wildcard filters to non-wildcard subscriptions. */
@@ -42,6 +46,8 @@ export interface LocalTask {
 export interface FilterTask {
   readonly kind: 'filter'
   readonly seed: number
+  /** Bloom filter lookups per message; see `bloomBitsFor`. */
+  readonly lookups: number
   readonly exactFilters: number
 }
 

@@ -68,7 +68,7 @@ export function buildLocal(task: LocalTask, meter: Meter, onProgress: OnProgress
     if (client % PROGRESS_CLIENTS === 0) onProgress(client, task.clients)
   }
   const heapBytes = Math.max(0, meter.heapBytes() - emptyHeap)
-  const bloom = countingBloomOf(index, task.seed)
+  const bloom = countingBloomOf(index, task)
   const buildMs = meter.now() - startMs
   const exactFilters = index.filterCount - index.groupCount - index.wildcardFilterCount
   const probes = probesOf(exactFilters)
@@ -147,9 +147,9 @@ function draw(
 
 const NO_IDENTIFIERS: readonly number[] = []
 
-function countingBloomOf(index: TrieLocalIndex, seed: number): CountingBloom {
+function countingBloomOf(index: TrieLocalIndex, { seed, lookups }: LocalTask): CountingBloom {
   const hasher = new TopicHasher(clusterName(seed))
-  const bloom = new CountingBloom(bloomBitsFor(index.filterCount))
+  const bloom = new CountingBloom(bloomBitsFor(index.filterCount, lookups))
   const summaries = new WildcardSummaries(limits.verbatimWildcardsPerShapeMax, () => undefined)
   for (const filter of index.filters()) {
     if (hasWildcard(filter) && !summaries.add(filter)) continue

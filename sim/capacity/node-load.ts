@@ -2,11 +2,10 @@
  * Calculates one node's memory, network and disk needs. Routing structure sizes are taken from a build or
  * estimated from the workload.
  */
-import { bloomBitsFor } from '../../gossip/bloom-sizing.ts'
+import { bloomBitsFor, falsePositiveRate } from '../../gossip/bloom-sizing.ts'
 import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
 import { limits } from '../../core/limits.ts'
 import type { Constants } from '../constants/constants.ts'
-import { expectedFalsePositiveRate } from './bloom-error.ts'
 import {
   expectedDistinctCount,
   nodeSubscriptions,
@@ -46,7 +45,7 @@ export function expectedStructures(workload: Workload): Structures {
     expectedDistinctCount(wildcardFilters, common * others) +
     own * others +
     expectedDistinctCount(sharedGroups, shared * others)
-  const bits = bloomBitsFor(hashedFilters)
+  const bits = bloomBitsFor(hashedFilters, probesPerMessage(workload))
   return {
     basis: 'extrapolated',
     exactFiltersPerNode: exactFilters,
@@ -55,7 +54,7 @@ export function expectedStructures(workload: Workload): Structures {
     ownBloomBytes: (2 ** bits * 5) / 8,
     patterns: Math.round(patterns),
     patternsOfNodes: Math.round(others * (common + own + expectedDistinctCount(sharedGroups, shared))),
-    wastedPerMessage: probesPerMessage(workload) * expectedFalsePositiveRate(hashedFilters),
+    wastedPerMessage: probesPerMessage(workload) * falsePositiveRate(hashedFilters, bits),
   }
 }
 

@@ -51,7 +51,7 @@ export function buildRemote(task: RemoteTask, meter: Meter, onProgress: OnProgre
     const { hashed, patterns } = wildcardsOf(node, task, random)
     const exact = Array.from({ length: namedCount }, (_, i) => exactFilter(base + i, task.wildcardFilters))
     const filters = [...hashed, ...exact]
-    const size = bloomBitsFor(unnamed + filters.length)
+    const size = bloomBitsFor(unnamed + filters.length, task.lookups)
     onProgress(base - task.exactFilters, total)
     if (bloom?.bits !== size || (node - 1) % nodesPerFill === 0)
       bloom = randomlyFilled(size, unnamed, random, done =>
@@ -125,8 +125,11 @@ export function buildFilter(task: FilterTask, meter: Meter, onProgress: OnProgre
   const cluster = clusterName(task.seed)
   const startMs = meter.now()
   const random = new SeededRandom(task.seed)
-  const bloom = randomlyFilled(bloomBitsFor(task.exactFilters), task.exactFilters, random, done =>
-    onProgress(done, task.exactFilters),
+  const bloom = randomlyFilled(
+    bloomBitsFor(task.exactFilters, task.lookups),
+    task.exactFilters,
+    random,
+    done => onProgress(done, task.exactFilters),
   )
   const index = new HashedRemoteIndex(cluster)
   writeAll(index.node(nodeId(1)), bloom)

@@ -252,7 +252,7 @@ function sizeFaults(scenario: Partial<Scenario>): readonly ScenarioFault[] {
 
 /** Roughly estimates the bytes of all nodes' routing tables, each of which holds a Bloom filter of every other node. */
 function indexBytes(nodes: number, filters: number): number {
-  return nodes * bloomTableBytes(bloomBitsFor(filters), nodes)
+  return nodes * bloomTableBytes(bloomBitsFor(filters, nodes - 1), nodes)
 }
 
 function eventsOf({ seconds, nodes, changesPerSecond, gossipDegree }: PointSettings): number {

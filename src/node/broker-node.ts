@@ -199,6 +199,7 @@ export class BrokerNode implements NodeStatusSource {
     const tokens = await this.coordinator.ownership.verifyStaged(staged)
     for (const { clientId } of staged) sessions.settleStaged(clientId, tokens.get(clientId))
     await interestLoaded
+    await this.interest.load(this.#peers().length)
     transport.start(this.#options.nodeId, incarnation)
     this.router.start(incarnation)
     this.mqtt.retained.start(incarnation, {

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
 import bloomFilters from 'bloom-filters'
 import fc from 'fast-check'
-import { expectedFalsePositiveRate } from '../../sim/capacity/bloom-error.ts'
-import { bloomBitsAfter, bloomBitsFor } from '../../gossip/bloom-sizing.ts'
+import { bloomBitsAfter, bloomBitsFor, falsePositiveRate } from '../../gossip/bloom-sizing.ts'
 import { BloomRebuild } from '../../gossip/bloom-rebuild.ts'
 import { CountingBloom } from '../../gossip/counting-bloom.ts'
 import { HASH_POSITIONS, positionChecksum, positionsOf, TopicHasher } from '../../core/interest-hash.ts'
@@ -110,7 +109,7 @@ describe('CountingBloom', () => {
 
   it('has a false-positive rate not much above that of a `bloom-filters` filter of the same size', () => {
     const count = 20_000
-    const bloom = new CountingBloom(bloomBitsFor(count))
+    const bloom = new CountingBloom(bloomBitsFor(count, 1))
     const oracle = new bloomFilters.BloomFilter(2 ** bloom.bits, HASH_POSITIONS)
     for (let i = 0; i < count; i++) {
       add(bloom, `site/${i}/state`)
@@ -134,22 +133,22 @@ describe('CountingBloom', () => {
   it('has the size of `BloomFilter.create`, rounded up to a power of two', () => {
     for (const count of [4340, 4350, 69_000, 70_000, 4_000_000]) {
       const { size } = bloomFilters.BloomFilter.create(count, 1 / 1400)
-      assert.equal(bloomBitsFor(count), Math.ceil(Math.log2(size)))
+      assert.equal(bloomBitsFor(count, 1), Math.ceil(Math.log2(size)))
     }
   })
 
   it('is sized by its number of topic filters, up to 2^26 positions, and resizes with hysteresis', () => {
-    assert.deepEqual([bloomBitsFor(0), bloomBitsFor(500_000), bloomBitsFor(5_000_000)], [15, 23, 26])
-    assert.equal(bloomBitsFor(100_000_000), 26)
-    assert.equal(bloomBitsAfter(23, 500_000), 23)
-    assert.equal(bloomBitsAfter(23, 1_000_000), 24)
-    assert.equal(bloomBitsAfter(23, 100_000), 23)
-    assert.equal(bloomBitsAfter(23, 1_000), 15)
+    assert.deepEqual([bloomBitsFor(0, 1), bloomBitsFor(500_000, 1), bloomBitsFor(5_000_000, 1)], [15, 23, 26])
+    assert.equal(bloomBitsFor(100_000_000, 1), 26)
+    assert.equal(bloomBitsAfter(23, 500_000, 1), 23)
+    assert.equal(bloomBitsAfter(23, 1_000_000, 1), 24)
+    assert.equal(bloomBitsAfter(23, 100_000, 1), 23)
+    assert.equal(bloomBitsAfter(23, 1_000, 1), 15)
   })
 
   it('has an expected rate of at most 0.1 false forwards per message to 79 peers with up to 4.4 million filters each', () => {
     for (let count = 1000; count < 4_400_000; count = Math.ceil(count * 1.01))
-      assert.ok(79 * expectedFalsePositiveRate(count) <= 0.1, `${count} filters`)
+      assert.ok(79 * falsePositiveRate(count, bloomBitsFor(count, 79)) <= 0.1, `${count} filters`)
   })
 })
 

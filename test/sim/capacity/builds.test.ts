@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { expectedFalsePositiveRate } from '../../../sim/capacity/bloom-error.ts'
+import { falsePositiveRate } from '../../../gossip/bloom-sizing.ts'
 import { buildPlan } from '../../../sim/capacity/build-plan.ts'
 import type { Meter, RemoteTask } from '../../../sim/capacity/build-result.ts'
 import { capacityPlan } from '../../../sim/capacity/capacity-plan.ts'
@@ -11,6 +11,7 @@ import { shippedConstants } from '../../../sim/constants/constants.ts'
 const meter: Meter = { now: () => 0, heapBytes: () => 0 }
 const remoteTask: RemoteTask = {
   kind: 'remote',
+  lookups: 4,
   seed: 3,
   nodes: 5,
   exactFilters: 20_000,
@@ -69,20 +70,20 @@ describe('buildFilter', () => {
   it('has a false positive rate within 20 % of the calculated one', () => {
     // These filters are almost full, and yield about 200 false positives. Emptier ones yield too few to estimate a rate.
     for (const exactFilters of [275_000, 550_000]) {
-      const { wasted, strays, referenceRate } = buildFilter(
-        { kind: 'filter', seed: 1, exactFilters },
+      const { bits, wasted, strays, referenceRate } = buildFilter(
+        { kind: 'filter', seed: 1, lookups: 1, exactFilters },
         meter,
         () => {},
       )
-      const expected = expectedFalsePositiveRate(exactFilters)
+      const expected = falsePositiveRate(exactFilters, bits)
       assert.ok(Math.abs(wasted / strays / expected - 1) < 0.2, `${wasted / strays} is not about ${expected}`)
       assert.ok(
         referenceRate < expected && referenceRate > expected / 2,
         `the reference has ${referenceRate}`,
       )
     }
-    assert.ok(expectedFalsePositiveRate(5_000_000) < 0.003)
-    assert.ok(expectedFalsePositiveRate(50_000_000) > 0.9)
+    assert.ok(falsePositiveRate(5_000_000, 26) < 0.003)
+    assert.ok(falsePositiveRate(50_000_000, 26) > 0.9)
   })
 })
 
@@ -90,6 +91,7 @@ describe('buildLocal', () => {
   it('indexes the subscriptions of all clients, and matches a sample of the exact filters', () => {
     const task = {
       kind: 'local',
+      lookups: 4,
       seed: 1,
       clients: 1_000,
       subscriptionsPerClient: 10,
