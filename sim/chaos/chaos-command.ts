@@ -113,11 +113,11 @@ async function runSeed(
   seed: number,
   run: (options: ChaosOptions) => Promise<ChaosResult>,
 ): Promise<SeedRun> {
-  const { nodes, minutes, isRoaming, isOperated, copies, copiesMin, hasUsers } = plan
+  const { nodes, workers, minutes, isRoaming, isOperated, copies, copiesMin, hasUsers } = plan
   const { hasQueues, hasConnectors, hasRetained, hasDevices, hasPowerCuts, hasMachineFaults, keptFaults } =
     plan
   const options = {
-    ...{ seed, nodes, minutes, isRoaming, isOperated, copies, copiesMin, hasUsers },
+    ...{ seed, nodes, workers, minutes, isRoaming, isOperated, copies, copiesMin, hasUsers },
     ...{ hasQueues, hasConnectors, hasRetained, hasDevices, hasPowerCuts, hasMachineFaults, keptFaults },
   }
   const result = await run(options)
@@ -179,6 +179,7 @@ function failureOf(
   const kept = faults ?? plan.keptFaults
   const options = [
     ...(plan.nodes === 3 ? [] : [`--nodes ${plan.nodes}`]),
+    ...((plan.workers ?? 1) === 1 ? [] : [`--node-workers ${plan.workers}`]),
     ...(plan.minutes === 1 ? [] : [`--minutes ${plan.minutes}`]),
     ...(plan.isRoaming ? [] : ['--clients sticky']),
     ...(plan.isOperated === true ? ['--operator'] : []),

@@ -27,6 +27,8 @@ import { Workload } from './workload.ts'
 export interface ChaosOptions {
   readonly seed: number
   readonly nodes: number
+  /** Workers per node. Default: 1. */
+  readonly workers?: number | undefined
   /** Virtual time under faults, excluding the time to settle. */
   readonly minutes: number
   /** True if clients connect to any node, so that their sessions migrate. */
@@ -119,9 +121,8 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
   const chaosMs = options.minutes * 60_000
   const random = world.random('faults')
   const meanGapMs = MEAN_GAPS_MS[random.uint32() % MEAN_GAPS_MS.length] as number
-  const nodeIds = world.nodes.map(({ nodeId }) => nodeId)
   const planned = planFaults(random, {
-    nodeIds,
+    machines: world.machines.map(workers => workers.map(({ nodeId }) => nodeId)),
     fromMs: QUIET_MS,
     toMs: QUIET_MS + chaosMs,
     meanGapMs,
@@ -160,7 +161,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
   })
   const longLived = retainedWork && {
     history: retainedWork.history,
-    lostMachines: world.nodes.reduce((sum, node) => sum + node.lostMachines, 0),
+    lostMachines: world.machines.reduce((sum, [first]) => sum + (first?.lostMachines ?? 0), 0),
     values: unsettled.length === 0 ? await readRetained(world, 'k/#') : [],
   }
   const plannedFaults = faults.map(fault => ({
@@ -230,6 +231,7 @@ async function withinEventBudget(course: () => Promise<Ending>): Promise<Ending>
 function makeWorld({
   seed,
   nodes,
+  workers = 1,
   minutes,
   copies = 1,
   copiesMin = 1,
@@ -243,6 +245,7 @@ function makeWorld({
   return new World({
     seed,
     nodes,
+    workers,
     queues: [
       ...(hasQueues ? simulatedQueues : []),
       ...(hasConnectors ? simulatedConnectors : []),
@@ -256,7 +259,7 @@ function makeWorld({
     isDetailed,
     copies,
     copiesMin,
-    eventsMax: nodes * (minutes + 1) * EVENTS_PER_NODE_MINUTE_MAX,
+    eventsMax: nodes * workers * (minutes + 1) * EVENTS_PER_NODE_MINUTE_MAX,
   })
 }
 

@@ -43,9 +43,9 @@ export class ConnectorWorkload {
       readSecret: () => Promise.reject(new Error('no secrets')),
     }
     const history = new History()
-    const nodeIds = world.nodes.map(({ nodeId }) => nodeId)
     this.lasting = [1, 2, 3].map(number => {
       const clientId = `feeder${number}`
+      const nodeIds = world.workersFor(clientId)
       const home = isRoaming ? undefined : nodeIds[number % nodeIds.length]
       return new SimClient(
         { clock, trace, history, nodeIds, dial: (nodeId, listener) => world.node(nodeId).dial(listener) },

@@ -4,6 +4,7 @@ import { type ReplicaRecord, decodeReplicaRecord } from '../../coordination/reco
 import type { NodeId } from '../../core/ids.ts'
 import type { GossipFaultRates } from '../world/gossip-network.ts'
 import { CLIENTS, type Site, STORE } from '../world/network-conditions.ts'
+import type { SimNode } from '../world/sim-node.ts'
 import type { World } from '../world/world.ts'
 import { describeFault, type Fault } from './fault-plan.ts'
 import { machineFaultNamed } from './machine-faults/all-machine-faults.ts'
@@ -19,6 +20,8 @@ const HEALTHY_DISK_MS = 1
 const CLOGGED_BYTES_PER_MS = 2
 /** Gossip fault rates during a storm: most messages are lost, and the rest arrive late and out of order, some of them twice. */
 const STORM: GossipFaultRates = { lost: 0.7, doubled: 0.5, delayMs: 700 }
+
+type Direction = readonly [from: Site, to: Site]
 
 const keys = new CoordinationKeys('sim')
 
@@ -61,79 +64,71 @@ export class FaultInjector {
     clock.schedule(fault.durationMs, end)
   }
 
+  /** Starts the fault and returns the function that ends it. */
   #begin(fault: Fault): () => void {
     const { conditions, service, availability, gossip } = this.#world
+    const hit = (nodeId: NodeId): readonly NodeId[] =>
+      fault.hitsAllWorkers === true ? this.#world.node(nodeId).workerIds : [nodeId]
+    const ids = 'node' in fault ? hit(fault.node) : []
+    const nodes = ids.map(nodeId => this.#world.node(nodeId))
     switch (fault.kind) {
       case 'kill':
       case 'absence':
-        return this.#kill([fault.node])
+        return this.#kill(ids)
       case 'kill-all':
-        return this.#kill(this.#world.nodes.map(({ nodeId }) => nodeId))
+        return this.#kill(this.#allExcept([]))
       case 'shutdown':
-        return this.#shutDown(fault.node, fault.durationMs)
+        return this.#shutDown(ids, fault.durationMs)
       case 'stop':
-      case 'suspend': {
-        const node = this.#world.node(fault.node)
-        node.stop()
-        return () => node.continue(fault.kind === 'suspend')
-      }
+      case 'suspend':
+        for (const node of nodes) node.stop()
+        return () => nodes.forEach(node => node.continue(fault.kind === 'suspend'))
       case 'burn':
       case 'power-cut':
-        return this.#loseData(fault.node, fault.kind)
+        return this.#loseData(ids, fault.kind)
       case 'burn-pair':
-        return this.#losePair([fault.node, fault.other])
+        return this.#losePair(ids, hit(fault.other))
       case 'burn-promoted':
         return this.#loseWithPromotedReplica(fault.node, fault.atMs)
       case 'machine':
         return this.#beginMachineFault(fault)
       case 'disk-full': {
-        const { disk } = this.#world.node(fault.node)
-        disk.isFull = true
-        return () => (disk.isFull = false)
+        const disks = nodes.map(({ disk }) => disk)
+        for (const disk of disks) disk.isFull = true
+        return () => disks.forEach(disk => (disk.isFull = false))
       }
       case 'disk-slow': {
-        const { disk } = this.#world.node(fault.node)
-        disk.writeMs = SLOW_DISK_MS
-        return () => (disk.writeMs = HEALTHY_DISK_MS)
+        const disks = nodes.map(({ disk }) => disk)
+        for (const disk of disks) disk.writeMs = SLOW_DISK_MS
+        return () => disks.forEach(disk => (disk.writeMs = HEALTHY_DISK_MS))
       }
       case 'partition':
-        return this.#block([
-          [fault.node, fault.other],
-          [fault.other, fault.node],
-        ])
+        return this.#block(bothWays(ids, hit(fault.other)))
       case 'one-way':
-        return this.#block([[fault.node, fault.other]])
+        return this.#block(oneWay(ids, hit(fault.other)))
       case 'isolate':
-        return this.#block(
-          [STORE, ...this.#world.nodes.map(({ nodeId }) => nodeId)]
-            .filter(site => site !== fault.node)
-            .flatMap((site): [Site, Site][] => [
-              [fault.node, site],
-              [site, fault.node],
-            ]),
-        )
+        return this.#block(bothWays(ids, [STORE, ...this.#allExcept(ids)]))
       case 'store-cut':
-        return this.#block([
-          [fault.node, STORE],
-          [STORE, fault.node],
-        ])
+        return this.#block(bothWays(ids, [STORE]))
       case 'store-deaf':
-        return this.#block([[STORE, fault.node]])
+        return this.#block(oneWay([STORE], ids))
       case 'store-mute':
-        return this.#block([[fault.node, STORE]])
+        return this.#block(oneWay(ids, [STORE]))
       case 'clients-cut':
-        return this.#block([
-          [fault.node, CLIENTS],
-          [CLIENTS, fault.node],
-        ])
+        return this.#block(bothWays(ids, [CLIENTS]))
       case 'store-reconnect':
-        this.#world.node(fault.node).breakStoreConnection()
+        for (const node of nodes) node.breakStoreConnection()
         return () => undefined
-      case 'slow-link':
-        conditions.slow(fault.node, fault.other, SLOW_LINK_MS)
-        return () => conditions.slow(fault.node, fault.other, 0)
-      case 'clogged-link':
-        return this.#clog(fault.node, fault.other)
+      case 'slow-link': {
+        const directions = oneWay(ids, hit(fault.other))
+        for (const [from, to] of directions) conditions.slow(from, to, SLOW_LINK_MS)
+        return () => directions.forEach(([from, to]) => conditions.slow(from, to, 0))
+      }
+      case 'clogged-link': {
+        const directions = bothWays(ids, hit(fault.other))
+        for (const [from, to] of directions) conditions.clog(from, to, CLOGGED_BYTES_PER_MS)
+        return () => directions.forEach(([from, to]) => conditions.unclog(from, to))
+      }
       case 'gossip-storm':
         this.#storms++
         gossip.faultRates = STORM
@@ -141,8 +136,8 @@ export class FaultInjector {
           if (--this.#storms === 0) gossip.faultRates = this.#calm
         }
       case 'store-unwatched':
-        this.#world.node(fault.node).setWatching(false)
-        return () => this.#world.node(fault.node).setWatching(true)
+        for (const node of nodes) node.setWatching(false)
+        return () => nodes.forEach(node => node.setWatching(true))
       case 'store-elects':
         availability.isElecting = true
         return () => (availability.isElecting = false)
@@ -151,7 +146,7 @@ export class FaultInjector {
       case 'store-restored':
         return this.#replaceStore('backup')
       case 'lease-revoked':
-        service.revokeLeaseOf(keys.membersOf(fault.node))
+        for (const nodeId of ids) service.revokeLeaseOf(keys.membersOf(nodeId))
         return () => undefined
       case 'disk-rot':
         return this.#corruptDisk(fault.node)
@@ -166,15 +161,15 @@ export class FaultInjector {
         this.#world.node(fault.node).setMode('etcd')
         return () => this.#world.node(fault.node).setMode('gossip')
       case 'drain':
-        this.#world.node(fault.node).drain()
-        return () => this.#world.node(fault.node).cancelDrain()
+        for (const node of nodes) node.drain()
+        return () => nodes.forEach(node => node.cancelDrain())
       case 'restart':
       case 'restart-in-place':
-        this.#world.node(fault.node).restart(fault.kind === 'restart' ? 'drain' : 'keep')
+        for (const node of nodes) node.restart(fault.kind === 'restart' ? 'drain' : 'keep')
         return () => undefined
       case 'clock-jump':
-        this.#world.jumpWallClock(fault.node, fault.byMs)
-        return () => this.#world.jumpWallClock(fault.node, -fault.byMs)
+        for (const nodeId of ids) this.#world.jumpWallClock(nodeId, fault.byMs)
+        return () => ids.forEach(nodeId => this.#world.jumpWallClock(nodeId, -fault.byMs))
     }
   }
 
@@ -186,7 +181,7 @@ export class FaultInjector {
       node,
       durationMs,
       random: world.random(`${name} at ${atMs}`),
-      mayLoseData: () => this.#mayLose(nodeId),
+      mayLoseData: () => this.#mayLose([nodeId]),
       expectFailover: () => this.#expectFailover(node.name),
     })
     if (end === undefined) world.trace.note(nodeId, `${name} skipped`)
@@ -204,24 +199,27 @@ export class FaultInjector {
     }
   }
 
-  /** Destroys the node's disk (`burn`) or its latest writes (`power-cut`). A power cut is skipped if the node is down. */
-  #loseData(nodeId: NodeId, kind: 'burn' | 'power-cut'): () => void {
-    const isApplicable = kind === 'burn' || this.#world.node(nodeId).isRunning
-    return isApplicable && this.#mayLose(nodeId) ? this.#destroy(nodeId, kind) : this.#skip(nodeId, kind)
+  /** Destroys a machine's disk (`burn`) or its latest writes (`power-cut`). A power cut is skipped if a worker is down. */
+  #loseData(ids: readonly NodeId[], kind: 'burn' | 'power-cut'): () => void {
+    const isApplicable = kind === 'burn' || ids.every(nodeId => this.#world.node(nodeId).isRunning)
+    return isApplicable && this.#mayLose(ids) ? this.#destroy(ids, kind) : this.#skip(ids, kind)
   }
 
-  #losePair(pair: readonly [NodeId, NodeId]): () => void {
-    if (!pair.every(nodeId => this.#mayLose(nodeId) && this.#survives(this.#world.node(nodeId).name, pair)))
-      return this.#skip(pair[0], 'burn-pair')
-    const restarts = pair.map(nodeId => this.#destroy(nodeId, 'burn'))
-    return () => restarts.forEach(restart => restart())
+  #losePair(one: readonly NodeId[], other: readonly NodeId[]): () => void {
+    const both = [...one, ...other]
+    const isSafe =
+      this.#mayLose(one) &&
+      this.#mayLose(other) &&
+      both.every(nodeId => this.#survives(this.#world.node(nodeId).name, both))
+    return isSafe ? this.#destroy(both, 'burn') : this.#skip(one, 'burn-pair')
   }
 
-  /** Destroys the node, and then the host that promotes its replica, if that happens before the fault ends. */
+  /** Destroys the node's machine, and then the machine that promotes its replica, if that happens before the fault ends. */
   #loseWithPromotedReplica(nodeId: NodeId, atMs: number): () => void {
-    if (!this.#mayLose(nodeId)) return this.#skip(nodeId, 'burn-promoted')
-    const { name } = this.#world.node(nodeId)
-    const restarts = [this.#destroy(nodeId, 'burn')]
+    const { name, workerIds } = this.#world.node(nodeId)
+    if (!this.#mayLose(workerIds)) return this.#skip(workerIds, 'burn-promoted')
+    const siblings = this.#namesOf(workerIds).filter(other => other !== name)
+    const restarts = [this.#destroy(workerIds, 'burn')]
     const { from, to } = SECOND_LOSS_MS
     const intervalMs = from * (to / from) ** this.#world.random(`second loss at ${atMs}`).fraction()
     const poll = this.#world.clock.repeat(intervalMs, () => {
@@ -229,9 +227,14 @@ export class FaultInjector {
       const host = this.#world.nodes.find(node => node.name === promotedOn)
       if (host === undefined) return
       poll.cancel()
-      const promoted = this.#promotedNames().filter(other => this.#recordOf(other)?.standIn === host.name)
-      const isSafe = [host.name, ...promoted].every(held => this.#survives(held, [nodeId, host.nodeId]))
-      restarts.push(isSafe ? this.#destroy(host.nodeId, 'burn') : this.#skip(host.nodeId, 'second loss'))
+      const second = host.workerIds
+      const hosts = this.#namesOf(second)
+      const promoted = this.#promotedNames().filter(other =>
+        hosts.includes(this.#recordOf(other)?.standIn ?? ''),
+      )
+      const atRisk = [...hosts, ...promoted, ...siblings.filter(other => !this.#isRetired(other))]
+      const isSafe = atRisk.every(held => this.#survives(held, [...workerIds, ...second]))
+      restarts.push(isSafe ? this.#destroy(second, 'burn') : this.#skip(second, 'second loss'))
     })
     return () => {
       poll.cancel()
@@ -253,24 +256,22 @@ export class FaultInjector {
   }
 
   /**
-   * False if losing the node could legitimately lose data: it has no in-sync replica, some data is on one disk only, another node is down,
+   * False if losing the workers could legitimately lose data: one has no in-sync replica, some data is on one disk only, another node is down,
    * or the coordination store is down or was just replaced.
    */
-  #mayLose(nodeId: NodeId): boolean {
-    const { name, broker } = this.#world.node(nodeId)
+  #mayLose(ids: readonly NodeId[]): boolean {
     const { nodes, availability, clock, storeReplacedMs } = this.#world
+    const lost = nodes.filter(({ nodeId }) => ids.includes(nodeId))
+    const others = nodes.filter(node => !lost.includes(node))
     const isStoreNew = clock.now() - (storeReplacedMs.at(-1) ?? -Infinity) < STORE_SETTLED_MS
-    // True if the node reports no in-sync replica and `sessions.inSyncReplicasMin` lets it continue alone. The store may still list a replica.
-    const isBypassingReplica = broker?.copy?.behindSinceMs !== undefined && broker.copy.isAwaited !== true
-    const isOtherDown = nodes.some(({ nodeId: other, broker }) => other !== nodeId && broker === undefined)
+    const isOtherDown = others.some(({ isRunning }) => !isRunning)
     // A joining node can host an in-sync replica before it has fetched the retained messages.
-    const isOnlyOneReady = nodes.every(other => other.isReady === (other.nodeId === nodeId))
-    if (isBypassingReplica || isOtherDown || isOnlyOneReady || isStoreNew || availability.isDown) return false
-    if (broker === undefined && this.#staleRecords.has(this.#recordOf(name)?.nonce ?? '')) return false
-    return this.#hasInSyncReplica(name) && this.#isFullyReplicated()
+    const areOnlyOnesReady = lost.some(({ isReady }) => isReady) && !others.some(({ isReady }) => isReady)
+    if (isOtherDown || areOnlyOnesReady || isStoreNew || availability.isDown) return false
+    return lost.every(node => this.#hasInSyncReplica(node)) && this.#isFullyReplicated()
   }
 
-  #skip(nodeId: NodeId, what: string): () => void {
+  #skip([nodeId = '']: readonly NodeId[], what: string): () => void {
     this.#world.trace.note(nodeId, `${what} skipped: no in-sync replica, or some data is on one disk only`)
     return () => undefined
   }
@@ -279,22 +280,17 @@ export class FaultInjector {
     this.#lostNodes.set(name, this.#recordOf(name)?.generation ?? 0)
   }
 
-  /** Returns a function that starts the node again. */
-  #destroy(nodeId: NodeId, kind: 'burn' | 'power-cut'): () => void {
-    const node = this.#world.node(nodeId)
-    const { name } = node
-    this.#expectFailover(name)
-    node.shouldRestart = false
-    if (kind === 'burn') {
+  /** Returns a function that starts the workers again. */
+  #destroy(ids: readonly NodeId[], kind: 'burn' | 'power-cut'): () => void {
+    return this.#keepDown(ids, node => {
+      const { name } = node
+      this.#expectFailover(name)
+      if (kind === 'power-cut') return node.cutPower()
       for (const record of this.#world.nodes.map(other => this.#recordOf(other.name)))
         if (record?.copies.every(replica => replica.nodeId === name) === true)
           this.#staleRecords.add(record.nonce)
       node.loseMachine()
-    } else node.cutPower()
-    return () => {
-      node.shouldRestart = true
-      node.boot()
-    }
+    })
   }
 
   /** Empties the coordination store or restores its backup, unless a failover depends on the replication records in it. */
@@ -309,8 +305,11 @@ export class FaultInjector {
     return last !== undefined && decodeIncarnation(last, 1)?.isRetired === true
   }
 
-  #hasInSyncReplica(name: NodeId): boolean {
-    const { epoch, copies = [] } = this.#recordOf(name) ?? {}
+  #hasInSyncReplica({ name, broker }: SimNode): boolean {
+    // `sessions.inSyncReplicasMin` may let the node continue without a replica that the store still lists.
+    if (broker?.copy?.behindSinceMs !== undefined && broker.copy.isAwaited !== true) return false
+    const { epoch, copies = [], nonce = '' } = this.#recordOf(name) ?? {}
+    if (broker === undefined && this.#staleRecords.has(nonce)) return false
     const { state } = this.#world.service
     return copies.length > 0 && new TextDecoder().decode(state.get(keys.epoch)?.value) === String(epoch)
   }
@@ -342,28 +341,30 @@ export class FaultInjector {
     return entry && decodeReplicaRecord(entry)
   }
 
-  #clog(node: NodeId, other: NodeId): () => void {
-    const { conditions } = this.#world
-    conditions.clog(node, other, CLOGGED_BYTES_PER_MS)
-    conditions.clog(other, node, CLOGGED_BYTES_PER_MS)
-    return () => {
-      conditions.unclog(node, other)
-      conditions.unclog(other, node)
-    }
+  #namesOf(ids: readonly NodeId[]): readonly NodeId[] {
+    return ids.map(nodeId => this.#world.node(nodeId).name)
   }
 
-  /** Stops every node. `first` starts again after three quarters of the time, and runs alone until the fault ends. */
-  #shutDown(first: NodeId, durationMs: number): () => void {
-    const { clock, nodes } = this.#world
-    clock.schedule(0.75 * durationMs, this.#kill([first]))
-    return this.#kill(nodes.map(({ nodeId }) => nodeId).filter(nodeId => nodeId !== first))
+  #allExcept(ids: readonly NodeId[]): readonly NodeId[] {
+    return this.#world.nodes.map(({ nodeId }) => nodeId).filter(nodeId => !ids.includes(nodeId))
   }
 
-  #kill(nodeIds: readonly NodeId[]): () => void {
-    const nodes = nodeIds.map(nodeId => this.#world.node(nodeId))
+  /** Stops every node. The workers in `first` start again after three quarters of the time, and run alone until the fault ends. */
+  #shutDown(first: readonly NodeId[], durationMs: number): () => void {
+    this.#world.clock.schedule(0.75 * durationMs, this.#kill(first))
+    return this.#kill(this.#allExcept(first))
+  }
+
+  #kill(ids: readonly NodeId[]): () => void {
+    return this.#keepDown(ids, node => node.crash('killed'))
+  }
+
+  /** Ends each worker's process with `end`. Returns a function that starts them again. */
+  #keepDown(ids: readonly NodeId[], end: (node: SimNode) => void): () => void {
+    const nodes = ids.map(nodeId => this.#world.node(nodeId))
     for (const node of nodes) {
       node.shouldRestart = false
-      node.crash('killed')
+      end(node)
     }
     return () => {
       for (const node of nodes) {
@@ -373,11 +374,19 @@ export class FaultInjector {
     }
   }
 
-  #block(directions: readonly (readonly [from: Site, to: Site])[]): () => void {
+  #block(directions: readonly Direction[]): () => void {
     const { conditions } = this.#world
     for (const [from, to] of directions) conditions.block(from, to)
     return () => {
       for (const [from, to] of directions) conditions.unblock(from, to)
     }
   }
+}
+
+function oneWay(senders: readonly Site[], receivers: readonly Site[]): Direction[] {
+  return senders.flatMap(from => receivers.map(to => [from, to] as const))
+}
+
+function bothWays(some: readonly Site[], others: readonly Site[]): Direction[] {
+  return oneWay(some, others).flatMap(([from, to]) => [[from, to] as const, [to, from] as const])
 }

@@ -4,7 +4,12 @@ import type { Random } from '../../core/ports/random.ts'
 import { machineFaultNamed, machineFaults } from './machine-faults/all-machine-faults.ts'
 
 /** A planned fault. Times are virtual ms, and every fault ends. */
-export type Fault = { readonly atMs: number; readonly durationMs: number } & (
+export type Fault = {
+  readonly atMs: number
+  readonly durationMs: number
+  /** True if `node` and `other` stand for all workers of their machines. */
+  readonly hitsAllWorkers?: boolean
+} & (
   | {
       readonly kind: 'kill' | 'stop' | 'suspend' | 'isolate' | 'disk-full' | 'disk-slow' | 'disk-rot'
       readonly node: NodeId
@@ -31,16 +36,7 @@ export type Fault = { readonly atMs: number; readonly durationMs: number } & (
       readonly other: NodeId
     }
   | { readonly kind: 'clock-jump'; readonly node: NodeId; readonly byMs: number }
-  | {
-      readonly kind:
-        | 'store-down'
-        | 'store-compacts'
-        | 'store-elects'
-        | 'store-emptied'
-        | 'store-restored'
-        | 'gossip-storm'
-        | 'kill-all'
-    }
+  | { readonly kind: (typeof CLUSTER_KINDS)[number] }
 )
 
 /** Operator actions on a live cluster. The checkers treat them like any other fault. */
@@ -114,10 +110,35 @@ const longKinds = [
   { kind: 'shutdown', startWithinMs: 70_000, fromMs: 45_000, toMs: 90_000 },
 ] as const
 
+/** The share of a kind's faults that hit all workers of a machine, where it is not one half. */
+const ALL_WORKERS_SHARE: Partial<Record<FaultKind, number>> = {
+  burn: 1,
+  'burn-pair': 1,
+  'burn-promoted': 1,
+  'power-cut': 1,
+  suspend: 1,
+  'clock-jump': 1,
+  drain: 1,
+  shutdown: 1,
+  'mode-set': 0,
+  'disk-rot': 0,
+  machine: 0,
+}
+
+const CLUSTER_KINDS = [
+  'store-down',
+  'store-compacts',
+  'store-elects',
+  'store-emptied',
+  'store-restored',
+  'gossip-storm',
+  'kill-all',
+] as const
+
 export function planFaults(
   random: Random,
   {
-    nodeIds,
+    machines,
     fromMs,
     toMs,
     meanGapMs,
@@ -128,7 +149,8 @@ export function planFaults(
     hasLongFaults = false,
     hasMachineFaults = false,
   }: {
-    readonly nodeIds: readonly NodeId[]
+    /** The ids of each machine's workers. */
+    readonly machines: readonly (readonly NodeId[])[]
     readonly fromMs: number
     readonly toMs: number
     readonly meanGapMs: number
@@ -144,6 +166,11 @@ export function planFaults(
   },
 ): readonly Fault[] {
   const faults: Fault[] = []
+  const nodeIds = machines.flat()
+  const drawScope = (kind: FaultKind): Pick<Fault, 'hitsAllWorkers'> =>
+    nodeIds.length === machines.length || CLUSTER_KINDS.some(other => other === kind)
+      ? {}
+      : { hitsAllWorkers: random.fraction() < (ALL_WORKERS_SHARE[kind] ?? 0.5) }
   // Each run uses about half of `kinds`, chosen at random, so that runs differ in which faults they combine.
   const drawn = kinds.filter(() => random.fraction() < 0.5)
   const allowed = [
@@ -160,25 +187,41 @@ export function planFaults(
     let lot = random.fraction() * total
     const [kind, , shortestMs, longestMs, name] =
       allowed.find(([, weight]) => (lot -= weight) < 0) ?? allowed[0]!
-    const node = nodeIds[random.uint32() % nodeIds.length]
-    const others = nodeIds.filter(other => other !== node)
+    const scope = drawScope(kind)
+    const targets = scope.hitsAllWorkers === true ? machines.map(([first]) => first) : nodeIds
+    const node = targets[random.uint32() % targets.length]
+    const others = targets.filter(other => other !== node)
     const other = others[random.uint32() % Math.max(1, others.length)] ?? node
     // A log-uniform duration covers short and long faults equally.
     const durationMs = shortestMs * (longestMs / shortestMs) ** random.fraction()
     // The size of a clock jump ranges from a tenth of a second to four months.
     const byMs = Math.round((random.fraction() < 0.5 ? -1 : 1) * 10 ** (2 + random.fraction() * 8))
-    faults.push({ kind, node, other, byMs, atMs, durationMs, ...(name !== undefined && { name }) } as Fault)
+    faults.push({
+      kind,
+      node,
+      other,
+      byMs,
+      atMs,
+      durationMs,
+      ...scope,
+      ...(name !== undefined && { name }),
+    } as Fault)
   }
   for (const long of hasLongFaults ? longKinds : []) {
     const atMs = fromMs + random.fraction() * Math.min(long.startWithinMs, toMs - fromMs)
     const durationMs = long.fromMs + random.fraction() * (long.toMs - long.fromMs)
     const node = nodeIds[random.uint32() % nodeIds.length] as NodeId
-    if (random.fraction() < 0.7) faults.push({ kind: long.kind, node, atMs, durationMs })
+    if (random.fraction() < 0.7)
+      faults.push({ kind: long.kind, node, atMs, durationMs, ...drawScope(long.kind) })
   }
   return faults.sort((a, b) => a.atMs - b.atMs)
 }
 
 export function describeFault(fault: Fault): string {
+  return describeEffect(fault) + (fault.hitsAllWorkers === true ? ' (all workers)' : '')
+}
+
+function describeEffect(fault: Fault): string {
   const lasting = fault.durationMs > 1 ? ` for ${(fault.durationMs / 1000).toFixed(2)} s` : ''
   switch (fault.kind) {
     case 'partition':

@@ -175,9 +175,9 @@ export class QueueWorkload {
   }
 
   #client(clientId: string, profile: Partial<ClientProfile>): SimClient {
-    const { clock, trace, nodes } = this.#world
+    const { clock, trace } = this.#world
     const world: ClientWorld = {
-      ...{ clock, trace, history: this.#history, nodeIds: nodes.map(({ nodeId }) => nodeId) },
+      ...{ clock, trace, history: this.#history, nodeIds: this.#world.workersFor(clientId) },
       dial: (nodeId, listener) => this.#world.node(nodeId).dial(listener),
     }
     const random = this.#world.random(`client ${clientId}`)

@@ -85,10 +85,10 @@ export class RetainedWorkload {
   }
 
   #client(clientId: string, connectAfterMs: number, profile: Partial<ClientProfile>): SimClient {
-    const { clock, trace, nodes } = this.#world
+    const { clock, trace } = this.#world
     const client = new SimClient(
       {
-        ...{ clock, trace, history: this.history, nodeIds: nodes.map(({ nodeId }) => nodeId) },
+        ...{ clock, trace, history: this.history, nodeIds: this.#world.workersFor(clientId) },
         dial: (nodeId, listener) => this.#world.node(nodeId).dial(listener),
       },
       {

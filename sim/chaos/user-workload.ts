@@ -185,7 +185,7 @@ export class UserWorkload implements NamespaceOutcome {
   #client(clientId: string, profile: Partial<ClientProfile>): SimClient {
     const world = this.#world
     const { clock, trace } = world
-    const nodeIds = world.nodes.map(({ nodeId }) => nodeId)
+    const nodeIds = world.workersFor(clientId)
     const home = this.#isRoaming ? undefined : this.#choose(nodeIds)
     const client = new SimClient(
       { clock, trace, nodeIds, history: this.history, dial: (id, listener) => world.node(id).dial(listener) },

@@ -332,7 +332,7 @@ export class Workload {
       clock: this.#world.clock,
       trace: this.#world.trace,
       history: this.#history,
-      nodeIds: this.#world.nodes.map(({ nodeId }) => nodeId),
+      nodeIds: this.#world.workersFor(clientId),
       dial: (nodeId, listener) => this.#world.node(nodeId).dial(listener),
     }
     const number = this.clients.length

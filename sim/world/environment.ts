@@ -31,7 +31,10 @@ import { Trace } from './trace.ts'
 
 export interface WorldOptions {
   readonly seed: number
+  /** Number of machines. */
   readonly nodes: number
+  /** Workers per machine, as in `node.workers`. Default: 1. */
+  readonly workers?: number | undefined
   readonly latency: LatencyProfile
   readonly gossip: GossipFaultRates
   /** True if the timeline includes every frame and packet. */

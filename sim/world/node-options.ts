@@ -15,6 +15,11 @@ export type RetainedSettings = Partial<
   Pick<BrokerOptions['mqtt'], 'retainedTombstoneTtlMs' | 'retainedBytesMax'>
 >
 
+/** Removes the suffix that a member takes after a failover: `node-0.w1` for `node-0.w1.2`. */
+export function withoutSuffix(name: NodeId): NodeId {
+  return name.replace(/\.\d+$/, '')
+}
+
 /** The settings that differ between runs. */
 interface NodeSettings {
   readonly mode: SubscriptionMode

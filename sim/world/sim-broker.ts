@@ -32,6 +32,8 @@ const CHECKPOINT_ENTRIES_MIN = 3
 
 export interface SimBrokerOptions {
   readonly nodeId: NodeId
+  /** The configured ids of all workers of the machine on which the broker runs. */
+  readonly workerIds: readonly NodeId[]
   readonly clock: ProcessClock
   readonly logger: Logger
   readonly store: Store
@@ -45,7 +47,7 @@ export interface SimBrokerOptions {
   readonly standIn?: NodeId
   /** The replica from which this broker is promoted. */
   readonly copy?: HostedReplica
-  /** The transport's `nodeId` names the machine and may differ from the broker's. */
+  /** The transport's `nodeId` names the process's place in the network and may differ from the broker's. */
   readonly transport: MeshTransport
   readonly replication?: StoreReplication | undefined
   readonly promotedReplicas?: PromotedReplicas | undefined
@@ -66,6 +68,7 @@ export class SimBroker {
   constructor(world: Environment, options: SimBrokerOptions) {
     const {
       nodeId,
+      workerIds,
       clock,
       logger,
       dataDirId,
@@ -128,8 +131,8 @@ export class SimBroker {
         ...nodeOptions(nodeId, world),
         ...{ dataDirId, lockId: options.lockId, isRenamed, configuredId, cluster: world.cluster },
         ...(standIn === undefined
-          ? { declared: world.queues }
-          : { standIn, standInMachine: transport.nodeId }),
+          ? { declared: world.queues, ...(workerIds.length > 1 && { workers: workerIds }) }
+          : { standIn, standInMachine: workerIds[0] }),
       },
     )
     world.lateTails.observe(this.broker.mqtt.sessions.tails)

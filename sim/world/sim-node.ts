@@ -1,5 +1,5 @@
 /**
- * A node of the simulated cluster: a persistent disk and a sequence of processes. Each process runs the production
+ * A simulated node, or one of its workers: a persistent disk and a sequence of processes. Each process runs the production
  * `BrokerNode` on simulated ports and is restarted by a supervisor when it ends.
  */
 import { errorMessage } from '../../core/errors.ts'
@@ -15,6 +15,7 @@ import { ClientSocket, type SocketListener } from './client-socket.ts'
 import type { Environment } from './environment.ts'
 import { ReplicaDisks } from './replica-disks.ts'
 import { CrashDisk } from './crash-disk.ts'
+import { withoutSuffix } from './node-options.ts'
 import { ProcessClock } from './process-clock.ts'
 import { SimBroker, type SimBrokerOptions } from './sim-broker.ts'
 import { openIntegrity, SimStartup, type StartConditions } from './sim-startup.ts'
@@ -48,6 +49,8 @@ interface SimProcess {
 
 export class SimNode {
   readonly nodeId: NodeId
+  /** The configured ids of all workers of this machine. */
+  readonly workerIds: readonly NodeId[]
   #disk: CrashDisk
   #replicaDisks: ReplicaDisks
   /** How many times this node has permanently lost its machine and disks. */
@@ -71,8 +74,9 @@ export class SimNode {
   /** While false, an exited process is not restarted. */
   shouldRestart = true
 
-  constructor(world: Environment, nodeId: NodeId) {
+  constructor(world: Environment, nodeId: NodeId, workerIds: readonly NodeId[]) {
     this.#world = world
+    this.workerIds = workerIds
     this.nodeId = this.#name = this.#lastName = nodeId
     this.#disk = new CrashDisk(world.random(`disk of ${nodeId}`), world.nextOpening)
     this.#replicaDisks = new ReplicaDisks(world.random(`copies at ${nodeId}`), world.nextOpening)
@@ -138,8 +142,7 @@ export class SimNode {
   /** Records a start under `name` and, if that has a suffix, as in `node-0.2`, also under the configured id, which clients use. */
   #noteStart(name: NodeId): void {
     const atMs = this.#world.clock.now()
-    for (const nodeId of new Set([name, name.split('.')[0] ?? name]))
-      this.#world.starts.push({ nodeId, atMs })
+    for (const nodeId of new Set([name, withoutSuffix(name)])) this.#world.starts.push({ nodeId, atMs })
   }
 
   /** Determines the node's member name, then launches the broker. */
@@ -210,6 +213,7 @@ export class SimNode {
     const main = new SimBroker(this.#world, {
       ...own,
       nodeId: name,
+      workerIds: this.workerIds,
       lockId: this.#lockId,
       configuredId: name === this.nodeId ? undefined : this.nodeId,
       ...(replication ?? { store: integrity.store }),
@@ -271,6 +275,7 @@ export class SimNode {
     const promotions = new SimPromotions(this.#world, {
       nodeId: this.nodeId,
       name: this.#name,
+      workerIds: this.workerIds,
       clock,
       settings,
       running,

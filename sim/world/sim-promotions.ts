@@ -26,6 +26,7 @@ interface Host {
   readonly nodeId: NodeId
   /** The host's member name. */
   readonly name: NodeId
+  readonly workerIds: readonly NodeId[]
   readonly clock: ProcessClock
   readonly disks: ReplicaDisks
   readonly scrub: ScrubSettings
@@ -106,7 +107,7 @@ export class SimPromotions {
     switchToReplica?: () => Promise<void>,
   ): Promise<Incarnation | undefined> {
     const world = this.#world
-    const { clock, settings, running, scrub, name, nodeId: site } = this.#host
+    const { clock, settings, running, scrub, name, workerIds, nodeId: site } = this.#host
     const { nodeId, disk: dataDirId } = copy
     const logger = new TraceLogger(world, `${nodeId} at ${site}`, {})
     const integrity = new OwnerIntegrity(disk, { ...scrub, clock, logger })
@@ -120,7 +121,15 @@ export class SimPromotions {
       { ...ports, places: noReplicaStores },
       { ...settings, random: world.processRandom() },
     )
-    const part = new SimBroker(world, { ...ports, nodeId, dataDirId, replication, standIn: name, copy })
+    const part = new SimBroker(world, {
+      ...ports,
+      nodeId,
+      workerIds,
+      dataDirId,
+      replication,
+      standIn: name,
+      copy,
+    })
     let isPromoted = false
     const notePromotion = (): void => {
       isPromoted = true

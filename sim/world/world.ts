@@ -1,17 +1,27 @@
 import { KeyValueState } from '../../coordination/embedded/key-value-state.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
+import { preferredWorker } from '../../core/preferred-worker.ts'
+import { workerId } from '../../src/config/worker-plan.ts'
 import { Environment, type WorldOptions } from './environment.ts'
+import { withoutSuffix } from './node-options.ts'
 import { SimNode } from './sim-node.ts'
 
 /** A simulated cluster: nodes that run the production code, in their `Environment`. */
 export class World extends Environment {
+  /** The workers of each machine: `node-0`, `node-0.w1` and so on. */
+  readonly machines: readonly (readonly SimNode[])[]
+  /** The workers of all machines. */
   readonly nodes: readonly SimNode[]
   #backup: { readonly entries: readonly CoordinationEntry[]; readonly revision: number } | undefined
 
   constructor(options: WorldOptions) {
     super(options)
-    this.nodes = Array.from({ length: options.nodes }, (_, i) => new SimNode(this, `node-${i}`))
+    this.machines = Array.from({ length: options.nodes }, (_, machine) => {
+      const ids = Array.from({ length: options.workers ?? 1 }, (_, i) => workerId(`node-${machine}`, i))
+      return ids.map(nodeId => new SimNode(this, nodeId, ids))
+    })
+    this.nodes = this.machines.flat()
   }
 
   node(nodeId: NodeId): SimNode {
@@ -20,14 +30,24 @@ export class World extends Environment {
     return node
   }
 
-  acceptsConnections(from: NodeId, name: NodeId): boolean {
-    const machine = this.node(name.split('.')[0] ?? name)
-    const isCut =
-      this.conditions.isBlocked(from, machine.nodeId) || this.conditions.isBlocked(machine.nodeId, from)
-    return machine.isRunning && !isCut
+  /** Returns all workers of the machine on which `nodeId` runs. */
+  workersOf(nodeId: NodeId): readonly SimNode[] {
+    return this.node(nodeId).workerIds.map(id => this.node(id))
   }
 
-  /** Jumps the wall clock of a machine. */
+  /** Returns, for each machine, the worker to which it dispatches the client's connections. */
+  workersFor(clientId: string): readonly NodeId[] {
+    return this.machines.map(
+      workers => (workers[preferredWorker(clientId, workers.length)] as SimNode).nodeId,
+    )
+  }
+
+  acceptsConnections(from: NodeId, name: NodeId): boolean {
+    const { nodeId, isRunning } = this.node(withoutSuffix(name))
+    return isRunning && !this.conditions.isBlocked(from, nodeId) && !this.conditions.isBlocked(nodeId, from)
+  }
+
+  /** Jumps the wall clock of one worker. */
   jumpWallClock(nodeId: NodeId, byMs: number): void {
     this.wallOffsets.set(nodeId, this.wallOffsetOf(nodeId) + byMs)
     this.node(nodeId).jumpWallClock(byMs)

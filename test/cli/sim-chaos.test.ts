@@ -66,6 +66,7 @@ describe('grapevine sim chaos', function () {
 describe('the options of a simulated run', () => {
   const given = {
     nodes: '3',
+    'node-workers': '1',
     minutes: undefined,
     hours: undefined,
     clients: 'roaming',

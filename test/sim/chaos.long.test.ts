@@ -1,85 +1,49 @@
 import assert from 'node:assert/strict'
 import { availableParallelism } from 'node:os'
-import { chaos, describeFailure } from '../../sim/chaos/chaos-command.ts'
+import { chaos, type ChaosPlan, describeFailure } from '../../sim/chaos/chaos-command.ts'
 
 const SEEDS = Number(process.env['SEEDS'] ?? 1000)
+const FROM = Number(process.env['FROM'] ?? 1)
+
+const defaults: ChaosPlan = {
+  from: FROM,
+  seeds: SEEDS,
+  nodes: 3,
+  minutes: 1,
+  copies: 2,
+  isRoaming: true,
+  hasPowerCuts: true,
+  isShrinking: false,
+  threads: availableParallelism(),
+  commit: 'this one',
+}
+const operated = { isOperated: true }
+const retained = { ...operated, hasRetained: true, minutes: 2 }
+const machineFaults = { hasQueues: true, hasUsers: true, hasMachineFaults: true, hasPowerCuts: false }
+
+const plans: Record<string, Partial<ChaosPlan>> = {
+  'no replication': { copies: 1, hasPowerCuts: false },
+  'clients that stay on one node': { isRoaming: false },
+  'clients that roam between nodes': {},
+  'operator actions': operated,
+  'durable queues': { hasQueues: true },
+  'operator actions and durable queues': { ...operated, hasQueues: true },
+  'acknowledgements that require a replica': { ...operated, copiesMin: 2 },
+  'a replication factor of 3': { ...operated, hasQueues: true, nodes: 5, copies: 3, copiesMin: 2 },
+  connectors: { ...operated, hasConnectors: true },
+  'long-lived retained messages': retained,
+  'mostly offline devices': { ...operated, hasDevices: true },
+  'users, queues and machine faults at a replication factor of 2': machineFaults,
+  'users, queues and machine faults at a replication factor of 3': { ...machineFaults, nodes: 4, copies: 3 },
+  'workers, operator actions and durable queues': { ...operated, hasQueues: true, workers: 2 },
+  'workers and long-lived retained messages': { ...retained, workers: 2 },
+}
 
 describe(`${SEEDS} simulated clusters under faults @soak`, () => {
-  for (const [
-    isRoaming,
-    isOperated,
-    hasQueues,
-    copies,
-    copiesMin = 1,
-    hasConnectors = false,
-    hasRetained = false,
-    hasDevices = false,
-  ] of [
-    [true, false, false, 1],
-    [false, false, false, 2],
-    [true, false, false, 2],
-    [true, true, false, 2],
-    [true, false, true, 2],
-    [true, true, true, 2],
-    [true, true, false, 2, 2],
-    [true, true, true, 3, 2],
-    [true, true, false, 2, 1, true],
-    [true, true, false, 2, 1, false, true],
-    [true, true, false, 2, 1, false, false, true],
-  ] as const) {
-    const operated = isOperated ? ', with operator actions' : ''
-    const queues = hasQueues ? ', with durable queues' : ''
-    const connectors = hasConnectors ? ', with connectors' : ''
-    const retained = hasRetained ? ', with long-lived retained messages' : ''
-    const devices = hasDevices ? ', with mostly offline devices' : ''
-    const nodeLoss = copies > 1 ? ', with permanent node loss and power cuts' : ''
-    const factor = copies === 3 ? ', with a replication factor of 3' : ''
-    const waiting = copiesMin > 1 ? ', with acknowledgements that require a replica' : ''
-    it(`keep every invariant with clients that ${isRoaming ? 'roam between nodes' : 'stay on one node'}${operated}${queues}${connectors}${retained}${devices}${nodeLoss}${factor}${waiting}`, async function () {
+  for (const [title, plan] of Object.entries(plans))
+    it(`keep every invariant with ${title}`, async function () {
       this.timeout(0)
-      const plan = {
-        from: 1,
-        seeds: SEEDS,
-        nodes: copies === 3 ? 5 : 3,
-        minutes: hasRetained ? 2 : 1,
-        isRoaming,
-        isOperated,
-        hasQueues,
-        hasConnectors,
-        hasRetained,
-        hasDevices,
-        hasPowerCuts: copies > 1,
-        copies,
-        copiesMin,
-        isShrinking: false,
-        threads: availableParallelism(),
-        commit: 'this one',
-      }
-      const { failed } = await chaos(plan, () => undefined)
-      assert.equal(failed.length, 0, failed.map(describeFailure).join('\n'))
-    })
-  }
-
-  for (const copies of [2, 3])
-    it(`keep every invariant with users, queues and machine faults at a replication factor of ${copies}`, async function () {
-      this.timeout(0)
-      const cluster = {
-        nodes: copies + 1,
-        copies,
-        isRoaming: true,
-        hasQueues: true,
-        hasUsers: true,
-        hasMachineFaults: true,
-      }
-      const run = {
-        from: 1,
-        seeds: SEEDS,
-        minutes: 1,
-        isShrinking: false,
-        threads: availableParallelism(),
-        commit: 'this one',
-      }
-      const { failed } = await chaos({ ...cluster, ...run }, () => undefined)
+      const { failed } = await chaos({ ...defaults, ...plan }, () => undefined)
       assert.equal(failed.length, 0, failed.map(describeFailure).join('\n'))
     })
 })

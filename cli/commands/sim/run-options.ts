@@ -7,6 +7,11 @@ import type { ChaosOptions } from '../../../sim/chaos/chaos-run.ts'
 /** Options shared by `sim chaos` and `sim replay`: a seed reproduces a run only with the same settings. */
 export const runOptions = {
   nodes: { ...TEXT, default: '3', describe: 'brokers in the simulated cluster, 2 to 20' },
+  'node-workers': {
+    ...TEXT,
+    default: '1',
+    describe: 'workers per broker, 1 to 16; a fault hits one worker or its whole machine',
+  },
   minutes: {
     ...TEXT,
     describe: 'virtual minutes of fault injection, up to 600 (default: 1); recovery time is added',
@@ -85,6 +90,7 @@ export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosO
     throw new UsageError('--power-cuts needs --replication-factor 2: only a replica restores the lost writes')
   return {
     nodes: wholeNumber('nodes', nodes, 2, 20),
+    workers: wholeNumber('node-workers', argv['node-workers'], 1, 16),
     minutes:
       hours === undefined
         ? wholeNumber('minutes', minutes ?? '1', 1, 600)
