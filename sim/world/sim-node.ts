@@ -178,9 +178,9 @@ export class SimNode {
     return this.#lostMachines
   }
 
-  /** The disk's id in the coordination store. */
+  /** The disk's id in the coordination store. It has no dot, which would end the disk's part of a `dataDirId`. */
   get diskId(): string {
-    return `disk-of-${this.nodeId}${this.#lostMachines === 0 ? '' : `-${this.#lostMachines}`}`
+    return `disk-of-${this.nodeId.replace('.', '-')}${this.#lostMachines === 0 ? '' : `-${this.#lostMachines}`}`
   }
 
   get #lockId(): string {
