@@ -27,7 +27,7 @@ podAntiAffinity: preferred
 secrets: [mqtt-access, mqtt-tls]
 adminTokenSecret: admin
 image: { tag: test, pullSecrets: [{ name: pull }] }
-service: { type: LoadBalancer, annotations: { example: 'yes' } }
+service: { type: LoadBalancer, sticky: true, annotations: { example: 'yes' } }
 storage: { className: fast }
 nodeSelector: { disk: ssd }
 tolerations: [{ key: mqtt, operator: Exists }]

@@ -33,6 +33,7 @@ class Balancer {
     const mqtt = join(directory, 'mqtt')
     const ports = await freePorts(nodeIds.length)
     let text = (await readFile(config, 'utf8')).replace('bind :1883', `bind unix@${mqtt}`)
+    text = text.slice(0, text.indexOf('listen mqtts'))
     for (const [index, nodeId] of nodeIds.entries()) {
       const node = lab.node(nodeId)
       const check = `addr 127.0.0.1 port ${ports[index] ?? 0}`

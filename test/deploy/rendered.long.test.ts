@@ -37,19 +37,34 @@ describe('the Helm chart @soak', function () {
   })
 
   /** A value is `key=text`, or `key:=json`, whose numbers are floats as in a values file. */
-  async function podWith(...values: string[]): Promise<PodSpec> {
+  async function specOf(wantedKind: string, ...values: string[]): Promise<Record<string, unknown>> {
     const required = ['config.auth.anonymous=true', 'config.coordination.etcd.endpoints={http://etcd:2379}']
     const flags = [...required, ...values].flatMap(value =>
       value.includes(':=') ? ['--set-json', value.replace(':=', '=')] : ['--set', value],
     )
     const manifests = parseAllDocuments(await run(tool, 'template', 'grapevine', chart, ...flags)).map(
-      document => document.toJS() as { kind: string; spec: { template: { spec: PodSpec } } },
+      document => document.toJS() as { kind: string; spec: Record<string, unknown> },
     )
-    return manifests.find(({ kind }) => kind === 'StatefulSet')?.spec.template.spec ?? assert.fail()
+    return manifests.find(({ kind }) => kind === wantedKind)?.spec ?? assert.fail()
+  }
+
+  async function podWith(...values: string[]): Promise<PodSpec> {
+    const { template } = await specOf('StatefulSet', ...values)
+    return (template as { spec: PodSpec }).spec
   }
 
   const zoneSource = ({ containers }: PodSpec): string | undefined =>
     containers[0].env.find(({ name }) => name === 'GRAPEVINE_NODE__ZONE')?.valueFrom?.fieldRef?.fieldPath
+
+  it('routes by client address only with service.sticky', async () => {
+    const routing = async (...values: string[]): Promise<unknown[]> => {
+      const { sessionAffinity, externalTrafficPolicy } = await specOf('Service', ...values)
+      return [sessionAffinity, externalTrafficPolicy]
+    }
+    assert.deepEqual(await routing('service.type=LoadBalancer'), [undefined, undefined])
+    assert.deepEqual(await routing('service.sticky=true'), ['ClientIP', undefined])
+    assert.deepEqual(await routing('service.sticky=true', 'service.type=LoadBalancer'), ['ClientIP', 'Local'])
+  })
 
   it('mounts a writable /tmp, where workers create their sockets', async () => {
     const { containers, volumes } = await podWith('config.node.workers=2')

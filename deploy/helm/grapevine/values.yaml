@@ -51,6 +51,8 @@ service:
   # Use LoadBalancer for clients outside Kubernetes.
   type: ClusterIP
   annotations: {}
+  # Sends a returning client to the same pod, by its address. See "Balancers" in docs/DEPLOY.md.
+  sticky: false
 
 # Each node's volume, which also holds the replica that it hosts. An empty className selects the default storage class.
 storage:

@@ -9,6 +9,15 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- if .Values.service.sticky }}
+  sessionAffinity: ClientIP
+  # The longest timeout that Kubernetes allows.
+  sessionAffinityConfig: { clientIP: { timeoutSeconds: 86400 } }
+  {{- if ne .Values.service.type "ClusterIP" }}
+  # Preserves the client's address, and keeps the connection on the host that the load balancer chose.
+  externalTrafficPolicy: Local
+  {{- end }}
+  {{- end }}
   selector: {{- include "grapevine.selector" . | nindent 4 }}
   ports:
     {{- range $name, $port := include "grapevine.clientPorts" . | fromYaml }}
