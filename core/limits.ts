@@ -84,6 +84,10 @@ export const limits = {
   verbatimWildcardsPerShapeMax: 64,
   /** Distinct filter shapes (filter-shape.ts) looked up by hash, at one probe each; further shapes use the trie. */
   wildcardShapesMax: 32,
+  /** How long the hashed filters of an ended session stay announced, in case its client returns. */
+  filterLingerMs: 60_000,
+  /** Heap for those filters, enough for about 250,000; further ones are withdrawn at once. */
+  lingeringFilterBytesMax: 32 * 1024 * 1024,
   /** An offline session with more subscriptions than this is not converted to the compact (packed) form. */
   packedSubscriptionsMax: 128,
   /**

@@ -193,8 +193,13 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     return this.#local.addInitial(prefix, suffixes)
   }
 
-  removed(filter: string): void {
-    this.#local.change(filter, false)
+  removed(filter: string, mayReturn = false): void {
+    if (mayReturn) this.#local.removeLater(filter)
+    else this.#local.change(filter, false)
+  }
+
+  setDraining(isDraining: boolean): void {
+    this.#local.setDraining(isDraining)
   }
 
   groupChanged(group: string, filter: string, members: number, connected: number): void {

@@ -4,9 +4,11 @@
  *
  * A change gets its sequence number when its batch is published, so the announced state never includes part of a batch, and a filter added
  * and removed within one batch is never announced. The first change after a pause is published at the end of the turn, later ones once per
- * batch interval, or earlier by `repairFor`. Invariant: the announced state plus the pending changes equals the node's current filters.
+ * batch interval, or earlier by `repairFor`. Invariant: the announced state plus the pending changes equals the node's current and
+ * lingering filters.
  */
 import { BurstDetector } from '../core/burst-detector.ts'
+import { chain } from '../core/collections/chain.ts'
 import type { Incarnation, NodeId } from '../core/ids.ts'
 import { TopicHasher } from '../core/interest-hash.ts'
 import { limits } from '../core/limits.ts'
@@ -17,6 +19,7 @@ import { BloomRebuild, FILTERS_PER_TURN } from './bloom-rebuild.ts'
 import { bloomBitsAfter, bloomBitsFor, minimumBloomBits } from './bloom-sizing.ts'
 import { CountingBloom } from './counting-bloom.ts'
 import { InitialHashes } from './initial-hashes.ts'
+import { LingeringFilters } from './lingering-filters.ts'
 import { encodeDeltas, ExactChanges } from './wire/delta-codec.ts'
 import type { InterestPull, InterestSummary } from './wire/interest-frame-codec.ts'
 import type { Pattern } from './wire/pattern-codec.ts'
@@ -57,6 +60,7 @@ export class LocalInterest {
   readonly #patterns: PatternTable
   readonly #shares = new PatternShares()
   readonly #summaries: WildcardSummaries
+  readonly #lingering: LingeringFilters
   /** Wildcard filters that are announced as text, or will be. All other filters added with `change` go into the Bloom filter. */
   readonly #verbatim = new Set<string>()
   /**
@@ -80,6 +84,7 @@ export class LocalInterest {
   /** True during a migration step whose changes may wait for `#migrationBatch`. */
   #mayWait = false
   #migrationBatch: Timer | undefined
+  #isDraining = false
   #isStopped = false
   #sequence = 0
   #batchChanges = 0
@@ -97,12 +102,13 @@ export class LocalInterest {
     this.#components = components
     this.#hasher = new TopicHasher(cluster)
     this.#patterns = new PatternTable(this.#hasher)
+    this.#lingering = new LingeringFilters(components.clock, filter => this.change(filter, false))
     this.#summaries = new WildcardSummaries(
       verbatimMax,
       ({ group, filter, members }) => this.changePattern(group, filter, members),
       {
         clock: components.clock,
-        filters: () => components.local.filters(),
+        filters: () => this.#filters(),
         unhash: filter => this.#unhash(filter),
       },
     )
@@ -177,10 +183,30 @@ export class LocalInterest {
   /** Call exactly when a non-shared filter enters or leaves `LocalIndex.filters`, also before `start`. */
   change(filter: string, isAdd: boolean): void {
     if (this.#isStopped) return
+    if (isAdd && this.#lingering.delete(filter)) return
     if (!isAdd && this.#unhashing.size > 0 && this.#unhashing.delete(filter)) this.#removeHash(filter)
     const representation = isAdd ? this.#classify(filter) : this.#declassify(filter)
     if (representation === 'verbatim') return this.changePattern('', filter, isAdd ? 1 : 0)
     this.#changeHash(filter, isAdd)
+  }
+
+  /** Like `change` for a removal, but lets a hashed filter linger if possible. */
+  removeLater(filter: string): void {
+    if (this.#isStopped) return
+    const hasPeers = this.#self !== undefined && this.#peerCount > 0
+    const mayLinger = hasPeers && !this.#isDraining && !this.#verbatim.has(filter)
+    if (!mayLinger || !this.#lingering.add(filter)) this.change(filter, false)
+  }
+
+  /** No filter lingers on a draining node: no client can return, and peers would store matching messages while the node is offline. */
+  setDraining(isDraining: boolean): void {
+    this.#isDraining = isDraining
+    if (isDraining) this.#lingering.withdrawAll()
+  }
+
+  /** Returns a snapshot of the subscribed and the lingering filters. */
+  #filters(): Iterable<string> {
+    return chain(this.#components.local.filters(), this.#lingering.snapshot())
   }
 
   /** A faster way to add filters without wildcards before `load` or `start`. Returns false if `change` must be called instead. */
@@ -290,6 +316,7 @@ export class LocalInterest {
     this.#isStopped = true
     this.#migrationBatch?.cancel()
     this.#staggeredResize?.cancel()
+    this.#lingering.withdrawAll()
     this.#summaries.stop()
     this.#rebuild = undefined
     this.#pendingExact = new Map()
@@ -410,12 +437,7 @@ export class LocalInterest {
   #resize(): void {
     const bits = this.#wantedBits
     if (this.#rebuild !== undefined || bits === this.#bloom.bits) return
-    const rebuild = new BloomRebuild(
-      bits,
-      this.#components.local.filters(),
-      new Set(this.#verbatim),
-      this.#hasher,
-    )
+    const rebuild = new BloomRebuild(bits, this.#filters(), new Set(this.#verbatim), this.#hasher)
     this.#rebuild = rebuild
     this.#continueRebuild(rebuild)
   }

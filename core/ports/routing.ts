@@ -170,8 +170,11 @@ export interface InterestListener {
   added(filter: string): void
   /** A faster `added` for filters without wildcards that share a prefix. Returns false if `added` must be called for each instead. */
   addedExact?(prefix: string, suffixes: readonly string[]): boolean
-  /** Called when the last ordinary subscription to this filter is removed (1 → 0). */
-  removed(filter: string): void
+  /**
+   * Called when the last ordinary subscription to this filter is removed (1 → 0). With `mayReturn`, its client is likely to subscribe here
+   * again soon, so the filter may linger (PROTOCOL 8.7).
+   */
+  removed(filter: string, mayReturn?: boolean): void
   /**
    * Called with a shared subscription's new local member counts. `members` is 0 after the last one leaves. A queue partition's filter is
    * announced the same way, with its `partitionRoute` as `group`.

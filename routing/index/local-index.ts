@@ -5,6 +5,7 @@
  * sole subscriber has been packed (see `pack`). Shared subscriptions are indexed separately. Invariants: no cached result is stale; `match`
  * lists each subscriber once, however many of its subscriptions match, and omits subscribers whose ACL denies the topic.
  */
+import { chain } from '../../core/collections/chain.ts'
 import type {
   InterestListener,
   LocalDelivery,
@@ -372,11 +373,6 @@ function subscriptionOf(
 
 function isOnlyOf(entry: FilterSubscriptions, subscriber: LocalDelivery): boolean {
   return entry instanceof Map ? entry.size === 1 && entry.has(subscriber) : entry.subscriber === subscriber
-}
-
-function* chain(first: Iterable<string>, second: Iterable<string>): Iterable<string> {
-  yield* first
-  yield* second
 }
 
 function mergePerSubscriber(matched: readonly FilterSubscriptions[]): readonly LocalMatch[] {

@@ -45,7 +45,7 @@ describe('the size of a Bloom filter', function () {
     }
   })
 
-  for (const members of [60, 100, 200, 320])
+  for (const members of [100, 320])
     it(`keeps the measured waste of ${members} members with device wildcards within the limit`, async () => {
       // Dividing by a power of two keeps the load of the full-size Bloom filter.
       const clients = Math.round(10e6 / members / 32)

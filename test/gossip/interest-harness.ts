@@ -192,9 +192,9 @@ export class InterestNode {
     this.exchange.added(filter)
   }
 
-  unsubscribe(filter: string): void {
+  unsubscribe(filter: string, mayReturn = false): void {
     this.filters.delete(filter)
-    this.exchange.removed(filter)
+    this.exchange.removed(filter, mayReturn)
   }
 
   share(group: string, filter: string, members: number, connected = members): void {

@@ -38,8 +38,8 @@ export class InboundLinks {
       addedExact: (prefix, suffixes) =>
         this.#running === undefined && next.addedExact?.(prefix, suffixes) === true,
       exceedsShare: (tenant, filter, group) => next.exceedsShare?.(tenant, filter, group) === true,
-      removed: filter => {
-        next.removed(filter)
+      removed: (filter, mayReturn) => {
+        next.removed(filter, mayReturn)
         this.#running?.interest.own?.removed()
       },
       groupChanged: (group, filter, members, connected) => {

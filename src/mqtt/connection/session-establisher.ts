@@ -266,7 +266,8 @@ export class SessionEstablisher {
     }
     if (isPresent)
       this.#components.wills.cancel(clientId) // reconnected within the will delay [MQTT-3.1.3-9]
-    else if (held !== undefined) this.#held.end(held, held.expiryIntervalSeconds > 0 ? 'anew' : 'connection')
+    else if (held !== undefined)
+      this.#held.end(held, held.expiryIntervalSeconds > 0 ? 'anew' : 'connection', true)
     const session = isPresent ? held : makeSession(clientId, token, true, this.#services)
     session.token = token
     session.isClaimed = true

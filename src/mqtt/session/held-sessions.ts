@@ -188,11 +188,12 @@ export class HeldSessions implements SessionHolder {
   /**
    * Removes the session from routing and the journal, and publishes a pending will. Ownership is not released. A client event is
    * recorded, except for a queue partition or without `why`, which is omitted for a session that was migrating away.
+   * For `mayReturn`, see `InterestListener.removed`.
    */
-  end(session: Session, why?: SessionEnded['why']): void {
+  end(session: Session, why?: SessionEnded['why'], mayReturn = why === 'connection'): void {
     const orphaned = session.orphanedMessages()
     if (this.#byId.delete(session.clientId)) this.#count(session, -1)
-    session.withdraw()
+    session.withdraw(mayReturn)
     this.#wills.sessionEnded(session.clientId)
     this.#orphans.add(session, orphaned)
     if (why !== undefined && session.isClient)

@@ -244,10 +244,10 @@ export class SessionSubscriptions {
   }
 
   /** Takes the session out of routing: nothing more is delivered to it. The journal is left to the caller. */
-  unroute(): void {
+  unroute(mayReturn = false): void {
     const subscriptions = [...this.#byFilter]
     this.#byFilter.clear()
-    for (const [, subscription] of subscriptions) this.#unindex(subscription)
+    for (const [, subscription] of subscriptions) this.#unindex(subscription, mayReturn)
     if (this.#session.departure !== undefined) this.#services.router.memberGone(this.#session)
   }
 
@@ -306,7 +306,7 @@ export class SessionSubscriptions {
     return subscription
   }
 
-  #unindex({ filter, group }: LocalSubscription): void {
+  #unindex({ filter, group }: LocalSubscription, mayReturn = false): void {
     const { index, interest } = this.#services
     if (isQueueFilter(filter) && group === undefined && this.#session.isClient) {
       this.#byFilter.queueFilterCount--
@@ -318,7 +318,7 @@ export class SessionSubscriptions {
     const isLast = index.remove(filter, group, this.#session)
     this.#announcePartition(filter)
     if (!isLast) return
-    if (group === undefined) interest.removed(filter)
+    if (group === undefined) interest.removed(filter, mayReturn)
     else this.#announceMembers(group, filter)
   }
 

@@ -293,8 +293,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
   }
 
   /** Removes the ended session from routing and frees its queue. The caller must update the journal. */
-  withdraw(): void {
-    this.subscriptions.unroute()
+  withdraw(mayReturn = false): void {
+    this.subscriptions.unroute(mayReturn)
     this.arrival?.end()
     this.services.slow.forget(this)
     this.existingQueue?.leaveTotals()

@@ -62,7 +62,7 @@ export interface ControlContext extends Pick<DrainPorts, 'clock' | 'logger' | 's
     readonly peers: Pick<ForwardPeers, 'awayNodes' | 'queues'>
     whenFlushed(heard: () => void): void
   }
-  readonly interest: Pick<InterestExchange, 'recordedBytes' | 'whenApplied'>
+  readonly interest: Pick<InterestExchange, 'recordedBytes' | 'setDraining' | 'whenApplied'>
   /** Returns the members that would not enforce this node's access control. They get sessions only if no other member is ready. */
   avoidedTargets?(): readonly NodeId[]
   /** True once the node serves clients, until it begins to stop. */
@@ -114,7 +114,10 @@ export class BrokerControl implements NodeControl {
         },
         absent: () => coordinator.absentNodes,
         promotedNodes: () => context.promotedReplicas?.nodes ?? [],
-        setState: state => coordinator.presence.describe({ state }),
+        setState: state => {
+          context.interest.setDraining(state === 'draining')
+          coordinator.presence.describe({ state })
+        },
         resign: () => coordinator.leadership.resign(),
         stand: () => coordinator.leadership.stand(),
       },

@@ -1,0 +1,4 @@
+export function* chain<T>(first: Iterable<T>, second: Iterable<T>): Iterable<T> {
+  yield* first
+  yield* second
+}
