@@ -8,9 +8,9 @@ import tls from 'node:tls'
 import { generate } from 'mqtt-packet'
 import { debianPrograms } from '../../scripts/deploy-tools.ts'
 import { afterProxyHeader } from '../../src/listeners/behind-proxy.ts'
-import { loadAddon } from '../../src/listeners/native/addon.ts'
 import type { SessionDetailsView } from '../../src/schemas/admin/sessions.ts'
 import { Certificates } from '../listeners/support/certificates.ts'
+import { describeBothEngines } from '../listeners/support/tls-engines.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { type Balancer, type NodePorts, startBalancer } from './passthrough-balancer.ts'
 
@@ -113,9 +113,8 @@ describe('TLS passthrough with the configurations in deploy/balancers', function
         assert.equal(afterFailure[client] !== machine, machine === 1)
     })
 
-  for (const engine of ['node', 'native'])
-    it(`returns clients to their workers with the ${engine} TLS engine`, async function () {
-      if (engine === 'native' && typeof loadAddon() === 'string') this.skip()
+  describeBothEngines('to a node with two workers', engine => {
+    it('returns clients to their workers', async () => {
       const listener = { name: 'passthrough', host: '127.0.0.1', port: 0, proxyProtocol: ['127.0.0.1'] }
       const node = BrokerProcess.withFlags(join(certificates.dir, engine), {
         'node.workers': '2',
@@ -139,4 +138,5 @@ describe('TLS passthrough with the configurations in deploy/balancers', function
       const metrics = await (await fetch(`${node.adminUrl}/metrics`)).text()
       assert.equal(metrics.match(/^grapevine_mqtt_sessions\{.*\} [1-9]/gm)?.length, 2)
     })
+  })
 })

@@ -105,6 +105,8 @@ describe('explain, routes and trace on a mesh of two nodes', function () {
     assert.equal(own.nodes.find(({ self }) => self)?.sequence, node.sequence)
     assert.equal(own.nodes.find(({ self }) => self)?.incarnation, node.incarnation)
     assert.equal(received, 0)
+    // Otherwise the filter would linger, and be counted by the next test.
+    await far.unsubscribeAsync('plant/1/heat')
   })
 
   it('lists routes, and the nodes subscribed to one filter', async () => {

@@ -5,6 +5,9 @@ import { RealMesh } from '../support/real-mesh.ts'
 const DURABLE: IClientOptions = { clean: false, properties: { sessionExpiryInterval: 600 } }
 
 /** Resolves with the arguments of the client's next `event`. */
+/** SUBSCRIBE properties that hold SUBACK until every node has the route. */
+const ROUTED = { userProperties: { 'suback-barrier': 'all' } }
+
 function next(client: MqttClient, event: 'connect' | 'disconnect' | 'message'): Promise<unknown[]> {
   return new Promise(resolve => client.once(event, (...args: unknown[]) => resolve(args)))
 }
@@ -13,27 +16,8 @@ function next(client: MqttClient, event: 'connect' | 'disconnect' | 'message'): 
 describe('a mesh of three nodes on etcd', () => {
   let mesh: RealMesh
 
-  /** Resolves when every node knows all filters of the others. */
-  async function interestSpread(): Promise<void> {
-    for (;;) {
-      const own = mesh.nodes.map(node => node.clusterStatus().local.filters)
-      const isSpread = mesh.nodes.every(node =>
-        node.clusterStatus().members.every(({ nodeId, filters }) => filters === own[Number(nodeId.slice(5))]),
-      )
-      if (isSpread) return
-      await new Promise(resolve => setTimeout(resolve, 10))
-    }
-  }
-
   before(async () => {
     mesh = await RealMesh.start()
-  })
-
-  /** Waits until earlier tests' filters are gone, so that filter counts show what has propagated. */
-  beforeEach(async () => {
-    const isEmpty = (): boolean =>
-      mesh.nodes.every(node => node.clusterStatus().members.every(({ filters }) => filters === 0))
-    while (!isEmpty()) await new Promise(resolve => setTimeout(resolve, 10))
   })
 
   afterEach(() => mesh.endClients())
@@ -45,8 +29,7 @@ describe('a mesh of three nodes on etcd', () => {
       it(`carries a message from the third node to the first at QoS ${qos}, protocol level ${version}`, async () => {
         const topic = `mesh/${version}/${qos}`
         const subscriber = await mesh.connect(0, `sub-${version}-${qos}`, { protocolVersion: version })
-        await subscriber.subscribeAsync(`mesh/${version}/#`, { qos })
-        await interestSpread()
+        await subscriber.subscribeAsync(`mesh/${version}/#`, { qos, properties: ROUTED })
         const arrived = next(subscriber, 'message')
         const publisher = await mesh.connect(2, `pub-${version}-${qos}`, { protocolVersion: version })
         await publisher.publishAsync(topic, 'hi', { qos })
@@ -59,8 +42,7 @@ describe('a mesh of three nodes on etcd', () => {
 
   it('delivers each of a thousand QoS 1 messages once and in order', async () => {
     const subscriber = await mesh.connect(1, 'orderly')
-    await subscriber.subscribeAsync('order', { qos: 1 })
-    await interestSpread()
+    await subscriber.subscribeAsync('order', { qos: 1, properties: ROUTED })
     const received: number[] = []
     const all = new Promise<void>(resolve => {
       subscriber.on('message', (_topic, payload) => {

@@ -69,7 +69,11 @@ export const memberSchema = z.object({
   self: z.boolean().describe('Whether this is the responding node.'),
   linkUp: z.boolean().describe('Whether the responding node can exchange frames with it.'),
   interestKnown: z.boolean().describe('Whether the responding node knows all its subscriptions.'),
-  filters: z.number().describe('Distinct topic filters of its clients.'),
+  filters: z
+    .number()
+    .describe(
+      'Distinct topic filters of its clients. Other members may count those of an ended session for another minute.',
+    ),
   version: z.string(),
   mqttAddress: z.string().describe('host:port for clients.'),
   adminUrl: z.string(),
