@@ -1,15 +1,9 @@
 import type { Incarnation, NodeId } from '../core/ids.ts'
 import { TopicHasher } from '../core/interest-hash.ts'
-import type { Clock } from '../core/ports/clock.ts'
-import type { Gossip } from '../core/ports/gossip.ts'
-import type { InterestRecords } from '../core/ports/interest-records.ts'
-import type { Logger } from '../core/ports/logger.ts'
-import { areSiblings, type PeerAddress, type PeerTransport } from '../core/ports/peer-transport.ts'
+import { areSiblings, type PeerAddress } from '../core/ports/peer-transport.ts'
 import type {
   AppliedLevel,
   InterestListener,
-  LocalIndex,
-  RemoteIndex,
   RemoteInterestStatus,
   RouteBarrier,
 } from '../core/ports/routing.ts'
@@ -20,8 +14,8 @@ import type { InterestDelta } from './wire/delta-codec.ts'
 import { DeltaBacklog } from './deltas/delta-backlog.ts'
 import { DeltaSender } from './deltas/delta-spreader.ts'
 import { DigestTimer } from './digest-timer.ts'
+import type { InterestExchangeComponents, InterestExchangeOptions } from './exchange-options.ts'
 import { OfflineInterest } from './offline-interest.ts'
-import type { OfflineInterestStore } from './offline-interest-records.ts'
 import { InterestFeeds } from './feeds/interest-feeds.ts'
 import { recordedBytes } from './feeds/feed-writer.ts'
 import { decodeInterestFrame, encodeApplied, encodeDigest, encodePull } from './wire/interest-frame-codec.ts'
@@ -31,38 +25,9 @@ import type { InterestStats } from './interest-stats.ts'
 import { LocalInterest } from './local-interest.ts'
 import { MemberInterest } from './member-interest.ts'
 import { groupPatterns } from './wire/pattern-codec.ts'
-import { RemoteInterest } from './remote-interest.ts'
+import { MachineRelay } from './relay/machine-relay.ts'
+import { RemoteInterest, type DeltaPath } from './remote-interest.ts'
 import { RepairSender } from './repair-sender.ts'
-
-export interface InterestExchangeComponents {
-  readonly gossip: Gossip
-  readonly transport: PeerTransport
-  /** The interest records in the coordination store. If undefined, only `gossip` mode is available. */
-  readonly records?: InterestRecords
-  /** Persists the last interest of offline nodes. If undefined, it is kept in memory only. */
-  readonly store?: OfflineInterestStore
-  /**
-   * Identifies this node's current uninterrupted registration as a member; undefined while it may have lapsed. If this
-   * function is omitted, an offline node matches every topic as soon as its next incarnation starts.
-   */
-  readonly registration?: () => number | undefined
-  /** The filters of this node's clients. */
-  readonly local: Pick<LocalIndex, 'filters'>
-  readonly remote: Pick<RemoteIndex, 'node' | 'clear'>
-  readonly clock: Clock
-  readonly logger: Logger
-}
-
-export interface InterestExchangeOptions {
-  /** The cluster name, which seeds the filter hashes. */
-  readonly cluster: string
-  /** Minimum time between this node's batches of deltas. A peer's pull or an etcd snapshot sends the pending batch early. */
-  readonly batchIntervalMs: number
-  /** Time between digests to each peer, unless it is up to date. Lost gossip is repaired within about two intervals. */
-  readonly digestIntervalMs: number
-  /** Overrides `limits.verbatimWildcardsPerShapeMax`, so that small simulations exercise wildcard summaries. */
-  readonly verbatimWildcardsPerShapeMax?: number
-}
 
 /** Digests are staggered over this many slots per interval, to avoid bursts. */
 const DIGEST_SLOTS = 8
@@ -81,6 +46,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   readonly feeds: InterestFeeds
   /** The last interest of offline nodes that may return. */
   readonly gone: OfflineInterest
+  readonly relay: MachineRelay
   /**
    * Asked before a member's interest is confirmed. To postpone the confirmation, it returns false, and calls `confirm` later unless the
    * link goes down.
@@ -95,6 +61,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   readonly #sender: RepairSender
   readonly #tracker: AppliedTracker
   readonly #reports: AppliedReports
+  /** Relayed acknowledgements share one write anyway, so they are not delayed. */
+  readonly #relayedReports: AppliedReports
   readonly #backlog: DeltaBacklog
   readonly #members = new Map<NodeId, MemberInterest>()
   #byPeerId = new Map<string, MemberInterest>()
@@ -116,19 +84,23 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.stats = this.#stats = stats
     this.#tracker = new AppliedTracker(clock, stats, () => this.#spreader.acknowledgementDelayMsMax)
     this.#sender = new RepairSender(transport, clock, stats)
-    this.#spreader = new DeltaSender({ gossip, transport, clock, stats, members: () => this.#members })
+    const isClusterBusy = (): boolean => this.#spreader.isClusterBusy
+    const relay = new MachineRelay({ transport, clock, stats, isClusterBusy }, options.alwaysRelays)
+    this.relay = relay
+    this.#spreader = new DeltaSender({ gossip, transport, relay, clock, stats, members: () => this.#members })
     this.#backlog = new DeltaBacklog(transport, stats)
     // A large batch doubles the acknowledgement delay, unless churn lengthened the batch interval, which by itself makes batches larger.
     this.#reports = new AppliedReports(clock, () =>
       this.#spreader.intervalMs(0, this.#churnDelayMs > 0 ? 0 : this.#local.batchChanges),
     )
+    this.#relayedReports = new AppliedReports(clock, () => 0)
     this.#local = new LocalInterest(
       {
         local,
         clock,
         publish: (messages, sequence, changedAtMs) => {
+          if (this.feeds.writesGossip) this.#spreader.spread(messages, this.#local.batchChanges, sequence)
           this.#tracker.batchSent(sequence, changedAtMs)
-          if (this.feeds.writesGossip) this.#spreader.spread(messages, this.#local.batchChanges)
           this.feeds.spread(messages)
           if (this.feeds.dependsOnEtcd) this.#backlog.add(messages, sequence)
           this.#reports.sendNow()
@@ -165,7 +137,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       onHeld: () => this.#wakeDigests(),
     })
     gossip.onMessage((message, from) => this.#onGossip(message, from))
-    transport.onFrame('interest', (from, frame) => this.#onFrame(from, frame))
+    transport.onFrame('interest', (from, frame) => this.#onFrame(from, frame, 'link'))
+    relay.onFrame('interest', (from, frame) => this.#onFrame(from, frame, 'relay'))
     transport.addPeerListener({
       onPeerUp: peer => this.#onPeerUp(peer),
       onPeerDown: peer => this.#onPeerDown(peer),
@@ -181,6 +154,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   start(nodeId: NodeId, incarnation: Incarnation): void {
     if (this.#self !== undefined) throw new Error('the interest exchange was started twice')
     this.#self = { nodeId, incarnation }
+    this.relay.start(nodeId, incarnation)
     this.#local.start(nodeId, incarnation)
     this.#tracker.numberWaits(this.#local.sequence)
   }
@@ -230,6 +204,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
    * `isCurrent` is false if this node may have missed the departed nodes' last changes; their interest then becomes unknown.
    */
   setMembers(members: readonly PeerAddress[], isCurrent = true): void {
+    this.relay.setMembers(members)
     const wanted = new Map(members.map(member => [member.nodeId, member]))
     for (const [nodeId, { remote, digests, heardInRegistration }] of this.#members) {
       if (wanted.get(nodeId)?.incarnation === remote.peer.incarnation) continue
@@ -309,6 +284,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#local.stop()
     this.#tracker.numberWaits(this.#local.sequence + 1) // the pending batch is never sent, so its barriers time out
     this.#reports.stop()
+    this.relay.stop()
     for (const nodeId of this.#members.keys()) this.#sender.cancel(nodeId)
   }
 
@@ -324,12 +300,15 @@ export class InterestExchange implements InterestListener, RouteBarrier {
         logger,
         stats: this.#stats,
         sendPull: pull => transport.send(nodeId, 'interest', encodePull(pull)),
-        sendApplied: sequence => {
+        sendApplied: (sequence, isRelayed) => {
+          const frame = encodeApplied(incarnation, sequence)
           const confirm = (): boolean =>
-            transport.send(nodeId, 'interest', encodeApplied(incarnation, sequence))
+            isRelayed
+              ? this.relay.respond(nodeId, 'interest', frame)
+              : transport.send(nodeId, 'interest', frame)
           return this.mayConfirm(nodeId, confirm) && confirm()
         },
-        whenToSendApplied: send => this.#reports.soon(send),
+        whenToSendApplied: (send, isRelayed) => (isRelayed ? this.#relayedReports : this.#reports).soon(send),
         onKnownChanged: () => this.#changed(),
         onApplied: () => this.feeds.onIndexed(nodeId),
       },
@@ -393,13 +372,14 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#onDelta(member, delta, 'gossip')
   }
 
-  #onDelta(member: MemberInterest, delta: InterestDelta, via: 'gossip' | 'link'): void {
+  #onDelta(member: MemberInterest, delta: InterestDelta, via: DeltaPath): void {
     this.#stats.deltasReceived++
     this.#spreader.countReceived()
-    if (this.feeds.onGossip(delta.nodeId, delta, via)) member.remote.onDelta(delta)
+    if (this.feeds.onGossip(delta.nodeId, delta, via === 'gossip' ? via : 'link'))
+      member.remote.onDelta(delta, via)
   }
 
-  #onFrame(from: PeerAddress, bytes: Uint8Array): void {
+  #onFrame(from: PeerAddress, bytes: Uint8Array, via: DeltaPath): void {
     const member = this.#members.get(from.nodeId)
     if (this.#self === undefined || member?.remote.peer.incarnation !== from.incarnation) {
       this.#stats.ignored++
@@ -409,7 +389,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     const frame = decodeInterestFrame(bytes)
     const isPull = frame?.type === 'pull' || (frame?.type === 'about' && frame.frame.type === 'pull')
     if (isPull && !member.pulls.take(1)) return this.#flooded(from.nodeId, 'interest pulls')
-    const fault = frame === undefined ? 'a malformed interest frame' : this.#handle(member, frame)
+    const fault = frame === undefined ? 'a malformed interest frame' : this.#handle(member, frame, via)
     if (fault !== undefined) this.#rejected(from.nodeId, fault)
   }
 
@@ -423,7 +403,9 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#components.transport.disconnect(nodeId, `peer exceeded the rate limit for ${what}`)
   }
 
-  #handle(member: MemberInterest, frame: InterestFrame): string | undefined {
+  #handle(member: MemberInterest, frame: InterestFrame, via: DeltaPath): string | undefined {
+    if (via === 'relay' && frame.type !== 'delta' && frame.type !== 'applied')
+      return 'a frame that must not be relayed'
     const { remote } = member
     switch (frame.type) {
       case 'digest':
@@ -439,16 +421,20 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       case 'repair-end':
         return remote.onRepair(frame)
       case 'applied':
+        if (via === 'relay' && !member.mayRelay) return undefined
         return this.#onApplied(member, frame.incarnation, frame.sequence)
       case 'delta': {
         const { nodeId, incarnation } = frame.delta
         if (nodeId !== remote.peer.nodeId || incarnation !== remote.peer.incarnation)
           return 'a delta of another node or incarnation'
-        this.#onDelta(member, frame.delta, 'link')
+        this.#onDelta(member, frame.delta, via)
         return undefined
       }
       case 'about':
         return this.gone.onFrame(remote.peer.nodeId, frame.nodeId, frame.frame)
+      case 'envelopes':
+        for (const envelope of frame.envelopes) this.relay.receive(remote.peer.nodeId, envelope)
+        return undefined
     }
   }
 

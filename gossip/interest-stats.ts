@@ -12,6 +12,9 @@ export function createInterestStats() {
     deltasSent: 0,
     /** Deltas sent over a link, counted once per peer. */
     deltasStreamed: 0,
+    /** Deltas sent through the relays, counted once per peer, and those of them that had to be repeated over the link. */
+    deltasRelayed: 0,
+    relayRetries: 0,
     /** Well-formed deltas received from current members by gossip or over a link, including duplicates. */
     deltasReceived: 0,
     changesApplied: 0,

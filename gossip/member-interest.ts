@@ -48,6 +48,15 @@ export class MemberInterest {
     return this.#hasConfirmed
   }
 
+  /** False from a new link or a pull until the member acknowledges directly. A relayed acknowledgement might predate either. */
+  get mayRelay(): boolean {
+    return this.#hasConfirmed && this.#appliedSequence >= 0
+  }
+
+  hasApplied(sequence: number): boolean {
+    return this.#appliedSequence >= sequence
+  }
+
   /** True if the member's latest acknowledgement on the current link is for `sequence`. */
   isAt(sequence: number): boolean {
     return this.#hasConfirmed && this.#appliedSequence === sequence
@@ -76,7 +85,8 @@ export class MemberInterest {
 
   /** Records the member's acknowledgement. Returns true if it is the first confirmation on this link. */
   applied(sequence: number): boolean {
-    this.#appliedSequence = sequence
+    // A relayed acknowledgement can overtake a direct one.
+    this.#appliedSequence = this.#hasConfirmed ? Math.max(this.#appliedSequence, sequence) : sequence
     this.deliveredSequence = Math.max(this.deliveredSequence, sequence)
     if (this.#hasConfirmed || sequence < this.#linkSequence) return false
     this.#hasConfirmed = true

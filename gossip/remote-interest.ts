@@ -33,6 +33,8 @@ const PULL_TIMEOUT_MS = 5_000
 /** Backoff limit: after repeated checksum mismatches, the next pull waits for at most this many further digests. */
 const REPAIR_BACKOFF_DIGESTS_MAX = 64
 
+export type DeltaPath = 'gossip' | 'link' | 'relay'
+
 export interface RemoteInterestComponents {
   readonly index: Pick<RemoteIndex, 'node' | 'clear'>
   readonly hasher: TopicHasher
@@ -42,9 +44,9 @@ export interface RemoteInterestComponents {
   /** Requests the differences from the peer. Returns false if the frame cannot be sent. */
   readonly sendPull: (pull: InterestPull) => boolean
   /** Acknowledges the peer's changes up to `sequence`. Returns false if the frame cannot be sent. */
-  readonly sendApplied: (sequence: number) => boolean
+  readonly sendApplied: (sequence: number, isRelayed: boolean) => boolean
   /** Calls `send` once, asynchronously, when the acknowledgement is due. */
-  readonly whenToSendApplied: (send: () => void) => void
+  readonly whenToSendApplied: (send: () => void, isRelayed: boolean) => void
   readonly onKnownChanged: () => void
   /** Called after a delta or a complete repair has changed `state`. */
   readonly onApplied: () => void
@@ -85,6 +87,8 @@ export class RemoteInterest {
   /** True if an acknowledgement is still to be sent. */
   #isAppliedPending = true
   #isAppliedScheduled = false
+  /** True if only relayed deltas await the acknowledgement. The peer repeats those if a relay loses it, but nothing else. */
+  #mayRelayApplied = false
   #isDisposed = false
   /** True while the index may still use the routes that it kept while the peer was offline; see `inheritsRoutes`. */
   #hasInherited = true
@@ -147,6 +151,7 @@ export class RemoteInterest {
     this.#discardInherited()
     this.#isFirstDigest = true
     this.#isAppliedPending = true
+    this.#mayRelayApplied = false
   }
 
   onLinkDown(): void {
@@ -171,10 +176,13 @@ export class RemoteInterest {
     this.#components.index.clear(this.peer.nodeId)
   }
 
-  onDelta(delta: InterestDelta): void {
-    if (this.#isKnown && delta.lastSequence <= this.#sequence) return
+  onDelta(delta: InterestDelta, via?: DeltaPath): void {
+    if (this.#isKnown && delta.lastSequence <= this.#sequence) {
+      if (via === 'link') this.#sendAppliedSoon() // the peer repeats a delta whose acknowledgement it lacks
+      return
+    }
     if (this.#isKnown && this.#follows(delta)) {
-      this.#apply(delta)
+      this.#apply(delta, via === 'relay')
       if (!this.#held.isEmpty) this.#applyHeld()
       return
     }
@@ -315,13 +323,13 @@ export class RemoteInterest {
     return delta.firstSequence === this.#sequence + 1 && delta.generation === this.#generation
   }
 
-  #apply(delta: InterestDelta): void {
+  #apply(delta: InterestDelta, isRelayed = false): void {
     this.#exactCount += applyExactChanges(delta.exact, this.#node)
     for (const pattern of delta.patterns) this.#setPattern(pattern)
     this.#components.stats.changesApplied += delta.lastSequence - delta.firstSequence + 1
     this.#sequence = delta.lastSequence
     this.#components.onApplied()
-    this.#sendAppliedSoon()
+    this.#sendAppliedSoon(isRelayed)
     if (this.#exactCount < 0) {
       this.#exactCount = 0
       this.#repair('more filters were removed than added')
@@ -402,15 +410,16 @@ export class RemoteInterest {
   }
 
   /** Schedules one acknowledgement for any number of deltas. A failed send is retried after the next delta, repair or matching digest. */
-  #sendAppliedSoon(): void {
+  #sendAppliedSoon(isRelayed = false): void {
+    this.#mayRelayApplied = isRelayed && (this.#mayRelayApplied || !this.#isAppliedPending)
     this.#isAppliedPending = true
     if (this.#isAppliedScheduled) return
     this.#isAppliedScheduled = true
     this.#components.whenToSendApplied(() => {
       this.#isAppliedScheduled = false
       if (this.#isDisposed || !this.#isKnown || !this.#isAppliedPending) return
-      if (this.#components.sendApplied(this.#sequence)) this.#isAppliedPending = false
-    })
+      if (this.#components.sendApplied(this.#sequence, this.#mayRelayApplied)) this.#isAppliedPending = false
+    }, isRelayed)
   }
 
   #setKnown(known: boolean): void {

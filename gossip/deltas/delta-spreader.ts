@@ -2,8 +2,8 @@
  * Sends this node's deltas to its peers: by gossip while changes are rare, and over each peer's link when the cluster
  * sends many deltas or this node has sustained churn. Siblings (see `areSiblings`) always receive them over the link.
  *
- * Sending over the links is called streaming. Deltas are not retransmitted; digests detect any loss. While the cluster sends too many
- * deltas for gossip, the batch interval is at least `streamIntervalMs`, which grows with the number of peers.
+ * Sending over the links is called streaming. While the cluster sends too many deltas for gossip, the batch interval is at least
+ * `streamIntervalMs`, and a large cluster uses its relays instead. Only relayed deltas are retransmitted; digests detect any other loss.
  */
 import { limits } from '../../core/limits.ts'
 import type { NodeId } from '../../core/ids.ts'
@@ -13,6 +13,7 @@ import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import { encodeStreamedDelta } from '../wire/interest-frame-codec.ts'
 import type { InterestStats } from '../interest-stats.ts'
 import type { MemberInterest } from '../member-interest.ts'
+import { RELAY_RETRY_MS, type MachineRelay } from '../relay/machine-relay.ts'
 
 /** Minimum batch interval per peer while the cluster sends too many deltas for gossip. It limits a node's frames per second. */
 const STREAM_MS_PER_PEER = 0.5
@@ -34,10 +35,13 @@ const COUNTED_CHANGES_MAX = 200
 const CHURN_RATE_PER_MS = { quietCluster: 20, busyCluster: 5 }
 const CHURN_MS_PER_PEER = 5
 const CHURN_INTERVAL_MS_MAX = 100
+/** A larger delta is streamed, which keeps a relay's links below `limits.interestBytesPerSecondMax`. */
+const RELAYED_BYTES_MAX = 8 * 1024
 
 export interface DeltaSpreaderComponents {
   readonly gossip: Gossip
   readonly transport: PeerTransport
+  readonly relay: MachineRelay
   readonly clock: Clock
   readonly stats: InterestStats
   readonly members: () => ReadonlyMap<NodeId, MemberInterest>
@@ -63,6 +67,10 @@ export function churnIntervalMs(
   return longMs > 2 * usualMs ? longMs : usualMs
 }
 
+function idOf({ remote }: MemberInterest): NodeId {
+  return remote.peer.nodeId
+}
+
 export class DeltaSender {
   readonly #components: DeltaSpreaderComponents
   /** Exponentially decaying count of the deltas that this node sent or received. */
@@ -79,17 +87,23 @@ export class DeltaSender {
   /** Returns `leastMs`, raised to `streamIntervalMs` for a batch of `changes` while the cluster sends too many deltas for gossip. */
   intervalMs(leastMs: number, changes: number): number {
     const peers = this.#components.members().size
-    return this.#isGossipFree() ? leastMs : Math.max(leastMs, streamIntervalMs(peers, changes))
+    return this.isClusterBusy ? Math.max(leastMs, streamIntervalMs(peers, changes)) : leastMs
   }
 
-  /** The longest time for which batching may currently delay a healthy peer's acknowledgement. */
+  /** The longest time for which batching or a failed relay may currently delay a healthy peer's acknowledgement. */
   get acknowledgementDelayMsMax(): number {
-    return this.intervalMs(0, Infinity)
+    return Math.max(this.intervalMs(0, Infinity), this.#components.relay.isActive ? RELAY_RETRY_MS : 0)
+  }
+
+  /** True while the cluster sends too many deltas for gossip. */
+  get isClusterBusy(): boolean {
+    this.#age()
+    return this.#recentDeltas >= limits.gossipMessagesPerSecondMax
   }
 
   /** Returns the ms that this node's rate of subscription changes adds to a batch interval of `usualMs`. */
   churnDelayMs(usualMs: number): number {
-    const isClusterBusy = !this.#isGossipFree()
+    const { isClusterBusy } = this
     const peers = this.#components.members().size
     return churnIntervalMs(usualMs, peers, this.#recentChanges, isClusterBusy) - usualMs
   }
@@ -100,36 +114,47 @@ export class DeltaSender {
     this.#recentDeltas++
   }
 
-  spread(messages: readonly Uint8Array[], changes: number): void {
-    const { gossip, stats, members } = this.#components
-    const all = [...members()]
-    const siblings = all.filter(([, { isSibling }]) => isSibling)
+  spread(messages: readonly Uint8Array[], changes: number, lastSequence: number): void {
+    const { gossip, relay, stats, members } = this.#components
+    const all = [...members().values()]
+    const siblings = all.filter(({ isSibling }) => isSibling)
     this.#age()
     this.#recentChanges += Math.min(changes, COUNTED_CHANGES_MAX)
     const isStreamed = siblings.length === all.length || this.#recentChanges >= CHURN_CHANGES_PER_SECOND
     for (const message of messages) {
-      const isGossiped = !isStreamed && this.#isGossipFree()
+      const isGossiped = !isStreamed && !this.isClusterBusy
       this.#recentDeltas++
-      if (!isGossiped) {
-        this.#stream(message, all)
-        continue
+      if (relay.isActive && message.length <= RELAYED_BYTES_MAX) this.#relay(message, all, lastSequence)
+      else if (!isGossiped) this.#stream(message, all)
+      else {
+        stats.deltasSent++
+        gossip.publish(message) // a digest detects any loss
+        this.#stream(message, siblings)
       }
-      stats.deltasSent++
-      gossip.publish(message) // a digest detects any loss
-      this.#stream(message, siblings)
     }
   }
 
-  #stream(message: Uint8Array, to: readonly (readonly [NodeId, MemberInterest])[]): void {
+  #relay(message: Uint8Array, to: readonly MemberInterest[], lastSequence: number): void {
+    const { relay, stats, members } = this.#components
+    const { relayed = [], direct = [] } = Object.groupBy(to, member =>
+      member.mayRelay && relay.reaches(idOf(member)) ? 'relayed' : 'direct',
+    )
+    this.#stream(message, direct)
+    stats.deltasRelayed += relayed.length
+    relay.request(relayed.map(idOf), 'interest', encodeStreamedDelta(message), () => {
+      const late = relayed.filter(
+        member => !member.hasApplied(lastSequence) && members().get(idOf(member)) === member,
+      )
+      stats.relayRetries += late.length
+      this.#stream(message, late)
+    })
+  }
+
+  #stream(message: Uint8Array, to: readonly MemberInterest[]): void {
     if (to.length === 0) return
     const { transport, stats } = this.#components
     const frame = encodeStreamedDelta(message)
-    for (const [nodeId] of to) if (transport.send(nodeId, 'interest', frame)) stats.deltasStreamed++
-  }
-
-  #isGossipFree(): boolean {
-    this.#age()
-    return this.#recentDeltas < limits.gossipMessagesPerSecondMax
+    for (const member of to) if (transport.send(idOf(member), 'interest', frame)) stats.deltasStreamed++
   }
 
   #age(): void {

@@ -4,6 +4,7 @@ import { ByteReader, malformed } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
 import { decodeDelta, INTEREST_WIRE_VERSION } from './delta-codec.ts'
 import type { InterestDelta } from './delta-codec.ts'
+import { readEnvelope, type Envelope } from './envelope-codec.ts'
 import { decodePatterns, encodePattern } from './pattern-codec.ts'
 import type { Pattern } from './pattern-codec.ts'
 import { decodeSegments, encodeSegment } from './segment-codec.ts'
@@ -62,6 +63,7 @@ export type InterestFrame =
   | { readonly type: 'delta'; readonly delta: InterestDelta }
   /** The inner frame concerns the last interest of the offline node `nodeId`. */
   | { readonly type: 'about'; readonly nodeId: NodeId; readonly frame: RepairFrame }
+  | { readonly type: 'envelopes'; readonly envelopes: readonly Envelope[] }
 
 /** The frames that answer a pull, in order. */
 export type RepairPart = Extract<
@@ -70,7 +72,7 @@ export type RepairPart = Extract<
 >
 
 /** The frames needed to transfer an interest between two nodes. */
-export type RepairFrame = Exclude<InterestFrame, { type: 'applied' | 'delta' | 'about' }>
+export type RepairFrame = Exclude<InterestFrame, { type: 'applied' | 'delta' | 'about' | 'envelopes' }>
 
 const typeBytes = {
   digest: 1,
@@ -82,6 +84,7 @@ const typeBytes = {
   applied: 7,
   delta: 8,
   about: 9,
+  envelopes: 10,
 } as const
 
 function begin(type: InterestFrame['type'], writer = new ByteWriter()): ByteWriter {
@@ -176,11 +179,15 @@ export function encodeAbout(nodeId: NodeId, frame: Uint8Array): Uint8Array {
   return begin('about').text(nodeId, 1).raw(frame).bytes()
 }
 
+/** Starts an `envelopes` frame, to which `writeEnvelope` appends. */
+export function beginEnvelopes(): ByteWriter {
+  return begin('envelopes')
+}
+
 /** Returns undefined if the frame is malformed or its type is not allowed inside an `about` frame. */
 export function decodeRepairFrame(bytes: Uint8Array): RepairFrame | undefined {
   if ((bytes[1] ?? 0) > typeBytes['repair-end']) return undefined // prevents unbounded nesting
-  const frame = decodeInterestFrame(bytes)
-  return frame?.type === 'applied' || frame?.type === 'delta' || frame?.type === 'about' ? undefined : frame
+  return decodeInterestFrame(bytes) as RepairFrame | undefined
 }
 
 /** Undefined when the frame is not well formed. */
@@ -219,6 +226,8 @@ function decodeBody(reader: ByteReader): InterestFrame | undefined {
       const frame = decodeRepairFrame(reader.rest())
       return frame && nodeId !== '' ? { type: 'about', nodeId, frame } : undefined
     }
+    case typeBytes.envelopes:
+      return { type: 'envelopes', envelopes: reader.list(readEnvelope) }
     default:
       return undefined
   }

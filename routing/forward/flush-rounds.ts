@@ -4,13 +4,14 @@
  *
  * Each local request starts a round. At most one FLUSH is outstanding per peer, and a later round covers all earlier ones. The
  * first request after a pause is sent at the end of the turn; later ones are batched, for longer the more peers and requests there are.
- * An unlinked or offline peer is asked when it returns. Invariant: unless forgotten, a peer counts as flushed only by a response on
- * the link that carried the request, about its queue as it was after the round began.
+ * An unlinked or offline peer is asked when it returns. Invariant: unless forgotten, a peer counts as flushed only by a response of
+ * its current incarnation, about its queue as it was after the round began. Relayed frames may arrive late, so tokens can repeat.
  */
 import type { NodeId } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { ControlRelay } from '../../core/ports/control-relay.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
-import { encodePosition, frameKind } from '../wire/forward-codec.ts'
+import { decodePosition, encodePosition, frameKind } from '../wire/forward-codec.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 
 /** FLUSH broadcasts are spaced by this time multiplied by the number of peers, since thousands of migrations may request one. */
@@ -36,6 +37,7 @@ interface Wait {
 
 export class FlushRounds {
   readonly #transport: Pick<PeerTransport, 'send'>
+  readonly #relay: ControlRelay | undefined
   readonly #clock: Clock
   readonly #peers: ReadonlyMap<NodeId, ForwardPeer>
   #round = 0
@@ -49,10 +51,15 @@ export class FlushRounds {
   #isCheckDue = false
 
   constructor(
-    ports: { readonly transport: Pick<PeerTransport, 'send'>; readonly clock: Clock },
+    ports: {
+      readonly transport: Pick<PeerTransport, 'send'>
+      readonly relay?: ControlRelay
+      readonly clock: Clock
+    },
     peers: ReadonlyMap<NodeId, ForwardPeer>,
   ) {
     this.#transport = ports.transport
+    this.#relay = ports.relay
     this.#clock = ports.clock
     this.#peers = peers
   }
@@ -73,6 +80,7 @@ export class FlushRounds {
   #begin(): void {
     const intervalMs = flushIntervalMs(this.#peers.size, this.#round - this.#begun)
     this.#begun = this.#round
+    if (this.#relay !== undefined) this.#askThrough(this.#relay)
     for (const peer of this.#peers.values()) this.ask(peer)
     this.#pause = this.#clock.schedule(intervalMs, () => {
       this.#pause = undefined
@@ -80,19 +88,46 @@ export class FlushRounds {
     })
   }
 
-  /** Sends FLUSH if one is due and none is outstanding. Call it again when the peer becomes writable. */
-  ask({ nodeId, flush, isResumed }: ForwardPeer): void {
+  #askThrough(relay: ControlRelay): void {
+    const round = this.#begun
+    const peers = [...this.#peers.values()].filter(peer => this.#isDue(peer) && relay.reaches(peer.nodeId))
+    for (const { flush } of peers) flush.asked = flush.relayed = round
+    const nodeIds = peers.map(({ nodeId }) => nodeId)
+    relay.request(nodeIds, 'forward', encodePosition(frameKind.flush, round), () => {
+      for (const peer of peers) {
+        if (peer.flush.asked !== round || peer.flush.flushed >= round) continue
+        peer.flush.asked = peer.flush.flushed
+        this.ask(peer)
+      }
+    })
+  }
+
+  #isDue({ nodeId, flush, isResumed }: ForwardPeer): boolean {
     const isAwaited = this.#waits.length > 0 || this.#waitsByNode.has(nodeId)
-    const isDue = isAwaited && flush.flushed < this.#begun && flush.asked <= flush.flushed
-    if (!isDue || !isResumed) return
+    return isAwaited && isResumed && flush.flushed < this.#begun && flush.asked <= flush.flushed
+  }
+
+  /** Sends FLUSH if one is due and none is outstanding. Call it again when the peer becomes writable. */
+  ask(peer: ForwardPeer): void {
+    if (!this.#isDue(peer)) return
     const frame = encodePosition(frameKind.flush, this.#begun)
-    if (this.#transport.send(nodeId, 'forward', frame)) flush.asked = this.#begun
+    if (this.#transport.send(peer.nodeId, 'forward', frame)) peer.flush.asked = this.#begun
+  }
+
+  /** Handles a relayed FLUSH or FLUSHED. Returns false for an invalid or any other frame. */
+  onRelayed(peer: ForwardPeer, frame: Uint8Array): boolean {
+    const token = decodePosition(frame) ?? 0
+    if (frame[0] === frameKind.flushed) return this.onFlushed(peer, token)
+    if (frame[0] !== frameKind.flush || token === 0) return false
+    if (peer.queue.count > 0 || peer.hasSentQos0) return this.onFlush(peer, token)
+    this.#relay?.respond(peer.nodeId, 'forward', encodePosition(frameKind.flushed, token))
+    return true
   }
 
   /** Handles FLUSHED. Returns false if the token is 0 or above the latest round requested from that peer. */
   onFlushed(peer: ForwardPeer, token: number): boolean {
     const { flush } = peer
-    if (token === 0 || token > flush.asked) return false
+    if (token === 0 || token > Math.max(flush.asked, flush.relayed)) return false
     flush.flushed = Math.max(flush.flushed, token)
     this.ask(peer)
     this.changed()
@@ -102,6 +137,7 @@ export class FlushRounds {
   /** Handles FLUSH: sends FLUSHED once the messages now queued for the peer have left the queue. Returns false for token 0. */
   onFlush(peer: ForwardPeer, token: number): boolean {
     if (token === 0) return false
+    if (token <= peer.flush.token) return true
     peer.flush.token = token
     peer.flush.end = peer.queue.end
     this.answer(peer)

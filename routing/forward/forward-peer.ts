@@ -26,9 +26,11 @@ export class ForwardPeer {
   /**
    * State of the FLUSH exchange (see flush-rounds.ts). `flushed` is the latest round that the peer answered. `asked` is the round
    * of this node's outstanding request, or equals `flushed` if there is none. `token` is the peer's unanswered request (0 if none), and
-   * `end` is `queue.end` when that request arrived.
+   * `end` is `queue.end` when that request arrived. `relayed` is the latest round requested through the relay.
    */
-  readonly flush = { asked: 0, flushed: 0, token: 0, end: 0 }
+  readonly flush = { asked: 0, flushed: 0, token: 0, end: 0, relayed: 0 }
+  /** True if the current link may have carried QoS 0 forwards. They are not acknowledged, so FLUSHED must follow them on the link. */
+  hasSentQos0 = false
   /** `queue.isFull` as of the last `updateFull`. */
   isFull = false
   /** True if the next message must wait for a journal commit. */
@@ -99,6 +101,7 @@ export class ForwardPeer {
   }
 
   unlinked(): void {
+    this.hasSentQos0 = false
     this.isResumed = false
     this.held?.releaseAll()
     this.#cancelFlushes()

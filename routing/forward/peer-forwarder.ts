@@ -8,6 +8,7 @@
  * redispatched, or dropped and counted.
  */
 import type { ClientId, Incarnation, NodeId } from '../../core/ids.ts'
+import type { ControlRelay } from '../../core/ports/control-relay.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
@@ -51,6 +52,7 @@ import { TracedAcceptance } from '../trace/traced-publication.ts'
 
 export interface ForwarderComponents extends ReceiverComponents {
   readonly transport: PeerTransport
+  readonly relay?: ControlRelay
   readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted'>
   readonly outboxJournal: OutboxJournal
   readonly logger: Logger
@@ -117,6 +119,7 @@ export class PeerForwarder implements Forwarder {
       peer => this.#added(peer, undefined),
     )
     transport.onFrame('forward', (from, frame) => this.#onFrame(from, frame))
+    components.relay?.onFrame('forward', (from, frame) => this.#onRelayed(from, frame))
     transport.onDrain((nodeId, channel) => {
       if (channel === 'forward') this.#onDrain(nodeId)
     })
@@ -240,6 +243,7 @@ export class PeerForwarder implements Forwarder {
   ): void {
     const peer = this.#byId.get(nodeId)
     if (peer === undefined || peer.presence === 'forgotten' || this.#isStopped) return
+    if (publication.qos === 0) peer.hasSentQos0 = true
     const { current } = this.#point
     if (current === undefined) {
       const { packet } = publication
@@ -397,6 +401,13 @@ export class PeerForwarder implements Forwarder {
         ? 'peer runs an older version without message ids; upgrade that node'
         : 'malformed forward frame'
     this.#components.transport.disconnect(from.nodeId, reason)
+  }
+
+  #onRelayed({ nodeId, incarnation }: PeerAddress, frame: Uint8Array): void {
+    const peer = this.#byId.get(nodeId)
+    if (peer?.incarnation !== incarnation || this.#isStopped || this.#flushes.onRelayed(peer, frame)) return
+    this.stats.rejected++
+    this.#components.transport.disconnect(nodeId, 'malformed relayed forward frame')
   }
 
   #onControl(peer: ForwardPeer, frame: Uint8Array): boolean {

@@ -132,6 +132,8 @@ export interface BrokerOptions {
     readonly sharedStrategy: SharedStrategy
     /** Overrides `limits.verbatimWildcardsPerShapeMax`, for simulations. */
     readonly verbatimWildcardsPerShapeMax?: number
+    /** Relays at any cluster size and load (PROTOCOL 8.6), for simulations. */
+    readonly alwaysRelays?: boolean
   }
   readonly forwarding: ForwarderOptions
   /** The rules to store if the cluster has never had any. */

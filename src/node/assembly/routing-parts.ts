@@ -46,6 +46,7 @@ export function assembleRouting(
     {
       ...{ transport, journal, outboxJournal, clock, timeline, logger, room },
       local: localRouter,
+      relay: interest.relay,
       packets: new PlainPacketDecoder(),
       isKnownTo: peer => interest.isKnownTo(peer),
     },

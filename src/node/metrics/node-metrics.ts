@@ -272,6 +272,16 @@ export function nodeMetrics(
       () => interest.stats.deltasStreamed,
     ),
     counter(
+      'gossip_deltas_relayed',
+      'Interest delta messages sent to a peer through relaying workers.',
+      () => interest.stats.deltasRelayed,
+    ),
+    counter(
+      'gossip_relay_retries',
+      'Relayed deltas that were not acknowledged in time and were sent again directly.',
+      () => interest.stats.relayRetries,
+    ),
+    counter(
       'gossip_repairs_sent',
       'Interest repairs sent to peers, including initial synchronization.',
       () => interest.stats.repairsSent,

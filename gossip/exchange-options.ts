@@ -1,0 +1,39 @@
+import type { Clock } from '../core/ports/clock.ts'
+import type { Gossip } from '../core/ports/gossip.ts'
+import type { InterestRecords } from '../core/ports/interest-records.ts'
+import type { Logger } from '../core/ports/logger.ts'
+import type { PeerTransport } from '../core/ports/peer-transport.ts'
+import type { LocalIndex, RemoteIndex } from '../core/ports/routing.ts'
+import type { OfflineInterestStore } from './offline-interest-records.ts'
+
+export interface InterestExchangeComponents {
+  readonly gossip: Gossip
+  readonly transport: PeerTransport
+  /** The interest records in the coordination store. If undefined, only `gossip` mode is available. */
+  readonly records?: InterestRecords
+  /** Persists the last interest of offline nodes. If undefined, it is kept in memory only. */
+  readonly store?: OfflineInterestStore
+  /**
+   * Identifies this node's current uninterrupted registration as a member; undefined while it may have lapsed. If this
+   * function is omitted, an offline node matches every topic as soon as its next incarnation starts.
+   */
+  readonly registration?: () => number | undefined
+  /** The filters of this node's clients. */
+  readonly local: Pick<LocalIndex, 'filters'>
+  readonly remote: Pick<RemoteIndex, 'node' | 'clear'>
+  readonly clock: Clock
+  readonly logger: Logger
+}
+
+export interface InterestExchangeOptions {
+  /** The cluster name, which seeds the filter hashes. */
+  readonly cluster: string
+  /** Minimum time between this node's batches of deltas. A peer's pull or an etcd snapshot sends the pending batch early. */
+  readonly batchIntervalMs: number
+  /** Time between digests to each peer, unless it is up to date. Lost gossip is repaired within about two intervals. */
+  readonly digestIntervalMs: number
+  /** Overrides `limits.verbatimWildcardsPerShapeMax`, so that small simulations exercise wildcard summaries. */
+  readonly verbatimWildcardsPerShapeMax?: number
+  /** Relays at any cluster size and load, so that small simulations exercise the relays. */
+  readonly alwaysRelays?: boolean
+}

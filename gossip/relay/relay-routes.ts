@@ -1,0 +1,54 @@
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import { areSiblings, type PeerAddress } from '../../core/ports/peer-transport.ts'
+
+interface Machine {
+  readonly addresses: readonly string[]
+  /** The oldest worker that is linked to this member or is this member. */
+  relay: RelayMember | undefined
+}
+
+export interface RelayMember {
+  readonly address: PeerAddress
+  readonly machine: Machine
+  /** True for this member, and for a peer that is linked to it and supports relaying. */
+  readonly isReachable: boolean
+}
+
+/** One member's view of the machines and their relays. Views may differ, because any worker passes on the envelopes that it receives. */
+export class RelayRoutes {
+  readonly self: RelayMember
+  readonly machines: Machine[] = []
+  readonly byIncarnation = new Map<Incarnation, RelayMember>()
+  readonly byNodeId = new Map<NodeId, RelayMember>()
+
+  constructor(self: PeerAddress, peers: readonly PeerAddress[], isReachable: (peer: PeerAddress) => boolean) {
+    this.self = this.#add(self, true)
+    for (const peer of peers) this.#add(peer, isReachable(peer))
+  }
+
+  get isRelay(): boolean {
+    return this.self.machine.relay === this.self
+  }
+
+  /** Returns the peer that gets the envelope next, if any. Only the origin's machine sends to other machines, so no path has a loop. */
+  nextHop(origin: RelayMember, target: RelayMember): RelayMember | undefined {
+    const { machine } = this.self
+    if (origin === this.self && !this.isRelay) return machine.relay
+    if (target.machine === machine) return target.isReachable ? target : undefined
+    return origin.machine === machine ? target.machine.relay : undefined
+  }
+
+  #add(address: PeerAddress, isReachable: boolean): RelayMember {
+    let machine = this.machines.find(known => areSiblings(known, address))
+    if (machine === undefined) {
+      machine = { addresses: address.addresses, relay: undefined }
+      this.machines.push(machine)
+    }
+    const member = { address, machine, isReachable }
+    const isOldest = address.incarnation < (machine.relay?.address.incarnation ?? Infinity)
+    if (isReachable && isOldest) machine.relay = member
+    this.byIncarnation.set(address.incarnation, member)
+    this.byNodeId.set(address.nodeId, member)
+    return member
+  }
+}
