@@ -40,6 +40,8 @@ export interface MeshContext {
 export class MeshNetwork {
   /** Feature flags of nodes that run a different version. */
   readonly features = new Map<NodeId, number>()
+  /** The machine of each worker. Workers of one machine share an address, which makes them siblings. */
+  readonly machines = new Map<NodeId, string>()
   readonly #context: MeshContext
   readonly #transports = new Map<string, MeshTransport>()
   #made = 0
@@ -254,7 +256,7 @@ export class MeshTransport implements PeerTransport {
     network: MeshNetwork,
     context: MeshContext,
   ) {
-    this.self = { peerId, addresses: [`/sim/${nodeId}`] }
+    this.self = { peerId, addresses: [`/sim/${network.machines.get(nodeId) ?? nodeId}`] }
     this.nodeId = nodeId
     this.clock = clock
     this.#network = network

@@ -179,7 +179,12 @@ export class InterestNode {
         clock: world.clock,
         logger: this.logger,
       },
-      { cluster: CLUSTER, batchIntervalMs: world.batchIntervalMs, digestIntervalMs: 1000 },
+      {
+        cluster: CLUSTER,
+        batchIntervalMs: world.batchIntervalMs,
+        digestIntervalMs: 1000,
+        alwaysRelays: world.alwaysRelays,
+      },
     )
     for (const filter of new Set(filters)) this.subscribe(filter)
     this.exchange.start(nodeId, incarnation)
@@ -230,6 +235,7 @@ export class InterestWorld {
   readonly bus = new SimGossipBus(this.clock)
   /** Applies to the nodes that join afterwards. */
   batchIntervalMs = 20
+  alwaysRelays = false
   readonly #nodes: InterestNode[] = []
   /** Exact filters that `seen` looks up, because a Bloom filter's contents cannot be enumerated. */
   readonly mentioned = new Set<string>()

@@ -1,3 +1,6 @@
+import { createInterestStats } from '../../../gossip/interest-stats.ts'
+import { MachineRelay } from '../../../gossip/relay/machine-relay.ts'
+import { decodeInterestFrame } from '../../../gossip/wire/interest-frame-codec.ts'
 import type { PeerAddress } from '../../../core/ports/peer-transport.ts'
 import type { Acceptance, LocalSubscription, RemoteGroup } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
@@ -62,6 +65,8 @@ interface Placement {
   readonly disk?: SimDisk
   readonly options?: Partial<ForwarderOptions>
   readonly strategy?: SharedStrategy
+  /** True to send flush requests through the relays. */
+  readonly relays?: boolean
 }
 
 /** One node's forwarding stack, with a subscriber to `#` and a store whose commits a test can delay. */
@@ -99,6 +104,7 @@ export class ForwardingNode {
     readonly message: string
     readonly fields: LogFields | undefined
   }[] = []
+  readonly #relay: MachineRelay
   readonly #commits: (() => void)[] = []
 
   constructor({
@@ -109,10 +115,22 @@ export class ForwardingNode {
     disk = new Map(),
     options,
     strategy = 'round-robin',
+    relays = false,
   }: Placement) {
     this.disk = disk
     this.timeline = new Timeline(clock)
     this.transport = network.transport(nodeId)
+    const stats = createInterestStats()
+    this.#relay = new MachineRelay(
+      { transport: this.transport, clock, stats, isClusterBusy: () => false },
+      relays,
+    )
+    this.#relay.start(nodeId, incarnation)
+    this.transport.onFrame('interest', (from, bytes) => {
+      const frame = decodeInterestFrame(bytes)
+      if (frame?.type === 'envelopes')
+        for (const envelope of frame.envelopes) this.#relay.receive(from.nodeId, envelope)
+    })
     const defer = (task: () => void): void => {
       if (this.isHeld) this.#commits.push(task)
       else clock.defer(task)
@@ -146,6 +164,7 @@ export class ForwardingNode {
     this.forwarder = new PeerForwarder(
       {
         transport: this.transport,
+        relay: this.#relay,
         local: this.local,
         packets: new PlainPacketDecoder(),
         journal: this.writer,
@@ -188,6 +207,7 @@ export class ForwardingNode {
 
   know(...peers: ForwardingNode[]): void {
     const addresses = peers.map(({ address }) => address)
+    this.#relay.setMembers(addresses)
     this.forwarder.setMembers(addresses)
     this.transport.setMembers(addresses)
   }

@@ -1,0 +1,245 @@
+import assert from 'node:assert/strict'
+import { limits } from '../../core/limits.ts'
+import { RELAY_RETRY_MS, usesRelay } from '../../gossip/relay/machine-relay.ts'
+import { writeEnvelope } from '../../gossip/wire/envelope-codec.ts'
+import {
+  beginEnvelopes,
+  decodeInterestFrame,
+  encodeApplied,
+  encodeRepairEnd,
+  encodeStreamedDelta,
+} from '../../gossip/wire/interest-frame-codec.ts'
+import { exactDelta, InterestWorld, type InterestNode } from './interest-harness.ts'
+
+/** A member's letter names its machine. Worker 0 is the oldest, and therefore the relay. */
+const IDS = ['a0', 'a1', 'a2', 'b0', 'b1', 'b2', 'c0', 'c1']
+
+interface Sent {
+  readonly from: string
+  readonly to: string
+  readonly type: string | undefined
+}
+
+describe('Relaying of subscription changes between machines', () => {
+  let world: InterestWorld
+  let nodes: Map<string, InterestNode>
+  let sent: Sent[]
+  /** Selects frames that stay in `held` until the test sends them. */
+  let isHeld: (frame: Sent) => boolean
+  let held: (() => void)[]
+
+  const node = (nodeId: string): InterestNode => nodes.get(nodeId)!
+  const hopsOf = (wanted: string): string[] =>
+    sent
+      .filter(({ type }) => type === wanted)
+      .map(({ from, to }) => `${from}>${to}`)
+      .sort()
+  const total = (counter: 'repairs' | 'rejected' | 'relayRetries'): number =>
+    [...nodes.values()].reduce((sum, { exchange }) => sum + exchange.stats[counter], 0)
+
+  function join(from: string, incarnation: number): void {
+    world.network.machines.set(from, from.charAt(0))
+    nodes.set(from, world.join(from, incarnation))
+    const { transport } = node(from)
+    const send = transport.send.bind(transport)
+    transport.send = (to, channel, frame) => {
+      const record = { from, to, type: decodeInterestFrame(frame)?.type }
+      if (transport.isUp(to)) sent.push(record)
+      return isHeld(record) ? held.push(() => send(to, channel, frame)) > 0 : send(to, channel, frame)
+    }
+  }
+
+  async function start(): Promise<void> {
+    IDS.forEach((nodeId, i) => join(nodeId, i + 1))
+    await world.advance(100)
+    sent = []
+  }
+
+  /** Returns the barrier's outcome, and the peers that lack the route at that moment. */
+  async function subscribe(nodeId: string, filter: string) {
+    const results: { isApplied: boolean; lacking: string[] }[] = []
+    node(nodeId).subscribe(filter)
+    node(nodeId).exchange.whenApplied('settled', limits.settledMs, isApplied => {
+      const lacking = IDS.filter(id => id !== nodeId && node(id).seen(nodeId)?.includes(filter) !== true)
+      results.push({ isApplied, lacking })
+    })
+    while (results.length === 0) await world.advance(5)
+    return results[0]
+  }
+  const confirmed = { isApplied: true, lacking: [] }
+
+  async function inject(from: string, to: string, origin: string, frame: Uint8Array): Promise<void> {
+    const writer = beginEnvelopes()
+    const targets = [node(to).address.incarnation]
+    writeEnvelope(writer, { channel: 'interest', origin: node(origin).address.incarnation, targets, frame })
+    node(from).transport.send(to, 'interest', writer.bytes())
+    await world.advance(1)
+  }
+
+  async function release(): Promise<void> {
+    isHeld = () => false
+    for (const send of held.splice(0)) send()
+    await world.advance(100)
+  }
+
+  beforeEach(() => {
+    world = new InterestWorld()
+    world.alwaysRelays = true
+    nodes = new Map()
+    sent = []
+    held = []
+    isHeld = () => false
+  })
+
+  it('sends the deltas of a machine, and their acknowledgements, in one frame per other machine', async () => {
+    await start()
+    node('a0').subscribe('x')
+    node('a2').subscribe('y')
+    assert.deepEqual(await subscribe('a1', 'z'), confirmed)
+    await world.advance(500)
+    assert.deepEqual([...hopsOf('delta'), ...hopsOf('applied')], [])
+    // A relay acknowledges one interval before the other workers of its machine.
+    assert.deepEqual(
+      hopsOf('envelopes').filter(hop => hop[0] !== hop[3]),
+      ['a0>b0', 'a0>c0', 'b0>a0', 'b0>a0', 'c0>a0', 'c0>a0'],
+    )
+  })
+
+  for (const relay of ['a0', 'b0']) {
+    it(`reaches all healthy peers before SUBACK while relay ${relay} stalls, and ignores its late frames`, async () => {
+      await start()
+      isHeld = ({ from }) => from === relay
+      assert.deepEqual(await subscribe('a1', 'x'), { isApplied: false, lacking: [] })
+      node('a1').unsubscribe('x')
+      await subscribe('a1', 'y')
+      await release()
+      assert.deepEqual([node('b1').seen('a1'), total('repairs'), total('rejected')], [['y'], 0, 0])
+    })
+
+    it(`replaces relay ${relay} when it crashes with a delta, without a repair`, async () => {
+      await start()
+      node('a1').subscribe('x')
+      isHeld = ({ from }) => from === relay
+      await world.advance(30)
+      await node(relay).die()
+      await world.advance(5)
+      assert.deepEqual(await subscribe('a1', 'y'), { isApplied: true, lacking: [relay] })
+      await world.advance(500)
+      sent = []
+      assert.deepEqual(await subscribe('a1', 'z'), { isApplied: true, lacking: [relay] })
+      assert.deepEqual([hopsOf('delta'), total('repairs')], [[], 0])
+    })
+  }
+
+  for (const [hop, repeated] of [
+    ['a0>b0', ['a1>b0', 'a1>b1', 'a1>b2']],
+    ['b0>a0', ['a1>b0', 'a1>b1', 'a1>b2']],
+    ['b2>b0', ['a1>b2']],
+  ] as const) {
+    it(`uses direct links only to the affected peers while ${hop} is blocked`, async () => {
+      await start()
+      isHeld = ({ from, to }) => `${from}>${to}` === hop
+      assert.deepEqual(await subscribe('a1', 'x'), confirmed)
+      assert.deepEqual([hopsOf('delta'), total('relayRetries')], [repeated, repeated.length])
+    })
+  }
+
+  it('streams to a member of release 0.3.0, and does not choose it as a relay', async () => {
+    world.network.features.set('b0', 0xffff)
+    await start()
+    assert.deepEqual(await subscribe('a1', 'x'), confirmed)
+    assert.deepEqual(
+      [hopsOf('delta'), hopsOf('envelopes').filter(hop => hop.includes('b0'))],
+      [['a1>b0'], []],
+    )
+  })
+
+  it('streams a large delta', async () => {
+    await start()
+    assert.deepEqual(await subscribe('a1', `${'x'.repeat(65_000)}/#`), confirmed)
+    assert.deepEqual(hopsOf('envelopes'), [])
+  })
+
+  it('sends unacknowledged deltas directly when the origin stops', async () => {
+    await start()
+    node('a1').subscribe('x')
+    await world.advance(1)
+    await node('a1').die()
+    await world.advance(100)
+    assert.deepEqual(node('b1').seen('a1'), ['x'])
+  })
+
+  it('does not acknowledge before the matching retained messages are stored', async () => {
+    await start()
+    node('b1').exchange.mayConfirm = (_, confirm) => {
+      held.push(confirm)
+      return false
+    }
+    assert.deepEqual(await subscribe('a1', 'x'), { isApplied: false, lacking: [] })
+    await release()
+    assert.ok(node('a1').exchange.isAppliedUpTo(world.clock.now()))
+  })
+
+  it('drops delayed frames from and to a previous incarnation', async () => {
+    await start()
+    isHeld = ({ from, to }) => from === 'a0' && to === 'b0'
+    await subscribe('a1', 'x')
+    await subscribe('b1', 'y')
+    for (const [i, nodeId] of ['a1', 'b1'].entries()) {
+      await node(nodeId).die()
+      join(nodeId, 20 + i)
+    }
+    await world.advance(100)
+    await release()
+    assert.deepEqual([node('b2').seen('a1'), total('rejected')], [[], 0])
+  })
+
+  it('does not accept a relayed acknowledgement as the confirmation of a new link', async () => {
+    await start()
+    isHeld = ({ type }) => type === 'applied'
+    node('a1').transport.disconnect('b1')
+    await world.advance(100)
+    await inject('a0', 'a1', 'b1', encodeApplied(2, 0))
+    assert.equal(node('a1').exchange.isKnownTo('b1'), false)
+    await release()
+    assert.equal(node('a1').exchange.isKnownTo('b1'), true)
+  })
+
+  it('accepts a frame only from its origin’s machine or its own, and only if it may be relayed', async () => {
+    await start()
+    world.mention('x')
+    const delta = encodeStreamedDelta(exactDelta('a1', 2, 1, ['x']))
+    await inject('c0', 'b0', 'a1', delta)
+    assert.deepEqual(node('b0').seen('a1'), [])
+    await inject('a0', 'b0', 'a1', delta)
+    assert.deepEqual([node('b0').seen('a1'), total('rejected')], [['x'], 0])
+    await inject('a0', 'b0', 'a1', beginEnvelopes().bytes())
+    await inject('a0', 'b0', 'a2', encodeRepairEnd())
+    assert.equal(total('rejected'), 2)
+  })
+
+  it('relays in a large cluster only while it is busy', async () => {
+    world.alwaysRelays = false
+    await start()
+    const { exchange, gossip } = node('a1')
+    const unlinked = Array.from({ length: limits.relayMembersMin - IDS.length }, (_, i) => ({
+      nodeId: `d${i}`,
+      incarnation: 100 + i,
+      peerId: `d${i}`,
+      addresses: ['d'],
+    }))
+    exchange.setMembers([...IDS.filter(id => id !== 'a1').map(id => node(id).address), ...unlinked])
+    for (let i = 1; i <= 110; i++) gossip.forge(exactDelta('d0', 100, i, ['d']), 'd0')
+    assert.deepEqual(await subscribe('a1', 'busy'), confirmed)
+    await world.advance(RELAY_RETRY_MS)
+    assert.deepEqual(await subscribe('a1', 'quiet'), confirmed)
+    assert.deepEqual([exchange.stats.deltasRelayed, exchange.stats.deltasSent], [7, 1])
+  })
+
+  it('does not relay in a small cluster, on one machine, or without workers', () => {
+    assert.deepEqual(
+      [usesRelay(3, 8), usesRelay(1, 64), usesRelay(64, 1), usesRelay(20, 2)],
+      [false, false, false, true],
+    )
+  })
+})
