@@ -57,7 +57,7 @@ export const capabilities = {
   identityStamps: { protocolLevel: 1 },
   /** As a replica host, the member reports a replica's position, and sets aside a replica that is newer than its node. */
   replicaPositions: { protocolLevel: 1 },
-  /** The member passes on and answers relayed deltas and flush requests (PROTOCOL 8.6). */
+  /** The member passes on and answers relayed deltas and flush requests (PROTOCOL 8.8). */
   controlRelay: { protocolLevel: 1 },
   /** The member understands the replication frames `fetch` and `fetched`. */
   rowRepair: { protocolLevel: 1 },

@@ -200,7 +200,7 @@ export const limits = {
   gossipBufferedBytesMax: 8 * 1024 * 1024,
   /** Interest deltas per second in the whole cluster up to which gossip may carry them; beyond it they are sent over each peer's link. */
   gossipMessagesPerSecondMax: 100,
-  /** Members from which a busy cluster with workers relays deltas and flush rounds (PROTOCOL 8.6). */
+  /** Members from which a busy cluster with workers relays deltas and flush rounds (PROTOCOL 8.8). */
   relayMembersMin: 40,
   /** Average rate of gossip messages from one member; beyond it and the burst allowance, its link is closed. */
   gossipDeltasPerSecondMax: 200,

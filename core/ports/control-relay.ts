@@ -4,7 +4,7 @@ import type { PeerAddress } from './peer-transport.ts'
 export type RelayedChannel = 'interest' | 'forward'
 
 /**
- * Carries small requests and their responses over one link per pair of machines, where they share socket writes (PROTOCOL 8.6).
+ * Carries small requests and their responses over one link per pair of machines, where they share socket writes (PROTOCOL 8.8).
  *
  * Ordering: none, neither among relayed frames nor with the direct link. Loss: any frame may be lost, or delayed beyond the end of the
  * direct link. Identity: a frame passes only between the incarnations that were linked when it was sent, and only while they are linked.

@@ -110,6 +110,8 @@ export abstract class Environment {
   readonly presenceEvents: boolean
   readonly retained: RetainedSettings
   readonly verificationStep: number | undefined
+  /** True for even seeds with workers. Few runs are large and busy enough to relay by themselves (PROTOCOL 8.8). */
+  readonly alwaysRelays: boolean
   readonly #capacities = new Map<NodeId, SimCapacity>()
   readonly #seed: number
   readonly #processes: Random
@@ -122,6 +124,7 @@ export abstract class Environment {
 
   constructor({
     seed,
+    workers = 1,
     latency,
     gossip,
     isDetailed,
@@ -146,6 +149,7 @@ export abstract class Environment {
     this.retained = retained
     this.verificationStep = verificationStep
     this.mode = mode ?? 'gossip'
+    this.alwaysRelays = workers > 1 && seed % 2 === 0
     this.#seed = seed
     this.clock = clock
     this.trace = new Trace(() => this.clock.now(), isDetailed)

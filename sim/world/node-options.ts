@@ -26,12 +26,13 @@ interface NodeSettings {
   readonly presenceEvents: boolean
   readonly retained: RetainedSettings
   readonly verificationStep: number | undefined
+  readonly alwaysRelays?: boolean
 }
 
 /** Returns the options of a simulated broker. Its session queue and outbox limits are set high, so that no run loses messages to them. */
 export function nodeOptions(
   nodeId: NodeId,
-  { mode, presenceEvents, retained, verificationStep }: NodeSettings,
+  { mode, presenceEvents, retained, verificationStep, alwaysRelays = false }: NodeSettings,
 ): BrokerOptions {
   return {
     nodeId,
@@ -50,6 +51,7 @@ export function nodeOptions(
       mode,
       batchIntervalMs: 20,
       digestIntervalMs: 1000,
+      alwaysRelays,
       sharedStrategy: 'round-robin',
       verbatimWildcardsPerShapeMax: 0, // forces wildcard summaries, which small runs would otherwise never exercise
     },

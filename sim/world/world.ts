@@ -19,6 +19,7 @@ export class World extends Environment {
     super(options)
     this.machines = Array.from({ length: options.nodes }, (_, machine) => {
       const ids = Array.from({ length: options.workers ?? 1 }, (_, i) => workerId(`node-${machine}`, i))
+      for (const nodeId of ids) this.mesh.machines.set(nodeId, `node-${machine}`)
       return ids.map(nodeId => new SimNode(this, nodeId, ids))
     })
     this.nodes = this.machines.flat()

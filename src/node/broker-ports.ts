@@ -132,7 +132,7 @@ export interface BrokerOptions {
     readonly sharedStrategy: SharedStrategy
     /** Overrides `limits.verbatimWildcardsPerShapeMax`, for simulations. */
     readonly verbatimWildcardsPerShapeMax?: number
-    /** Relays at any cluster size and load (PROTOCOL 8.6), for simulations. */
+    /** Relays at any cluster size and load (PROTOCOL 8.8), for simulations. */
     readonly alwaysRelays?: boolean
   }
   readonly forwarding: ForwarderOptions
