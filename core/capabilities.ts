@@ -53,6 +53,8 @@ export const capabilities = {
   dynsecRules: { protocolLevel: 1 },
   /** A member that is low on space defers forwards, instead of accepting and dropping them. */
   defersForwards: { protocolLevel: 1 },
+  /** The member can load a replica that has archived watermarks (PROTOCOL 6.5). */
+  watermarkArchive: { protocolLevel: 1 },
   /** The member reads the identity stamp of a migrating session. */
   identityStamps: { protocolLevel: 1 },
   /** As a replica host, the member reports a replica's position, and sets aside a replica that is newer than its node. */

@@ -8,7 +8,6 @@ import { isNodeId, type NodeId } from '../../core/ids.ts'
 import type { PendingForward } from '../../core/ports/routing.ts'
 import type {
   DepartureMark,
-  IngressGap,
   QueuedRecord,
   SessionPart,
   SessionRecord,
@@ -17,6 +16,7 @@ import type {
   TailMark,
   WillRecord,
 } from '../../core/ports/storage/session-journal.ts'
+import type { IngressGap } from '../../core/ports/storage/watermark-archive.ts'
 import type { MessageId, Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 import { partKind, tailFlag } from './part-kinds.ts'

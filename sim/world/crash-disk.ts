@@ -201,6 +201,11 @@ export class CrashDiskStore implements Store {
     return this.#reader.get(key)
   }
 
+  getSync(key: string): Uint8Array | undefined {
+    this.#progress.assertOpen()
+    return this.#reader.getSync(key)
+  }
+
   getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
     return Promise.all(keys.map(async key => this.get(key)))
   }

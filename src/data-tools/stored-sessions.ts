@@ -96,7 +96,14 @@ function detached(key: string, value: Uint8Array): StoreOperation | undefined {
 
 function detachedSession(key: string, value: Uint8Array): Uint8Array {
   const { session, staged, isOver } = decodeSession(key, value, parseKey(key).clientId)
-  const { floors: _floors, beyond: _beyond, gaps: _gaps, hadWills: _hadWills, ...kept } = session
+  const {
+    floors: _floors,
+    beyond: _beyond,
+    gaps: _gaps,
+    watermarkGroup: _group,
+    hadWills: _hadWills,
+    ...kept
+  } = session
   const tails = kept.tails && { tails: kept.tails.map(inEpochZero) }
   const marks = { staged: staged && inEpochZero(staged), isOver: isOver || undefined }
   return encodeSession(key, { ...inEpochZero(kept), ...tails }, marks)

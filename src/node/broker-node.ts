@@ -128,7 +128,11 @@ export class BrokerNode implements NodeStatusSource {
     this.#links = mqtt.links
     this.history = mqtt.history
     this.#replicaManager = assembleReplication(ports, options, cluster)
-    this.#journalUpgrade = new JournalUpgrade(ports, options.standIn !== undefined)
+    this.#journalUpgrade = new JournalUpgrade(
+      ports,
+      this.mqtt.sessions.arrivals,
+      options.standIn !== undefined,
+    )
 
     const isServing = (): boolean => this.#phase === 'serving'
     const parts = { ...cluster, ...routing, ...mqtt }

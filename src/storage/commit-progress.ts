@@ -139,6 +139,10 @@ export abstract class StoreWrapper extends SequencedStore {
     return this.store.get(key)
   }
 
+  getSync(key: string): Uint8Array | undefined {
+    return this.store.getSync(key)
+  }
+
   getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
     return this.store.getMany(keys)
   }

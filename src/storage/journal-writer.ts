@@ -42,7 +42,7 @@ export class JournalWriter {
     this.#store.onCommitted(listener)
   }
 
-  get reader(): Pick<Store, 'get' | 'getMany' | 'range' | 'page'> {
+  get reader(): Pick<Store, 'get' | 'getSync' | 'getMany' | 'range' | 'page'> {
     return this.#store
   }
 

@@ -249,6 +249,15 @@ export class LevelStore extends SequencedStore implements Store {
     }
   }
 
+  getSync(key: string): Uint8Array | undefined {
+    this.progress.assertOpen()
+    try {
+      return this.#database.getSync(key)
+    } catch (error) {
+      throw levelReadError(this.#dir, error)
+    }
+  }
+
   async getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
     this.progress.assertOpen()
     try {

@@ -52,6 +52,11 @@ export class MemoryStore extends SequencedStore implements Store {
     return this.#entries.get(key)
   }
 
+  getSync(key: string): Uint8Array | undefined {
+    this.progress.assertOpen()
+    return this.#entries.get(key)
+  }
+
   getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
     return Promise.all(keys.map(async key => this.get(key)))
   }

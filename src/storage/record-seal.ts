@@ -38,6 +38,7 @@ const kinds = {
   'retained checkpoint': 18,
   'subscription list': 21,
   'disk position': 30,
+  'watermark list': 40,
 } as const
 type Kind = keyof typeof kinds
 

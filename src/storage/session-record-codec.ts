@@ -47,7 +47,17 @@ const SESSION_BYTES = 29
 /** Fields stored as JSON after the fixed part: the identity, migration and deduplication state, a `QueueMark`, the orphaned-messages flag. */
 type Marks = Pick<
   SessionRecord,
-  'username' | 'grant' | 'stamp' | 'departure' | 'tails' | 'floors' | 'beyond' | 'gaps' | 'hadWills' | 'queue'
+  | 'username'
+  | 'grant'
+  | 'stamp'
+  | 'departure'
+  | 'tails'
+  | 'floors'
+  | 'beyond'
+  | 'gaps'
+  | 'watermarkGroup'
+  | 'hadWills'
+  | 'queue'
 > &
   Pick<StoredSession, 'staged'> & { readonly isOver?: true }
 
@@ -56,7 +66,8 @@ export function encodeSession(
   record: Omit<SessionRecord, 'clientId'>,
   { staged, isOver }: Pick<Loose<Marks>, 'staged' | 'isOver'> = {},
 ): Uint8Array {
-  const { username, grant, stamp, departure, tails, floors, beyond, gaps, hadWills, queue } = record
+  const { username, grant, stamp, departure, tails, floors, beyond, gaps, watermarkGroup, hadWills, queue } =
+    record
   const found: Loose<Marks> = {
     username,
     grant,
@@ -66,6 +77,7 @@ export function encodeSession(
     floors,
     beyond,
     gaps,
+    watermarkGroup,
     hadWills,
     staged,
     isOver,

@@ -46,6 +46,7 @@ import {
 } from './session-record-codec.ts'
 import { SessionLoader, type LoadedSession } from './session-loader.ts'
 import { RowsByClient, SessionRows } from './session-rows.ts'
+import { StoreWatermarkArchive } from './store-watermark-archive.ts'
 
 interface OrphanSet {
   readonly clientId: ClientId
@@ -64,6 +65,7 @@ interface OrphanSet {
  * A message queued for many sessions is stored once per session.
  */
 export class StoreSessionJournal implements SessionJournal {
+  readonly watermarks: StoreWatermarkArchive
   readonly #writer: JournalWriter
   readonly #reads: BatchedReads
   readonly #rows: RowsByClient
@@ -79,6 +81,7 @@ export class StoreSessionJournal implements SessionJournal {
   constructor(writer: JournalWriter, secret = 0) {
     this.#rows = new RowsByClient(secret)
     this.#writer = writer
+    this.watermarks = new StoreWatermarkArchive(writer)
     this.#reads = new BatchedReads(writer.reader)
   }
 
@@ -116,7 +119,17 @@ export class StoreSessionJournal implements SessionJournal {
     const batch = this.#rows.get(clientId)?.deletes()
     if (batch === undefined) return this.appended
     this.#rows.delete(clientId)
-    return this.#writer.write(batch)
+    return this.#writeEnd(clientId, batch)
+  }
+
+  /** Writes a batch that ends or replaces the client's active session, and deletes that session's archived watermarks with it. */
+  #writeEnd(clientId: ClientId, batch: readonly StoreOperation[]): number {
+    let sequence = 0
+    this.#writer.atomically(() => {
+      sequence = this.#writer.write(batch)
+      this.watermarks.delete(clientId)
+    })
+    return sequence
   }
 
   shareFilters(clientId: ClientId, source: FilterSource): void {
@@ -158,7 +171,7 @@ export class StoreSessionJournal implements SessionJournal {
     const key = sessionKey(rows.prefix)
     const put = { type: 'put', key, value: encodeSession(key, record, { isOver: true }) } as const
     this.#rows.delete(clientId)
-    this.#writer.write([put, ...others])
+    this.#writeEnd(clientId, [put, ...others])
     const left = new SessionRows(clientId, rows.slot)
     left.positions = kept
     return this.#addOrphanSet(clientId, left)
@@ -397,21 +410,23 @@ export class StoreSessionJournal implements SessionJournal {
     this.#rows.set(clientId, staged)
     const key = sessionKey(staged.prefix)
     const put = { type: 'put', key, value: encodeSession(key, record) } as const
-    return this.#writer.write(replaced === undefined ? [put] : [...replaced.deletes(), put])
+    return this.#writeEnd(clientId, replaced === undefined ? [put] : [...replaced.deletes(), put])
   }
 
   async load(take: (stored: StoredSession) => void, queuedMax = Infinity, keepsLists = false): Promise<void> {
     const loader = new SessionLoader(loaded => take(this.#register(loaded)), queuedMax, keepsLists)
     for await (const page of pagesOf(this.#writer.reader, SESSIONS_PREFIX)) loader.take(page)
     loader.finish()
+    await this.watermarks.loadCeilings()
   }
 
   #register({ stored, rows, isOver }: LoadedSession): StoredSession {
-    const { clientId } = stored.session
+    const { clientId, watermarkGroup } = stored.session
     this.mayHaveLists ||= rows.subscriptions.isList
     if (isOver) return { ...stored, orphanSet: this.#addOrphanSet(clientId, rows) }
     const place = stored.staged === undefined ? this.#rows : this.#staged
     if (place.has(clientId)) throw corrupt(sessionKey(rows.prefix), 'the session is stored twice')
+    if (watermarkGroup !== undefined) this.watermarks.restore(clientId, watermarkGroup)
     if (rows.isPlain && stored.subscriptionList !== undefined)
       this.#rows.addList(clientId, stored.subscriptionList)
     else place.set(clientId, rows)

@@ -97,6 +97,13 @@ export function storeContract(name: string, makeHarness: () => Promise<StoreHarn
       assert.equal(await text(store, 'b'), 'again')
     })
 
+    it('reads a committed row synchronously', async () => {
+      store.append([put('a')])
+      await committed()
+      assert.equal(Buffer.from(store.getSync('a') ?? []).toString(), 'a')
+      assert.equal(store.getSync('never'), undefined)
+    })
+
     it('reads several keys in the requested order', async () => {
       store.append([put('a'), put('b'), put('c')])
       await committed()

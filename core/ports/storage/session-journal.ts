@@ -1,9 +1,10 @@
-import type { ClientId, FencingToken, Incarnation, NodeId } from '../../ids.ts'
+import type { ClientId, FencingToken, NodeId } from '../../ids.ts'
 import type { PositionSet } from '../../collections/position-set.ts'
 import type { MessageId, Publication } from '../../publication.ts'
 import type { QueueDeclaration } from '../queues.ts'
 import type { PendingForward, SharedTarget } from '../routing.ts'
 import type { QoS } from '../../qos.ts'
+import type { WatermarkArchive, WatermarkRecord } from './watermark-archive.ts'
 
 /** Marks a session that is migrating away. Messages that arrive from now on follow as the migration tail (PROTOCOL 5). */
 export interface DepartureMark {
@@ -83,7 +84,7 @@ export interface QueueMark {
 export type StoredIdentity = Pick<SessionRecord, 'username' | 'grant' | 'stamp'>
 
 /** The durable state of a session, apart from its subscriptions and messages. */
-export interface SessionRecord {
+export interface SessionRecord extends WatermarkRecord {
   readonly clientId: ClientId
   /** Token under which this node owns the session, or the old owner's if it is staged. A later claim by another node supersedes it. */
   readonly token: FencingToken
@@ -109,28 +110,12 @@ export interface SessionRecord {
   readonly departure?: DepartureMark
   /** Present while previous owners are still sending migration tails. */
   readonly tails?: readonly TailMark[]
-  /**
-   * Deduplication watermarks: per origin incarnation, the message number up to which the session has received that
-   * incarnation's messages, except for `gaps`. Absent if the session never migrated.
-   */
-  readonly floors?: readonly MessageId[]
-  /** Ids of messages that the session received above its watermarks (`floors`). */
-  readonly beyond?: readonly MessageId[]
-  /** Ranges of message numbers below the watermarks (`floors`) that the session may have missed. */
-  readonly gaps?: readonly IngressGap[]
+  /** Replaces the fields of `WatermarkRecord` while they are in the `WatermarkArchive`. A session that never migrated has neither. */
+  readonly watermarkGroup?: number
   /** Ids of recently received wills, oldest first. */
   readonly hadWills?: readonly MessageId[]
   /** A durable queue's declaration and reserved positions. Absent for a client's session; may be absent until the queue is opened here. */
   readonly queue?: QueueMark
-}
-
-/** Message numbers in (`above`, `upTo`] of one incarnation that a node received before the session migrated to it. */
-export interface IngressGap {
-  /** The session's previous owner, which had not received the messages in this range. */
-  readonly from: NodeId
-  readonly incarnation: Incarnation
-  readonly above: number
-  readonly upTo: number
 }
 
 export interface SubscriptionRecord {
@@ -263,6 +248,7 @@ export type SessionPart =
  * `leave` is atomic. `load` may only be called before the first change.
  */
 export interface SessionJournal {
+  readonly watermarks: WatermarkArchive
   putSession(record: SessionRecord): number
   /** Like `putSession` when only `disconnectedAtMs` has changed. The write may wait for the next one, and `appended` need not cover it. */
   putDisconnectTime(record: SessionRecord): void

@@ -87,6 +87,11 @@ export interface Store {
   onFailed(listener: (error: Error) => void): void
   /** Returns the committed value, or undefined. Uncommitted batches are not visible. */
   get(key: string): Promise<Uint8Array | undefined>
+  /**
+   * Like `get` for a row without uncommitted changes, but blocks the event loop and does not wait for the repair of a damaged row. Only for
+   * rare reads within a synchronous decision.
+   */
+  getSync(key: string): Uint8Array | undefined
   /** Like `get` for each key in order, but cheaper. */
   getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]>
   /** Yields committed entries whose key starts with `prefix`, in key order, as of some moment after the call. */

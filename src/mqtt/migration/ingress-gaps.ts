@@ -8,7 +8,7 @@
  */
 import type { NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
-import type { IngressGap } from '../../../core/ports/storage/session-journal.ts'
+import type { IngressGap } from '../../../core/ports/storage/watermark-archive.ts'
 import type { MessageId } from '../../../core/publication.ts'
 
 export class IngressGaps {

@@ -126,7 +126,7 @@ export class SessionArrivals implements ArrivingSessions {
     if (own !== undefined) {
       // The session is returning to this node. Messages routed here before it left may still arrive. Later owners' watermarks may
       // cover them although the session never received them, so the watermarks from before it left apply.
-      session.history.floors = replaced?.history.floors
+      session.history.floors = replaced?.history.readWatermarks().floors
       session.history.loosenTails()
       if (own.isPassed !== true || own.owing !== undefined) waits.late(clientId, [own])
     }
@@ -207,6 +207,15 @@ export class SessionArrivals implements ArrivingSessions {
     cold.outlived = incarnations
     for (const session of loaded.values())
       if (session.departure === undefined) session.outlived = incarnations
+  }
+
+  /** Call when `WatermarkArchive.isEnabled` has changed. Each step moves one session's watermarks into or out of the archive. */
+  *convertWatermarks(): Generator<void, void> {
+    const { held } = this.#components
+    const cold = held.cold.withWatermarks(!this.#services.journal.watermarks.isEnabled)
+    for (const session of held.loaded.values())
+      if (session.existingHistory?.convertWatermarks() === true) yield
+    for (const clientId of cold) if (held.get(clientId)?.existingHistory?.convertWatermarks() === true) yield
   }
 
   /** True if the client's local session is migrating away from this node and has this token. */

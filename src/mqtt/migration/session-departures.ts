@@ -105,8 +105,11 @@ export class SessionDepartures implements DepartingSessions {
       if (!isCurrent()) return
       session.publications.whenSettled(() => {
         if (!isCurrent()) return
-        this.#whenInMemory(session, departure, () => {
-          if (isCurrent()) this.#handOver(session, departure, isCurrent, done)
+        this.#whenWatermarksCached(session, () => {
+          if (!isCurrent()) return
+          this.#whenInMemory(session, departure, () => {
+            if (isCurrent()) this.#handOver(session, departure, isCurrent, done)
+          })
         })
       })
     })
@@ -137,6 +140,11 @@ export class SessionDepartures implements DepartingSessions {
     this.#services.reader.readBelow(session, isSettled ? nextPosition : Infinity, done)
   }
 
+  #whenWatermarksCached({ clientId, history }: Session, done: () => void): void {
+    if (history.isArchived) void this.#services.journal.watermarks.prefetch(clientId).then(done)
+    else done()
+  }
+
   /** Calls `done` when all nodes route to the session on this node, or on timeout. Usually they already do. */
   #whenRouted({ subscriptions }: Session, done: () => void): void {
     const { barrier } = this.#services
@@ -148,13 +156,19 @@ export class SessionDepartures implements DepartingSessions {
     const { router } = this.#services
     const { outlived } = session
     session.history.widenGaps()
-    const { floors: seen, gaps } = session.history
+    const { floors: seen, gaps } = session.history.readWatermarks()
     const floors = new DedupWatermarks(seen?.list(), seen?.beyond())
     floors.raise(router.receivedUpTo())
     floors.add(router.receivedBeyond().filter(id => gaps?.has(id) !== true))
     floors.raise(outlived?.map(incarnation => ({ incarnation, number: RESERVED_FROM - 1 })) ?? [])
+    const { watermarkGroup: _group, ...record } = session.record()
     return {
-      session: { ...session.record(), floors: floors.list(), beyond: floors.beyond() },
+      session: {
+        ...record,
+        floors: floors.list(),
+        beyond: floors.beyond(),
+        ...(gaps && { gaps: gaps.list() }),
+      },
       parts: partsOf(session, nextPosition),
     }
   }

@@ -9,6 +9,7 @@ import type { ClientId, Incarnation, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { DepartureMark, SessionRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
+import type { WatermarkRecord } from '../../../core/ports/storage/watermark-archive.ts'
 import { isReserved, type MessageId, type Publication } from '../../../core/publication.ts'
 import type { DeliveryQueue, QueuedMessage } from '../session/delivery-queue.ts'
 import { DedupWatermarks } from './dedup-watermarks.ts'
@@ -17,11 +18,17 @@ import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionArrival } from './arrival-state.ts'
 import { closeFinishedTails, endOfGap, heldFrom } from './tail-marks.ts'
 
-export type HistoryRecord = Pick<SessionRecord, 'tails' | 'floors' | 'beyond' | 'gaps' | 'hadWills'>
+export type HistoryRecord = WatermarkRecord & Pick<SessionRecord, 'tails' | 'watermarkGroup' | 'hadWills'>
+
+type Watermarks = Pick<SessionHistory, 'floors' | 'gaps'>
+
+const NO_WATERMARKS: Watermarks = { floors: undefined, gaps: undefined }
+const NONE: readonly never[] = []
 
 interface HistoryOwner {
   readonly clientId: ClientId
   readonly isJournaled: boolean
+  readonly isClient: boolean
   readonly queue: DeliveryQueue
   readonly departure: DepartureMark | undefined
   saveRecord(): void
@@ -32,10 +39,12 @@ export class SessionHistory {
   tails: readonly TailMark[] = []
   /** Deduplication state during and shortly after a migration to this node. */
   arrival: SessionArrival | undefined
-  /** Deduplication watermarks; undefined if the session never migrated. */
+  /** Deduplication watermarks; undefined if the session never migrated. While they are archived, this and `gaps` are undefined. */
   floors: DedupWatermarks | undefined
   /** Ranges of messages that the session may have missed, even if the watermarks cover them. */
   gaps: IngressGaps | undefined
+  /** Set while the watermarks and gaps are in the `WatermarkArchive`, which implies that no tail is pending. */
+  #watermarkGroup: number | undefined
   /** Ids of recently received wills. The leader may republish a dead node's will, even after this session migrates. */
   #hadWills: readonly MessageId[] = []
   /** Wills received while departing. They go into the migration tail; if the snapshot listed them, the new owner would drop them. */
@@ -49,22 +58,77 @@ export class SessionHistory {
   }
 
   record(): HistoryRecord {
-    const { tails, floors, gaps } = this
-    const beyond = floors?.beyond() ?? []
+    const { tails } = this
     return {
       ...(tails.length > 0 && { tails }),
-      ...(floors !== undefined && { floors: floors.list() }),
-      ...(beyond.length > 0 && { beyond }),
-      ...(gaps !== undefined && { gaps: gaps.list() }),
+      ...(this.#watermarkGroup === undefined ? recordOf(this) : { watermarkGroup: this.#watermarkGroup }),
       ...(this.#hadWills.length > 0 && { hadWills: this.#hadWills }),
     }
   }
 
-  restore({ tails = [], floors, beyond, gaps, hadWills = [] }: HistoryRecord): void {
-    this.tails = tails
-    this.floors = floors && new DedupWatermarks(floors, beyond)
-    this.gaps = gaps && new IngressGaps(gaps)
-    this.#hadWills = hadWills
+  restore(record: HistoryRecord): void {
+    this.tails = record.tails ?? NONE
+    this.#setWatermarks(watermarksOf(record), record.watermarkGroup)
+    this.#hadWills = record.hadWills ?? NONE
+  }
+
+  get isArchived(): boolean {
+    return this.#watermarkGroup !== undefined
+  }
+
+  /** Returns the watermarks and gaps. If they are archived, this reads a copy from disk. */
+  readWatermarks(): Watermarks {
+    return this.isArchived
+      ? watermarksOf(this.#services.journal.watermarks.read(this.#session.clientId))
+      : this
+  }
+
+  /**
+   * Moves the watermarks into the archive, or back if that is disabled, and stores the record. Returns false if it did neither. Queue
+   * partitions keep theirs in memory, because they are few and receive many messages.
+   */
+  convertWatermarks(): boolean {
+    const { journal } = this.#services
+    const { clientId, isClient } = this.#session
+    const shouldArchive = journal.watermarks.isEnabled && isClient && this.tails.length === 0
+    if (shouldArchive ? (this.floors ?? this.gaps) === undefined : !this.isArchived) return false
+    journal.atomically(() => {
+      if (shouldArchive) this.#setWatermarks(NO_WATERMARKS, journal.watermarks.put(clientId, recordOf(this)))
+      else {
+        this.#setWatermarks(this.readWatermarks(), undefined)
+        journal.watermarks.delete(clientId)
+      }
+      this.#session.saveRecord()
+    })
+    return true
+  }
+
+  #setWatermarks({ floors, gaps }: Watermarks, group: number | undefined): void {
+    this.floors = floors
+    this.gaps = gaps
+    this.#watermarkGroup = group
+  }
+
+  /** Returns at least the watermarks and gaps that apply to this id. Reads the archive only for an old message. */
+  #watermarksFor(id: MessageId): Watermarks {
+    if (!this.#mayBeInArchive(id)) return this
+    const { floors = [], ...others } = this.#services.journal.watermarks.read(this.#session.clientId)
+    return watermarksOf({ ...others, floors: floors.filter(floor => floor.incarnation === id.incarnation) })
+  }
+
+  #mayBeInArchive(id: MessageId): boolean {
+    const group = this.#watermarkGroup
+    return group !== undefined && this.#services.journal.watermarks.mayInclude(group, id)
+  }
+
+  /** True if the session may have missed the message. */
+  isInGap(id: MessageId): boolean {
+    return this.#watermarksFor(id).gaps?.has(id) === true
+  }
+
+  /** A cheap test that is true whenever `isInGap` is. */
+  mayBeInGap(id: MessageId | undefined): boolean {
+    return id !== undefined && (this.gaps !== undefined || this.#mayBeInArchive(id))
   }
 
   /** Marks the pending tails so that their final watermarks are not added to `floors` when they complete. */
@@ -164,10 +228,12 @@ export class SessionHistory {
 
   /** Removes a received message from the ranges that the session may have missed (`gaps`). */
   fillGap(id: MessageId): void {
-    if (this.gaps?.has(id) !== true) return
-    this.gaps.fill(id)
-    if (this.gaps.isEmpty) this.gaps = undefined
-    this.#session.saveRecord()
+    const watermarks = this.readWatermarks()
+    if (watermarks.gaps?.has(id) !== true) return
+    watermarks.gaps.fill(id)
+    if (watermarks.gaps.isEmpty) watermarks.gaps = undefined
+    if (this.isArchived) this.#services.journal.watermarks.put(this.#session.clientId, recordOf(watermarks))
+    else this.#session.saveRecord()
   }
 
   /**
@@ -183,8 +249,9 @@ export class SessionHistory {
     const { id } = publication
     // Watermarks do not apply to shared subscriptions, whose messages go to one member and in any order.
     if (id === undefined || group !== undefined) return this.arrival?.isRepeated(publication) === true
-    const isMissing = this.gaps?.has(id) === true
-    if (!isMissing && !mayLack && this.floors?.covers(id) === true) return true
+    const { floors, gaps } = this.#watermarksFor(id)
+    const isMissing = gaps?.has(id) === true
+    if (!isMissing && !mayLack && floors?.covers(id) === true) return true
     if (this.arrival?.isRepeated(publication) === true) {
       // Store the id, so that a retransmission is recognized after a restart, when neither tail nor queue has the message.
       if (publication.qos === 2) this.#saveId(id)
@@ -224,6 +291,22 @@ export class SessionHistory {
     queue.holdFrom = Math.min(queue.holdFrom, heldFrom(this.tails))
     this.#session.saveRecord()
     this.arrival.onHeld()
+  }
+}
+
+function recordOf({ floors, gaps }: Watermarks): WatermarkRecord {
+  const beyond = floors?.beyond() ?? []
+  return {
+    ...(floors !== undefined && { floors: floors.list() }),
+    ...(beyond.length > 0 && { beyond }),
+    ...(gaps !== undefined && { gaps: gaps.list() }),
+  }
+}
+
+function watermarksOf({ floors, beyond, gaps = [] }: WatermarkRecord): Watermarks {
+  return {
+    floors: floors && new DedupWatermarks(floors, beyond),
+    gaps: gaps.length === 0 ? undefined : new IngressGaps(gaps),
   }
 }
 

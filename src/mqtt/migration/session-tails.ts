@@ -130,11 +130,11 @@ export class SessionTails implements ArrivingTails {
 
   #end(session: Session, mark: TailMark, floors: readonly MessageId[]): void {
     session.history.endTail(mark, floors, this.#liveIncarnations)
-    this.#services.journal.putSession(session.record())
+    const isLast = session.tails.length === 0
+    if (isLast) this.#components.waits.settled(session) // needs the watermarks in memory
+    if (!session.history.convertWatermarks()) session.saveRecord()
     // Commit first: after a restart with the old `tails`, messages already sent would count as never sent.
     this.#components.commits.whenCommitted(() => releaseHeld(session))
-    if (session.tails.length > 0) return
-    session.unload()
-    this.#components.waits.settled(session)
+    if (isLast) session.unload()
   }
 }

@@ -76,6 +76,16 @@ export class ColdSessions {
     return this.#slots?.keys() ?? []
   }
 
+  /** Returns the clients whose watermarks are archived, or else those whose watermarks are in their record. */
+  withWatermarks(areArchived: boolean): ClientId[] {
+    return this.#records
+      .filter(record => record !== undefined)
+      .filter(
+        ({ watermarkGroup, floors, gaps }) => (areArchived ? watermarkGroup : (floors ?? gaps)) !== undefined,
+      )
+      .map(({ clientId }) => clientId)
+  }
+
   /** Loads the session if it is cold. */
   load(clientId: ClientId): Session | undefined {
     const slot = this.#slotOf(clientId)

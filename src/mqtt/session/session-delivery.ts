@@ -50,7 +50,7 @@ export abstract class SessionDelivery {
   /** Set while the session is migrating away; deliveries at QoS ≥ 1 are then queued for the new owner. */
   departure: DepartureMark | undefined
   /** Undefined until `history` is first used. */
-  protected existingHistory: SessionHistory | undefined
+  existingHistory: SessionHistory | undefined
   /** Messages below this position may have been queued under another user or ACL, or on another node, so they are authorized again. */
   protected reauthorizeBelow = 0
   protected readonly services: SessionServices
@@ -133,7 +133,8 @@ export abstract class SessionDelivery {
 
   /** For `mayLack`, see `SessionHistory.takes`. */
   deliver(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
-    if (this.existingHistory?.gaps === undefined) this.#deliverIfNew(publication, match, from, mayLack)
+    if (this.existingHistory?.mayBeInGap(publication.id) !== true)
+      this.#deliverIfNew(publication, match, from, mayLack)
     else this.#deliverAtomically(publication, match, from, mayLack)
   }
 
@@ -166,7 +167,7 @@ export abstract class SessionDelivery {
 
   deliverLacking(publication: Publication, match: LocalMatch, from?: NodeId): void {
     const { id } = publication
-    if (id !== undefined && match.group === undefined && this.existingHistory?.gaps?.has(id) === true)
+    if (id !== undefined && match.group === undefined && this.existingHistory?.isInGap(id) === true)
       this.deliver(publication, match, from)
   }
 

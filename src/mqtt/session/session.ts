@@ -221,13 +221,22 @@ export class Session extends SessionDelivery implements LocalDelivery {
 
   /** Initializes a new session from the journal or from a migration. `sent`: the positions already sent, if known. */
   restore(stored: StoredSession, sent?: ReadonlySet<number>): void {
-    const { expiryIntervalSeconds, disconnectedAtMs, departure, tails, floors, gaps, hadWills } =
-      stored.session
+    const {
+      expiryIntervalSeconds,
+      disconnectedAtMs,
+      departure,
+      tails,
+      floors,
+      gaps,
+      watermarkGroup,
+      hadWills,
+    } = stored.session
     this.isJournaled = true
     this.expiryIntervalSeconds = expiryIntervalSeconds
     this.disconnectedAtMs = disconnectedAtMs
     this.departure = departure
-    if (tails ?? floors ?? gaps ?? hadWills) this.history.restore(stored.session)
+    if ((tails ?? floors ?? gaps ?? watermarkGroup ?? hadWills) !== undefined)
+      this.history.restore(stored.session)
     this.will = stored.will
     if (departure?.isWithdrawn !== true) {
       if (stored.subscriptionList === undefined) this.subscriptions.restore(stored.subscriptions)

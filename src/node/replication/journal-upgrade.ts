@@ -1,7 +1,7 @@
 /**
  * Keeps the journal in a layout that every member can read, because any of them may have to promote this node's replica (PROTOCOL 16.12).
  *
- * Subscriptions are converted to lists once all members support those, and back if a member of an older release joins.
+ * Sessions are converted to a newer format once all members support it, and back if a member of an older release joins.
  */
 import { supports } from '../../../core/capabilities.ts'
 import type { NodeId } from '../../../core/ids.ts'
@@ -14,78 +14,142 @@ import type { SessionJournal, SubscriptionLayout } from '../../../core/ports/sto
 interface JournalUpgradePorts {
   readonly clock: Clock
   readonly logger: Logger
-  readonly journal: Pick<SessionJournal, 'setLayout' | 'mayHaveLists' | 'appended' | 'committed'>
+  readonly journal: Pick<
+    SessionJournal,
+    'setLayout' | 'mayHaveLists' | 'watermarks' | 'appended' | 'committed'
+  >
   readonly replication?: Pick<StoreReplication, 'isRequired' | 'withholdFrom'> | undefined
 }
 
-/** The conversion to lists is not urgent, so it does not compete with the clients that return after a start. */
+/** The conversion to a newer format is not urgent, so it does not compete with the clients that return after a start. */
 const UPGRADE_DELAY_MS = 10_000
 const SESSIONS_PER_SLICE = 100
 const SLICE_PAUSE_MS = 20
 
+/** A form of stored data that older releases cannot read. */
+interface Format {
+  readonly capability: Parameters<typeof supports>[1]
+  /** Starts or stops using the format. Each step of the result converts one stored session. */
+  use(isUsed: boolean): Iterator<void, void>
+  mayBeStored(): boolean
+  logConverted(isUsed: boolean, sessions: number): void
+}
+
+interface Conversion {
+  readonly format: Format
+  /** Nodes that last ran a release without the format. One that is offline stays here, since it may return unchanged. */
+  readonly outdated: Set<NodeId>
+  isUsed?: boolean
+  /** Set until the running conversion is committed. */
+  nextSlice?: Timer | undefined
+}
+
+interface MigratedSessions {
+  convertWatermarks(): Iterator<void, void>
+}
+
 export class JournalUpgrade {
   readonly #ports: JournalUpgradePorts
   readonly #isPromoted: boolean
-  /** Nodes that last ran an older release. One that is offline stays here, since it may return unchanged. */
-  readonly #outdated = new Set<NodeId>()
-  #layout: SubscriptionLayout | undefined
-  /** Set until the running conversion is committed. */
-  #nextSlice: Timer | undefined
+  readonly #conversions: readonly Conversion[]
 
-  /** A promoted replica does not convert to lists, because its sessions are about to leave. */
-  constructor(ports: JournalUpgradePorts, isPromoted: boolean) {
+  /** A promoted replica does not convert to a newer format, because its sessions are about to leave. */
+  constructor(ports: JournalUpgradePorts, sessions: MigratedSessions, isPromoted: boolean) {
     this.#ports = ports
     this.#isPromoted = isPromoted
+    const formats = [subscriptionLists(ports), watermarkArchive(ports, sessions)]
+    this.#conversions = formats.map(format => ({ format, outdated: new Set() }))
   }
 
   /** Call after the journal has loaded, and before a link to a new member can come up. */
-  update(members: readonly Pick<Member, 'nodeId' | 'journalVersion'>[], retired: Iterable<NodeId>): void {
-    for (const nodeId of retired) this.#outdated.delete(nodeId)
-    for (const { nodeId } of members) this.#outdated.delete(nodeId)
-    for (const member of members)
-      if (!supports(member, 'subscriptionLists')) this.#outdated.add(member.nodeId)
-    const layout = this.#outdated.size === 0 ? 'list' : 'rows'
-    if (layout !== this.#layout) this.#convert(layout)
+  update(
+    members: readonly Pick<Member, 'nodeId' | 'journalVersion' | 'protocolLevel'>[],
+    retired: Iterable<NodeId>,
+  ): void {
+    const known = [...retired, ...members.map(({ nodeId }) => nodeId)]
+    for (const conversion of this.#conversions) {
+      const { format, outdated } = conversion
+      for (const nodeId of known) outdated.delete(nodeId)
+      for (const member of members) if (!supports(member, format.capability)) outdated.add(member.nodeId)
+      const isUsed = outdated.size === 0
+      if (isUsed !== conversion.isUsed) this.#convert(conversion, isUsed)
+    }
     this.#withhold()
   }
 
   stop(): void {
-    this.#nextSlice?.cancel()
-    this.#nextSlice = undefined
+    for (const conversion of this.#conversions) cancel(conversion)
   }
 
-  #convert(layout: SubscriptionLayout): void {
-    const { clock, journal, logger } = this.#ports
-    this.stop()
-    this.#layout = layout
-    const conversion = journal.setLayout(layout)
-    if (layout === 'list' ? this.#isPromoted : !journal.mayHaveLists) return
+  #convert(conversion: Conversion, isUsed: boolean): void {
+    const { clock, journal } = this.#ports
+    const { format } = conversion
+    cancel(conversion)
+    conversion.isUsed = isUsed
+    const steps = format.use(isUsed)
+    if (isUsed ? this.#isPromoted : !format.mayBeStored()) return
     let sessions = 0
+    const afterCommit = (sequence: number, next: () => void): void => {
+      conversion.nextSlice = clock.schedule(SLICE_PAUSE_MS, () => {
+        if (journal.committed >= sequence) next()
+        else afterCommit(sequence, next)
+      })
+    }
     const finish = (): void => {
-      this.#nextSlice = undefined
+      conversion.nextSlice = undefined
       this.#withhold()
-      if (sessions > 0)
-        logger.info('converted the stored subscriptions', { event: 'storage.converted', layout, sessions })
+      if (sessions > 0) format.logConverted(isUsed, sessions)
     }
     const convertSlice = (): void => {
       for (let i = 0; i < SESSIONS_PER_SLICE; i++, sessions++)
-        if (conversion.next().done === true) return this.#afterCommit(journal.appended, finish)
-      this.#afterCommit(journal.appended, convertSlice)
+        if (steps.next().done === true) return afterCommit(journal.appended, finish)
+      afterCommit(journal.appended, convertSlice)
     }
-    this.#nextSlice = clock.schedule(layout === 'list' ? UPGRADE_DELAY_MS : SLICE_PAUSE_MS, convertSlice)
-  }
-
-  #afterCommit(sequence: number, next: () => void): void {
-    this.#nextSlice = this.#ports.clock.schedule(SLICE_PAUSE_MS, () => {
-      if (this.#ports.journal.committed >= sequence) next()
-      else this.#afterCommit(sequence, next)
-    })
+    conversion.nextSlice = clock.schedule(isUsed ? UPGRADE_DELAY_MS : SLICE_PAUSE_MS, convertSlice)
   }
 
   /** A required replica is never withheld, because the conversion could not commit without it. */
   #withhold(): void {
     const { replication } = this.#ports
-    if (replication?.isRequired === false)
-      replication.withholdFrom(this.#nextSlice === undefined ? [] : [...this.#outdated])
+    if (replication?.isRequired !== false) return
+    const running = this.#conversions.filter(({ nextSlice }) => nextSlice !== undefined)
+    replication.withholdFrom(running.flatMap(({ outdated }) => [...outdated]))
+  }
+}
+
+function cancel(conversion: Conversion): void {
+  conversion.nextSlice?.cancel()
+  conversion.nextSlice = undefined
+}
+
+function subscriptionLists({ journal, logger }: JournalUpgradePorts): Format {
+  const layoutOf = (isUsed: boolean): SubscriptionLayout => (isUsed ? 'list' : 'rows')
+  return {
+    capability: 'subscriptionLists',
+    use: isUsed => journal.setLayout(layoutOf(isUsed)),
+    mayBeStored: () => journal.mayHaveLists,
+    logConverted: (isUsed, sessions) =>
+      logger.info('converted the stored subscriptions', {
+        event: 'storage.converted',
+        layout: layoutOf(isUsed),
+        sessions,
+      }),
+  }
+}
+
+function watermarkArchive({ journal, logger }: JournalUpgradePorts, migrated: MigratedSessions): Format {
+  return {
+    capability: 'watermarkArchive',
+    use: isUsed => {
+      journal.watermarks.isEnabled = isUsed
+      return migrated.convertWatermarks()
+    },
+    mayBeStored: () => journal.watermarks.sessionCount > 0,
+    logConverted: (archived, sessions) =>
+      logger.info('converted the stored watermarks of migrated sessions', {
+        event: 'storage.watermarks-converted',
+        archived,
+        sessions,
+      }),
   }
 }

@@ -136,6 +136,10 @@ export class ReplicatedStore extends SequencedStore implements Store {
     return value
   }
 
+  getSync(key: string): Uint8Array | undefined {
+    return this.#store.getSync(key)
+  }
+
   async getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
     const values = await this.#store.getMany(keys)
     if (keys.some(isReplicated)) await this.progress.reach(this.#store.committed)

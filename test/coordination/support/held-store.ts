@@ -48,6 +48,10 @@ export class HeldStore implements Store {
     return Promise.resolve(this.content.get(key))
   }
 
+  getSync(key: string): Uint8Array | undefined {
+    return this.content.get(key)
+  }
+
   getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
     return Promise.all(keys.map(async key => this.get(key)))
   }

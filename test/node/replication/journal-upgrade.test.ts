@@ -59,7 +59,11 @@ function start(members: Parameters<JournalUpgrade['update']>[0]) {
     },
   }
   const logger = createLogger({ level: 'error', format: 'json' })
-  const upgrade = new JournalUpgrade({ clock, logger, journal, replication }, false)
+  const upgrade = new JournalUpgrade(
+    { clock, logger, journal, replication },
+    { convertWatermarks: () => [].values() },
+    false,
+  )
   upgrade.update(members, [])
   for (let i = 0; i < SESSIONS; i++) {
     journal.putSession(session(`c${i}`))

@@ -1,0 +1,189 @@
+import { ByteReader } from '../../core/byte-reader.ts'
+import { ByteWriter } from '../../core/byte-writer.ts'
+import type { ClientId, Incarnation } from '../../core/ids.ts'
+import type { WatermarkArchive, WatermarkRecord } from '../../core/ports/storage/watermark-archive.ts'
+import type { MessageId } from '../../core/publication.ts'
+import type { JournalWriter } from './journal-writer.ts'
+import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
+
+/*
+ * Keys. Older releases replicate every key that begins with `seen`, and otherwise ignore these.
+ *
+ *   seen-watermarks/<client id>   a session's `WatermarkRecord`
+ *   seen-ceilings/<group>         a group's ceilings, as the `floors` of such a record
+ *
+ * The body has three lists, each with a count (4): floors and beyond (incarnation, number), and gaps (node (2 + n), incarnation, above,
+ * up to). Numbers are doubles.
+ */
+const WATERMARKS_PREFIX = 'seen-watermarks/'
+const CEILINGS_PREFIX = 'seen-ceilings/'
+
+/** Larger groups need less memory, but a message that is slightly older than the latest migration costs a read for each of their sessions. */
+const GROUP_SESSIONS_MAX = 1024
+
+interface Group {
+  readonly id: number
+  /** Undefined if their row was lost. */
+  ceilings: Map<Incarnation, number> | undefined
+  sessionCount: number
+}
+
+export class StoreWatermarkArchive implements WatermarkArchive {
+  isEnabled = false
+  readonly #writer: JournalWriter
+  readonly #groups = new Map<number, Group>()
+  readonly #groupByClient = new Map<ClientId, Group>()
+  #openGroup: Group | undefined
+  /** The rows that a read of the store may not see yet. */
+  readonly #uncommitted = new Map<string, { readonly sequence: number; readonly row: Uint8Array }>()
+
+  constructor(writer: JournalWriter) {
+    this.#writer = writer
+    writer.onCommitted(upTo => {
+      for (const [key, { sequence }] of this.#uncommitted) if (sequence <= upTo) this.#uncommitted.delete(key)
+    })
+  }
+
+  get sessionCount(): number {
+    return this.#groupByClient.size
+  }
+
+  /** Registers a stored session. */
+  restore(clientId: ClientId, groupId: number): void {
+    this.#join(clientId, this.#group(groupId))
+  }
+
+  /** Call after all sessions are restored. Throws STORE_CORRUPT. */
+  async loadCeilings(): Promise<void> {
+    for (const group of this.#groups.values()) {
+      const key = ceilingsKey(group)
+      const row = await this.#writer.reader.get(key)
+      if (row !== undefined)
+        group.ceilings = new Map(decode(key, row).floors.map(id => [id.incarnation, id.number]))
+    }
+  }
+
+  put(clientId: ClientId, record: WatermarkRecord): number {
+    const group = this.#groupByClient.get(clientId) ?? this.#join(clientId, this.#groupWithSpace())
+    this.#raiseCeilings(group, record)
+    const key = WATERMARKS_PREFIX + clientId
+    const row = encode(key, record)
+    this.#uncommitted.set(key, { sequence: this.#writer.put(key, row), row })
+    return group.id
+  }
+
+  delete(clientId: ClientId): void {
+    const group = this.#groupByClient.get(clientId)
+    if (group === undefined) return
+    this.#groupByClient.delete(clientId)
+    this.#writer.delete(WATERMARKS_PREFIX + clientId)
+    if (--group.sessionCount > 0) return
+    this.#groups.delete(group.id)
+    this.#writer.delete(ceilingsKey(group))
+    if (this.#openGroup === group) this.#openGroup = undefined
+  }
+
+  mayInclude(groupId: number, { incarnation, number }: MessageId): boolean {
+    const ceilings = this.#groups.get(groupId)?.ceilings
+    return ceilings === undefined || number <= (ceilings.get(incarnation) ?? 0)
+  }
+
+  read(clientId: ClientId): WatermarkRecord {
+    const key = WATERMARKS_PREFIX + clientId
+    try {
+      const row = this.#uncommitted.get(key)?.row ?? this.#writer.reader.getSync(key)
+      if (row !== undefined) return decode(key, row)
+    } catch {
+      // Handled like a missing row.
+    }
+    void this.prefetch(clientId) // reports the damage and starts the repair
+    return {}
+  }
+
+  async prefetch(clientId: ClientId): Promise<void> {
+    const key = WATERMARKS_PREFIX + clientId
+    const isNeeded = (): boolean => this.#groupByClient.has(clientId) && !this.#uncommitted.has(key)
+    try {
+      if (isNeeded() && (await this.#writer.reader.get(key)) === undefined && isNeeded())
+        await this.#writer.recover(key, isNeeded)
+    } catch {
+      // The store reports its own failures.
+    }
+  }
+
+  #raiseCeilings(group: Group, { floors = [], beyond = [], gaps = [] }: WatermarkRecord): void {
+    const { ceilings } = group
+    if (ceilings === undefined) return
+    const gapEnds = gaps.map(({ incarnation, upTo }) => ({ incarnation, number: upTo }))
+    let needsWrite = ceilings.size === 0
+    for (const { incarnation, number } of [...floors, ...beyond, ...gapEnds]) {
+      if (number <= (ceilings.get(incarnation) ?? 0)) continue
+      ceilings.set(incarnation, number)
+      needsWrite = true
+    }
+    if (!needsWrite) return
+    const key = ceilingsKey(group)
+    const ids = Array.from(ceilings, ([incarnation, number]) => ({ incarnation, number }))
+    this.#writer.put(key, encode(key, { floors: ids }))
+  }
+
+  /** Fills one group at a time, so that the ceilings of the others fall behind the traffic. Half-empty groups are filled again. */
+  #groupWithSpace(): Group {
+    if (this.#openGroup !== undefined && this.#openGroup.sessionCount < GROUP_SESSIONS_MAX)
+      return this.#openGroup
+    for (let id = 0; ; id++) {
+      const group = this.#group(id)
+      if (group.sessionCount === 0) group.ceilings = new Map()
+      if (group.ceilings !== undefined && group.sessionCount < GROUP_SESSIONS_MAX / 2)
+        return (this.#openGroup = group)
+    }
+  }
+
+  #group(id: number): Group {
+    const group = this.#groups.get(id) ?? { id, ceilings: undefined, sessionCount: 0 }
+    this.#groups.set(id, group)
+    return group
+  }
+
+  #join(clientId: ClientId, group: Group): Group {
+    this.#groupByClient.set(clientId, group)
+    group.sessionCount++
+    return group
+  }
+}
+
+function ceilingsKey({ id }: Group): string {
+  return `${CEILINGS_PREFIX}${id}`
+}
+
+function encode(key: string, { floors = [], beyond = [], gaps = [] }: WatermarkRecord): Uint8Array {
+  const body = new ByteWriter()
+  for (const ids of [floors, beyond]) {
+    body.uint32(ids.length)
+    for (const { incarnation, number } of ids) body.double(incarnation).double(number)
+  }
+  body.uint32(gaps.length)
+  for (const { from, incarnation, above, upTo } of gaps)
+    body.text(from).double(incarnation).double(above).double(upTo)
+  const row = allocate('watermark list', body.length)
+  row.set(body.bytes(), BODY_AT)
+  return seal(key, row)
+}
+
+function decode(key: string, row: Uint8Array): Required<WatermarkRecord> {
+  const body = new ByteReader(unseal(key, row, 'watermark list', 0).subarray(BODY_AT, bodyEnd(row)))
+  const list = <T>(read: () => T): T[] => body.list(read, body.uint32())
+  const id = (): MessageId => ({ incarnation: body.double(), number: body.double() })
+  const record = body.readAll(() => ({
+    floors: list(id),
+    beyond: list(id),
+    gaps: list(() => ({
+      from: body.text(),
+      incarnation: body.double(),
+      above: body.double(),
+      upTo: body.double(),
+    })),
+  }))
+  if (record === undefined) throw corrupt(key, 'its length fields are inconsistent')
+  return record
+}
