@@ -4,6 +4,7 @@
  */
 import { pause } from '../../core/backoff.ts'
 import type { NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { isAbsent, resultOf } from '../store/store-calls.ts'
 
@@ -22,12 +23,15 @@ export async function addPendingRestores(
   { store, keys }: Cluster,
   nodes: readonly PendingRestore[],
 ): Promise<void> {
-  const success = nodes.map(({ nodeId, takenAtMs }) => ({
+  const puts = nodes.map(({ nodeId, takenAtMs }) => ({
     type: 'put' as const,
     key: keys.restoring + nodeId,
     value: Buffer.from(String(takenAtMs)),
   }))
-  resultOf(await store.transact({ compare: [isAbsent(keys.epoch)], success, failure: [] }))
+  while (puts.length > 0) {
+    const success = puts.splice(0, limits.coordinationTransactionOpsMax)
+    resultOf(await store.transact({ compare: [isAbsent(keys.epoch)], success, failure: [] }))
+  }
 }
 
 export async function readPendingRestores({ store, keys }: Cluster): Promise<PendingRestore[]> {

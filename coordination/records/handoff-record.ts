@@ -29,7 +29,10 @@ const REACHES_MAX = 64
 
 export function encodeHandoffRequest({ clientId, token, cleanStart, reaches }: HandoffRequest): Uint8Array {
   const { epoch, revision } = token
-  const fields = { clientId, epoch, revision, cleanStart, reaches: reaches.slice(0, REACHES_MAX) }
+  // The first nodes of a long list are the workers of a few machines, which the owner may not reach.
+  const step = Math.ceil(reaches.length / REACHES_MAX)
+  const sample = reaches.filter((_, index) => index % step === 0)
+  const fields = { clientId, epoch, revision, cleanStart, reaches: sample }
   return encodeRecord(fields).slice()
 }
 
