@@ -55,6 +55,8 @@ export const capabilities = {
   defersForwards: { protocolLevel: 1 },
   /** The member can load a replica that has archived watermarks (PROTOCOL 6.5). */
   watermarkArchive: { protocolLevel: 1 },
+  /** The member reads more than 255 gaps in the snapshot of a migrating session. */
+  extraGaps: { protocolLevel: 1 },
   /** The member reads the identity stamp of a migrating session. */
   identityStamps: { protocolLevel: 1 },
   /** As a replica host, the member reports a replica's position, and sets aside a replica that is newer than its node. */

@@ -1,3 +1,7 @@
+const MEMBERS_MAX = 320
+/** Each member's current incarnation, its promoted replica, and those before two rolling restarts. */
+const INCARNATIONS_MAX = 4 * MEMBERS_MAX
+
 /**
  * The fixed limits of a node, which are not configuration keys (PROTOCOL 1.7). Comments say what happens when a limit
  * is reached; "(counted)" means that a metric records it.
@@ -90,10 +94,9 @@ export const limits = {
   lingeringFilterBytesMax: 32 * 1024 * 1024,
   /** An offline session with more subscriptions than this is not converted to the compact (packed) form. */
   packedSubscriptionsMax: 128,
-  /**
-   * Members of a cluster, this node included. Not enforced on joining: it bounds only the number of per-member rate limiters in
-   * `SessionChannel`, and the input of `sim capacity`.
-   */
+  /** Supported members, not counting promoted replicas. More can join, but the log and `grapevine status` then warn. */
+  membersMax: MEMBERS_MAX,
+  /** Per-member rate limiters in `SessionChannel`, and the members that `sim capacity` can model. */
   clusterNodesMax: 1024,
   /** Match results for longer topics are not cached. */
   cachedTopicLengthMax: 512,
@@ -111,7 +114,7 @@ export const limits = {
   /** Message ids kept per origin incarnation for deduplication; as many again for ids that arrive out of order. */
   seenNumbersMax: 65_536,
   /** Incarnations whose publication ids are kept; beyond it the least recently active one is evicted. */
-  seenIncarnationsMax: 256,
+  seenIncarnationsMax: INCARNATIONS_MAX,
   /**
    * Offline nodes for which messages are spooled. Beyond it, the node that has been offline longest among those with an empty
    * outbox is forgotten. An outbox that holds messages is never evicted.
@@ -283,14 +286,14 @@ export const limits = {
    * Deduplication watermarks of a migrated session: per incarnation, the message number up to which it has received everything.
    * Beyond it the least recently raised one is dropped, and a late duplicate from that incarnation may be delivered.
    */
-  watermarksMax: 256,
+  watermarksMax: INCARNATIONS_MAX,
   /** Message ids that a migrated session remembers above its deduplication watermarks; beyond it a duplicate is possible. */
   idsAboveWatermarksMax: 256,
   /**
    * Ranges of message numbers that a migrated session may be missing; beyond it, retransmissions from the oldest incarnations do not
-   * reach the session. The wire format stores the number of ranges in one byte.
+   * reach the session.
    */
-  gapsMax: 255,
+  gapsMax: 2 * INCARNATIONS_MAX,
   /** Shared-subscription messages of ended sessions redistributed per event-loop turn; the turn's last batch may exceed it. */
   orphanedMessagesPerTurnMax: 256,
   /** Shared-subscription messages of one ended session that are redistributed before waiting for their acceptance. */

@@ -1,4 +1,5 @@
 import type { NodeStatusView } from '../../src/schemas/admin/status.ts'
+import { memberLimitWarning } from '../../core/member-limit.ts'
 import { counted } from '../../core/plural.ts'
 import { replicationColumns, replicationLines, stateText } from './replication-view.ts'
 import { duration, indentedTable, markedNodeId, printable, table } from './table.ts'
@@ -43,6 +44,7 @@ export function renderStatus(
   const warnings = checks
     .filter(({ ok, warns }) => !ok || warns === true)
     .map(({ name, detail }) => printable(`  ${name}: ${detail}`))
+  const sizeWarning = memberLimitWarning(members)
   const differing = members.filter(({ accessDiffers }) => accessDiffers)
   const events = cluster.events
     .slice(-EVENTS_SHOWN)
@@ -64,6 +66,7 @@ export function renderStatus(
         `${nodeId} has different users or ACLs than ${cluster.nodeId}: give both the same files, then run grapevine reload --all`,
     ),
     ...replicationLines(members, gone),
+    ...(sizeWarning === undefined ? [] : [sizeWarning]),
     '',
     `${cluster.nodeId}: ${counted(local.connections, 'client')} connected, ${counted(local.sessions, 'session')} with ${counted(local.queued, 'message')}, ` +
       `${counted(local.subscriptions, 'subscription')}, ${counted(local.filters, 'filter')}`,

@@ -9,6 +9,7 @@ export const partKind = {
   debt: 7,
   identity: 8,
   stamp: 9,
+  extraGaps: 10,
 } as const
 
 export const tailFlag = { loose: 1, passed: 2, held: 4 } as const

@@ -81,12 +81,9 @@ export class PartReader extends ByteReader {
     }
     const floors = this.ids()
     const beyond = this.ids()
-    const gaps: IngressGap[] = []
-    for (let left = this.uint8(); left > 0; left--) {
-      const from = this.#node()
-      gaps.push({ from, incarnation: this.integer(), above: this.integer(), upTo: this.integer() })
-    }
+    const basicGaps = this.#gaps(this.uint8())
     const hadWills = this.ids()
+    const gaps = [...this.#extraGaps(), ...basicGaps]
     return {
       clientId,
       expiryIntervalSeconds,
@@ -98,6 +95,24 @@ export class PartReader extends ByteReader {
       ...(gaps.length > 0 ? { gaps } : {}),
       ...(hadWills.length > 0 ? { hadWills } : {}),
     }
+  }
+
+  #extraGaps(): IngressGap[] {
+    if (this.buffer[this.at] !== partKind.extraGaps) return []
+    this.uint8()
+    return this.#gaps(this.uint16())
+  }
+
+  #gaps(count: number): IngressGap[] {
+    return this.list(
+      () => ({
+        from: this.#node(),
+        incarnation: this.integer(),
+        above: this.integer(),
+        upTo: this.integer(),
+      }),
+      count,
+    )
   }
 
   /** Reads the identity that may follow a session record. */

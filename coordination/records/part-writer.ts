@@ -14,8 +14,12 @@ import type {
   SubscriptionRecord,
   WillRecord,
 } from '../../core/ports/storage/session-journal.ts'
+import type { IngressGap } from '../../core/ports/storage/watermark-archive.ts'
 import type { MessageId, Publication } from '../../core/publication.ts'
 import { partKind, tailFlag } from './part-kinds.ts'
+
+/** The session's own list of gaps has a one-byte count. */
+const BASIC_GAPS_MAX = 255
 
 export class PartWriter extends ByteWriter {
   #nowMs: number
@@ -36,7 +40,8 @@ export class PartWriter extends ByteWriter {
     this.uint32(value.length).raw(value)
   }
 
-  session(record: SessionRecord): void {
+  /** `hasExtraGaps`: the receiver has the capability `extraGaps`. Otherwise it gets only the gaps of the newest incarnations. */
+  session(record: SessionRecord, hasExtraGaps = false): void {
     const { disconnectedAtMs, tails = [], floors = [], beyond = [], gaps = [], hadWills = [] } = record
     this.text(record.clientId)
     this.uint32(record.expiryIntervalSeconds)
@@ -61,14 +66,20 @@ export class PartWriter extends ByteWriter {
     }
     this.ids(floors)
     this.ids(beyond)
-    this.uint8(gaps.length)
+    const extra = gaps.toSorted((a, b) => a.incarnation - b.incarnation)
+    const basic = extra.splice(-BASIC_GAPS_MAX)
+    this.uint8(basic.length).#gaps(basic)
+    this.ids(hadWills)
+    if (hasExtraGaps && extra.length > 0) this.uint8(partKind.extraGaps).uint16(extra.length).#gaps(extra)
+  }
+
+  #gaps(gaps: readonly IngressGap[]): void {
     for (const { from, incarnation, above, upTo } of gaps) {
       this.text(from)
       this.double(incarnation)
       this.double(above)
       this.double(upTo)
     }
-    this.ids(hadWills)
   }
 
   /** Writes the identity, if it is known. It must directly follow `session`, and the receiver must have the capability `identity`. */

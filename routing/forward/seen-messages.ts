@@ -13,6 +13,7 @@ import { limits } from '../../core/limits.ts'
 import { RESERVED_FROM, type MessageId } from '../../core/publication.ts'
 
 const FIRST_CAPACITY = 64
+const UINT32_MAX = 0xffff_ffff
 
 export class SeenMessages {
   /** In least-recently-used order. */
@@ -85,8 +86,8 @@ export class SeenMessages {
 }
 
 class SeenNumbers {
-  /** A ring buffer, ascending from `#start`. */
-  #ring = new Float64Array(FIRST_CAPACITY)
+  /** A ring buffer, ascending from `#start`. It has four bytes per number while the numbers fit. */
+  #ring: Uint32Array | Float64Array = new Uint32Array(FIRST_CAPACITY)
   #start = 0
   #count = 0
   #highest = 0
@@ -115,6 +116,7 @@ class SeenNumbers {
       this.#addOutOfOrder(number)
       return
     }
+    if (number > UINT32_MAX && this.#highest <= UINT32_MAX) this.#ring = Float64Array.from(this.#ring)
     this.#highest = number
     if (this.#count === this.#ring.length && this.#count < limits.seenNumbersMax) this.#grow()
     const capacity = this.#ring.length
@@ -148,7 +150,8 @@ class SeenNumbers {
   }
 
   #grow(): void {
-    const grown = new Float64Array(Math.min(limits.seenNumbersMax, this.#ring.length * 2))
+    const capacity = Math.min(limits.seenNumbersMax, this.#ring.length * 2)
+    const grown = this.#highest > UINT32_MAX ? new Float64Array(capacity) : new Uint32Array(capacity)
     for (let i = 0; i < this.#count; i++)
       grown[i] = this.#ring[(this.#start + i) % this.#ring.length] as number
     this.#ring = grown

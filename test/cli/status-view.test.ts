@@ -15,4 +15,16 @@ describe('the output of grapevine status', () => {
       /^a: 0 clients connected, 0 sessions with 0 messages, 0 subscriptions, 0 filters$/m,
     )
   })
+
+  it('warns of more members than are supported', () => {
+    const render = (length: number): string => {
+      const member = { state: 'ready', startedAtMs: 0, version: '', mqttAddress: '', adminUrl: '' }
+      const members = Array.from({ length }, (_, i) => ({ ...member, nodeId: `n${i}` }))
+      const local = { connections: 0, sessions: 0, queued: 0, subscriptions: 0, filters: 0 }
+      const cluster = { nodeId: 'n0', local, members, gone: [], events: [] }
+      return renderStatus({ ready: true, checks: [], cluster } as unknown as NodeStatusView, 0)
+    }
+    assert.doesNotMatch(render(320), /supported/)
+    assert.match(render(321), /^the cluster has 321 members, but at most 320 are supported/m)
+  })
 })

@@ -176,4 +176,20 @@ describe('session part serialization', () => {
       { ...sent, disconnectedAtMs: 1500, nextPosition: 2 ** 40, restTo: 2 ** 41 },
     )
   })
+
+  it('sends all gaps of a session, but only the newest 255 to an older release', () => {
+    const gaps = Array.from({ length: 700 }, (_, i) => ({ from: 'a', incarnation: i + 1, above: 0, upTo: 1 }))
+    const record = {
+      clientId: 'c',
+      token: { epoch: 1, revision: 1 },
+      expiryIntervalSeconds: 1,
+      disconnectedAtMs: 0,
+    }
+    const sent = (hasExtraGaps: boolean) => {
+      const writer = new PartWriter(0)
+      writer.session({ ...record, gaps: gaps.toReversed() }, hasExtraGaps)
+      return readAll(writer.bytes(), 0, reader => reader.session())?.gaps
+    }
+    assert.deepEqual([sent(true), sent(false)], [gaps, gaps.slice(-255)])
+  })
 })

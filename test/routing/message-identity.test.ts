@@ -25,6 +25,14 @@ describe('MessageIds', () => {
 })
 
 describe('SeenMessages', () => {
+  it('keeps exact ids when the numbers outgrow 32 bits', () => {
+    const seen = new SeenMessages()
+    const ids = Array.from({ length: 300 }, (_, i) => ({ incarnation: 1, number: 2 ** 32 - 100 + i }))
+    for (const added of ids) seen.add(added)
+    assert.ok(ids.every(added => seen.has(added)))
+    assert.equal(seen.has({ incarnation: 1, number: 1 }), false)
+  })
+
   it('contains exactly the ids added, in any order, per incarnation', () => {
     const seen = new SeenMessages()
     for (const number of [3, 5, 9, 4, 200, RESERVED_FROM + 3]) seen.add({ incarnation: 1, number })

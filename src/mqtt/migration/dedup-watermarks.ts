@@ -22,6 +22,10 @@ export class DedupWatermarks {
     this.raise(floors)
   }
 
+  get isFull(): boolean {
+    return this.#numbers.size >= limits.watermarksMax
+  }
+
   /** Records individual messages as received. */
   add(ids: readonly MessageId[]): void {
     const added = ids.filter(id => !this.covers(id))

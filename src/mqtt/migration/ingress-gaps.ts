@@ -18,6 +18,10 @@ export class IngressGaps {
     this.#gaps = gaps
   }
 
+  get isFull(): boolean {
+    return this.#gaps.length >= limits.gapsMax
+  }
+
   get isEmpty(): boolean {
     return this.#gaps.length === 0
   }
@@ -55,6 +59,7 @@ export class IngressGaps {
 
   /** Records that the session has received the message. */
   fill(id: MessageId): void {
+    if (!this.has(id)) return
     const split = (gap: IngressGap): IngressGap[] => [
       { ...gap, upTo: id.number - 1 },
       { ...gap, above: id.number },

@@ -48,7 +48,10 @@ interface DepartureComponents {
   readonly commits: CommitWaiters
 }
 
-type DepartureServices = Pick<MqttServices, 'journal' | 'forwarder' | 'router' | 'barrier' | 'reader'>
+type DepartureServices = Pick<
+  MqttServices,
+  'journal' | 'forwarder' | 'router' | 'barrier' | 'reader' | 'logger'
+>
 
 export class SessionDepartures implements DepartingSessions {
   readonly #services: DepartureServices
@@ -63,6 +66,7 @@ export class SessionDepartures implements DepartingSessions {
    * session restored as departing is not among them, since an older release did not store the withdrawal.
    */
   readonly #stillRouted = new WeakSet<Session>()
+  #hasLoggedLimit = false
 
   constructor(services: DepartureServices, components: DepartureComponents) {
     this.#services = services
@@ -161,6 +165,7 @@ export class SessionDepartures implements DepartingSessions {
     floors.raise(router.receivedUpTo())
     floors.add(router.receivedBeyond().filter(id => gaps?.has(id) !== true))
     floors.raise(outlived?.map(incarnation => ({ incarnation, number: RESERVED_FROM - 1 })) ?? [])
+    if (floors.isFull || gaps?.isFull === true) this.#logLimit(session.clientId)
     const { watermarkGroup: _group, ...record } = session.record()
     return {
       session: {
@@ -171,6 +176,15 @@ export class SessionDepartures implements DepartingSessions {
       },
       parts: partsOf(session, nextPosition),
     }
+  }
+
+  #logLimit(clientId: ClientId): void {
+    if (this.#hasLoggedLimit) return
+    this.#hasLoggedLimit = true
+    this.#services.logger.warn(
+      'migrating sessions drop the deduplication state of their oldest incarnations; a retransmission of a message from that time may be duplicated or missed',
+      { event: 'session.watermarks-full', clientId, incarnationsMax: limits.watermarksMax },
+    )
   }
 
   /** Adds the client's pending forwards, if any, to the snapshot. */

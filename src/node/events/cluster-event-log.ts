@@ -1,6 +1,7 @@
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { LogEvent, Logger } from '../../../core/ports/logger.ts'
 import type { NodeId } from '../../../core/ids.ts'
+import { memberLimitWarning } from '../../../core/member-limit.ts'
 import type { Member } from '../../../core/ports/membership.ts'
 import type { ClusterEvent } from '../../schemas/admin/node-status.ts'
 
@@ -24,6 +25,7 @@ const logEvents: Readonly<Record<ClusterEvent['event'], LogEvent>> = {
 export class ClusterEventLog {
   #events: ClusterEvent[] = []
   #members: ReadonlyMap<NodeId, Member> = new Map()
+  #isTooLarge = false
   readonly #clock: Pick<Clock, 'wallNow'>
   readonly #logger: Logger
 
@@ -55,6 +57,10 @@ export class ClusterEventLog {
         this.add('member-state', nodeId, `${known.state} → ${state}`)
       }
     }
+    const warning = memberLimitWarning(members)
+    if (warning !== undefined && !this.#isTooLarge)
+      this.#logger.warn(warning, { event: 'member.limit-exceeded' })
+    this.#isTooLarge = warning !== undefined
   }
 
   add(event: ClusterEvent['event'], nodeId: string, detail: string): void {

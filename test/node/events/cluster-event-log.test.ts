@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
+import { limits } from '../../../core/limits.ts'
 import type { Member, MemberState } from '../../../core/ports/membership.ts'
 import { ClusterEventLog } from '../../../src/node/events/cluster-event-log.ts'
 import { silentLogger } from '../../support/silent-logger.ts'
@@ -33,5 +34,20 @@ describe('ClusterEventLog', () => {
     const log = new ClusterEventLog(new VirtualClock(), silentLogger)
     log.membersChanged([{ ...member('a', 4, 'draining'), standIn: 'b' }])
     assert.equal(log.events[0]?.detail, 'incarnation 4, draining, failover: replica promoted on b')
+  })
+
+  it('warns once when the cluster exceeds the supported size, not counting promoted replicas', () => {
+    const warnings: string[] = []
+    const log = new ClusterEventLog(new VirtualClock(), {
+      ...silentLogger,
+      warn: message => void warnings.push(message),
+    })
+    const full = Array.from({ length: limits.membersMax }, (_, i) => member(`n${i}`, i + 1, 'ready'))
+    log.membersChanged([...full, { ...member('a', 1000, 'draining'), standIn: 'n0' }])
+    assert.equal(warnings.length, 0)
+    log.membersChanged([...full, member('b', 1001, 'joining')])
+    log.membersChanged([...full, member('b', 1001, 'ready')])
+    assert.equal(warnings.length, 1)
+    assert.match(warnings.join(), /321 members, but at most 320/)
   })
 })

@@ -1,0 +1,13 @@
+import { limits } from './limits.ts'
+
+/** Returns a warning if the cluster is larger than supported. Promoted replicas, which have `standIn`, do not count. */
+export function memberLimitWarning(
+  members: readonly { readonly standIn?: string | undefined }[],
+): string | undefined {
+  const count = members.filter(({ standIn }) => standIn === undefined).length
+  if (count <= limits.membersMax) return undefined
+  return (
+    `the cluster has ${count} members, but at most ${limits.membersMax} are supported, so QoS 2 deduplication may fail after restarts; ` +
+    'every worker is a member: run fewer workers or nodes'
+  )
+}

@@ -1,0 +1,146 @@
+import assert from 'node:assert/strict'
+import { PROTOCOL_LEVEL } from '../../../core/capabilities.ts'
+import type { MessageId } from '../../../core/publication.ts'
+import { isReplicated } from '../../../src/storage/replication/replicated-keys.ts'
+import { decodeSession } from '../../../src/storage/session-record-codec.ts'
+import { ClusterWorld } from '../../node/support/cluster-world.ts'
+import { advanceUntil, brokerOf } from '../../regressions/support.ts'
+
+/** 320 members before and after a rolling restart, and a promoted replica of each. */
+const ORIGINS = Array.from({ length: 3 * 320 }, (_, index) => 10_000_000 + index)
+const FIRST = 10_000_000
+
+/** Hands a node a QoS 2 message from a member outside the simulation. */
+function forward(world: ClusterWorld, nodeId: string, topic: string, id: MessageId): void {
+  const message = { topic, payload: Buffer.from('x'), retain: false, publisher: '', id }
+  brokerOf(world.node(nodeId)).localRouter.deliverOnce(
+    { ...message, qos: 2, properties: undefined, expiresAtMs: undefined },
+    id,
+    { nodeId: 'origin', incarnation: id.incarnation },
+  )
+}
+
+/**
+ * Migrates a session from node-0 to node-1. Of each origin's messages, number 1 has reached only node-0, and number 2 only node-1. The
+ * session must therefore drop a retransmission of the first, and receive one of the second.
+ */
+async function migrated(origins = [FIRST], copies = 1, protocolLevel = PROTOCOL_LEVEL) {
+  const world = await ClusterWorld.start(copies)
+  const announce = async (level: number): Promise<void> => {
+    brokerOf(world.node('node-2')).coordinator.presence.describe({ protocolLevel: level })
+    await world.clock.advance(500)
+  }
+  await announce(protocolLevel)
+  const device = await world.subscribe('device', 'node-0', 'commands')
+  device.disconnect()
+  for (const incarnation of origins) {
+    forward(world, 'node-0', 'other', { incarnation, number: 1 })
+    forward(world, 'node-1', 'other', { incarnation, number: 2 })
+  }
+  const visit = async (nodeId: string): Promise<void> => {
+    device.connect(nodeId)
+    await advanceUntil(world, () => device.isConnected && world.holdersOf('device').join() === nodeId)
+    device.disconnect()
+    await world.clock.advance(200)
+  }
+  /** Sends that message of every origin again, and returns how many of them the session has queued. */
+  const retransmit = (nodeId: string, number: number): number => {
+    const session = brokerOf(world.node(nodeId)).mqtt.sessions.sessions.get('device') ?? assert.fail()
+    const before = session.queuedCount
+    for (const incarnation of origins) forward(world, nodeId, 'commands', { incarnation, number })
+    return session.queuedCount - before
+  }
+  const owner = world.node('node-1')
+  const restart = async (): Promise<void> => {
+    await world.clock.advance(200)
+    owner.crash('killed by the test')
+    await advanceUntil(world, () => owner.isReady)
+  }
+  const archiveKeys = () =>
+    [...owner.disk.entries.keys()].filter(key => /^seen-(watermarks|ceilings)/.test(key))
+  await visit('node-1')
+  return { world, device, owner, announce, visit, retransmit, restart, archiveKeys }
+}
+
+describe('The watermarks of a migrated session', () => {
+  it('are not replicated again when the client reconnects, before or after a restart', async () => {
+    const { owner, visit, restart } = await migrated(ORIGINS)
+    let bytes = 0
+    const apply = owner.disk.apply.bind(owner.disk)
+    owner.disk.apply = batch => {
+      for (const row of batch)
+        if (isReplicated(row.key)) bytes += row.key.length + (row.type === 'put' ? row.value.length : 0)
+      apply(batch)
+    }
+    await visit('node-1')
+    assert.ok(bytes > 0 && bytes < 500, `${bytes} bytes`)
+    await restart()
+    bytes = 0
+    await visit('node-1')
+    assert.ok(bytes > 0 && bytes < 500, `${bytes} bytes after the restart`)
+  })
+
+  it('drop a duplicate and admit a missed message once, across restarts', async () => {
+    const { retransmit, restart } = await migrated()
+    await restart()
+    assert.deepEqual(
+      [1, 2, 2, 3].map(number => retransmit('node-1', number)),
+      [0, 1, 0, 1],
+    )
+    await restart()
+    assert.deepEqual(
+      [1, 2].map(number => retransmit('node-1', number)),
+      [0, 0],
+    )
+  })
+
+  it('cover 960 incarnations and their gaps after two migrations', async () => {
+    const { visit, retransmit } = await migrated(ORIGINS)
+    await visit('node-2')
+    assert.equal(retransmit('node-2', 1), 0)
+    assert.equal(retransmit('node-2', 2), ORIGINS.length)
+  })
+
+  it('survive the loss of the owner', async () => {
+    const { world, owner, visit, retransmit } = await migrated([FIRST], 2)
+    owner.shouldRestart = false
+    owner.loseMachine()
+    await advanceUntil(world, () => world.holdersOf('device').length > 0)
+    await visit('node-2')
+    assert.deepEqual(
+      [1, 2].map(number => retransmit('node-2', number)),
+      [0, 1],
+    )
+  })
+
+  for (const part of ['key', 'value'] as const)
+    it(`are repaired from the replica before the next migration if their ${part} is damaged`, async () => {
+      const { owner, visit, retransmit } = await migrated([FIRST], 2)
+      owner.disk.rot('seen-watermarks/device', part)
+      await visit('node-2')
+      assert.deepEqual(
+        [1, 2].map(number => retransmit('node-2', number)),
+        [0, 1],
+      )
+    })
+
+  it('are deleted when the session leaves', async () => {
+    const { visit, archiveKeys } = await migrated()
+    assert.equal(archiveKeys().length, 2)
+    await visit('node-2')
+    assert.deepEqual(archiveKeys(), [])
+  })
+
+  it('are in the session record whenever a member of an older release could promote the replica', async () => {
+    const { world, owner, announce, retransmit, archiveKeys } = await migrated([FIRST], 1, 0)
+    const key = 'session/device/0'
+    const stored = () => decodeSession(key, owner.disk.entries.get(key) ?? assert.fail(), 'device').session
+    const original = stored()
+    assert.deepEqual([original.floors, archiveKeys()], [[{ incarnation: FIRST, number: 1 }], []])
+    await announce(PROTOCOL_LEVEL)
+    await advanceUntil(world, () => stored().floors === undefined, 500)
+    assert.equal(retransmit('node-1', 1), 0)
+    await announce(0)
+    assert.deepEqual([stored(), archiveKeys()], [original, []])
+  })
+})
