@@ -4,6 +4,7 @@ import { addPendingRestores, readPendingRestores } from '../../coordination/memb
 import { decodeHandoffRequest, encodeHandoffRequest } from '../../coordination/records/handoff-record.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { limits } from '../../core/limits.ts'
+import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 
@@ -18,8 +19,9 @@ describe('Coordination in a cluster of the largest supported size', () => {
   it('begins the restore of more nodes than fit in one transaction', async () => {
     const clock = new VirtualClock()
     const store = await EmbeddedCoordinationStore.open({
-      store: new MemoryStore({ clock: { defer: task => queueMicrotask(task) } }),
+      store: new MemoryStore({ clock }),
       clock,
+      random: new SeededRandom(1),
     })
     const cluster = { store, keys: new CoordinationKeys('test') }
     const nodes = Array.from({ length: limits.membersMax }, (_, i) => ({ nodeId: `n${i}`, takenAtMs: 1 }))
