@@ -1,4 +1,4 @@
-import { spawn, spawnSync, type ChildProcess, type StdioOptions } from 'node:child_process'
+import { execFileSync, spawn, spawnSync, type ChildProcess, type StdioOptions } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 
 /** A program to run on one core. A null `core` leaves it unpinned. */
@@ -38,6 +38,11 @@ export function canPin(): boolean {
     spawnSync('taskset', ['-c', '0,1', 'true']).status === 0 &&
     spawnSync('taskset', ['-c', '1', 'true']).status === 0
   )
+}
+
+/** Moves all threads of a running process to one core. */
+export function pin(pid: number, core: number): void {
+  execFileSync('taskset', ['--all-tasks', '--cpu-list', '--pid', String(core), String(pid)])
 }
 
 /** Spawns the program. taskset execs it, so the child's pid is the program's. */

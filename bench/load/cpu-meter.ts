@@ -27,10 +27,21 @@ export function reapedCpuSecondsOf(pid: number): number {
 /** Returns the CPU time of a process's live threads. Throws if the kernel has no scheduler statistics or a thread has just exited. */
 export function nanosecondsOf(pid: number): number {
   let sum = 0
-  for (const thread of readdirSync(`/proc/${pid}/task`)) {
-    sum += Number(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8').split(' ')[0])
-  }
+  for (const thread of readdirSync(`/proc/${pid}/task`)) sum += threadNanoseconds(pid, Number(thread))
   return sum
+}
+
+/** Returns the CPU seconds used by a process's main thread, or NaN without scheduler statistics. */
+export function mainThreadSecondsOf(pid: number): number {
+  try {
+    return threadNanoseconds(pid, pid) / 1e9
+  } catch {
+    return Number.NaN
+  }
+}
+
+function threadNanoseconds(pid: number, thread: number): number {
+  return Number(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8').split(' ')[0])
 }
 
 /**

@@ -77,6 +77,7 @@ export interface ContestantResult {
 export interface RunReport {
   metrics: Record<string, number>
   latencyCurve?: [percentile: number, ms: number][]
+  memoryCurve?: [seconds: number, mib: number][]
   fault?: string | undefined
   /** Cores used by other processes during the run. Above 0.1 the result is unreliable. */
   otherCores?: number

@@ -1,10 +1,10 @@
-import { execFileSync } from 'node:child_process'
 import type { DeviceSpec } from '../devices/device-spec.ts'
 import { rateMeasurement } from '../devices/measure-devices.ts'
 import { runMload } from '../devices/mload.ts'
 import { forEachConcurrently } from '../load/connect-many.ts'
 import { anonymousKiB } from '../load/cpu-meter.ts'
 import { startSettledCluster } from '../mesh/linked-nodes.ts'
+import { pin } from '../pinned-process.ts'
 import { withFlags } from '../scenarios/scenario.ts'
 import { visit } from './clients.ts'
 
@@ -62,7 +62,3 @@ export const workerShareScenario = withFlags(defaults, ({ nodes, sessions, devic
     return rateMeasurement(spec, result, { memoryMib: anonymousKiB(pid) / 1024 })
   },
 }))
-
-function pin(pid: number, core: number): void {
-  execFileSync('taskset', ['--all-tasks', '--cpu-list', '--pid', String(core), String(pid)])
-}

@@ -11,6 +11,7 @@ import { spreadScenarios } from '../mesh/spread-scenarios.ts'
 import { reconnectScenarios } from '../scale/reconnect-scenarios.ts'
 import { retainedScenarios } from '../scale/retained-scenarios.ts'
 import { workerShareScenario } from '../scale/worker-share-scenario.ts'
+import { workerSoakScenario } from '../scale/worker-soak-scenario.ts'
 import { accessScenarios } from './access-scenarios.ts'
 import { backlogScenarios } from './backlog-scenarios.ts'
 import { deviceScenarios } from '../devices/device-scenarios.ts'
@@ -33,6 +34,7 @@ export const allScenarios: readonly Scenario[] = [
   ...reconnectScenarios,
   ...retainedScenarios,
   workerShareScenario,
+  workerSoakScenario,
   ...flowScenarios,
   ...idleMemoryScenarios,
   ...backlogScenarios,

@@ -28,6 +28,8 @@ export interface Measurement {
   metrics: Record<string, number>
   /** Latency in milliseconds by percentile, where it is measured. */
   latencyCurve?: [percentile: number, ms: number][]
+  /** The broker's memory over the measured time, where it is sampled. */
+  memoryCurve?: [seconds: number, mib: number][]
   /** Why the result is invalid, such as a loss at QoS 1. The run then counts as failed. */
   fault?: string | undefined
 }
@@ -87,6 +89,7 @@ export interface Scenario {
 /** The flags of `grapevine bench` that only some scenarios take. */
 export interface ScenarioFlags {
   nodes: number
+  workers: number
   sessions: number
   devices: number
   rate: number

@@ -14,6 +14,7 @@ const FLEET_SESSIONS = '125000'
 /** The minimum and maximum of each flag that resizes scenarios. */
 const SIZE_RANGES = [
   ['nodes', 2, 20],
+  ['workers', 1, 16],
   ['sessions', 100, 10_000_000],
   ['devices', 10, 20_000],
   ['rate', 1, 1_000_000],
@@ -35,6 +36,10 @@ export const benchCommand = defineCommand({
         describe: `offline sessions (default for fleet: ${FLEET_SESSIONS})`,
       })
       .option('nodes', { ...TEXT, describe: 'nodes in the cluster (default for fleet: 3)' })
+      .option('workers', {
+        ...TEXT,
+        describe: 'workers per machine, which determines the share of one worker',
+      })
       .option('devices', { ...TEXT, describe: 'connected devices' })
       .option('rate', { ...TEXT, describe: 'messages per second in the fixed-rate phase' })
       .option('topics', { ...TEXT, describe: 'topics with a retained message' })
@@ -68,8 +73,11 @@ export const benchCommand = defineCommand({
       .option('html', { ...TEXT, describe: 'file for a report with charts' }),
   handler: async ({ scenarios = [], list, events, mload, ...argv }) => {
     if (scenarios.includes('fleet')) {
-      const { sessions, nodes, html, devices, rate, topics } = argv
-      if (scenarios.length > 1 || [html, devices, rate, topics, mload].some(flag => flag !== undefined))
+      const { sessions, nodes, html, devices, rate, topics, workers } = argv
+      if (
+        scenarios.length > 1 ||
+        [html, devices, rate, topics, workers, mload].some(flag => flag !== undefined)
+      )
         throw new UsageError(
           'bench fleet runs alone, and takes only --sessions, --nodes, --events and --json',
         )

@@ -27,6 +27,7 @@ describe('cluster scenarios of the bench', function () {
     'retained-topics',
     'retained-busy',
     'worker-share',
+    'worker-soak',
     'reconnect-tls',
   ])
     it(`${id} passes its checks and reports every metric`, () => measureTiny(id))
