@@ -20,9 +20,9 @@ export function retainedBucket(hash: number): number {
 export function entryChecksum(hash: number, stamp: RetainedStamp | undefined): number {
   if (stamp === undefined) return 0
   const { time, origin } = stamp
-  const low = mix32(hash ^ ((time % 2 ** 32) | 0))
+  const low = mix32(hash ^ (time | 0))
   const high = mix32(low ^ Math.floor(time / 2 ** 32))
-  return mix32(high ^ ((origin % 2 ** 32) | 0) ^ Math.imul(Math.floor(origin / 2 ** 32), 0x9e3779b1)) >>> 0
+  return mix32(high ^ (origin | 0) ^ Math.imul(Math.floor(origin / 2 ** 32), 0x9e3779b1)) >>> 0
 }
 
 /** Returns the stamp's time in whole seconds since the Unix epoch. */

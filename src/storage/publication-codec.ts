@@ -13,6 +13,8 @@ import { bit, bodyEnd, corrupt, hasBit } from './record-seal.ts'
 
 export const PUBLICATION_BYTES_MIN = 17
 const ID_BYTES = 16
+/** Up to this length, a loop writes ASCII faster than a native call. */
+const LOOP_CHARS_MAX = 48
 
 export function publicationBytes({ topic, publisher, properties, payload, id }: Publication): number {
   return (
@@ -87,9 +89,19 @@ export function qosOf(key: string, value: number): QoS {
 
 /** Writes a length-prefixed UTF-8 string and returns its end offset. */
 export function writeText(bytes: Buffer, at: number, text: string): number {
-  const length = text === '' ? 0 : bytes.write(text, at + 2)
+  const length = writeUtf8(bytes, at + 2, text)
   bytes.writeUInt16BE(length, at)
   return at + 2 + length
+}
+
+function writeUtf8(bytes: Buffer, at: number, text: string): number {
+  if (text.length > LOOP_CHARS_MAX) return bytes.write(text, at)
+  for (let i = 0; i < text.length; i++) {
+    const unit = text.charCodeAt(i)
+    if (unit >= 0x80) return bytes.write(text, at)
+    bytes[at + i] = unit
+  }
+  return text.length
 }
 
 /**

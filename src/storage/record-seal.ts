@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib'
+import { crc32 } from '@node-rs/crc32'
 import { GrapevineError } from '../../core/errors.ts'
 
 /*
@@ -99,8 +99,8 @@ export function hasValidChecksum(key: string, record: Uint8Array): boolean {
   return stored === checksumOf(key, record, end)
 }
 
-/** Up to this length of key and record, a loop is faster than two native calls. */
-const SHORT_BYTES = 128
+/** Up to this length, a loop is faster than a native call. */
+const SHORT_BYTES = 96
 const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => ~crc32(Uint8Array.of(byte), 0xffff_ffff))
 /** The index of each `CRC_TABLE` entry by its top byte, which is unique. */
 const CRC_INDEXES = Uint8Array.from({ length: 256 }, (_, top) =>
@@ -109,24 +109,28 @@ const CRC_INDEXES = Uint8Array.from({ length: 256 }, (_, top) =>
 
 /** CRC-32 of the key's UTF-8 followed by the bytes before `end`. */
 function checksumOf(key: string, bytes: Uint8Array, end: number): number {
-  if (key.length + end <= SHORT_BYTES) {
-    let crc = -1
-    let units = 0
-    for (let i = 0; i < key.length; i++) {
-      const unit = key.charCodeAt(i)
-      units |= unit
-      crc = (CRC_TABLE[(crc ^ unit) & 255] as number) ^ (crc >>> 8)
-    }
+  let crc = ~keyChecksumOf(key)
+  if (end <= SHORT_BYTES) {
     for (let i = 0; i < end; i++)
       crc = (CRC_TABLE[(crc ^ (bytes[i] as number)) & 255] as number) ^ (crc >>> 8)
-    const isAscii = units < 0x80
-    if (isAscii) return ~crc >>> 0
+    return ~crc >>> 0
   }
   // Including the bytes from `end` on and then undoing them is cheaper than allocating a view without them.
-  let crc = ~crc32(bytes, crc32(key))
+  crc = ~crc32(bytes, ~crc >>> 0)
   for (let i = bytes.length - 1; i >= end; i--) {
     const index = CRC_INDEXES[crc >>> 24] as number
     crc = ((crc ^ (CRC_TABLE[index] as number)) << 8) | (index ^ (bytes[i] as number))
+  }
+  return ~crc >>> 0
+}
+
+function keyChecksumOf(key: string): number {
+  if (key.length > SHORT_BYTES) return crc32(Buffer.from(key))
+  let crc = -1
+  for (let i = 0; i < key.length; i++) {
+    const unit = key.charCodeAt(i)
+    if (unit >= 0x80) return crc32(Buffer.from(key))
+    crc = (CRC_TABLE[(crc ^ unit) & 255] as number) ^ (crc >>> 8)
   }
   return ~crc >>> 0
 }
