@@ -5,6 +5,7 @@ import { Level } from 'level'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
 import { findLogDamage } from './level-log-check.ts'
+import { WRITE_BUFFER_BYTES } from './write-buffer.ts'
 
 /**
  * Files that show that a LevelDB may have been written to. MANIFEST-000001 does not: LevelDB creates it before CURRENT, and replaces it
@@ -23,7 +24,7 @@ const opened = new Map<string, LevelDatabase>()
  * Opens the database in `dir`, an absolute path, creating what is missing. Throws `GrapevineError` DATA_DIR_LOCKED,
  * DATA_DIR_UNWRITABLE or STORE_CORRUPT.
  */
-export async function openLevel(dir: string): Promise<LevelDatabase> {
+export async function openLevel(dir: string, writeBufferBytes = WRITE_BUFFER_BYTES): Promise<LevelDatabase> {
   const damage = await findDamage(dir).catch((error: unknown) => {
     throw unwritable(dir, errorMessage(error), error)
   })
@@ -34,8 +35,7 @@ export async function openLevel(dir: string): Promise<LevelDatabase> {
     keyEncoding: 'utf8',
     valueEncoding: 'view',
     multithreading: isSharedWithThreads,
-    // Twice LevelDB's default. Each flush spans most of the key range, so compaction work is proportional to the number of flushes.
-    writeBufferSize: 8 * 1024 * 1024,
+    writeBufferSize: writeBufferBytes,
   })
   opened.set(dir, database)
   database.once('closed', () => opened.delete(dir))

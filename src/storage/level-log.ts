@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises'
 import { crc32c } from '@node-rs/crc32'
 import { unmasked } from './salvage/level-checksum.ts'
 
@@ -10,6 +11,8 @@ export const BLOCK_BYTES = 32 * 1024
 export const HEADER_BYTES = 7
 /** The smallest unit that a disk writes. `isTorn` assumes that the zeros in a partly written record start at a multiple of it. */
 const SECTOR_BYTES = 512
+/** A few milliseconds of work. */
+const RECORDS_PER_STEP = 2000
 export const types = { full: 1, first: 2, middle: 3, last: 4 } as const
 
 /** The content of a log up to its end or its first invalid record. */
@@ -22,9 +25,33 @@ export interface LogContent {
   readonly isTorn: boolean
 }
 
+export type LogEnd = Omit<LogContent, 'writes'>
+
 /** Parses a log up to its first invalid record. */
 export function parseLog(log: Buffer): LogContent {
   const writes: Uint8Array[][] = []
+  const reader = writesOf(log)
+  for (;;) {
+    const next = reader.next()
+    if (next.done === true) return { ...next.value, writes }
+    writes.push(next.value)
+  }
+}
+
+/** Like `parseLog`, without keeping the writes. It does not block the event loop, however large the log is. */
+export async function checkLog(log: Buffer): Promise<LogEnd> {
+  const reader = writesOf(log)
+  for (let records = 0; ;) {
+    const next = reader.next()
+    if (next.done === true) return next.value
+    records += next.value.length
+    if (records < RECORDS_PER_STEP) continue
+    records = 0
+    await setImmediate()
+  }
+}
+
+function* writesOf(log: Buffer): Generator<Uint8Array[], LogEnd> {
   let fragments: Uint8Array[] = []
   let writeStart: number | undefined
   let at = 0
@@ -35,20 +62,20 @@ export function parseLog(log: Buffer): LogContent {
       continue
     }
     const end = recordEnd(log, at, blockEnd)
-    if (end === undefined) return { writes, brokenAt: at, isTorn: isTorn(log, at, blockEnd) }
+    if (end === undefined) return { brokenAt: at, isTorn: isTorn(log, at, blockEnd) }
     const type = log[at + 6]
     const isStart = type === types.full || type === types.first
-    if (isStart !== (writeStart === undefined)) return { writes, brokenAt: writeStart ?? at, isTorn: false }
+    if (isStart !== (writeStart === undefined)) return { brokenAt: writeStart ?? at, isTorn: false }
     writeStart ??= at
     fragments.push(log.subarray(at + HEADER_BYTES, end))
     if (type === types.full || type === types.last) {
-      writes.push(fragments)
+      yield fragments
       fragments = []
       writeStart = undefined
     }
     at = end
   }
-  return { writes, brokenAt: writeStart, isTorn: true }
+  return { brokenAt: writeStart, isTorn: true }
 }
 
 /** Returns the end offset of the record at `at`, or undefined if it is invalid. */

@@ -5,7 +5,8 @@ import { crc32c } from '@node-rs/crc32'
 import { Level } from 'level'
 import { GrapevineError } from '../../core/errors.ts'
 import { findLogDamage } from '../../src/storage/level-log-check.ts'
-import { parseLog } from '../../src/storage/level-log.ts'
+import { checkLog, parseLog, types } from '../../src/storage/level-log.ts'
+import { checksumOf } from '../../src/storage/salvage/level-checksum.ts'
 import { openLevelStore, temporaryDir } from './harnesses.ts'
 
 /** LevelDB's block size in bytes. */
@@ -33,6 +34,16 @@ describe('findLogDamage', function () {
 
   it('reports no corruption in a cleanly written log', async () => {
     assert.equal(await damage(), undefined)
+  })
+
+  it('lets the event loop run while it checks a long log', async () => {
+    const record = Buffer.from([0, 0, 0, 0, 1, 0, types.full, 42])
+    record.writeUInt32LE(checksumOf(record.subarray(6)))
+    const long = Buffer.alloc(3 * BLOCK, record).fill(0xff, 2 * BLOCK)
+    let hasRun = false
+    setImmediate(() => (hasRun = true))
+    assert.deepEqual(await checkLog(long), { brokenAt: 2 * BLOCK, isTorn: false })
+    assert.equal(hasRun, true)
   })
 
   it('detects a flipped bit in the header or payload of each record, and reports the offset of that record', () => {

@@ -6,6 +6,7 @@ import { LingeringStore } from '../../storage/lingering-store.ts'
 import { PacedStore } from '../../storage/paced-store.ts'
 import { ReplicatedStore } from '../../storage/replication/replicated-store.ts'
 import { storeJournals, type StoreJournals } from '../../storage/store-journals.ts'
+import { writeBufferBytesFor } from '../../storage/write-buffer.ts'
 import { bootId, machineRun } from '../../system/boot-id.ts'
 import { heapShare } from '../../config/heap-share.ts'
 import { SystemResources } from '../../system/system-resources.ts'
@@ -42,7 +43,13 @@ export async function openStorage({ config, components, ports, closers }: Startu
   const isTorn = isReplicated && (await hasTornLog(join(dataDir, 'store')))
   const isStandalone = components.coordinationStore === undefined && config.coordination.store === 'embedded'
   const mayLose = isStandalone ? sparesSettings : () => true
-  const disk = await LevelStore.open({ dir: join(dataDir, 'store'), ...config.storage, clock, mayLose })
+  const disk = await LevelStore.open({
+    dir: join(dataDir, 'store'),
+    ...config.storage,
+    clock,
+    mayLose,
+    writeBufferBytes: writeBufferBytesFor(config.retained.messagesMax),
+  })
   const integrity = new OwnerIntegrity(disk, {
     ...config.storage,
     ...ports,

@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { systemErrorCode } from '../../../core/errors.ts'
 import type { DamagedRange, FileDamage, KeyRange } from '../../../core/ports/storage/store.ts'
 import { overlaps } from '../integrity/key-ranges.ts'
-import { parseLog } from '../level-log.ts'
+import { checkLog, parseLog, type LogEnd } from '../level-log.ts'
 import { Manifest, type TableFile } from './level-manifest.ts'
 import { Table } from './level-table.ts'
 import { encodeLog, salvageLog } from './salvage-log.ts'
@@ -64,7 +64,7 @@ export class LevelFiles {
     const damaged: string[] = []
     for (const file of await readdir(this.#dir).catch(() => [])) {
       const log = /^\d+\.log$/.test(file) ? await this.#read(file) : undefined
-      if (log !== undefined && isBroken(log)) damaged.push(file)
+      if (log !== undefined && isBroken(await checkLog(log))) damaged.push(file)
     }
     return damaged
   }
@@ -154,7 +154,8 @@ export class LevelFiles {
     const file = (await this.#read('CURRENT'))?.toString().trimEnd() ?? ''
     const bytes = /^MANIFEST-\d+$/.test(file) ? await this.#read(file) : undefined
     if (bytes === undefined) return undefined
-    if (!isBroken(bytes)) return { file, manifest: new Manifest(parseLog(bytes).writes), state: 'intact' }
+    const edits = parseLog(bytes)
+    if (!isBroken(edits)) return { file, manifest: new Manifest(edits.writes), state: 'intact' }
     const { writes, damage } = salvageLog(bytes)
     const manifest = new Manifest(writes.map(write => [write]))
     return { file, manifest, state: damage.length === 0 ? 'corrected' : 'unusable' }
@@ -182,8 +183,7 @@ export class LevelFiles {
   }
 }
 
-function isBroken(log: Buffer): boolean {
-  const { brokenAt, isTorn } = parseLog(log)
+function isBroken({ brokenAt, isTorn }: LogEnd): boolean {
   return brokenAt !== undefined && !isTorn
 }
 

@@ -19,6 +19,7 @@ export interface SalvageOptions {
   /** Decides whether a salvage may give up rows in this range. Without it, damaged files are never changed. */
   readonly mayLose?: ((range: DamagedRange) => boolean) | undefined
   readonly clock: Clock
+  readonly writeBufferBytes?: number
 }
 
 /** An open LevelDB that closes, salvages its files and reopens when they are damaged. Reads fail meanwhile. */
@@ -120,7 +121,7 @@ export class SalvagingLevel implements StoreFiles {
 
   async #open(): Promise<void> {
     const ranges = await this.#files.recordedRanges()
-    this.database = await openLevel(this.#dir)
+    this.database = await openLevel(this.#dir, this.#options.writeBufferBytes)
     this.pageThread = new LevelPageThread(this.database, this.#options.clock)
     this.isAltered ||= ranges.length > 0
     await this.database.batch(ranges.map(damageRow), { sync: true })
