@@ -38,6 +38,7 @@ export class SoakClient implements LoadReceiver {
   readonly #receivedIds: number[] = []
   #sent = 0
   #acknowledged = 0
+  #onAllAcknowledged: (() => void) | undefined
 
   constructor(options: SoakClientOptions) {
     this.#options = options
@@ -61,10 +62,12 @@ export class SoakClient implements LoadReceiver {
     await this.#connection?.subscribe(filter, qos).catch(failRun)
   }
 
+  /** First waits for outstanding PUBACKs, because the client does not retransmit. */
   async disconnect(): Promise<void> {
+    this.isConnected = false
+    if (this.unacknowledged > 0) await new Promise<void>(resolve => (this.#onAllAcknowledged = resolve))
     const connection = this.#connection
     this.#connection = undefined
-    this.isConnected = false
     await connection?.close(disconnectPacket)
   }
 
@@ -84,7 +87,7 @@ export class SoakClient implements LoadReceiver {
   }
 
   onAcknowledgement(): void {
-    this.#acknowledged++
+    if (++this.#acknowledged === this.#sent) this.#onAllAcknowledged?.()
   }
 
   onChunkStart(): void {}

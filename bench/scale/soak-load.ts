@@ -184,9 +184,8 @@ export class SoakLoad {
     )
   }
 
-  /** Chooses a device without unacknowledged messages, because the clients do not retransmit. */
   #reconnect(): void {
-    const device = this.#pickDevice(client => client.unacknowledged === 0)
+    const device = this.#pickDevice()
     const client = this.#devices[device]!
     const reconnect = async () => {
       await client.disconnect()
@@ -202,15 +201,12 @@ export class SoakLoad {
   }
 
   /** Returns the number of a random connected device. */
-  #pickDevice(isSuitable: (client: SoakClient) => boolean = () => true): number {
+  #pickDevice(): number {
     const { devices } = this.#spec
     for (let i = 0, device = randomInt(devices); i < devices; i++, device = (device + 1) % devices) {
-      const client = this.#devices[device]!
-      if (client.isConnected && isSuitable(client)) return device
+      if (this.#devices[device]!.isConnected) return device
     }
-    throw new RunFailure(
-      'every device is waiting for a response; the cluster is overloaded, or --devices is too low',
-    )
+    throw new RunFailure('every device is reconnecting; the cluster is overloaded, or --devices is too low')
   }
 
   #nextMessage(topic: string, recipient: string): SoakMessage {
