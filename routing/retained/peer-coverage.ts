@@ -17,8 +17,10 @@ import {
 export class PeerCoverage {
   readonly #own: OwnCoverage
   #announced = NO_COVERAGE
-  #missedHere = new MissedDeletions(NO_COVERAGE, NO_COVERAGE)
-  #missedThere = this.#missedHere
+  /** This node's coverage at the last call of `compare`. */
+  #compared = NO_COVERAGE
+  /** Calculated on demand, because every digest from any peer invalidates it. */
+  #missed: Record<'here' | 'there', MissedDeletions> | undefined
   /** The coverage to adopt when the running pass ends; undefined if none is running, or if it no longer proves anything. */
   #pending: { readonly coverage: RetainedCoverage; readonly rejections: number } | undefined
 
@@ -28,34 +30,32 @@ export class PeerCoverage {
 
   /** True if the peer has forgotten deletions that this node may have missed. */
   get knowsBetter(): boolean {
-    return this.#missedHere.untilMs > 0
+    return this.#missedDeletions().here.untilMs > 0
   }
 
   /** Takes the peer's coverage. Its part after `nowMs` comes from a wrong clock. */
   announced(coverage: RetainedCoverage, nowMs: number): void {
-    const beforeMs = this.#missedHere.untilMs
+    const beforeMs = this.#missedDeletions().here.untilMs
     this.#announced = coverageUntil(coverage, nowMs)
-    this.compare()
+    this.compare(this.#own.current())
     // The peer may have dropped a tombstone before it listed that bucket, and the pass then kept the deleted message.
     if (beforeMs === 0 && this.knowsBetter) this.#pending = undefined
   }
 
   /** Call when this node's coverage has changed. */
-  compare(): void {
-    const own = this.#own.current()
-    this.#missedHere = new MissedDeletions(own, this.#announced)
-    // The peer's current period has grown since its announcement, which is harmless: a refused message is offered again.
-    this.#missedThere = new MissedDeletions(this.#announced, own)
+  compare(own: RetainedCoverage): void {
+    this.#compared = own
+    this.#missed = undefined
   }
 
   /** True if this node's message was deleted, provided that the peer lacks it. */
   isDeletedIfPeerLacks({ time }: RetainedStamp): boolean {
-    return this.#missedHere.mayInclude(wallMsOf(time))
+    return this.#missedDeletions().here.mayInclude(wallMsOf(time))
   }
 
   /** True if the peer's message was deleted, provided that this node lacks it. */
   isDeletedIfUnknownHere({ time }: RetainedStamp): boolean {
-    return this.#missedThere.mayInclude(wallMsOf(time))
+    return this.#missedDeletions().there.mayInclude(wallMsOf(time))
   }
 
   /** Called for a message from another peer. The running pass may already have compared its bucket. */
@@ -76,6 +76,14 @@ export class PeerCoverage {
   /** Called when both nodes have the same messages, as far as they are stamped up to `untilMs`. */
   foundEqual(untilMs: number): void {
     this.#own.merge(coverageUntil(this.#announced, untilMs))
+  }
+
+  #missedDeletions(): Record<'here' | 'there', MissedDeletions> {
+    return (this.#missed ??= {
+      here: new MissedDeletions(this.#compared, this.#announced),
+      // The peer's current period has grown since its announcement, which is harmless: a refused message is offered again.
+      there: new MissedDeletions(this.#announced, this.#compared),
+    })
   }
 }
 

@@ -474,7 +474,8 @@ export class RetainedSync {
 
   #setCompared(peer: SyncPeer, untilMs: number): void {
     this.#watermarks.compared(peer.member.nodeId, untilMs)
-    for (const { coverage } of this.#peers.values()) coverage.compare()
+    const own = this.#replica.coverage.current()
+    for (const { coverage } of this.#peers.values()) coverage.compare(own)
     if (peer.isCompared) return
     peer.isCompared = true
     this.#changed()
