@@ -151,8 +151,9 @@ export class Coordinator implements SessionOwnership {
     const members = (): readonly Member[] => membership.list()
     const mayTakeFrom = (id: NodeId, incarnation: Incarnation): boolean =>
       peerLeases.mayTakeFrom(id, incarnation)
-    this.unseen = new UnseenIncarnations({ ...context, peerLeaseMs: leaseTtlMs, members, mayTakeFrom }, () =>
-      this.#emit(listener => listener.onUnseenChanged?.()),
+    this.unseen = new UnseenIncarnations(
+      { ...context, peerLeaseMs: leaseTtlMs, membership, mayTakeFrom },
+      () => this.#emit(listener => listener.onUnseenChanged?.()),
     )
     this.knownNodes = new KnownNodes({ ...context, epoch: () => epoch.current }, () => {
       this.#observeOwners()
@@ -331,7 +332,7 @@ export class Coordinator implements SessionOwnership {
     const description = this.#registration.description
     if (description === undefined || this.incarnation === 0) return others
     const self = { nodeId, incarnation: this.incarnation, ...description }
-    return [...others, self].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1))
+    return others.toSpliced(others.findLastIndex(other => other.nodeId < nodeId) + 1, 0, self)
   }
 
   /** Returns the other members that are not known to have the capability, including those that were never linked. */

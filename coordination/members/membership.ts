@@ -34,9 +34,12 @@ export class Membership {
   #members = new Map<string, Member>()
   /** Members whose key is gone but that still hold a peer lease, by member key. */
   readonly #kept = new Map<string, Member>()
+  /** Caches `list()`. */
+  #sorted: readonly Member[] | undefined
   #watch: CoordinationWatch | undefined
   #seenUpTo = 0
   #lastJoinAt = 0
+  #gaps = 0
 
   constructor(keys: CoordinationKeys, logger: Logger, listener: MembershipListener) {
     this.#keys = keys
@@ -75,14 +78,21 @@ export class Membership {
     return this.#lastJoinAt
   }
 
+  /** Increases whenever an incarnation may have come and gone without being listed: at a watch reset, or within one batch of events. */
+  get gaps(): number {
+    return this.#gaps
+  }
+
   /** Live members sorted by node id. */
-  list(): Member[] {
+  list(): readonly Member[] {
+    if (this.#sorted !== undefined) return this.#sorted
     const newest = new Map<NodeId, Member>()
     for (const member of [...this.#kept.values(), ...this.#members.values()]) {
       const other = newest.get(member.nodeId)
       if (other === undefined || other.incarnation < member.incarnation) newest.set(member.nodeId, member)
     }
-    return [...newest.values()].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1))
+    this.#sorted = [...newest.values()].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1))
+    return this.#sorted
   }
 
   /** Removes the unregistered members whose peer leases have expired. */
@@ -91,7 +101,9 @@ export class Membership {
     for (const [key, { nodeId, incarnation }] of this.#kept) {
       if (!this.#listener.holdsPeerLease(nodeId, incarnation)) hasDropped = this.#kept.delete(key)
     }
-    if (hasDropped) this.#listener.onChanged()
+    if (!hasDropped) return
+    this.#sorted = undefined
+    this.#listener.onChanged()
   }
 
   isLive(nodeId: NodeId, incarnation: Incarnation): boolean {
@@ -107,12 +119,15 @@ export class Membership {
     const before = this.#members
     this.#members = new Map()
     this.#lastJoinAt = 0
+    this.#gaps++
     for (const entry of entries) this.#put(entry)
     for (const [key, member] of before) if (!this.#members.has(key)) this.#keep(key, member)
+    this.#sorted = undefined
     this.#listener.onChanged()
   }
 
   #apply(events: readonly CoordinationEvent[]): void {
+    if (events.some(event => event.type === 'delete' && !this.#members.has(event.key))) this.#gaps++
     let hasChanged = false
     for (const event of events) {
       const isOther = event.type === 'put' ? this.#put(event.entry) : this.#remove(event.key)
@@ -129,6 +144,7 @@ export class Membership {
     if (member === undefined) return false
     this.#members.delete(key)
     this.#keep(key, member)
+    this.#sorted = undefined
     return true
   }
 
@@ -151,6 +167,7 @@ export class Membership {
     const before = this.#members.get(key)
     this.#members.set(key, member)
     this.#kept.delete(key)
+    this.#sorted = undefined
     this.#listener.onRegistered(member, modRevision)
     return before === undefined || withoutLoad(before) !== withoutLoad(member)
   }

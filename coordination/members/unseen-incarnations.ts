@@ -9,18 +9,21 @@
  * is known not to be running on peer leases, or all its witnesses have been non-members for longer than the longest peer lease.
  */
 import type { NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
 import type { Timer } from '../../core/ports/clock.ts'
-import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
+import type { CoordinationEntry, CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { incarnationName } from '../peer-leases/peer-lease-grantor.ts'
 import { decodeWitnesses } from '../peer-leases/witness-list.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
+import { entryOf } from '../store/store-calls.ts'
+import type { Membership } from './membership.ts'
 
 interface UnseenIncarnationsContext extends Pick<CoordinationContext, 'clock' | 'keys' | 'nodeId'> {
-  readonly store: Pick<CoordinationStore, 'range'>
+  readonly store: Pick<CoordinationStore, 'range' | 'transact'>
   /** Maximum peer lease duration. */
   readonly peerLeaseMs: number
-  members(): readonly IncarnationRef[]
+  readonly membership: Pick<Membership, 'list' | 'gaps'>
   /** True if sessions and wills may be taken from this unregistered incarnation. Poll again after false. */
   mayTakeFrom(nodeId: NodeId, incarnation: number): boolean
 }
@@ -43,6 +46,8 @@ export class UnseenIncarnations {
   #over = new Set<string>()
   /** Per incarnation: monotonic ms since when none of the nodes whose peer leases it needs has been a member. */
   #aloneSinceMs = new Map<string, number>()
+  /** `Membership.gaps` at the start of the last read that was applied. */
+  #coveredGaps: number | undefined
   #timer: Timer | undefined
   #pauseMs = POLL_FIRST_MS
   #isPolling = false
@@ -86,7 +91,7 @@ export class UnseenIncarnations {
   }
 
   #others(): readonly IncarnationRef[] {
-    return this.#context.members().filter(({ nodeId }) => nodeId !== this.#context.nodeId)
+    return this.#context.membership.list().filter(({ nodeId }) => nodeId !== this.#context.nodeId)
   }
 
   #pollSoon(): void {
@@ -97,24 +102,24 @@ export class UnseenIncarnations {
 
   /** Reads the witness lists and updates `list`. Never rejects. */
   async #poll(): Promise<void> {
-    const { store, clock, keys } = this.#context
+    const { membership, clock, keys } = this.#context
     if (this.#isStopped) return
     this.#timer?.cancel()
     this.#isPolling = true
-    const found = await store.range(keys.witnessLists).catch(() => undefined)
+    const { gaps } = membership
+    const found = await this.#read(gaps !== this.#coveredGaps)
     this.#isPolling = false
     if (found !== undefined && !this.#isAgainDue) {
+      this.#coveredGaps = gaps
       const relied = new Map(
-        found.entries.flatMap(({ key, value }) => {
+        found.flatMap(({ key, value }) => {
           const ref = keys.parseWitnessList(key)
-          return ref === undefined
-            ? []
-            : [[incarnationName(ref), { ref, witnesses: decodeWitnesses(value) }] as const]
+          return ref === undefined ? [] : [[incarnationName(ref), { ref, value }] as const]
         }),
       )
       this.#over = new Set([...this.#over].filter(key => relied.has(key)))
       this.#aloneSinceMs = new Map([...this.#aloneSinceMs].filter(([key]) => relied.has(key)))
-      const held = [...relied.values()].filter(({ ref, witnesses }) => this.#mayBeHeld(ref, witnesses))
+      const held = [...relied.values()].filter(({ ref, value }) => this.#mayBeHeld(ref, value))
       this.#set(new Set(held.map(({ ref }) => incarnationName(ref))))
     }
     const isAgainDue = this.#isAgainDue
@@ -125,13 +130,28 @@ export class UnseenIncarnations {
   }
 
   /**
-   * True if `ref` is unseen: of another node, not a member, and possibly on peer leases. It stops counting as unseen once all its
-   * witnesses have been non-members for longer than `peerLeaseMs`. `witnesses` is undefined if the witness list is unreadable.
+   * Returns the witness lists of at least all non-members, or undefined if the store is unavailable. All lists together grow with the square
+   * of the members, and every member polls at once, so they are read only if this node may not know every non-member.
    */
-  #mayBeHeld(ref: IncarnationRef, witnesses: readonly IncarnationRef[] | undefined): boolean {
+  async #read(hasGap: boolean): Promise<readonly CoordinationEntry[] | undefined> {
+    const { store, keys } = this.#context
+    const names = [...this.#incarnations, ...this.#over]
+    if (hasGap || names.includes(UNKNOWN_INCARNATIONS) || names.length > limits.coordinationTransactionOpsMax)
+      return (await store.range(keys.witnessLists).catch(() => undefined))?.entries
+    const success = names.map(name => ({ type: 'get' as const, key: keys.witnessLists + name }))
+    const read = await store.transact({ compare: [], success, failure: [] })
+    return read.outcome === 'done' ? read.result.results.flatMap(result => entryOf(result) ?? []) : undefined
+  }
+
+  /**
+   * True if `ref` is unseen: of another node, not a member, and possibly on peer leases. It stops counting as unseen once all its
+   * witnesses have been non-members for longer than `peerLeaseMs`.
+   */
+  #mayBeHeld(ref: IncarnationRef, witnessList: Uint8Array): boolean {
     const { clock, nodeId, peerLeaseMs } = this.#context
     const key = incarnationName(ref)
     if (ref.nodeId === nodeId || this.#members.has(key) || this.#over.has(key)) return false
+    const witnesses = decodeWitnesses(witnessList)
     const isWitness = (witness: IncarnationRef): boolean =>
       witness.nodeId === nodeId || this.#members.has(incarnationName(witness))
     const nowMs = clock.now()

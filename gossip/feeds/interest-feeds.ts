@@ -132,9 +132,9 @@ export class InterestFeeds implements InterestFeedSwitch {
   }
 
   setMembers(peers: readonly PeerAddress[]): void {
+    const live = new Map(peers.map(({ nodeId, incarnation }) => [nodeId, incarnation]))
     for (const [nodeId, member] of this.#members) {
-      const { incarnation } = member.peer
-      if (peers.some(peer => peer.nodeId === nodeId && peer.incarnation === incarnation)) continue
+      if (live.get(nodeId) === member.peer.incarnation) continue
       this.#detach(member)
       this.#members.delete(nodeId)
     }

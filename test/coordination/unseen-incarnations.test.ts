@@ -48,6 +48,36 @@ describe('UnseenIncarnations', () => {
     assert.deepEqual(late.coordinator.unseen.list, [])
   })
 
+  it('does not read the witness lists of all members when one departs', async () => {
+    const [a, , c] = (await cluster.start('a', 'b', 'c')) as [SimNode, SimNode, SimNode]
+    await cluster.advance(1000)
+    const range = a.store.range.bind(a.store)
+    let fullReads = 0
+    a.store.range = prefix => {
+      if (prefix.endsWith('/relies/')) fullReads++
+      return range(prefix)
+    }
+    await c.kill()
+    await until(cluster, 'it is dropped', () => names(a).length === 2 && seesAll(a), LEASE_TTL_MS * 2)
+    assert.equal(fullReads, 0)
+  })
+
+  it('finds an incarnation that registered and lost its key during a gap in the watch', async () => {
+    const [a, , c] = (await cluster.start('a', 'b', 'c')) as [SimNode, SimNode, SimNode]
+    await cluster.advance(1000)
+    a.store.silenceWatches()
+    const missed = cluster.create('d')
+    await cluster.settled(missed.join())
+    await cluster.advance(1000)
+    await missed.kill()
+    await cluster.settled(c.coordinator.leave())
+    await cluster.advance(LEASE_TTL_MS * 2)
+    const listed: string[] = []
+    a.coordinator.addListener({ onUnseenChanged: () => listed.push(...a.coordinator.unseen.list) })
+    a.store.setContact('open')
+    await until(cluster, 'it is listed', () => listed.includes(nameOf(missed)), 1000)
+  })
+
   it('promptly drops incarnations that died or left', async () => {
     const [a, b, c] = (await cluster.start('a', 'b', 'c')) as [SimNode, SimNode, SimNode]
     await cluster.advance(1000)

@@ -67,10 +67,8 @@ export class NodeEventReporter {
     const { clock, renewIntervalMs } = this.#context
     const before = this.#members
     this.#members = members
-    const gone = before.filter(
-      ({ nodeId, incarnation }) =>
-        !members.some(member => member.nodeId === nodeId && member.incarnation === incarnation),
-    )
+    const live = new Map(members.map(({ nodeId, incarnation }) => [nodeId, incarnation]))
+    const gone = before.filter(({ nodeId, incarnation }) => live.get(nodeId) !== incarnation)
     // If members with the same lease TTL fail together, their leases expire at most one renewal interval apart. A reporter that leaves
     // that soon after it was chosen may never have sent the event, so choose another.
     for (const [nodeId, { reporter, atMs }] of this.#delegated) {
