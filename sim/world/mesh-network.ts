@@ -244,6 +244,8 @@ export class MeshTransport implements PeerTransport {
   readonly #network: MeshNetwork
   readonly #context: MeshContext
   readonly #ends = new Map<string, LinkEnd>()
+  /** The same ends by the peer's node id. A node briefly has several while it restarts. */
+  readonly #endsByNode = new Map<NodeId, readonly LinkEnd[]>()
   #identity: { readonly nodeId: NodeId; readonly incarnation: Incarnation } | undefined
   #members: readonly PeerAddress[] = []
   #dialTimer: Timer | undefined
@@ -284,11 +286,15 @@ export class MeshTransport implements PeerTransport {
   }
 
   attach(end: LinkEnd): void {
-    this.#ends.set(end.peer.peerId, end)
+    const { peerId, nodeId } = end.peer
+    this.#ends.set(peerId, end)
+    this.#endsByNode.set(nodeId, [...(this.#endsByNode.get(nodeId) ?? []), end])
   }
 
   detach(end: LinkEnd): void {
-    if (this.#ends.get(end.peer.peerId) === end) this.#ends.delete(end.peer.peerId)
+    const { peerId, nodeId } = end.peer
+    if (this.#ends.get(peerId) === end) this.#ends.delete(peerId)
+    this.#endsByNode.set(nodeId, this.#endsByNode.get(nodeId)?.filter(other => other !== end) ?? [])
     this.#dialSoon(true)
   }
 
@@ -308,10 +314,9 @@ export class MeshTransport implements PeerTransport {
 
   setMembers(members: readonly PeerAddress[]): void {
     this.#members = members
-    for (const end of [...this.#ends.values()]) {
-      const { peerId, incarnation } = end.peer
-      if (!members.some(member => member.peerId === peerId && member.incarnation === incarnation)) end.close()
-    }
+    const incarnations = new Map(members.map(({ peerId, incarnation }) => [peerId, incarnation]))
+    for (const end of [...this.#ends.values()])
+      if (incarnations.get(end.peer.peerId) !== end.peer.incarnation) end.close()
     this.#dialSoon()
   }
 
@@ -365,8 +370,7 @@ export class MeshTransport implements PeerTransport {
   }
 
   #upEnd(nodeId: NodeId): LinkEnd | undefined {
-    for (const end of this.#ends.values()) if (end.isUp && end.peer.nodeId === nodeId) return end
-    return undefined
+    return this.#endsByNode.get(nodeId)?.find(end => end.isUp)
   }
 
   #dialSoon(isRedial = false): void {

@@ -32,6 +32,8 @@ interface Direction {
   clog: BandwidthLimit | undefined
 }
 
+const HEALTHY: Readonly<Direction> = { blocks: 0, extraMs: 0, clog: undefined }
+
 /**
  * Current reachability and latency for each direction. Blocks are counted, so overlapping partitions end when the last
  * one ends. This class delivers nothing: a `Pipe` holds blocked data and retries on `onChanged`, and gossip drops it.
@@ -39,6 +41,7 @@ interface Direction {
 export class NetworkConditions {
   readonly #profile: LatencyProfile
   readonly #random: Random
+  /** Only the directions that have had a fault. */
   readonly #directions = new Map<Site, Map<Site, Direction>>()
   readonly #listeners = new Set<() => void>()
   /** Congestion periods, added by `unclog`. Each lasts until its last queued message is transmitted, which may be in the future. */
@@ -53,7 +56,7 @@ export class NetworkConditions {
   }
 
   isBlocked(from: Site, to: Site): boolean {
-    return this.#direction(from, to).blocks > 0
+    return (this.#directions.get(from)?.get(to)?.blocks ?? 0) > 0
   }
 
   /** Blocks the direction until `unblock`. Data in flight on a `Pipe` is held, as TCP retransmission would hold it. */
@@ -91,7 +94,7 @@ export class NetworkConditions {
     const { baseMs, jitterMs, tailShare, tailMs, bytesPerMs } = this.#profile
     const jitter = -Math.log(1 - this.#random.fraction()) * jitterMs
     const tail = this.#random.fraction() < tailShare ? tailMs : 0
-    const { extraMs, clog } = this.#direction(from, to)
+    const { extraMs, clog } = this.#directions.get(from)?.get(to) ?? HEALTHY
     const onTheWayMs = baseMs + jitter + tail + extraMs
     if (clog === undefined) return onTheWayMs + bytes / bytesPerMs
     clog.freeAtMs = Math.max(this.#now(), clog.freeAtMs) + bytes / clog.bytesPerMs
@@ -106,8 +109,8 @@ export class NetworkConditions {
   #direction(from: Site, to: Site): Direction {
     const known = this.#directions.get(from)?.get(to)
     if (known !== undefined) return known
-    const direction = { blocks: 0, extraMs: 0, clog: undefined }
-    this.#directions.set(from, new Map(this.#directions.get(from)).set(to, direction))
+    const direction = { ...HEALTHY }
+    this.#directions.set(from, (this.#directions.get(from) ?? new Map<Site, Direction>()).set(to, direction))
     return direction
   }
 }
