@@ -69,6 +69,17 @@ export interface ChaosResult {
   readonly timeline: readonly string[]
 }
 
+export interface ScriptContext {
+  readonly world: World
+  readonly history: History
+  readonly workload: Workload
+  /** Starts a fault now, and makes it known to the checkers. */
+  readonly inject: (fault: Fault) => void
+}
+
+/** Takes the place of a run's random faults. It starts after the quiet period, and advances the clock itself. */
+type Script = (context: ScriptContext) => Promise<void>
+
 type Ending = Pick<Outcome, 'unsettled' | 'retained'>
 
 /** Fault-free time at the start, in which clients connect and create their sessions. */
@@ -91,16 +102,17 @@ const latencies: readonly LatencyProfile[] = [
 export async function runChaos(
   options: ChaosOptions,
   tamper: (world: World) => void = () => undefined,
+  script?: Script,
 ): Promise<ChaosResult> {
   const world = makeWorld(options)
   tamper(world)
   return isolated(
-    () => run(world, options),
+    () => run(world, options, script),
     reason => world.reportUncaught(`unhandled rejection: ${stackOf(reason)}`),
   )
 }
 
-async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
+async function run(world: World, options: ChaosOptions, script: Script | undefined): Promise<ChaosResult> {
   const { clock, trace } = world
   const history = new History()
   const ownerships = watchOwnerships(world)
@@ -118,23 +130,12 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
     options.hasUsers === true
       ? NAMESPACES.map(tenant => new UserWorkload(world, tenant, options.isRoaming))
       : []
-  const chaosMs = options.minutes * 60_000
-  const random = world.random('faults')
-  const meanGapMs = MEAN_GAPS_MS[random.uint32() % MEAN_GAPS_MS.length] as number
-  const planned = planFaults(random, {
-    machines: world.machines.map(workers => workers.map(({ nodeId }) => nodeId)),
-    fromMs: QUIET_MS,
-    toMs: QUIET_MS + chaosMs,
-    meanGapMs,
-    isOperated: options.isOperated,
-    hasPowerCuts: options.hasPowerCuts,
-    hasMachineFaults: options.hasMachineFaults,
-    hasLongFaults: options.hasRetained,
-    hasNodeLoss: (options.copies ?? 1) > 1,
-    hasDoubleLoss: (options.copies ?? 1) > 2,
-  })
-  const faults = planned.filter((_, index) => options.keptFaults?.includes(index) ?? true)
+  const faults = script === undefined ? randomFaults(world, options) : []
   const injector = new FaultInjector(world, faults)
+  const inject = (fault: Fault): void => {
+    faults.push(fault)
+    injector.inject(fault)
+  }
   for (const node of world.nodes) node.boot()
   workload.start()
   queueWork?.start()
@@ -144,7 +145,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
   const { unsettled, retained } = await withinEventBudget(async () => {
     await clock.advance(QUIET_MS)
     world.backUpStore()
-    await clock.advance(chaosMs)
+    await (script?.({ world, history, workload, inject }) ?? clock.advance(options.minutes * 60_000))
     trace.note('RUN', 'all faults end')
     injector.heal()
     workload.windDown()
@@ -216,6 +217,23 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
     connections: history.connections.length,
     timeline: trace.lines,
   }
+}
+
+function randomFaults(world: World, options: ChaosOptions): Fault[] {
+  const random = world.random('faults')
+  const planned = planFaults(random, {
+    machines: world.machines.map(workers => workers.map(({ nodeId }) => nodeId)),
+    fromMs: QUIET_MS,
+    toMs: QUIET_MS + options.minutes * 60_000,
+    meanGapMs: MEAN_GAPS_MS[random.uint32() % MEAN_GAPS_MS.length] as number,
+    isOperated: options.isOperated,
+    hasPowerCuts: options.hasPowerCuts,
+    hasMachineFaults: options.hasMachineFaults,
+    hasLongFaults: options.hasRetained,
+    hasNodeLoss: world.copies > 1,
+    hasDoubleLoss: world.copies > 2,
+  })
+  return planned.filter((_, index) => options.keptFaults?.includes(index) ?? true)
 }
 
 /** Returns the result of `course`, or a failure to settle if the simulation exceeds its event budget. */

@@ -39,7 +39,7 @@ export class FaultInjector {
   constructor(world: World, faults: readonly Fault[]) {
     this.#world = world
     this.#calm = world.gossip.faultRates
-    for (const fault of faults) world.clock.schedule(fault.atMs, () => this.#inject(fault))
+    for (const fault of faults) world.clock.schedule(fault.atMs, () => this.inject(fault))
   }
 
   /** Ends all faults and starts every node that is down. */
@@ -51,7 +51,8 @@ export class FaultInjector {
     }
   }
 
-  #inject(fault: Fault): void {
+  /** Starts the fault now. */
+  inject(fault: Fault): void {
     const { trace, clock } = this.#world
     trace.note('FAULT', describeFault(fault))
     const undo = this.#begin(fault)

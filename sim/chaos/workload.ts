@@ -86,7 +86,7 @@ export class Workload {
    */
   addDevices(): void {
     for (let i = 0; i < DEVICES; i++) {
-      const device = this.#client(`device-${i}`, { cleanStart: i % 9 === 0 })
+      const device = this.addClient(`device-${i}`, { cleanStart: i % 9 === 0 })
       device.subscribe({ filter: `d/${i}/command`, qos: 1, barrier: 'all' })
       device.subscribe({ filter: `d/${i}/update/#`, qos: 2, barrier: 'all' })
       if (i % 4 === 0) device.subscribe({ filter: 'd/all', qos: 1, barrier: 'all' })
@@ -97,7 +97,7 @@ export class Workload {
       if (lot < 0.02) return 'd/all'
       return `d/${this.#random.uint32() % DEVICES}/${lot < 0.5 ? 'command' : 'update/firmware'}`
     }
-    const client = this.#client('commander', {})
+    const client = this.addClient('commander', {})
     this.#publishers.push({ client, qos: 2, intervalMs: 400, topic, isRetainer: false })
   }
 
@@ -196,7 +196,7 @@ export class Workload {
   #makePublishers(): void {
     const topic = (): string => `t/${this.#random.uint32() % TOPICS}`
     const make = (clientId: string, qos: QoS, profile: Partial<ClientProfile>, isRestless = true): void => {
-      const client = this.#client(clientId, profile)
+      const client = this.addClient(clientId, profile)
       this.#publishers.push({ client, qos, intervalMs: 250, topic, isRetainer: false })
       if (isRestless) this.#reconnecting.push(client)
     }
@@ -206,14 +206,14 @@ export class Workload {
     make('pub-q1-v4', 1, { version: 4 })
     make('pub-q1-clean', 1, { cleanStart: true, expirySeconds: 0 })
     make('pub-q0', 0, { cleanStart: true, expirySeconds: 0 })
-    const fading = this.#client('pub-fading', {})
+    const fading = this.addClient('pub-fading', {})
     this.#publishers.push({
       ...{ client: fading, qos: 1, intervalMs: 400, topic, isRetainer: false },
       expirySeconds: [EXPIRY_SOON_SECONDS, EXPIRY_LATE_SECONDS],
     })
     const retained = (): string => `r/${this.#random.uint32() % 5}`
     for (const clientId of ['retain-a', 'retain-b']) {
-      const client = this.#client(clientId, {})
+      const client = this.addClient(clientId, {})
       this.#reconnecting.push(client)
       this.#publishers.push({ client, qos: 1, intervalMs: 1500, topic: retained, isRetainer: true })
     }
@@ -225,7 +225,7 @@ export class Workload {
       wanted: DesiredSubscription,
       profile: Partial<ClientProfile> = {},
     ): SimClient => {
-      const client = this.#client(clientId, profile)
+      const client = this.addClient(clientId, profile)
       client.subscribe(wanted)
       this.#reconnecting.push(client)
       return client
@@ -238,7 +238,7 @@ export class Workload {
     this.#readers.push(make('sub-slow', { filter: 't/0', qos: 1, barrier: 'all' }))
     const fickle = make('sub-fickle', { filter: 't/3', qos: 1, barrier: 'all' })
     this.#scheduleSubscriptionToggle(fickle, { filter: 't/3', qos: 1, barrier: 'all' }, true)
-    const still = this.#client('sub-still', {})
+    const still = this.addClient('sub-still', {})
     still.subscribe({ filter: 't/+', qos: 2, barrier: 'all' })
   }
 
@@ -253,36 +253,36 @@ export class Workload {
 
   #makeGroup(): void {
     for (let i = 0; i < 3; i++) {
-      const client = this.#client(`share-${i}`, {})
+      const client = this.addClient(`share-${i}`, {})
       client.subscribe({ filter: 't/+', group: 'g', qos: 1, barrier: 'all' })
       if (i > 0) this.#reconnecting.push(client)
     }
   }
 
   #makeWills(): void {
-    const watcher = this.#client('will-watch', {})
+    const watcher = this.addClient('will-watch', {})
     watcher.subscribe({ filter: 'w/+', qos: 2, barrier: 'all' })
     for (const [clientId, willDelaySeconds] of [
       ['will-now', 0],
       ['will-late', 3],
     ] as const) {
-      this.#reconnecting.push(this.#client(clientId, { willDelaySeconds }))
+      this.#reconnecting.push(this.addClient(clientId, { willDelaySeconds }))
     }
-    this.#permanentlyLeaving = this.#client('will-last', { willDelaySeconds: 1 })
+    this.#permanentlyLeaving = this.addClient('will-last', { willDelaySeconds: 1 })
   }
 
   /** Creates clients whose sessions end before their will delay does: by Clean Start, and by expiry interval 0. */
   #makeEndingWills(): void {
     this.#reconnecting.push(
-      this.#client('will-clean', { willDelaySeconds: 20, cleanStart: true }),
-      this.#client('will-brief', { willDelaySeconds: 20, expirySeconds: 0 }),
+      this.addClient('will-clean', { willDelaySeconds: 20, cleanStart: true }),
+      this.addClient('will-brief', { willDelaySeconds: 20, expirySeconds: 0 }),
     )
   }
 
   /** Creates three clients with the same client id, which repeatedly take over each other's session. */
   #makeRacers(): void {
     for (let i = 0; i < 3; i++) {
-      const client = this.#client('racer', {})
+      const client = this.addClient('racer', {})
       this.#reconnecting.push(client)
     }
   }
@@ -294,7 +294,7 @@ export class Workload {
   #makeBrief(): void {
     if (this.#briefRandom.uint32() % BRIEF_ONE_IN !== 0) return
     const make = (clientId: string, profile: Partial<ClientProfile> = {}): SimClient => {
-      const client = this.#client(clientId, profile)
+      const client = this.addClient(clientId, profile)
       client.subscribe({ filter: 't/+', group: 'brief', qos: 1, barrier: 'all' })
       return client
     }
@@ -327,7 +327,8 @@ export class Workload {
     })
   }
 
-  #client(clientId: string, profile: Partial<ClientProfile>): SimClient {
+  /** Adds a client, by default with a persistent session. `start` and `windDown` connect it. */
+  addClient(clientId: string, profile: Partial<ClientProfile>): SimClient {
     const world: ClientWorld = {
       clock: this.#world.clock,
       trace: this.#world.trace,

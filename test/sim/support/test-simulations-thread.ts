@@ -8,8 +8,9 @@ import { plantedBugs } from './planted-bugs.ts'
 import { play } from './queue-scenes.ts'
 import { runFencingScenario } from './fencing-scenario.ts'
 import type { TestSimulation } from './test-simulations.ts'
+import { runTopologyScenario } from './topology-scenario.ts'
 
-serveSimulations((asked: TestSimulation) => {
+serveSimulations((asked: TestSimulation, onProgress) => {
   switch (asked.kind) {
     case 'planted-bug':
       return runChaos(asked.options, plantedBugs[asked.bug])
@@ -19,6 +20,8 @@ serveSimulations((asked: TestSimulation) => {
       return runFencingScenario(asked.isFenced, asked.outage)
     case 'queue-scene':
       return play(asked.scene, asked.disruption)
+    case 'topology':
+      return runTopologyScenario(asked.options, onProgress)
     case 'globals':
       return useGlobals()
     case 'rejection':

@@ -5,6 +5,7 @@ import type { PlantedBug } from './planted-bugs.ts'
 import type { QueueScene } from './queue-scenes.ts'
 import type { Disruption } from './queue-state-scenes.ts'
 import type { Outage } from './fencing-scenario.ts'
+import type { TopologyOptions } from './topology-scenario.ts'
 
 /** A simulation that `test-simulations-thread.ts` can run. */
 export type TestSimulation =
@@ -12,6 +13,7 @@ export type TestSimulation =
   | { readonly kind: 'fault-scene'; readonly scene: FaultScene; readonly bug?: PlantedBug }
   | { readonly kind: 'stop-and-go-on'; readonly isFenced: boolean; readonly outage: Outage }
   | { readonly kind: 'queue-scene'; readonly scene: QueueScene; readonly disruption?: Disruption }
+  | { readonly kind: 'topology'; readonly options: TopologyOptions }
   | { readonly kind: 'globals' | 'rejection' | 'endless' }
 
 const script = new URL('test-simulations-thread.ts', import.meta.url)
@@ -20,10 +22,11 @@ const script = new URL('test-simulations-thread.ts', import.meta.url)
 export async function simulate<Result = ChaosResult>(
   asked: TestSimulation,
   signal?: AbortSignal,
+  onProgress?: (share: number) => void,
 ): Promise<Result> {
   const pool = new SimulationPool<TestSimulation, Result>(script, 1, signal)
   try {
-    return await pool.run(asked)
+    return await pool.run(asked, onProgress)
   } finally {
     await pool.close()
   }
