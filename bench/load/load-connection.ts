@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import { packetType } from '../../src/mqtt/wire/packet-types.ts'
 import { openSocket, type SocketOptions } from './load-socket.ts'
-import { encodeConnect, encodeSubscribe, type ProtocolVersion, type SubackBarrier } from './mqtt-packets.ts'
+import { encodeConnect, encodeSubscribe, type ConnectOptions, type SubackBarrier } from './mqtt-packets.ts'
 import { PacketScanner, type PacketSink } from './packet-scanner.ts'
 
 /** The broker misbehaved, for example by refusing a request or stalling. If this ends a load request, the run fails with its message. */
@@ -19,11 +19,7 @@ const responseTimeoutMs = 15_000
 export const readBuffer = Buffer.alloc(128 * 1024)
 const readView = new DataView(readBuffer.buffer, readBuffer.byteOffset, readBuffer.length)
 
-export interface LoadConnectionOptions extends SocketOptions {
-  version: ProtocolVersion
-  clientId: string
-  cleanSession: boolean
-  user?: string | undefined
+export interface LoadConnectionOptions extends SocketOptions, ConnectOptions {
   /** Payload size of every PUBLISH that this connection will receive. */
   payloadBytes: number
   /** Called at most once, if the connection ends before `close`. If `open` or `subscribe` is pending, that call rejects instead. */
@@ -103,15 +99,19 @@ export class LoadConnection implements PacketSink {
   }
 
   /**
-   * Subscribes to one filter and waits for SUBACK. `barrier` overrides the broker's SUBACK barrier (MQTT 5 only).
-   * Throws `BrokerFault` unless `qos` is granted.
+   * Subscribes and waits for SUBACK. `barrier` overrides the broker's SUBACK barrier (MQTT 5 only).
+   * Throws `BrokerFault` unless `qos` is granted for the last filter.
    */
-  async subscribe(filter: string, qos: 0 | 1 | 2, barrier?: SubackBarrier): Promise<void> {
-    const packet = encodeSubscribe(this.#options.version, filter, qos, barrier)
+  async subscribe(
+    filters: string | readonly string[],
+    qos: 0 | 1 | 2,
+    barrier?: SubackBarrier,
+  ): Promise<void> {
+    const packet = encodeSubscribe(this.#options.version, filters, qos, barrier)
     const suback = await this.#request(packet, packetType.suback)
     const granted = suback.at(-1) ?? 0x80
     if (granted !== qos)
-      throw new BrokerFault(`SUBSCRIBE to ${filter} at QoS ${qos} got 0x${granted.toString(16)}`)
+      throw new BrokerFault(`SUBSCRIBE to ${String(filters)} at QoS ${qos} got 0x${granted.toString(16)}`)
   }
 
   /** Sends `last` if given, ends the connection, and waits up to 2 s for the broker to close its side. */

@@ -22,11 +22,12 @@ export interface ConnectOptions {
   cleanSession: boolean
   /** The user name, which is also sent as the password. */
   user?: string | undefined
+  will?: { topic: string; payload: string } | undefined
 }
 
-/** Encodes a CONNECT with no will and with keep-alive 0, so that idle clients need no pings. */
-export function encodeConnect({ version, clientId, cleanSession, user }: ConnectOptions): Buffer {
-  const flags = (cleanSession ? 0x02 : 0x00) | (user === undefined ? 0x00 : 0xc0)
+/** Encodes a CONNECT with keep-alive 0, so that idle clients need no pings. */
+export function encodeConnect({ version, clientId, cleanSession, user, will }: ConnectOptions): Buffer {
+  const flags = (cleanSession ? 0x02 : 0x00) | (user === undefined ? 0x00 : 0xc0) | (will ? 0x0c : 0x00)
   const expiry = version === 5 && !cleanSession ? Buffer.from([5, 0x11, 0, 0, 0x0e, 0x10]) : Buffer.from([0])
   return packet(
     0x10,
@@ -34,6 +35,7 @@ export function encodeConnect({ version, clientId, cleanSession, user }: Connect
     Buffer.from([version, flags, 0, 0]),
     version === 5 ? expiry : Buffer.alloc(0),
     string(clientId),
+    ...(will ? [Buffer.alloc(version === 5 ? 1 : 0), string(will.topic), string(will.payload)] : []),
     ...(user === undefined ? [] : [string(user), string(user)]),
   )
 }
@@ -41,10 +43,10 @@ export function encodeConnect({ version, clientId, cleanSession, user }: Connect
 /** Which nodes must know a subscription before SUBACK is sent. These are the `suback-barrier` user property values that the bench uses. */
 export type SubackBarrier = 'local' | 'quorum' | 'all'
 
-/** Encodes a SUBSCRIBE to one filter with packet identifier 1. `barrier` applies to MQTT 5 only. */
+/** Encodes a SUBSCRIBE with packet identifier 1. `barrier` applies to MQTT 5 only. */
 export function encodeSubscribe(
   version: ProtocolVersion,
-  filter: string,
+  filters: string | readonly string[],
   qos: 0 | 1 | 2,
   barrier?: SubackBarrier,
 ): Buffer {
@@ -56,7 +58,8 @@ export function encodeSubscribe(
     version === 5
       ? Buffer.concat([encodeRemainingLength(userProperty.length), userProperty])
       : Buffer.alloc(0)
-  return packet(0x82, Buffer.from([0, 1]), properties, string(filter), Buffer.from([qos]))
+  const entries = [filters].flat().flatMap(filter => [string(filter), Buffer.from([qos])])
+  return packet(0x82, Buffer.from([0, 1]), properties, ...entries)
 }
 
 /** A normal DISCONNECT; both versions allow the two-byte form. */

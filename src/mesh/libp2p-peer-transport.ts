@@ -14,6 +14,7 @@ import { streamCarrier } from './channel-carrier.ts'
 import { ChannelStream, nullListener } from './channel-stream.ts'
 import { channelProtocol, decodeHello, optionalChannel, peerChannels } from './hello-codec.ts'
 import type { MeshHost } from './mesh-host.ts'
+import { MeshTraffic } from './mesh-traffic.ts'
 import { HANDSHAKE_TIMEOUT_MS, PeerConnector } from './peer-connector.ts'
 import type { HelloFault, MeshStats } from './peer-connector.ts'
 import type { PeerLink, PeerLinkListener } from './peer-link.ts'
@@ -45,7 +46,7 @@ type FrameListener = (from: PeerAddress, frame: Uint8Array) => void
  * only the links, not the host or the socket server.
  */
 export class Libp2pPeerTransport implements PeerTransport {
-  readonly stats: MeshStats = { dials: 0, dialsFailed: 0, linksLost: 0 }
+  readonly stats: MeshStats = { dials: 0, dialsFailed: 0, linksLost: 0, traffic: new MeshTraffic() }
   readonly #components: Libp2pPeerTransportComponents
   readonly #options: Libp2pPeerTransportOptions
   readonly #connectors = new Map<NodeId, PeerConnector>()
@@ -158,6 +159,7 @@ export class Libp2pPeerTransport implements PeerTransport {
       return false
     }
     if (!link.send(channel, frame, highWaterBytes)) return false
+    this.stats.traffic.countFrame(channel, frame.length)
     if (!link.isFlushDue) this.#markDirty(link)
     return true
   }
@@ -172,6 +174,7 @@ export class Libp2pPeerTransport implements PeerTransport {
   ): boolean {
     const link = this.#connectors.get(nodeId)?.link
     if (link?.sendPiece(channel, head, source, start, end) !== true) return false
+    this.stats.traffic.countFrame(channel, end - start)
     if (!link.isFlushDue) this.#markDirty(link)
     return true
   }
@@ -216,6 +219,7 @@ export class Libp2pPeerTransport implements PeerTransport {
   readonly #flush = (): void => {
     const links = this.#dirty
     this.#dirty = []
+    this.stats.traffic.writes += links.length
     for (const link of links) link.flush()
   }
 

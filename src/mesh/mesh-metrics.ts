@@ -12,5 +12,21 @@ export function meshMetrics({ stats }: { readonly stats: Readonly<MeshStats> }):
       'Established links to members that went down, except on a membership change or shutdown.',
       () => stats.linksLost,
     ),
+    counter(
+      'writes',
+      'Writes to links, without heartbeats. The frames to one member in one event loop turn count as one.',
+      () => stats.traffic.writes,
+    ),
+    ...Object.entries(stats.traffic.channels).flatMap(([channel, sent]) => [
+      counter(
+        'sent_frames',
+        'Frames sent to other members. Each QoS 0 publication counts as one.',
+        () => sent.frames,
+        { channel },
+      ),
+      counter('sent_bytes', 'Bytes of frames sent to other members, before encryption.', () => sent.bytes, {
+        channel,
+      }),
+    ]),
   ]
 }

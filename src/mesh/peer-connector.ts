@@ -9,6 +9,7 @@ import type { Random } from '../../core/ports/random.ts'
 import type { ChannelStream } from './channel-stream.ts'
 import { encodeHello, optionalChannel, LINK_WIRE_VERSION, peerChannels, toHex } from './hello-codec.ts'
 import type { Hello } from './hello-codec.ts'
+import type { MeshTraffic } from './mesh-traffic.ts'
 import { PeerLink } from './peer-link.ts'
 import type { PeerLinkListener } from './peer-link.ts'
 import type { PeerRoute } from './peer-route.ts'
@@ -33,6 +34,7 @@ export interface MeshStats {
   dialsFailed: number
   /** Established links that went down, excluding those that this node closed on a membership change or its own shutdown. */
   linksLost: number
+  readonly traffic: MeshTraffic
 }
 
 export interface PeerConnectorContext {

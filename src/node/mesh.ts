@@ -1,3 +1,5 @@
+import { MeshTraffic } from '../mesh/mesh-traffic.ts'
+import type { MeshStats } from '../mesh/peer-connector.ts'
 import { PeerCapabilities } from '../../core/capabilities.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Gossip } from '../../core/ports/gossip.ts'
@@ -7,7 +9,7 @@ import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 /** A node's connections to the other members. */
 export interface Mesh {
   readonly transport: PeerTransport
-  readonly stats: { readonly dials: number; readonly dialsFailed: number; readonly linksLost: number }
+  readonly stats: Readonly<MeshStats>
   readonly gossip: Gossip
   readonly questions: MemberRequests
   close(): Promise<void>
@@ -30,7 +32,7 @@ export function standaloneMesh(): Mesh {
       disconnect: () => undefined,
       close: () => Promise.resolve(),
     },
-    stats: { dials: 0, dialsFailed: 0, linksLost: 0 },
+    stats: { dials: 0, dialsFailed: 0, linksLost: 0, traffic: new MeshTraffic() },
     gossip: { publish: () => true, onMessage: () => undefined },
     questions: {
       ask: nodeId =>

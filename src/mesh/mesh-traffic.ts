@@ -1,0 +1,21 @@
+import type { PeerChannel } from '../../core/ports/peer-transport.ts'
+
+/** Counts a node's output on its links, without handshakes, heartbeats and length prefixes. */
+export class MeshTraffic {
+  /** The frames to one peer in one event loop turn count as one write. */
+  writes = 0
+  readonly channels: Record<PeerChannel, { frames: number; bytes: number }> = {
+    forward: { frames: 0, bytes: 0 },
+    interest: { frames: 0, bytes: 0 },
+    session: { frames: 0, bytes: 0 },
+    retained: { frames: 0, bytes: 0 },
+    copies: { frames: 0, bytes: 0 },
+  }
+
+  countFrame(channel: PeerChannel, bytes: number): void {
+    // A named property keeps the path of every forwarded message free of a keyed lookup.
+    const sent = channel === 'forward' ? this.channels.forward : this.channels[channel]
+    sent.frames++
+    sent.bytes += bytes
+  }
+}
