@@ -36,3 +36,10 @@ function scaled(value: number, units: readonly string[]): string {
   }
   return `${rest.toLocaleString('en-US', { maximumSignificantDigits: 3 })} ${units[unit]}`
 }
+
+export function rangeText(
+  { low, high }: { readonly low: number; readonly high: number },
+  factor = 1,
+): string {
+  return `${countText(factor * low)}–${countText(factor * high)}`
+}

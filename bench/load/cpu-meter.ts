@@ -25,7 +25,7 @@ export function reapedCpuSecondsOf(pid: number): number {
 }
 
 /** Returns the CPU time of a process's live threads. Throws if the kernel has no scheduler statistics or a thread has just exited. */
-export function nanosecondsOf(pid: number): number {
+function nanosecondsOf(pid: number): number {
   let sum = 0
   for (const thread of readdirSync(`/proc/${pid}/task`)) sum += threadNanoseconds(pid, Number(thread))
   return sum

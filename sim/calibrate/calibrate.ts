@@ -13,9 +13,8 @@ import { compareGossip, readChanges, readPauses, realGossip } from './compare-go
 import { compareForwards } from './compare-forwards.ts'
 import type { Comparison } from './comparison.ts'
 import { readConnections } from './connection-readings.ts'
-import { compareDevices, deviceRuns, readDevices, readKeptAlone } from './device-readings.ts'
-import { readReconnects, reconnectRuns } from './reconnect-readings.ts'
-import { readRetained } from './retained-readings.ts'
+import { compareCpu, readCpuCosts } from './cpu/fit-costs.ts'
+import { measureSlices, type Slice } from './cpu/slices.ts'
 import { readReplication } from './replication-readings.ts'
 import { compareMemory, idleClients, readIdleClients } from './idle-clients.ts'
 import type { Lab } from './lab.ts'
@@ -32,6 +31,8 @@ export interface Calibration {
   readonly comparisons: readonly Comparison[]
   /** The constants whose measurement was not positive. They keep their shipped values. */
   readonly unmeasured: readonly ConstantName[]
+  /** The raw measurements of the `cpu` part. */
+  readonly slices: readonly Slice[]
 }
 
 /** The groups of measurements that `sim calibrate --only` can select, each with its own constants. */
@@ -44,7 +45,7 @@ export const calibrationParts = [
   'copies',
   'clients',
   'connections',
-  'retained',
+  'cpu',
 ] as const
 
 export type CalibrationPart = (typeof calibrationParts)[number]
@@ -72,16 +73,15 @@ export async function calibrate(lab: Lab, { parts, today }: CalibrationPlan): Pr
     parts.includes(part) ? await measure() : []
   const gossip = await inPart('gossip', () => realGossip(lab))
   const idle = await inPart('clients', () => idleClients(lab))
-  const devices = await inPart('copies', () => deviceRuns(lab))
+  const slices = await inPart('cpu', () => measureSlices(lab))
   const readings = [
     ...(await inPart('gossip', async () => [readPauses(gossip), ...(await readLinks(lab))])),
     ...(await inPart('structures', () => readStructures(lab))),
     ...(await inPart('queues', () => readQueues(lab))),
     ...(await inPart('etcd', () => readStore(lab))),
     ...(await inPart('traffic', () => readTraffic(lab))),
-    ...(await inPart('copies', async () => [...readDevices(devices), ...(await readReplication(lab))])),
+    ...(await inPart('copies', () => readReplication(lab))),
     ...(await inPart('connections', () => readConnections(lab))),
-    ...(await inPart('retained', () => readRetained(lab))),
     ...(await inPart('clients', async () => [...readIdleClients(idle), ...(await readSessions(lab))])),
   ]
   const named = { measuredOn: today, machine: machineLine() }
@@ -89,19 +89,18 @@ export async function calibrate(lab: Lab, { parts, today }: CalibrationPlan): Pr
   // These are what the models leave unexplained with the constants above.
   const fitted = [
     ...(await inPart('gossip', async () => [await readChanges(lab, messages, gossip)])),
-    ...(await inPart('copies', async () => [readKeptAlone(messages, devices)])),
-    ...(await inPart('clients', async () => readReconnects(messages, await reconnectRuns(lab)))),
+    ...(await inPart('cpu', async () => readCpuCosts(slices, messages))),
   ]
   const constants = { ...named, values: valuesOf([...readings, ...fitted]) }
   const comparisons = [
     ...(await inPart('gossip', () => compareGossip(lab, constants, gossip))),
     ...(await inPart('etcd', () => compareClaims(lab, constants))),
     ...(await inPart('traffic', () => compareForwards(lab, constants))),
-    ...(await inPart('copies', async () => compareDevices(constants, devices))),
+    ...compareCpu(slices, constants),
     ...(await inPart('clients', async () => compareMemory(constants, idle))),
   ]
   const failed = [...readings, ...fitted].filter(reading => constantOf(reading) === undefined)
-  return { constants, comparisons, unmeasured: failed.map(({ name }) => name) }
+  return { constants, comparisons, unmeasured: failed.map(({ name }) => name), slices }
 }
 
 function valuesOf(readings: readonly Reading[]): Constants['values'] {

@@ -5,7 +5,10 @@ import { errorPercent, isWithin, type Comparison } from './comparison.ts'
 import { rounded } from './reading.ts'
 
 /** Builds the calibration report: the measured constants and the error of each model. */
-export function calibrationReport({ constants, comparisons }: Omit<Calibration, 'unmeasured'>): Report {
+export function calibrationReport({
+  constants,
+  comparisons,
+}: Pick<Calibration, 'constants' | 'comparisons'>): Report {
   const names = Object.keys(constantMeanings) as ConstantName[]
   return {
     title: 'Calibration of the simulator',

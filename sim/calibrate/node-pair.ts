@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process'
 import { startLoad } from '../../bench/load-generator.ts'
 import type { FlowResult, FlowSpec } from '../../bench/load/flow-spec.ts'
 import { type LinkedNodes, startCluster } from '../../bench/mesh/linked-nodes.ts'
@@ -11,12 +10,6 @@ export interface Pair {
   readonly nodes: LinkedNodes
   /** Runs a flow with its publishers at the first node and its subscribers at the first or the second. */
   readonly flow: (spec: FlowSpec, subscribersAt: 'first' | 'second') => Promise<FlowResult>
-  /**
-   * Moves the second node from the load generator's core to the first node's. A fixed-rate generator never sleeps, so a
-   * node on its core would receive messages in unrealistic batches. Do not use it for bulk runs, in which the two nodes
-   * would compete for the core.
-   */
-  readonly leaveLoad: () => void
 }
 
 /**
@@ -33,7 +26,7 @@ export async function withPair<T>(
     replicationFactor = 2,
   }: { readonly batchIntervalMs?: number; readonly replicationFactor?: number } = {},
 ): Promise<T> {
-  const { cores, windowMs } = lab
+  const { windowMs } = lab
   const configuration = {
     sessions: { inflightMax: 1000, drainTimeoutMs: 0, replicationFactor },
     // On a noisy machine, delayed messages must queue instead of being dropped.
@@ -43,9 +36,7 @@ export async function withPair<T>(
   return await withEtcd(lab, async (broker, scope) => {
     const load = startLoad(scope)
     const timing = { warmupMs: windowMs / 3, measureMs: windowMs }
-    // Coalescing puts several forwards into each chunk between two nodes, but not in a large cluster. The model adds that effect.
-    const mqtt = { coalesceInput: false }
-    const nodes = await startCluster({ ...scope, broker }, ['broker', 'load'], configuration, { mqtt })
+    const nodes = await startCluster({ ...scope, broker }, ['broker', 'load'], configuration)
     const [first, second] = nodes
     await waitForCensus(
       lab,
@@ -57,11 +48,6 @@ export async function withPair<T>(
         subscribersAt === 'second' ? { subscribers: { port: second.port, pid: second.pid } } : {}
       return load.call('flow', spec, { ...at, ...subscribers }, timing)
     }
-    const leaveLoad = (): void => {
-      if (cores === null) return
-      const moved = spawnSync('taskset', ['-a', '-c', '-p', String(cores.broker), String(second.pid)])
-      if (moved.status !== 0) throw new Error(`taskset failed to move the node: ${String(moved.stderr)}`)
-    }
-    return await use({ nodes, flow, leaveLoad })
+    return await use({ nodes, flow })
   })
 }

@@ -5,6 +5,7 @@ import type { Constant, ConstantName } from '../constants/constants.ts'
 export interface Reading {
   readonly name: ConstantName
   readonly runs: readonly number[]
+  readonly mainThreadShare?: number
   /** Describes how the constant was measured. */
   readonly how: string
 }
@@ -13,11 +14,16 @@ export interface Reading {
  * Returns the rounded median of the repetitions and, if there are several, notes their range.
  * Returns undefined unless the median is positive and finite: noise can exceed a cost that is the difference of two measurements.
  */
-export function constantOf({ runs, how }: Reading): Constant | undefined {
+export function constantOf({ runs, how, mainThreadShare }: Reading): Constant | undefined {
   const value = rounded(median(runs))
   if (!(value > 0 && Number.isFinite(value))) return undefined
   const range = `${rounded(Math.min(...runs))} to ${rounded(Math.max(...runs))}`
-  return { value, origin: 'measured', how: runs.length === 1 ? how : `${how}; ${runs.length} runs, ${range}` }
+  return {
+    value,
+    origin: 'measured',
+    how: runs.length === 1 ? how : `${how}; ${runs.length} runs, ${range}`,
+    ...(mainThreadShare !== undefined && { mainThreadShare: rounded(mainThreadShare) }),
+  }
 }
 
 /** Rounds to three significant digits. */

@@ -11,7 +11,7 @@ export function assumptionSection(
   { values, machine, measuredOn }: Constants,
 ): Section {
   const names = Object.keys(constantMeanings) as ConstantName[]
-  const used = names.filter(name => USED.has(name))
+  const used = names.filter(name => !UNUSED.test(name))
   return {
     heading: 'Assumptions',
     prose:
@@ -35,6 +35,7 @@ export function assumptionSection(
         columns: [{ heading: 'Flag' }, { heading: 'Value', isNumeric: true }],
         rows: [
           ...Object.entries(plan.asked),
+          ...Object.entries(plan.devices),
           ...Object.entries(plan.limits),
           ...Object.entries(plan.memory),
           ...Object.entries(plan.run),
@@ -44,47 +45,6 @@ export function assumptionSection(
   }
 }
 
-/** The constants that the calculation reads. */
-const USED: ReadonlySet<ConstantName> = new Set<ConstantName>([
-  'gossip.cpuUsPerSend',
-  'gossip.cpuUsPerReceive',
-  'stream.cpuUsPerFrame',
-  'etcd.claimsPerSecondBatched',
-  'etcd.cpuUsPerClaim',
-  'etcd.cpuUsPerMemberSecond',
-  'etcd.bytesPerRecordInMemory',
-  'etcd.bytesPerRecordOnDisk',
-  'node.cpuUsPerPublishAlone',
-  'node.cpuUsPerDeliveryAlone',
-  'node.cpuUsPerForwardOut',
-  'node.cpuUsPerForwardOutAlone',
-  'node.cpuUsPerForwardIn',
-  'node.cpuUsPerForwardInAlone',
-  'node.cpuUsPerConnect',
-  'node.cpuUsPerReconnect',
-  'node.cpuUsPerMove',
-  'node.cpuUsIdlePerSecond',
-  'node.bytesPerIdleClient',
-  'node.bytesPerSubscription',
-  'node.bytesPerRemotePattern',
-  'node.bytesPerRemotePatternNode',
-  'node.bytesPerRetained',
-  'node.bytesPerQueuedMessage',
-  'node.cpuUsPerAppliedChange',
-  'node.cpuUsPerKept',
-  'node.cpuUsPerKeptAlone',
-  'copy.cpuUsPerMessageAlone',
-  'copy.cpuUsPerMessage',
-  'node.cpuUsPerWake',
-  'retained.cpuUsPerStored',
-  'tls.cpuUsPerPacket',
-  'tls.cpuUsPerHandshake',
-  'tls.bytesPerClient',
-  'workers.cpuUsPerHandover',
-  'queue.cpuUsPerAppended',
-  'queue.cpuUsPerDone',
-  'queue.bytesPerHadId',
-  'disk.bytesPerSession',
-  'disk.bytesPerSubscription',
-  'disk.bytesPerQueuedMessage',
-])
+/** The constants that only other commands read. */
+const UNUSED =
+  /^stream\.|Ms(P\d+|PerNode)$|^etcd\.(puts|watch|claimsPerSecondSingle)|^gossip\.cpuUsPerChange|^node\.cpuUsPer(Wake|Publish|Delivery)$/

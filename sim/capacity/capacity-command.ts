@@ -21,6 +21,7 @@ import {
   type Load,
   type Resource,
 } from './resources.ts'
+import { sizingOf, type Sizing } from './sizing.ts'
 
 export interface CapacityResult {
   readonly plan: CapacityPlan
@@ -39,6 +40,7 @@ export interface CapacityResult {
   /** The most retained updates per second in the cluster: beside the workload's other messages, and without them. */
   readonly retainedRateMax: { readonly loaded: number; readonly alone: number }
   readonly settings: readonly RequiredSetting[]
+  readonly sizing: Sizing
 }
 
 /** Measurements specific to this run and machine. */
@@ -121,6 +123,7 @@ export function assemble(
       ),
     },
     settings: requiredSettings(plan),
+    sizing: sizingOf(plan, constants),
   }
   const measured = {
     remote: remote?.measured,

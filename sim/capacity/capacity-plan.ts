@@ -34,9 +34,14 @@ export const workloadParameters = {
     60,
     0.1,
     1_000_000,
-    'minutes between a client’s reconnects in the sticky and hourly profiles',
+    'minutes between a client’s reconnects in the sticky, hourly and loss profiles',
   ),
-  stormMinutes: real(10, 0.1, 1_000_000, 'minutes between a client’s reconnects in a reconnect storm'),
+  stormMinutes: real(
+    10,
+    0.1,
+    1_000_000,
+    'minutes between a client’s reconnects in the storm and return profiles',
+  ),
   churnPerHour: real(1, 0, 1_000_000, 'subscription changes per client per hour, excluding reconnects'),
   publishesPerMinute: real(1, 0, 1_000_000, 'messages published per client per minute'),
   messageBytes: whole(1_000, 1, 16_777_216, 'bytes of a message on the wire, headers included'),
@@ -86,9 +91,33 @@ export const workloadParameters = {
   ),
 } as const
 
+/** The part of the workload that `sim compare` does not use. */
+export const deviceParameters = {
+  nativeTlsShare: real(
+    1,
+    0,
+    1,
+    'share of the nodes’ TLS connections on the native engine; 0 without the addon',
+  ),
+  pingsPerMinute: real(1, 0, 1_000, 'PINGREQ packets per client per minute'),
+  willShare: real(1, 0, 1, 'share of clients with a will'),
+  statusesPerReturn: real(
+    1,
+    0,
+    1_000,
+    'retained messages that a client publishes on connecting in the return profile',
+  ),
+  passwordHashUs: real(
+    0,
+    0,
+    10_000_000,
+    'µs of CPU per connect for a slow password hash; a cached password and an ACL are always included',
+  ),
+} as const
+
 export const limitParameters = {
   memoryPerNodeGb: real(16, 0.1, 100_000, 'memory of a node, GB'),
-  coresPerNode: real(1, 0.01, 1_024, 'cores per node; each worker uses one'),
+  coresPerNode: real(1, 0.01, 1_024, 'cores per node'),
   networkPerNodeMbit: real(1_000, 0.1, 10_000_000, 'network of a node, Mbit/s each way'),
   diskPerNodeGb: real(500, 0.1, 10_000_000, 'disk of a node, GB'),
   kernelBytesPerConnection: whole(8_192, 0, 16_777_216, 'kernel memory per connection, bytes'),
@@ -131,6 +160,12 @@ export const runParameters = {
   seed: whole(1, 0, 2 ** 32 - 1, 'random seed for wildcards and probes'),
   localSample: real(1, 0.000_1, 1, 'share of one node’s subscriptions to build; sizes are scaled up'),
   memoryMax: real(0, 0, 1_000_000, 'memory the run may use, GB; 0 means 80 % of free memory'),
+  benchPeers: whole(
+    0,
+    0,
+    100,
+    'predict the CPU use of a benchmark in which one worker exchanges all its messages with this many nodes',
+  ),
 } as const
 
 export type Workload = ValuesOf<typeof workloadParameters>
@@ -143,6 +178,7 @@ export interface CapacityPlan {
   readonly asked: Workload
   /** `asked`, with every worker counted as a node. */
   readonly workload: Workload
+  readonly devices: ValuesOf<typeof deviceParameters>
   readonly limits: Limits
   readonly memory: MemoryModel
   readonly run: ValuesOf<typeof runParameters>
@@ -156,6 +192,7 @@ export const defaultSizes = '20000000,50000000,100000000'
 export function capacityPlan(given: ReadonlyMap<string, string>): CapacityPlan {
   const faults: string[] = []
   const workload = withFittedDefaults(readParameters(workloadParameters, given, faults), given)
+  const devices = readParameters(deviceParameters, given, faults)
   const bounds = readParameters(limitParameters, given, faults)
   const memory = readParameters(memoryParameters, given, faults)
   const run = readParameters(runParameters, given, faults)
@@ -167,6 +204,7 @@ export function capacityPlan(given: ReadonlyMap<string, string>): CapacityPlan {
   return {
     asked: workload,
     workload: ofMembers(workload),
+    devices,
     limits: bounds,
     memory,
     run,

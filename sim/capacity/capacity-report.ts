@@ -7,16 +7,13 @@ import { assumptionSection } from './assumption-section.ts'
 import { replicationSection } from './replication-section.ts'
 import { sumOf } from './node-load.ts'
 import { structureSection } from './structure-section.ts'
-import { retainedTraffic } from './retained-load.ts'
+import { retainedUpdatesOf } from './member-rates.ts'
+import { total } from './mesh-load.ts'
+import { CPU_MARGIN, cpuUses } from './node-cpu.ts'
+import type { ProfileLoad } from './profile-load.ts'
+import { sizingSection } from './sizing-section.ts'
 import { tlsSection } from './tls-section.ts'
-import {
-  cpuUseTitle,
-  resourceTitle,
-  type Load,
-  type ProfileLoad,
-  type Resource,
-  type Unit,
-} from './resources.ts'
+import { resourceTitle, type Load, type Resource, type Unit } from './resources.ts'
 
 export function capacityReport({ result, measured }: CapacityRun, constants: Constants): Report {
   const { plan } = result
@@ -28,6 +25,7 @@ export function capacityReport({ result, measured }: CapacityRun, constants: Con
       (result.isComplete ? '' : ' (interrupted: not everything was built)'),
     sections: [
       verdictSection(result),
+      sizingSection(result),
       tlsSection(result, constants),
       bottleneckSection(result),
       memorySection(result),
@@ -50,11 +48,12 @@ function verdictSection({ plan, loads, walls, retainedRateMax, settings }: Capac
       beyond.length === 0
         ? 'All resources are within their limits.'
         : `Over the limit: ${beyond.join(', ')}.`,
-      `Retained updates: ${countText(retainedTraffic(plan.workload).stored)}/s. The cluster sustains ` +
+      `Retained updates: ${countText(retainedUpdatesOf(plan.workload))}/s. The cluster sustains ` +
         `${countText(retainedRateMax.loaded)}/s beside the other messages, and ${countText(retainedRateMax.alone)}/s without them.`,
       ...settings.map(
         setting => `Raise ${setting.key} from ${setting.default} to at least ${setting.required}.`,
       ),
+      `CPU use is estimated within ±${100 * CPU_MARGIN} %, and the upper end is compared with the limit.`,
       '✓ below 70 % of the limit, ! below the limit, ✗ over the limit.',
     ].join('\n'),
     tables: [
@@ -70,7 +69,7 @@ function verdictSection({ plan, loads, walls, retainedRateMax, settings }: Capac
         rows: (load?.resources ?? []).map(resource => {
           const { name, scope, use, limit, unit, note } = resource
           const all = scope === 'etcd' ? use : use * nodes
-          const isAdded = unit !== 'filters' && unit !== 'per 100'
+          const isAdded = unit !== 'filters' && unit !== 'per 100' && unit !== 'thread'
           return [
             resourceTitle(name),
             scope === 'etcd' ? '' : figure(use, unit),
@@ -94,7 +93,7 @@ function figure(value: number, unit: Unit): string {
   if (unit === 'bits/s') return bitsPerSecondText(value)
   if (unit === 'per second') return `${countText(value)}/s`
   if (unit === 'filters') return millionsText(value)
-  if (unit !== 'cores') return countText(value)
+  if (unit !== 'cores' && unit !== 'thread') return countText(value)
   return value === 1 ? '1 core' : `${countText(value)} cores`
 }
 
@@ -174,11 +173,13 @@ const memoryNames = {
   offline: 'offline sessions',
   clients: 'connected clients, with one subscription',
   tls: 'their TLS connections',
+  wills: 'their wills',
   kernel: 'kernel socket buffers',
   subscriptions: 'additional subscriptions: sessions and local index',
   remoteTable: 'bloom filters of the other nodes',
   remotePatterns: 'verbatim wildcards and groups of the other nodes',
   ownFilter: 'own counting bloom filter',
+  deduplication: 'message ids of each member, for deduplication',
   queued: 'messages queued in sessions',
   durable: 'durable queues: in-memory window and deduplication ids',
   retained: 'retained messages',
@@ -227,14 +228,16 @@ function profileSection({ loads, plan }: CapacityResult): Section {
   ]
   const rate = (name: string, of: (load: ProfileLoad) => number): string[] =>
     row(name, profile => `${countText(of(profile))}/s`)
-  const nodes = plan.workload.nodes
+  const { nodes, workers } = plan.workload
+  const membersIn = ({ profile }: ProfileLoad): number => (profile === 'loss' ? nodes - workers : nodes)
   return {
     heading: 'Reconnect profiles',
     prose:
       `sticky: every ${countText(reconnectMinutes)} minutes, to the session’s owner, as behind a load balancer ` +
-      'that hashes the client id; persistent sessions need no etcd write · hourly: every ' +
+      'that hashes the client id; persistent sessions need no claim · hourly: every ' +
       `${countText(reconnectMinutes)} minutes, to any node · storm: every ${countText(stormMinutes)} minutes, to ` +
-      'any node.' +
+      'any node · loss: like sticky, once the clients of a lost node have moved to the others · return: every ' +
+      `${countText(stormMinutes)} minutes, to the session’s owner, with a retained status.` +
       (plan.asked.workers === 1
         ? ''
         : '\nWithin a node, clients reach the worker that owns their session, except for --worker-miss-share.'),
@@ -249,6 +252,7 @@ function profileSection({ loads, plan }: CapacityResult): Section {
           rate('session migrations', ({ coordination }) => coordination.movesPerSecond),
           rate('claims', ({ coordination }) => coordination.claimsPerSecond),
           rate('releases', ({ coordination }) => coordination.releasesPerSecond),
+          rate('will writes', ({ coordination }) => coordination.willWritesPerSecond),
           row('etcd history per hour', ({ coordination }) => bytesText(coordination.historyBytesPerHour)),
           row('… peak size, compacted every 5 minutes', ({ coordination }) =>
             bytesText(coordination.historyBytes),
@@ -260,9 +264,12 @@ function profileSection({ loads, plan }: CapacityResult): Section {
           row('batches sent by', ({ gossip }) => gossip.way),
           rate('batches each node transmits', ({ gossip }) => gossip.copiesPerSecond),
           row('… in bytes', ({ gossip }) => `${bytesText(gossip.bytesPerSecond)}/s`),
-          rate('messages published', ({ traffic }) => traffic.publishes * nodes),
-          rate('forwards', ({ traffic }) => traffic.forwards * nodes),
-          rate('false positive forwards', ({ traffic }) => traffic.wasted * nodes),
+          rate('messages published', each => each.traffic.publishes * membersIn(each)),
+          rate('forwards', each => each.traffic.forwards * membersIn(each)),
+          rate('false positive forwards', each => each.traffic.wasted * membersIn(each)),
+          rate('busiest process: mesh frames', ({ mesh }) => total(Object.values(mesh)).frames),
+          rate('… writes to other nodes', ({ mesh }) => total(Object.values(mesh)).remoteWrites),
+          rate('… writes to its own node’s workers', ({ mesh }) => total(Object.values(mesh)).siblingWrites),
           ...cpuRows(load),
         ],
       },
@@ -275,7 +282,7 @@ function cpuRows(load: Load | undefined): string[][] {
   const uses = Object.keys(profiles[0]?.processor ?? {}) as (keyof ProfileLoad['processor'])[]
   return [
     ...uses.map(use => [
-      `cores per process: ${cpuUseTitle(use)}`,
+      `cores per process: ${cpuUses[use]}`,
       ...profiles.map(({ processor }) => countText(processor[use])),
     ]),
     ['cores per process: total', ...profiles.map(({ processor }) => countText(sumOf(processor)))],

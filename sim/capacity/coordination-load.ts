@@ -9,13 +9,14 @@ import { encodeOwnership } from '../../coordination/records/session-record.ts'
 import type { Constants } from '../constants/constants.ts'
 import type { Workload } from './capacity-plan.ts'
 import { clientName } from './filter-names.ts'
-import { nativeTlsShare } from './tls-load.ts'
+import { terminatedTlsShare } from './tls-load.ts'
 
 /**
  * Reconnect profiles. `sticky`: to the session's owner, every `reconnectMinutes`; a persistent session then needs no claim.
- * `hourly`: to any node, every `reconnectMinutes`. `storm`: to any node, every `stormMinutes`.
+ * `hourly`: to any node, every `reconnectMinutes`. `storm`: to any node, every `stormMinutes`. `loss`: like `sticky`, on one machine fewer.
+ * `return`: to the session's owner, every `stormMinutes`, with a retained status.
  */
-export const reconnectProfiles = ['sticky', 'hourly', 'storm'] as const
+export const reconnectProfiles = ['sticky', 'hourly', 'storm', 'loss', 'return'] as const
 export type ReconnectProfile = (typeof reconnectProfiles)[number]
 
 /** Compaction speed of etcd 3.4.23 on one core, in records per second. A compaction scans every record. */
@@ -28,13 +29,15 @@ export interface CoordinationLoad {
   readonly claimsPerSecond: number
   /** Ownership records deleted for sessions that end with their connection. */
   readonly releasesPerSecond: number
+  /** Wills that are stored or deleted in a transaction of their own. */
+  readonly willWritesPerSecond: number
   /** Hourly growth of etcd's revision history. */
   readonly historyBytesPerHour: number
   /** Peak size of etcd's revision history, before compaction. */
   readonly historyBytes: number
   readonly databaseBytes: number
   readonly memoryBytes: number
-  /** CPU use of a single etcd server for claims, releases and leases. */
+  /** CPU use of a single etcd server for claims, releases, wills and leases. */
   readonly cores: number
 }
 
@@ -54,25 +57,33 @@ export function coordinationLoad(
   workload: Workload,
   profile: ReconnectProfile,
   { values }: Pick<Constants, 'values'>,
+  willShare = 0,
 ): CoordinationLoad {
   const { clients, nodes, workers, persistentShare } = workload
-  const minutes = profile === 'storm' ? workload.stormMinutes : workload.reconnectMinutes
+  const isStorm = profile === 'storm' || profile === 'return'
+  const isRoaming = profile === 'storm' || profile === 'hourly'
+  const minutes = isStorm ? workload.stormMinutes : workload.reconnectMinutes
   const connectsPerSecond = clients / (minutes * 60)
-  const returningShare = profile === 'sticky' ? 1 : workers / nodes
+  const returningShare = isRoaming ? workers / nodes : 1
   // Over plain TCP, the client id selects the worker. Over TLS, the address or the session ticket does.
-  const missShare = workers > 1 ? nativeTlsShare(workload) * workload.workerMissShare : 0
+  const missShare = workers > 1 ? terminatedTlsShare(workload) * workload.workerMissShare : 0
   const movesPerSecond = connectsPerSecond * (1 - returningShare * (1 - missShare))
   const clean = connectsPerSecond * (1 - persistentShare)
   const claimsPerSecond = movesPerSecond * persistentShare + clean
   const releasesPerSecond = clean
+  // A will is stored at each connect and deleted at each disconnect, together with the claim or release if there is one.
+  const willWritesPerSecond = willShare * (2 * connectsPerSecond - claimsPerSecond - releasesPerSecond)
+  const revisions = claimsPerSecond + releasesPerSecond + 2 * willShare * connectsPerSecond
+  const records = clients * (1 + willShare)
   const revisionBytes = values['etcd.bytesPerRecordOnDisk'].value
-  const historyBytesPerSecond = (claimsPerSecond + releasesPerSecond) * revisionBytes
-  const keptSeconds = (KEPT_HISTORY_MS + COMPACTION_INTERVAL_MS) / 1000 + clients / COMPACTED_PER_SECOND
-  // A reconnect storm ends once every client has reconnected; the hourly profile applies afterwards.
-  const stormSeconds = profile === 'storm' ? Math.min(keptSeconds, minutes * 60) : keptSeconds
+  const historyBytesPerSecond = revisions * revisionBytes
+  const keptSeconds = (KEPT_HISTORY_MS + COMPACTION_INTERVAL_MS) / 1000 + records / COMPACTED_PER_SECOND
+  // A reconnect storm ends once every client has reconnected; the usual rate applies afterwards.
+  const stormSeconds = isStorm ? Math.min(keptSeconds, minutes * 60) : keptSeconds
   const afterwards =
     stormSeconds < keptSeconds
-      ? coordinationLoad(workload, 'hourly', { values }).historyBytesPerHour / 3600
+      ? coordinationLoad(workload, isRoaming ? 'hourly' : 'sticky', { values }, willShare)
+          .historyBytesPerHour / 3600
       : 0
   const historyBytes = historyBytesPerSecond * stormSeconds + afterwards * (keptSeconds - stormSeconds)
   return {
@@ -80,12 +91,13 @@ export function coordinationLoad(
     movesPerSecond,
     claimsPerSecond,
     releasesPerSecond,
+    willWritesPerSecond,
     historyBytesPerHour: historyBytesPerSecond * 3600,
     historyBytes,
-    databaseBytes: clients * revisionBytes + historyBytes,
-    memoryBytes: clients * values['etcd.bytesPerRecordInMemory'].value,
+    databaseBytes: records * revisionBytes + historyBytes,
+    memoryBytes: records * values['etcd.bytesPerRecordInMemory'].value,
     cores:
-      ((claimsPerSecond + releasesPerSecond) * values['etcd.cpuUsPerClaim'].value +
+      ((claimsPerSecond + releasesPerSecond + willWritesPerSecond) * values['etcd.cpuUsPerClaim'].value +
         nodes * values['etcd.cpuUsPerMemberSecond'].value) /
       1e6,
   }

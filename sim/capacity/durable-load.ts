@@ -41,12 +41,6 @@ export function durableBytes(asked: Asked): number {
   return messageBytes * (durablePerSecond / nodes + durableHops(asked))
 }
 
-/** Returns the cores that durable queues use on the busiest node. `hopUs` is the CPU time in µs, at both ends, to forward one message. */
-export function durableCores(asked: Asked, { values }: Constants, hopUs: number): number {
-  const each = values['queue.cpuUsPerAppended'].value + values['queue.cpuUsPerDone'].value
-  return (durablePerSecondHere(asked) * each + durableHops(asked) * hopUs) / 1e6
-}
-
 /** Returns memory in bytes: each queue's in-memory window and the deduplication ids loaded at startup. */
 export function durableMemory(asked: Asked, { values }: Constants): number {
   const each = waitingEach(asked)

@@ -36,3 +36,9 @@ export function unsubscribedTopic(number: number, shapes = 0): string {
 export function clientName(number: number): string {
   return `device-${String(number).padStart(10, '0')}`
 }
+
+export function deviceTopic(device: number, suffix: string): string {
+  return `fleet/${clientName(device)}/${suffix}`
+}
+
+export const WILL_PAYLOAD = 'offline'

@@ -1,17 +1,17 @@
-/**
- * Calculates the cost of subscription changes: their rate, the messages that carry them, and the CPU time to send,
- * receive and apply them. Uses the production limits and frame sizes.
- */
+/** Calculates the rate of subscription changes and of the deltas that carry them, with the production intervals. */
 import {
   CHURN_CHANGES_PER_SECOND,
   churnIntervalMs,
   streamIntervalMs,
 } from '../../gossip/deltas/delta-spreader.ts'
-import { encodeDeltas, EXACT_CHANGE_BYTES, ExactChanges } from '../../gossip/wire/delta-codec.ts'
+import { usesRelay } from '../../gossip/relay/machine-relay.ts'
+import { EXACT_CHANGE_BYTES } from '../../gossip/wire/delta-codec.ts'
 import { limits } from '../../core/limits.ts'
-import type { Constants } from '../constants/constants.ts'
+import { throttledBatches } from './batching.ts'
 import type { Workload } from './capacity-plan.ts'
 import type { CoordinationLoad } from './coordination-load.ts'
+import type { MemberRates } from './member-rates.ts'
+import { wireBytes } from './wire-sizes.ts'
 
 export interface GossipLoad {
   /** Filters added to or removed from a node's interest, in the whole cluster. */
@@ -23,66 +23,57 @@ export interface GossipLoad {
   readonly copiesPerSecond: number
   /** Bytes of subscription changes per second that one node sends. It receives as many. */
   readonly bytesPerSecond: number
-  /** Cores that each node spends on propagation. */
-  readonly coresPerNode: number
+  /** Batches per second of one node, and their mean size. */
+  readonly batches: number
+  readonly batchBytes: number
+  /** True if a node's acknowledgements to a peer share a write with its own next batch. */
+  readonly sharesWrites: boolean
+  /** True if deltas and flush rounds travel through each machine's first worker. */
+  readonly isRelayed: boolean
 }
 
 /** Assumed transmissions of each gossip message per node: the gossipsub mesh degree `D` in gossipsub-adapter.ts. */
 const GOSSIP_COPIES_PER_NODE = 2
 
-export function gossipLoad(
-  workload: Workload,
-  { connectsPerSecond, movesPerSecond }: Pick<CoordinationLoad, 'connectsPerSecond' | 'movesPerSecond'>,
-  { values }: Constants,
-): GossipLoad {
-  const { clients, nodes, persistentShare, subscriptionsPerClient, churnPerHour } = workload
-  // Count only distinct filters, because one with many subscribers is rarely added or removed.
-  // `distinctShare` is applied to wildcards too.
-  const own = subscriptionsPerClient * workload.distinctShare
-  const withSessions = movesPerSecond * persistentShare + connectsPerSecond * (1 - persistentShare)
-  const changesPerSecond = 2 * own * withSessions + (clients * churnPerHour * workload.distinctShare) / 3600
-  const peers = nodes - 1
-  const perNode = changesPerSecond / nodes
-  const gathered = Math.min(perNode, 1000 / workload.batchIntervalMs)
-  const isClusterBusy = gathered * nodes > limits.gossipMessagesPerSecondMax
-  const isByGossip = !isClusterBusy && perNode < CHURN_CHANGES_PER_SECOND
+/** Returns the filters per second that are added to or removed from a member's interest, in the whole cluster. */
+export function interestChanges(
+  { clients, subscriptionsPerClient, churnPerHour, distinctShare }: Workload,
+  { movesPerSecond }: Pick<CoordinationLoad, 'movesPerSecond'>,
+): number {
+  // A filter with many subscribers rarely changes. Neither do those of a clean session that returns to its member, because they linger.
+  return distinctShare * (2 * subscriptionsPerClient * movesPerSecond + (clients * churnPerHour) / 3600)
+}
+
+export function gossipLoad({
+  workload,
+  remotePeers,
+  siblings,
+  changes,
+  subscribes,
+  moves,
+}: MemberRates): GossipLoad {
+  const peers = remotePeers + siblings
+  const members = peers + 1
+  // The filters of a migrating session change together.
+  const events = Math.min(changes, subscribes + 2 * moves)
+  const gathered = throttledBatches(events, workload.batchIntervalMs)
+  const isClusterBusy = gathered * members > limits.gossipMessagesPerSecondMax
+  const isByGossip = !isClusterBusy && changes < CHURN_CHANGES_PER_SECOND && remotePeers > 0
   const usualMs = Math.max(workload.batchIntervalMs, streamIntervalMs(peers, 0))
-  const streamMs = Math.max(workload.batchIntervalMs, streamIntervalMs(peers, (perNode * usualMs) / 1000))
-  const intervalMs = churnIntervalMs(streamMs, peers, perNode, isClusterBusy)
-  const batches = isByGossip ? gathered : Math.min(perNode, 1000 / intervalMs)
-  const copies = isByGossip ? batches * nodes * Math.min(peers, GOSSIP_COPIES_PER_NODE) : batches * peers
-  const batchBytes = bytesOfBatch(batches === 0 ? 0 : perNode / batches)
-  const apply = perNode * peers * values['node.cpuUsPerAppliedChange'].value
-  // The receiver acknowledges each batch with a frame. On streams, that frame is assumed to share a write with the receiver's own
-  // next batch, unless a high change rate has lengthened the batch interval.
-  const more = values['node.cpuUsPerForwardOut'].value + values['node.cpuUsPerForwardIn'].value
-  const acknowledge =
-    batches * peers * (isByGossip || intervalMs > streamMs ? 2 * values['stream.cpuUsPerFrame'].value : more)
-  const carry = isByGossip
-    ? copies * (values['gossip.cpuUsPerSend'].value + values['gossip.cpuUsPerReceive'].value)
-    : 2 * copies * values['stream.cpuUsPerFrame'].value
+  const streamMs = Math.max(workload.batchIntervalMs, streamIntervalMs(peers, (changes * usualMs) / 1000))
+  const intervalMs = churnIntervalMs(streamMs, peers, changes, isClusterBusy)
+  const batches = isByGossip ? gathered : throttledBatches(events, intervalMs)
+  const copies = isByGossip ? batches * members * Math.min(peers, GOSSIP_COPIES_PER_NODE) : batches * peers
+  const batchBytes = wireBytes.delta + (batches && changes / batches) * EXACT_CHANGE_BYTES
   return {
-    changesPerSecond,
-    batchesPerSecond: batches * nodes,
+    changesPerSecond: changes * members,
+    batchesPerSecond: batches * members,
     way: isByGossip ? 'gossip' : 'streams',
     copiesPerSecond: copies,
     bytesPerSecond: copies * batchBytes,
-    coresPerNode: (apply + acknowledge + carry) / 1e6,
+    batches,
+    batchBytes,
+    sharesWrites: isClusterBusy && intervalMs === streamMs,
+    isRelayed: isClusterBusy && usesRelay(members / (siblings + 1), siblings + 1),
   }
-}
-
-/** Estimates the bytes of a batch that adds or removes `changes` wildcard-free filters. `changes` is a mean and may be fractional. */
-function bytesOfBatch(changes: number): number {
-  const exact = new ExactChanges()
-  exact.added(1, 2)
-  const delta = {
-    nodeId: 'node-12',
-    incarnation: 123_456_789,
-    firstSequence: 1,
-    generation: 1,
-    exact,
-    patterns: [],
-  }
-  const [one] = encodeDeltas(delta)
-  return (one?.length ?? 0) + (changes - 1) * EXACT_CHANGE_BYTES
 }

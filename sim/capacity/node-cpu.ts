@@ -1,155 +1,204 @@
-/** Calculates the cores that one node, or one worker, uses. */
-import { flushIntervalMs } from '../../routing/forward/flush-rounds.ts'
-import { turnMsAt } from '../../core/coalescing-policy.ts'
-import type { Constants } from '../constants/constants.ts'
-import type { Workload } from './capacity-plan.ts'
-import type { CoordinationLoad } from './coordination-load.ts'
-import { durableCores } from './durable-load.ts'
-import { settledChunks } from './forward-chunks.ts'
-import type { GossipLoad } from './gossip-load.ts'
-import { sumOf, type NodeTraffic } from './node-load.ts'
-import { commitsPerSecond, replicationCores, storedPerSecond } from './replication-load.ts'
-import { retainedTraffic } from './retained-load.ts'
-import { nativeTlsShare, tlsCores } from './tls-load.ts'
+/** Calculates the CPU use of one member as a sum of operation rates times their costs. `sim calibrate` fits the costs to this sum. */
+import type { ConstantName, Constants } from '../constants/constants.ts'
+import { tickedBatches } from './batching.ts'
+import { durableHops, durablePerSecondHere } from './durable-load.ts'
+import { gossipLoad } from './gossip-load.ts'
+import { clientInputs, turnMsOf, type MemberRates } from './member-rates.ts'
+import { meshLoad, relayedEnvelopes, total, type LinkLoad } from './mesh-load.ts'
+import { MIGRATION, replicationLoad, watermarksOf } from './replication-load.ts'
+import { CALIBRATED_TOPICS, retainedTraffic } from './retained-load.ts'
 
+/** Real CPU use is expected within this share of an estimate. `sim calibrate` fails if a validation workload is outside. */
+export const CPU_MARGIN = 0.3
 /** A process that has been idle for this long is assumed to wake up with cold caches. */
 const COLD_AFTER_SECONDS = 0.001
-/** Times that a node is woken for a reconnect, for its TLS handshake, and for both ends of a migration. */
-const EVENTS_PER = { connect: 4, handshake: 2, migration: 8 }
+/** Times that a member is woken for a connection, from its handshake to its close. */
+const EVENTS_PER_CONNECT = 6
+/** The size of the rows with which `copy.cpuUsPerRow` is measured. */
+const ROW_BYTES = 1000
 
-/** Cores of one node, by use. */
-export interface NodeCpu {
-  readonly publishes: number
-  readonly deliveries: number
-  /** Forwards and their acceptances. */
-  readonly forwards: number
-  /** Extra cost of QoS 1 over QoS 0, without disk writes. */
-  readonly kept: number
-  /** Writing and replicating session messages, and replicating durable queue messages. */
-  readonly copies: number
-  /** Durable queues, including their publishers and consumers. */
-  readonly durable: number
-  /** Updates of retained messages. */
-  readonly retained: number
-  /** Handshakes and encryption for clients. */
-  readonly tls: number
-  /** Reconnects to the session's current owner, and the primary's handover of every connection to a worker. */
-  readonly connects: number
-  /** Session migrations, including their connects and the frames with which the old owner asks every peer to flush its forwards. */
-  readonly moves: number
-  readonly gossip: number
-  /** The extra cost of events on a mostly idle node. The other costs were measured on busy ones. */
-  readonly wakeups: number
-  /** Background work of a node without clients. */
-  readonly idle: number
+/** The uses of CPU time: their ids in the JSON output, and their titles. */
+export const cpuUses = {
+  publishes: 'publishes',
+  deliveries: 'deliveries',
+  forwards: 'forwards',
+  kept: 'QoS 1',
+  copies: 'storage and replication',
+  durable: 'durable queues',
+  retained: 'retained messages',
+  tls: 'TLS',
+  pings: 'pings',
+  connects: 'connects',
+  wills: 'wills',
+  moves: 'migrations',
+  gossip: 'subscription changes',
+  relay: 'relaying',
+  digests: 'digests',
+  wakeups: 'event loop turns',
+  idle: 'idle',
+} as const
+
+export type CpuUse = keyof typeof cpuUses
+/** Cores, by use. */
+export type NodeCpu = Readonly<Record<CpuUse, number>>
+/** Operations per second, by the constant that gives their cost. */
+export type Operations = Readonly<Partial<Record<ConstantName, number>>>
+
+export interface CpuRange {
+  readonly low: number
+  readonly estimate: number
+  readonly high: number
 }
 
-export function nodeCpu(
-  workload: Workload,
-  traffic: NodeTraffic,
-  coordination: CoordinationLoad,
-  gossip: GossipLoad,
-  constants: Constants,
-): NodeCpu {
-  const { nodes, workers, acknowledgedShare, persistentShare } = workload
-  const { values } = constants
-  const { out, into } = forwardCosts(constants)
-  const between = traffic.forwards + traffic.wasted
-  const connects = coordination.connectsPerSecond / nodes
-  const moves = coordination.movesPerSecond / nodes
-  const retained = retainedTraffic(workload)
-  const acknowledgements = acknowledgedShare * traffic.deliveries
-  const turnMs = turnMsAt(traffic.publishes + acknowledgements, persistentShare * acknowledgements)
-  const arrivals = traffic.publishes + between + acknowledgedShare * (traffic.deliveries + between)
-  const events =
-    arrivals +
-    // Each arrival of a retained message is followed by a commit, and one from a peer by an acknowledgement.
-    2 * retained.publishes +
-    3 * (retained.forwards + retained.batches) +
-    connects * (EVENTS_PER.connect + nativeTlsShare(workload) * EVENTS_PER.handshake) +
-    moves * EVENTS_PER.migration
-  const others = {
-    publishes: cores(traffic.publishes, values['node.cpuUsPerPublishAlone'].value),
-    deliveries: cores(traffic.deliveries, values['node.cpuUsPerDeliveryAlone'].value),
-    kept: keptCores((acknowledgedShare * (traffic.publishes + traffic.deliveries)) / 2, turnMs, constants),
-    copies: replicationCores(workload, constants),
-    durable: durableCores(workload, constants, out.each + into.each),
-    retained: retainedCores(workload, constants),
-    tls: (nativeTlsShare(workload) * tlsCores(workload, coordination.connectsPerSecond, constants)) / nodes,
-    connects:
-      cores(connects - moves, values['node.cpuUsPerReconnect'].value) +
-      // A clean session is also claimed and subscribed again.
-      cores((connects - moves) * (1 - persistentShare), values['node.cpuUsPerConnect'].value) +
-      cores(workers > 1 ? connects : 0, values['workers.cpuUsPerHandover'].value),
-    moves:
-      cores(moves, values['node.cpuUsPerMove'].value) +
-      cores(flushFrames(nodes, moves), values['stream.cpuUsPerFrame'].value),
-    gossip: gossip.coresPerNode,
-    wakeups: wakeupCores(events, constants),
-    idle: cores(1, values['node.cpuUsIdlePerSecond'].value),
+export function cpuRange(estimate: number): CpuRange {
+  return { low: estimate * (1 - CPU_MARGIN), estimate, high: estimate * (1 + CPU_MARGIN) }
+}
+
+/** Returns the cores for these operations, on all threads and on the member's main thread. */
+export function coresOf(operations: readonly Operations[], { values }: Constants) {
+  const cores = { all: 0, mainThread: 0 }
+  for (const [name, perSecond] of operations.flatMap(each => Object.entries(each))) {
+    const { value, mainThreadShare = 1 } = values[name as ConstantName]
+    cores.all += (perSecond * value) / 1e6
+    cores.mainThread += (perSecond * value * mainThreadShare) / 1e6
   }
-  const bulk = cores(between, out.each + into.each)
-  // At QoS 1, a node also sends an acceptance for each forward that it receives.
-  const chunks = settledChunks(
-    { perSecond: between * (1 + acknowledgedShare), peers: nodes - 1, arrivals, turnMs },
-    out.chunk + into.chunk,
-    bulk + sumOf(others),
-  )
-  return { ...others, forwards: bulk + cores(chunks, out.chunk + into.chunk) }
+  return cores
+}
+
+export function operationsOf(rates: MemberRates): Readonly<Record<CpuUse, Operations>> {
+  const { workload, connects, moves } = rates
+  const mesh = meshLoad(rates)
+  const forwards = rates.remoteForwards + rates.siblingForwards
+  const { messages, commits } = replicationLoad(rates)
+  // The costs of storage are those of an owner and its replica host together.
+  const storageShare = (1 + rates.hostedShare) / 2
+  return {
+    publishes: { 'node.cpuUsPerPublishAlone': rates.publishes },
+    deliveries: { 'node.cpuUsPerDeliveryAlone': rates.deliveries },
+    forwards: {
+      ...writes(mesh.forwards),
+      'mesh.cpuUsPerFrame': forwards,
+      'mesh.cpuUsPerAcceptance': forwards * workload.acknowledgedShare,
+    },
+    kept: acknowledgements(rates),
+    copies: {
+      ...writes(mesh.copies),
+      'copy.cpuUsPerMessageAlone': storageShare * commits,
+      'copy.cpuUsPerRow': storageShare * (messages + rates.subscribes * workload.persistentShare),
+      'copy.cpuUsPerMessage': durablePerSecondHere(workload),
+    },
+    durable: {
+      'queue.cpuUsPerAppended': durablePerSecondHere(workload),
+      'queue.cpuUsPerDone': durablePerSecondHere(workload),
+      'node.cpuUsPerForwardOut': durableHops(workload),
+      'node.cpuUsPerForwardIn': durableHops(workload),
+    },
+    retained: {
+      ...frames(mesh.retained),
+      'retained.cpuUsPerPublish': rates.retainedPublishes,
+      ...retainedStorage(rates),
+    },
+    tls: encryption(rates),
+    pings: { 'node.cpuUsPerPing': rates.pings },
+    connects: {
+      'node.cpuUsPerReconnect': connects - moves,
+      // A clean session is also claimed and subscribed again.
+      'node.cpuUsPerConnect': (connects - moves) * (1 - workload.persistentShare),
+      'workers.cpuUsPerHandover': rates.siblings > 0 ? connects : 0,
+    },
+    wills: { 'node.cpuUsPerWill': rates.wills },
+    moves: {
+      ...frames(mesh.moves),
+      'node.cpuUsPerMove': moves,
+      'copy.cpuUsPerRow': (moves * watermarksOf(rates) * MIGRATION.rowBytesPerMember) / ROW_BYTES,
+    },
+    gossip: { ...frames(mesh.gossip), ...subscriptionChanges(rates) },
+    relay: {
+      ...writes(mesh.relay),
+      // Passing an envelope on is charged like a batched forward.
+      'node.cpuUsPerForwardIn': relayedEnvelopes(rates),
+      'node.cpuUsPerForwardOut': relayedEnvelopes(rates),
+    },
+    digests: frames(mesh.digests),
+    wakeups: turns(rates, total(Object.values(mesh))),
+    idle: { 'node.cpuUsIdlePerSecond': 1 },
+  }
+}
+
+/** The member reads as often as it writes. */
+export function writes({
+  remoteWrites,
+  siblingWrites,
+}: Pick<LinkLoad, 'remoteWrites' | 'siblingWrites'>): Operations {
+  return {
+    'node.cpuUsPerForwardOutAlone': remoteWrites,
+    'node.cpuUsPerForwardInAlone': remoteWrites,
+    'mesh.cpuUsPerSiblingWrite': siblingWrites,
+  }
+}
+
+function frames(load: LinkLoad): Operations {
+  return { ...writes(load), 'mesh.cpuUsPerFrame': load.frames }
+}
+
+/** LevelDB gains a level with each tenfold growth, and rewrites every update on its way through each. */
+export function retainedStorage(rates: MemberRates): Operations {
+  const { stored } = retainedTraffic(rates)
+  const topics = rates.workload.clients * rates.workload.retainedPerClient
+  const addedLevels = Math.max(0, Math.log10(topics / CALIBRATED_TOPICS))
+  return { 'retained.cpuUsPerStored': stored, 'retained.cpuUsPerLevel': stored * addedLevels }
 }
 
 /** The first QoS 1 message of a turn runs on cold caches and starts the timers and callbacks that the others share. */
-function keptCores(perSecond: number, turnMs: number, { values }: Constants): number {
-  const perTurn = (perSecond * turnMs) / 1000
-  const first = perTurn === 0 ? perSecond : (perSecond * (1 - Math.exp(-perTurn))) / perTurn
-  return (
-    cores(first, values['node.cpuUsPerKeptAlone'].value) +
-    cores(perSecond - first, values['node.cpuUsPerKept'].value)
-  )
+function acknowledgements(rates: MemberRates): Operations {
+  const messages = (rates.workload.acknowledgedShare * (rates.publishes + rates.deliveries)) / 2
+  const first = tickedBatches(messages, turnMsOf(rates))
+  return { 'node.cpuUsPerKeptAlone': first, 'node.cpuUsPerKept': messages - first }
 }
 
-/** With Poisson arrivals, the share of events that find the node cold falls exponentially with their rate. */
-function wakeupCores(eventsPerSecond: number, { values }: Constants): number {
-  return cores(
-    eventsPerSecond * Math.exp(-eventsPerSecond * COLD_AFTER_SECONDS),
-    values['node.cpuUsPerWake'].value,
-  )
-}
-
-function retainedCores(workload: Workload, { values }: Constants): number {
-  const { stored, publishes, forwards, batches } = retainedTraffic(workload)
-  const otherWrites = storedPerSecond(workload)
-  const commits =
-    commitsPerSecond(otherWrites + publishes + forwards + batches) - commitsPerSecond(otherWrites)
-  return (
-    cores(stored, values['retained.cpuUsPerStored'].value) +
-    cores(publishes, values['node.cpuUsPerPublishAlone'].value + values['node.cpuUsPerDeliveryAlone'].value) +
-    // A frame and its acknowledgement, at both ends.
-    cores(4 * (forwards + batches), values['stream.cpuUsPerFrame'].value) +
-    // These commits have no replica host.
-    cores(commits, values['copy.cpuUsPerMessageAlone'].value / 2)
-  )
-}
-
-/**
- * Returns a node's FLUSH and FLUSHED frames per second, sent plus received. With these, a session's old owner waits for the
- * forwards that its peers still have queued (routing/WIRE.md). Sessions that migrate together share one FLUSH to each peer.
- */
-function flushFrames(nodes: number, leavingPerSecond: number): number {
-  const peers = nodes - 1
-  const intervalMs = flushIntervalMs(peers, (leavingPerSecond * flushIntervalMs(peers, Infinity)) / 1000)
-  return 4 * peers * Math.min(leavingPerSecond, 1000 / intervalMs)
-}
-
-/** Returns the CPU µs per forward and the extra CPU µs per encrypted write (chunk), at the sending and at the receiving node. */
-export function forwardCosts({ values }: Constants) {
-  const costs = (each: number, alone: number) => ({ each, chunk: Math.max(0, alone - each) })
+/** Every connect is a full handshake. */
+function encryption(rates: MemberRates): Operations {
+  const { tls, connects } = rates
+  const packets = clientPackets(rates)
   return {
-    out: costs(values['node.cpuUsPerForwardOut'].value, values['node.cpuUsPerForwardOutAlone'].value),
-    into: costs(values['node.cpuUsPerForwardIn'].value, values['node.cpuUsPerForwardInAlone'].value),
+    'tls.cpuUsPerNativePacket': tls.native * packets,
+    'tls.cpuUsPerNativeHandshake': tls.native * connects,
+    'tls.cpuUsPerPacket': tls.node * packets,
+    'tls.cpuUsPerHandshake': tls.node * connects,
   }
 }
 
-function cores(perSecond: number, microseconds: number): number {
-  return (perSecond * microseconds) / 1e6
+/** Returns the packets per second to and from connected clients. */
+export function clientPackets({
+  workload,
+  publishes,
+  deliveries,
+  pings,
+  retainedPublishes,
+}: MemberRates): number {
+  return (publishes + deliveries) * (1 + workload.acknowledgedShare) + 2 * (pings + retainedPublishes)
+}
+
+function subscriptionChanges(rates: MemberRates): Operations {
+  const { way, copiesPerSecond } = gossipLoad(rates)
+  const gossiped = way === 'gossip' ? copiesPerSecond : 0
+  return {
+    // A SUBSCRIBE is charged like an unbatched QoS 1 message.
+    'node.cpuUsPerPublishAlone': rates.subscribes,
+    'node.cpuUsPerKeptAlone': rates.subscribes,
+    'node.cpuUsPerAppliedChange': rates.changes * (rates.remotePeers + rates.siblings),
+    'gossip.cpuUsPerSend': gossiped,
+    'gossip.cpuUsPerReceive': gossiped,
+  }
+}
+
+/** Without coalescing, the share of events that find the member cold falls exponentially with their rate. */
+function turns(rates: MemberRates, mesh: LinkLoad): Operations {
+  const events =
+    clientInputs(rates) + mesh.remoteWrites + mesh.siblingWrites + EVENTS_PER_CONNECT * rates.connects
+  const turnMs = turnMsOf(rates)
+  return {
+    'node.cpuUsPerTurn': tickedBatches(events, turnMs),
+    'node.cpuUsPerColdTurn': turnMs === 0 ? events * Math.exp(-events * COLD_AFTER_SECONDS) : 0,
+  }
 }

@@ -5,6 +5,7 @@
 import { bloomBitsFor, falsePositiveRate } from '../../gossip/bloom-sizing.ts'
 import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
 import { limits } from '../../core/limits.ts'
+import { writeBufferBytesFor } from '../../src/storage/write-buffer.ts'
 import type { Constants } from '../constants/constants.ts'
 import {
   expectedDistinctCount,
@@ -14,7 +15,7 @@ import {
 } from './capacity-plan.ts'
 import { durableBytes, durableDisk, durableMemory } from './durable-load.ts'
 import { bytesPerRetained, RETAINED_HOLDERS } from './retained-load.ts'
-import { nativeTlsShare } from './tls-load.ts'
+import { terminatedTlsShare } from './tls-load.ts'
 
 /** Sizes of a node's routing structures. */
 export interface Structures {
@@ -70,11 +71,13 @@ export interface NodeMemory {
   readonly offline: number
   readonly clients: number
   readonly tls: number
+  readonly wills: number
   readonly kernel: number
   readonly subscriptions: number
   readonly remoteTable: number
   readonly remotePatterns: number
   readonly ownFilter: number
+  readonly deduplication: number
   readonly queued: number
   readonly durable: number
   readonly retained: number
@@ -83,7 +86,7 @@ export interface NodeMemory {
 }
 
 export function nodeMemory(
-  { workload, limits: { kernelBytesPerConnection }, memory }: CapacityPlan,
+  { workload, limits: { kernelBytesPerConnection }, memory, devices }: CapacityPlan,
   structures: Structures,
   constants: Constants,
 ): NodeMemory {
@@ -95,14 +98,18 @@ export function nodeMemory(
   // The queue of an offline session is only on disk.
   const queued = clients * connectedShare * workload.queueingShare * workload.queuedMessages
   const offlineSessionBytes = memory.offlineSessionBytes * Math.max(1, subscriptionsPerClient / 10)
+  const tlsClientBytes =
+    devices.nativeTlsShare * values['tls.bytesPerNativeClient'].value +
+    (1 - devices.nativeTlsShare) * values['tls.bytesPerClient'].value
   const sessions = {
     offline: clients * memory.offlineShare * offlineSessionBytes,
     clients: clients * connectedShare * values['node.bytesPerIdleClient'].value,
     tls:
       clients *
       connectedShare *
-      nativeTlsShare(workload) *
-      Math.max(0, values['tls.bytesPerClient'].value - values['node.bytesPerIdleClient'].value),
+      terminatedTlsShare(workload) *
+      Math.max(0, tlsClientBytes - values['node.bytesPerIdleClient'].value),
+    wills: clients * connectedShare * devices.willShare * values['node.bytesPerWill'].value,
     kernel: clients * connectedShare * kernelBytesPerConnection,
     // The per-client constant already includes one subscription.
     subscriptions:
@@ -123,9 +130,10 @@ export function nodeMemory(
   const promoted = clients * persistentShare * offlineSessionBytes + sumOf(broker) - broker.queued
   const survivors = nodes / workers - 1
   return {
-    process: memory.processMb * 1e6,
+    process: memory.processMb * 1e6 + 2 * (writeBufferBytesFor(retained) - writeBufferBytesFor(0)),
     ...sessions,
     ...broker,
+    deduplication: nodes * limits.seenNumbersMax * Uint32Array.BYTES_PER_ELEMENT,
     failover: promoted + (sumOf(sessions) + broker.queued) / survivors,
     // Every node indexes every retained message. Payloads are on disk, and recently written or requested ones are also cached.
     retained:

@@ -1,57 +1,67 @@
-/** Calculates a node's replication cost. Each node hosts an identical node's replica, so it receives as much as it sends. */
-import { turnMsAt } from '../../core/coalescing-policy.ts'
-import { lingerMsAt } from '../../src/storage/lingering-store.ts'
-import type { Constants } from '../constants/constants.ts'
-import type { Workload } from './capacity-plan.ts'
-import type { CoordinationLoad } from './coordination-load.ts'
+/** Calculates the writes of a member to its store, which its replica host repeats. */
+import { LAZY_WRITE_MS, lingerMsAt } from '../../src/storage/lingering-store.ts'
+import { lingeringBatches } from './batching.ts'
 import { durablePerSecondHere } from './durable-load.ts'
+import { turnMsOf, type MemberRates } from './member-rates.ts'
+import { wireBytes } from './wire-sizes.ts'
 
-/** Approximate replication overhead per stored record: its key, the key again on deletion, and the replica host's acknowledgements. */
-const ROW_BYTES = 150
-
-/** Returns the deliveries per second that a node stores on disk until they are acknowledged. */
-export function storedPerSecond(workload: Workload): number {
-  const { clients, nodes, publishesPerMinute, deliveriesPerPublish, acknowledgedShare, persistentShare } =
-    workload
-  return (
-    (clients / nodes) *
-    (publishesPerMinute / 60) *
-    deliveriesPerPublish *
-    acknowledgedShare *
-    persistentShare *
-    workload.storedShare
-  )
+/**
+ * One migration at both owners, without the session's subscriptions and messages (coordination/WIRE.md). The sizes are fitted to counts with 4 to 320
+ * watermarks, because most of the frames and marks are JSON. The sizes per member are those of the deduplication watermarks.
+ */
+export const MIGRATION = {
+  /** Beyond the two writes of any reconnect. */
+  writes: 6,
+  rowBytes: 450,
+  rowBytesPerMember: 270,
+  frames: 7,
+  frameBytes: 750,
+  frameBytesPerMember: 32,
 }
 
-/** Returns the commits for this many writes. Each takes the writes that arrive while its first one lingers. */
-export function commitsPerSecond(writesPerSecond: number): number {
-  // Each write is assumed to come with one client packet.
-  const lingerMs = lingerMsAt(turnMsAt(writesPerSecond, writesPerSecond))
-  return writesPerSecond / (1 + (writesPerSecond * lingerMs) / 1000)
+/** Per second. */
+export interface ReplicationLoad {
+  /** Deliveries that are stored until their PUBACK. */
+  readonly messages: number
+  readonly commits: number
+  /** To and from the replica host. */
+  readonly bytes: number
 }
 
-/** Returns the cores used to replicate messages. The measured cost of a migration already includes its replication. */
-export function replicationCores(workload: Workload, { values }: Constants): number {
-  const commits = commitsPerSecond(storedPerSecond(workload))
-  const batched = storedPerSecond(workload) - commits + durablePerSecondHere(workload)
-  return (
-    (commits * values['copy.cpuUsPerMessageAlone'].value + batched * values['copy.cpuUsPerMessage'].value) /
-    1e6
-  )
+export function replicationLoad(rates: MemberRates): ReplicationLoad {
+  const { workload, connects, moves, subscribes, wills } = rates
+  const { persistentShare, acknowledgedShare, storedShare, subscriptionsPerClient } = workload
+  const messages = rates.deliveries * acknowledgedShare * persistentShare * storedShare
+  const writes = messages + persistentShare * (2 * connects + MIGRATION.writes * moves + subscribes)
+  // The deletion of an acknowledged message needs its own commit only if no other write follows soon.
+  const deletions = messages * Math.exp((-writes * LAZY_WRITE_MS) / 1000)
+  const commits = lingeringBatches(writes, lingerMsAt(turnMsOf(rates))) + deletions
+  const sessionBytes =
+    2 * connects * wireBytes.sessionRow +
+    wills * wireBytes.willRow +
+    subscribes * (wireBytes.sessionRow + subscriptionsPerClient * wireBytes.subscription) +
+    moves *
+      (MIGRATION.rowBytes + MIGRATION.rowBytesPerMember * watermarksOf(rates) + sessionStateBytes(rates))
+  const messageBytes =
+    (messages + durablePerSecondHere(workload)) * (wireBytes.messageRow + payloadBytesOf(rates))
+  return {
+    messages,
+    commits,
+    bytes: commits * wireBytes.commit + messageBytes + persistentShare * sessionBytes,
+  }
 }
 
-/** Returns replication bytes per second in each direction, for messages, reconnects, migrations and subscription changes. */
-export function replicationBytes(
-  workload: Workload,
-  { connectsPerSecond, movesPerSecond }: CoordinationLoad,
-  { values }: Constants,
-): number {
-  const { nodes, clients, persistentShare, subscriptionsPerClient, queueingShare, queuedMessages } = workload
-  const message = workload.messageBytes + ROW_BYTES
-  const session = values['disk.bytesPerSession'].value + ROW_BYTES
-  const subscription = values['disk.bytesPerSubscription'].value + ROW_BYTES
-  const moved = subscriptionsPerClient * subscription + queueingShare * queuedMessages * message
-  const changed = connectsPerSecond * session + ((clients * workload.churnPerHour) / 3600) * subscription
-  const messages = storedPerSecond(workload) + durablePerSecondHere(workload)
-  return messages * message + (movesPerSecond * moved + persistentShare * changed) / nodes
+/** Returns the watermarks of a migrating session: one per member that has sent QoS 1 messages to its owner. */
+export function watermarksOf({ workload, publishes, remotePeers, siblings }: MemberRates): number {
+  return publishes * workload.acknowledgedShare > 0 ? remotePeers + siblings + 1 : 0
+}
+
+/** Returns the mean size of a session's subscriptions and queued messages. */
+export function sessionStateBytes({ workload }: MemberRates): number {
+  const { subscriptionsPerClient, queueingShare, queuedMessages, messageBytes } = workload
+  return subscriptionsPerClient * wireBytes.subscription + queueingShare * queuedMessages * messageBytes
+}
+
+export function payloadBytesOf({ workload }: Pick<MemberRates, 'workload'>): number {
+  return Math.max(0, workload.messageBytes - wireBytes.publishHeader)
 }

@@ -2,7 +2,6 @@ import type { Constants } from '../constants/constants.ts'
 import { bitsPerSecondText, bytesText, countText, percentText } from '../figures.ts'
 import type { Section } from '../../bench/document/report.ts'
 import type { CapacityResult } from './capacity-command.ts'
-import { replicationBytes } from './replication-load.ts'
 import { sumOf } from './node-load.ts'
 import { loadOf } from './resources.ts'
 
@@ -21,9 +20,7 @@ export function replicationSection({ plan, loads }: CapacityResult, constants: C
         ['disk', ...profiles.map(() => bytesText(workers * (disk['copies'] ?? 0)))],
         [
           'network, each way',
-          ...profiles.map(({ coordination }) =>
-            bitsPerSecondText(8 * workers * replicationBytes(workload, coordination, constants)),
-          ),
+          ...profiles.map(({ mesh }) => bitsPerSecondText(8 * workers * mesh.copies.bytes)),
         ],
         [
           'cores to store and replicate messages',

@@ -1,28 +1,19 @@
 /** Compares a workload's use of each cluster resource with its limit and rates it good, warn or bad. */
 import { IN_USE_MAX } from '../../coordination/store/store-size.ts'
 import type { Constants } from '../constants/constants.ts'
+import { rangeText } from '../figures.ts'
 import { nodeSubscriptions, type CapacityPlan } from './capacity-plan.ts'
-import {
-  coordinationLoad,
-  reconnectProfiles,
-  type CoordinationLoad,
-  type ReconnectProfile,
-} from './coordination-load.ts'
-import { replicationBytes } from './replication-load.ts'
-import { gossipLoad, type GossipLoad } from './gossip-load.ts'
+import { reconnectProfiles } from './coordination-load.ts'
+import { cpuUses } from './node-cpu.ts'
 import {
   expectedStructures,
   nodeDisk,
   nodeMemory,
-  nodeTraffic,
   sumOf,
   type NodeMemory,
-  type NodeTraffic,
   type Structures,
 } from './node-load.ts'
-import { nodeCpu, type NodeCpu } from './node-cpu.ts'
-import { retainedTraffic } from './retained-load.ts'
-import { balancerLoad, type BalancerLoad } from './tls-load.ts'
+import { largestUse, profileLoad, type ProfileLoad } from './profile-load.ts'
 
 /** V8's maximum Map size. The local index keeps non-shared exact filters in a single Map, except those in `PackedSubscriptions`. */
 export const MAP_ENTRIES_MAX = 2 ** 24
@@ -31,26 +22,18 @@ const WARN_UTILIZATION = 0.7
 /** Units whose use is summed over a node's worker processes. */
 const PER_WORKER_UNITS: ReadonlySet<Unit> = new Set(['bytes', 'cores', 'bits/s'])
 
-export type Unit = 'bytes' | 'cores' | 'bits/s' | 'per second' | 'filters' | 'per 100'
+export type Unit = 'bytes' | 'cores' | 'thread' | 'bits/s' | 'per second' | 'filters' | 'per 100'
 
 export interface Resource {
   readonly name: string
   /** Whether the limit applies per node or to the cluster's etcd. */
   readonly scope: 'node' | 'etcd'
+  /** For CPU, the upper end of the range. */
   readonly use: number
   readonly limit: number
   readonly unit: Unit
   readonly verdict: 'good' | 'warn' | 'bad'
   readonly note: string
-}
-
-export interface ProfileLoad {
-  readonly profile: ReconnectProfile
-  readonly coordination: CoordinationLoad
-  readonly gossip: GossipLoad
-  readonly traffic: NodeTraffic
-  readonly processor: NodeCpu
-  readonly balancer: BalancerLoad
 }
 
 /** The estimated resource use of the cluster at one client count. */
@@ -68,18 +51,7 @@ export function loadOf(plan: CapacityPlan, constants: Constants, built?: Structu
   const structures = built ?? expectedStructures(workload)
   const memory = nodeMemory(plan, structures, constants)
   const disk = nodeDisk(workload, constants)
-  const profiles = reconnectProfiles.map((profile): ProfileLoad => {
-    const coordination = coordinationLoad(workload, profile, constants)
-    const gossip = gossipLoad(workload, coordination, constants)
-    const otherBytes =
-      gossip.bytesPerSecond +
-      replicationBytes(workload, coordination, constants) +
-      retainedTraffic(workload).bytes
-    const traffic = nodeTraffic(workload, structures, otherBytes)
-    const processor = nodeCpu(workload, traffic, coordination, gossip, constants)
-    const balancer = balancerLoad(plan, coordination.connectsPerSecond, constants)
-    return { profile, coordination, gossip, traffic, processor, balancer }
-  })
+  const profiles = reconnectProfiles.map(profile => profileLoad(plan, profile, structures, constants))
   const load = { clients: workload.clients, structures, memory, disk, profiles }
   return { ...load, resources: resourcesOf(plan, constants, load) }
 }
@@ -120,7 +92,7 @@ export function retainedRateMax(plan: CapacityPlan, constants: Constants): numbe
     const retainedUpdatesPerHour = (3600 * perSecond) / plan.workload.clients
     const workload = { ...plan.workload, retainedPerClient: 1, retainedUpdatesPerHour }
     return loadOf({ ...plan, workload }, constants).resources.some(
-      ({ name, use, limit }) => use > limit && (name === 'processor (sticky)' || name.startsWith('network')),
+      ({ name, use, limit }) => use > limit && /^((processor|main thread) \(sticky|network)/.test(name),
     )
   }
   return isBeyond(1) ? 0 : bisected(1, 1e9, isBeyond)
@@ -176,15 +148,21 @@ function resourcesOf(plan: CapacityPlan, constants: Constants, load: Omit<Load, 
     'every node indexes all of them; payloads are on disk',
   )
   add('memory', 'node', 'bytes', sumOf(load.memory), memoryMax, 'both together')
-  for (const { profile, processor } of profiles)
+  for (const { profile, processor, cores } of profiles) {
+    const note = `${rangeText(cores, workload.workers)}; largest share: ${cpuUses[largestUse(processor)]}`
+    add(`processor (${profile})`, 'node', 'cores', cores.high, limits.coresPerNode, note)
+  }
+  for (const { profile, mainThread } of profiles)
     add(
-      `processor (${profile})`,
+      `main thread (${profile})`,
       'node',
-      'cores',
-      sumOf(processor),
-      Math.min(limits.coresPerNode, workload.workers),
-      cpuNote(processor),
+      'thread',
+      mainThread.high,
+      1,
+      `${rangeText(mainThread)} on the busiest worker`,
     )
+  const compaction = Math.max(...profiles.map(({ compactionThread }) => compactionThread.high))
+  add('compaction thread', 'node', 'thread', compaction, 1, 'retained updates in the busiest profile')
   const networkMax = limits.networkPerNodeMbit * 1e6
   add(
     'network in',
@@ -217,9 +195,9 @@ function resourcesOf(plan: CapacityPlan, constants: Constants, load: Omit<Load, 
   const quota = limits.etcdQuotaGb * 1e9 * IN_USE_MAX
   const claimsMax = claimsLimit(plan, constants)
   for (const { profile, coordination } of profiles) {
-    const { databaseBytes, claimsPerSecond, releasesPerSecond } = coordination
-    const writes = claimsPerSecond + releasesPerSecond
-    add(`etcd claims (${profile})`, 'etcd', 'per second', writes, claimsMax, 'claims and releases')
+    const { databaseBytes, claimsPerSecond, releasesPerSecond, willWritesPerSecond } = coordination
+    const writes = claimsPerSecond + releasesPerSecond + willWritesPerSecond
+    add(`etcd claims (${profile})`, 'etcd', 'per second', writes, claimsMax, 'claims, releases and wills')
     add(
       `etcd size (${profile})`,
       'etcd',
@@ -243,22 +221,4 @@ function resourcesOf(plan: CapacityPlan, constants: Constants, load: Omit<Load, 
 /** Returns a resource's name as reports print it. `Resource.name` is an id in the JSON output and cannot change. */
 export function resourceTitle(name: string): string {
   return name.replace(/^processor/, 'CPU')
-}
-
-const CPU_USE_TITLES: Readonly<Record<string, string>> = {
-  kept: 'QoS 1',
-  copies: 'storage and replication',
-  tls: 'TLS',
-  moves: 'migrations',
-}
-
-/** Returns a key of `NodeCpu` as reports print it. */
-export function cpuUseTitle(use: string): string {
-  return CPU_USE_TITLES[use] ?? use
-}
-
-/** Names the largest consumer of CPU. */
-function cpuNote(processor: NodeCpu): string {
-  const [first] = Object.entries(processor).sort(([, a], [, b]) => b - a)
-  return first === undefined ? '' : `largest share: ${cpuUseTitle(first[0])}`
 }

@@ -1,39 +1,45 @@
 /** Calculates the cost of retained messages (PROTOCOL 10.3 and 10.7). */
 import { BATCH_INTERVAL_MS } from '../../routing/retained/batch-sender.ts'
 import type { Workload } from './capacity-plan.ts'
+import type { MemberRates } from './member-rates.ts'
+import { wireBytes } from './wire-sizes.ts'
 
 /** Default of `retained.inlineBytesMax`. Larger payloads are stored on only two nodes. */
 export const RETAINED_INLINE_BYTES_MAX = 1024
 export const RETAINED_HOLDERS = 2
-/** Approximate overhead per retained message, on disk and in a batch: topic, timestamp and publisher. */
+/** The topics with which `retained.cpuUsPerStored` is measured. */
+export const CALIBRATED_TOPICS = 100_000
+/** Approximate overhead per retained message on disk: topic, timestamp and publisher. */
 const RETAINED_KEY_BYTES = 120
 
-/** One node's retained traffic, per second. */
+/** One member's retained traffic per second. Frames and their bytes are the mean of those sent and received. */
 export interface RetainedTraffic {
-  /** Updates that the node stores, which are those of the whole cluster. */
   readonly stored: number
-  readonly publishes: number
-  /** Forwards before the PUBACK. On average, the node receives as many. */
+  /** Forwards before the PUBACK. */
   readonly forwards: number
-  /** Batches that the node sends. It receives as many. */
   readonly batches: number
-  /** Bytes from clients and peers. The node sends slightly fewer. */
   readonly bytes: number
+  readonly clientBytes: number
 }
 
-export function retainedTraffic(workload: Workload): RetainedTraffic {
-  const { nodes, clients, retainedPerClient, retainedUpdatesPerHour } = workload
-  const stored = (clients * retainedPerClient * retainedUpdatesPerHour) / 3600
-  const publishes = stored / nodes
-  const receivers = meanOverSizes(workload, bytes =>
-    bytes > RETAINED_INLINE_BYTES_MAX ? RETAINED_HOLDERS : 1,
+export function retainedTraffic(rates: MemberRates): RetainedTraffic {
+  const { workload, retainedPublishes: publishes, retainedUpdates } = rates
+  const peers = rates.remotePeers + rates.siblings
+  const isLarge = (bytes: number): boolean => bytes > RETAINED_INLINE_BYTES_MAX
+  const receiversOf = (bytes: number): number => Math.min(peers, isLarge(bytes) ? RETAINED_HOLDERS : 1)
+  const forwardBytes = meanOverSizes(
+    workload,
+    bytes => receiversOf(bytes) * (wireBytes.retainedForward + bytes + wireBytes.position),
   )
+  const entryBytes = wireBytes.retainedEntry + meanOverSizes(workload, bytes => (isLarge(bytes) ? 0 : bytes))
+  const streams = Math.max(0, peers - 1)
+  const batches = streams * Math.min(publishes, 1000 / BATCH_INTERVAL_MS)
   return {
-    stored,
-    publishes,
-    forwards: publishes * Math.min(nodes - 1, receivers),
-    batches: (nodes - 2) * Math.min(publishes, 1000 / BATCH_INTERVAL_MS),
-    bytes: stored * bytesPerRetained(workload) + publishes * meanOverSizes(workload, bytes => bytes),
+    stored: retainedUpdates,
+    forwards: publishes * meanOverSizes(workload, receiversOf),
+    batches,
+    bytes: publishes * (forwardBytes + streams * entryBytes) + batches * wireBytes.retainedBatch,
+    clientBytes: publishes * meanOverSizes(workload, bytes => bytes),
   }
 }
 

@@ -1,18 +1,33 @@
 import type { Constants } from '../constants/constants.ts'
-import { bytesText, countText } from '../figures.ts'
+import { bytesText, countText, rangeText } from '../figures.ts'
 import type { Section } from '../../bench/document/report.ts'
 import type { CapacityResult } from './capacity-command.ts'
+import { ofMembers } from './capacity-plan.ts'
 import { sumOf } from './node-load.ts'
 import { loadOf } from './resources.ts'
+import { sizeText } from './sizing-section.ts'
+import { sizingOf } from './sizing.ts'
 
-/** Compares TLS on the nodes with TLS that ends at load balancers. */
+const variants = [
+  { heading: 'Native TLS engine', nativeTlsShare: 1, tlsOffloadShare: 0 },
+  { heading: 'TLS of Node.js', nativeTlsShare: 0, tlsOffloadShare: 0 },
+  { heading: 'TLS on load balancers', nativeTlsShare: 1, tlsOffloadShare: 1 },
+]
+
+/** Compares the two TLS engines, and TLS that ends at load balancers. */
 export function tlsSection({ plan, loads }: CapacityResult, constants: Constants): Section {
   const { workers } = plan.asked
-  const tables = [0, 1].map(tlsOffloadShare => {
-    const workload = { ...plan.workload, tlsOffloadShare }
-    const { memory, profiles } = loadOf({ ...plan, workload }, constants, loads[0]?.structures)
+  const tables = variants.map(({ heading, nativeTlsShare, tlsOffloadShare }) => {
+    const asked = { ...plan.asked, tlsOffloadShare }
+    const variant = {
+      ...plan,
+      asked,
+      workload: ofMembers(asked),
+      devices: { ...plan.devices, nativeTlsShare },
+    }
+    const { memory, profiles } = loadOf(variant, constants, loads[0]?.structures)
     const nodeRows = [
-      ['cores per node', ...profiles.map(({ processor }) => countText(workers * sumOf(processor)))],
+      ['cores per node', ...profiles.map(({ cores }) => rangeText(cores, workers))],
       ['memory per node', ...profiles.map(() => bytesText(workers * sumOf(memory)))],
     ]
     const balancerRows = [
@@ -20,8 +35,9 @@ export function tlsSection({ plan, loads }: CapacityResult, constants: Constants
       ['memory of all balancers', ...profiles.map(({ balancer }) => bytesText(balancer.memoryBytes))],
     ]
     return {
+      caption: `${heading}, recommended: ${sizeText(sizingOf(variant, constants).recommended)}.`,
       columns: [
-        { heading: tlsOffloadShare === 0 ? 'TLS on the nodes' : 'TLS on load balancers' },
+        { heading: `With node.workers ${workers}` },
         ...profiles.map(({ profile }) => ({ heading: profile, isNumeric: true })),
       ],
       rows: tlsOffloadShare === 0 ? nodeRows : [...nodeRows, ...balancerRows],

@@ -1,7 +1,7 @@
 /** Figures shared by several architectures on one workload: its demand, machine costs, and measured and simulated inputs. */
 import { nodeSubscriptions } from '../capacity/capacity-plan.ts'
 import { coordinationLoad } from '../capacity/coordination-load.ts'
-import { gossipLoad } from '../capacity/gossip-load.ts'
+import { interestChanges } from '../capacity/gossip-load.ts'
 import { expectedStructures } from '../capacity/node-load.ts'
 import type { Constants } from '../constants/constants.ts'
 import type { Demand } from './architecture.ts'
@@ -67,11 +67,11 @@ export function sharedCosts(plan: ComparePlan, constants: Constants, simulations
     simulations,
     needed: {
       claims: storm.claimsPerSecond + storm.releasesPerSecond,
-      changes: gossipLoad(workload, storm, constants).changesPerSecond,
+      changes: interestChanges(workload, storm),
     },
     neededAtHome: {
       claims: storm.connectsPerSecond,
-      changes: gossipLoad(workload, { ...storm, movesPerSecond: 0 }, constants).changesPerSecond,
+      changes: interestChanges(workload, { movesPerSecond: storm.releasesPerSecond }),
     },
     filters,
     subscriptions,

@@ -38,14 +38,15 @@ export const constantMeanings = {
   'node.cpuUsPerDelivery': 'µs of CPU for one delivery to a local subscriber, with many per socket write',
   'node.cpuUsPerDeliveryAlone': 'µs of CPU for one delivery in its own socket write',
   'node.cpuUsPerForwardOut': 'µs of CPU at the ingress node for one batched forward to one peer',
-  'node.cpuUsPerForwardOutAlone': 'µs of CPU at the ingress node for one forward in its own encrypted chunk',
+  'node.cpuUsPerForwardOutAlone': 'µs of CPU for one small encrypted write to a peer',
   'node.cpuUsPerForwardIn': 'µs of CPU at the receiver for one batched forward, excluding delivery',
-  'node.cpuUsPerForwardInAlone': 'µs of CPU at the receiver for one unbatched forward, excluding delivery',
+  'node.cpuUsPerForwardInAlone': 'µs of CPU to read that write at the peer',
   'node.cpuUsPerConnect':
     'µs of CPU for one CONNECT of a clean session with one subscription, claim included',
   'node.cpuUsPerReconnect':
-    'µs of CPU to resume a persistent session on its own node and to disconnect, replication included',
-  'node.cpuUsPerMove': 'µs of CPU, both nodes together, to migrate one session with ten subscriptions',
+    'µs of CPU to resume a persistent session on its own node and to disconnect, with a cached password and an ACL, excluding commits',
+  'node.cpuUsPerMove':
+    'µs of CPU, both nodes together, to migrate one session with ten subscriptions, excluding commits and frames',
   'node.bytesPerIdleClient': 'bytes of resident memory per connected client with one subscription',
   'node.bytesPerSubscription':
     'bytes of heap per additional subscription, in its session and in the local index',
@@ -57,20 +58,40 @@ export const constantMeanings = {
   'node.cpuUsPerAppliedChange': 'µs of CPU to apply one remote change of subscription, decoding included',
   'node.cpuUsPerKept':
     'µs of extra CPU, both nodes together, for QoS 1 over QoS 0: one batched message, without storage',
-  'node.cpuUsPerKeptAlone':
-    'µs, the same for the first message of an event loop turn, to a persistent session, excluding the encrypted write of its acceptance',
+  'node.cpuUsPerKeptAlone': 'µs, the same for the first message of an event loop turn',
   'copy.cpuUsPerMessageAlone':
-    'µs of extra CPU, owner and replica host together, to write and replicate one unbatched message',
+    'µs of extra CPU, owner and replica host together, for one commit, excluding its rows and frames',
   'copy.cpuUsPerMessage':
     'µs of extra CPU, owner and replica host together, to replicate one batched message',
   'retained.cpuUsPerStored':
     'µs of CPU, all threads together, for a member to store one retained update from a batch',
-  'tls.cpuUsPerPacket': 'µs of extra CPU to read or write one small MQTT packet over TLS',
-  'tls.cpuUsPerHandshake': 'µs of extra CPU for a connect with a full TLS handshake',
-  'tls.bytesPerClient':
-    'bytes of resident memory per client that is connected over TLS, with one subscription',
+  'tls.cpuUsPerPacket': 'µs of extra CPU to read or write one small MQTT packet with Node’s TLS',
+  'tls.cpuUsPerHandshake': 'µs of extra CPU for a connect with a full handshake on Node’s TLS',
+  'tls.bytesPerClient': 'bytes of resident memory per client on Node’s TLS, with one subscription',
+  'node.cpuUsPerTurn': 'µs of CPU for one event loop turn, excluding its input',
+  'node.cpuUsPerColdTurn':
+    'µs of extra CPU for a turn after a pause, on a node too quiet to coalesce its input',
+  'node.cpuUsPerPing': 'µs of CPU for one PINGREQ and its PINGRESP',
+  'node.cpuUsPerWill': 'µs of CPU to store a will in etcd and on disk, and to delete it',
+  'node.bytesPerWill': 'bytes of resident memory per small will of a connected client',
+  'mesh.cpuUsPerFrame': 'µs of CPU, both ends together, for one frame of up to 1 KB, excluding the write',
+  'mesh.cpuUsPerAcceptance':
+    'µs of extra CPU, both ends together, for a forward at QoS 1, excluding the writes',
+  'mesh.cpuUsPerSiblingWrite': 'µs of CPU, both ends together, for one write between workers of a machine',
+  'copy.cpuUsPerRow':
+    'µs of CPU, owner and replica host together, to store and delete a message of 1 KB, excluding the commit',
+  'retained.cpuUsPerLevel':
+    'µs of extra compaction per retained update for each tenfold of topics beyond 100,000; never calibrated',
+  'retained.cpuUsPerPublish':
+    'µs of CPU for a retained QoS 1 PUBLISH on its own member, excluding storage and frames',
+  'tls.cpuUsPerNativePacket':
+    'µs of extra CPU to read or write one small MQTT packet with the native TLS engine',
+  'tls.cpuUsPerNativeHandshake':
+    'µs of extra CPU for a connect with a full handshake on the native TLS engine',
+  'tls.bytesPerNativeClient':
+    'bytes of resident memory per client on the native TLS engine, with one subscription',
   'workers.cpuUsPerHandover':
-    'µs of CPU in the primary process to accept a connection and pass it to a worker',
+    'µs of extra CPU, primary and worker together, to pass a connection to a worker',
   'queue.cpuUsPerAppended':
     'µs of CPU, all threads together, to append a published message of 256 B to a durable queue, batched',
   'queue.cpuUsPerDone':
@@ -86,6 +107,8 @@ export type ConstantName = keyof typeof constantMeanings
 
 export interface Constant {
   readonly value: number
+  /** For a CPU cost, the share that is spent on a worker's main thread. Default: 1. */
+  readonly mainThreadShare?: number
   /** `measured` by `sim calibrate` on some machine, or `assumed` for the reason given in `how`. */
   readonly origin: 'measured' | 'assumed'
   readonly how: string
@@ -103,6 +126,6 @@ export const shippedConstants: Constants = shipped as Constants
 
 /** Returns the shipped value of a constant that a calibration lacks, marked as assumed: it is from another machine. */
 export function assumedConstant(name: ConstantName): Constant {
-  const { value, how } = shippedConstants.values[name]
-  return { value, origin: 'assumed', how: `not measured here: ${how}` }
+  const constant = shippedConstants.values[name]
+  return { ...constant, origin: 'assumed', how: `not measured here: ${constant.how}` }
 }

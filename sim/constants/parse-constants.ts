@@ -9,7 +9,8 @@ import {
 
 const names = Object.keys(constantMeanings) as ConstantName[]
 /** Constants that a calibration file may omit, because earlier versions of `sim calibrate` did not measure them. */
-const OPTIONAL = /^((queue|copy|retained|tls|workers)\.|node\.cpuUsPer(Kept|Reconnect)|etcd\.cpu)/
+const OPTIONAL =
+  /^((queue|copy|retained|tls|workers|mesh)\.|node\.cpuUsPer(Kept|Reconnect|Turn|ColdTurn|Ping|Will)|node\.bytesPerWill|etcd\.cpu)/
 
 /**
  * Parses a file written by `sim calibrate`; `source` names it in errors. Throws CONFIG_INVALID listing every missing
@@ -61,13 +62,16 @@ function constantOf(
     faults.push(`${path}: expected an object, got ${shown(constant)}`)
     return undefined
   }
-  const { value, origin } = constant
+  const { value, origin, mainThreadShare } = constant
   const isCost = typeof value === 'number' && Number.isFinite(value) && value > 0
   if (!isCost) faults.push(`${path}.value: expected a number above 0, got ${shown(value)}`)
   const isOrigin = origin === 'measured' || origin === 'assumed'
   if (!isOrigin) faults.push(`${path}.origin: expected measured or assumed, got ${shown(origin)}`)
   const how = nonEmptyText(constant, 'how', `${path}.`, faults)
-  return isCost && isOrigin ? { value, origin, how } : undefined
+  const isShare = typeof mainThreadShare === 'number' && mainThreadShare >= 0 && mainThreadShare <= 1
+  if (!isShare && mainThreadShare !== undefined)
+    faults.push(`${path}.mainThreadShare: expected a number from 0 to 1, got ${shown(mainThreadShare)}`)
+  return isCost && isOrigin ? { value, origin, how, ...(isShare && { mainThreadShare }) } : undefined
 }
 
 function nonEmptyText(

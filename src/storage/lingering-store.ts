@@ -5,7 +5,7 @@ import { LingerPolicy } from './linger-policy.ts'
 import { mergeOperation } from './write-coalescer.ts'
 
 const LINGER_MS = 3
-const LAZY_WRITE_MS = 50
+export const LAZY_WRITE_MS = 50
 /** A write of this size has amortized its fixed cost, and does not wait. */
 const OPERATIONS_MAX = 256
 const BYTES_MAX = 256 * 1024

@@ -18,7 +18,11 @@ export const calibrateCommand = defineCommand({
         default: '.grapevine/calibration.json',
         describe: 'output file for the measurements; other simulator commands take it as --constants',
       })
-      .option('repeat', { ...TEXT, default: '3', describe: 'number of repetitions; medians are used' })
+      .option('repeat', {
+        ...TEXT,
+        default: '3',
+        describe: 'number of repetitions of each part except cpu; medians are used',
+      })
       .option('skip', {
         choices: ['etcd'] as const,
         requiresArg: true,
@@ -28,7 +32,7 @@ export const calibrateCommand = defineCommand({
       .option('only', {
         ...TEXT,
         describe:
-          'comma-separated parts to measure: gossip, structures, queues, etcd, traffic, copies, clients, connections, retained; the others keep their built-in values',
+          'comma-separated parts to measure: gossip, structures, queues, etcd, traffic, copies, clients, connections, cpu (or retained); the others keep their built-in values',
       })
       .conflicts('only', 'skip')
       .option('json', JSON_OPTION),
@@ -70,7 +74,7 @@ export const calibrateCommand = defineCommand({
 
 /** Parses a comma-separated list of parts. Throws a UsageError that lists the valid ones. */
 function partsOf<T extends string>(text: string, known: readonly T[]): readonly T[] {
-  const parts = text.split(',')
+  const parts = text.split(',').map(part => (part === 'retained' ? 'cpu' : part))
   const unknown = parts.find(part => !known.some(each => each === part))
   if (unknown !== undefined)
     throw new UsageError(`only: unknown part "${unknown}"; the parts are ${known.join(', ')}`)

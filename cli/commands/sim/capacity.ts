@@ -20,6 +20,7 @@ export const capacityCommand = defineCommand({
     const { flagOf } = await import('../../../sim/parameters.ts')
     return yargs
       .options(parameterOptions(plan.workloadParameters, 'Workload:', flagOf))
+      .options(parameterOptions(plan.deviceParameters, 'Workload:', flagOf))
       .options(parameterOptions(plan.limitParameters, 'Limits:', flagOf))
       .options(parameterOptions(plan.memoryParameters, 'Memory:', flagOf))
       .options(parameterOptions(plan.runParameters, 'Run:', flagOf))

@@ -12,6 +12,7 @@ const small = {
   clients: '2000',
   'wildcard-filters': '50',
   'shared-groups': '5',
+  'will-share': '0',
   sizes: '8000',
 }
 const flags = Object.entries(small).map(([flag, value]) => `--${flag}=${value}`)
@@ -55,7 +56,7 @@ describe('sim capacity', () => {
     )
     const run = await runCapacity(overloaded, { ...options, signal: AbortSignal.abort() })
     const text = reportText(capacityReport(run, shippedConstants))
-    assert.match(text, /Over the limit: CPU \(storm\)/)
+    assert.match(text, /Over the limit: CPU \((storm|return)\)/)
     assert.doesNotMatch(text, /processor|: (kept|copies|moves)\b/)
     const json = JSON.stringify(capacityJson(run, shippedConstants))
     for (const id of ['processor (storm)', 'kept', 'copies', 'moves']) assert.ok(json.includes(`"${id}"`), id)

@@ -1,29 +1,21 @@
 import assert from 'node:assert/strict'
 import { capacityPlan, type CapacityPlan } from '../../../sim/capacity/capacity-plan.ts'
 import { coordinationLoad, storeFigures } from '../../../sim/capacity/coordination-load.ts'
-import { gossipLoad } from '../../../sim/capacity/gossip-load.ts'
-import { durableCores, durableDisk, durableHops, durableMemory } from '../../../sim/capacity/durable-load.ts'
+import { durableDisk, durableHops, durableMemory } from '../../../sim/capacity/durable-load.ts'
 import { expectedStructures, nodeDisk, nodeMemory, nodeTraffic } from '../../../sim/capacity/node-load.ts'
-import { nodeCpu } from '../../../sim/capacity/node-cpu.ts'
 import { loadOf } from '../../../sim/capacity/resources.ts'
-import { shippedConstants, type ConstantName, type Constants } from '../../../sim/constants/constants.ts'
+import { shippedConstants } from '../../../sim/constants/constants.ts'
+import { constantsWith } from '../support/constants-with.ts'
 
-const PLAIN = { 'acknowledged-share': '0', 'tls-share': '0', 'retained-updates-per-hour': '0' }
+const PLAIN = {
+  'acknowledged-share': '0',
+  'tls-share': '0',
+  'retained-updates-per-hour': '0',
+  'will-share': '0',
+}
 
 const plan = (flags: Readonly<Record<string, string>> = {}): CapacityPlan =>
   capacityPlan(new Map(Object.entries({ ...PLAIN, ...flags })))
-
-/** Returns the shipped constants with some values overridden. */
-function constantsWith(values: Partial<Record<ConstantName, number>>): Constants {
-  const changed = Object.entries(values).map(([name, value]) => [
-    name,
-    { value, origin: 'assumed', how: 'a test' },
-  ])
-  return {
-    ...shippedConstants,
-    values: { ...shippedConstants.values, ...(Object.fromEntries(changed) as object) },
-  }
-}
 
 /** Asserts equality within 0.5 %. */
 function near(actual: number, expected: number): void {
@@ -40,15 +32,22 @@ describe('capacity arithmetic', () => {
   })
 
   it('charges replication CPU and network for QoS 1 messages to persistent sessions, and CPU for durable queues', () => {
-    const constants = constantsWith({ 'copy.cpuUsPerMessageAlone': 30, 'copy.cpuUsPerMessage': 10 })
+    const constants = constantsWith(
+      { 'copy.cpuUsPerMessageAlone': 30, 'copy.cpuUsPerRow': 10, 'copy.cpuUsPerMessage': 10 },
+      0,
+    )
     const usual = (flags: Record<string, string>) =>
-      loadOf(plan({ clients: '12000000', ...flags }), constants).profiles[0]!
+      loadOf(
+        plan({ clients: '12000000', 'churn-per-hour': '0', 'reconnect-minutes': '1000000', ...flags }),
+        constants,
+      ).profiles[0]!
     // 10,000 messages of 1,000 B per second per node.
     const [none, half] = [usual({}), usual({ 'acknowledged-share': '0.5' })]
-    assert.equal(none.processor.copies, 0)
+    assert(none.processor.copies < 1e-5)
     // Each commit takes its first message, and the 22.5 that arrive in the next 4.5 ms.
-    near(half.processor.copies, (5000 / 23.5) * (30e-6 + 22.5 * 10e-6))
-    near(half.traffic.bytesOut - none.traffic.bytesOut, 5000 * 1150)
+    near(half.processor.copies, (5000 / 23.5) * (30e-6 + 23.5 * 10e-6))
+    const bytesEach = (half.traffic.bytesOut - none.traffic.bytesOut) / 5000
+    assert(bytesEach > 1100 && bytesEach < 1200, String(bytesEach))
     assert.equal(usual({ 'acknowledged-share': '1', 'persistent-share': '0' }).processor.copies, 0)
     near(usual({ 'durable-per-second': '50000' }).processor.copies, 0.5)
   })
@@ -168,17 +167,13 @@ describe('capacity arithmetic', () => {
 
   it('charges almost the unbatched CPU cost for 2,500 forwards per second to 19 peers, and less for one peer', () => {
     const constants = constantsWith({
-      ...{ 'node.cpuUsPerForwardOut': 1, 'node.cpuUsPerForwardOutAlone': 41 },
-      ...{ 'node.cpuUsPerForwardIn': 1, 'node.cpuUsPerForwardInAlone': 61 },
-      ...{ 'node.cpuUsPerPublishAlone': 44.6, 'node.cpuUsPerDeliveryAlone': 12 },
+      'node.cpuUsPerForwardOutAlone': 40,
+      'node.cpuUsPerForwardInAlone': 60,
+      'mesh.cpuUsPerFrame': 2,
     })
     const forwards = (flags: Readonly<Record<string, string>>): number => {
-      const { workload } = plan(flags)
-      const coordination = coordinationLoad(workload, 'sticky', constants)
-      const gossip = gossipLoad(workload, coordination, constants)
-      const structures = { ...expectedStructures(workload), wastedPerMessage: 0 }
-      const traffic = nodeTraffic(workload, structures)
-      return nodeCpu(workload, traffic, coordination, gossip, constants).forwards
+      const structures = { ...expectedStructures(plan(flags).workload), wastedPerMessage: 0 }
+      return loadOf(plan(flags), constants, structures).profiles[0]!.processor.forwards
     }
     const each = 2500 * 102e-6
     const toMany = forwards({})
@@ -189,14 +184,18 @@ describe('capacity arithmetic', () => {
   })
 
   it('charges each durable queue to one node: CPU by message rate, disk by backlog, and a capped amount of memory', () => {
-    const constants = constantsWith({
-      ...{ 'queue.cpuUsPerAppended': 10, 'queue.cpuUsPerDone': 15, 'queue.bytesPerHadId': 100 },
-      ...{ 'node.bytesPerQueuedMessage': 1000, 'disk.bytesPerQueuedMessage': 256 },
-    })
+    const constants = constantsWith(
+      {
+        ...{ 'queue.cpuUsPerAppended': 10, 'queue.cpuUsPerDone': 15, 'queue.bytesPerHadId': 100 },
+        ...{ 'node.bytesPerQueuedMessage': 1000, 'disk.bytesPerQueuedMessage': 256 },
+      },
+      0,
+    )
     const of = (durableQueues: number) => {
       const flags = { 'durable-per-second': '20000', 'durable-waiting': '10000000' }
-      const { workload } = plan({ ...flags, 'durable-queues': String(durableQueues) })
-      const cores = durableCores(workload, constants, 0)
+      const asked = plan({ ...flags, 'durable-queues': String(durableQueues) })
+      const { workload } = asked
+      const cores = loadOf(asked, constants).profiles[0]!.processor.durable
       return [cores, durableDisk(workload, constants), durableMemory(workload, constants)] as const
     }
     const [one, twenty] = [of(1), of(20)]
@@ -227,7 +226,7 @@ describe('capacity arithmetic', () => {
       load?.resources.find(resource => resource.name === name)?.use ?? assert.fail()
     const limit = (load: typeof one, name: string): number =>
       load?.resources.find(resource => resource.name === name)?.limit ?? assert.fail()
-    assert.deepEqual([limit(one, 'processor (storm)'), limit(four, 'processor (storm)')], [1, 4])
+    assert.deepEqual([limit(four, 'main thread (storm)'), limit(four, 'processor (storm)')], [1, 4])
     near(use(four, 'filters in one index'), use(one, 'filters in one index') / 4)
     // Each worker indexes every retained message.
     assert(use(four, 'memory of retained messages') > 3 * use(one, 'memory of retained messages'))

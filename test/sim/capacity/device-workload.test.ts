@@ -1,40 +1,101 @@
 import assert from 'node:assert/strict'
 import { capacityPlan } from '../../../sim/capacity/capacity-plan.ts'
-import { sumOf } from '../../../sim/capacity/node-load.ts'
+import { DIGESTS_PER_SECOND } from '../../../sim/capacity/mesh-load.ts'
 import { requiredSettings } from '../../../sim/capacity/required-settings.ts'
 import { clientsWhenFull, loadOf, retainedRateMax } from '../../../sim/capacity/resources.ts'
-import { shippedConstants } from '../../../sim/constants/constants.ts'
 import { parseConfig } from '../../../src/config/parse-config.ts'
+import { constantsWith } from '../support/constants-with.ts'
+
+const constants = constantsWith(
+  {
+    'node.cpuUsPerKeptAlone': 100,
+    'node.bytesPerIdleClient': 5000,
+    'tls.bytesPerNativeClient': 6000,
+    'tls.bytesPerClient': 50_000,
+    'tls.cpuUsPerHandshake': 2000,
+  },
+  20,
+)
 
 const plan = (flags: Record<string, string> = {}) =>
   capacityPlan(new Map(Object.entries({ workers: '4', 'cores-per-node': '4', ...flags })))
 
 function sticky(flags?: Record<string, string>) {
-  const { memory, profiles } = loadOf(plan(flags), shippedConstants)
+  const { memory, profiles } = loadOf(plan(flags), constants)
   return { memory, ...(profiles[0] ?? assert.fail()) }
 }
 
 describe('the capacity model of a device fleet', () => {
   it('includes TLS, QoS 1, replication and retained updates by default', () => {
     const { processor, memory, balancer } = sticky()
-    for (const use of ['tls', 'kept', 'copies', 'retained'] as const) assert(processor[use] > 0, use)
-    assert.equal(memory.tls + memory.clients, 125_000 * shippedConstants.values['tls.bytesPerClient'].value)
+    for (const use of ['tls', 'kept', 'copies', 'retained', 'pings', 'wills', 'digests'] as const)
+      assert(processor[use] > 0, use)
+    assert.equal(memory.tls + memory.clients, 125_000 * 6000)
     assert.deepEqual(balancer, { cores: 0, memoryBytes: 0 })
   })
 
   it('charges a write for each acceptance if a worker has too many peers for frames to share one', () => {
-    const ratio = sticky().processor.forwards / sticky({ 'acknowledged-share': '0' }).processor.forwards
+    const ratio =
+      sticky().mesh.forwards.remoteWrites / sticky({ 'acknowledged-share': '0' }).mesh.forwards.remoteWrites
     assert(ratio > 1.9 && ratio < 2, String(ratio))
   })
 
   it('charges a QoS 1 message the batched cost on a busy worker, and the full cost on a quiet one', () => {
-    const { values } = shippedConstants
+    const { values } = constants
     const errorAt = (perMinute: number, name: 'node.cpuUsPerKept' | 'node.cpuUsPerKeptAlone') => {
-      const { kept } = sticky({ 'publishes-per-minute': String(perMinute) }).processor
+      const { kept } = sticky({
+        'publishes-per-minute': String(perMinute),
+        'pings-per-minute': '0',
+      }).processor
       return Math.abs((kept * 1e6) / ((125_000 * perMinute) / 60) / values[name].value - 1)
     }
     assert(errorAt(1000, 'node.cpuUsPerKept') < 0.01)
     assert(errorAt(0.01, 'node.cpuUsPerKeptAlone') < 0.01)
+  })
+
+  it('charges the costs of Node’s TLS without the addon', () => {
+    const { processor, memory } = sticky({ 'native-tls-share': '0' })
+    assert.equal(memory.tls + memory.clients, 125_000 * 50_000)
+    assert(processor.tls > sticky().processor.tls)
+  })
+
+  it('charges password hashes to the machine, but not to the main thread', () => {
+    const { cores, mainThread } = sticky({ 'password-hash-us': '28800' })
+    assert.equal((cores.estimate - sticky().cores.estimate).toFixed(3), '1.000')
+    assert.deepEqual(mainThread, sticky().mainThread)
+  })
+
+  it('charges etcd two writes per reconnect with a will', () => {
+    assert.equal(Math.round(sticky({ 'worker-miss-share': '0' }).coordination.willWritesPerSecond), 5556)
+  })
+
+  it('adds one retained status per reconnect in the return profile', () => {
+    const { profiles } = loadOf(plan({ workers: '1' }), constantsWith({ 'retained.cpuUsPerStored': 1e6 }, 0))
+    assert.deepEqual(
+      profiles.map(({ processor }) => Math.round(processor.retained)),
+      [2778, 2778, 2778, 2778, 19_444],
+    )
+  })
+
+  it('keeps a worker’s rates with --bench-peers, but sends its frames over fewer links', () => {
+    const { processor, mesh } = sticky({ 'bench-peers': '2' })
+    assert.equal(processor.publishes, sticky().processor.publishes)
+    assert(mesh.forwards.siblingWrites === 0 && mesh.forwards.remoteWrites < 2 / 2.25e-3)
+  })
+
+  it('assumes the default digest intervals', () => {
+    const { routing, retained } = parseConfig({ auth: { anonymous: true } })
+    assert.deepEqual(DIGESTS_PER_SECOND, {
+      interest: 1000 / routing.digestIntervalMs,
+      retained: 1000 / retained.digestIntervalMs,
+    })
+  })
+
+  it('sends the subscription changes of a large cluster over one link per pair of machines', () => {
+    const { gossip, relay } = sticky({ 'publishes-per-minute': '0' }).mesh
+    assert.equal(gossip.remoteWrites, 0)
+    assert(relay.remoteWrites > 19 * 45 && relay.remoteWrites <= 19 * 50, String(relay.remoteWrites))
+    assert.equal(sticky({ workers: '1' }).processor.relay, 0)
   })
 
   it('charges offloaded TLS to the load balancers', () => {
@@ -50,21 +111,29 @@ describe('the capacity model of a device fleet', () => {
   })
 
   it('charges etcd for each member and for each migration', () => {
-    const { values } = shippedConstants
-    const idle = sticky({ 'worker-miss-share': '0' }).coordination.cores
+    const { values } = constants
+    const idle = sticky({ 'worker-miss-share': '0', 'will-share': '0' }).coordination.cores
     assert.equal(idle, (80 * values['etcd.cpuUsPerMemberSecond'].value) / 1e6)
     assert.equal(
-      Math.round((1e6 * (sticky().coordination.cores - idle)) / values['etcd.cpuUsPerClaim'].value),
+      Math.round(
+        (1e6 * (sticky({ 'will-share': '0' }).coordination.cores - idle)) /
+          values['etcd.cpuUsPerClaim'].value,
+      ),
       278,
     )
   })
 
-  it('finds the rate of retained updates that fills each worker’s core', () => {
-    const flags = { 'publishes-per-minute': '0', 'network-per-node-mbit': '100000' }
-    const perHour = (retainedRateMax(plan(flags), shippedConstants) * 3600) / 10e6
-    const { processor } = sticky({ ...flags, 'retained-updates-per-hour': String(perHour) })
-    assert(Math.abs(sumOf(processor) - 1) < 0.01)
-    assert.equal(retainedRateMax(plan({ 'publishes-per-minute': '100' }), shippedConstants), 0)
+  it('finds the rate of retained updates that fills the busiest main thread', () => {
+    const flags = {
+      'publishes-per-minute': '0',
+      'churn-per-hour': '0',
+      'worker-miss-share': '0',
+      'network-per-node-mbit': '100000',
+    }
+    const perHour = (retainedRateMax(plan(flags), constants) * 3600) / 10e6
+    const { mainThread } = sticky({ ...flags, 'retained-updates-per-hour': String(perHour) })
+    assert(Math.abs(mainThread.high - 1) < 0.01)
+    assert.equal(retainedRateMax(plan({ 'publishes-per-minute': '100' }), constants), 0)
   })
 
   it('names the settings to raise, with their real defaults', () => {
@@ -85,6 +154,6 @@ describe('the capacity model of a device fleet', () => {
   })
 
   it('does not report false positives as exhausted while the Bloom filters can still grow', () => {
-    assert((clientsWhenFull(plan(), shippedConstants).get('wasted forwards') ?? 0) > 20e6)
+    assert((clientsWhenFull(plan(), constants).get('wasted forwards') ?? 0) > 20e6)
   })
 })

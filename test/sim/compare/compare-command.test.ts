@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { withValue } from '../../../sim/calibrate/fit.ts'
+import { constantsWith } from '../support/constants-with.ts'
 import {
   isFigure,
   properties,
@@ -76,7 +76,7 @@ describe('sim compare', () => {
   // The calibrated rate lies above or below that of a storm, depending on the machine.
   it('sustains the claims of a whole storm on an etcd that commits 23,100 batched claims per second', async function () {
     this.timeout(60_000)
-    const constants = withValue(shippedConstants, 'etcd.claimsPerSecondBatched', 23_100)
+    const constants = constantsWith({ 'etcd.claimsPerSecondBatched': 23_100 })
     const { architectures } = await runCompare(plan, { ...options, constants })
     const ours = architectures.find(({ name }) => name === 'etcd + gossip')
     assert.ok(figure(ours, 'claimsWall') > (ours?.needed.claims ?? 0))

@@ -77,6 +77,16 @@ describe('parseConstants', () => {
     assert.match(message, /machine: expected text, got ""/)
   })
 
+  it('refuses a main thread share outside 0 to 1', () => {
+    const text = changed(({ values }) => {
+      Object.assign(values['node.cpuUsPerPing'] ?? {}, { mainThreadShare: 2 })
+    })
+    assert.throws(
+      () => parseConstants(text, 'mine.json'),
+      /mainThreadShare: expected a number from 0 to 1, got 2/,
+    )
+  })
+
   it('accepts an older document that lacks newer constants, and marks their shipped values as assumed', () => {
     const later = [
       'queue.cpuUsPerAppended',
@@ -84,6 +94,12 @@ describe('parseConstants', () => {
       'queue.bytesPerHadId',
       'node.cpuUsPerKept',
       'node.cpuUsPerKeptAlone',
+      'node.cpuUsPerTurn',
+      'node.cpuUsPerColdTurn',
+      'node.cpuUsPerPing',
+      'node.cpuUsPerWill',
+      'node.bytesPerWill',
+      'mesh.cpuUsPerFrame',
       'copy.cpuUsPerMessage',
       'copy.cpuUsPerMessageAlone',
     ] as const

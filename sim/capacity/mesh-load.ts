@@ -1,0 +1,163 @@
+/** Counts the frames, socket writes and bytes between a member and its peers. */
+import { RELAY_INTERVAL_MS } from '../../gossip/relay/machine-relay.ts'
+import { flushIntervalMs } from '../../routing/forward/flush-rounds.ts'
+import { throttledBatches, tickedBatches } from './batching.ts'
+import { gossipLoad } from './gossip-load.ts'
+import { turnMsOf, type MemberRates } from './member-rates.ts'
+import {
+  MIGRATION,
+  payloadBytesOf,
+  replicationLoad,
+  sessionStateBytes,
+  watermarksOf,
+} from './replication-load.ts'
+import { retainedTraffic } from './retained-load.ts'
+import { wireBytes } from './wire-sizes.ts'
+
+/** From the defaults of `routing.digestIntervalMs` and `retained.digestIntervalMs`. */
+export const DIGESTS_PER_SECOND = { interest: 1, retained: 0.2 }
+
+/** Per second: the mean of what the member sends and what it receives. */
+export interface LinkLoad {
+  readonly frames: number
+  /** Encrypted writes to other machines. */
+  readonly remoteWrites: number
+  /** Writes to Unix sockets. */
+  readonly siblingWrites: number
+  readonly bytes: number
+}
+
+export type MeshLoad = Readonly<
+  Record<'forwards' | 'copies' | 'retained' | 'gossip' | 'moves' | 'relay' | 'digests', LinkLoad>
+>
+
+export function meshLoad(rates: MemberRates): MeshLoad {
+  const forwards = forwardLoad(rates)
+  // On a link to another machine, all channels share the write of a turn that has a forward for that peer.
+  const sharing = (forwards.remoteWrites / Math.max(1, rates.remotePeers)) * (turnMsOf(rates) / 1000)
+  const beside = (load: LinkLoad): LinkLoad => ({ ...load, remoteWrites: load.remoteWrites * (1 - sharing) })
+  const { isRelayed } = gossipLoad(rates)
+  const direct = (load: LinkLoad): LinkLoad =>
+    isRelayed ? { ...load, remoteWrites: 0, siblingWrites: 0 } : load
+  return {
+    forwards,
+    copies: beside(replicaLoad(rates)),
+    retained: beside(retainedLoad(rates)),
+    gossip: beside(direct(deltaLoad(rates))),
+    moves: beside(total([transferLoad(rates), direct(flushLoad(rates))])),
+    relay: isRelayed ? beside(relayLoad(rates)) : total([]),
+    digests: beside(digestLoad(rates)),
+  }
+}
+
+export function total(loads: readonly LinkLoad[]): LinkLoad {
+  const sum = (key: keyof LinkLoad): number => loads.reduce((all, load) => all + load[key], 0)
+  return {
+    frames: sum('frames'),
+    remoteWrites: sum('remoteWrites'),
+    siblingWrites: sum('siblingWrites'),
+    bytes: sum('bytes'),
+  }
+}
+
+/** An ACCEPT covers a peer's forwards of one commit, or of one turn if they are not stored. A write covers its frames of one turn. */
+function forwardLoad(rates: MemberRates): LinkLoad {
+  const { acknowledgedShare, messageBytes } = rates.workload
+  const turnMs = turnMsOf(rates)
+  const { messages, commits } = replicationLoad(rates)
+  const acceptMs = messages > commits ? 1000 / commits : turnMs
+  const forwardBytes =
+    acknowledgedShare * (wireBytes.forward + payloadBytesOf(rates)) + (1 - acknowledgedShare) * messageBytes
+  const over = (links: number, forwards: number, kind: 'remoteWrites' | 'siblingWrites'): LinkLoad => {
+    const batches = (frames: number, ms: number) => links && links * tickedBatches(frames / links, ms)
+    const accepts = batches(acknowledgedShare * forwards, acceptMs)
+    const bytes = forwards * forwardBytes + accepts * wireBytes.position
+    return { ...total([]), frames: forwards + accepts, [kind]: batches(forwards + accepts, turnMs), bytes }
+  }
+  return total([
+    over(rates.remotePeers, rates.remoteForwards, 'remoteWrites'),
+    over(rates.siblings, rates.siblingForwards, 'siblingWrites'),
+  ])
+}
+
+/** The owner sends a group for each commit, and the replica host confirms it. */
+function replicaLoad(rates: MemberRates): LinkLoad {
+  const { commits, bytes } = replicationLoad(rates)
+  const ends = rates.remotePeers === 0 ? 0 : 1 + rates.hostedShare
+  return { frames: ends * commits, remoteWrites: ends * commits, siblingWrites: 0, bytes: (ends * bytes) / 2 }
+}
+
+/** Each forward and each batch is acknowledged. */
+function retainedLoad(rates: MemberRates): LinkLoad {
+  const { forwards, batches, bytes } = retainedTraffic(rates)
+  const frames = 2 * (forwards + batches)
+  return { frames, remoteWrites: frames, siblingWrites: 0, bytes }
+}
+
+/** Deltas that travel by gossipsub are not link frames, but their acknowledgements are. */
+function deltaLoad(rates: MemberRates): LinkLoad {
+  const { way, batches, batchBytes, sharesWrites } = gossipLoad(rates)
+  if (way === 'gossip') return toEachPeer(rates, batches, batches, batches * wireBytes.applied)
+  const writes = sharesWrites ? batches : 2 * batches
+  return toEachPeer(rates, 2 * batches, writes, batches * (batchBytes + wireBytes.applied))
+}
+
+function transferLoad(rates: MemberRates): LinkLoad {
+  const frames = rates.moves * MIGRATION.frames
+  const bytes =
+    MIGRATION.frameBytes + MIGRATION.frameBytesPerMember * watermarksOf(rates) + sessionStateBytes(rates)
+  return { frames, remoteWrites: frames, siblingWrites: 0, bytes: rates.moves * bytes }
+}
+
+/** Sessions that migrate together share one FLUSH to each peer, and its FLUSHED. */
+function flushLoad(rates: MemberRates): LinkLoad {
+  const frames = 2 * flushRounds(rates)
+  return toEachPeer(rates, frames, frames, frames * wireBytes.position)
+}
+
+function flushRounds({ remotePeers, siblings, moves }: MemberRates): number {
+  const peers = remotePeers + siblings
+  return throttledBatches(moves, flushIntervalMs(peers, (moves * flushIntervalMs(peers, Infinity)) / 1000))
+}
+
+/** A relay writes at most once per interval to each other relay and each sibling. A sibling responds as often, and sends its requests at once. */
+function relayLoad(rates: MemberRates): LinkLoad {
+  const { isFirstWorker, siblings, remotePeers } = rates
+  const ticks = 1000 / RELAY_INTERVAL_MS
+  const siblingWrites = (isFirstWorker ? siblings : 1) * (ticks + broadcasts(rates) / 2)
+  const perRelay = tickedBatches(2 * (siblings + 1) * broadcasts(rates), RELAY_INTERVAL_MS)
+  const remoteWrites = isFirstWorker ? (perRelay * remotePeers) / (siblings + 1) : 0
+  return { frames: remoteWrites + siblingWrites, remoteWrites, siblingWrites, bytes: 0 }
+}
+
+/** Returns the envelopes per second that a relay passes on: each peer's requests to its siblings, and the responses in both directions. */
+export function relayedEnvelopes(rates: MemberRates): number {
+  const { isFirstWorker, siblings, remotePeers } = rates
+  return isFirstWorker && gossipLoad(rates).isRelayed ? 3 * siblings * remotePeers * broadcasts(rates) : 0
+}
+
+/** Returns the requests per second that a member sends to all its peers. */
+function broadcasts(rates: MemberRates): number {
+  return gossipLoad(rates).batches + flushRounds(rates)
+}
+
+/** A link without changes carries heartbeats at the same rate instead. */
+function digestLoad(rates: MemberRates): LinkLoad {
+  const frames = DIGESTS_PER_SECOND.interest + DIGESTS_PER_SECOND.retained
+  return toEachPeer(rates, frames, frames, frames * wireBytes.digest)
+}
+
+function toEachPeer(
+  { remotePeers, siblings }: MemberRates,
+  frames: number,
+  writes: number,
+  bytes: number,
+): LinkLoad {
+  const peers = remotePeers + siblings
+  return {
+    frames: peers * frames,
+    remoteWrites: remotePeers * writes,
+    siblingWrites: siblings * writes,
+    bytes: peers * bytes,
+  }
+}

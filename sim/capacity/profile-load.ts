@@ -1,0 +1,100 @@
+/** Combines the models of the cluster's parts into the load of one reconnect profile. */
+import type { Constants } from '../constants/constants.ts'
+import type { CapacityPlan } from './capacity-plan.ts'
+import { coordinationLoad, type CoordinationLoad, type ReconnectProfile } from './coordination-load.ts'
+import { gossipLoad, type GossipLoad } from './gossip-load.ts'
+import { memberRates, type MemberRates } from './member-rates.ts'
+import { meshLoad, total, type MeshLoad } from './mesh-load.ts'
+import {
+  clientPackets,
+  coresOf,
+  cpuRange,
+  cpuUses,
+  operationsOf,
+  retainedStorage,
+  type CpuRange,
+  type CpuUse,
+  type NodeCpu,
+} from './node-cpu.ts'
+import { nodeTraffic, sumOf, type NodeTraffic, type Structures } from './node-load.ts'
+import { retainedTraffic } from './retained-load.ts'
+import { balancerLoad, type BalancerLoad } from './tls-load.ts'
+
+export interface ProfileLoad {
+  readonly profile: ReconnectProfile
+  readonly coordination: CoordinationLoad
+  readonly gossip: GossipLoad & { readonly coresPerNode: number }
+  readonly traffic: NodeTraffic
+  /** Of a machine's first worker. */
+  readonly mesh: MeshLoad
+  /** The mean of a machine's workers, each with a share of the primary process. */
+  readonly processor: NodeCpu
+  /** The sum of `processor`. */
+  readonly cores: CpuRange
+  /** Of the busiest worker. */
+  readonly mainThread: CpuRange
+  /** Background work for retained updates, nearly all of it on the store's single compaction thread. */
+  readonly compactionThread: CpuRange
+  readonly balancer: BalancerLoad
+}
+
+export function profileLoad(
+  whole: CapacityPlan,
+  profile: ReconnectProfile,
+  structures: Structures,
+  constants: Constants,
+): ProfileLoad {
+  const plan = profile === 'loss' ? withoutOneMachine(whole) : whole
+  const { workload, devices } = plan
+  const coordination = coordinationLoad(workload, profile, constants, devices.willShare)
+  const statuses = profile === 'return' ? coordination.connectsPerSecond * devices.statusesPerReturn : 0
+  const first = memberRates(plan, nodeTraffic(workload, structures), coordination, statuses)
+  const other = { ...first, isFirstWorker: false }
+  const mean = (ofFirst: number, ofOther: number) =>
+    (ofFirst + first.siblings * ofOther) / (first.siblings + 1)
+  const [firstWork, otherWork] = [operationsOf(first), operationsOf(other)]
+  const processor = {} as Record<CpuUse, number>
+  for (const use of Object.keys(cpuUses) as CpuUse[])
+    processor[use] = mean(coresOf([firstWork[use]], constants).all, coresOf([otherWork[use]], constants).all)
+  processor.connects += (first.connects * devices.passwordHashUs) / 1e6
+  const storage = coresOf([retainedStorage(first)], constants)
+  return {
+    profile,
+    coordination,
+    gossip: { ...gossipLoad(first), coresPerNode: processor.gossip },
+    traffic: nodeTraffic(workload, structures, mean(otherBytes(first), otherBytes(other))),
+    mesh: meshLoad(first),
+    processor,
+    cores: cpuRange(sumOf(processor)),
+    mainThread: cpuRange(coresOf(Object.values(firstWork), constants).mainThread),
+    compactionThread: cpuRange(storage.all - storage.mainThread),
+    balancer: balancerLoad(
+      plan,
+      coordination.connectsPerSecond,
+      workload.nodes * clientPackets(first),
+      constants,
+    ),
+  }
+}
+
+function withoutOneMachine(plan: CapacityPlan): CapacityPlan {
+  const { workload } = plan
+  return { ...plan, workload: { ...workload, nodes: workload.nodes - workload.workers } }
+}
+
+/** Returns the bytes per second, each way, other than ordinary messages and their forwards. */
+function otherBytes(rates: MemberRates): number {
+  const { forwards: _, ...others } = meshLoad(rates)
+  const { way, bytesPerSecond } = gossipLoad(rates)
+  return (
+    total(Object.values(others)).bytes +
+    retainedTraffic(rates).clientBytes +
+    (way === 'gossip' ? bytesPerSecond : 0)
+  )
+}
+
+export function largestUse(processor: NodeCpu): CpuUse {
+  return (Object.keys(processor) as CpuUse[]).reduce((most, use) =>
+    processor[use] > processor[most] ? use : most,
+  )
+}
