@@ -3,7 +3,7 @@ import { areSiblings, type PeerAddress } from '../../core/ports/peer-transport.t
 
 interface Machine {
   readonly addresses: readonly string[]
-  /** The oldest worker that is linked to this member or is this member. */
+  readonly reachable: RelayMember[]
   relay: RelayMember | undefined
 }
 
@@ -12,6 +12,12 @@ export interface RelayMember {
   readonly machine: Machine
   /** True for this member, and for a peer that is linked to it and supports relaying. */
   readonly isReachable: boolean
+}
+
+/** Spares the first worker, which has other duties for its machine. Of the rest, the oldest is the most likely to have all its links. */
+function chooseRelay(workers: readonly RelayMember[]): RelayMember | undefined {
+  const [first, ...others] = workers.toSorted((a, b) => (a.address.nodeId < b.address.nodeId ? -1 : 1))
+  return others.sort((a, b) => a.address.incarnation - b.address.incarnation)[0] ?? first
 }
 
 /** One member's view of the machines and their relays. Views may differ, because any worker passes on the envelopes that it receives. */
@@ -24,6 +30,7 @@ export class RelayRoutes {
   constructor(self: PeerAddress, peers: readonly PeerAddress[], isReachable: (peer: PeerAddress) => boolean) {
     this.self = this.#add(self, true)
     for (const peer of peers) this.#add(peer, isReachable(peer))
+    for (const machine of this.machines) machine.relay = chooseRelay(machine.reachable)
   }
 
   get isRelay(): boolean {
@@ -41,12 +48,11 @@ export class RelayRoutes {
   #add(address: PeerAddress, isReachable: boolean): RelayMember {
     let machine = this.machines.find(known => areSiblings(known, address))
     if (machine === undefined) {
-      machine = { addresses: address.addresses, relay: undefined }
+      machine = { addresses: address.addresses, reachable: [], relay: undefined }
       this.machines.push(machine)
     }
     const member = { address, machine, isReachable }
-    const isOldest = address.incarnation < (machine.relay?.address.incarnation ?? Infinity)
-    if (isReachable && isOldest) machine.relay = member
+    if (isReachable) machine.reachable.push(member)
     this.byIncarnation.set(address.incarnation, member)
     this.byNodeId.set(address.nodeId, member)
     return member

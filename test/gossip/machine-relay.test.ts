@@ -11,7 +11,7 @@ import {
 } from '../../gossip/wire/interest-frame-codec.ts'
 import { exactDelta, InterestWorld, type InterestNode } from './interest-harness.ts'
 
-/** A member's letter names its machine. Worker 0 is the oldest, and therefore the relay. */
+/** A member's letter names its machine. Worker 1 is the relay: the oldest after the first worker. */
 const IDS = ['a0', 'a1', 'a2', 'b0', 'b1', 'b2', 'c0', 'c1']
 
 interface Sent {
@@ -93,146 +93,146 @@ describe('Relaying of subscription changes between machines', () => {
 
   it('sends the deltas of a machine, and their acknowledgements, in one frame per other machine', async () => {
     await start()
-    node('a0').subscribe('x')
+    node('a1').subscribe('x')
     node('a2').subscribe('y')
-    assert.deepEqual(await subscribe('a1', 'z'), confirmed)
+    assert.deepEqual(await subscribe('a0', 'z'), confirmed)
     await world.advance(500)
     assert.deepEqual([...hopsOf('delta'), ...hopsOf('applied')], [])
     // A relay acknowledges one interval before the other workers of its machine.
     assert.deepEqual(
       hopsOf('envelopes').filter(hop => hop[0] !== hop[3]),
-      ['a0>b0', 'a0>c0', 'b0>a0', 'b0>a0', 'c0>a0', 'c0>a0'],
+      ['a1>b1', 'a1>c1', 'b1>a1', 'b1>a1', 'c1>a1', 'c1>a1'],
     )
   })
 
-  for (const relay of ['a0', 'b0']) {
+  for (const relay of ['a1', 'b1']) {
     it(`reaches all healthy peers before SUBACK while relay ${relay} stalls, and ignores its late frames`, async () => {
       await start()
       isHeld = ({ from }) => from === relay
-      assert.deepEqual(await subscribe('a1', 'x'), { isApplied: false, lacking: [] })
-      node('a1').unsubscribe('x')
-      await subscribe('a1', 'y')
+      assert.deepEqual(await subscribe('a0', 'x'), { isApplied: false, lacking: [] })
+      node('a0').unsubscribe('x')
+      await subscribe('a0', 'y')
       await release()
-      assert.deepEqual([node('b1').seen('a1'), total('repairs'), total('rejected')], [['y'], 0, 0])
+      assert.deepEqual([node('b0').seen('a0'), total('repairs'), total('rejected')], [['y'], 0, 0])
     })
 
     it(`replaces relay ${relay} when it crashes with a delta, without a repair`, async () => {
       await start()
-      node('a1').subscribe('x')
+      node('a0').subscribe('x')
       isHeld = ({ from }) => from === relay
       await world.advance(30)
       await node(relay).die()
       await world.advance(5)
-      assert.deepEqual(await subscribe('a1', 'y'), { isApplied: true, lacking: [relay] })
+      assert.deepEqual(await subscribe('a0', 'y'), { isApplied: true, lacking: [relay] })
       await world.advance(500)
       sent = []
-      assert.deepEqual(await subscribe('a1', 'z'), { isApplied: true, lacking: [relay] })
+      assert.deepEqual(await subscribe('a0', 'z'), { isApplied: true, lacking: [relay] })
       assert.deepEqual([hopsOf('delta'), total('repairs')], [[], 0])
     })
   }
 
   for (const [hop, repeated] of [
-    ['a0>b0', ['a1>b0', 'a1>b1', 'a1>b2']],
-    ['b0>a0', ['a1>b0', 'a1>b1', 'a1>b2']],
-    ['b2>b0', ['a1>b2']],
+    ['a1>b1', ['a0>b0', 'a0>b1', 'a0>b2']],
+    ['b1>a1', ['a0>b0', 'a0>b1', 'a0>b2']],
+    ['b2>b1', ['a0>b2']],
   ] as const) {
     it(`uses direct links only to the affected peers while ${hop} is blocked`, async () => {
       await start()
       isHeld = ({ from, to }) => `${from}>${to}` === hop
-      assert.deepEqual(await subscribe('a1', 'x'), confirmed)
+      assert.deepEqual(await subscribe('a0', 'x'), confirmed)
       assert.deepEqual([hopsOf('delta'), total('relayRetries')], [repeated, repeated.length])
     })
   }
 
   it('streams to a member of release 0.3.0, and does not choose it as a relay', async () => {
-    world.network.features.set('b0', 0xffff)
+    world.network.features.set('b1', 0xffff)
     await start()
-    assert.deepEqual(await subscribe('a1', 'x'), confirmed)
+    assert.deepEqual(await subscribe('a0', 'x'), confirmed)
     assert.deepEqual(
-      [hopsOf('delta'), hopsOf('envelopes').filter(hop => hop.includes('b0'))],
-      [['a1>b0'], []],
+      [hopsOf('delta'), hopsOf('envelopes').filter(hop => hop.includes('b1'))],
+      [['a0>b1'], []],
     )
   })
 
   it('streams a large delta', async () => {
     await start()
-    assert.deepEqual(await subscribe('a1', `${'x'.repeat(65_000)}/#`), confirmed)
+    assert.deepEqual(await subscribe('a0', `${'x'.repeat(65_000)}/#`), confirmed)
     assert.deepEqual(hopsOf('envelopes'), [])
   })
 
   it('sends unacknowledged deltas directly when the origin stops', async () => {
     await start()
-    node('a1').subscribe('x')
+    node('a0').subscribe('x')
     await world.advance(1)
-    await node('a1').die()
+    await node('a0').die()
     await world.advance(100)
-    assert.deepEqual(node('b1').seen('a1'), ['x'])
+    assert.deepEqual(node('b0').seen('a0'), ['x'])
   })
 
   it('does not acknowledge before the matching retained messages are stored', async () => {
     await start()
-    node('b1').exchange.mayConfirm = (_, confirm) => {
+    node('b0').exchange.mayConfirm = (_, confirm) => {
       held.push(confirm)
       return false
     }
-    assert.deepEqual(await subscribe('a1', 'x'), { isApplied: false, lacking: [] })
+    assert.deepEqual(await subscribe('a0', 'x'), { isApplied: false, lacking: [] })
     await release()
-    assert.ok(node('a1').exchange.isAppliedUpTo(world.clock.now()))
+    assert.ok(node('a0').exchange.isAppliedUpTo(world.clock.now()))
   })
 
   it('drops delayed frames from and to a previous incarnation', async () => {
     await start()
-    isHeld = ({ from, to }) => from === 'a0' && to === 'b0'
-    await subscribe('a1', 'x')
-    await subscribe('b1', 'y')
-    for (const [i, nodeId] of ['a1', 'b1'].entries()) {
+    isHeld = ({ from, to }) => from === 'a1' && to === 'b1'
+    await subscribe('a0', 'x')
+    await subscribe('b0', 'y')
+    for (const [i, nodeId] of ['a0', 'b0'].entries()) {
       await node(nodeId).die()
       join(nodeId, 20 + i)
     }
     await world.advance(100)
     await release()
-    assert.deepEqual([node('b2').seen('a1'), total('rejected')], [[], 0])
+    assert.deepEqual([node('b2').seen('a0'), total('rejected')], [[], 0])
   })
 
   it('does not accept a relayed acknowledgement as the confirmation of a new link', async () => {
     await start()
     isHeld = ({ type }) => type === 'applied'
-    node('a1').transport.disconnect('b1')
+    node('a0').transport.disconnect('b0')
     await world.advance(100)
-    await inject('a0', 'a1', 'b1', encodeApplied(2, 0))
-    assert.equal(node('a1').exchange.isKnownTo('b1'), false)
+    await inject('a1', 'a0', 'b0', encodeApplied(1, 0))
+    assert.equal(node('a0').exchange.isKnownTo('b0'), false)
     await release()
-    assert.equal(node('a1').exchange.isKnownTo('b1'), true)
+    assert.equal(node('a0').exchange.isKnownTo('b0'), true)
   })
 
   it('accepts a frame only from its origin’s machine or its own, and only if it may be relayed', async () => {
     await start()
     world.mention('x')
-    const delta = encodeStreamedDelta(exactDelta('a1', 2, 1, ['x']))
-    await inject('c0', 'b0', 'a1', delta)
-    assert.deepEqual(node('b0').seen('a1'), [])
-    await inject('a0', 'b0', 'a1', delta)
-    assert.deepEqual([node('b0').seen('a1'), total('rejected')], [['x'], 0])
-    await inject('a0', 'b0', 'a1', beginEnvelopes().bytes())
-    await inject('a0', 'b0', 'a2', encodeRepairEnd())
+    const delta = encodeStreamedDelta(exactDelta('a0', 1, 1, ['x']))
+    await inject('c1', 'b1', 'a0', delta)
+    assert.deepEqual(node('b1').seen('a0'), [])
+    await inject('a1', 'b1', 'a0', delta)
+    assert.deepEqual([node('b1').seen('a0'), total('rejected')], [['x'], 0])
+    await inject('a1', 'b1', 'a0', beginEnvelopes().bytes())
+    await inject('a1', 'b1', 'a2', encodeRepairEnd())
     assert.equal(total('rejected'), 2)
   })
 
   it('relays in a large cluster only while it is busy', async () => {
     world.alwaysRelays = false
     await start()
-    const { exchange, gossip } = node('a1')
+    const { exchange, gossip } = node('a0')
     const unlinked = Array.from({ length: limits.relayMembersMin - IDS.length }, (_, i) => ({
       nodeId: `d${i}`,
       incarnation: 100 + i,
       peerId: `d${i}`,
       addresses: ['d'],
     }))
-    exchange.setMembers([...IDS.filter(id => id !== 'a1').map(id => node(id).address), ...unlinked])
+    exchange.setMembers([...IDS.filter(id => id !== 'a0').map(id => node(id).address), ...unlinked])
     for (let i = 1; i <= 110; i++) gossip.forge(exactDelta('d0', 100, i, ['d']), 'd0')
-    assert.deepEqual(await subscribe('a1', 'busy'), confirmed)
+    assert.deepEqual(await subscribe('a0', 'busy'), confirmed)
     await world.advance(RELAY_RETRY_MS)
-    assert.deepEqual(await subscribe('a1', 'quiet'), confirmed)
+    assert.deepEqual(await subscribe('a0', 'quiet'), confirmed)
     assert.deepEqual([exchange.stats.deltasRelayed, exchange.stats.deltasSent], [7, 1])
   })
 
