@@ -86,8 +86,12 @@ export const ownFeatures = Object.values(capabilities).reduce(
 
 /** Checks a member record, which is available while the link is down. */
 export function supports(member: Versions, capability: AnnouncedBy<keyof Versions>): boolean {
-  const needed = Object.entries<number>(capabilities[capability])
-  return needed.every(([field, version]) => (member[field as keyof Versions] ?? 0) >= version)
+  const { protocolLevel = 0, failoverVersion = 0, journalVersion = 0 }: Versions = capabilities[capability]
+  return (
+    (member.protocolLevel ?? 0) >= protocolLevel &&
+    (member.failoverVersion ?? 0) >= failoverVersion &&
+    (member.journalVersion ?? 0) >= journalVersion
+  )
 }
 
 export function helloSupports(features: number, capability: Capability): boolean {
