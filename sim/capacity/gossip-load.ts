@@ -28,7 +28,7 @@ export interface GossipLoad {
   readonly batchBytes: number
   /** True if a node's acknowledgements to a peer share a write with its own next batch. */
   readonly sharesWrites: boolean
-  /** True if deltas and flush rounds travel through each machine's first worker. */
+  /** True if deltas and flush rounds travel through each machine's relay. */
   readonly isRelayed: boolean
 }
 

@@ -14,8 +14,8 @@ export interface MemberRates {
   readonly remotePeers: number
   /** Other workers of this machine. */
   readonly siblings: number
-  /** A machine's first worker has duties for its siblings. */
-  readonly isFirstWorker: boolean
+  /** A machine has one first worker and, if it has several, one that relays while the cluster uses relays. */
+  readonly role: 'first' | 'relay' | 'other'
   /** Writes to the replica that this member hosts, relative to its own writes. */
   readonly hostedShare: number
   /** Shares of the clients, by the engine that terminates their TLS. */
@@ -56,7 +56,7 @@ export function memberRates(
     workload,
     remotePeers: members - workers,
     siblings: workers - 1,
-    isFirstWorker: true,
+    role: 'first',
     hostedShare: 1,
     tls: { native: tlsShare * devices.nativeTlsShare, node: tlsShare * (1 - devices.nativeTlsShare) },
     publishes: traffic.publishes,

@@ -122,18 +122,18 @@ function flushRounds({ remotePeers, siblings, moves }: MemberRates): number {
 
 /** A relay writes at most once per interval to each other relay and each sibling. A sibling responds as often, and sends its requests at once. */
 function relayLoad(rates: MemberRates): LinkLoad {
-  const { isFirstWorker, siblings, remotePeers } = rates
+  const { role, siblings, remotePeers } = rates
   const ticks = 1000 / RELAY_INTERVAL_MS
-  const siblingWrites = (isFirstWorker ? siblings : 1) * (ticks + broadcasts(rates) / 2)
+  const siblingWrites = (role === 'relay' ? siblings : 1) * (ticks + broadcasts(rates) / 2)
   const perRelay = tickedBatches(2 * (siblings + 1) * broadcasts(rates), RELAY_INTERVAL_MS)
-  const remoteWrites = isFirstWorker ? (perRelay * remotePeers) / (siblings + 1) : 0
+  const remoteWrites = role === 'relay' ? (perRelay * remotePeers) / (siblings + 1) : 0
   return { frames: remoteWrites + siblingWrites, remoteWrites, siblingWrites, bytes: 0 }
 }
 
 /** Returns the envelopes per second that a relay passes on: each peer's requests to its siblings, and the responses in both directions. */
 export function relayedEnvelopes(rates: MemberRates): number {
-  const { isFirstWorker, siblings, remotePeers } = rates
-  return isFirstWorker && gossipLoad(rates).isRelayed ? 3 * siblings * remotePeers * broadcasts(rates) : 0
+  const { role, siblings, remotePeers } = rates
+  return role === 'relay' && gossipLoad(rates).isRelayed ? 3 * siblings * remotePeers * broadcasts(rates) : 0
 }
 
 /** Returns the requests per second that a member sends to all its peers. */

@@ -25,7 +25,7 @@ export interface ProfileLoad {
   readonly coordination: CoordinationLoad
   readonly gossip: GossipLoad & { readonly coresPerNode: number }
   readonly traffic: NodeTraffic
-  /** Of a machine's first worker. */
+  /** Of the busiest worker. */
   readonly mesh: MeshLoad
   /** The mean of a machine's workers, each with a share of the primary process. */
   readonly processor: NodeCpu
@@ -49,24 +49,32 @@ export function profileLoad(
   const coordination = coordinationLoad(workload, profile, constants, devices.willShare)
   const statuses = profile === 'return' ? coordination.connectsPerSecond * devices.statusesPerReturn : 0
   const first = memberRates(plan, nodeTraffic(workload, structures), coordination, statuses)
-  const other = { ...first, isFirstWorker: false }
-  const mean = (ofFirst: number, ofOther: number) =>
-    (ofFirst + first.siblings * ofOther) / (first.siblings + 1)
-  const [firstWork, otherWork] = [operationsOf(first), operationsOf(other)]
+  const counts = { first: 1, relay: Math.min(1, first.siblings), other: first.siblings - 1 }
+  const workers = (['first', 'relay', 'other'] as const)
+    .filter(role => counts[role] > 0)
+    .map(role => workerLoad({ ...first, role }, constants))
+  const mean = (valueOf: (worker: WorkerLoad) => number): number =>
+    workers.reduce((sum, worker) => sum + counts[worker.rates.role] * valueOf(worker), 0) /
+    (first.siblings + 1)
+  const busiest = workers.reduce((most, worker) => (worker.mainThread > most.mainThread ? worker : most))
   const processor = {} as Record<CpuUse, number>
   for (const use of Object.keys(cpuUses) as CpuUse[])
-    processor[use] = mean(coresOf([firstWork[use]], constants).all, coresOf([otherWork[use]], constants).all)
+    processor[use] = mean(({ operations }) => coresOf([operations[use]], constants).all)
   processor.connects += (first.connects * devices.passwordHashUs) / 1e6
   const storage = coresOf([retainedStorage(first)], constants)
   return {
     profile,
     coordination,
     gossip: { ...gossipLoad(first), coresPerNode: processor.gossip },
-    traffic: nodeTraffic(workload, structures, mean(otherBytes(first), otherBytes(other))),
-    mesh: meshLoad(first),
+    traffic: nodeTraffic(
+      workload,
+      structures,
+      mean(({ rates }) => otherBytes(rates)),
+    ),
+    mesh: meshLoad(busiest.rates),
     processor,
     cores: cpuRange(sumOf(processor)),
-    mainThread: cpuRange(coresOf(Object.values(firstWork), constants).mainThread),
+    mainThread: cpuRange(busiest.mainThread),
     compactionThread: cpuRange(storage.all - storage.mainThread),
     balancer: balancerLoad(
       plan,
@@ -75,6 +83,13 @@ export function profileLoad(
       constants,
     ),
   }
+}
+
+type WorkerLoad = ReturnType<typeof workerLoad>
+
+function workerLoad(rates: MemberRates, constants: Constants) {
+  const operations = operationsOf(rates)
+  return { rates, operations, mainThread: coresOf(Object.values(operations), constants).mainThread }
 }
 
 function withoutOneMachine(plan: CapacityPlan): CapacityPlan {

@@ -127,7 +127,7 @@ export function memberRatesOf(mix: Mix, hostedReplicas: number): MemberRates {
     workload: { ...defaults, ...shares, clients: CALIBRATED_TOPICS, retainedLargeShare: 0, queueingShare: 0 },
     remotePeers: mix.isOnWorkers ? 0 : (mix.peers ?? PEERS),
     siblings,
-    isFirstWorker: true,
+    role: 'first',
     hostedShare: forwarded > 0 ? hostedReplicas / PEERS : 0,
     tls: { native: Number(mix.transport === 'native'), node: Number(mix.transport === 'node') },
     publishes: unmatched + local + forwarded,
