@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { PROTOCOL_LEVEL } from '../../../core/capabilities.ts'
+import { limits } from '../../../core/limits.ts'
 import type { MessageId } from '../../../core/publication.ts'
 import { isReplicated } from '../../../src/storage/replication/replicated-keys.ts'
 import { decodeSession } from '../../../src/storage/session-record-codec.ts'
@@ -44,10 +45,10 @@ async function migrated(origins = [FIRST], copies = 1, protocolLevel = PROTOCOL_
     await world.clock.advance(200)
   }
   /** Sends that message of every origin again, and returns how many of them the session has queued. */
-  const retransmit = (nodeId: string, number: number): number => {
+  const retransmit = (nodeId: string, number: number, from = origins): number => {
     const session = brokerOf(world.node(nodeId)).mqtt.sessions.sessions.get('device') ?? assert.fail()
     const before = session.queuedCount
-    for (const incarnation of origins) forward(world, nodeId, 'commands', { incarnation, number })
+    for (const incarnation of from) forward(world, nodeId, 'commands', { incarnation, number })
     return session.queuedCount - before
   }
   const owner = world.node('node-1')
@@ -60,6 +61,12 @@ async function migrated(origins = [FIRST], copies = 1, protocolLevel = PROTOCOL_
     [...owner.disk.entries.keys()].filter(key => /^seen-(watermarks|ceilings)/.test(key))
   await visit('node-1')
   return { world, device, owner, announce, visit, retransmit, restart, archiveKeys }
+}
+
+function nodesThatLoggedLimit({ trace }: ClusterWorld): (string | undefined)[] {
+  return trace.lines
+    .filter(line => line.includes('session.watermarks-full'))
+    .map(line => /node-\d/.exec(line)?.[0])
 }
 
 describe('The watermarks of a migrated session', () => {
@@ -95,10 +102,20 @@ describe('The watermarks of a migrated session', () => {
   })
 
   it('cover 960 incarnations and their gaps after two migrations', async () => {
-    const { visit, retransmit } = await migrated(ORIGINS)
+    const { world, visit, retransmit } = await migrated(ORIGINS)
     await visit('node-2')
     assert.equal(retransmit('node-2', 1), 0)
     assert.equal(retransmit('node-2', 2), ORIGINS.length)
+    assert.deepEqual(nodesThatLoggedLimit(world), [])
+  })
+
+  it('keep the most recent incarnations at their limit, which each node logs once', async () => {
+    const origins = Array.from({ length: limits.watermarksMax + 1 }, (_, index) => FIRST + index)
+    const { world, visit, retransmit } = await migrated(origins)
+    await visit('node-0')
+    await visit('node-2')
+    assert.deepEqual(nodesThatLoggedLimit(world), ['node-0', 'node-1'])
+    assert.equal(retransmit('node-2', 1, origins.slice(-ORIGINS.length)), 0)
   })
 
   it('survive the loss of the owner', async () => {
@@ -123,6 +140,25 @@ describe('The watermarks of a migrated session', () => {
         [0, 1],
       )
     })
+
+  for (const part of ['key', 'value'] as const) {
+    it(`do not block a migration if their ${part} is damaged and there is no replica`, async () => {
+      const { owner, visit, retransmit } = await migrated()
+      owner.disk.rot('seen-watermarks/device', part)
+      await visit('node-2')
+      assert.equal(retransmit('node-2', 3), 1)
+    })
+
+    it(`still apply after a restart if the ${part} of their group's row is damaged`, async () => {
+      const { owner, restart, retransmit } = await migrated()
+      owner.disk.rot('seen-ceilings/0', part)
+      await restart()
+      assert.deepEqual(
+        [1, 2].map(number => retransmit('node-1', number)),
+        [0, 1],
+      )
+    })
+  }
 
   it('are deleted when the session leaves', async () => {
     const { visit, archiveKeys } = await migrated()
