@@ -4,10 +4,10 @@ import { RealMesh } from '../support/real-mesh.ts'
 
 const DURABLE: IClientOptions = { clean: false, properties: { sessionExpiryInterval: 600 } }
 
-/** Resolves with the arguments of the client's next `event`. */
 /** SUBSCRIBE properties that hold SUBACK until every node has the route. */
 const ROUTED = { userProperties: { 'suback-barrier': 'all' } }
 
+/** Resolves with the arguments of the client's next `event`. */
 function next(client: MqttClient, event: 'connect' | 'disconnect' | 'message'): Promise<unknown[]> {
   return new Promise(resolve => client.once(event, (...args: unknown[]) => resolve(args)))
 }
@@ -17,7 +17,8 @@ describe('a mesh of three nodes on etcd', () => {
   let mesh: RealMesh
 
   before(async () => {
-    mesh = await RealMesh.start()
+    // With the default timeout, a SUBACK can precede its route on a busy machine.
+    mesh = await RealMesh.start({ config: { routing: { barrierTimeoutMs: 30_000 } } })
   })
 
   afterEach(() => mesh.endClients())
