@@ -65,6 +65,8 @@ export const capabilities = {
   controlRelay: { protocolLevel: 1 },
   /** The member understands the replication frames `fetch` and `fetched`. */
   rowRepair: { protocolLevel: 1 },
+  /** The member knows `Member.retainedRole`, and serves its retained index to workers that have none (PROTOCOL 10.11). */
+  sharedRetainedIndex: { protocolLevel: 1 },
 } as const
 
 type Table = typeof capabilities

@@ -54,7 +54,12 @@ export function decodeMember(
     ...(typeof failoverVersion === 'number' ? { failoverVersion } : {}),
     ...(typeof fields['journalVersion'] === 'number' ? { journalVersion: fields['journalVersion'] } : {}),
     ...(typeof fields['routedGrowth'] === 'number' ? { routedGrowth: fields['routedGrowth'] } : {}),
+    ...(isRetainedRole(fields['retainedRole']) ? { retainedRole: fields['retainedRole'] } : {}),
   }
+}
+
+function isRetainedRole(value: unknown): value is Member['retainedRole'] {
+  return value === 'leaving' || value === 'reader' || value === 'loading'
 }
 
 function isLoad(value: unknown): value is MemberLoad {

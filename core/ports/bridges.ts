@@ -75,5 +75,10 @@ export function isLink(definition: ConnectorDefinition | undefined): definition 
   return definition?.type === 'link'
 }
 
+/** True if the connector needs a complete retained index on the member that runs it. */
+export function readsRetained(definition: ConnectorDefinition | undefined): boolean {
+  return isBridge(definition) || isLink(definition)
+}
+
 /** Resolves when the connection is open and, for `mqtts://`, the server's certificate is verified. */
 export type Dial = (url: string, definition: RemoteDefinition, context: DriverContext) => Promise<ByteStream>

@@ -5,6 +5,12 @@ import type { PeerAddress } from './peer-transport.ts'
 /** `joining`: not accepting clients yet. `ready`: serving. `draining`: accepting no new clients; also used by a promoted replica. */
 export type MemberState = 'joining' | 'ready' | 'draining'
 
+/**
+ * The role of a worker whose subscriptions read another member's retained index (PROTOCOL 10.11). `leaving`: it still has a complete
+ * index. `reader`: it has none. `loading`: it is building one again.
+ */
+export type RetainedRole = 'leaving' | 'reader' | 'loading'
+
 export interface MemberLoad {
   readonly connections: number
   readonly sessions: number
@@ -78,6 +84,8 @@ export interface MemberDescription {
   readonly journalVersion?: number
   /** The latest queue resize (`QueueDeclaration.growth`) whose new partitions the member is ready to route to; absent for release 0.1.0. */
   readonly routedGrowth?: number
+  /** Absent if the member uses its own retained index. */
+  readonly retainedRole?: RetainedRole | undefined
 }
 
 /** Version of the failover protocol; see core/capabilities.ts. */

@@ -64,6 +64,10 @@ export interface OwnCoverage {
   skipTo(atMs: number): void
   /** Number of entries from peers that the node had no space for. */
   readonly rejections: number
+  /** True if the store is that of a reader, which keeps no index (PROTOCOL 10.11). */
+  readonly isOfReader: boolean
+  /** Erases the coverage, also in the journal, and sets `isOfReader`. */
+  reset(isOfReader: boolean): void
 }
 
 /**
@@ -143,7 +147,7 @@ export interface RetainedReplica {
   readonly bucketCount: number
   readonly coverage: OwnCoverage
   readonly checksums: SettledChecksums
-  readonly hybridClock: Pick<HybridClock, 'next' | 'follow'>
+  readonly hybridClock: Pick<HybridClock, 'next' | 'follow' | 'observe'>
   readonly tombstoneTtlMs: number
   /** Number of entries, including tombstones. */
   readonly entryCount: number

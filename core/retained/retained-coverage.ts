@@ -17,6 +17,8 @@ export interface RetainedCoverage {
 
 export const NO_COVERAGE: RetainedCoverage = { periods: [], forgottenMs: 0, joinedMs: 0 }
 export const IMPORTED_COVERAGE: RetainedCoverage = { ...NO_COVERAGE, joinedMs: Infinity }
+/** Marks the store of a worker that keeps no index (PROTOCOL 10.11). To release 0.3.0 it means the same as `NO_COVERAGE`. */
+export const READER_COVERAGE: RetainedCoverage = { ...NO_COVERAGE, joinedMs: 1 }
 
 /** Beyond this many periods, the shortest gap between two of them is closed. */
 const PERIODS_MAX = 64

@@ -100,7 +100,9 @@ export class BatchSender {
 
   /** Replaces the members, including this node. */
   setMembers(members: readonly Member[]): void {
-    this.#peers = members.filter(({ nodeId }) => nodeId !== this.#nodeId)
+    this.#peers = members.filter(
+      ({ nodeId, retainedRole }) => nodeId !== this.#nodeId && retainedRole !== 'reader',
+    )
     this.#backups = backupCandidates(this.#nodeId, members)
     this.#secondBackups?.clear()
     for (const backup of this.#backups)
@@ -141,10 +143,10 @@ export class BatchSender {
 
   /**
    * Returns true if the member has every deferred message that matches its interest. Otherwise sends them, and calls `onStored` once the
-   * member has acknowledged them, unless the link goes down first.
+   * member has acknowledged them, unless the link goes down first. `storedOn` is the member whose index it reads.
    */
-  flushMatching(nodeId: NodeId, onStored: () => void): boolean {
-    const stream = this.#streams.get(nodeId)
+  flushMatching(nodeId: NodeId, onStored: () => void, storedOn = nodeId): boolean {
+    const stream = this.#streams.get(storedOn)
     if (stream === undefined) return true
     const last = [...stream.unacknowledged, stream.pending].findLast(batch => this.#matches(batch, nodeId))
     last?.onAcknowledged.push(onStored)

@@ -5,6 +5,7 @@
  *
  * The hash uses node ids, so a restarted node holds the same topics. Invariant: nodes with the same member list agree.
  */
+import { supports } from '../../core/capabilities.ts'
 import type { NodeId } from '../../core/ids.ts'
 import { mix32, TopicHasher } from '../../core/interest-hash.ts'
 import { machineOf, type Member } from '../../core/ports/membership.ts'
@@ -85,7 +86,13 @@ export class RetainedHolders {
   }
 }
 
-type Holder = Pick<Member, 'nodeId' | 'state' | 'machine' | 'standIn'>
+type Holder = Pick<Member, 'nodeId' | 'state' | 'machine' | 'standIn' | 'retainedRole' | 'protocolLevel'>
+
+/** Leaves out the workers that read another member's index, unless an older release, which does not know them, must agree on the holders. */
+export function withOwnIndex(members: readonly Holder[]): readonly Holder[] {
+  if (members.some(member => !supports(member, 'sharedRetainedIndex'))) return members
+  return members.filter(({ retainedRole }) => retainedRole === undefined)
+}
 
 /** Returns the members that are not draining, or all if all are. If only one machine remains, a draining member provides the second. */
 export function eligibleHolders(members: readonly Holder[]): readonly Holder[] {
@@ -114,7 +121,10 @@ export function backupCandidates(nodeId: NodeId, members: readonly Member[]): re
   const firstOfGroup = nodeIds[position - (position % BACKUP_GROUP_SIZE)] as NodeId
   const rankOf = (member: Member): number => Number(member.nodeId < firstOfGroup)
   return ([otherZones, elsewhere].find(({ length }) => length > 0) ?? peers)
-    .filter(({ state, health }) => state === 'ready' && health === undefined)
+    .filter(
+      ({ state, health, retainedRole }) =>
+        state === 'ready' && health === undefined && retainedRole === undefined,
+    )
     .sort((a, b) => rankOf(a) - rankOf(b) || (a.nodeId < b.nodeId ? -1 : 1))
     .map(member => member.nodeId)
 }

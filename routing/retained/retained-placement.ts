@@ -21,7 +21,7 @@ import {
   type RetainedFrame,
   type RetainedVersion,
 } from '../wire/retained-frame-codec.ts'
-import { eligibleHolders, RetainedHolders } from './retained-holders.ts'
+import { eligibleHolders, RetainedHolders, withOwnIndex } from './retained-holders.ts'
 
 export interface PlacementComponents {
   readonly transport: PeerTransport
@@ -44,6 +44,8 @@ export class RetainedPlacement implements RetainedPayloads {
   readonly #components: PlacementComponents
   readonly #options: PlacementOptions
   readonly #holders: RetainedHolders
+  /** Includes the workers without an index, which have the payloads of their own messages, and at first those that they held. */
+  readonly #possibleHolders: RetainedHolders
   /**
    * Topics whose large payload this node stores without being a holder (surplus), or lacks although it is one. Deletions and membership
    * changes are reflected only after a delay.
@@ -72,8 +74,11 @@ export class RetainedPlacement implements RetainedPayloads {
     this.#components = components
     this.#options = options
     this.#holders = new RetainedHolders(options.nodeId, options.cluster)
+    this.#possibleHolders = new RetainedHolders(options.nodeId, options.cluster)
     this.fetches = new RetainedFetches(components, topic =>
-      this.#holders.ranked(topic).filter(nodeId => nodeId !== options.nodeId),
+      [...new Set([...this.#holders.of(topic), ...this.#possibleHolders.ranked(topic)])].filter(
+        nodeId => nodeId !== options.nodeId,
+      ),
     )
     components.journal.onCommitted(() => this.#confirm())
     components.transport.addPeerListener({
@@ -105,7 +110,8 @@ export class RetainedPlacement implements RetainedPayloads {
 
   /** Replaces the members, including this node. */
   setMembers(members: Parameters<typeof eligibleHolders>[0]): void {
-    if (!this.#holders.setNodes(eligibleHolders(members))) return
+    this.#possibleHolders.setNodes(eligibleHolders(members))
+    if (!this.#holders.setNodes(eligibleHolders(withOwnIndex(members)))) return
     this.#confirmedBy.clear()
     this.#membersChangedMs = this.#components.clock.now()
     this.#nextRoundMs = 0
@@ -347,6 +353,10 @@ export class RetainedPlacement implements RetainedPayloads {
 }
 
 type PayloadFrame = Extract<RetainedFrame, { readonly type: 'fetch' | 'payload' | 'offer' | 'held' }>
+
+export function isPayloadFrame(frame: RetainedFrame): frame is PayloadFrame {
+  return frame.type === 'fetch' || frame.type === 'payload' || frame.type === 'offer' || frame.type === 'held'
+}
 
 /** Retained entries examined before yielding to the event loop for `PAUSE_MS`. */
 const ENTRIES_PER_TURN = 2000

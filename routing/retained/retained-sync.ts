@@ -13,7 +13,7 @@ import type { Member } from '../../core/ports/membership.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedEntry, RetainedReplica } from '../../core/ports/retained.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
-import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../core/hybrid-clock.ts'
+import { STAMP_AHEAD_MS_MAX } from '../../core/hybrid-clock.ts'
 import { limits } from '../../core/limits.ts'
 import { isTombstone } from '../../core/retained/retained-entry.ts'
 import type { Timeline } from '../../core/timeline.ts'
@@ -21,15 +21,18 @@ import { FramePump } from '../wire/frame-pump.ts'
 import {
   decodeRetainedFrame,
   encodeRetainedFrame,
+  isSharingFrame,
   markStep,
   type EncodedEntry,
   type RetainedFrame,
+  type SharingFrame,
 } from '../wire/retained-frame-codec.ts'
+import { BatchReceiver } from './batch-receiver.ts'
 import type { BatchSender } from './batch-sender.ts'
 import { BatchWatermarks } from './batch-watermarks.ts'
 import { decodeEntries } from './entry-frames.ts'
 import { assumedCoverage } from './peer-coverage.ts'
-import type { RetainedPlacement } from './retained-placement.ts'
+import { isPayloadFrame, type RetainedPlacement } from './retained-placement.ts'
 import { SyncPass, type PassContext } from './sync-pass.ts'
 import { isServing, SyncPeer, type Digest } from './sync-peer.ts'
 
@@ -62,11 +65,13 @@ export class RetainedSync {
     /** Links closed because a member exceeded a rate limit or did not read what it requested. */
     flooded: 0,
   }
+  sharing: { handle(from: NodeId, frame: SharingFrame): boolean } | undefined
   #isServing = false
   readonly #transport: PeerTransport
   readonly #replica: RetainedReplica
   readonly #placement: Pick<RetainedPlacement, 'isLarge' | 'handle'>
   readonly #batches: Pick<BatchSender, 'acknowledged'>
+  readonly #batchReceiver: BatchReceiver
   readonly #watermarks: BatchWatermarks
   readonly #context: PassContext
   readonly #clock: Clock
@@ -76,6 +81,8 @@ export class RetainedSync {
   readonly #peers = new Map<NodeId, SyncPeer>()
   readonly #links = new Map<NodeId, { readonly incarnation: number }>()
   readonly #listeners: (() => void)[] = []
+  /** The incarnations of all other members, including those that are not in `#peers`. */
+  #incarnations = new Map<NodeId, number>()
   #timer: Timer | undefined
 
   constructor(
@@ -111,6 +118,7 @@ export class RetainedSync {
       bulk: { after: '', count: 0 },
       whenWritable: task => (journal.isBacklogged ? waiting.push(task) : task()),
     }
+    this.#batchReceiver = new BatchReceiver(this.#context, transport, this.#watermarks)
     journal.onCommitted(() => {
       if (waiting.length > 0) for (const task of waiting.splice(0)) task()
     })
@@ -146,8 +154,9 @@ export class RetainedSync {
     for (const peer of this.#peers.values()) peer.reset()
   }
 
-  /** Replaces the peers (excluding this node). */
-  setMembers(members: readonly Member[]): void {
+  /** Replaces the peers (excluding this node). It compares with `members`, and accepts other frames from `all`. */
+  setMembers(members: readonly Member[], all = members): void {
+    this.#incarnations = new Map(all.map(({ nodeId, incarnation }) => [nodeId, incarnation]))
     const wanted = new Map(members.map(member => [member.nodeId, member]))
     for (const [nodeId, peer] of this.#peers) {
       const member = wanted.get(nodeId)
@@ -191,6 +200,10 @@ export class RetainedSync {
       if (pass !== undefined && !isCompared)
         return `catching up on retained messages from ${nodeId}: ${pass.progress}`
     return undefined
+  }
+
+  agreedUntilMs(nodeId: NodeId): number {
+    return this.#peers.get(nodeId)?.agreedUntilMs ?? 0
   }
 
   onSynchronizedChanged(listener: () => void): void {
@@ -253,15 +266,15 @@ export class RetainedSync {
 
   #onFrame(from: PeerAddress, bytes: Uint8Array): void {
     const peer = this.#peers.get(from.nodeId)
-    if (peer === undefined || peer.member.incarnation !== from.incarnation) return
+    if (this.#incarnations.get(from.nodeId) !== from.incarnation) return
     const frame = decodeRetainedFrame(bytes)
-    if (peer.pass !== undefined && RESPONSES.has(frame?.type)) peer.pass.respondedAtMs = this.#clock.now()
-    if ((frame?.type === 'buckets' || frame?.type === 'compare') && !peer.passes.take(1)) {
+    if (peer?.pass !== undefined && RESPONSES.has(frame?.type)) peer.pass.respondedAtMs = this.#clock.now()
+    if ((frame?.type === 'buckets' || frame?.type === 'compare') && peer?.passes.take(1) === false) {
       this.#flooded(from.nodeId, 'peer exceeded the rate limit for retained message comparisons')
     } else if (frame === undefined || !this.#handle(from.nodeId, peer, frame, bytes.length)) {
       this.stats.rejected++
       this.#transport.disconnect(from.nodeId, 'malformed retained frame')
-    } else if (peer.pump.heldBytes > limits.retainedRequestedBytesMax) {
+    } else if (peer !== undefined && peer.pump.heldBytes > limits.retainedRequestedBytesMax) {
       this.#flooded(from.nodeId, 'peer did not read the retained messages that it requested')
     }
   }
@@ -272,7 +285,13 @@ export class RetainedSync {
   }
 
   /** Returns false if the frame is invalid. */
-  #handle(nodeId: NodeId, peer: SyncPeer, frame: RetainedFrame, byteCount: number): boolean {
+  #handle(nodeId: NodeId, peer: SyncPeer | undefined, frame: RetainedFrame, byteCount: number): boolean {
+    if (frame.type === 'batch') return this.#batchReceiver.receive(nodeId, frame)
+    if (frame.type === 'batchAck') return this.#batches.acknowledged(nodeId, frame.time)
+    if (isPayloadFrame(frame)) return this.#placement.handle(nodeId, frame)
+    if (isSharingFrame(frame)) return this.sharing?.handle(nodeId, frame) === true
+    // The sender has not learned yet that one of the two keeps no index.
+    if (peer === undefined) return true
     switch (frame.type) {
       case 'digest':
         this.#onDigest(nodeId, peer, frame)
@@ -280,10 +299,6 @@ export class RetainedSync {
       case 'coverage':
         peer.coverage.announced(frame.coverage, this.#clock.wallNow())
         return true
-      case 'batch':
-        return this.#onBatch(nodeId, peer, frame)
-      case 'batchAck':
-        return this.#batches.acknowledged(nodeId, frame.time)
       case 'checksums':
         if (frame.checksums.length !== this.#replica.bucketCount) return false
         peer.pass?.onChecksums(frame.pass, frame.checksums)
@@ -309,11 +324,6 @@ export class RetainedSync {
         peer.clockAheadMs = frame.aheadMs
         peer.complaintAtMs = this.#clock.now()
         return true
-      case 'fetch':
-      case 'payload':
-      case 'offer':
-      case 'held':
-        return this.#placement.handle(nodeId, frame)
       default: {
         if (frame.type === 'buckets') this.#assumeCoverage(nodeId, peer)
         const response = peer.responseTo(frame, this.#coverageFrames(nodeId))
@@ -321,23 +331,6 @@ export class RetainedSync {
         return response !== undefined
       }
     }
-  }
-
-  #onBatch(nodeId: NodeId, peer: SyncPeer, batch: Extract<RetainedFrame, { type: 'batch' }>): boolean {
-    const entries = decodeEntries(batch.entries, this.#timeline.now())
-    if (entries === undefined) return false
-    const { hybridClock } = this.#replica
-    hybridClock.follow(batch.time)
-    for (const entry of entries) this.#replica.applyUnrouted(entry, true)
-    this.#watermarks.received(nodeId, wallMsOf(batch.time), batch.isLast)
-    const link = this.#links.get(nodeId)
-    this.#context.whenWritable(() => {
-      if (this.#links.get(nodeId) !== link) return
-      // A SUBACK may be waiting for this frame, so it does not queue behind a pass unless the link is full.
-      const frame = encodeRetainedFrame({ type: 'batchAck', time: hybridClock.next() })
-      if (!this.#transport.send(nodeId, 'retained', frame)) peer.pump.add([frame])
-    })
-    return true
   }
 
   #onDigest(nodeId: NodeId, peer: SyncPeer, digest: Digest): void {
@@ -356,6 +349,7 @@ export class RetainedSync {
     const second = this.#settledSecond(peer, digest)
     if (isEqual || this.#agreesBefore(second, digest)) {
       peer.coverage.foundEqual(isEqual ? Infinity : second * 1000 - 1)
+      peer.agreedUntilMs = isEqual ? Math.min(wallMs, this.#clock.wallNow()) : second * 1000
       this.#setCompared(peer, isEqual ? wallMs : second * 1000)
     } else if (!this.#replica.isShort || !peer.isCompared) {
       // A joining peer fetches what it lacks from one member. Passes by the others would send it the same entries.

@@ -28,6 +28,8 @@ export class SyncPeer implements PassPeer {
   isLinkUp = false
   /** True if, on this link, both nodes' retained messages were found equal or an anti-entropy pass that this node requested completed. */
   isCompared = false
+  /** The last digest on this link that agreed covered the entries stamped before this wall clock time; 0 if none agreed. */
+  agreedUntilMs = 0
   /** The running pass that this node requested. */
   pass: SyncPass | undefined
   /** The peer's last digest, if it differed and no pass has begun since. */
@@ -64,6 +66,7 @@ export class SyncPeer implements PassPeer {
   /** Forgets the state that belongs to the peer's link. */
   reset(): void {
     this.isLinkUp = this.isCompared = this.#isAnswering = false
+    this.agreedUntilMs = 0
     this.pass?.cancel()
     this.pass = this.differing = undefined
     this.pump.clear()

@@ -13,12 +13,16 @@ const kind = {
   ...{ digest: 1, buckets: 2, have: 3, want: 4, entry: 5, mark: 6, clock: 7 },
   ...{ large: 8, fetch: 9, payload: 10, offer: 11, held: 12, coverage: 13 },
   ...{ batch: 14, batchAck: 15, compare: 16, checksums: 17, list: 18, rest: 19, scan: 20, page: 21 },
+  ...{ time: 22, attach: 23, detach: 24, ping: 25, status: 26, read: 27, found: 28 },
+  ...{ skip: 29, close: 30, changes: 31, store: 32, stored: 33 },
 } as const
 const typeOfKind = new Map<number, RetainedFrame['type']>(
   Object.entries(kind).map(([type, byte]) => [byte, type as keyof typeof kind]),
 )
 
 export const markStep = { listedAll: 1, listedSome: 2, areYouDone: 3, done: 4 } as const
+
+export const storeOutcome = { rejected: 0, stored: 1, superseded: 2 } as const
 
 export interface EncodedEntry {
   /** A PUBLISH frame of the "forward" channel that includes the retained stamp. */
@@ -33,7 +37,24 @@ export interface RetainedVersion {
   readonly stamp: RetainedStamp
 }
 
+/** The frames with which workers share an index. */
+export type SharingFrame = Readonly<
+  | { type: 'time'; time: number }
+  | { type: 'attach'; sinceMs: number }
+  | { type: 'detach' }
+  | { type: 'ping'; time: number }
+  | { type: 'status'; time: number; count: number; byteCount: number }
+  | { type: 'read'; cursor: number; request: number; isUnconfirmed: boolean; filter: string }
+  | { type: 'found'; cursor: number; request: number; isLast: boolean; entries: readonly EncodedEntry[] }
+  | { type: 'skip'; cursor: number; filter: string; topics: readonly string[] }
+  | { type: 'close'; cursor: number }
+  | { type: 'changes'; lastRequest: number; entries: readonly EncodedEntry[] }
+  | { type: 'store'; request: number; entries: readonly EncodedEntry[] }
+  | { type: 'stored'; request: number; outcomes: Uint8Array }
+>
+
 export type RetainedFrame =
+  | SharingFrame
   | {
       readonly type: 'digest'
       readonly checksum: number
@@ -81,6 +102,10 @@ export type RetainedFrame =
   | ({ readonly type: 'payload'; readonly payload: Uint8Array | undefined } & RetainedVersion)
   | { readonly type: 'offer' | 'held'; readonly versions: readonly RetainedVersion[] }
 
+export function isSharingFrame(frame: RetainedFrame): frame is SharingFrame {
+  return kind[frame.type] >= kind.time
+}
+
 export function encodeRetainedFrame(frame: RetainedFrame): Uint8Array {
   return writeBody(new ByteWriter().uint8(VERSION).uint8(kind[frame.type]), frame).bytes()
 }
@@ -98,6 +123,8 @@ function writeBody(writer: ByteWriter, frame: RetainedFrame): ByteWriter {
     case 'batch':
       return writeEntries(writer.double(frame.time).uint8(Number(frame.isLast)), frame.entries)
     case 'batchAck':
+    case 'time':
+    case 'ping':
       return writer.double(frame.time)
     case 'compare':
       return writer.uint32(frame.pass).uint32(frame.second)
@@ -135,6 +162,31 @@ function writeBody(writer: ByteWriter, frame: RetainedFrame): ByteWriter {
     case 'offer':
     case 'held':
       return writer.list(frame.versions, writeVersion)
+    case 'attach':
+      return writer.double(frame.sinceMs)
+    case 'detach':
+      return writer
+    case 'status':
+      return writer.double(frame.time).double(frame.count).double(frame.byteCount)
+    case 'read':
+      return writer
+        .double(frame.cursor)
+        .double(frame.request)
+        .uint8(Number(frame.isUnconfirmed))
+        .text(frame.filter)
+    case 'found':
+      writer.double(frame.cursor).double(frame.request).uint8(Number(frame.isLast))
+      return writeEntries(writer, frame.entries)
+    case 'skip':
+      return writer.double(frame.cursor).text(frame.filter).list(frame.topics, writeTopic)
+    case 'close':
+      return writer.double(frame.cursor)
+    case 'changes':
+      return writeEntries(writer.double(frame.lastRequest), frame.entries)
+    case 'store':
+      return writeEntries(writer.double(frame.request), frame.entries)
+    case 'stored':
+      return writer.double(frame.request).raw(frame.outcomes)
   }
 }
 
@@ -153,6 +205,8 @@ function readFrame(reader: ByteReader): RetainedFrame | undefined {
     case 'batch':
       return { type, time: readSigned(reader), isLast: reader.uint8() === 1, entries: reader.list(readEntry) }
     case 'batchAck':
+    case 'time':
+    case 'ping':
       return { type, time: readSigned(reader) }
     case 'compare':
       return { type, pass: reader.uint32(), second: reader.uint32() }
@@ -196,6 +250,26 @@ function readFrame(reader: ByteReader): RetainedFrame | undefined {
     case 'offer':
     case 'held':
       return { type, versions: reader.list(readVersion) }
+    case 'attach':
+      return { type, sinceMs: readSigned(reader) }
+    case 'detach':
+      return { type }
+    case 'status':
+      return { type, time: readSigned(reader), count: reader.integer(0), byteCount: reader.integer(0) }
+    case 'read':
+      return { type, ...readRequest(reader), isUnconfirmed: reader.uint8() === 1, filter: reader.text() }
+    case 'found':
+      return { type, ...readRequest(reader), isLast: reader.uint8() === 1, entries: reader.list(readEntry) }
+    case 'skip':
+      return { type, cursor: reader.integer(0), filter: reader.text(), topics: reader.list(readTopic) }
+    case 'close':
+      return { type, cursor: reader.integer(0) }
+    case 'changes':
+      return { type, lastRequest: reader.integer(0), entries: reader.list(readEntry) }
+    case 'store':
+      return { type, request: reader.integer(0), entries: reader.list(readEntry) }
+    case 'stored':
+      return { type, request: reader.integer(0), outcomes: reader.rest() }
     case undefined:
       return undefined
   }
@@ -206,6 +280,10 @@ const readWords = (reader: ByteReader): Uint32Array => Uint32Array.from(reader.l
 const writeTopic = (writer: ByteWriter, topic: string): ByteWriter => writer.text(topic)
 const readTopic = (reader: ByteReader): string => reader.text()
 const readSigned = (reader: ByteReader): number => reader.integer(-Infinity)
+
+function readRequest(reader: ByteReader): { cursor: number; request: number } {
+  return { cursor: reader.integer(0), request: reader.integer(0) }
+}
 
 function writeEntries(writer: ByteWriter, entries: readonly EncodedEntry[]): ByteWriter {
   writer.reserve(entries.reduce((sum, { publish }) => sum + 8 + publish.length, 0))

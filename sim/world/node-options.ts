@@ -13,7 +13,7 @@ export const RESTART_GRACE_MS = 15_000
 
 export type RetainedSettings = Partial<
   Pick<BrokerOptions['mqtt'], 'retainedTombstoneTtlMs' | 'retainedBytesMax'>
->
+> & { isIndexShared?: boolean }
 
 /** Removes the suffix that a member takes after a failover: `node-0.w1` for `node-0.w1.2`. */
 export function withoutSuffix(name: NodeId): NodeId {
@@ -55,7 +55,12 @@ export function nodeOptions(
       sharedStrategy: 'round-robin',
       verbatimWildcardsPerShapeMax: 0, // forces wildcard summaries, which small runs would otherwise never exercise
     },
-    retained: { digestIntervalMs: 5000, inlineBytesMax: 1024 },
+    // Workers share an index of any size, because simulated workloads have few topics.
+    retained: {
+      digestIntervalMs: 5000,
+      inlineBytesMax: 1024,
+      sharedIndexMessagesMin: retained.isIndexShared === false ? undefined : 0,
+    },
     forwarding: { acceptTimeoutMs: 1000, outboxMessagesMax: 1_000_000, outboxBytesMax: 268_435_456 },
     mqtt: {
       keepAliveMax: 0,

@@ -323,6 +323,11 @@ export const configSchema = z.strictObject({
         .describe(
           'largest retained payload that is stored on every node; larger ones are stored on two nodes, chosen by topic, and fetched when a client subscribes',
         ),
+      sharedIndexMessagesMin: integer(0, 100_000_000)
+        .optional()
+        .describe(
+          'number of retained messages from which the workers of a node share one index, in a cluster of three or more nodes; if unset, every worker keeps its own',
+        ),
       tombstoneTtlMs: milliseconds
         .default(86_400_000)
         .describe(

@@ -3,7 +3,7 @@ import type { Coordinator } from '../../coordination/coordinator.ts'
 import type { Capability } from '../../core/capabilities.ts'
 import { connectorFeature, connectorQueue, hasMapping } from '../../core/queues/connector-queue.ts'
 import { errorMessage } from '../../core/errors.ts'
-import { isLink, LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
+import { isLink, readsRetained, LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
 import type {
   ConnectorAdapters,
   ConnectorControl,
@@ -29,13 +29,18 @@ export const NO_CONNECTORS: ConnectorAdapters = {
   readSecret: () => Promise.reject(new Error('this node has no secrets')),
 }
 
-type BrokerConnectorPorts = ConnectorPorts & { readonly coordinator: Pick<Coordinator, 'lacking'> }
+type BrokerConnectorPorts = ConnectorPorts & {
+  readonly coordinator: Pick<Coordinator, 'lacking'>
+  readonly sharedIndex: { readonly hasCompleteIndex: boolean; onChanged(listener: () => void): void }
+}
 
 export class BrokerConnectors implements ConnectorControl, Feature {
   readonly #queues: BrokerQueues
   readonly #ports: BrokerConnectorPorts
   /** The connector partitions open on this node, by partition name. In a trial, none is running. */
   readonly #partitions = new Map<string, RunningConnector | undefined>()
+  /** The partitions that start when this worker has loaded its retained index. */
+  readonly #awaitingIndex = new Map<string, QueueDispatcher>()
   /** Finding a requirement compiles the definition's expressions, and placement asks for it repeatedly. */
   readonly #requirements = new WeakMap<ConnectorDefinition, Capability>()
 
@@ -44,9 +49,13 @@ export class BrokerConnectors implements ConnectorControl, Feature {
     this.#ports = ports
     queues.onPartitionChanged = (name, dispatcher) => this.#reconcile(name, dispatcher)
     queues.requirementOf = definition => this.#requirementOf(definition)
+    ports.sharedIndex.onChanged(() => {
+      for (const [name, dispatcher] of [...this.#awaitingIndex]) this.#reconcile(name, dispatcher)
+    })
   }
 
   stop(): void {
+    this.#awaitingIndex.clear()
     for (const connector of this.#partitions.values()) connector?.stop()
     this.#partitions.clear()
   }
@@ -166,11 +175,16 @@ export class BrokerConnectors implements ConnectorControl, Feature {
       return
     running?.stop()
     this.#partitions.delete(name)
+    this.#awaitingIndex.delete(name)
     if (dispatcher === undefined || declaration === undefined || definition === undefined) return
     const { isTrial = false } = this.#ports.adapters
+    const mustWait = readsRetained(definition) && !this.#ports.sharedIndex.hasCompleteIndex
+    if (mustWait) this.#awaitingIndex.set(name, dispatcher)
     this.#partitions.set(
       name,
-      isTrial ? undefined : new RunningConnector(definition, declaration, dispatcher, this.#ports),
+      isTrial || mustWait
+        ? undefined
+        : new RunningConnector(definition, declaration, dispatcher, this.#ports),
     )
   }
 }

@@ -140,7 +140,9 @@ export class MqttBroker {
       }),
     })
     const late = { index: ports.index, clock: ports.clock, retained: this.retained }
-    this.retained.unroutedListeners.add(entry => deliverLate(late, entry))
+    this.retained.unroutedListeners.add(entry => {
+      if (this.retained.sharing?.storedUnrouted(entry) !== true) deliverLate(late, entry)
+    })
     this.#retainedSweep = this.#scheduleSweep()
   }
 

@@ -88,6 +88,11 @@ export class PublishIngress {
     return isTooLong(topic) ? refusals.tooLongInTenant : undefined
   }
 
+  /** See `RetainedSharing.mustWait`. The connection asks, because only it can wait in order. */
+  mustAwaitIndex(topic: string, isFromLink: boolean): boolean {
+    return this.#services.retained.sharing?.mustWait(topic, isFromLink) === true
+  }
+
   /** Returns the hook that an admitted message must pass before `publish`. The publisher calls it, because only it can wait in order. */
   hookFor(origin: PublishOrigin, topic: string): PublishHook | undefined {
     if (this.hook?.matches(topic) !== true) return undefined

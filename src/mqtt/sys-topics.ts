@@ -91,14 +91,14 @@ export class SysTopics {
   #stored(): Values {
     const { index, retained, stats } = this.#sources
     const { subscriptionCount, sharedSubscriptionCount } = index
-    const messageCount = retained.count + stats.queued.messages
+    const messageCount = retained.usage.count + stats.queued.messages
     return {
       'subscriptions/count': subscriptionCount - sharedSubscriptionCount,
       'shared_subscriptions/count': sharedSubscriptionCount,
-      'retained messages/count': retained.count,
+      'retained messages/count': retained.usage.count,
       'messages/stored': messageCount,
       'store/messages/count': messageCount,
-      'store/messages/bytes': retained.byteCount + stats.queued.bytes,
+      'store/messages/bytes': retained.usage.byteCount + stats.queued.bytes,
     }
   }
 

@@ -18,6 +18,7 @@ import type { SharedGroups } from '../../routing/index/shared-groups.ts'
 import type { BatchSender } from '../../routing/retained/batch-sender.ts'
 import type { RetainedPlacement } from '../../routing/retained/retained-placement.ts'
 import type { RetainedSync } from '../../routing/retained/retained-sync.ts'
+import type { SharedIndex } from '../../routing/retained/sharing/shared-index.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { ByteStream } from '../../core/ports/byte-stream.ts'
@@ -76,6 +77,7 @@ export class BrokerNode implements NodeStatusSource {
   readonly retainedPlacement: RetainedPlacement
   readonly retainedBatches: BatchSender
   readonly retainedSync: RetainedSync
+  readonly sharedIndex: SharedIndex
   readonly control: BrokerControl
   readonly routing: RoutingInspector
   readonly messages: OperatorMessages
@@ -125,6 +127,7 @@ export class BrokerNode implements NodeStatusSource {
     this.retainedPlacement = mqtt.retainedPlacement
     this.retainedBatches = mqtt.retainedBatches
     this.retainedSync = mqtt.retainedSync
+    this.sharedIndex = mqtt.sharedIndex
     this.#links = mqtt.links
     this.history = mqtt.history
     this.#replicaManager = assembleReplication(ports, options, cluster)
@@ -169,6 +172,7 @@ export class BrokerNode implements NodeStatusSource {
       this.#options,
       whenPromoted,
     )
+    this.sharedIndex.restore()
     const { standIn } = this.#options
     if (standIn !== undefined) this.coordinator.leadership.resign()
     await this.#loadFeatures('join')
@@ -187,6 +191,7 @@ export class BrokerNode implements NodeStatusSource {
       failoverVersion: FAILOVER_VERSION,
       journalVersion: JOURNAL_VERSION,
       routedGrowth: 0,
+      retainedRole: this.sharedIndex.role,
       ...(standIn === undefined ? {} : { standIn }),
     })
     await this.#replicaManager?.begin(incarnation)
@@ -207,11 +212,12 @@ export class BrokerNode implements NodeStatusSource {
     transport.start(this.#options.nodeId, incarnation)
     this.router.start(incarnation)
     this.mqtt.retained.start(incarnation, {
-      isReceiving: () => this.#receivesChanges(),
+      isReceiving: () => this.sharedIndex.hasCompleteIndex && this.#receivesChanges(),
       pauseMsMin: 3 * this.#options.retained.digestIntervalMs,
     })
     this.retainedSync.start()
     this.retainedPlacement.start()
+    this.sharedIndex.start()
     this.interest.start(this.#options.nodeId, incarnation)
     this.coordinator.mode.serve(this.interest.feeds)
     this.#membersChanged(this.coordinator.members)
@@ -276,6 +282,7 @@ export class BrokerNode implements NodeStatusSource {
   }
 
   readiness(): readonly ReadinessCheck[] {
+    const { progress, clockComplaints } = this.retainedSync
     return [
       ...brokerReadiness({
         isOwner: this.coordinator.mayAcknowledge(),
@@ -283,7 +290,7 @@ export class BrokerNode implements NodeStatusSource {
         phase: this.#phase,
         unlinked: this.unlinked,
         interest: this.interest,
-        retained: this.retainedSync,
+        retained: { isSynchronized: this.sharedIndex.isSynchronized, progress, clockComplaints },
         othersCount: this.#peers().length,
         storeRefusal: this.#ports.storeRefusal.reason,
         storeError: this.#storeError,
@@ -330,6 +337,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#nodeEvents.leaving()
     this.interest.stop()
     this.retainedBatches.stop()
+    this.sharedIndex.stop()
     this.retainedSync.stop()
     this.retainedPlacement.stop()
     // If sessions remain on disk, peers must spool messages for them; if outboxes remain, peers wait for their contents.
@@ -381,6 +389,7 @@ export class BrokerNode implements NodeStatusSource {
     this.forwarder.onWritable(() => this.mqtt.wake())
     this.interest.onSynchronizedChanged(() => this.#serveWhenSynchronized())
     this.retainedSync.onSynchronizedChanged(() => this.#serveWhenSynchronized())
+    this.sharedIndex.onChanged(() => this.#serveWhenSynchronized())
     transport.addPeerListener({
       onPeerUp: peer => {
         this.#events.add('link-up', peer.nodeId, `incarnation ${peer.incarnation}`)
@@ -416,7 +425,7 @@ export class BrokerNode implements NodeStatusSource {
     this.retainedPlacement.setMembers(this.coordinator.members)
     this.#updateJournalLayout()
     this.#replicaManager?.setMembers(this.coordinator.members)
-    if (this.#options.standIn === undefined) this.retainedSync.setMembers(peers)
+    this.sharedIndex.setMembers(this.coordinator.members)
     this.offlineNodes.update()
     this.interest.setMembers(peers, this.coordinator.mayAcknowledge())
     this.#ports.transport.setMembers(peers)
@@ -449,7 +458,7 @@ export class BrokerNode implements NodeStatusSource {
   #serveWhenSynchronized(): void {
     if (this.#phase !== 'joining' || !this.coordinator.mayAcknowledge()) return
     if (this.interest.missing.length > 0 || this.interest.unheard.length > 0) return
-    if (!this.retainedSync.isSynchronized) return
+    if (!this.sharedIndex.isSynchronized) return
     if (this.#lifecycles.some(feature => feature.mayServe?.() === false)) return
     if (this.mqtt.sessions.departures.isVerifying) return
     this.#phase = 'serving'

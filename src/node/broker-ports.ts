@@ -140,7 +140,11 @@ export interface BrokerOptions {
   readonly rules?: readonly RuleDefinition[]
   /** Durable queues to declare at startup, including those of connectors. */
   readonly declared?: readonly QueueOptions[]
-  readonly retained: { readonly digestIntervalMs: number; readonly inlineBytesMax: number }
+  readonly retained: {
+    readonly digestIntervalMs: number
+    readonly inlineBytesMax: number
+    readonly sharedIndexMessagesMin: number | undefined
+  }
   readonly mqtt: MqttOptions
 }
 

@@ -42,13 +42,17 @@ describe('RetainedDelivery', () => {
     /** A message counts as the client's own if its payload is `own`. */
     const publishedBy = () => (message: Publication) => String(message.payload) === 'own'
     index = new TopicTreeRetainedIndex()
-    delivery = new RetainedDelivery(session as never, {
-      complete,
-      publishedBy,
-      cursor: filter => index.cursor(filter),
-      get: topic => index.get(topic),
-      budget: new ScanBudget(new VirtualClock()),
-    })
+    delivery = new RetainedDelivery(
+      session as never,
+      {
+        complete,
+        publishedBy,
+        cursor: filter => index.cursor(filter),
+        get: topic => index.get(topic),
+        budget: new ScanBudget(new VirtualClock()),
+      },
+      () => assert.fail('a replay was lost'),
+    )
   })
 
   const add = (messages: Publication[], options: LocalSubscription): void => {

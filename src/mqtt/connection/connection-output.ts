@@ -12,6 +12,7 @@ import { OUTPUT_CHUNK_BYTES, OutputBuffer } from './output-buffer.ts'
 import type { Flushable } from './output-scheduler.ts'
 import type { PublishSender } from './publish-sender.ts'
 import { RetainedDelivery } from '../retained/retained-delivery.ts'
+import { reason } from '../reason-codes.ts'
 import type { Session } from '../session/session.ts'
 import { acknowledgementBytes, writeAcknowledgement } from '../wire/acknowledgement-codec.ts'
 import { responseTooLarge } from '../wire/control-encoder.ts'
@@ -48,6 +49,7 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
   }
 
   abstract continueReading(): void
+  abstract disconnect(reasonCode: number, detail: string): void
   abstract fail(fault: PacketFault): void
 
   /** True if a slow subscriber or a backlogged store is applying back-pressure to this publisher. */
@@ -80,7 +82,15 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
 
   /** Returns the sender of new subscriptions' retained messages, creating it on first use. */
   retainedDelivery(session: Session): RetainedDelivery {
-    return (this.pendingRetained ??= new RetainedDelivery(session, this.services.retained))
+    return (this.pendingRetained ??= new RetainedDelivery(session, this.services.retained, () =>
+      // Deferred, because a message may be in the middle of being routed to this session.
+      this.services.clock.defer(() =>
+        this.disconnect(
+          reason.serverBusy,
+          'the worker that supplied its retained messages has failed; subscribe again',
+        ),
+      ),
+    ))
   }
 
   /** Resumes reading when a node-wide condition clears: the node begins to serve, a suspension ends, or forwarding queues have space. */

@@ -33,6 +33,9 @@ export interface PublishingConnection
   >
 }
 
+/** How often a retained PUBLISH checks whether this worker has loaded its index. */
+const INDEX_RETRY_MS = 1000
+
 /**
  * Handles PUBLISH:
  *
@@ -72,6 +75,10 @@ export function handlePublish(
   if (hook !== undefined && connection.hookVerdict === 'pending') return 'retry'
   const hold = qos === 0 ? undefined : (holdOf(connection) ?? connection.link?.hold())
   if (hold !== undefined) return hold
+  if (decoder.retain && services.ingress.mustAwaitIndex(topic, connection.link !== undefined)) {
+    services.clock.schedule(INDEX_RETRY_MS, () => connection.continueReading())
+    return 'retry'
+  }
 
   // Without a verdict, the message is published as it was sent.
   const verdict = hook === undefined ? refusal : hookVerdictOf(connection, hook, topic, refusal)

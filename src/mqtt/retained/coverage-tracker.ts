@@ -11,6 +11,7 @@ import {
   coverageUntil,
   covers,
   NO_COVERAGE,
+  READER_COVERAGE,
   union,
   type RetainedCoverage,
 } from '../../../core/retained/retained-coverage.ts'
@@ -81,6 +82,17 @@ export class CoverageTracker implements OwnCoverage {
     if (!isContinued) this.#saveDueMs = 0
     if (joinedMs > nowMs) this.#write(this.#coverage)
     return this.#coverage
+  }
+
+  get isOfReader(): boolean {
+    return this.#coverage.joinedMs === READER_COVERAGE.joinedMs && this.#coverage.periods.length === 0
+  }
+
+  reset(isOfReader: boolean): void {
+    this.#coverage = isOfReader ? READER_COVERAGE : NO_COVERAGE
+    this.#atStart = { periods: [], wallMs: this.#clock.wallNow() }
+    this.#receivedUntilMs = undefined
+    this.#write(this.#coverage)
   }
 
   limitTo(untilMs: number): void {

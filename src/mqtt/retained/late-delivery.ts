@@ -3,6 +3,7 @@
  * subscription needs nothing, because the publisher's node knew of it and forwards the message.
  */
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import type { LateSource } from '../../../core/ports/retained-sharing.ts'
 import type { LocalMatch, LocalSubscription } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { compareStamps, isTombstone, tombstoneOf } from '../../../core/retained/retained-entry.ts'
@@ -11,27 +12,30 @@ import type { MqttServices } from '../mqtt-services.ts'
 import { Session } from '../session/session.ts'
 import type { RetainedMessages } from './retained-messages.ts'
 
-/** Call when an entry was stored without being routed. */
+/** Call when an entry was stored without being routed. Without a `source`, it is in this node's index. */
 export function deliverLate(
   { index, retained, clock }: Pick<MqttServices, 'index' | 'clock'> & { readonly retained: RetainedMessages },
   entry: RetainedEntry,
+  source?: LateSource,
 ): void {
   const { topic, stamp } = entry
   for (const match of index.match(topic, false)) {
     const session = match.subscriber
     if (!(session instanceof Session) || !session.isConnected) continue
     const subscription = missedBy(session, match, topic, clock.now() - retained.hybridClock.ageMs(stamp.time))
-    if (subscription === undefined) continue
+    if (subscription === undefined || source?.willRead(subscription) === true) continue
     if (subscription.noLocal && retained.publishedBy(session.clientId)(entry)) continue
     if (isTombstone(entry)) {
       if (mayDeliver(session, subscription, topic)) session.deliver(tombstoneOf(entry), subscription)
       continue
     }
-    retained.complete(topic, whole => {
+    const deliver = (whole: Publication | undefined): void => {
       if (!isVersionOf(whole, entry) || !mayDeliver(session, subscription, topic)) return
       session.deliverRetained(whole, subscription)
       session.client?.pendingRetained?.afterLive(whole)
-    })
+    }
+    if (source === undefined) retained.complete(topic, deliver)
+    else source.complete(entry, deliver)
   }
 }
 

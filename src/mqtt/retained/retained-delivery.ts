@@ -16,12 +16,15 @@ const REPLAYS_MAX = 100
 export class RetainedDelivery {
   readonly #session: Session
   readonly #retained: ReplaySource
+  readonly #onLost: () => void
   /** Oldest first. */
   readonly #replays = new Set<RetainedReplay>()
   readonly #resume = (): void => this.pump()
   #isPumping = false
 
-  constructor(session: Session, retained: ReplaySource) {
+  /** `onLost` is called if a replay cannot be finished. */
+  constructor(session: Session, retained: ReplaySource, onLost: () => void) {
+    this.#onLost = onLost
     this.#session = session
     this.#retained = retained
   }
@@ -32,7 +35,7 @@ export class RetainedDelivery {
 
   /** Registers a new subscription. The index is read after `release`, so the client also gets messages that arrive during the barrier. */
   hold(subscription: LocalSubscription): RetainedReplay {
-    const replay = new RetainedReplay(subscription, this.#session, this.#retained, this.#resume)
+    const replay = new RetainedReplay(subscription, this.#session, this.#retained, this.#resume, this.#onLost)
     this.#replays.add(replay)
     return replay
   }
@@ -61,7 +64,7 @@ export class RetainedDelivery {
 
   /** Call before a live message is delivered. Unless it replaces its topic's pending message, sends that first if possible. */
   beforeLive({ topic, stamp }: Publication): void {
-    if (stamp !== undefined || this.#retained.get(topic) === undefined) return
+    if (stamp !== undefined) return
     const levels = topic.split('/')
     for (const replay of this.#replays)
       if (levelsMatch(replay.filterLevels, levels) && this.#session.canTakeRetained) replay.sendEarly(topic)
@@ -91,7 +94,6 @@ export class RetainedDelivery {
   }
 
   #drop(replay: RetainedReplay): void {
-    replay.close()
-    this.#replays.delete(replay)
+    if (this.#replays.delete(replay)) replay.close()
   }
 }

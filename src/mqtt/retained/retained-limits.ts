@@ -20,13 +20,16 @@ export class RetainedLimits {
   readonly #tenantBytes = new TenantCounter()
   readonly #index: RetainedIndex
   readonly #services: LimitServices
+  readonly #hasSharedSpace: () => boolean | undefined
   readonly #log: ThrottledLog
   /** Unlike the index's size, this excludes the node's own `$SYS` statistics. */
   #messageCount = 0
   /** The tenants' payloads that only other nodes store. They count towards a share, or a tenant could fill those nodes through this one. */
   #absentBytes = 0
 
-  constructor(index: RetainedIndex, services: LimitServices) {
+  /** For `hasSharedSpace`, see `RetainedSharing.hasSpace`. */
+  constructor(index: RetainedIndex, services: LimitServices, hasSharedSpace: () => boolean | undefined) {
+    this.#hasSharedSpace = hasSharedSpace
     this.#index = index
     this.#services = services
     this.#log = new ThrottledLog(services.clock, (topic, count) =>
@@ -58,7 +61,7 @@ export class RetainedLimits {
 
   /** True if the heap or disk is nearly full, and the payload would add a topic or enlarge a topic's message by over `GROWTH_BYTES`. */
   exceedsCapacity(topic: string, payloadBytes: number): boolean {
-    if (payloadBytes === 0 || !this.#services.room.isFull) return false
+    if (payloadBytes === 0 || (this.#hasSharedSpace() ?? !this.#services.room.isFull)) return false
     const known = this.#index.get(topic)
     return known === undefined || payloadBytes > payloadBytesOf(known as RetainedEntry) + GROWTH_BYTES
   }

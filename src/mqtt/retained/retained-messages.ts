@@ -21,6 +21,7 @@ import type {
   RetainedState,
   TopicSet,
 } from '../../../core/ports/retained.ts'
+import type { RetainedSharing, RetainedUsage } from '../../../core/ports/retained-sharing.ts'
 import type { Publication, RetainedStamp } from '../../../core/publication.ts'
 import { RETAINED_BUCKETS } from '../../../core/retained/retained-buckets.ts'
 import { publisherKeyOf, RetainedOrigins } from '../../../core/retained/retained-origin.ts'
@@ -59,6 +60,7 @@ export class RetainedMessages implements RetainedReplica {
   readonly limits: RetainedLimits
   /** Called when `applyUnrouted` has changed a topic's message. */
   readonly unroutedListeners = new Set<(entry: RetainedEntry) => void>()
+  sharing: RetainedSharing | undefined
   readonly budget: ScanBudget
   readonly #scans: BackgroundScans
   readonly #index: RetainedIndex
@@ -98,7 +100,7 @@ export class RetainedMessages implements RetainedReplica {
     })
     this.hybridClock = new HybridClock(services.clock)
     this.coverage = new CoverageTracker(services.clock, journal)
-    this.limits = new RetainedLimits(index, services)
+    this.limits = new RetainedLimits(index, services, () => this.sharing?.hasSpace)
     this.budget = new ScanBudget(services.clock)
     this.#scans = new BackgroundScans(this.budget, services.journal)
   }
@@ -113,6 +115,11 @@ export class RetainedMessages implements RetainedReplica {
 
   get byteCount(): number {
     return this.#index.byteCount
+  }
+
+  /** The size of the index that subscriptions read, which may be another worker's. */
+  get usage(): RetainedUsage {
+    return this.sharing?.usage ?? this
   }
 
   get entryCount(): number {

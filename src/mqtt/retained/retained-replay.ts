@@ -1,11 +1,13 @@
 import type { RetainedCursor, RetainedEntry } from '../../../core/ports/retained.ts'
+import type { RemoteCursor } from '../../../core/ports/retained-sharing.ts'
 import type { LocalSubscription } from '../../../core/ports/routing.ts'
 import type { Publication, RetainedStamp } from '../../../core/publication.ts'
 import { compareStamps, isAbsent, payloadBytesOf, wholeOf } from '../../../core/retained/retained-entry.ts'
 import type { Session } from '../session/session.ts'
 import type { RetainedMessages } from './retained-messages.ts'
 
-export type ReplaySource = Pick<RetainedMessages, 'cursor' | 'get' | 'complete' | 'publishedBy' | 'budget'>
+export type ReplaySource = Pick<RetainedMessages, 'cursor' | 'get' | 'complete' | 'publishedBy' | 'budget'> &
+  Partial<Pick<RetainedMessages, 'sharing'>>
 
 /** Size at which a batch is complete. */
 const BATCH_BYTES = 256 * 1024
@@ -37,7 +39,9 @@ export class RetainedReplay {
   readonly #session: Session
   readonly #retained: ReplaySource
   readonly #resume: () => void
-  readonly #cursor: RetainedCursor
+  readonly #cursor: RetainedCursor | RemoteCursor
+  /** The same as `#cursor`, if that reads another member's index. */
+  readonly #remote: RemoteCursor | undefined
   /** Set for a No Local subscription: returns true for messages that the client published itself [MQTT-3.8.3-3]. */
   readonly #isOwnMessage: ((message: Publication) => boolean) | undefined
   /** An element becomes undefined once it is delivered or dropped. One that lacks its payload is replaced when that arrives. */
@@ -53,14 +57,21 @@ export class RetainedReplay {
   #isLiveComplete = true
   #isUnsubscribed = false
 
-  /** `resume` is called when `send` can make progress again, unless it waited for the client. */
-  constructor(subscription: LocalSubscription, session: Session, retained: ReplaySource, resume: () => void) {
+  /** `resume` is called when `send` can make progress again, unless it waited for the client. For `onLost`, see `RemoteCursorListener`. */
+  constructor(
+    subscription: LocalSubscription,
+    session: Session,
+    retained: ReplaySource,
+    resume: () => void,
+    onLost: () => void,
+  ) {
     this.subscription = subscription
     this.filterLevels = subscription.filter.split('/')
     this.#session = session
     this.#retained = retained
     this.#resume = resume
-    this.#cursor = retained.cursor(subscription.filter)
+    this.#remote = retained.sharing?.beginReplay(subscription, { onPage: resume, onLost })
+    this.#cursor = this.#remote ?? retained.cursor(subscription.filter)
     this.#isOwnMessage = subscription.noLocal ? retained.publishedBy(session.clientId) : undefined
   }
 
@@ -79,9 +90,12 @@ export class RetainedReplay {
 
   /** Sends the topic's stored message out of turn, if it is known to be unsent and its payload is in memory. */
   sendEarly(topic: string): void {
+    const own = this.#retained.get(topic)
+    if (own === undefined && this.#remote === undefined) return
+    // Of this node's own messages, a remote cursor returns only the `$SYS` statistics, which have no stamp.
     const message =
-      this.#steps === 0 && this.#isLiveComplete
-        ? this.#retained.get(topic)
+      this.#steps === 0 && this.#isLiveComplete && (this.#remote === undefined || own?.stamp === undefined)
+        ? own
         : this.#batch.find(message => message?.topic === topic)
     if (message !== undefined && this.#deliver(message)) this.supersede(message)
   }
@@ -100,26 +114,36 @@ export class RetainedReplay {
   unsubscribe(): void {
     if (this.#steps === 0) this.#readBatch()
     this.#isUnsubscribed = true
-    this.close()
+    this.#cursor.close()
   }
 
+  /** Must be called exactly once. */
   close(): void {
     this.#cursor.close()
+    this.#retained.sharing?.replayEnded(this.#remote)
   }
 
   #moveToCursor(live: Map<string, RetainedStamp>): void {
     for (const [index, message] of this.#batch.entries())
-      if (message !== undefined && this.#isSuperseded(message)) this.#batch[index] = undefined
-    for (const [topic, stamp] of live) {
-      const stored = this.#retained.get(topic)
-      if (stored === undefined || !this.#isSuperseded(stored)) continue
-      // The barrier may still bring a newer value, which must not be skipped. Repeating the current one does no harm.
-      const mayRepeat = this.isHeld && stored.stamp !== undefined && compareStamps(stored.stamp, stamp) === 0
-      if (!mayRepeat) this.#cursor.skip(topic)
-    }
-    live.clear()
+      if (message !== undefined && isSuperseded(message, live)) this.#batch[index] = undefined
+    if ('isWaiting' in this.#cursor) {
+      // The other member is sent every retained live message, so it has nothing older for those topics.
+      const topics = [...live.keys()].filter(topic => live.get(topic) === NEWEST)
+      this.#cursor.skip(topics, message => isSuperseded(message, live))
+    } else this.#skipSuperseded(this.#cursor, live)
+    this.#live = undefined
     this.#liveBytes = 0
     this.#isLiveComplete = false
+  }
+
+  #skipSuperseded(cursor: RetainedCursor, live: Map<string, RetainedStamp>): void {
+    for (const [topic, stamp] of live) {
+      const stored = this.#retained.get(topic)
+      if (stored === undefined || !isSuperseded(stored, live)) continue
+      // The barrier may still bring a newer value, which must not be skipped. Repeating the current one does no harm.
+      const mayRepeat = this.isHeld && stored.stamp !== undefined && compareStamps(stored.stamp, stamp) === 0
+      if (!mayRepeat) cursor.skip(topic)
+    }
   }
 
   /** Returns false if the new batch is empty. */
@@ -127,6 +151,7 @@ export class RetainedReplay {
     this.#batch = []
     this.#next = this.#requested = 0
     for (let bytes = 0; bytes < BATCH_BYTES && !this.#cursor.isDone; this.#steps++) {
+      if (this.#remote?.isWaiting === true) break
       if (this.#steps >= FREE_STEPS && !this.#retained.budget.take(this.#resume)) break
       const message = this.#cursor.next()
       if (message === undefined || !this.#isWanted(message)) continue
@@ -155,7 +180,8 @@ export class RetainedReplay {
         if (batch[index] !== undefined) batch[index] = isTooNew ? undefined : whole
         this.#resume()
       }
-      this.#retained.complete(message.topic, take, this.#steps > CACHED_STEPS_MAX)
+      if (this.#remote !== undefined) this.#retained.sharing?.complete(message, take)
+      else this.#retained.complete(message.topic, take, this.#steps > CACHED_STEPS_MAX)
     }
   }
 
@@ -168,12 +194,15 @@ export class RetainedReplay {
   }
 
   #isWanted(message: Publication): boolean {
-    if (this.#isSuperseded(message) || this.#isOwnMessage?.(message) === true) return false
+    if (isSuperseded(message, this.#live) || this.#isOwnMessage?.(message) === true) return false
     return !this.#session.isExpired(message) && this.#session.mayRead(message.topic)
   }
+}
 
-  #isSuperseded({ topic, stamp }: Publication): boolean {
-    const live = this.#live?.get(topic)
-    return live !== undefined && (stamp === undefined || compareStamps(stamp, live) <= 0)
-  }
+function isSuperseded(
+  { topic, stamp }: Publication,
+  live: ReadonlyMap<string, RetainedStamp> | undefined,
+): boolean {
+  const newest = live?.get(topic)
+  return newest !== undefined && (stamp === undefined || compareStamps(stamp, newest) <= 0)
 }

@@ -23,7 +23,7 @@ export function assembleFeatures(
 ) {
   const { clock, random, logger, compileRules, users } = ports
   const { nodeId, cluster } = options
-  const { context, coordinator, timeline, forwarder, mqtt, links, bans, queues } = parts
+  const { context, coordinator, timeline, forwarder, mqtt, links, bans, queues, sharedIndex } = parts
 
   const configured = (options.declared ?? []).map(({ name }) => name)
   const configuredQueues = new ConfiguredQueues(configured, { clock, logger, queues })
@@ -32,6 +32,7 @@ export function assembleFeatures(
   const connectors = new BrokerConnectors(queues, {
     adapters: ports.connectors ?? NO_CONNECTORS,
     coordinator,
+    sharedIndex,
     timeline,
     context: {
       ...{ nodeId, cluster, clock, random, logger },
@@ -42,6 +43,7 @@ export function assembleFeatures(
   })
   queues.onKnown(() => {
     forwarder.publishers.setEnabled(connectors.needsPublishers)
+    sharedIndex.update()
     links.declarationsChanged()
   })
 

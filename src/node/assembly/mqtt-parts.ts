@@ -4,6 +4,9 @@ import { BatchSender } from '../../../routing/retained/batch-sender.ts'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
 import { RetainedPlacement } from '../../../routing/retained/retained-placement.ts'
 import { RetainedSync } from '../../../routing/retained/retained-sync.ts'
+import { SharedIndex } from '../../../routing/retained/sharing/shared-index.ts'
+import { readsRetained } from '../../../core/ports/bridges.ts'
+import { deliverLate } from '../../mqtt/retained/late-delivery.ts'
 import { InboundLinks } from '../../mqtt/bridges/inbound-links.ts'
 import { MqttBroker } from '../../mqtt/mqtt-broker.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
@@ -70,7 +73,6 @@ export function assembleMqtt(
   events.presence = mqtt.presence
   retainedPlacement.serve(mqtt.retained)
   coordinator.serve(mqtt.sessions)
-  forwarder.retainIn({ apply: entry => mqtt.retained.applyForwarded(entry) })
   forwarder.waitFor(mqtt.slow)
   const replication = { transport, replica: mqtt.retained, placement: retainedPlacement, clock, timeline }
   const retainedBatches = new BatchSender(
@@ -82,15 +84,52 @@ export function assembleMqtt(
     nodeId,
     ports.replication?.replicaCount,
   )
-  router.retained = retainedBatches
-  interest.mayConfirm = (peer, confirm) => retainedBatches.flushMatching(peer, confirm)
   const retainedSync = new RetainedSync(
     { ...replication, batches: retainedBatches, journal, logger },
     retained,
   )
+  const late = { index: localIndex, clock, retained: mqtt.retained }
+  const sharedIndex = new SharedIndex(
+    {
+      ...{ ...replication, journal, logger, batches: retainedBatches, sync: retainedSync },
+      interestedIn: router.interestedIn,
+      hasSubscriber: topic => localIndex.match(topic, false).length > 0,
+      deliverLate: (entry, source) => deliverLate(late, entry, source),
+      featureNeedingIndex: () => featureNeedingIndex(ports, options, queues),
+      announce: retainedRole => coordinator.presence.describe({ retainedRole }),
+    },
+    {
+      nodeId,
+      worker: workerKindOf(options),
+      messagesMin: retained.sharedIndexMessagesMin,
+      limit: { count: options.mqtt.retainedMessagesMax, byteCount: options.mqtt.retainedBytesMax },
+    },
+  )
+  router.retained = retainedSync.sharing = mqtt.retained.sharing = sharedIndex
+  forwarder.retainIn(sharedIndex)
+  interest.mayConfirm = (peer, confirm) => sharedIndex.flushMatching(peer, confirm)
   return {
     clientEvents: events,
-    ...{ retainedPlacement, retainedBatches, retainedSync },
+    ...{ retainedPlacement, retainedBatches, retainedSync, sharedIndex },
     ...{ bans, queues, links, history, mqtt },
   }
+}
+
+function workerKindOf({ nodeId, configuredId = nodeId, workers, standIn }: BrokerOptions) {
+  if (standIn !== undefined) return 'promoted'
+  if (workers?.length === 1) return 'retiring'
+  return workers === undefined || workers[0] === configuredId ? 'first' : 'additional'
+}
+
+/** Tenant quotas, bridges and links look up retained messages synchronously, on any worker. */
+function featureNeedingIndex(
+  { users }: BrokerPorts,
+  { coordination }: BrokerOptions,
+  queues: BrokerQueues,
+): string | undefined {
+  if (coordination.store === 'embedded') return 'the node is not part of a cluster'
+  if (users !== undefined && users.tenants.active.size + users.tenants.deleting.size > 0)
+    return 'the cluster has tenants'
+  const hasBridge = [...queues.records.all()].some(({ connector }) => readsRetained(connector))
+  return hasBridge ? 'the cluster has a bridge or a cluster link' : undefined
 }

@@ -10,7 +10,11 @@ export function retainedMetrics({
   retainedPlacement: placement,
   retainedBatches: { stats: batched },
   retainedSync: { stats: compared },
-}: Pick<MqttParts, 'mqtt' | 'retainedPlacement' | 'retainedBatches' | 'retainedSync'>): Metric[] {
+  sharedIndex,
+}: Pick<
+  MqttParts,
+  'mqtt' | 'retainedPlacement' | 'retainedBatches' | 'retainedSync' | 'sharedIndex'
+>): Metric[] {
   const { stats } = placement.fetches
   const fetches = (outcome: 'found' | 'missing'): Metric => ({
     name: 'retained_fetches_total',
@@ -20,7 +24,12 @@ export function retainedMetrics({
     read: () => stats[outcome],
   })
   return [
-    gauge('messages', 'Retained messages in the cluster, as known to this node.', () => retained.count),
+    gauge('messages', 'Retained messages in the cluster, as known to this node.', () => retained.usage.count),
+    gauge(
+      'own_index',
+      '1 if this worker has a complete index of the retained messages, 0 if it reads the index of another.',
+      () => Number(sharedIndex.hasCompleteIndex),
+    ),
     gauge(
       'held_bytes',
       'Bytes of retained messages in memory and on disk on this node: topics, properties and locally stored payloads.',

@@ -173,6 +173,7 @@ function brokerOptions(config: NodeConfig): BrokerOptions {
     retained: {
       digestIntervalMs: config.retained.digestIntervalMs,
       inlineBytesMax: config.retained.inlineBytesMax,
+      sharedIndexMessagesMin: config.retained.sharedIndexMessagesMin,
     },
     forwarding: {
       acceptTimeoutMs: config.routing.acceptTimeoutMs,

@@ -38,7 +38,7 @@ export class Regions {
   readonly #connections: { readonly to: string; reset(): void }[] = []
 
   /** Starts a cluster. Its nodes have the URLs `mqtt://NAME.node-N`. */
-  async add(name: string, nodes = 1, copies = 1): Promise<Region> {
+  async add(name: string, nodes = 1, copies = 1, workers = 1): Promise<Region> {
     const dialOf =
       ({ clock }: DriverContext): Dial =>
       url => {
@@ -64,7 +64,7 @@ export class Regions {
       ],
     ])
     const world = new World({
-      ...{ seed: this.all.length + 1, nodes, copies, latency: LAN, isDetailed: false },
+      ...{ seed: this.all.length + 1, nodes, copies, workers, latency: LAN, isDetailed: false },
       ...{ clock: this.clock, cluster: name, gossip: { lost: 0, doubled: 0, delayMs: 1 } },
     })
     world.connectors = { ...NO_CONNECTORS, types }
@@ -131,8 +131,8 @@ export class Regions {
   }
 
   async #dial(from: string, process: ProcessClock, url: string): Promise<ByteStream> {
-    const [to = '', nodeId = ''] = new URL(url).hostname.split('.')
-    const node = this.all.find(({ name }) => name === to)?.world.node(nodeId)
+    const [to = '', ...nodeId] = new URL(url).hostname.split('.')
+    const node = this.all.find(({ name }) => name === to)?.world.node(nodeId.join('.'))
     if (node === undefined || this.#network.isBlocked(from, to) || this.#closed.has(to))
       throw new Error('EHOSTUNREACH')
     const [up, down] = [

@@ -1,0 +1,121 @@
+import type { RetainedCursor, RetainedEntry } from '../../../core/ports/retained.ts'
+import type { RemoteCursor, RemoteCursorListener } from '../../../core/ports/retained-sharing.ts'
+import type { LocalSubscription } from '../../../core/ports/routing.ts'
+import type { Publication } from '../../../core/publication.ts'
+
+export interface CursorSource {
+  /** Requests the next page. Returns the number of the request, or Infinity if there is no source. */
+  request(cursor: PagedCursor): number
+  /** Returns false if there is no source. */
+  skip(cursor: PagedCursor, topics: readonly string[]): boolean
+  close(cursor: PagedCursor): void
+}
+
+/** The most `skip` calls to remember while one page is awaited. */
+const PENDING_SKIPS_MAX = 128
+
+/** One subscription's position in the source's index. It requests a page only when the previous one has been consumed. */
+export class PagedCursor implements RemoteCursor {
+  readonly id: number
+  readonly subscription: LocalSubscription
+  isWaiting = false
+  /** True while the source has state for this cursor. */
+  isOpenAtSource = false
+  /** The cursor sees all changes that the source made before it received the request with this number. */
+  firstRequest = Infinity
+  readonly #source: CursorSource
+  readonly #listener: RemoteCursorListener
+  /** Finds this member's own `$SYS` statistics, which no other index has. */
+  readonly #statistics: RetainedCursor | undefined
+  #pendingRequest = Infinity
+  /** In reverse order. */
+  #page: RetainedEntry[] = []
+  #pendingSkips: ((message: Publication) => boolean)[] = []
+  #hasPage = false
+  #hasSkipped = false
+  #isAtEnd = false
+
+  constructor(
+    { id, subscription }: Pick<PagedCursor, 'id' | 'subscription'>,
+    source: CursorSource,
+    listener: RemoteCursorListener,
+    statistics: RetainedCursor | undefined,
+  ) {
+    this.id = id
+    this.subscription = subscription
+    this.#source = source
+    this.#listener = listener
+    this.#statistics = statistics
+  }
+
+  get isDone(): boolean {
+    return this.#isAtEnd && this.#page.length === 0
+  }
+
+  /** True if starting over would affect the client. */
+  get isUnderWay(): boolean {
+    return !this.#isAtEnd && (this.#hasPage || this.#hasSkipped)
+  }
+
+  next(): Publication | undefined {
+    if (this.#statistics?.isDone === false) {
+      const message = this.#statistics.next()
+      return message?.stamp === undefined ? message : undefined
+    }
+    if (this.#page.length === 0 && !this.#isAtEnd && !this.isWaiting) this.#request()
+    return this.#page.pop()
+  }
+
+  skip(topics: readonly string[], isSuperseded: (message: Publication) => boolean): void {
+    this.#page = this.#page.filter(entry => !isSuperseded(entry))
+    if (this.#isAtEnd) return
+    if (this.isWaiting && this.#pendingSkips.push(isSuperseded) > PENDING_SKIPS_MAX) return this.#lose()
+    if (topics.length === 0) return
+    if (!this.#source.skip(this, topics)) return this.#lose()
+    this.#hasSkipped = this.isOpenAtSource = true
+  }
+
+  close(): void {
+    this.#statistics?.close()
+    this.#source.close(this)
+    this.#page = []
+    this.#isAtEnd = true
+    this.isWaiting = this.isOpenAtSource = false
+  }
+
+  awaits(request: number): boolean {
+    return this.isWaiting && request === this.#pendingRequest
+  }
+
+  receive(entries: readonly RetainedEntry[], isLast: boolean): void {
+    const skips = this.#pendingSkips.splice(0)
+    this.#page = entries.filter(entry => !skips.some(isSuperseded => isSuperseded(entry))).reverse()
+    this.#hasPage = true
+    this.#isAtEnd = isLast
+    // A SKIP that crossed the last page has opened the cursor again.
+    this.isOpenAtSource = !isLast || this.#hasSkipped
+    this.isWaiting = false
+    this.#listener.onPage()
+  }
+
+  /** Starts over, because indexes do not share an order. */
+  sourceChanged(): void {
+    if (this.#isAtEnd) return
+    this.isOpenAtSource = false
+    this.firstRequest = this.#hasPage ? 0 : Infinity
+    if (this.#hasSkipped) this.#lose()
+    else if (this.isWaiting) this.#request()
+  }
+
+  #request(): void {
+    this.isWaiting = true
+    this.#pendingRequest = this.#source.request(this)
+    this.isOpenAtSource = this.#pendingRequest < Infinity
+    this.firstRequest = Math.min(this.firstRequest, this.#pendingRequest)
+  }
+
+  #lose(): void {
+    this.close()
+    this.#listener.onLost()
+  }
+}

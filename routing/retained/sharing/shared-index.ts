@@ -1,0 +1,368 @@
+/**
+ * Lets the workers of a machine share the retained index of the first one (PROTOCOL 10.11). It decides this member's `RetainedRole`, and
+ * connects its `IndexSource` and `IndexReader` to routing and to the MQTT core.
+ *
+ * The roles form a cycle: none (own index), `leaving`, `reader`, `loading`, none. `leaving` can also end without a role.
+ */
+import { tenantOfTopic } from '../../../core/directory/tenant-names.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
+import type { Member, RetainedRole } from '../../../core/ports/membership.ts'
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import type {
+  RemoteCursor,
+  RemoteCursorListener,
+  RetainedSharing,
+  RetainedUsage,
+} from '../../../core/ports/retained-sharing.ts'
+import type { LocalSubscription } from '../../../core/ports/routing.ts'
+import type { Publication } from '../../../core/publication.ts'
+import type { SharingFrame } from '../../wire/retained-frame-codec.ts'
+import type { BatchSender } from '../batch-sender.ts'
+import { RetainedLinks } from '../retained-links.ts'
+import type { RetainedSync } from '../retained-sync.ts'
+import { ClockSteps } from './clock-steps.ts'
+import { Handover } from './handover.ts'
+import { complete, IndexReader } from './index-reader.ts'
+import { IndexSource } from './index-source.ts'
+import { MemberRoles } from './member-roles.ts'
+import { SHARING_TICK_MS, type SharingContext } from './sharing-context.ts'
+import { isAtLimit, isNearLimit, SHARING_MACHINES_MIN } from './sharing-policy.ts'
+
+interface SharingComponents extends Omit<SharingContext, 'links'> {
+  readonly batches: Pick<BatchSender, 'distribute' | 'flushMatching'>
+  readonly sync: Pick<RetainedSync, 'setMembers' | 'agreedUntilMs' | 'isSynchronized'>
+  /** Returns a feature in use that needs an index on every worker, in words for the log. */
+  readonly featureNeedingIndex: () => string | undefined
+  /** Publishes the role in the member record. */
+  readonly announce: (role: RetainedRole | undefined) => void
+}
+
+interface SharingOptions {
+  readonly nodeId: NodeId
+  /** `retiring` is a former worker that only migrates its sessions. It keeps the role that it had. */
+  readonly worker: 'first' | 'additional' | 'retiring' | 'promoted'
+  /** Undefined turns sharing off. */
+  readonly messagesMin: number | undefined
+  readonly limit: RetainedUsage
+}
+
+/** Time for the other members to learn of a role and act on it, and for the batches from before to arrive. */
+const ROLE_SETTLE_MS = 4000
+/** How long the confirmation of a reader's interest waits for its first worker, which may have failed. */
+const FLUSH_TIMEOUT_MS = 2000
+
+export class SharedIndex implements RetainedSharing {
+  readonly source: IndexSource
+  readonly #context: SharingContext & SharingComponents
+  readonly #options: SharingOptions
+  readonly #handover: Handover
+  readonly #clockSteps: ClockSteps
+  readonly #listeners: (() => void)[] = []
+  #role: RetainedRole | undefined
+  #roles: MemberRoles
+  /** Exists while this member has a role, and until the cursors from that time have ended. */
+  #reader: IndexReader | undefined
+  /** Monotonic time at which the member list first showed the current role. */
+  #announcedAtMs = Infinity
+  /** Unfinished replays of this member's own index. */
+  #ownReplays = 0
+  /** Never reset: more indexes divide the large payloads among more members, so the roles would otherwise alternate forever. */
+  #wasNearLimit = false
+  #isRunning = false
+  /** Never started in a cluster without workers. */
+  #timer: Timer | undefined
+
+  constructor(components: SharingComponents, options: SharingOptions) {
+    this.#context = { ...components, links: new RetainedLinks(components.transport) }
+    this.#options = options
+    this.#roles = new MemberRoles(options.nodeId, [])
+    this.source = new IndexSource(this.#context)
+    this.#handover = new Handover(this.#context)
+    this.#clockSteps = new ClockSteps(components)
+    components.transport.addPeerListener({
+      onPeerUp: () => this.update(),
+      onPeerDown: ({ nodeId }) => {
+        this.source.detach(nodeId)
+        this.update()
+      },
+    })
+  }
+
+  get role(): RetainedRole | undefined {
+    return this.#role
+  }
+
+  get hasCompleteIndex(): boolean {
+    return this.#role === undefined || this.#role === 'leaving'
+  }
+
+  /** True if this member can serve retained messages, and the cluster has those from its earlier incarnations. */
+  get isSynchronized(): boolean {
+    if (this.hasCompleteIndex) return this.#context.sync.isSynchronized
+    return this.usage !== undefined && (this.#role === 'loading' || this.#handover.hasCompletedRound)
+  }
+
+  get usage(): RetainedUsage | undefined {
+    return this.hasCompleteIndex ? undefined : this.#reader?.usage
+  }
+
+  get hasSpace(): boolean | undefined {
+    if (this.#role !== 'reader' || this.#roles.sources.length === 0) return undefined
+    return this.#roles.sources.some(({ health }) => health === undefined)
+  }
+
+  /** Calls back when `hasCompleteIndex` or `isSynchronized` may have changed. */
+  onChanged(listener: () => void): void {
+    this.#listeners.push(listener)
+  }
+
+  /** Call when the journal is loaded, before joining. */
+  restore(): void {
+    const { coverage } = this.#context.replica
+    if (!coverage.isOfReader) return
+    if (this.#options.worker === 'first') return coverage.reset(false)
+    this.#role = 'reader'
+    this.#reader = new IndexReader(this.#context)
+  }
+
+  start(): void {
+    this.#isRunning = true
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+    this.#isRunning = false
+    this.#handover.update(undefined)
+    this.source.stop()
+  }
+
+  /** Replaces the members, including this one, and passes them on to anti-entropy. */
+  setMembers(members: readonly Member[]): void {
+    this.#roles = new MemberRoles(this.#options.nodeId, members)
+    this.update()
+    this.#updateSyncPartners()
+  }
+
+  /** Reconsiders the role and the source. */
+  update(): void {
+    const { worker, messagesMin } = this.#options
+    const mayHaveRole = (worker === 'additional' && messagesMin !== undefined) || this.#reader !== undefined
+    if (!this.#isRunning || !(mayHaveRole || this.#roles.isShared)) return
+    this.#timer ??= this.#context.clock.repeat(SHARING_TICK_MS, () => this.#tick())
+    if (!mayHaveRole) return
+    if (this.#roles.self?.retainedRole === this.#role)
+      this.#announcedAtMs = Math.min(this.#announcedAtMs, this.#context.clock.now())
+    const obstacle = this.#obstacle()
+    const role = this.#nextRole(obstacle === undefined)
+    if (role !== this.#role) this.#changeRole(role, obstacle)
+    this.#reader?.chooseSource(this.#roles)
+    this.#handover.update(this.#role === 'reader' ? this.#reader?.source : undefined)
+  }
+
+  /** Returns the reason why this worker needs its own index, if there is one. */
+  #obstacle(): string | undefined {
+    const { replica, featureNeedingIndex } = this.#context
+    const { limit, messagesMin } = this.#options
+    if (messagesMin === undefined) return 'retained.sharedIndexMessagesMin is not set'
+    const usage = this.#reader?.usage
+    this.#wasNearLimit ||= usage !== undefined && isNearLimit(usage, limit)
+    if (this.#wasNearLimit || isNearLimit(replica, limit))
+      return 'retained.messagesMax or retained.bytesMax is nearly reached'
+    if (usage !== undefined && usage.count < messagesMin / 2)
+      return 'there are far fewer messages than retained.sharedIndexMessagesMin'
+    return this.#roles.hasOutdated ? 'a member runs an older release' : featureNeedingIndex()
+  }
+
+  #nextRole(mayShare: boolean): RetainedRole | undefined {
+    const { sources, ownSource } = this.#roles
+    switch (this.#role) {
+      case undefined:
+        return mayShare && this.#options.worker === 'additional' ? this.#firstRole() : undefined
+      case 'leaving': {
+        if (!mayShare) return undefined
+        const source = this.#reader?.source?.nodeId
+        const isUnused = this.#ownReplays === 0 && source !== undefined && source === ownSource
+        return isUnused && this.#agreesWith(source) ? 'reader' : 'leaving'
+      }
+      case 'reader':
+        return mayShare ? 'reader' : 'loading'
+      case 'loading':
+        return sources.some(({ nodeId }) => this.#agreesWith(nodeId)) ? undefined : 'loading'
+    }
+  }
+
+  #firstRole(): RetainedRole | undefined {
+    const { replica } = this.#context
+    const { self, sources, ownSource, readers } = this.#roles
+    // A new worker need not copy an index only to delete it.
+    if (self?.state === 'joining')
+      return replica.entryCount === 0 && readers.length > 0 ? 'reader' : undefined
+    const healthy = sources.filter(({ state, health }) => state === 'ready' && health === undefined)
+    const hasSources = healthy.length >= SHARING_MACHINES_MIN && healthy[0]?.nodeId === ownSource
+    return hasSources && replica.count >= (this.#options.messagesMin ?? Infinity) ? 'leaving' : undefined
+  }
+
+  /** True if both indexes were equal as of a time at which all members knew this member's role. */
+  #agreesWith(nodeId: NodeId): boolean {
+    const { clock, sync } = this.#context
+    return clock.wallNow() - sync.agreedUntilMs(nodeId) <= this.#settledForMs
+  }
+
+  /** Negative until the role has settled. */
+  get #settledForMs(): number {
+    return this.#context.clock.now() - this.#announcedAtMs - ROLE_SETTLE_MS
+  }
+
+  #changeRole(role: RetainedRole | undefined, reason: string | undefined): void {
+    const { replica, sync, logger, announce } = this.#context
+    const source = this.#reader?.source
+    if (role === 'reader' && source !== undefined)
+      this.#handover.agreed(source, sync.agreedUntilMs(source.nodeId))
+    this.#role = role
+    this.#announcedAtMs = Infinity
+    this.#reader ??= new IndexReader(this.#context)
+    // The coverage is erased before any entry, or peers would take the missing messages for deleted ones.
+    if (!this.hasCompleteIndex) replica.coverage.reset(role === 'reader')
+    logger.info(ROLE_MESSAGES[role ?? 'none'], {
+      event: 'retained.role-changed',
+      role: role ?? 'none',
+      reason,
+    })
+    announce(role)
+    this.#updateSyncPartners()
+    this.#changed()
+  }
+
+  #updateSyncPartners(): void {
+    if (this.#options.worker === 'promoted') return
+    this.#context.sync.setMembers(this.#roles.syncPartners(this.#role), this.#roles.peers)
+  }
+
+  #tick(): void {
+    const { links, replica } = this.#context
+    if (this.#role === undefined && this.#reader?.isIdle === true && this.#settledForMs > 0) {
+      this.#reader.stop()
+      this.#reader = undefined
+    }
+    this.source.tick()
+    this.#reader?.tick()
+    this.update()
+    if (!this.#roles.isShared) return this.#clockSteps.reset()
+    this.#clockSteps.tick()
+    if (this.#reader !== undefined) return
+    // Readers get no batches, so they follow the other members' clocks through their source.
+    for (const { nodeId } of this.#roles.sources)
+      links.get(nodeId)?.send({ type: 'time', time: replica.hybridClock.next() })
+  }
+
+  /** Returns false if the frame is invalid. */
+  handle(from: NodeId, frame: SharingFrame): boolean {
+    const link = this.#context.links.get(from)
+    if (link === undefined || !this.#isRunning) return true
+    switch (frame.type) {
+      case 'time':
+        this.#context.replica.hybridClock.follow(frame.time)
+        return true
+      case 'status':
+        this.#reader?.handle(from, frame)
+        this.update()
+        this.#changed()
+        return true
+      case 'changes':
+      case 'found':
+        return this.#reader?.handle(from, frame) ?? true
+      case 'stored': {
+        const isValid = this.#handover.onStored(link, frame)
+        this.#changed()
+        return isValid
+      }
+      default:
+        return this.#role === undefined && this.source.handle(link, frame)
+    }
+  }
+
+  /** Like `BatchSender.distribute`. The first worker of an interested reader gets the message at once too, because SUBSCRIBE reads it there. */
+  distribute(entry: RetainedEntry, interested: readonly NodeId[]): readonly NodeId[] {
+    const { batches } = this.#context
+    const { isShared, firstWorkerOf, readers } = this.#roles
+    this.#reader?.routed(entry)
+    this.source.changed(entry)
+    if (!isShared) return batches.distribute(entry, interested)
+    const firstWorkers = interested.flatMap(nodeId => firstWorkerOf.get(nodeId) ?? [])
+    const observers = this.#clockSteps.isUnexpected(entry.stamp) ? readers : []
+    return batches.distribute(entry, [...new Set([...interested, ...firstWorkers, ...observers])])
+  }
+
+  /** Like `BatchSender.flushMatching`, for the index that the member's subscriptions read. */
+  flushMatching(nodeId: NodeId, onStored: () => void): boolean {
+    const { batches, clock } = this.#context
+    const firstWorker = this.#roles.firstWorkerOf.get(nodeId)
+    if (firstWorker === undefined) return batches.flushMatching(nodeId, onStored)
+    // A member that is changing its role still gets batches, and may read either index.
+    let pending = 0
+    const settle = (count = 1): void => {
+      if (pending === 0 || (pending -= count) > 0) return
+      timeout.cancel()
+      onStored()
+    }
+    for (const storedOn of [nodeId, firstWorker])
+      if (!batches.flushMatching(nodeId, settle, storedOn)) pending++
+    if (pending === 0) return true
+    const timeout = clock.schedule(FLUSH_TIMEOUT_MS, () => settle(pending))
+    return false
+  }
+
+  /** Takes a forwarded message. Returns true if its acceptance must wait for the journal. */
+  apply(entry: RetainedEntry): boolean {
+    const { replica } = this.#context
+    this.#reader?.routed(entry)
+    if (this.#role === 'reader') {
+      replica.hybridClock.observe(entry.stamp.time)
+      return false
+    }
+    const isNew = replica.applyForwarded(entry)
+    if (isNew) this.source.changed(entry)
+    // A reader or source may have sent the same message a moment ago, in which case it is not committed yet.
+    return isNew || this.source.readerCount > 0 || this.#reader !== undefined
+  }
+
+  storedUnrouted(entry: RetainedEntry): boolean {
+    this.source.changed(entry)
+    this.#reader?.storedUnrouted(entry)
+    return this.#reader !== undefined
+  }
+
+  mustWait(topic: string, isFromLink: boolean): boolean {
+    const { usage } = this
+    if (usage === undefined) return false
+    const isOfTenant = tenantOfTopic(topic) !== undefined && this.#obstacle() !== undefined
+    return isFromLink || isOfTenant || isAtLimit(usage, this.#options.limit)
+  }
+
+  beginReplay(subscription: LocalSubscription, listener: RemoteCursorListener): RemoteCursor | undefined {
+    // Until the other members know the role, their confirmations say nothing about the first worker's index.
+    const isOwn = this.#role === undefined || (this.#role === 'leaving' && this.#settledForMs < 0)
+    if (isOwn) this.#ownReplays++
+    return isOwn ? undefined : this.#reader?.open(subscription, listener)
+  }
+
+  replayEnded(cursor: RemoteCursor | undefined): void {
+    if (cursor === undefined) this.#ownReplays--
+  }
+
+  complete(entry: RetainedEntry, done: (whole: Publication | undefined) => void): void {
+    complete(this.#context, entry, done)
+  }
+
+  #changed(): void {
+    for (const listener of this.#listeners) listener()
+  }
+}
+
+const ROLE_MESSAGES = {
+  leaving: 'this worker is switching to the retained index of its first worker',
+  reader: 'this worker uses the retained index of its first worker, and deletes its own',
+  loading: 'this worker can no longer share a retained index, and is loading its own',
+  none: 'this worker uses its own retained index',
+} as const

@@ -1,0 +1,228 @@
+import assert from 'node:assert/strict'
+import { PROTOCOL_LEVEL } from '../../core/capabilities.ts'
+import { fullTopic } from '../../core/directory/tenant-names.ts'
+import { brokerMessage } from '../../src/mqtt/own-publications.ts'
+import { Regions } from '../mqtt/bridges/regions.ts'
+import { A0, A1, B0, B1, C0, C1, SharingStage } from './support/sharing-stage.ts'
+
+const LARGE = 'x'.repeat(5000)
+
+describe('a shared retained index', function () {
+  this.timeout(600_000)
+
+  describe('during failures', () => {
+    for (const fault of ['crashes', 'stalls'])
+      it(`is read on another machine while the first worker ${fault}, and delivers what that one lacked`, async () => {
+        const stage = await SharingStage.start()
+        await stage.publishPending()
+        stage.crash(A0, A1)
+        const early = await stage.subscribe(C1, 't', 'local')
+        if (fault === 'crashes') stage.crash(C0)
+        else stage.node(C0).stop()
+        const late = await stage.subscribe(C1, 't', 'local')
+        await stage.pass(10_000)
+        assert.deepEqual(stage.received(early, 't'), ['stored old', 'stored new'])
+        assert.equal(stage.received(late, 't').at(-1), 'stored new')
+        await stage.publish(C1, 'meanwhile', 'x')
+        if (fault === 'crashes') await stage.restart(C0)
+        else stage.node(C0).continue(false)
+        await stage.until(() => stage.broker(C0).sharedIndex.source.readerCount === 1, 30_000, 100)
+        await stage.pass(3000)
+        assert.deepEqual(await stage.read(C1, 'meanwhile'), ['stored x'])
+        assert.equal(stage.received(early, 't').length, 2)
+      })
+
+    it('delivers late messages and deletions, but not after a newer live message', async () => {
+      const stage = await SharingStage.start()
+      for (const topic of ['deleted', 'overtaken']) await stage.publish(C0, topic, 'old')
+      await stage.publishPending()
+      await stage.publish(A1, 'deleted', '')
+      await stage.publish(A1, 'overtaken', 'new')
+      stage.crash(A1)
+      const client = await stage.subscribe(C1, '+')
+      await stage.publish(C1, 'overtaken', 'newest', { retain: false })
+      await stage.pass(10_000)
+      assert.deepEqual(
+        ['t', 'deleted', 'overtaken'].map(topic => stage.received(client, topic).join()),
+        ['stored old,stored new', 'stored old,live ', 'stored old,live newest'],
+      )
+    })
+
+    it('delivers a message that arrives a minute late', async () => {
+      const stage = await SharingStage.start()
+      await stage.publishPending()
+      stage.crash(A0, A1, B0, B1)
+      const client = await stage.subscribe(C1, 't', 'local')
+      await stage.pass(60_000)
+      await stage.restart(B0, B1)
+      await stage.pass(10_000)
+      assert.deepEqual(stage.received(client, 't'), ['stored old', 'stored new'])
+    })
+
+    it('returns no older value than a worker has delivered, although its first worker lags', async () => {
+      const stage = await SharingStage.start()
+      await stage.publish(A1, 't', 'old')
+      await stage.subscribe(C1, 't')
+      stage.world.conditions.block('node-0.w1', 'node-2')
+      stage.broker(A1).mqtt.publications.publish(brokerMessage('t', 'new', 1, true))
+      await stage.pass(10)
+      assert.deepEqual(await stage.read(C1, 't'), ['stored new'])
+    })
+
+    for (const fate of ['is undisturbed', 'starts over', 'is lost'])
+      it(`sends no stored message after a live one during a long read that ${fate}`, async () => {
+        const stage = await SharingStage.start()
+        const topics = Array.from({ length: 300 }, (_, number) => `w/${number}/`.padEnd(2000, 'x'))
+        const live = topics.slice(fate === 'starts over' ? 290 : 150)
+        for (const topic of topics)
+          stage.broker(C0).mqtt.publications.publish(brokerMessage(topic, 'old', 1, true))
+        await stage.pass(2500)
+        const client = await stage.connect(C1, 'slow')
+        client.disableReconnect()
+        client.setStalled(true)
+        client.subscribe({ filter: 'w/#', qos: 1, barrier: 'local' })
+        await stage.pass(200)
+        for (const topic of live)
+          stage.broker(C1).mqtt.publications.publish(brokerMessage(topic, 'new', 1, false))
+        if (fate !== 'is undisturbed') stage.crash(C0)
+        await stage.pass(200)
+        client.setStalled(false)
+        await stage.pass(3000)
+        assert.equal(client.isConnected, fate !== 'is lost')
+        for (const topic of fate === 'is lost' ? [] : topics)
+          assert.equal(stage.received(client, topic).at(-1), live.includes(topic) ? 'live new' : 'stored old')
+      })
+
+    it('keeps a message that only a worker without an index has stored', async () => {
+      const stage = await SharingStage.start()
+      stage.crash(A0, B0, C0)
+      stage.broker(A1).mqtt.publications.publish(brokerMessage('t', LARGE, 0, true))
+      await stage.pass(15_000)
+      stage.crash(A1)
+      await stage.restart(A0, A1, B0, C0)
+      await stage.until(() => stage.broker(A1).mqtt.retained.entryCount === 0, 60_000, 500)
+      assert.deepEqual(await stage.read(C1, 't'), [`stored ${LARGE}`])
+    })
+
+    it('does not restore a deleted message from a worker that outlasted the tombstone', async () => {
+      const stage = await SharingStage.start({ retained: { retainedTombstoneTtlMs: 5000 } })
+      await stage.publishPending()
+      stage.crash(A0, A1)
+      await stage.pass(20_000)
+      await stage.publish(B1, 't', '')
+      await stage.until(() => stage.broker(B0).mqtt.retained.entryOf('t') === undefined, 90_000, 1000)
+      await stage.restart(A0, A1)
+      await stage.pass(10_000)
+      for (const worker of [A1, C1]) assert.deepEqual(await stage.read(worker, 't'), [])
+    })
+
+    it('survives the loss of a machine, whose new second worker copies nothing', async () => {
+      const stage = await SharingStage.start({ copies: 2 })
+      await stage.publishPending()
+      for (const worker of [A0, A1]) stage.node(worker).loseMachine()
+      await stage.untilRole('reader')
+      await stage.pass(10_000)
+      assert.equal(stage.broker(A1).retainedSync.stats.repaired, 0)
+      for (const worker of [A1, C1]) assert.deepEqual(await stage.read(worker, 't'), ['stored new'])
+    })
+  })
+
+  describe('is used', () => {
+    it('from the third machine on, and then takes over all large payloads', async () => {
+      const stage = await new SharingStage().boot(4)
+      const topics = Array.from({ length: 12 }, (_, number) => `large/${number}`)
+      for (const topic of topics) await stage.publish(A1, topic, LARGE)
+      await stage.pass(20_000)
+      assert.equal(stage.broker(A1).sharedIndex.role, undefined)
+      await stage.restart(C0, C1)
+      const assertReadable = async (): Promise<void> => {
+        const client = await stage.subscribe(C1, 'large/#')
+        await stage.pass(500)
+        for (const topic of topics) assert.deepEqual(stage.received(client, topic), [`stored ${LARGE}`])
+      }
+      await assertReadable()
+      await stage.until(
+        () => [A1, B1, C1].every(one => stage.broker(one).mqtt.retained.entryCount === 0),
+        90_000,
+        500,
+      )
+      stage.crash(A0, A1, B1, C1)
+      await stage.restart(C1)
+      await assertReadable()
+    })
+
+    it('only while all members support it, and subscriptions are current throughout', async () => {
+      const stage = await SharingStage.start()
+      await stage.publish(A1, 'kept', 'x')
+      let count = 0
+      for (const [protocolLevel, role] of [
+        [0, undefined],
+        [PROTOCOL_LEVEL, 'reader'],
+      ] as const) {
+        stage.broker(B0).coordinator.presence.describe({ protocolLevel })
+        while (stage.broker(C1).sharedIndex.role !== role) {
+          assert(++count < 100)
+          await stage.publish(A1, `t/${count}`, 'new')
+          assert.deepEqual(await stage.read(C1, `t/${count}`), ['stored new'])
+          await stage.pass(500)
+        }
+        assert.deepEqual(await stage.read(C1, 'kept'), ['stored x'])
+      }
+    })
+
+    it('only while it is configured', async () => {
+      const stage = await SharingStage.start()
+      await stage.publishPending()
+      stage.world.retained.isIndexShared = false
+      stage.crash(A1, B1, C1)
+      await stage.restart(A1, B1, C1)
+      await stage.untilRole(undefined)
+      await stage.pass(15_000)
+      for (const worker of [A1, B1, C1]) assert.equal(await stage.valueOn(worker, 't'), 'new')
+    })
+
+    it('only well below the limits, which every worker then enforces', async () => {
+      const stage = await SharingStage.start({ retained: { retainedBytesMax: 64 * 2 ** 20 + 2000 } })
+      for (const topic of ['a', 'b', 'c']) await stage.publish(A1, topic, 'x'.repeat(1000))
+      await stage.untilRole(undefined)
+      assert.equal(stage.broker(C1).mqtt.retained.byteCount, stage.broker(C0).mqtt.retained.byteCount)
+    })
+
+    it('only without tenants, whose first messages wait for an index that enforces the quota', async () => {
+      const stage = await SharingStage.start({ users: { acls: [] } })
+      const { records } = stage.broker(A0).features.directory!
+      await Promise.all([
+        records.write(() => [{ kind: 'tenants', name: 'acme', record: { retainedMax: 1 } }]),
+        stage.pass(100),
+      ])
+      await stage.publish(A0, fullTopic('acme', 'first'), 'x')
+      const client = await stage.connect(C1, 'c')
+      client.publish(fullTopic('acme', 'second'), 1, { retain: true })
+      await stage.pass(500)
+      assert.equal(client.outstanding, 1)
+      await stage.untilRole(undefined)
+      await stage.pass(3000)
+      assert.equal(client.outstanding, 0)
+      for (const worker of [A0, C1])
+        assert.equal(stage.broker(worker).mqtt.retained.limits.tenantMessages.of('acme'), 1)
+    })
+
+    it('only without links, which send every earlier message', async () => {
+      const regions = new Regions()
+      const [eu, us] = [await regions.add('eu', 3, 1, 2), await regions.add('us')]
+      const publisher = await eu.client()
+      for (let number = 0; number < 40; number++) publisher.publish(`fleet/${number}`, 1, { retain: true })
+      await regions.pass(20)
+      assert.equal(eu.brokers[C1]?.mqtt.retained.entryCount, 0)
+      await regions.link({ partitions: 6 })
+      assert(
+        eu.brokers.every(
+          one => one.sharedIndex.hasCompleteIndex || one.features.connectors.here().length === 0,
+        ),
+      )
+      await regions.pass(5)
+      assert([A1, B1, C1].some(worker => eu.brokers[worker]?.features.connectors.here().length !== 0))
+      assert.equal(us.retained()[0]?.length, 40)
+    })
+  })
+})

@@ -1,0 +1,94 @@
+import assert from 'node:assert/strict'
+import { brokerMessage } from '../../src/mqtt/own-publications.ts'
+import { A0, A1, B0, B1, C0, C1, SharingStage } from './support/sharing-stage.ts'
+
+describe('a retained index that workers share', function () {
+  this.timeout(300_000)
+  let stage: SharingStage
+
+  before(async () => {
+    stage = await SharingStage.start()
+  })
+
+  it('has a message on two machines at its PUBACK, and later once per machine', async () => {
+    const values = async (): Promise<unknown[]> => {
+      const all = []
+      for (const worker of [A0, A1, B0, B1, C0, C1]) all.push(await stage.valueOn(worker, 't'))
+      return all
+    }
+    await stage.publishPending()
+    assert.deepEqual((await values()).slice(A1), ['new', 'new', undefined, 'old', undefined])
+    await stage.pass(15_000)
+    assert.deepEqual(await values(), ['new', undefined, 'new', undefined, 'new', undefined])
+    const count = stage
+      .broker(C1)
+      .metrics()
+      .find(({ name }) => name === 'retained_messages')
+    assert.equal(count?.read(), stage.broker(C0).mqtt.retained.count)
+  })
+
+  it('gives a SUBSCRIBE on any worker the acknowledged value or deletion', async () => {
+    for (const worker of [A0, A1, C1])
+      for (const value of ['new', '']) {
+        const topic = `fresh/${worker}/${value}`
+        await stage.publish(C0, topic, 'old')
+        await stage.beginBatching(A1)
+        await stage.publish(A1, topic, value)
+        assert.deepEqual(await stage.read(worker, topic), value === '' ? [] : ['stored new'])
+      }
+  })
+
+  it('sends a message at once to the index of an interested worker, whose next SUBSCRIBE announces nothing', async () => {
+    const first = await stage.subscribe(C1, 'known')
+    await stage.beginBatching(A1)
+    await stage.publish(A1, 'known', 'new')
+    assert.equal(await stage.valueOn(C0, 'known'), 'new')
+    assert.deepEqual(await stage.read(C1, 'known'), ['stored new'])
+    assert.deepEqual(stage.received(first, 'known'), ['live new'])
+  })
+
+  it('delivers a message once that is published while a subscription propagates', async () => {
+    const client = await stage.connect(C1, 'racing')
+    await stage.beginBatching(A1)
+    for (let step = 0; step < 20; step++) {
+      client.subscribe({ filter: `race/${step}`, qos: 1, barrier: step % 2 === 0 ? 'settled' : 'local' })
+      await stage.pass(step)
+      await stage.publish(A1, `race/${step}`, 'x')
+      await stage.pass(50)
+    }
+    await stage.pass(2500)
+    for (let step = 0; step < 20; step++)
+      assert.equal(stage.received(client, `race/${step}`).length, 1, `${step}`)
+  })
+
+  it('is read in pages, with large payloads from their holders', async () => {
+    const payloads = Array.from({ length: 200 }, (_, number) =>
+      `${number}`.padEnd(number < 5 ? 5000 : 1000, 'x'),
+    )
+    for (const [number, payload] of payloads.entries())
+      stage.broker(A1).mqtt.publications.publish(brokerMessage(`wide/${number}`, payload, 1, true))
+    await stage.pass(100)
+    const client = await stage.subscribe(C1, 'wide/#')
+    await stage.pass(1000)
+    for (const [number, payload] of payloads.entries())
+      assert.deepEqual(stage.received(client, `wide/${number}`), [`stored ${payload}`])
+  })
+
+  it('leaves each worker its own statistics', async () => {
+    for (const worker of [C0, C1])
+      stage.broker(worker).mqtt.retained.announce(brokerMessage('$SYS/worker', `${worker}`, 0, true))
+    assert.deepEqual(await stage.read(C1, '$SYS/worker'), [`stored ${C1}`])
+  })
+
+  it('lets a later message win against a clock that jumps, and then stays, 400 ms ahead', async () => {
+    await stage.beginBatching(A1)
+    for (const nodeId of ['node-0', 'node-0.w1']) stage.world.jumpWallClock(nodeId, 400)
+    for (const topic of ['jumped', 'ahead']) {
+      await stage.publish(A1, topic, 'offline')
+      await stage.pass(5)
+      await stage.publish(C1, topic, 'online')
+      await stage.pass(6000)
+      assert.deepEqual(await stage.read(B1, topic), ['stored online'], topic)
+    }
+  })
+})
