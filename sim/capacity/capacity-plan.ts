@@ -6,6 +6,7 @@
  * sessions.
  */
 import { limits } from '../../core/limits.ts'
+import { SHARING_MACHINES_MIN } from '../../routing/retained/sharing/sharing-policy.ts'
 import { readParameters, real, refuse, whole, type ValuesOf } from '../parameters.ts'
 
 export const workloadParameters = {
@@ -106,6 +107,12 @@ export const deviceParameters = {
     0,
     1_000,
     'retained messages that a client publishes on connecting in the return profile',
+  ),
+  sharedRetainedIndex: whole(
+    0,
+    0,
+    1,
+    '1 if the workers of a node share one retained index (retained.sharedIndexMessagesMin)',
   ),
   passwordHashUs: real(
     0,
@@ -232,6 +239,11 @@ export function ofMembers(asked: Workload): Workload {
   const { nodes, workers, crossNodeShare } = asked
   const apart = (1 - crossNodeShare) * (1 - 1 / workers)
   return { ...asked, nodes: nodes * workers, crossNodeShare: crossNodeShare + apart }
+}
+
+/** Returns how many workers share one index, which the first of them keeps. Assumes a cluster without tenants, bridges and links. */
+export function workersPerIndex({ asked, devices }: CapacityPlan): number {
+  return devices.sharedRetainedIndex === 1 && asked.nodes >= SHARING_MACHINES_MIN ? asked.workers : 1
 }
 
 /** Parses comma-separated client counts, or `none`. */

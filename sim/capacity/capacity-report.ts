@@ -50,8 +50,10 @@ function verdictSection({ plan, loads, walls, retainedRateMax, settings }: Capac
         : `Over the limit: ${beyond.join(', ')}.`,
       `Retained updates: ${countText(retainedUpdatesOf(plan.workload))}/s. The cluster sustains ` +
         `${countText(retainedRateMax.loaded)}/s beside the other messages, and ${countText(retainedRateMax.alone)}/s without them.`,
-      ...settings.map(
-        setting => `Raise ${setting.key} from ${setting.default} to at least ${setting.required}.`,
+      ...settings.map(setting =>
+        setting.default === null
+          ? `Set ${setting.key} to at most ${setting.required}.`
+          : `Raise ${setting.key} from ${setting.default} to at least ${setting.required}.`,
       ),
       `CPU use is estimated within ±${100 * CPU_MARGIN} %, and the upper end is compared with the limit.`,
       '✓ below 70 % of the limit, ! below the limit, ✗ over the limit.',

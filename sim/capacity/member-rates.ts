@@ -1,6 +1,6 @@
 /** Derives the work of one member, which is a node or one of its workers, from the workload of the cluster. */
 import { turnMsAt } from '../../core/coalescing-policy.ts'
-import type { CapacityPlan, Workload } from './capacity-plan.ts'
+import { workersPerIndex, type CapacityPlan, type Workload } from './capacity-plan.ts'
 import type { CoordinationLoad } from './coordination-load.ts'
 import { interestChanges } from './gossip-load.ts'
 import type { NodeTraffic } from './node-load.ts'
@@ -16,6 +16,8 @@ export interface MemberRates {
   readonly siblings: number
   /** A machine has one first worker and, if it has several, one that relays while the cluster uses relays. */
   readonly role: 'first' | 'relay' | 'other'
+  /** Workers that share one retained index. */
+  readonly workersPerIndex: number
   /** Writes to the replica that this member hosts, relative to its own writes. */
   readonly hostedShare: number
   /** Shares of the clients, by the engine that terminates their TLS. */
@@ -41,11 +43,12 @@ export interface MemberRates {
 
 /** Returns the rates of a machine's first worker. `statuses` is the cluster's retained publishes beyond the workload's regular ones. */
 export function memberRates(
-  { asked, workload, devices, run }: CapacityPlan,
+  plan: CapacityPlan,
   traffic: NodeTraffic,
   coordination: CoordinationLoad,
   statuses: number,
 ): MemberRates {
+  const { asked, workload, devices, run } = plan
   const { nodes: members, workers } = workload
   const clients = workload.clients / members
   const connects = coordination.connectsPerSecond / members
@@ -57,6 +60,7 @@ export function memberRates(
     remotePeers: members - workers,
     siblings: workers - 1,
     role: 'first',
+    workersPerIndex: workersPerIndex(plan),
     hostedShare: 1,
     tls: { native: tlsShare * devices.nativeTlsShare, node: tlsShare * (1 - devices.nativeTlsShare) },
     publishes: traffic.publishes,
@@ -78,7 +82,14 @@ export function memberRates(
 /** Places the member among a few single-process nodes, which divide the other end of all its messages among them. */
 function withBenchPeers(rates: MemberRates, peers: number): MemberRates {
   const forwards = { remoteForwards: rates.publishes, siblingForwards: 0 }
-  return { ...rates, ...forwards, remotePeers: peers, siblings: 0, hostedShare: 1 / peers }
+  return {
+    ...rates,
+    ...forwards,
+    remotePeers: peers,
+    siblings: 0,
+    workersPerIndex: 1,
+    hostedShare: 1 / peers,
+  }
 }
 
 /** Returns the regular retained updates per second in the whole cluster. */

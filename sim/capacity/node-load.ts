@@ -10,6 +10,7 @@ import type { Constants } from '../constants/constants.ts'
 import {
   expectedDistinctCount,
   nodeSubscriptions,
+  workersPerIndex,
   type CapacityPlan,
   type Workload,
 } from './capacity-plan.ts'
@@ -85,11 +86,8 @@ export interface NodeMemory {
   readonly failover: number
 }
 
-export function nodeMemory(
-  { workload, limits: { kernelBytesPerConnection }, memory, devices }: CapacityPlan,
-  structures: Structures,
-  constants: Constants,
-): NodeMemory {
+export function nodeMemory(plan: CapacityPlan, structures: Structures, constants: Constants): NodeMemory {
+  const { workload, memory, devices } = plan
   const { values } = constants
   const { clients, all, device } = nodeSubscriptions(workload)
   const { persistentShare, subscriptionsPerClient, nodes, workers } = workload
@@ -110,7 +108,7 @@ export function nodeMemory(
       terminatedTlsShare(workload) *
       Math.max(0, tlsClientBytes - values['node.bytesPerIdleClient'].value),
     wills: clients * connectedShare * devices.willShare * values['node.bytesPerWill'].value,
-    kernel: clients * connectedShare * kernelBytesPerConnection,
+    kernel: clients * connectedShare * plan.limits.kernelBytesPerConnection,
     // The per-client constant already includes one subscription.
     subscriptions:
       connectedShare *
@@ -135,9 +133,9 @@ export function nodeMemory(
     ...broker,
     deduplication: nodes * limits.seenNumbersMax * Uint32Array.BYTES_PER_ELEMENT,
     failover: promoted + (sumOf(sessions) + broker.queued) / survivors,
-    // Every node indexes every retained message. Payloads are on disk, and recently written or requested ones are also cached.
+    // This is the mean of a machine's workers. Payloads are on disk, and recently written or requested ones are also cached.
     retained:
-      retained * values['node.bytesPerRetained'].value +
+      (retained * values['node.bytesPerRetained'].value) / workersPerIndex(plan) +
       limits.retainedReadBytesMax +
       (holdsAllRetained(workload) ? 0 : limits.retainedCacheBytesMax),
   }
@@ -147,8 +145,12 @@ export function sumOf(parts: object): number {
   return (Object.values(parts) as number[]).reduce((sum, part) => sum + part, 0)
 }
 
-/** Bytes on a node's disk. */
-export function nodeDisk(workload: Workload, constants: Constants): Readonly<Record<string, number>> {
+/** Mean bytes on a member's disk, if `sharers` workers share each retained index. */
+export function nodeDisk(
+  workload: Workload,
+  constants: Constants,
+  sharers = 1,
+): Readonly<Record<string, number>> {
   const { values } = constants
   const { clients, all } = nodeSubscriptions(workload)
   const { persistentShare, messageBytes } = workload
@@ -166,7 +168,7 @@ export function nodeDisk(workload: Workload, constants: Constants): Readonly<Rec
     ...own,
     /** Each node also hosts a replica of another node's data. */
     copies: sumOf(own),
-    retained: workload.clients * workload.retainedPerClient * bytesPerRetained(workload),
+    retained: (workload.clients * workload.retainedPerClient * bytesPerRetained(workload, sharers)) / sharers,
   }
 }
 

@@ -2,7 +2,7 @@
 import { IN_USE_MAX } from '../../coordination/store/store-size.ts'
 import type { Constants } from '../constants/constants.ts'
 import { rangeText } from '../figures.ts'
-import { nodeSubscriptions, type CapacityPlan } from './capacity-plan.ts'
+import { nodeSubscriptions, workersPerIndex, type CapacityPlan } from './capacity-plan.ts'
 import { reconnectProfiles } from './coordination-load.ts'
 import { cpuUses } from './node-cpu.ts'
 import {
@@ -50,7 +50,7 @@ export function loadOf(plan: CapacityPlan, constants: Constants, built?: Structu
   const { workload } = plan
   const structures = built ?? expectedStructures(workload)
   const memory = nodeMemory(plan, structures, constants)
-  const disk = nodeDisk(workload, constants)
+  const disk = nodeDisk(workload, constants, workersPerIndex(plan))
   const profiles = reconnectProfiles.map(profile => profileLoad(plan, profile, structures, constants))
   const load = { clients: workload.clients, structures, memory, disk, profiles }
   return { ...load, resources: resourcesOf(plan, constants, load) }

@@ -1,4 +1,4 @@
-/** Calculates the cost of retained messages (PROTOCOL 10.3 and 10.7). */
+/** Calculates the cost of retained messages (PROTOCOL 10.3, 10.7 and 10.11). */
 import { BATCH_INTERVAL_MS } from '../../routing/retained/batch-sender.ts'
 import type { Workload } from './capacity-plan.ts'
 import type { MemberRates } from './member-rates.ts'
@@ -24,28 +24,33 @@ export interface RetainedTraffic {
 
 export function retainedTraffic(rates: MemberRates): RetainedTraffic {
   const { workload, retainedPublishes: publishes, retainedUpdates } = rates
-  const peers = rates.remotePeers + rates.siblings
+  const sharers = rates.workersPerIndex
+  const hasIndex = sharers === 1 || rates.role === 'first'
+  const otherIndexes = (rates.remotePeers + rates.siblings + 1) / sharers - 1
+  // Every worker sends, but a worker with an index receives for all who share it.
+  const weight = (1 + (hasIndex ? sharers : 0)) / 2
   const isLarge = (bytes: number): boolean => bytes > RETAINED_INLINE_BYTES_MAX
-  const receiversOf = (bytes: number): number => Math.min(peers, isLarge(bytes) ? RETAINED_HOLDERS : 1)
+  const receiversOf = (bytes: number): number => Math.min(otherIndexes, isLarge(bytes) ? RETAINED_HOLDERS : 1)
   const forwardBytes = meanOverSizes(
     workload,
     bytes => receiversOf(bytes) * (wireBytes.retainedForward + bytes + wireBytes.position),
   )
   const entryBytes = wireBytes.retainedEntry + meanOverSizes(workload, bytes => (isLarge(bytes) ? 0 : bytes))
-  const streams = Math.max(0, peers - 1)
+  const streams = Math.max(0, otherIndexes - 1)
   const batches = streams * Math.min(publishes, 1000 / BATCH_INTERVAL_MS)
   return {
-    stored: retainedUpdates,
-    forwards: publishes * meanOverSizes(workload, receiversOf),
-    batches,
-    bytes: publishes * (forwardBytes + streams * entryBytes) + batches * wireBytes.retainedBatch,
+    // A worker without an index stores its own clients' messages, and soon deletes them.
+    stored: hasIndex ? retainedUpdates : 2 * publishes,
+    forwards: weight * publishes * meanOverSizes(workload, receiversOf),
+    batches: weight * batches,
+    bytes: weight * (publishes * (forwardBytes + streams * entryBytes) + batches * wireBytes.retainedBatch),
     clientBytes: publishes * meanOverSizes(workload, bytes => bytes),
   }
 }
 
-/** Returns the mean bytes that one node stores per retained message in the cluster. */
-export function bytesPerRetained(workload: Workload): number {
-  const heldShare = Math.min(1, RETAINED_HOLDERS / workload.nodes)
+/** Returns the mean bytes that a member with an index stores per retained message in the cluster. */
+export function bytesPerRetained(workload: Workload, sharers: number): number {
+  const heldShare = Math.min(1, (RETAINED_HOLDERS * sharers) / workload.nodes)
   return (
     RETAINED_KEY_BYTES +
     meanOverSizes(workload, bytes => (bytes > RETAINED_INLINE_BYTES_MAX ? bytes * heldShare : bytes))

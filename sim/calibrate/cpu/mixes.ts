@@ -128,6 +128,7 @@ export function memberRatesOf(mix: Mix, hostedReplicas: number): MemberRates {
     remotePeers: mix.isOnWorkers ? 0 : (mix.peers ?? PEERS),
     siblings,
     role: 'first',
+    workersPerIndex: 1,
     hostedShare: forwarded > 0 ? hostedReplicas / PEERS : 0,
     tls: { native: Number(mix.transport === 'native'), node: Number(mix.transport === 'node') },
     publishes: unmatched + local + forwarded,

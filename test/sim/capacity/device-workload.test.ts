@@ -98,6 +98,30 @@ describe('the capacity model of a device fleet', () => {
     assert.equal(sticky({ workers: '1' }).processor.relay, 0)
   })
 
+  it('charges a shared retained index to the first worker of each machine, or to all workers with only two machines', () => {
+    const stored = (nodes: string) => {
+      const { cores, mainThread } = loadOf(
+        plan({ nodes, 'shared-retained-index': '1' }),
+        constantsWith({ 'retained.cpuUsPerStored': 360 }, 0),
+      ).profiles[0]!
+      return [(4 * cores.estimate).toFixed(0), mainThread.estimate.toFixed(1)]
+    }
+    assert.deepEqual(
+      [stored('20'), stored('2')],
+      [
+        ['1', '1.0'],
+        ['4', '1.0'],
+      ],
+    )
+  })
+
+  it('divides the memory of a shared retained index among the workers, and names its setting', () => {
+    const shared = { 'shared-retained-index': '1' }
+    const saved = sticky().memory.retained - sticky(shared).memory.retained
+    assert.equal(Math.round(saved / constants.values['node.bytesPerRetained'].value), 7.5e6)
+    assert.equal(requiredSettings(plan(shared)).at(-1)?.key, 'retained.sharedIndexMessagesMin')
+  })
+
   it('charges offloaded TLS to the load balancers', () => {
     const { processor, memory, balancer } = sticky({ 'tls-offload-share': '1' })
     assert.deepEqual([processor.tls, memory.tls], [0, 0])
