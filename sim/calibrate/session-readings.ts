@@ -128,7 +128,7 @@ export function subscribeOnce(crowd: string) {
   return (connection: LoadConnection, index: number) => connection.subscribe(filterOf(crowd, index), 0)
 }
 
-export async function subscribeMore(connections: readonly LoadConnection[]): Promise<void> {
+async function subscribeMore(connections: readonly LoadConnection[]): Promise<void> {
   await forEachConcurrently(connections.length, async index => {
     for (let i = 0; i < MORE_SUBSCRIPTIONS; i++)
       await connections[index]?.subscribe(filterOf(`more-${i}`, 1_000_000 + index), 0)

@@ -20,7 +20,7 @@ export const MIGRATION = {
 }
 
 /** Per second. */
-export interface ReplicationLoad {
+interface ReplicationLoad {
   /** Deliveries that are stored until their PUBACK. */
   readonly messages: number
   readonly commits: number
