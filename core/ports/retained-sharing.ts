@@ -12,6 +12,8 @@ export interface RetainedUsage {
 export interface RemoteCursor extends Omit<RetainedCursor, 'skip'> {
   /** True while `next` can return nothing until a page arrives. */
   readonly isWaiting: boolean
+  /** Requests the first page, unless that has been done. Returns true while a member's response is outstanding. */
+  prefetch(): boolean
   /** Omits the topics' messages. Messages that were already requested are omitted only if they match `isSuperseded`. */
   skip(topics: readonly string[], isSuperseded: (message: Publication) => boolean): void
 }

@@ -61,6 +61,20 @@ describe('a retained index that workers share', function () {
       assert.equal(stage.received(client, `race/${step}`).length, 1, `${step}`)
   })
 
+  it('sends the stored messages to a client that unsubscribes without waiting for SUBACK', async () => {
+    for (const barrier of ['settled', 'local'] as const) {
+      const topics = [`brief/${barrier}/1`, `brief/${barrier}/2`]
+      for (const topic of topics) await stage.publish(C0, topic, 'before')
+      const client = await stage.connect(C1, `brief-${barrier}`)
+      for (const filter of topics) client.subscribe({ filter, qos: 1, barrier })
+      for (const filter of topics.toReversed()) client.unsubscribe({ filter, qos: 1, barrier })
+      await stage.until(() => client.isSubscribed, 1000)
+      for (const topic of topics) await stage.publish(C0, topic, 'after')
+      await stage.pass(500)
+      for (const topic of topics) assert.deepEqual(stage.received(client, topic), ['stored before'])
+    }
+  })
+
   it('is read in pages, with large payloads from their holders', async () => {
     const payloads = Array.from({ length: 200 }, (_, number) =>
       `${number}`.padEnd(number < 5 ? 5000 : 1000, 'x'),

@@ -57,6 +57,12 @@ export class PagedCursor implements RemoteCursor {
     return !this.#isAtEnd && (this.#hasPage || this.#hasSkipped)
   }
 
+  prefetch(): boolean {
+    if (this.#hasPage || this.#isAtEnd) return false
+    if (!this.isWaiting) this.#request()
+    return this.isOpenAtSource
+  }
+
   next(): Publication | undefined {
     if (this.#statistics?.isDone === false) {
       const message = this.#statistics.next()

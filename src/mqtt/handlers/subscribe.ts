@@ -20,6 +20,9 @@ import type { ClientIdentity, SessionConnection } from '../connection/connection
 import type { ConnectionServices } from '../connection/connection-services.ts'
 import type { RetainedDelivery } from '../retained/retained-delivery.ts'
 
+/** How often an UNSUBSCRIBE checks whether its subscription has read a shared retained index. */
+const FIRST_BATCH_RETRY_MS = 10
+
 export interface SubscribingConnection extends SessionConnection, ClientIdentity {
   readonly isBridge: boolean
   readonly pendingRetained: RetainedDelivery | undefined
@@ -273,8 +276,13 @@ export function handleUnsubscribe(
   }
   const fault = faultOfFilters(connection, unsubscriptions)
   if (fault !== undefined) return fault
-  const codes = unsubscriptions.map(given => {
-    const filter = connection.tenant === undefined ? given : fullFilter(connection.tenant, given)
+  const { tenant } = connection
+  const filters = unsubscriptions.map(given => (tenant === undefined ? given : fullFilter(tenant, given)))
+  if (connection.pendingRetained?.awaitFirstBatches(filters) === true) {
+    services.clock.schedule(FIRST_BATCH_RETRY_MS, () => connection.continueReading())
+    return 'retry'
+  }
+  const codes = filters.map(filter => {
     const parsed = parseFilter(filter)
     if (parsed && !session.rights.mayUnsubscribe(parsed.filter, parsed.group)) return reason.notAuthorized
     if (!session.subscriptions.remove(filter) && services.queues?.unsubscribe(session, filter) !== true)

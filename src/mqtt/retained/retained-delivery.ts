@@ -54,6 +54,13 @@ export class RetainedDelivery {
     this.pump()
   }
 
+  /** Returns true if an UNSUBSCRIBE of these filters must wait; see `RetainedReplay.awaitFirstBatch`. */
+  awaitFirstBatches(filters: readonly string[]): boolean {
+    if (this.#replays.size > REPLAYS_MAX) return false
+    const ending = [...this.#replays].filter(({ subscription }) => filters.includes(subscription.filter))
+    return ending.filter(replay => replay.awaitFirstBatch()).length > 0
+  }
+
   unsubscribed(filter: string): void {
     for (const replay of this.#replays) {
       if (replay.subscription.filter !== filter) continue

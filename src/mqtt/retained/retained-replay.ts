@@ -110,9 +110,14 @@ export class RetainedReplay {
     if (this.#liveBytes > LIVE_BYTES_MAX) this.#moveToCursor(live)
   }
 
+  /** Returns true if `unsubscribe` would come too early, because the first batch is on its way from another member. */
+  awaitFirstBatch(): boolean {
+    return this.#remote?.prefetch() === true
+  }
+
   /** Limits the replay to the current batch, or the first, so that nothing published from now on is sent [MQTT-3.10.4-2]. */
   unsubscribe(): void {
-    if (this.#steps === 0) this.#readBatch()
+    if (this.#batch.length === 0) this.#readBatch()
     this.#isUnsubscribed = true
     this.#cursor.close()
   }
