@@ -270,7 +270,7 @@ function makeWorld({
       ...(hasUsers ? userQueues : []),
     ],
     users: hasUsers ? { acls: [] } : undefined,
-    retained: hasRetained ? retainedSettings(seed) : {},
+    retained: { ...(hasRetained && retainedSettings(seed)), isIndexShared: seed % 4 < 2 },
     verificationStep: hasDevices ? 1 : undefined,
     latency: latencies[seed % latencies.length] as LatencyProfile,
     gossip: { lost: seed % 4 === 0 ? 0.3 : 0.02, doubled: 0.05, delayMs: 10 },
