@@ -1,5 +1,5 @@
 /**
- * Writes docs/CONFORMANCE.md from the titles of the tests. Exits 1 if a test or an exemption cites an unknown MQTT statement, or if an
+ * Writes docs/reference/CONFORMANCE.md from the titles of the tests. Exits 1 if a test or an exemption cites an unknown MQTT statement, or if an
  * exempt statement has a test.
  *   --check   writes nothing, and also exits 1 if the document is stale
  *   --strict  also exits 1 if a normative statement has neither a test nor an exemption
@@ -12,7 +12,7 @@ import { conformanceInput, conformanceMarkdown, conformanceReport } from '../tes
 import { scanTests, type ScannedTest } from '../test/conformance/scanner.ts'
 
 const root = join(import.meta.dirname, '..')
-const document = join(root, 'docs/CONFORMANCE.md')
+const document = join(root, 'docs/reference/CONFORMANCE.md')
 
 const { values } = parseArgs({ options: { check: { type: 'boolean' }, strict: { type: 'boolean' } } })
 
@@ -30,7 +30,7 @@ const markdown = await format(conformanceMarkdown(report), {
 const problems = [...report.faults]
 if (values.check === true) {
   const published = await readFile(document, 'utf8').catch(() => '')
-  if (published !== markdown) problems.push('docs/CONFORMANCE.md is stale: run npm run conformance')
+  if (published !== markdown) problems.push('docs/reference/CONFORMANCE.md is stale: run npm run conformance')
 } else {
   await mkdir(dirname(document), { recursive: true })
   await writeFile(document, markdown)

@@ -16,6 +16,6 @@ const pages = {
   'METRICS.md': metricsMarkdown(metrics),
 }
 for (const [name, markdown] of Object.entries(pages)) {
-  const path = join(import.meta.dirname, '../docs', name)
+  const path = join(import.meta.dirname, '../docs/reference', name)
   await writeFile(path, await format(markdown, { ...(await resolveConfig(path)), parser: 'markdown' }))
 }

@@ -4,7 +4,7 @@ const MINIMUM: Version = [3, 4, 0]
 
 const NO_DELETES = 'may refuse even deletes once it is full (NOSPACE), so ending sessions frees no space'
 
-/** etcd bugs that a node warns about; docs/ETCD.md lists more. Each affects the releases before `fixedIn` in the same minor version. */
+/** etcd bugs that a node warns about; docs/operate/ETCD.md lists more. Each affects the releases before `fixedIn` in the same minor version. */
 const FAULTS: readonly { readonly fixedIn: Version; readonly fault: string }[] = [
   { fixedIn: [3, 5, 3], fault: 'may leave its members with different data after a crash' },
   { fixedIn: [3, 4, 20], fault: NO_DELETES },

@@ -1,4 +1,4 @@
-/** Rules check and change each message on the node that receives it. docs/RULES.md describes them. */
+/** Rules check and change each message on the node that receives it. docs/use/RULES.md describes them. */
 import type { Publication } from '../publication.ts'
 import type { QoS } from '../qos.ts'
 import type { Clock } from './clock.ts'

@@ -6,7 +6,7 @@
 #   docker compose run --rm node-0 etcd init --config /etc/grapevine/node.yaml
 #   docker compose up --build
 #
-# Later starts need only the last command. MQTT listens on 127.0.0.1:1883, and clients need no password. Read docs/DEPLOY.md before you
+# Later starts need only the last command. MQTT listens on 127.0.0.1:1883, and clients need no password. Read docs/operate/DEPLOY.md before you
 # expose it.
 name: grapevine-managed
 

@@ -4,7 +4,7 @@
 #   docker compose -f deploy/container/compose.yaml up --build
 #
 # MQTT listens on 127.0.0.1:1883, Prometheus on 9090 and Grafana on 3000 (admin, admin). Clients need no password, so all ports are bound
-# to loopback. Read docs/DEPLOY.md before you expose them.
+# to loopback. Read docs/operate/DEPLOY.md before you expose them.
 name: grapevine
 
 # Services that are built have no `image`: Compose builds them in parallel, and fails if two of them export the same tag.

@@ -1,4 +1,4 @@
-# Prometheus alerting rules. Each `runbook` annotation is a section title in docs/RUNBOOK.md. The scrape job must be named grapevine, as in
+# Prometheus alerting rules. Each `runbook` annotation is a section title in docs/operate/RUNBOOK.md. The scrape job must be named grapevine, as in
 # prometheus.yaml. A node with several workers exports each metric once per worker, and each worker is a cluster member.
 groups:
   - name: grapevine

@@ -18,7 +18,7 @@ import { sweptFields, type Scenario } from './scenario.ts'
 
 /** Target for the P99 of subscription propagation. */
 const PROPAGATION_MS_MAX = 100
-/** Maximum miss rate for messages published `PROPAGATION_MS_MAX` after SUBACK (docs/PERFORMANCE.md). */
+/** Maximum miss rate for messages published `PROPAGATION_MS_MAX` after SUBACK (docs/measure/PERFORMANCE.md). */
 const MISSED_SHARE_MAX = 0.0001
 
 export function convergenceReport(convergence: Convergence): Report {

@@ -1,6 +1,6 @@
 /**
  * The admin API's own error codes, each with its HTTP status, meaning and remedy. BAD_REQUEST may also have another 4xx status.
- * `npm run references` writes them to docs/ERRORS.md.
+ * `npm run references` writes them to docs/reference/ERRORS.md.
  */
 export const adminErrorCodes = {
   BAD_REQUEST: [

@@ -26,7 +26,7 @@ export const WORKERS_MAX = 64
 
 /**
  * Every configuration key with its type, bounds, default and description. Flags, variables, help text,
- * docs/CONFIGURATION.md and `NodeConfig` are derived from it. A key states its unit in its name or in `meta`.
+ * docs/reference/CONFIGURATION.md and `NodeConfig` are derived from it. A key states its unit in its name or in `meta`.
  */
 export const configSchema = z.strictObject({
   node: z

@@ -26,7 +26,7 @@ export interface HookServices {
   readonly logger: ApplicationLogger
 }
 
-/** The default export of `hooks.file`, or the `hooks` component of `createNode`. docs/HOOKS.md describes it. */
+/** The default export of `hooks.file`, or the `hooks` component of `createNode`. docs/use/HOOKS.md describes it. */
 export interface Hooks extends AccessHooks {
   /** The topic filters whose messages `onPublish` gets. Required with it. */
   readonly publishFilters?: readonly string[]

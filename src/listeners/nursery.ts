@@ -68,7 +68,7 @@ function openNursery(): Nursery {
     }
   }).observe({ entryTypes: ['gc'] })
   tuneHeapGrowth()
-  // V8 would collect a nursery that is 80 % full between two event-loop turns. See "CPU and memory" in docs/DECISIONS.md.
+  // V8 would collect a nursery that is 80 % full between two event-loop turns. See "CPU and memory" in docs/design/DECISIONS.md.
   setFlagsFromString('--no-minor-gc-task')
   return {
     get isHeapMarked() {

@@ -113,7 +113,7 @@ export class LingeringStore extends StoreWrapper implements Store {
     else if (this.#pending.size === 0) this.#reset()
   }
 
-  /** Replaces the collections instead of clearing them; see "Busy maps" in docs/DECISIONS.md. */
+  /** Replaces the collections instead of clearing them; see "Busy maps" in docs/design/DECISIONS.md. */
   #reset(): void {
     this.#pending = new Map()
     this.#held = new Map()

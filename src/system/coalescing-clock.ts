@@ -30,7 +30,7 @@ class PolledTimer implements Timer {
 
 /**
  * Sleeps briefly once an event loop turn has flushed its output, so that the next turn handles several packets. It blocks the thread, and
- * is therefore only for a process that runs nothing but Grapevine. See "Input is coalesced" in docs/DECISIONS.md.
+ * is therefore only for a process that runs nothing but Grapevine. See "Input is coalesced" in docs/design/DECISIONS.md.
  */
 export class CoalescingClock extends SystemClock {
   readonly coalescing = new CoalescingPolicy(this)

@@ -1,6 +1,6 @@
 /**
  * Every use of undocumented parts of `net.Socket`. They are probed once; if the probe fails, listeners and mesh links use only public
- * interfaces. See "Socket internals" in docs/DECISIONS.md for what is then lost.
+ * interfaces. See "Socket internals" in docs/design/DECISIONS.md for what is then lost.
  */
 import { Socket } from 'node:net'
 

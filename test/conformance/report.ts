@@ -69,7 +69,7 @@ export function conformanceReport({ statements, exemptions, tests }: Conformance
   return { rows, gaps, faults }
 }
 
-/** Renders the report as `docs/CONFORMANCE.md`. Links are relative to that file. */
+/** Renders the report as `docs/reference/CONFORMANCE.md`. Links are relative to that file. */
 export function conformanceMarkdown({ rows }: ConformanceReport): string {
   return [
     '# Conformance',
@@ -116,7 +116,7 @@ function stateOf(row: ConformanceRow): 'covered' | 'exempt' | 'gap' {
 function evidence(row: ConformanceRow): string {
   if (row.tests.length > 0) {
     return row.tests
-      .map(({ file, title }) => `${cell(title)} ([${shortName(file)}](../${file}))`)
+      .map(({ file, title }) => `${cell(title)} ([${shortName(file)}](../../${file}))`)
       .join('<br>')
   }
   return row.exemption === undefined ? '**gap**' : `_${cell(row.exemption)}_`

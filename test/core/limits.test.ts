@@ -33,7 +33,7 @@ describe('limits', () => {
   }
 
   it('LIMITS.md states the supported members and incarnations', () => {
-    const page = readFileSync(new URL('../../docs/LIMITS.md', import.meta.url), 'utf8')
+    const page = readFileSync(new URL('../../docs/reference/LIMITS.md', import.meta.url), 'utf8')
     assert.ok(page.includes(`| ${limits.membersMax}, plus their promoted replicas`))
     assert.ok(page.includes(`the ${limits.watermarksMax.toLocaleString('en-US')} most recently active`))
   })

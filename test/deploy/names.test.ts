@@ -64,7 +64,7 @@ describe('the files in deploy/', () => {
   })
 
   it('link every alert to a section of the runbook', async () => {
-    const titles = [...(await read('docs/RUNBOOK.md')).matchAll(/^## (.*)$/gm)].map(([, title]) => title)
+    const titles = [...(await read('docs/operate/RUNBOOK.md')).matchAll(/^## (.*)$/gm)].map(([, title]) => title)
     for (const { annotations } of rules) assert.ok(titles.includes(annotations.runbook), annotations.runbook)
   })
 
@@ -96,7 +96,7 @@ describe('the files in deploy/', () => {
     const names = await readdir(join(root, 'deploy'), { recursive: true, withFileTypes: true })
     const files = names.filter(entry => entry.isFile()).map(entry => join(entry.parentPath, entry.name))
     let count = 0
-    for (const file of [...files, join(root, 'docs/DEPLOY.md')]) {
+    for (const file of [...files, join(root, 'docs/operate/DEPLOY.md')]) {
       // Joins command lines that are written as YAML lists.
       const text = (await readFile(file, 'utf8')).replace(/\n +- /g, ' ')
       for (const [line, command = ''] of text.matchAll(

@@ -97,7 +97,7 @@ describe('deployment', function () {
     })
 
     it('the unit can write to the etcd disk that the manual recommends, and starts without it', async () => {
-      const manual = await readFile(join(deploy, '../docs/DEPLOY.md'), 'utf8')
+      const manual = await readFile(join(deploy, '../docs/operate/DEPLOY.md'), 'utf8')
       const [, path] = /`coordination.etcd.managed.dataDir: (\S+)`/.exec(manual) ?? assert.fail()
       assert.equal(await setting('ReadWritePaths'), `-${path!}`)
     })

@@ -11,8 +11,8 @@ function trackedFiles(...patterns: string[]): string[] {
     .split('\n')
 }
 
-describe('docs/PROTOCOL.md', () => {
-  const rules = readFileSync(join(root, 'docs/PROTOCOL.md'), 'utf8')
+describe('docs/design/PROTOCOL.md', () => {
+  const rules = readFileSync(join(root, 'docs/design/PROTOCOL.md'), 'utf8')
   const numbers = new Set([
     ...[...rules.matchAll(/^## (\d+) /gm)].map(([, number]) => number),
     ...[...rules.matchAll(/\*\*(\d+\.\d+)/g)].map(([, number]) => number),

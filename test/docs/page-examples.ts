@@ -14,9 +14,9 @@ export interface Example {
   readonly connector?: { readonly name: string; readonly type: string } & Record<string, unknown>
 }
 
-/** Returns the code blocks of a page in docs/. A block with connectors gives one example for each. */
+/** Returns the code blocks of a page in docs/use. A block with connectors gives one example for each. */
 export function examplesOf(page: string): Example[] {
-  const parts = readFileSync(join(import.meta.dirname, `../../docs/${page}.md`), 'utf8').split('```')
+  const parts = readFileSync(join(import.meta.dirname, `../../docs/use/${page}.md`), 'utf8').split('```')
   const examples: Example[] = []
   let heading = ''
   for (let at = 1; at < parts.length; at += 2) {

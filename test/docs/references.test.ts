@@ -10,7 +10,7 @@ import { served } from '../support/served-metrics.ts'
 
 const root = join(import.meta.dirname, '../..')
 const read = (file: string): string => readFileSync(join(root, file), 'utf8')
-const pages = globSync(['*.md', 'docs/*.md'], { cwd: root })
+const pages = globSync(['*.md', 'docs/**/*.md'], { cwd: root })
 
 async function assertCurrent(page: string, markdown: string): Promise<void> {
   const options = { ...(await resolveConfig(join(root, page))), parser: 'markdown' }
@@ -29,7 +29,7 @@ function literalErrorResponses(source: string): { status: number; code: string }
     .map(({ groups }) => ({ status: Number(groups?.['status']), code: groups?.['code'] ?? '' }))
 }
 
-describe('docs/API.md', () => {
+describe('docs/reference/API.md', () => {
   let openApi: string
 
   before(async function () {
@@ -38,7 +38,7 @@ describe('docs/API.md', () => {
   })
 
   it('matches the routes that a node serves; if not, run npm run references', () =>
-    assertCurrent('docs/API.md', apiMarkdown(openApi)))
+    assertCurrent('docs/reference/API.md', apiMarkdown(openApi)))
 
   it('lists every /api route that a documentation page names with its method', () => {
     const shape = (path: string): string => path.replace(/\{\w+\}|(?<=\/)[A-Z]+\b/g, '*')
@@ -53,9 +53,9 @@ describe('docs/API.md', () => {
   })
 })
 
-describe('docs/ERRORS.md', () => {
+describe('docs/reference/ERRORS.md', () => {
   it('matches the error codes; if not, run npm run references', () =>
-    assertCurrent('docs/ERRORS.md', errorsMarkdown()))
+    assertCurrent('docs/reference/ERRORS.md', errorsMarkdown()))
 
   it('lists only admin API codes that are in use', () => {
     const source = globSync('src/admin/**/*.ts', { cwd: root }).map(read).join('\n')

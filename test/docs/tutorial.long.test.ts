@@ -19,7 +19,7 @@ interface Step {
 }
 
 async function readSteps(): Promise<Step[]> {
-  const page = await readFile(join(root, 'docs/TUTORIAL.md'), 'utf8')
+  const page = await readFile(join(root, 'docs/start/TUTORIAL.md'), 'utf8')
   const written = [...new Set(page.match(PORT))]
   // A voter also uses the port after the one that is written.
   const { first } = await reservePorts(2 * written.length)
@@ -30,7 +30,7 @@ async function readSteps(): Promise<Step[]> {
   return steps
 }
 
-describe('docs/TUTORIAL.md', function () {
+describe('docs/start/TUTORIAL.md', function () {
   this.timeout(240_000)
   /** Temporary directory that replaces the git clone in which the tutorial's commands run. */
   let clone: string

@@ -5,7 +5,7 @@ import { LEASE_TTL_MS, LoadedCluster } from './loaded-cluster.ts'
 import { replicasInSync } from './replicas-in-sync.ts'
 
 /**
- * Long-running fault scenarios from docs/RUNBOOK.md. Each test checks deliveries against the publishers'
+ * Long-running fault scenarios from docs/operate/RUNBOOK.md. Each test checks deliveries against the publishers'
  * acknowledgements.
  */
 describe('a cluster of three under load', function () {

@@ -19,7 +19,7 @@ const nodeIds = ['n0', 'n1', 'n2']
 
 type OwnerAnswer = Pick<OwnerSighting, 'nodeId' | 'incarnation' | 'token'>
 
-/** Coordination faults from docs/RUNBOOK.md, with real broker processes, a real etcd and network partitions. */
+/** Coordination faults from docs/operate/RUNBOOK.md, with real broker processes, a real etcd and network partitions. */
 describe('a cluster of three broker processes', function () {
   this.timeout(180_000)
   let lab: ClusterLab

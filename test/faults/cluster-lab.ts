@@ -52,7 +52,7 @@ interface EtcdMember {
 
 /**
  * A cluster of real broker processes and a real etcd on separate `NetworkLab` hosts, with methods that inject faults
- * from docs/RUNBOOK.md.
+ * from docs/operate/RUNBOOK.md.
  */
 export class ClusterLab {
   readonly network: NetworkLab

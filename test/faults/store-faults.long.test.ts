@@ -4,7 +4,7 @@ import { LEASE_TTL_MS, LoadedCluster } from './loaded-cluster.ts'
 
 const DISK_BYTES = 32 * 1024 * 1024
 
-/** Faults from docs/RUNBOOK.md that need a three-member etcd or a small disk. */
+/** Faults from docs/operate/RUNBOOK.md that need a three-member etcd or a small disk. */
 describe('a cluster of three under load whose stores fail', function () {
   this.timeout(300_000)
   let cluster: LoadedCluster | undefined

@@ -41,7 +41,7 @@ describe('a managed cluster that is backed up, destroyed and restored', function
     return JSON.parse(stdout) as { isConsistent: boolean }
   }
 
-  /** Follows docs/BACKUP.md, and returns the number of restored sessions. */
+  /** Follows docs/operate/BACKUP.md, and returns the number of restored sessions. */
   async function destroyAndRestore(name = 'backup'): Promise<number> {
     await cluster.destroy(...VOTERS)
     await timed('new etcd', async () => {

@@ -5,9 +5,9 @@ import { format, resolveConfig } from 'prettier'
 import { describedMetrics, metricsMarkdown } from '../support/metrics-document.ts'
 import { servedMetrics } from '../support/served-metrics.ts'
 
-const document = join(import.meta.dirname, '../../docs/METRICS.md')
+const document = join(import.meta.dirname, '../../docs/reference/METRICS.md')
 
-describe('docs/METRICS.md', () => {
+describe('docs/reference/METRICS.md', () => {
   let scrape: string
 
   before(async function () {

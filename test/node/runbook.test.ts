@@ -15,15 +15,15 @@ async function sources(): Promise<string> {
   return files.join('\n')
 }
 
-describe('docs/RUNBOOK.md', () => {
+describe('docs/operate/RUNBOOK.md', () => {
   let text: string
 
   before(async () => {
-    text = await readFile(join(root, 'docs/RUNBOOK.md'), 'utf8')
+    text = await readFile(join(root, 'docs/operate/RUNBOOK.md'), 'utf8')
   })
 
-  it('names only metrics that docs/METRICS.md lists', async () => {
-    const served = await readFile(join(root, 'docs/METRICS.md'), 'utf8')
+  it('names only metrics that docs/reference/METRICS.md lists', async () => {
+    const served = await readFile(join(root, 'docs/reference/METRICS.md'), 'utf8')
     const names = new Set(text.match(/`(grapevine|nodejs)_[a-z0-9_]+`/g))
     assert.ok(names.size > 15)
     for (const name of names) assert.ok(served.includes(name), name)

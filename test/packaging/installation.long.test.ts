@@ -100,7 +100,7 @@ describe('the package, installed in an empty folder', function () {
     })
   }
 
-  it('runs on the Node.js runtime installed next to it with npm 12, as docs/DEPLOY.md describes', async () => {
+  it('runs on the Node.js runtime installed next to it with npm 12, as docs/operate/DEPLOY.md describes', async () => {
     const [tools, project] = [join(directory, 'npm-12'), join(directory, 'opt')]
     await Promise.all([mkdir(tools), mkdir(project)])
     await npm(tools, 'install', '--prefix', tools, 'npm@12')

@@ -530,7 +530,7 @@ describe('a durable queue', function () {
     const name = await make()
     const jobs: { resolve: () => void; reject: () => void }[] = []
     let options: IClientOptions = {}
-    const guide = await readFile(new URL('../../docs/QUEUES.md', import.meta.url), 'utf8')
+    const guide = await readFile(new URL('../../docs/use/QUEUES.md', import.meta.url), 'utf8')
     runInNewContext(/```js\nimport .*\n([^]*?)```/.exec(guide)?.[1] ?? '', {
       work: () => new Promise<void>((resolve, reject) => jobs.push({ resolve, reject })),
       mqtt: {

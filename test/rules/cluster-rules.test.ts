@@ -11,7 +11,7 @@ import { runCli } from '../cli/run-cli.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 import { codeBlock } from '../pipeline/code-block.ts'
 
-const EXAMPLE = codeBlock('docs/RULES.md', 'yaml', 'rules:')
+const EXAMPLE = codeBlock('docs/use/RULES.md', 'yaml', 'rules:')
 const HOT = '{"celsius":90}'
 
 describe('rules in a cluster', function () {

@@ -85,7 +85,7 @@ describe('hooks', function () {
 
   it('run from the documented TypeScript file, before the rules', async () => {
     const file = join(directory, 'hooks.mts')
-    await writeFile(file, codeBlock('docs/HOOKS.md', 'ts', 'onPublish'))
+    await writeFile(file, codeBlock('docs/use/HOOKS.md', 'ts', 'onPublish'))
     await start(undefined, {
       hooks: { file },
       rules: [{ name: 'r', filters: ['telemetry/#'], rewrite: 'v2/${topic}' }],

@@ -24,12 +24,12 @@ const INTRODUCTION = `# Admin API reference
 
 Generated from the routes of a running node by \`npm run references\`; do not edit.
 
-The [guide](GUIDE.md#admin-api-and-dashboard) shows how to call the API. \`/api/v1/openapi.json\` has the schema of every request and response, and
+The [guide](../operate/GUIDE.md#admin-api-and-dashboard) shows how to call the API. \`/api/v1/openapi.json\` has the schema of every request and response, and
 [ERRORS.md](ERRORS.md#admin-api) the error codes. Request bodies are JSON. Prefix any path with \`/nodes/ID\` to send the request to that member over
 the mesh. The dashboard is at \`/\`.
 
-The role is the least that a [token](GUIDE.md#admin-tokens-and-roles) needs: \`none\` is open to anyone, and an operator may use every route. Each
-authenticated request to an \`operator\` route is written to the [audit log](GUIDE.md#audit-log). The input of POST and PUT is in the body, and that of
+The role is the least that a [token](../operate/GUIDE.md#admin-tokens-and-roles) needs: \`none\` is open to anyone, and an operator may use every route. Each
+authenticated request to an \`operator\` route is written to the [audit log](../operate/GUIDE.md#audit-log). The input of POST and PUT is in the body, and that of
 GET and DELETE in the query string; \`?\` marks optional input.
 `
 
@@ -51,7 +51,7 @@ export function describedRoutes(openApi: string): Route[] {
     )
 }
 
-/** Returns docs/API.md, not yet formatted. */
+/** Returns docs/reference/API.md, not yet formatted. */
 export function apiMarkdown(openApi: string): string {
   const rows = describedRoutes(openApi).map(({ method, path, role, summary, inputs }) => {
     const input = inputs.map(name => `\`${name}\``).join(', ')

@@ -1,4 +1,4 @@
-/** Renders docs/CONFIGURATION.md from the configuration schema. */
+/** Renders docs/reference/CONFIGURATION.md from the configuration schema. */
 import { isReloadable } from '../../src/config/config-reload.ts'
 import { z } from 'zod'
 import { configKeys, type ConfigKey } from '../../src/config/config-keys.ts'

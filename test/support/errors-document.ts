@@ -12,28 +12,28 @@ const remedies: Partial<Record<ErrorCode, string>> = {
     'Check the path, the permissions and the [file limits](CONFIGURATION.md#file-limits).',
   CONFIG_INVALID: 'Fix the keys that the message names; see the [reference](CONFIGURATION.md).',
   COORDINATION_CLOSED: 'None: the node is stopping.',
-  COORDINATION_UNAVAILABLE: 'See [etcd is unreachable](RUNBOOK.md#etcd-is-unreachable).',
+  COORDINATION_UNAVAILABLE: 'See [etcd is unreachable](../operate/RUNBOOK.md#etcd-is-unreachable).',
   DATA_DIR_FOREIGN: 'Choose another `node.dataDir`, or move the data away.',
   DATA_DIR_LOCKED: 'Stop the other process, or choose another `node.dataDir`.',
   DATA_DIR_UNWRITABLE: 'Check its owner and permissions, and free disk space.',
   ETCD_FILES_UNUSABLE: 'Fix the file that the message names.',
   ETCD_NOT_FOUND: 'Install etcd 3.4 or later.',
-  ETCD_REFUSED: 'See [etcd refuses the node](RUNBOOK.md#etcd-refuses-the-node).',
+  ETCD_REFUSED: 'See [etcd refuses the node](../operate/RUNBOOK.md#etcd-refuses-the-node).',
   ETCD_UNREACHABLE: 'Start etcd, or correct `coordination.etcd.endpoints`.',
   ETCD_UNSUPPORTED: 'Use etcd 3.4 or later.',
   HEAP_TOO_SMALL: 'Add memory, or raise `--max-old-space-size` in `NODE_OPTIONS`.',
   MEMBER_SILENT: 'Check `grapevine nodes`, or use the admin address of that node.',
-  NODE_ID_TAKEN: 'See [two nodes have the same id](RUNBOOK.md#two-nodes-have-the-same-id).',
+  NODE_ID_TAKEN: 'See [two nodes have the same id](../operate/RUNBOOK.md#two-nodes-have-the-same-id).',
   NODE_UNKNOWN: 'List the members with `grapevine nodes`.',
   PORT_IN_USE: 'Stop the other process, or choose another port.',
   SESSION_UNKNOWN: 'Check the client id; `grapevine history ID` shows its recent history.',
   STORE_CORRUPT:
     'Restore the data directory from a backup, or move it away to start empty. If a newer version wrote it, run that version.',
-  STORE_FAILED: 'See [a disk is full or fails](RUNBOOK.md#a-disk-is-full-or-fails).',
+  STORE_FAILED: 'See [a disk is full or fails](../operate/RUNBOOK.md#a-disk-is-full-or-fails).',
   TLS_FILES_UNUSABLE: 'Fix the file that the message names.',
 }
 
-/** Returns docs/ERRORS.md, not yet formatted. */
+/** Returns docs/reference/ERRORS.md, not yet formatted. */
 export function errorsMarkdown(): string {
   const nodeRows = (Object.keys(errorCodes) as ErrorCode[]).sort().map(code => {
     const [usual, ofStart] = [exitCodeOf(code), exitCodeOf(code, 'start')]
@@ -47,7 +47,7 @@ export function errorsMarkdown(): string {
   return `# Error codes
 
 Generated from the code by \`npm run references\`; do not edit. Codes are stable; messages may be reworded. For the reason codes that MQTT clients
-receive, see the [runbook](RUNBOOK.md#what-clients-see).
+receive, see the [runbook](../operate/RUNBOOK.md#what-clients-see).
 
 ## Nodes and commands
 

@@ -33,7 +33,7 @@ export function describedMetrics(scrape: string): readonly DescribedMetric[] {
   return [...metrics].map(([metric, described]) => ({ name: metric, ...described }))
 }
 
-/** Returns docs/METRICS.md, not yet formatted. */
+/** Returns docs/reference/METRICS.md, not yet formatted. */
 export function metricsMarkdown(scrape: string): string {
   const current = describedMetrics(scrape).filter(({ help }) => !help.startsWith('Former name of '))
   const rows = current.map(({ name, type, help, labels }) => {

@@ -4,12 +4,12 @@ import { z } from 'zod'
 
 type IsGenuine = (headers: object, body: string, secret: string) => boolean
 
-/** Extracts the event schemas and the signature check from docs/WEBHOOKS.md. */
+/** Extracts the event schemas and the signature check from docs/use/WEBHOOKS.md. */
 export async function documentedWebhooks(): Promise<{
   readonly schemas: ReadonlyMap<string, z.ZodType>
   readonly isGenuine: IsGenuine
 }> {
-  const text = await readFile(join(import.meta.dirname, '../../docs/WEBHOOKS.md'), 'utf8')
+  const text = await readFile(join(import.meta.dirname, '../../docs/use/WEBHOOKS.md'), 'utf8')
   const sections = text.matchAll(/^### (\S+)\n[^`]*(?:`[^`]+`[^`]*)*```json\n(.*?)```/gms)
   const schemas = Array.from(sections, ([, event = '', schema = '']) => {
     return [event, z.fromJSONSchema(JSON.parse(schema) as z.core.JSONSchema.JSONSchema)] as const

@@ -1,4 +1,4 @@
-/** Syntax and treatment of the Mosquitto 2.0 and 2.1 directives. docs/FROM-MOSQUITTO.md lists all except some bridge options. */
+/** Syntax and treatment of the Mosquitto 2.0 and 2.1 directives. docs/start/FROM-MOSQUITTO.md lists all except some bridge options. */
 import { boolean, duration, integer, oneOf, text, type Syntax, type Value } from './value-syntax.ts'
 
 /** `access` is per listener under `per_listener_settings true`, and global otherwise. `structure` changes what later lines apply to. */

@@ -1,4 +1,4 @@
-/** Limits that keep the memory and time needed for any YAML input small. docs/CONFIGURATION.md states them. */
+/** Limits that keep the memory and time needed for any YAML input small. docs/reference/CONFIGURATION.md states them. */
 import {
   isAlias,
   isCollection,

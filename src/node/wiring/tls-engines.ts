@@ -7,7 +7,7 @@ import { loadAddon } from '../../listeners/native/addon.ts'
 import { nodeTlsSetting } from '../../system/tls-policy.ts'
 
 const HINT_CLIENTS_MIN = 5000
-/** The difference between the engines in docs/PERFORMANCE.md, rounded down. */
+/** The difference between the engines in docs/measure/PERFORMANCE.md, rounded down. */
 const SAVED_KIB_PER_CLIENT = 35
 
 type TlsListener = Pick<Listener, 'url' | 'tls'>
@@ -27,7 +27,7 @@ export function checkTlsEngine({ mqtt }: Pick<NodeConfig, 'mqtt'>): void {
   const conflict = conflictingSetting()
   if (conflict !== undefined) refuse(conflict, 'remove that setting')
   const addon = loadAddon()
-  if (typeof addon === 'string') refuse(addon, 'build the addon with npm run build:native (see docs/TLS.md)')
+  if (typeof addon === 'string') refuse(addon, 'build the addon with npm run build:native (see docs/secure/TLS.md)')
 }
 
 function conflictingSetting(): string | undefined {
@@ -96,7 +96,7 @@ export class TlsEngines {
     this.#hasHinted = true
     const savedMib = Math.round((clients * SAVED_KIB_PER_CLIENT) / 1024)
     this.#logger?.info(
-      `the native TLS engine would save about ${savedMib} MiB of memory (${SAVED_KIB_PER_CLIENT} KiB per TLS client) and CPU time; see docs/TLS.md`,
+      `the native TLS engine would save about ${savedMib} MiB of memory (${SAVED_KIB_PER_CLIENT} KiB per TLS client) and CPU time; see docs/secure/TLS.md`,
       { event: 'tls.native-engine-recommended', clients, fallbackReason },
     )
   }

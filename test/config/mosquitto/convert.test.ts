@@ -416,8 +416,8 @@ describe('config from-mosquitto', () => {
     })
   })
 
-  it('is documented in docs/FROM-MOSQUITTO.md for every known directive, except bridge directives', async () => {
-    const page = await readFile(join(import.meta.dirname, '../../../docs/FROM-MOSQUITTO.md'), 'utf8')
+  it('is documented in docs/start/FROM-MOSQUITTO.md for every known directive, except bridge directives', async () => {
+    const page = await readFile(join(import.meta.dirname, '../../../docs/start/FROM-MOSQUITTO.md'), 'utf8')
     const missing = [...DIRECTIVES].filter(
       ([name, { kind }]) => kind !== 'bridge' && !new RegExp(`\`${name}[\` ]`).test(page),
     )

@@ -12,9 +12,9 @@ import { SystemRandom } from '../../../src/system/system-random.ts'
 import { startPrivateEtcd } from '../../support/private-etcd.ts'
 import { RecordingLogger } from '../support/recording-logger.ts'
 
-const page = join(import.meta.dirname, '../../../docs/ETCD.md')
+const page = join(import.meta.dirname, '../../../docs/operate/ETCD.md')
 
-describe('docs/ETCD.md', function () {
+describe('docs/operate/ETCD.md', function () {
   this.timeout(30_000)
 
   it('documents commands that create an etcd user who can use the keys of its cluster but cannot write outside them', async function () {

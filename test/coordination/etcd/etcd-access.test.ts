@@ -219,7 +219,7 @@ describe('access to a real etcd that requires mutual TLS', function () {
         }
         const revision = await write()
         const refusal: unknown = await store.compact(revision).catch((error: unknown) => error)
-        // Skip on an etcd release that lets any user compact; see docs/ETCD.md for the versions.
+        // Skip on an etcd release that lets any user compact; see docs/operate/ETCD.md for the versions.
         if (refusal === undefined) this.skip()
         assert.ok(refusal instanceof StoreRefusal && refusal.isStanding)
         assert.match(
