@@ -134,7 +134,7 @@ export const limitParameters = {
   wastedMax: real(10, 0, 100_000, 'maximum false positive forwards per 100 messages'),
 } as const
 
-/** Inputs of the memory model that `sim calibrate` does not measure. Take the sizes from a real cluster (sim/README.md). */
+/** Inputs of the memory model that `sim calibrate` does not measure. Take the sizes from a real cluster (docs/measure/CAPACITY.md). */
 export const memoryParameters = {
   offlineShare: real(
     0,

@@ -64,7 +64,9 @@ describe('the files in deploy/', () => {
   })
 
   it('link every alert to a section of the runbook', async () => {
-    const titles = [...(await read('docs/operate/RUNBOOK.md')).matchAll(/^## (.*)$/gm)].map(([, title]) => title)
+    const titles = [...(await read('docs/operate/RUNBOOK.md')).matchAll(/^## (.*)$/gm)].map(
+      ([, title]) => title,
+    )
     for (const { annotations } of rules) assert.ok(titles.includes(annotations.runbook), annotations.runbook)
   })
 

@@ -27,7 +27,8 @@ export function checkTlsEngine({ mqtt }: Pick<NodeConfig, 'mqtt'>): void {
   const conflict = conflictingSetting()
   if (conflict !== undefined) refuse(conflict, 'remove that setting')
   const addon = loadAddon()
-  if (typeof addon === 'string') refuse(addon, 'build the addon with npm run build:native (see docs/secure/TLS.md)')
+  if (typeof addon === 'string')
+    refuse(addon, 'build the addon with npm run build:native (see docs/secure/TLS.md)')
 }
 
 function conflictingSetting(): string | undefined {
