@@ -12,8 +12,9 @@ export const WORKERS = 3
 const MESSAGES = 1040
 const RECONNECTS = 17
 const STORM = 104
-/** Retained updates per second in that cluster when steady. */
+/** Retained updates per second in that cluster when steady, and in that storm. */
 const UPDATES = 2780
+const STORM_UPDATES = 16_700
 
 export type Transport = 'tcp' | 'native' | 'node'
 
@@ -107,8 +108,14 @@ export function mixesFor(hasAddon: boolean): readonly Mix[] {
       rates: { ...steady(0.5), updates: UPDATES / 2 },
       transport: 'node',
     },
-    // Long enough for LevelDB to compact within the slice.
-    { title: 'retained batches', rates: { ...busy, updates: UPDATES }, windows: 5 },
+    // Fills LevelDB's write buffer, so that it compacts within the slice. Other traffic would hide the cost in its noise.
+    { title: 'retained batches', rates: { updates: STORM_UPDATES }, windows: 12 },
+    {
+      ...validation,
+      title: 'half of a storm, with retained batches',
+      rates: { pings: MESSAGES / 2, reconnects: STORM / 2, statuses: STORM / 2, updates: STORM_UPDATES / 2 },
+      windows: 6,
+    },
     { title: 'migrations', rates: { ...busy, moves: STORM / 2 } },
     { ...validation, title: 'half of steady, with migrations', rates: { ...steady(0.5), moves: STORM / 4 } },
   ]

@@ -5,6 +5,7 @@ import { forEachConcurrently } from '../../../bench/load/connect-many.ts'
 import { childrenOf, cpuSecondsOf } from '../../../bench/load/cpu-meter.ts'
 import { median } from '../../../bench/report/statistics.ts'
 import { readMetric } from '../../../bench/scale/clients.ts'
+import { BATCH_INTERVAL_MS } from '../../../routing/retained/batch-sender.ts'
 import { loadAddon } from '../../../src/listeners/native/addon.ts'
 import { CALIBRATED_TOPICS } from '../../capacity/retained-load.ts'
 import { sized, type Lab } from '../lab.ts'
@@ -97,7 +98,8 @@ async function measureSlice(bed: TestBed, mix: Mix, windowMs: number): Promise<S
   const meshWrites = async () => (await readMetric(adminUrl, 'grapevine_mesh_writes_total')) / members.length
   const writesBefore = await meshWrites()
   const load = new RandomLoad(bed, mix)
-  await load.run(LEAD_MS)
+  const leadMs = LEAD_MS + load.batchDelayMs
+  await load.run(leadMs)
   const before = sample()
   const rates = await load.run(windowMs)
   const after = sample()
@@ -109,7 +111,7 @@ async function measureSlice(bed: TestBed, mix: Mix, windowMs: number): Promise<S
     mainThread: coresOf('main'),
     waiting: coresOf('waiting'),
     etcdCores: coresOf('etcd'),
-    meshWritesPerSecond: (1000 * ((await meshWrites()) - writesBefore)) / (LEAD_MS + windowMs),
+    meshWritesPerSecond: (1000 * ((await meshWrites()) - writesBefore)) / (leadMs + windowMs),
     hostedReplicas: mix.rates.forwarded ? await readMetric(adminUrl, 'grapevine_replicas_hosted') : 0,
   }
 }
@@ -139,6 +141,11 @@ class RandomLoad {
         pending: 0,
       }
     })
+  }
+
+  /** Time until an operation reaches the measured node, if it travels in a batch. */
+  get batchDelayMs(): number {
+    return this.#mix.rates.updates === undefined ? 0 : BATCH_INTERVAL_MS
   }
 
   /** Returns the rates that were achieved. */
@@ -174,5 +181,7 @@ class RandomLoad {
       if (performance.now() > deadlineMs)
         throw new Error(`a node stopped responding during "${this.#mix.title}"`)
     } while (this.#streams.some(({ pending }) => pending > 0))
+    // The last batch must not count towards the next slice.
+    await sleep(this.batchDelayMs)
   }
 }
