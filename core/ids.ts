@@ -40,3 +40,12 @@ export interface DataDirIdentity {
   readonly node: string
   readonly coordination: 'embedded' | 'etcd'
 }
+
+/** Returns a worker's configured id; its member id may add a failover suffix. The first worker uses the node's id. */
+export function workerId(nodeId: NodeId, index: number): NodeId {
+  return index === 0 ? nodeId : `${nodeId}.${workerName(index)}`
+}
+
+export function workerName(index: number): string {
+  return `w${index}`
+}

@@ -3,7 +3,8 @@ import type { Constants } from '../constants/constants.ts'
 import type { CapacityPlan } from './capacity-plan.ts'
 import { coordinationLoad, type CoordinationLoad, type ReconnectProfile } from './coordination-load.ts'
 import { gossipLoad, type GossipLoad } from './gossip-load.ts'
-import { memberRates, type MemberRates } from './member-rates.ts'
+import type { MemberRates } from './member-rates.ts'
+import { memberRates } from './member-share.ts'
 import { meshLoad, total, type MeshLoad } from './mesh-load.ts'
 import {
   clientPackets,

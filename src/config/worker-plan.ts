@@ -1,19 +1,10 @@
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { NodeConfig } from './schema.ts'
-import type { NodeId } from '../../core/ids.ts'
+import { workerId, workerName } from '../../core/ids.ts'
 
 /** Subdirectory of the node's data directory for the workers' data. The first worker uses the node's directory itself. */
 export const WORKERS_DIR = 'workers'
-
-/** Returns a worker's configured id; its member id may add a failover suffix. The first worker uses the node's id. */
-export function workerId(nodeId: NodeId, index: number): NodeId {
-  return index === 0 ? nodeId : `${nodeId}.${workerName(index)}`
-}
-
-function workerName(index: number): string {
-  return `w${index}`
-}
 
 /** Returns the index of the worker that owns a data directory of this name, or undefined for any other name. */
 function workerIndexOf(directory: string): number | undefined {

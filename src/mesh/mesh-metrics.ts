@@ -1,4 +1,4 @@
-import type { MeshStats } from './peer-connector.ts'
+import type { MeshStats } from '../../core/mesh-stats.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import { metricBuilders } from '../../core/metric-builders.ts'
 

@@ -9,7 +9,7 @@ import type { Random } from '../../core/ports/random.ts'
 import type { ChannelStream } from './channel-stream.ts'
 import { encodeHello, optionalChannel, LINK_WIRE_VERSION, peerChannels, toHex } from './hello-codec.ts'
 import type { Hello } from './hello-codec.ts'
-import type { MeshTraffic } from './mesh-traffic.ts'
+import type { MeshStats } from '../../core/mesh-stats.ts'
 import { PeerLink } from './peer-link.ts'
 import type { PeerLinkListener } from './peer-link.ts'
 import type { PeerRoute } from './peer-route.ts'
@@ -26,16 +26,6 @@ const STABLE_LINK_MS = 2_000
 const RETRY_FIRST_MS = 50
 const RETRY_MS_MAX = 2_000
 const FAILURES_BEFORE_WARNING = 5
-
-/** Totals since the transport was created. */
-export interface MeshStats {
-  /** Attempts to open a link or a connection. */
-  dials: number
-  dialsFailed: number
-  /** Established links that went down, excluding those that this node closed on a membership change or its own shutdown. */
-  linksLost: number
-  readonly traffic: MeshTraffic
-}
 
 export interface PeerConnectorContext {
   readonly stats: MeshStats

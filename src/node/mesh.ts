@@ -1,5 +1,4 @@
-import { MeshTraffic } from '../mesh/mesh-traffic.ts'
-import type { MeshStats } from '../mesh/peer-connector.ts'
+import { MeshTraffic, type MeshStats } from '../../core/mesh-stats.ts'
 import { PeerCapabilities } from '../../core/capabilities.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Gossip } from '../../core/ports/gossip.ts'

@@ -19,7 +19,8 @@ import type { FormerWorkersUpdate, TicketSecret } from './node-protocol.ts'
 import type { NodeEndpoints } from './running-nodes.ts'
 import { createRuntimeDirectory, removeStaleRuntimeDirectories } from './runtime-directory.ts'
 import { WorkerDispatcher } from './worker-dispatcher.ts'
-import { workerConfig, workerId } from '../config/worker-plan.ts'
+import { workerId } from '../../core/ids.ts'
+import { workerConfig } from '../config/worker-plan.ts'
 
 export interface WorkersNode {
   /** Resolves with the node's public endpoints once every worker is listening. */

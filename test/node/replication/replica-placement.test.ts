@@ -5,7 +5,7 @@ import {
   chooseReplicaHost,
   type Placed,
 } from '../../../src/node/replication/replica-placement.ts'
-import { workerId } from '../../../src/config/worker-plan.ts'
+import { workerId } from '../../../core/ids.ts'
 
 function machine(name: string, workers: number, zone?: string): Placed[] {
   return Array.from({ length: workers }, (_, i) => ({

@@ -1,4 +1,14 @@
-import type { PeerChannel } from '../../core/ports/peer-transport.ts'
+import type { PeerChannel } from './ports/peer-transport.ts'
+
+/** Totals since the transport was created. */
+export interface MeshStats {
+  /** Attempts to open a link or a connection. */
+  dials: number
+  dialsFailed: number
+  /** Established links that went down, excluding those that this node closed on a membership change or its own shutdown. */
+  linksLost: number
+  readonly traffic: MeshTraffic
+}
 
 /** Counts a node's output on its links, without handshakes, heartbeats and length prefixes. */
 export class MeshTraffic {

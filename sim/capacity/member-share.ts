@@ -1,0 +1,58 @@
+/** Derives the work of one member from the workload of the cluster. */
+import { workersPerIndex, type CapacityPlan } from './capacity-plan.ts'
+import type { CoordinationLoad } from './coordination-load.ts'
+import { interestChanges } from './gossip-load.ts'
+import type { NodeTraffic } from './node-load.ts'
+import { terminatedTlsShare } from './tls-load.ts'
+import { retainedUpdatesOf, type MemberRates } from './member-rates.ts'
+
+/** Returns the rates of a machine's first worker. `statuses` is the cluster's retained publishes beyond the workload's regular ones. */
+export function memberRates(
+  plan: CapacityPlan,
+  traffic: NodeTraffic,
+  coordination: CoordinationLoad,
+  statuses: number,
+): MemberRates {
+  const { asked, workload, devices, run } = plan
+  const { nodes: members, workers } = workload
+  const clients = workload.clients / members
+  const connects = coordination.connectsPerSecond / members
+  const retainedUpdates = retainedUpdatesOf(workload) + statuses
+  const siblingForwards = traffic.publishes * (workload.crossNodeShare - asked.crossNodeShare)
+  const tlsShare = terminatedTlsShare(workload)
+  const rates: MemberRates = {
+    workload,
+    remotePeers: members - workers,
+    siblings: workers - 1,
+    role: 'first',
+    workersPerIndex: workersPerIndex(plan),
+    hostedShare: 1,
+    tls: { native: tlsShare * devices.nativeTlsShare, node: tlsShare * (1 - devices.nativeTlsShare) },
+    publishes: traffic.publishes,
+    deliveries: traffic.deliveries,
+    remoteForwards: members === workers ? 0 : traffic.forwards + traffic.wasted - siblingForwards,
+    siblingForwards,
+    pings: (clients * devices.pingsPerMinute) / 60,
+    connects,
+    moves: coordination.movesPerSecond / members,
+    wills: connects * devices.willShare,
+    subscribes: (clients * workload.churnPerHour) / 3600,
+    changes: interestChanges(workload, coordination) / members,
+    retainedPublishes: retainedUpdates / members,
+    retainedUpdates,
+  }
+  return run.benchPeers === 0 ? rates : withBenchPeers(rates, run.benchPeers)
+}
+
+/** Places the member among a few single-process nodes, which divide the other end of all its messages among them. */
+function withBenchPeers(rates: MemberRates, peers: number): MemberRates {
+  const forwards = { remoteForwards: rates.publishes, siblingForwards: 0 }
+  return {
+    ...rates,
+    ...forwards,
+    remotePeers: peers,
+    siblings: 0,
+    workersPerIndex: 1,
+    hostedShare: 1 / peers,
+  }
+}
