@@ -12,16 +12,14 @@ export function addHiddenConfigFlags<T>(yargs: Argv<T>): Argv<T> {
 }
 
 /**
- * Adds a flag for every configuration key. The help lists the keys only if it was asked for, because yargs formats the help on every run
- * and the list takes it half a second. `presets` override the defaults shown.
+ * Adds a flag for every configuration key. The help lists the keys only if `isListed`. Set it only when the help was asked for, because
+ * yargs formats the help on every run and the list takes it half a second.
  */
-export function addConfigFlags<T>(
-  yargs: Argv<T>,
-  isHelpWanted: boolean,
-  presets: Readonly<Record<string, unknown>> = {},
-): Argv<T> {
+export function addConfigFlags<T>(yargs: Argv<T>, isListed = false): Argv<T> {
   return addHiddenConfigFlags(yargs).epilogue(
-    isHelpWanted ? configHelp(configKeys(), presets) : CONFIG_KEYS_HEADING,
+    isListed
+      ? configHelp(configKeys())
+      : `${CONFIG_KEYS_HEADING} are flags too, such as --log.level debug; grapevine start --help lists them.`,
   )
 }
 
@@ -31,7 +29,7 @@ function optionOf({ kind }: ConfigKey): Options {
 }
 
 /** Renders the help text for the configuration keys. Columns are separated by tabs, which yargs aligns. */
-function configHelp(keys: readonly ConfigKey[], presets: Readonly<Record<string, unknown>>): string {
+function configHelp(keys: readonly ConfigKey[]): string {
   const lines = [
     `${CONFIG_KEYS_HEADING}, also settable in a file or environment variables (see grapevine config print).`,
     'Durations and sizes may have a unit, as in 10s, 7d, 1GB or 512MiB:',
@@ -41,7 +39,7 @@ function configHelp(keys: readonly ConfigKey[], presets: Readonly<Record<string,
     const [first] = key.path.split('.')
     if (first !== section) lines.push('', `${first}:`)
     section = first
-    lines.push(helpLine(`--${key.path}`, key, presets[key.path]))
+    lines.push(helpLine(`--${key.path}`, key))
     lines.push(...key.items.map(item => helpLine(`    ${item.path}`, item)))
   }
   return lines.join('\n')
@@ -49,12 +47,11 @@ function configHelp(keys: readonly ConfigKey[], presets: Readonly<Record<string,
 
 function helpLine(
   name: string,
-  { kind, unit, description, choices, defaultValue }: ConfigKey,
-  preset?: unknown,
+  { kind, unit, description, choices, defaultValue: value }: ConfigKey,
 ): string {
   const type = choices === undefined ? (unit ?? kind) : 'choice'
   const values = choices === undefined ? '' : ` (${choices.join(', ')})`
-  const value = preset ?? defaultValue
+
   const otherwise = value === undefined || value === '' ? '' : `  [${describe(value)}]`
   return `  ${name} <${type}>\t  ${description}${values}${otherwise}`
 }

@@ -8,6 +8,7 @@ import { keepingAlive } from '../src/system/keep-alive.ts'
 import { COMMAND_MISSING, reportError, UsageError } from './errors.ts'
 import { io, print, setExitCode, withIo, type CommandIo } from './io.ts'
 import { addCommands } from './commands/all-commands.ts'
+import { overview, USAGE } from './overview.ts'
 
 const HELP_COLUMNS_MAX = 140
 
@@ -54,30 +55,40 @@ async function parse(args: readonly string[]): Promise<void> {
   const parser = await parserOf(joined)
   try {
     // Given a callback, yargs passes it the text for --help and --version instead of writing to the console.
+    let output = ''
     await parser.parseAsync(joined, {}, (_error, _argv, text) => {
-      if (text !== '') print(text)
+      output = text
     })
+    if (output !== '') await printHelp(output)
   } catch (error) {
     if (!(error instanceof UsageError)) throw error
     // The help of the innermost command that was recognized.
     const help = await parser.getHelp()
     if (error.message !== COMMAND_MISSING) throw explainUsage(error, args, help)
-    print(help)
+    await printHelp(help)
     setExitCode(2)
   }
+}
+
+async function printHelp(text: string): Promise<void> {
+  print(text.startsWith(USAGE) ? await overview(helpColumns()) : text)
+}
+
+function helpColumns(): number {
+  return Math.min(HELP_COLUMNS_MAX, io().stdout.columns || HELP_COLUMNS_MAX)
 }
 
 async function parserOf(args: readonly string[]): Promise<Argv> {
   return (await addCommands(yargs([...args]), args[0]))
     .scriptName('grapevine')
-    .usage('$0 <command>\n\nA clustered MQTT broker.')
+    .usage(USAGE)
     .version(packageVersion())
     .locale('en')
     .parserConfiguration(PARSER_CONFIGURATION)
     .middleware(argv => applyBooleanValues(args, argv))
     .demandCommand(1, COMMAND_MISSING)
     .strict()
-    .wrap(Math.min(HELP_COLUMNS_MAX, io().stdout.columns || HELP_COLUMNS_MAX))
+    .wrap(helpColumns())
     .exitProcess(false)
     .fail((message: string | null, error: Error | undefined) => {
       const isUsage = error === undefined || error.name === 'YError'

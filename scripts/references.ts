@@ -3,6 +3,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { format, resolveConfig } from 'prettier'
 import { apiMarkdown } from '../test/support/api-document.ts'
+import { commandsMarkdown } from '../test/support/commands-document.ts'
 import { configurationMarkdown } from '../test/support/configuration-document.ts'
 import { errorsMarkdown } from '../test/support/errors-document.ts'
 import { metricsMarkdown } from '../test/support/metrics-document.ts'
@@ -11,6 +12,7 @@ import { served } from '../test/support/served-metrics.ts'
 const [metrics = '', openApi = ''] = await served('/metrics', '/api/v1/openapi.json')
 const pages = {
   'API.md': apiMarkdown(openApi),
+  'COMMANDS.md': await commandsMarkdown(),
   'CONFIGURATION.md': configurationMarkdown(),
   'ERRORS.md': errorsMarkdown(),
   'METRICS.md': metricsMarkdown(metrics),

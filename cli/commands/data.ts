@@ -22,8 +22,8 @@ interface ConfigArguments {
 export const migrateCommand = defineCommand({
   command: 'migrate',
   describe: 'Convert the data directory of a stopped node from the embedded store to the configured etcd',
-  builder: (yargs, isHelpWanted) =>
-    addConfigOptions(yargs, isHelpWanted)
+  builder: yargs =>
+    addConfigOptions(yargs)
       .option('dry-run', {
         type: 'boolean',
         default: false,
@@ -52,8 +52,8 @@ export const migrateCommand = defineCommand({
 export const restoreCommand = defineCommand({
   command: 'restore <file>',
   describe: 'Restore a backup into the empty data directory of a stopped node',
-  builder: (yargs, isHelpWanted) =>
-    addConfigOptions(yargs, isHelpWanted)
+  builder: yargs =>
+    addConfigOptions(yargs)
       .positional('file', {
         type: 'string',
         demandOption: true,
@@ -127,8 +127,8 @@ function nextStep(remaining: readonly string[] | undefined, dir: string): string
   return `still to restore: ${names.join(', ')}`
 }
 
-function addConfigOptions<T>(yargs: Argv<T>, isHelpWanted: boolean): Argv<T & ConfigArguments> {
-  return addConfigFlags(yargs, isHelpWanted).option('config', {
+function addConfigOptions<T>(yargs: Argv<T>): Argv<T & ConfigArguments> {
+  return addConfigFlags(yargs).option('config', {
     ...CONFIG_OPTION,
     describe: 'configuration file (YAML) that the node will start with',
   })

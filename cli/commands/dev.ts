@@ -40,9 +40,13 @@ const SHORT_OPTIONS: Record<string, Options> = {
 export const devCommand = defineCommand({
   command: 'dev',
   describe: 'Run a development cluster on this machine',
-  builder: (yargs, isHelpWanted) => {
+  builder: yargs => {
     yargs.options(SHORT_OPTIONS)
-    return addConfigFlags(yargs, isHelpWanted, devPresets)
+    const presets = Object.entries(devPresets).map(([key, value]) => `  --${key} ${String(value)}`)
+    return addConfigFlags(yargs)
+      .epilogue(['These have other defaults here:', ...presets].join('\n'))
+      .example('$0 dev --nodes 5 --fresh', 'Five nodes without earlier data')
+      .example('$0 dev --coordination etcd', 'Three processes with replication and failover')
       .option('nodes', { ...TEXT, default: '3', defaultDescription: '3', describe: 'number of nodes' })
       .option('regions', {
         ...TEXT,

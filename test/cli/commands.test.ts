@@ -39,11 +39,12 @@ describe('grapevine', () => {
     assert.deepEqual(await spawnCli(['--version']), { code: 0, stdout: `${version}\n`, stderr: '' })
   })
 
-  it('lists its commands except the internal ones', async () => {
+  it('lists its commands by purpose, except the internal ones', async () => {
     const { code, stdout } = await runCli(['--help'])
     assert.equal(code, 0)
     for (const command of ['dev', 'start', 'status', 'nodes', 'leader', 'sessions', 'drain', 'config'])
       assert.match(stdout, new RegExp(`grapevine ${command}\\b`))
+    assert.match(stdout, /^Examples:[^]*^Control access:\n {2}grapevine users /m)
     assert.doesNotMatch(stdout, /dev-node|guard/)
   })
 
@@ -59,12 +60,18 @@ describe('grapevine', () => {
   })
 
   it('lists a command’s options in its help first, then configuration keys by section with their types', async () => {
-    const { stdout } = await runCli(['dev', '--help'])
-    const own = stdout.indexOf('--nodes ')
+    const { stdout } = await runCli(['start', '--help'])
+    const own = stdout.indexOf('--config ')
     const section = stdout.indexOf('\nmqtt:\n')
     assert(own !== -1 && own < section, stdout)
     assert.match(stdout.slice(section), /^ {2}--mqtt\.port <number> .*\[1883\]$/m)
-    assert.match(stdout, /^ {2}--mesh\.port <number> .*\[0\]$/m, 'a default of this command')
+  })
+
+  it('lists only the options and defaults of dev in its help, and still suggests configuration keys', async () => {
+    const { stdout } = await runCli(['dev', '--help'])
+    assert.ok(stdout.split('\n').length < 40, stdout)
+    assert.match(stdout, /--nodes [^]*grapevine start --help[^]*--mesh\.port 0/)
+    assertFault(await runCli(['dev', '--mqtt.prot=1']), 2, /did you mean --mqtt\.port\?/)
   })
 
   it('exits with 2 on a usage error', async () => {

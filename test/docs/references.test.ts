@@ -4,6 +4,7 @@ import { basename, join } from 'node:path'
 import { format, resolveConfig } from 'prettier'
 import { adminErrorCodes, type AdminErrorCode } from '../../src/admin/error-codes.ts'
 import { apiMarkdown, describedRoutes } from '../support/api-document.ts'
+import { commandsMarkdown } from '../support/commands-document.ts'
 import { errorsMarkdown } from '../support/errors-document.ts'
 import { logEvents } from '../support/log-events.ts'
 import { served } from '../support/served-metrics.ts'
@@ -50,6 +51,13 @@ describe('docs/reference/API.md', () => {
         .map(route => `${page}: ${route}`),
     )
     assert.deepEqual(unknown, [])
+  })
+})
+
+describe('docs/reference/COMMANDS.md', () => {
+  it('matches the help of every command; if not, run npm run references', async function () {
+    this.timeout(120_000)
+    await assertCurrent('docs/reference/COMMANDS.md', await commandsMarkdown())
   })
 })
 
