@@ -10,7 +10,7 @@ import { ServerProcess } from './server-process.ts'
 /** The uid and gid of `nobody`, used under root because PostgreSQL refuses to run as root. */
 const NOBODY = 65_534
 
-/** Column definitions of a PostgreSQL sink's table, as documented in docs/use/CONNECTORS.md. */
+/** Column definitions of a PostgreSQL sink's table, as documented in docs/use/SINKS.md#postgresql. */
 export const SINK_COLUMNS = `id text PRIMARY KEY, time timestamptz NOT NULL, topic text NOT NULL, payload bytea NOT NULL,
   qos smallint NOT NULL, retain boolean NOT NULL, client_id text, properties jsonb`
 

@@ -182,7 +182,7 @@ export const authSchema = z.strictObject({
   caFile: path
     .optional()
     .describe(
-      'PEM file of a CA to trust, besides the public ones, for auth.http.url, auth.jwt.jwks and webhooks; webhooks read it only at start',
+      'PEM file of a CA to trust, besides the public ones, for auth.http.url, auth.jwt.jwks and webhooks',
     ),
   scram: z
     .strictObject({

@@ -69,7 +69,7 @@ export function conformanceReport({ statements, exemptions, tests }: Conformance
   return { rows, gaps, faults }
 }
 
-/** Renders the report as `docs/reference/CONFORMANCE.md`. Links are relative to that file. */
+/** Renders the report as `docs/reference/CONFORMANCE.md`. */
 export function conformanceMarkdown({ rows }: ConformanceReport): string {
   return [
     '# Conformance',
@@ -115,15 +115,9 @@ function stateOf(row: ConformanceRow): 'covered' | 'exempt' | 'gap' {
 
 function evidence(row: ConformanceRow): string {
   if (row.tests.length > 0) {
-    return row.tests
-      .map(({ file, title }) => `${cell(title)} ([${shortName(file)}](../../${file}))`)
-      .join('<br>')
+    return row.tests.map(({ file, title }) => `${cell(title)} (\`${file}\`)`).join('<br>')
   }
   return row.exemption === undefined ? '**gap**' : `_${cell(row.exemption)}_`
-}
-
-function shortName(file: string): string {
-  return (file.split('/').at(-1) ?? file).replace(/(\.conformance)?\.test\.ts$/, '')
 }
 
 /** Escapes text for a table cell. */

@@ -104,7 +104,7 @@ describe('conformanceReport', () => {
     assert(lines.includes('| 5.0 | 2 | 1 | 0 | 1 |'))
     assert(lines.includes('| 3.1.1 | 1 | 0 | 1 | 0 |'))
     assert(lines.includes('| MQTT-1.1.1-1 | server | One \\| thing. | **gap** |'))
-    assert(lines.includes('| MQTT-1.1.1-2 | both | Another. | a \\| b \\<c\\> ([a](../../test/a.test.ts)) |'))
+    assert(lines.includes('| MQTT-1.1.1-2 | both | Another. | a \\| b \\<c\\> (`test/a.test.ts`) |'))
     assert(lines.includes('| MQTT-1.1.1-1 | client | Something else. | _binds the client_ |'))
   })
 })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 
 const root = join(import.meta.dirname, '../..')
 
@@ -35,25 +35,87 @@ describe('docs/design/PROTOCOL.md', () => {
   })
 })
 
-describe('relative links in the documents', () => {
-  it('point to existing files', () => {
-    const broken = trackedFiles('*.md').flatMap(file => {
-      const text = readFileSync(join(root, file), 'utf8').replaceAll(/```.*?```/gs, '')
-      return [...text.matchAll(/\]\((?!\w+:)([^)#\s]+)/g)]
-        .map(([, target]) => target!)
-        .filter(target => !existsSync(join(root, file, '..', target)))
-        .map(target => `${file}: ${target}`)
-    })
-    assert.deepEqual(broken, [])
+const read = (file: string): string => readFileSync(join(root, file), 'utf8')
+const proseOf = (page: string): string => read(page).replaceAll(/```.*?```/gs, '')
+const anchorOf = (heading: string): string =>
+  heading
+    .toLowerCase()
+    .replaceAll(/[^\w -]/g, '')
+    .replaceAll(' ', '-')
+
+/** Checks a path from the repository's root, with an optional anchor. */
+function resolves(target: string): boolean {
+  const [file = '', anchor] = target.split('#')
+  if (!existsSync(join(root, file))) return false
+  return (
+    anchor === undefined ||
+    [...proseOf(file).matchAll(/^#+ (.*)/gm)].some(([, heading]) => anchorOf(heading!) === anchor)
+  )
+}
+
+/** Returns the relative links of a page, as paths from the repository's root. */
+function linksOf(page: string): string[] {
+  return [...proseOf(page).matchAll(/\]\((?!\w+:)([^)\s]+)/g)].map(([, target = '']) =>
+    target.startsWith('#') ? page + target : join(dirname(page), target),
+  )
+}
+
+function assertAll(
+  files: string[],
+  targetsOf: (file: string) => string[],
+  isValid: (target: string) => boolean,
+): void {
+  const found = files.flatMap(file => targetsOf(file).map(target => ({ file, target })))
+  assert.ok(found.length > 0)
+  assert.deepEqual(
+    found.filter(({ target }) => !isValid(target)),
+    [],
+  )
+}
+
+describe('links to and from the documents', function () {
+  this.timeout(60_000)
+  /** Errors, alert rules and deployment files of releases up to 0.3.0 name these paths. */
+  const movedPages = ['CONNECTORS', 'DEPLOY', 'METRICS', 'RUNBOOK'].map(name => `docs/${name}.md`)
+
+  it('point to existing files and sections', () => assertAll(trackedFiles('*.md'), linksOf, resolves))
+
+  it('name existing source files', () => {
+    const pathsOf = (page: string) => proseOf(page).match(/(?<=`)\w+\/[\w./-]+\.(?:ts|rs)(?=`)/g) ?? []
+    assertAll(trackedFiles('*.md'), pathsOf, resolves)
   })
 
-  it('point from the README only to files in the npm package', () => {
-    const { files } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { files: string[] }
-    const packed = [...files, 'LICENSE'] // npm always adds LICENSE to a package.
-    const targets = [...readFileSync(join(root, 'README.md'), 'utf8').matchAll(/\]\((?!\w+:)([^)#\s]+)/g)]
-    const missing = targets
-      .map(([, target]) => target!)
-      .filter(target => !packed.some(entry => target === entry || target.startsWith(`${entry}/`)))
-    assert.deepEqual(missing, [])
+  it('stay inside the npm package', () => {
+    const { files } = JSON.parse(read('package.json')) as { files: string[] }
+    const packed = [...files, 'README.md', 'LICENSE'] // npm always adds these two.
+    const isPacked = (target: string) =>
+      packed.some(entry => `${target.split('#')[0]!}/`.startsWith(`${entry}/`))
+    assertAll(trackedFiles('*.md').filter(isPacked), linksOf, isPacked)
+  })
+
+  it('lead from messages, comments and deployment files to current pages and sections', () => {
+    const mentionsOf = (file: string) =>
+      [...read(file).matchAll(/(?:"([^"\n]+)" in )?\b(docs\/[\w/-]+\.md(?:#[\w-]+)?)/g)].map(
+        ([, title, page = '']) =>
+          // A design decision has a bold title instead of a heading.
+          title === undefined || read(page).includes(`**${title}`) ? page : `${page}#${anchorOf(title)}`,
+      )
+    assertAll(
+      trackedFiles('*.ts', '*.js', '*.rs', 'deploy'),
+      mentionsOf,
+      target => resolves(target) && !movedPages.some(page => target.startsWith(page)),
+    )
+  })
+
+  it('lead from the paths that earlier releases print to the moved pages', () => {
+    for (const page of movedPages) assertAll([page], linksOf, resolves)
+  })
+
+  it('lead from the index to every page', () => {
+    const listed = linksOf('docs/README.md')
+    assert.deepEqual(
+      trackedFiles('docs/*/*.md').filter(page => !listed.includes(page)),
+      [],
+    )
   })
 })

@@ -21,10 +21,9 @@ import { assertArrived, ConnectorNode, numbered } from '../connectors/connector-
 import { Authority, type Issued } from '../support/authority.ts'
 import { InfluxServer } from '../support/influx-server.ts'
 import { Mosquitto } from '../support/mosquitto.ts'
-import { examplesOf, KAFKA_EXAMPLES, type Example } from './page-examples.ts'
+import { EXAMPLES, KAFKA_EXAMPLES, type Example } from './page-examples.ts'
 
 const BURST = 200
-const EXAMPLES = ['RULES', 'EXPRESSIONS', 'CONNECTORS'].flatMap(examplesOf)
 const TEMPERATURES = [...Array(BURST).keys()]
 const READINGS = TEMPERATURES.map(celsius => ({
   topic: 'telemetry/oven',

@@ -9,12 +9,12 @@ import { loadConnectors } from '../../src/config/load-config.ts'
 import { assertArrived, ConnectorNode, numbered } from '../connectors/connector-node.ts'
 import { recordsOf, startKafka } from '../connectors/sinks/kafka-records.ts'
 import { Authority } from '../support/authority.ts'
-import { examplesOf } from './page-examples.ts'
+import { EXAMPLES } from './page-examples.ts'
 
 const BURST = 2000
 const PASSWORD = 'correct-horse'
 
-describe('The Kafka example of CONNECTORS.md', function () {
+describe('The Kafka example of the manual', function () {
   this.timeout(600_000)
   let directory: string
   let server: KafkaServer
@@ -23,7 +23,7 @@ describe('The Kafka example of CONNECTORS.md', function () {
 
   /** Creates the example's connector, with the test server's address and user name. */
   async function start(title: string): Promise<void> {
-    const { connector } = examplesOf('CONNECTORS').find(example => example.title === title) ?? {}
+    const { connector } = EXAMPLES.find(example => example.title === title) ?? {}
     assert.ok(connector)
     const local =
       'username' in connector

@@ -14,8 +14,13 @@ export interface Example {
   readonly connector?: { readonly name: string; readonly type: string } & Record<string, unknown>
 }
 
+export const EXAMPLES = ['RULES', 'CONNECTORS', 'SINKS', 'BRIDGES', 'REGIONS']
+  .flatMap(examplesOf)
+  // test/pipeline/operation.long.test.ts runs this section with a broker process.
+  .filter(({ title }) => !title.startsWith('Example: telemetry into PostgreSQL'))
+
 /** Returns the code blocks of a page in docs/use. A block with connectors gives one example for each. */
-export function examplesOf(page: string): Example[] {
+function examplesOf(page: string): Example[] {
   const parts = readFileSync(join(import.meta.dirname, `../../docs/use/${page}.md`), 'utf8').split('```')
   const examples: Example[] = []
   let heading = ''

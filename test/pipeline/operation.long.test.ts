@@ -65,11 +65,11 @@ describe('rules and hooks in broker processes', function () {
     await rm(directory, { recursive: true, force: true, maxRetries: 5 })
   })
 
-  it('store typed columns and reject an invalid message, with the example of the README', async () => {
+  it('store typed columns and reject an invalid message, with the example of the manual', async () => {
     const server = await PostgresServer.start()
     cleanups.push(() => server.close())
-    await server.query(codeBlock('README.md', 'sql', 'readings'))
-    const example = codeBlock('README.md', 'yaml', 'rules:').replace(
+    await server.query(codeBlock('docs/use/SINKS.md', 'sql', 'readings'))
+    const example = codeBlock('docs/use/SINKS.md', 'yaml', 'rules:').replace(
       /postgres:\/\/\S+/,
       server.urlOf('admin'),
     )

@@ -24,12 +24,12 @@ const INTRODUCTION = `# Admin API reference
 
 Generated from the routes of a running node by \`npm run references\`; do not edit.
 
-The [guide](../operate/GUIDE.md#admin-api-and-dashboard) shows how to call the API. \`/api/v1/openapi.json\` has the schema of every request and response, and
+[Admin access](../secure/ADMIN.md) shows how to call the API. \`/api/v1/openapi.json\` has the schema of every request and response, and
 [ERRORS.md](ERRORS.md#admin-api) the error codes. Request bodies are JSON. Prefix any path with \`/nodes/ID\` to send the request to that member over
 the mesh. The dashboard is at \`/\`.
 
-The role is the least that a [token](../operate/GUIDE.md#admin-tokens-and-roles) needs: \`none\` is open to anyone, and an operator may use every route. Each
-authenticated request to an \`operator\` route is written to the [audit log](../operate/GUIDE.md#audit-log). The input of POST and PUT is in the body, and that of
+The role is the least that a [token](../secure/ADMIN.md#admin-tokens-and-roles) needs: \`none\` is open to anyone, and an operator may use every route. Each
+authenticated request to an \`operator\` route is written to the [audit log](../secure/ADMIN.md#audit-log). The input of POST and PUT is in the body, and that of
 GET and DELETE in the query string; \`?\` marks optional input.
 `
 

@@ -1,4 +1,4 @@
-/** Sends batches as JSON or as lines in POST requests, optionally signed like webhooks. docs/use/CONNECTORS.md describes the format. */
+/** Sends batches as JSON or as lines in POST requests, optionally signed like webhooks. docs/use/SINKS.md#http describes the format. */
 import { isUtf8 } from 'node:buffer'
 import type { IncomingHttpHeaders } from 'node:http'
 import { HttpCaller } from '../../auth/http-caller.ts'

@@ -20,8 +20,9 @@ const RECONNECT_CLASSES = ['08', '0A', '25', '28', '3D', '42', '53', '57', '58',
 
 /** Hints for the operator that are appended to error messages, by SQLSTATE code. */
 const advice: Readonly<Record<string, string>> = {
-  '42P01': 'create the table as in docs/use/CONNECTORS.md',
-  '42703': 'the table needs the columns that the key columns names, or else those in docs/use/CONNECTORS.md',
+  '42P01': 'create the table as in docs/use/SINKS.md#postgresql',
+  '42703':
+    'the table needs the columns that the key columns names, or else those in docs/use/SINKS.md#postgresql',
   '42501': 'grant INSERT on the table to the user',
 }
 
