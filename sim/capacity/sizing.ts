@@ -39,10 +39,8 @@ export function sizingOf(plan: CapacityPlan, constants: Constants): Sizing {
   const candidates = Array.from({ length }, (_, index) => machineSize(plan, index + 1, constants))
   const least = Math.min(...candidates.map(({ mainThread }) => mainThread))
   const mainThreadMax = least <= 1 ? 1 : NEAR_LEAST * least
-  const recommended =
-    candidates.find(({ fits }) => fits) ??
-    (candidates.find(({ mainThread }) => mainThread <= mainThreadMax) as MachineSize)
-  return { recommended, candidates }
+  const fallback = candidates.find(({ mainThread }) => mainThread <= mainThreadMax) as MachineSize
+  return { recommended: candidates.find(({ fits }) => fits) ?? fallback, candidates }
 }
 
 function machineSize(given: CapacityPlan, workers: number, constants: Constants): MachineSize {
