@@ -4,7 +4,7 @@ import type { ClientEvent } from '../../core/ports/operator/client-events.ts'
 import type { WebhookEvent } from '../../core/ports/operator/node-events.ts'
 import type { Publication } from '../../core/publication.ts'
 
-/** The fields of an event other than `event`, `atMs` and `nodeId`. docs/use/WEBHOOKS.md has the schemas. */
+/** The fields of an event other than `event`, `atMs` and `nodeId`. docs/reference/webhook-events.json has the schemas. */
 export type EventFields = Readonly<Record<string, string | number | boolean | null | undefined>>
 
 type PublishedMessage = Pick<Publication, 'topic' | 'payload' | 'qos' | 'retain' | 'publisher'>

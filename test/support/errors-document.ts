@@ -47,7 +47,7 @@ export function errorsMarkdown(): string {
   return `# Error codes
 
 Generated from the code by \`npm run references\`; do not edit. Codes are stable; messages may be reworded. For the reason codes that MQTT clients
-receive, see the [runbook](../operate/RUNBOOK.md#what-clients-see).
+receive, see the [runbook](../operate/RUNBOOK.md).
 
 ## Nodes and commands
 

@@ -4,16 +4,16 @@ import { z } from 'zod'
 
 type IsGenuine = (headers: object, body: string, secret: string) => boolean
 
-/** Extracts the event schemas and the signature check from docs/use/WEBHOOKS.md. */
+/** Returns the manual's event schemas, and the signature check from docs/use/WEBHOOKS.md. */
 export async function documentedWebhooks(): Promise<{
   readonly schemas: ReadonlyMap<string, z.ZodType>
   readonly isGenuine: IsGenuine
 }> {
   const text = await readFile(join(import.meta.dirname, '../../docs/use/WEBHOOKS.md'), 'utf8')
-  const sections = text.matchAll(/^### (\S+)\n[^`]*(?:`[^`]+`[^`]*)*```json\n(.*?)```/gms)
-  const schemas = Array.from(sections, ([, event = '', schema = '']) => {
-    return [event, z.fromJSONSchema(JSON.parse(schema) as z.core.JSONSchema.JSONSchema)] as const
-  })
+  const json = await readFile(join(import.meta.dirname, '../../docs/reference/webhook-events.json'), 'utf8')
+  const schemas = Object.entries(JSON.parse(json) as Record<string, z.core.JSONSchema.JSONSchema>).map(
+    ([event, schema]) => [event, z.fromJSONSchema(schema)] as const,
+  )
   const code = /```js\n(.*?)```/s.exec(text)?.[1] ?? ''
   const source = `data:text/javascript,${encodeURIComponent(`${code}\nexport { isGenuine }`)}`
   const { isGenuine } = (await import(source)) as { isGenuine: IsGenuine }
