@@ -43,6 +43,6 @@ export interface RetainedSharing {
 
 /** Supplies a late message (PROTOCOL 10.8) that need not be in this member's index. */
 export interface LateSource extends Pick<RetainedSharing, 'complete'> {
-  /** True if the subscription's cursor will see the change. */
-  willRead(subscription: LocalSubscription): boolean
+  /** False if the subscription has this version or will read it, or has no message that it deletes. */
+  isNeededBy(subscription: LocalSubscription): boolean
 }

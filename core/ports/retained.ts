@@ -147,7 +147,7 @@ export interface RetainedReplica {
   readonly bucketCount: number
   readonly coverage: OwnCoverage
   readonly checksums: SettledChecksums
-  readonly hybridClock: Pick<HybridClock, 'next' | 'follow' | 'observe'>
+  readonly hybridClock: Pick<HybridClock, 'isAhead' | 'next' | 'follow' | 'observe'>
   readonly tombstoneTtlMs: number
   /** Number of entries, including tombstones. */
   readonly entryCount: number

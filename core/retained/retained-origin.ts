@@ -27,6 +27,11 @@ export class RetainedOrigins {
   }
 }
 
+/** True if that incarnation may have stamped a message with this origin. */
+export function mayBeFrom(origin: number, incarnation: Incarnation): boolean {
+  return origin % INCARNATIONS === incarnation % INCARNATIONS
+}
+
 /** Returns the publisher's key (see `keyOf`), or undefined if the origin does not include it. */
 export function publisherKeyOf(origin: number): number | undefined {
   return origin < MARK ? undefined : Math.floor((origin - MARK) / INCARNATIONS)

@@ -36,6 +36,8 @@ interface Wait {
 }
 
 export class FlushRounds {
+  /** Called for every FLUSHED, with the latest round that the peer has answered. */
+  onPeerFlushed: ((nodeId: NodeId, round: number) => void) | undefined
   readonly #transport: Pick<PeerTransport, 'send'>
   readonly #relay: ControlRelay | undefined
   readonly #clock: Clock
@@ -43,6 +45,8 @@ export class FlushRounds {
   #round = 0
   /** The latest flush round whose FLUSH requests have been started. */
   #begun = 0
+  /** Calls of `whenFlushed` since then. */
+  #requests = 0
   #pause: Timer | undefined
   /** Flush waits that some live peer has not answered yet, in round order. */
   #waits: Wait[] = []
@@ -70,7 +74,17 @@ export class FlushRounds {
    */
   whenFlushed(onProgress: Wait['onProgress']): void {
     this.#waits.push({ round: ++this.#round, onProgress, unflushed: [] })
+    this.#requests++
     this.changed()
+  }
+
+  /** Starts a round with one peer, without batching. Returns its number, for `onPeerFlushed`; 0 for an unknown peer. */
+  flushPeer(nodeId: NodeId): number {
+    const peer = this.#peers.get(nodeId)
+    if (peer === undefined) return 0
+    peer.flush.wanted = ++this.#round
+    this.ask(peer)
+    return this.#round
   }
 
   stop(): void {
@@ -78,13 +92,14 @@ export class FlushRounds {
   }
 
   #begin(): void {
-    const intervalMs = flushIntervalMs(this.#peers.size, this.#round - this.#begun)
+    const intervalMs = flushIntervalMs(this.#peers.size, this.#requests)
+    this.#requests = 0
     this.#begun = this.#round
     if (this.#relay !== undefined) this.#askThrough(this.#relay)
     for (const peer of this.#peers.values()) this.ask(peer)
     this.#pause = this.#clock.schedule(intervalMs, () => {
       this.#pause = undefined
-      if (this.#begun < this.#round) this.#begin()
+      if (this.#requests > 0) this.#begin()
     })
   }
 
@@ -104,14 +119,16 @@ export class FlushRounds {
 
   #isDue({ nodeId, flush, isResumed }: ForwardPeer): boolean {
     const isAwaited = this.#waits.length > 0 || this.#waitsByNode.has(nodeId)
-    return isAwaited && isResumed && flush.flushed < this.#begun && flush.asked <= flush.flushed
+    const round = Math.max(isAwaited ? this.#begun : 0, flush.wanted)
+    return isResumed && flush.flushed < round && flush.asked <= flush.flushed
   }
 
   /** Sends FLUSH if one is due and none is outstanding. Call it again when the peer becomes writable. */
   ask(peer: ForwardPeer): void {
     if (!this.#isDue(peer)) return
-    const frame = encodePosition(frameKind.flush, this.#begun)
-    if (this.#transport.send(peer.nodeId, 'forward', frame)) peer.flush.asked = this.#begun
+    const round = Math.max(this.#begun, peer.flush.wanted)
+    const frame = encodePosition(frameKind.flush, round)
+    if (this.#transport.send(peer.nodeId, 'forward', frame)) peer.flush.asked = round
   }
 
   /** Handles a relayed FLUSH or FLUSHED. Returns false for an invalid or any other frame. */
@@ -131,6 +148,7 @@ export class FlushRounds {
     flush.flushed = Math.max(flush.flushed, token)
     this.ask(peer)
     this.changed()
+    this.onPeerFlushed?.(peer.nodeId, flush.flushed)
     return true
   }
 
@@ -160,7 +178,7 @@ export class FlushRounds {
 
   #check(): void {
     this.#isCheckDue = false
-    if (this.#pause === undefined && this.#begun < this.#round) this.#begin()
+    if (this.#pause === undefined && this.#requests > 0) this.#begin()
     this.#checkOffline()
     let flushed = Infinity
     for (const { presence, flush } of this.#peers.values())

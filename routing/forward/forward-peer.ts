@@ -26,9 +26,10 @@ export class ForwardPeer {
   /**
    * State of the FLUSH exchange (see flush-rounds.ts). `flushed` is the latest round that the peer answered. `asked` is the round
    * of this node's outstanding request, or equals `flushed` if there is none. `token` is the peer's unanswered request (0 if none), and
-   * `end` is `queue.end` when that request arrived. `relayed` is the latest round requested through the relay.
+   * `end` is `queue.end` when that request arrived. `relayed` is the latest round requested through the relay, and `wanted` the latest
+   * one that concerns only this peer.
    */
-  readonly flush = { asked: 0, flushed: 0, token: 0, end: 0, relayed: 0 }
+  readonly flush = { asked: 0, flushed: 0, token: 0, end: 0, relayed: 0, wanted: 0 }
   /** True if the current link may have carried QoS 0 forwards. They are not acknowledged, so FLUSHED must follow them on the link. */
   hasSentQos0 = false
   /** `queue.isFull` as of the last `updateFull`. */

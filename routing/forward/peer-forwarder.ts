@@ -67,10 +67,10 @@ export class PeerForwarder implements Forwarder {
   readonly acceptLatency = new LatencyHistogram(ACCEPT_BOUNDS)
   readonly peers: ForwardPeers
   readonly publishers: PublisherNames
+  readonly flushes: FlushRounds
   /** `peers.byId`, cached because every publication reads it. */
   readonly #byId: ReadonlyMap<NodeId, ForwardPeer>
   readonly #components: ForwarderComponents
-  readonly #flushes: FlushRounds
   readonly #lagging: LaggingPeers
   readonly #pendingForwards: PendingForwards
   /** Incarnations whose link is up, including those not yet known as members. */
@@ -98,21 +98,21 @@ export class PeerForwarder implements Forwarder {
       {
         onRefilled: peer => {
           this.#sendWaiting(peer)
-          this.#flushes.answer(peer)
+          this.flushes.answer(peer)
           peer.updateFull()
         },
         onRoom: () => {
           for (const listener of this.#writableListeners) listener()
         },
         onTakenBack: (nodeId, undelivered) => this.#redispatch(nodeId, undelivered, false),
-        onForgotten: () => this.#flushes.changed(),
+        onForgotten: () => this.flushes.changed(),
       },
     )
     this.#byId = this.peers.byId
     this.#lagging = new LaggingPeers({ ...components, stats: this.stats }, options.acceptTimeoutMs, peer =>
       this.peers.makeDurable(peer),
     )
-    this.#flushes = new FlushRounds(components, this.#byId)
+    this.flushes = new FlushRounds(components, this.#byId)
     this.#pendingForwards = new PendingForwards(
       { ...components, receiver: this.#receiver, stats: this.stats },
       this.#byId,
@@ -140,7 +140,7 @@ export class PeerForwarder implements Forwarder {
   }
 
   whenFlushed(onProgress: (unflushed: readonly NodeId[]) => void): void {
-    this.#flushes.whenFlushed(onProgress)
+    this.flushes.whenFlushed(onProgress)
   }
 
   onWritable(listener: () => void): void {
@@ -174,7 +174,7 @@ export class PeerForwarder implements Forwarder {
   setMembers(members: readonly ForwardMember[]): void {
     this.peers.setMembers(members)
     for (const { nodeId } of members) this.#greet(nodeId)
-    this.#flushes.changed()
+    this.flushes.changed()
   }
 
   /**
@@ -191,7 +191,7 @@ export class PeerForwarder implements Forwarder {
     this.#isStopped = true
     this.peers.stop()
     this.#receiver.stop()
-    this.#flushes.stop()
+    this.flushes.stop()
   }
 
   forward(nodeId: NodeId, publication: Publication, acceptance: Acceptance | undefined): void {
@@ -380,8 +380,8 @@ export class PeerForwarder implements Forwarder {
     this.#greet(nodeId)
     this.#sendWaiting(peer)
     this.#receiver.sendAccepts()
-    this.#flushes.ask(peer)
-    this.#flushes.answer(peer)
+    this.flushes.ask(peer)
+    this.flushes.answer(peer)
   }
 
   #onFrame(from: PeerAddress, frame: Uint8Array): void {
@@ -405,7 +405,7 @@ export class PeerForwarder implements Forwarder {
 
   #onRelayed({ nodeId, incarnation }: PeerAddress, frame: Uint8Array): void {
     const peer = this.#byId.get(nodeId)
-    if (peer?.incarnation !== incarnation || this.#isStopped || this.#flushes.onRelayed(peer, frame)) return
+    if (peer?.incarnation !== incarnation || this.#isStopped || this.flushes.onRelayed(peer, frame)) return
     this.stats.rejected++
     this.#components.transport.disconnect(nodeId, 'malformed relayed forward frame')
   }
@@ -435,8 +435,8 @@ export class PeerForwarder implements Forwarder {
       if (peer.queue.isDurable) this.#sendWaiting(peer)
       return true
     }
-    if (kind === frameKind.flush) return this.#flushes.onFlush(peer, sequence)
-    if (kind === frameKind.flushed) return this.#flushes.onFlushed(peer, sequence)
+    if (kind === frameKind.flush) return this.flushes.onFlush(peer, sequence)
+    if (kind === frameKind.flushed) return this.flushes.onFlushed(peer, sequence)
     if (kind !== frameKind.accept && kind !== frameKind.resume) return false
     // Rewind first, so that `accept` puts refused queue offers ahead of everything that is sent again.
     if (kind === frameKind.resume) peer.queue.rewind()
@@ -444,10 +444,10 @@ export class PeerForwarder implements Forwarder {
     this.#lagging.accepted(peer)
     if (kind === frameKind.resume) {
       peer.resumed()
-      this.#flushes.ask(peer)
+      this.flushes.ask(peer)
     }
     this.#sendWaiting(peer)
-    this.#flushes.answer(peer)
+    this.flushes.answer(peer)
     peer.updateFull()
     return true
   }

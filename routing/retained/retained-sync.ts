@@ -37,7 +37,7 @@ import { SyncPass, type PassContext } from './sync-pass.ts'
 import { isServing, SyncPeer, type Digest } from './sync-peer.ts'
 
 /** Messages stamped at least this long ago have reached every member: the batch interval, plus clock skew and time in transit. */
-const SETTLED_MS = 3000
+export const SETTLED_MS = 3000
 /** A pass without progress for this long no longer keeps others from starting. */
 const PASS_STALLED_MS = 3000
 /** An anti-entropy pass without progress for this long is abandoned when a differing digest arrives, so that another can start. */
@@ -65,7 +65,7 @@ export class RetainedSync {
     /** Links closed because a member exceeded a rate limit or did not read what it requested. */
     flooded: 0,
   }
-  sharing: { handle(from: NodeId, frame: SharingFrame): boolean } | undefined
+  sharing: { readonly isShared: boolean; handle(from: NodeId, frame: SharingFrame): boolean } | undefined
   #isServing = false
   readonly #transport: PeerTransport
   readonly #replica: RetainedReplica
@@ -240,10 +240,9 @@ export class RetainedSync {
   #keepRecentChanges(): void {
     const nowMs = this.#clock.wallNow()
     const untilMs = this.#peers.size === 0 ? 0 : nowMs + 2 * this.#digestIntervalMs + SETTLED_MS
-    this.#replica.checksums.keepChanges(
-      Math.floor((nowMs - 2 * SETTLED_MS) / 1000),
-      Math.ceil(untilMs / 1000),
-    )
+    // A reader brings the checksums of a source that stopped responding several seconds ago.
+    const keptMs = (this.sharing?.isShared === true ? 4 : 2) * SETTLED_MS
+    this.#replica.checksums.keepChanges(Math.floor((nowMs - keptMs) / 1000), Math.ceil(untilMs / 1000))
   }
 
   /** Yields the frames to send before any frame from which the peer concludes that this node has or lacks an entry. */

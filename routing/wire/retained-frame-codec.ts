@@ -37,13 +37,19 @@ export interface RetainedVersion {
   readonly stamp: RetainedStamp
 }
 
+/** The bucket checksums of an index, without the changes stamped in `second` or later. A `second` of 0 means no summary. */
+export interface IndexSummary {
+  readonly second: number
+  readonly checksums: Uint32Array
+}
+
 /** The frames with which workers share an index. */
 export type SharingFrame = Readonly<
   | { type: 'time'; time: number }
-  | { type: 'attach'; sinceMs: number }
+  | { type: 'attach'; isUnconfirmed: boolean; summary: IndexSummary }
   | { type: 'detach' }
   | { type: 'ping'; time: number }
-  | { type: 'status'; time: number; count: number; byteCount: number }
+  | { type: 'status'; time: number; count: number; byteCount: number; summary: IndexSummary }
   | { type: 'read'; cursor: number; request: number; isUnconfirmed: boolean; filter: string }
   | { type: 'found'; cursor: number; request: number; isLast: boolean; entries: readonly EncodedEntry[] }
   | { type: 'skip'; cursor: number; filter: string; topics: readonly string[] }
@@ -163,11 +169,14 @@ function writeBody(writer: ByteWriter, frame: RetainedFrame): ByteWriter {
     case 'held':
       return writer.list(frame.versions, writeVersion)
     case 'attach':
-      return writer.double(frame.sinceMs)
+      return writeSummary(writer.uint8(Number(frame.isUnconfirmed)), frame.summary)
     case 'detach':
       return writer
     case 'status':
-      return writer.double(frame.time).double(frame.count).double(frame.byteCount)
+      return writeSummary(
+        writer.double(frame.time).double(frame.count).double(frame.byteCount),
+        frame.summary,
+      )
     case 'read':
       return writer
         .double(frame.cursor)
@@ -251,11 +260,17 @@ function readFrame(reader: ByteReader): RetainedFrame | undefined {
     case 'held':
       return { type, versions: reader.list(readVersion) }
     case 'attach':
-      return { type, sinceMs: readSigned(reader) }
+      return { type, isUnconfirmed: reader.uint8() === 1, summary: readSummary(reader) }
     case 'detach':
       return { type }
     case 'status':
-      return { type, time: readSigned(reader), count: reader.integer(0), byteCount: reader.integer(0) }
+      return {
+        type,
+        time: readSigned(reader),
+        count: reader.integer(0),
+        byteCount: reader.integer(0),
+        summary: readSummary(reader),
+      }
     case 'read':
       return { type, ...readRequest(reader), isUnconfirmed: reader.uint8() === 1, filter: reader.text() }
     case 'found':
@@ -280,6 +295,14 @@ const readWords = (reader: ByteReader): Uint32Array => Uint32Array.from(reader.l
 const writeTopic = (writer: ByteWriter, topic: string): ByteWriter => writer.text(topic)
 const readTopic = (reader: ByteReader): string => reader.text()
 const readSigned = (reader: ByteReader): number => reader.integer(-Infinity)
+
+function writeSummary(writer: ByteWriter, { second, checksums }: IndexSummary): ByteWriter {
+  return writer.uint32(second).list(checksums, writeWord)
+}
+
+function readSummary(reader: ByteReader): IndexSummary {
+  return { second: reader.uint32(), checksums: readWords(reader) }
+}
 
 function readRequest(reader: ByteReader): { cursor: number; request: number } {
   return { cursor: reader.integer(0), request: reader.integer(0) }

@@ -66,7 +66,9 @@ describe('a shared retained index', function () {
       stage.world.conditions.block('node-0.w1', 'node-2')
       stage.broker(A1).mqtt.publications.publish(brokerMessage('t', 'new', 1, true))
       await stage.pass(10)
-      assert.deepEqual(await stage.read(C1, 't'), ['stored new'])
+      const client = await stage.subscribe(C1, 't')
+      await stage.pass(4000)
+      assert.deepEqual(stage.received(client, 't'), ['stored new'])
     })
 
     for (const fate of ['is undisturbed', 'starts over', 'is lost'])

@@ -4,13 +4,15 @@
  * Invariant: a change is reported before any page that was completed after it, so a page never hides a change from older subscriptions.
  */
 import { pause } from '../../../core/backoff.ts'
+import { wallMsOf } from '../../../core/hybrid-clock.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { RetainedCursor, RetainedEntry } from '../../../core/ports/retained.ts'
 import { isAbsent, isErasure, payloadBytesOf } from '../../../core/retained/retained-entry.ts'
-import type { EncodedEntry, SharingFrame } from '../../wire/retained-frame-codec.ts'
+import type { EncodedEntry, IndexSummary, SharingFrame } from '../../wire/retained-frame-codec.ts'
 import { encodeEntry } from '../entry-frames.ts'
 import type { RetainedLink } from '../retained-links.ts'
+import { inFrames } from './entry-payloads.ts'
 import { FRAME_BYTES, type SharingContext } from './sharing-context.ts'
 
 type Read = Extract<SharingFrame, { type: 'read' }>
@@ -23,10 +25,11 @@ const ENTRY_BYTES = 50
 const FREE_STEPS = 16
 /** Entries that `catchUp` passes over before it yields to the event loop. */
 const ENTRIES_PER_TURN = 20_000
+/** Matching an entry against the reader's interest costs as much as passing over this many. */
+const MATCH_COST = 20
 
 export class AttachedReader {
-  /** Until this time, the reader may have subscriptions that this member does not know, so it gets all changes. */
-  unconfirmedUntilMs = -Infinity
+  isCatchingUp = false
   readonly #context: SharingContext
   readonly #link: RetainedLink
   readonly #cursors = new Map<number, RetainedCursor>()
@@ -34,8 +37,7 @@ export class AttachedReader {
   #changedBytes = 0
   #timer: Timer | undefined
   #lastRequest = 0
-  /** The requests that wait for `catchUp`; undefined unless that is running. */
-  #postponed: (() => void)[] | undefined
+  #unconfirmedUntilMs = -Infinity
   #isClosed = false
 
   constructor(context: SharingContext, link: RetainedLink) {
@@ -49,44 +51,62 @@ export class AttachedReader {
     for (const id of this.#cursors.keys()) this.closeCursor(id)
   }
 
-  /** Reports the entries stamped since this wall clock time that match the reader's interest. */
-  async catchUp(sinceMs: number): Promise<void> {
-    const { replica, clock, interestedIn } = this.#context
-    const postponed: (() => void)[] = (this.#postponed = [])
-    const bucketsPerTurn = Math.ceil((replica.bucketCount * ENTRIES_PER_TURN) / (replica.entryCount + 1))
-    for (let bucket = 0; bucket < replica.bucketCount;) {
-      const reads: Promise<void>[] = []
-      const isCongested = this.#link.pump.heldBytes > 0
-      const end = isCongested ? bucket : Math.min(bucket + bucketsPerTurn, replica.bucketCount)
-      for (; bucket < end; bucket++)
-        for (const topic of replica.topicsOf(bucket, { sinceMs })) {
+  /** True while the reader may have subscriptions that this member does not know, and therefore gets all changes. */
+  get isUnconfirmed(): boolean {
+    return this.#context.clock.now() < this.#unconfirmedUntilMs
+  }
+
+  markUnconfirmed(): void {
+    this.#unconfirmedUntilMs = this.#context.clock.now() + limits.retainedUnconfirmedMs
+  }
+
+  /** Reports the entries that the reader's previous source may have lacked: first the recent ones, then the buckets that differ. */
+  async catchUp({ second, checksums }: IndexSummary): Promise<void> {
+    const own = this.#context.replica.checksums.ofBuckets(second)
+    const buckets = [...own.keys()]
+    const { isUnconfirmed } = this
+    const sinceMs = second * 1000
+    const matches = (entry: RetainedEntry): boolean =>
+      this.#context.interestedIn(entry).includes(this.#link.nodeId)
+    this.isCatchingUp = true
+    await this.#reportBuckets(buckets, sinceMs, entry => isUnconfirmed || matches(entry))
+    const differing = buckets.filter(bucket => own[bucket] !== checksums[bucket])
+    await this.#reportBuckets(differing, 0, entry => wallMsOf(entry.stamp.time) < sinceMs && matches(entry))
+    this.isCatchingUp = false
+  }
+
+  async #reportBuckets(
+    buckets: readonly number[],
+    sinceMs: number,
+    isWanted: (entry: RetainedEntry) => boolean,
+  ): Promise<void> {
+    const { replica, clock } = this.#context
+    for (let next = 0; next < buckets.length && !this.#isClosed; await pause(clock, 1)) {
+      if (this.#link.pump.heldBytes > 0) continue
+      const entries: RetainedEntry[] = []
+      for (let cost = 0; cost < ENTRIES_PER_TURN && next < buckets.length; next++) {
+        cost += replica.entryCount / replica.bucketCount
+        for (const topic of replica.topicsOf(buckets[next] as number, { sinceMs })) {
+          cost += MATCH_COST
           const entry = replica.entryOf(topic)
-          if (entry !== undefined && !isErasure(entry) && interestedIn(entry).includes(this.#link.nodeId))
-            reads.push(this.#reportStored(entry))
+          if (entry !== undefined && !isErasure(entry) && isWanted(entry)) entries.push(entry)
         }
-      await Promise.all([...reads, pause(clock, 1)])
-      if (this.#isClosed) return
+      }
+      await this.#reportStored(entries)
     }
-    this.#postponed = undefined
-    for (const task of postponed) task()
   }
 
-  async #reportStored(entry: RetainedEntry): Promise<void> {
+  async #reportStored(stored: readonly RetainedEntry[]): Promise<void> {
     const { replica, placement } = this.#context
-    const whole = placement.isLarge(entry)
-      ? entry
-      : await new Promise<RetainedEntry | undefined>(resolve => replica.read(entry, resolve))
-    if (whole !== undefined && !this.#isClosed && replica.isCurrent(entry))
-      this.report(entry.topic, encodeEntry(this.#context, whole))
-  }
-
-  get isCatchingUp(): boolean {
-    return this.#postponed !== undefined
-  }
-
-  whenCaughtUp(task: () => void): void {
-    if (this.#postponed === undefined) task()
-    else this.#postponed.push(task)
+    const read = (entry: RetainedEntry): Promise<RetainedEntry | undefined> =>
+      new Promise(resolve => (placement.isLarge(entry) ? resolve(entry) : replica.read(entry, resolve)))
+    const wholes = await Promise.all(stored.map(read))
+    if (this.#isClosed) return
+    // An entry that has changed since ATTACH must first be reported with its `lastRequest`.
+    this.flush()
+    const current = wholes.filter(whole => whole !== undefined).filter(whole => replica.isCurrent(whole))
+    for (const entries of inFrames(this.#context, current))
+      this.#link.send({ type: 'changes', lastRequest: 0, entries })
   }
 
   report(topic: string, entry: EncodedEntry): void {
@@ -105,11 +125,13 @@ export class AttachedReader {
     this.#changedBytes = 0
   }
 
-  read(read: Read): void {
+  /** `awaited` are matching entries that have not passed the `ForwardBarrier` yet. */
+  read(read: Read, awaited: readonly RetainedEntry[]): void {
     this.flush()
     this.#lastRequest = read.request
-    if (read.isUnconfirmed) this.unconfirmedUntilMs = this.#context.clock.now() + limits.retainedUnconfirmedMs
-    this.#readPage(read, this.#cursorOf(read))
+    if (read.isUnconfirmed) this.markUnconfirmed()
+    const cursor = this.#cursorOf(read)
+    this.#context.barrier.after(awaited, () => this.#readPage(read, cursor))
   }
 
   skip(frame: Extract<SharingFrame, { type: 'skip' }>): void {

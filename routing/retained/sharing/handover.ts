@@ -31,12 +31,14 @@ export class Handover {
   /** True once a source has every entry with which this process started. */
   hasCompletedRound = false
   readonly #context: SharingContext
+  readonly #onDeleted: (entry: RetainedEntry) => void
   #round: Round | undefined
   #lastRequest = 0
   #nextRoundMs = -Infinity
   #agreed: { readonly link: RetainedLink; readonly untilMs: number } | undefined
 
-  constructor(context: SharingContext) {
+  constructor(context: SharingContext, onDeleted: (entry: RetainedEntry) => void) {
+    this.#onDeleted = onDeleted
     this.#context = context
   }
 
@@ -118,7 +120,9 @@ export class Handover {
     const hasLargePayload = placement.isLarge(entry) && !isAbsent(entry)
     const isDone =
       outcome === storeOutcome.superseded || (outcome === storeOutcome.stored && !hasLargePayload)
-    if (isDone && !this.#isYoung(entry) && replica.isCurrent(entry)) replica.discard(entry.topic)
+    if (!isDone || this.#isYoung(entry) || !replica.isCurrent(entry)) return
+    replica.discard(entry.topic)
+    this.#onDeleted(entry)
   }
 
   #isYoung({ stamp }: RetainedEntry): boolean {

@@ -1,33 +1,27 @@
 /**
  * Reads retained messages for this worker's subscriptions from another member's index, its *source* (PROTOCOL 10.11).
  *
- * Invariant: before each read, the source is sent every recent version that this worker has published or delivered. A read therefore
- * returns nothing older, whichever member is the source.
+ * Invariant: before each read, the source is sent every matching version that this worker has recently published or delivered. A read
+ * therefore returns nothing older, whichever member is the source.
  */
 import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../../core/hybrid-clock.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { RemoteCursorListener, RetainedUsage } from '../../../core/ports/retained-sharing.ts'
 import type { LocalSubscription } from '../../../core/ports/routing.ts'
-import type { Publication } from '../../../core/publication.ts'
-import {
-  compareStamps,
-  isAbsent,
-  withoutPayload,
-  withPayload,
-} from '../../../core/retained/retained-entry.ts'
-import type { EncodedEntry, SharingFrame } from '../../wire/retained-frame-codec.ts'
-import { decodeEntries, encodeEntry } from '../entry-frames.ts'
+import { compareStamps, isTombstone, withoutPayload } from '../../../core/retained/retained-entry.ts'
+import type { IndexSummary, SharingFrame } from '../../wire/retained-frame-codec.ts'
+import { decodeEntries } from '../entry-frames.ts'
 import type { RetainedLink } from '../retained-links.ts'
+import { detached, inFrames } from './entry-payloads.ts'
+import { LateMessages } from './late-messages.ts'
 import type { MemberRoles } from './member-roles.ts'
 import { PagedCursor, type CursorSource } from './paged-cursor.ts'
-import { SEEN_MS, SeenEntries } from './seen-entries.ts'
-import { FRAME_BYTES, type SharingContext } from './sharing-context.ts'
+import { RECENT_MS, RecentEntries } from './recent-entries.ts'
+import { NO_SUMMARY, type SharingContext } from './sharing-context.ts'
 
 /** A source is replaced after this many pings without any frame from it. */
 const UNANSWERED_PINGS_MAX = 2
-/** A new source reports the changes stamped up to this long before the previous one last responded, which that one may have lacked. */
-const OVERLAP_MS = 15_000
 /** How long unfinished cursors can postpone the return to a preferred source. */
 const RETURN_DELAY_MS_MAX = 30_000
 
@@ -35,21 +29,27 @@ export class IndexReader implements CursorSource {
   source: RetainedLink | undefined
   /** Undefined until a source has responded. */
   usage: RetainedUsage | undefined
+  readonly late: LateMessages
   readonly #context: SharingContext
-  readonly #seen: SeenEntries
+  readonly #recent: RecentEntries
   readonly #cursors = new Map<number, PagedCursor>()
   readonly #cursorOf = new Map<LocalSubscription, PagedCursor>()
   /** Former sources that have not responded since. */
   readonly #unresponsive = new Set<RetainedLink>()
   #lastId = 0
   #unansweredPings = 0
-  /** Wall clock time of the last STATUS, which follows all earlier changes. */
-  #informedUntilMs = Infinity
+  /** Describes an index whose entries the subscriptions have. A new source reports how its own differs. */
+  #summary: IndexSummary = NO_SUMMARY
+  /** True until the source has reported those differences. */
+  #isCatchingUp = false
+  /** Until this time, a source may not know all subscriptions. */
+  #unconfirmedUntilMs = 0
   #returnDueMs: number | undefined
 
   constructor(context: SharingContext) {
     this.#context = context
-    this.#seen = new SeenEntries(context.clock)
+    this.#recent = new RecentEntries(context.clock)
+    this.late = new LateMessages(context, () => this.usage?.count ?? 0)
   }
 
   get isIdle(): boolean {
@@ -57,7 +57,7 @@ export class IndexReader implements CursorSource {
   }
 
   tick(): void {
-    this.#seen.evict()
+    this.#recent.evict()
     this.#sendUnsent()
     for (const link of this.#unresponsive) {
       if (!link.isUp) this.#unresponsive.delete(link)
@@ -99,8 +99,13 @@ export class IndexReader implements CursorSource {
     this.source?.send({ type: 'detach' })
     this.source = link
     this.#unansweredPings = 0
-    this.#seen.sourceChanged()
-    link?.send({ type: 'attach', sinceMs: this.usage === undefined ? 0 : this.#informedUntilMs - OVERLAP_MS })
+    this.#isCatchingUp = true
+    this.#recent.sourceChanged()
+    link?.send({
+      type: 'attach',
+      isUnconfirmed: this.#isFuture(this.#unconfirmedUntilMs),
+      summary: this.#summary,
+    })
     if (link !== undefined) this.#ping(link)
     for (const cursor of this.#cursors.values()) cursor.sourceChanged()
   }
@@ -115,13 +120,15 @@ export class IndexReader implements CursorSource {
     const cursor = new PagedCursor({ id: ++this.#lastId, subscription }, this, listener, statistics)
     this.#cursors.set(cursor.id, cursor)
     this.#cursorOf.set(subscription, cursor)
+    this.late.subscribed(subscription)
     return cursor
   }
 
   request({ id, subscription: { filter, routedFromMs = 0 } }: PagedCursor): number {
     if (this.source === undefined) return Infinity
-    this.#sendUnsent()
-    const isUnconfirmed = routedFromMs > Math.ceil(this.#context.clock.now())
+    if (this.#recent.mayHaveUnsent(filter)) this.#sendUnsent()
+    this.#unconfirmedUntilMs = Math.max(this.#unconfirmedUntilMs, routedFromMs)
+    const isUnconfirmed = this.#isFuture(routedFromMs)
     this.source.send({ type: 'read', cursor: id, request: ++this.#lastId, isUnconfirmed, filter })
     return this.#lastId
   }
@@ -140,12 +147,14 @@ export class IndexReader implements CursorSource {
 
   /** Call for every retained message that this worker routes to its subscribers. */
   routed(entry: RetainedEntry): void {
-    this.#seen.add(this.#inline(entry), false)
+    this.#recent.add(this.#inline(entry), false)
+    if (this.#context.hasSubscriber(entry.topic)) this.late.delivered(entry)
   }
 
   /** Call for an entry that reached this worker's own store in a batch or through anti-entropy. */
   storedUnrouted(entry: RetainedEntry): void {
-    if (this.#isRecent(entry)) this.#deliverLate(entry, undefined)
+    const isChange = this.#context.role() !== 'loading' || this.#isRecent(entry)
+    if (isChange) this.#deliverLate(this.#inline(entry), undefined, true)
   }
 
   /** Returns false if the frame is invalid. */
@@ -165,61 +174,91 @@ export class IndexReader implements CursorSource {
     return true
   }
 
-  #onChange(entry: RetainedEntry, lastRequest: number): void {
-    const { replica } = this.#context
-    this.#deliverLate(entry, lastRequest)
-    // During a change of role, new subscriptions may read this worker's own index, and would not get the entry late again.
-    if (!replica.coverage.isOfReader) replica.applyUnrouted(entry, true)
-  }
-
-  #onStatus({ time, count, byteCount }: Extract<SharingFrame, { type: 'status' }>): void {
+  #onStatus({ time, count, byteCount, summary }: Extract<SharingFrame, { type: 'status' }>): void {
     const { replica, clock } = this.#context
     replica.hybridClock.follow(time)
     if (Math.abs(wallMsOf(time) - clock.wallNow()) < STAMP_AHEAD_MS_MAX) replica.clockConfirmed()
-    this.#informedUntilMs = wallMsOf(time)
     this.usage = { count, byteCount }
+    if (summary.second === 0) return
+    this.#summary = summary
+    this.#isCatchingUp = false
+  }
+
+  #onChange(received: RetainedEntry, lastRequest: number): void {
+    const { replica, role, hasSubscriber } = this.#context
+    if (role() === 'reader' && !hasSubscriber(received.topic)) return
+    const { source } = this
+    const entry = detached(received)
+    this.#afterForwards([entry], () => {
+      this.#deliverLate(entry, source === this.source ? lastRequest : undefined)
+      // During a change of role, new subscriptions may read this worker's own index, and would not get the entry late again.
+      if (role() !== 'reader') replica.applyUnrouted(entry, true)
+    })
   }
 
   #onFound(frame: Extract<SharingFrame, { type: 'found' }>, entries: readonly RetainedEntry[]): void {
-    const cursor = this.#cursors.get(frame.cursor)
-    if (cursor?.awaits(frame.request) !== true) return
-    for (const entry of entries) {
-      this.#context.replica.hybridClock.observe(entry.stamp.time)
-      if (this.#isRecent(entry)) this.#seen.add(entry, true)
-      else this.#seen.addStampOf(entry)
+    if (this.#isCatchingUp) {
+      // The page may lack entries that the summary includes, and may have some that older subscriptions are still waiting for.
+      this.#summary = { ...this.#summary, checksums: NO_SUMMARY.checksums }
+      for (const entry of entries) this.#onChange(entry, 0)
     }
-    cursor.receive(entries, frame.isLast)
+    this.#afterForwards(entries, () => {
+      const cursor = this.#cursors.get(frame.cursor)
+      if (cursor?.awaits(frame.request) !== true) return
+      cursor.receive(
+        entries.flatMap(entry => this.#read(cursor, entry) ?? []),
+        frame.isLast,
+      )
+    })
   }
 
-  /** `lastRequest` is the last read that the source received before the change; undefined if the change is not from the source. */
-  #deliverLate(entry: RetainedEntry, lastRequest: number | undefined): void {
-    const { replica, hasSubscriber, deliverLate } = this.#context
+  /** Records an entry of a page. Returns the message that the subscription gets for its topic, if any. */
+  #read(cursor: PagedCursor, found: RetainedEntry): RetainedEntry | undefined {
+    const { hybridClock } = this.#context.replica
+    hybridClock.observe(found.stamp.time)
+    if (this.#isRecent(found)) this.#recent.add(found, true)
+    const newest = this.#recent.atLeast(found) ?? found
+    const entry = hybridClock.isAhead(newest.stamp.time) ? found : newest
+    if (this.late.isSuperseded(entry)) {
+      this.late.readSuperseded(entry.topic, cursor.subscription)
+      if (cursor.hasRestarted) return undefined
+    } else this.late.delivered(entry)
+    return isTombstone(entry) ? undefined : entry
+  }
+
+  #afterForwards(entries: readonly RetainedEntry[], done: () => void): void {
+    this.#context.barrier.after(
+      entries.filter(entry => this.#recent.atLeast(entry) === undefined),
+      done,
+    )
+  }
+
+  /**
+   * `lastRequest` is the last read that the source received before the change; undefined if the change is not from the current source.
+   * `isStored` is true if the entry has just changed this worker's own store.
+   */
+  #deliverLate(entry: RetainedEntry, lastRequest: number | undefined, isStored = false): void {
+    const { replica, role, hasSubscriber } = this.#context
     if (!hasSubscriber(entry.topic)) return
-    const stored = replica.entryOf(entry.topic)
-    if (stored !== undefined && compareStamps(stored.stamp, entry.stamp) > 0) return
-    if (!this.#seen.add(this.#inline(entry), lastRequest !== undefined)) return
+    const own = replica.entryOf(entry.topic)
+    const isNewer = (other = entry): boolean => compareStamps(other.stamp, entry.stamp) > 0
+    if (isNewer(own) || isNewer(this.#recent.atLeast(entry))) return
+    if (own !== undefined && !isStored && role() !== 'loading') this.late.deliveredFromOwnIndex(own)
     replica.hybridClock.observe(entry.stamp.time)
-    deliverLate(detached(entry), {
-      willRead: subscription =>
-        (this.#cursorOf.get(subscription)?.firstRequest ?? 0) > (lastRequest ?? this.#lastId),
-      complete: (late, done) =>
-        complete(this.#context, late, whole => done(this.#seen.isSuperseded(late) ? undefined : whole)),
-    })
+    const willRead = (subscription: LocalSubscription): boolean =>
+      (this.#cursorOf.get(subscription)?.firstRequest ?? 0) > (lastRequest ?? this.#lastId)
+    const isNew = this.late.deliver(entry, willRead, isStored)
+    if (isNew || this.#isRecent(entry)) this.#recent.add(entry, lastRequest !== undefined)
   }
 
   #sendUnsent(): void {
     if (this.source === undefined) return
-    const entries: EncodedEntry[] = []
-    let byteCount = 0
-    for (const entry of this.#seen.takeUnsent()) {
-      const encoded = encodeEntry(this.#context, entry)
-      entries.push(encoded)
-      byteCount += encoded.publish.length
-      if (byteCount < FRAME_BYTES) continue
-      this.source.send({ type: 'store', request: 0, entries: entries.splice(0) })
-      byteCount = 0
-    }
-    if (entries.length > 0) this.source.send({ type: 'store', request: 0, entries })
+    for (const entries of inFrames(this.#context, this.#recent.takeUnsent()))
+      this.source.send({ type: 'store', request: 0, entries })
+  }
+
+  #isFuture(atMs: number): boolean {
+    return atMs > Math.ceil(this.#context.clock.now())
   }
 
   /** Returns a copy of the entry without a large payload. */
@@ -228,35 +267,6 @@ export class IndexReader implements CursorSource {
   }
 
   #isRecent({ stamp }: RetainedEntry): boolean {
-    return wallMsOf(stamp.time) > this.#context.clock.wallNow() - SEEN_MS
+    return wallMsOf(stamp.time) > this.#context.clock.wallNow() - RECENT_MS
   }
-}
-
-/** Implements `RetainedSharing.complete`. */
-export function complete(
-  { replica, placement }: SharingContext,
-  entry: RetainedEntry,
-  done: (whole: Publication | undefined) => void,
-): void {
-  if (!isAbsent(entry)) return done(entry)
-  const fetch = (): void => placement.fetch(entry, payload => done(payload && withPayload(entry, payload)))
-  // This worker has the payload of its own message until the holders do.
-  const own = replica.isCurrent(entry) ? replica.entryOf(entry.topic) : undefined
-  if (own?.storedBytes === undefined) fetch()
-  else replica.read(own, whole => (whole === undefined ? fetch() : done(whole)))
-}
-
-/** Returns a copy that has no message id and refers to no packet or frame. */
-function detached({
-  topic,
-  payload,
-  qos,
-  properties,
-  expiresAtMs,
-  stamp,
-  absentBytes,
-}: RetainedEntry): RetainedEntry {
-  const bytes = { payload: Buffer.from(payload), properties: properties && Buffer.from(properties) }
-  const entry = { topic, ...bytes, qos, retain: true, expiresAtMs, publisher: '', stamp }
-  return absentBytes === undefined ? entry : { ...entry, absentBytes }
 }

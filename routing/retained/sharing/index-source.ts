@@ -5,17 +5,29 @@ import { limits } from '../../../core/limits.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import { covers, type RetainedCoverage } from '../../../core/retained/retained-coverage.ts'
 import { compareStamps, isTombstone } from '../../../core/retained/retained-entry.ts'
-import { storeOutcome, type EncodedEntry, type SharingFrame } from '../../wire/retained-frame-codec.ts'
+import { topicMatches } from '../../../core/topic.ts'
+import {
+  storeOutcome,
+  type EncodedEntry,
+  type IndexSummary,
+  type SharingFrame,
+} from '../../wire/retained-frame-codec.ts'
 import { decodeEntries, encodeEntry } from '../entry-frames.ts'
 import type { RetainedLink } from '../retained-links.ts'
+import { SETTLED_MS } from '../retained-sync.ts'
 import { AttachedReader } from './attached-reader.ts'
-import type { SharingContext } from './sharing-context.ts'
+import { detached } from './entry-payloads.ts'
+import { NO_SUMMARY, type SharingContext } from './sharing-context.ts'
 
 type Request = Exclude<SharingFrame, { type: 'time' | 'status' | 'changes' | 'found' | 'stored' }>
 
 export class IndexSource {
   readonly #context: SharingContext
   readonly #readers = new Map<NodeId, AttachedReader>()
+  /** Entries from readers that wait at the `ForwardBarrier`. */
+  readonly #awaited = new Set<RetainedEntry>()
+  /** Computed at most once per tick. */
+  #summary: IndexSummary | undefined
   /** Responses that wait for the journal, in order. */
   readonly #uncommitted: { readonly sequence: number; readonly send: () => void }[] = []
 
@@ -39,6 +51,7 @@ export class IndexSource {
 
   tick(): void {
     const { links, transport } = this.#context
+    this.#summary = undefined
     for (const nodeId of this.#readers.keys())
       if ((links.get(nodeId)?.pump.heldBytes ?? 0) > limits.retainedRequestedBytesMax)
         transport.disconnect(nodeId, 'peer did not read the retained messages that it requested')
@@ -48,10 +61,9 @@ export class IndexSource {
   changed(entry: RetainedEntry): void {
     if (this.#readers.size === 0) return
     const interested = this.#context.interestedIn(entry)
-    const nowMs = this.#context.clock.now()
     let encoded: EncodedEntry | undefined
     for (const [nodeId, reader] of this.#readers)
-      if (nowMs < reader.unconfirmedUntilMs || interested.includes(nodeId))
+      if (reader.isUnconfirmed || interested.includes(nodeId))
         reader.report(entry.topic, (encoded ??= encodeEntry(this.#context, entry)))
   }
 
@@ -60,7 +72,7 @@ export class IndexSource {
     const reader = this.#readers.get(link.nodeId)
     switch (frame.type) {
       case 'attach':
-        this.#attach(link, frame.sinceMs)
+        this.#attach(link, frame)
         return true
       case 'detach':
         this.detach(link.nodeId)
@@ -71,42 +83,67 @@ export class IndexSource {
       case 'store':
         return this.#onStore(link, frame)
       case 'read':
-        reader?.whenCaughtUp(() => reader.read(frame))
+        reader?.read(
+          frame,
+          [...this.#awaited].filter(({ topic }) => topicMatches(frame.filter, topic)),
+        )
         break
       case 'skip':
-        reader?.whenCaughtUp(() => reader.skip(frame))
+        reader?.skip(frame)
         break
       case 'close':
-        reader?.whenCaughtUp(() => reader.closeCursor(frame.cursor))
+        reader?.closeCursor(frame.cursor)
     }
     return reader !== undefined
   }
 
-  #attach(link: RetainedLink, sinceMs: number): void {
+  #attach(link: RetainedLink, { isUnconfirmed, summary }: Extract<Request, { type: 'attach' }>): void {
     this.detach(link.nodeId)
     const reader = new AttachedReader(this.#context, link)
     this.#readers.set(link.nodeId, reader)
-    if (sinceMs > 0) void reader.catchUp(sinceMs)
+    if (isUnconfirmed) reader.markUnconfirmed()
+    if (summary.second > 0) void reader.catchUp(summary)
   }
 
   #onPing(link: RetainedLink, reader: AttachedReader | undefined, time: number): void {
     const { hybridClock, count, byteCount } = this.#context.replica
     hybridClock.follow(time)
-    // STATUS would tell the reader that it has the changes so far.
-    if (reader?.isCatchingUp === true) link.send({ type: 'changes', lastRequest: 0, entries: [] })
-    else link.send({ type: 'status', time: hybridClock.next(), count, byteCount })
+    // A summary tells the reader that it has all changes up to it.
+    reader?.flush()
+    const summary = reader?.isCatchingUp === false ? (this.#summary ??= this.#summarize()) : NO_SUMMARY
+    link.send({ type: 'status', time: hybridClock.next(), count, byteCount, summary })
   }
 
-  #onStore(link: RetainedLink, { request, entries }: Extract<Request, { type: 'store' }>): boolean {
+  #summarize(): IndexSummary {
+    const { replica, clock } = this.#context
+    const second = Math.floor((clock.wallNow() - SETTLED_MS) / 1000)
+    return { second, checksums: replica.checksums.ofBuckets(second) }
+  }
+
+  #onStore(link: RetainedLink, frame: Extract<Request, { type: 'store' }>): boolean {
     const { replica, timeline, journal } = this.#context
+    const { request } = frame
+    const entries = decodeEntries(frame.entries, timeline.now())
+    if (entries === undefined) return false
     const coverage = replica.coverage.current()
-    const outcomes = decodeEntries(entries, timeline.now())?.map(entry => this.#store(entry, coverage))
-    if (outcomes === undefined) return false
-    if (request === 0) return true
+    if (request === 0) {
+      for (const entry of entries)
+        if (!replica.isCurrent(entry)) this.#storeAfterForwards(detached(entry), coverage)
+      return true
+    }
+    const outcomes = entries.map(entry => this.#store(entry, coverage))
     const send = (): void => link.send({ type: 'stored', request, outcomes: Uint8Array.from(outcomes) })
     this.#uncommitted.push({ sequence: journal.appended, send })
     this.#sendCommitted()
     return true
+  }
+
+  #storeAfterForwards(entry: RetainedEntry, coverage: RetainedCoverage): void {
+    this.#awaited.add(entry)
+    this.#context.barrier.after([entry], () => {
+      this.#awaited.delete(entry)
+      this.#store(entry, coverage)
+    })
   }
 
   #store(entry: RetainedEntry, { periods, forgottenMs }: RetainedCoverage): number {

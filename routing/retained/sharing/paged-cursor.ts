@@ -23,6 +23,8 @@ export class PagedCursor implements RemoteCursor {
   isOpenAtSource = false
   /** The cursor sees all changes that the source made before it received the request with this number. */
   firstRequest = Infinity
+  /** True if the subscription has read pages of an earlier source. */
+  hasRestarted = false
   readonly #source: CursorSource
   readonly #listener: RemoteCursorListener
   /** Finds this member's own `$SYS` statistics, which no other index has. */
@@ -106,9 +108,10 @@ export class PagedCursor implements RemoteCursor {
 
   /** Starts over, because indexes do not share an order. */
   sourceChanged(): void {
-    if (this.#isAtEnd) return
     this.isOpenAtSource = false
-    this.firstRequest = this.#hasPage ? 0 : Infinity
+    this.firstRequest = this.#isAtEnd ? 0 : Infinity
+    if (this.#isAtEnd) return
+    this.hasRestarted = this.#hasPage
     if (this.#hasSkipped) this.#lose()
     else if (this.isWaiting) this.#request()
   }

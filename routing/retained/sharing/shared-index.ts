@@ -22,14 +22,16 @@ import type { BatchSender } from '../batch-sender.ts'
 import { RetainedLinks } from '../retained-links.ts'
 import type { RetainedSync } from '../retained-sync.ts'
 import { ClockSteps } from './clock-steps.ts'
+import { complete } from './entry-payloads.ts'
+import { ForwardBarrier, type BarrierComponents } from './forward-barrier.ts'
 import { Handover } from './handover.ts'
-import { complete, IndexReader } from './index-reader.ts'
+import { IndexReader } from './index-reader.ts'
 import { IndexSource } from './index-source.ts'
 import { MemberRoles } from './member-roles.ts'
 import { SHARING_TICK_MS, type SharingContext } from './sharing-context.ts'
 import { isAtLimit, isNearLimit, SHARING_MACHINES_MIN } from './sharing-policy.ts'
 
-interface SharingComponents extends Omit<SharingContext, 'links'> {
+interface SharingComponents extends Omit<SharingContext, 'links' | 'barrier' | 'role'>, BarrierComponents {
   readonly batches: Pick<BatchSender, 'distribute' | 'flushMatching'>
   readonly sync: Pick<RetainedSync, 'setMembers' | 'agreedUntilMs' | 'isSynchronized'>
   /** Returns a feature in use that needs an index on every worker, in words for the log. */
@@ -74,11 +76,16 @@ export class SharedIndex implements RetainedSharing {
   #timer: Timer | undefined
 
   constructor(components: SharingComponents, options: SharingOptions) {
-    this.#context = { ...components, links: new RetainedLinks(components.transport) }
+    this.#context = {
+      ...components,
+      links: new RetainedLinks(components.transport),
+      barrier: new ForwardBarrier(components),
+      role: () => this.#role,
+    }
     this.#options = options
     this.#roles = new MemberRoles(options.nodeId, [])
     this.source = new IndexSource(this.#context)
-    this.#handover = new Handover(this.#context)
+    this.#handover = new Handover(this.#context, entry => this.#reader?.late.deliveredFromOwnIndex(entry))
     this.#clockSteps = new ClockSteps(components)
     components.transport.addPeerListener({
       onPeerUp: () => this.update(),
@@ -91,6 +98,11 @@ export class SharedIndex implements RetainedSharing {
 
   get role(): RetainedRole | undefined {
     return this.#role
+  }
+
+  /** True if another member may choose this one as its source. */
+  get isShared(): boolean {
+    return this.#roles.isShared
   }
 
   get hasCompleteIndex(): boolean {
@@ -135,6 +147,7 @@ export class SharedIndex implements RetainedSharing {
     this.#isRunning = false
     this.#handover.update(undefined)
     this.source.stop()
+    this.#context.barrier.stop()
   }
 
   /** Replaces the members, including this one, and passes them on to anti-entropy. */
@@ -240,11 +253,12 @@ export class SharedIndex implements RetainedSharing {
   }
 
   #tick(): void {
-    const { links, replica } = this.#context
+    const { links, replica, barrier } = this.#context
     if (this.#role === undefined && this.#reader?.isIdle === true && this.#settledForMs > 0) {
       this.#reader.stop()
       this.#reader = undefined
     }
+    barrier.tick()
     this.source.tick()
     this.#reader?.tick()
     this.update()

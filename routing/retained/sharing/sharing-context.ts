@@ -1,14 +1,17 @@
 import type { NodeId } from '../../../core/ids.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
+import type { RetainedRole } from '../../../core/ports/membership.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
 import type { RetainedCursor, RetainedEntry, RetainedReplica } from '../../../core/ports/retained.ts'
 import type { LateSource, RetainedUsage } from '../../../core/ports/retained-sharing.ts'
 import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../../core/publication.ts'
+import type { IndexSummary } from '../../wire/retained-frame-codec.ts'
 import type { EntrySource } from '../entry-frames.ts'
 import type { RetainedLinks } from '../retained-links.ts'
 import type { RetainedPlacement } from '../retained-placement.ts'
+import type { ForwardBarrier } from './forward-barrier.ts'
 
 /** The retained messages that this member stores itself. */
 interface OwnMessages extends RetainedReplica, RetainedUsage {
@@ -26,6 +29,10 @@ export interface SharingContext extends EntrySource {
   readonly placement: Pick<RetainedPlacement, 'isLarge' | 'fetch'>
   readonly transport: PeerTransport
   readonly links: RetainedLinks
+  readonly barrier: ForwardBarrier
+  readonly role: () => RetainedRole | undefined
+  /** See `TopicTable`. */
+  readonly secret: number
   readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted' | 'isBacklogged'>
   readonly clock: Clock
   readonly logger: Logger
@@ -35,6 +42,7 @@ export interface SharingContext extends EntrySource {
   readonly deliverLate: (entry: RetainedEntry, source: LateSource) => void
 }
 
+export const NO_SUMMARY: IndexSummary = { second: 0, checksums: new Uint32Array() }
 /** The interval of pings, clock readings and role decisions. */
 export const SHARING_TICK_MS = 1000
 /** A frame takes no more entries once it has this size. */

@@ -22,8 +22,11 @@ export function deliverLate(
   for (const match of index.match(topic, false)) {
     const session = match.subscriber
     if (!(session instanceof Session) || !session.isConnected) continue
-    const subscription = missedBy(session, match, topic, clock.now() - retained.hybridClock.ageMs(stamp.time))
-    if (subscription === undefined || source?.willRead(subscription) === true) continue
+    const publishedAtMs = clock.now() - retained.hybridClock.ageMs(stamp.time)
+    const isMissed = (candidate: LocalSubscription): boolean =>
+      publishedAtMs <= (candidate.routedFromMs ?? -Infinity) && source?.isNeededBy(candidate) !== false
+    const subscription = missedBy(session, match, topic, isMissed)
+    if (subscription === undefined) continue
     if (subscription.noLocal && retained.publishedBy(session.clientId)(entry)) continue
     if (isTombstone(entry)) {
       if (mayDeliver(session, subscription, topic)) session.deliver(tombstoneOf(entry), subscription)
@@ -39,14 +42,12 @@ export function deliverLate(
   }
 }
 
-/** Returns a matching subscription that the publisher's node may not have known at `publishedAtMs`. */
 function missedBy(
   session: Session,
   match: LocalMatch,
   topic: string,
-  publishedAtMs: number,
+  isMissed: (subscription: LocalSubscription) => boolean,
 ): LocalSubscription | undefined {
-  const isMissed = ({ routedFromMs = -Infinity }: LocalSubscription): boolean => publishedAtMs <= routedFromMs
   const only = match.filter === undefined ? undefined : session.subscriptions.get(match.filter)
   if (only === match) return isMissed(only) ? only : undefined
   for (const [, subscription] of session.subscriptions)

@@ -91,7 +91,8 @@ export function assembleMqtt(
   const late = { index: localIndex, clock, retained: mqtt.retained }
   const sharedIndex = new SharedIndex(
     {
-      ...{ ...replication, journal, logger, batches: retainedBatches, sync: retainedSync },
+      ...{ ...replication, journal, logger, secret, batches: retainedBatches, sync: retainedSync },
+      flushes: forwarder.flushes,
       interestedIn: router.interestedIn,
       hasSubscriber: topic => localIndex.match(topic, false).length > 0,
       deliverLate: (entry, source) => deliverLate(late, entry, source),

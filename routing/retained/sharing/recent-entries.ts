@@ -1,60 +1,53 @@
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
-import { retainedHash } from '../../../core/retained/retained-buckets.ts'
 import { compareStamps } from '../../../core/retained/retained-entry.ts'
+import { topicMatches } from '../../../core/topic.ts'
 
-/** How long an entry is kept whole. */
-export const SEEN_MS = 30_000
+/** How long an entry is kept. */
+export const RECENT_MS = 30_000
 const BYTES_MAX = 16 * 1024 * 1024
 /** Estimated memory of an entry, apart from its topic, properties and payload. */
 const ENTRY_BYTES = 500
-const SLOTS = 2 ** 18
+/** More unsent topics are assumed to match a filter, because sending them costs less than matching them repeatedly. */
+const MATCHED_TOPICS_MAX = 64
 
-/**
- * The newest version of each topic that a reader's subscribers may have received. Without an index, this keeps a late message from
- * following a newer one, or repeating it (PROTOCOL 10.5).
- *
- * Recent entries are kept whole, so that the reader can send them to a source that lacks them. Of the others, only the stamp time
- * remains, in a hash table of fixed size. A collision there withholds a late message, and never lets an outdated one pass.
- */
-export class SeenEntries {
+/** The versions that a reader has recently published or delivered. It keeps them whole, to send them to a source that lacks them. */
+export class RecentEntries {
   readonly #clock: Pick<Clock, 'now'>
   /** Oldest first. */
   readonly #recent = new Map<string, { readonly entry: RetainedEntry; readonly seenAtMs: number }>()
   /** The topics in `#recent` whose entry the source may lack. */
   #unsent = new Set<string>()
-  readonly #olderTimes = new Float64Array(SLOTS)
   #byteCount = 0
 
   constructor(clock: Pick<Clock, 'now'>) {
     this.#clock = clock
   }
 
-  /** True if subscribers may have received a newer version. */
-  isSuperseded({ topic, stamp }: RetainedEntry): boolean {
+  /** Returns the topic's entry if it is this version or a newer one. */
+  atLeast({ topic, stamp }: RetainedEntry): RetainedEntry | undefined {
     const known = this.#recent.get(topic)?.entry
-    return known !== undefined && compareStamps(known.stamp, stamp) > 0
+    return known !== undefined && compareStamps(known.stamp, stamp) >= 0 ? known : undefined
   }
 
-  /** Records the entry, which must own its bytes. Returns false if subscribers may have received this version or a newer one before. */
-  add(entry: RetainedEntry, isFromSource: boolean): boolean {
+  /** The entry must own its bytes. */
+  add(entry: RetainedEntry, isFromSource: boolean): void {
     const { topic, stamp } = entry
     const known = this.#recent.get(topic)?.entry
     const difference = known === undefined ? 1 : compareStamps(stamp, known.stamp)
     if (isFromSource && difference >= 0) this.#unsent.delete(topic)
-    if (difference <= 0) return false
+    if (difference <= 0) return
     if (known !== undefined) this.#remove(known)
-    const isNew = stamp.time > (this.#olderTimes[slotOf(topic)] as number)
     this.#recent.set(topic, { entry, seenAtMs: this.#clock.now() })
     this.#byteCount += bytesOf(entry)
     if (!isFromSource) this.#unsent.add(topic)
     if (this.#byteCount > BYTES_MAX) this.evict()
-    return isNew
   }
 
-  addStampOf({ topic, stamp }: RetainedEntry): void {
-    const slot = slotOf(topic)
-    this.#olderTimes[slot] = Math.max(this.#olderTimes[slot] as number, stamp.time)
+  mayHaveUnsent(filter: string): boolean {
+    return (
+      this.#unsent.size > MATCHED_TOPICS_MAX || [...this.#unsent].some(topic => topicMatches(filter, topic))
+    )
   }
 
   /** Returns the entries that the source may lack, once. */
@@ -70,10 +63,9 @@ export class SeenEntries {
 
   /** Frees a tenth of the space at once, because finding a Map's oldest entry is slow after deletions. */
   evict(): void {
-    const oldestMs = this.#clock.now() - SEEN_MS
+    const oldestMs = this.#clock.now() - RECENT_MS
     for (const { entry, seenAtMs } of this.#recent.values()) {
       if (seenAtMs > oldestMs && this.#byteCount <= 0.9 * BYTES_MAX) return
-      this.addStampOf(entry)
       this.#remove(entry)
     }
   }
@@ -83,10 +75,6 @@ export class SeenEntries {
     this.#unsent.delete(entry.topic)
     this.#byteCount -= bytesOf(entry)
   }
-}
-
-function slotOf(topic: string): number {
-  return retainedHash(topic) & (SLOTS - 1)
 }
 
 function bytesOf({ topic, properties, payload }: RetainedEntry): number {

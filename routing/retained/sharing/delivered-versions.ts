@@ -1,0 +1,60 @@
+import type { RetainedStamp } from '../../../core/publication.ts'
+import { grown } from '../columns.ts'
+import { TopicTable } from '../topic-table.ts'
+
+export interface DeliveredVersion {
+  readonly stamp: RetainedStamp
+  /** Subscriptions with a higher number began later, and have not received this version. */
+  readonly lastSubscription: number
+  /** When the message expires or was deleted, on the node's timeline; otherwise Infinity. */
+  readonly endsAtMs: number
+}
+
+const ROW_LENGTH = 4
+/** Tree nodes that are checked for each added topic. A topic adds at most two, so the sweep outpaces the growth. */
+const SWEEP_STEPS = 4
+
+/** The newest version of each topic that a reader's subscribers have received. It takes about 80 bytes per topic, plus the name. */
+export class DeliveredVersions {
+  size = 0
+  readonly #topics: TopicTable
+  readonly #isNeeded: (topic: string, version: DeliveredVersion) => boolean
+  #rows = new Float64Array()
+  #sweptNode = 0
+
+  /** For `secret`, see `TopicTable`. Topics that fail `isNeeded` are removed as others are added. */
+  constructor(secret: number, isNeeded: (topic: string, version: DeliveredVersion) => boolean) {
+    this.#topics = new TopicTable(secret)
+    this.#isNeeded = isNeeded
+  }
+
+  get(topic: string): DeliveredVersion | undefined {
+    const node = this.#topics.find(topic)
+    return node === undefined ? undefined : this.#versionAt(node)
+  }
+
+  set(topic: string, { stamp, lastSubscription, endsAtMs }: DeliveredVersion): void {
+    if (this.#topics.find(topic) === undefined) {
+      this.#sweep()
+      this.size++
+    }
+    const start = this.#topics.add(topic) * ROW_LENGTH
+    this.#rows = grown(this.#rows, start + ROW_LENGTH)
+    this.#rows.set([stamp.time, stamp.origin, lastSubscription, endsAtMs], start)
+  }
+
+  #versionAt(node: number): DeliveredVersion {
+    const at = (column: number): number => this.#rows[node * ROW_LENGTH + column] as number
+    return { stamp: { time: at(0), origin: at(1) }, lastSubscription: at(2), endsAtMs: at(3) }
+  }
+
+  #sweep(): void {
+    const topics = this.#topics
+    for (let step = 0; step < SWEEP_STEPS; step++) {
+      const node = (this.#sweptNode = (this.#sweptNode + 1) % topics.end)
+      if (!topics.isUsed(node) || this.#isNeeded(topics.topicOf(node), this.#versionAt(node))) continue
+      topics.remove(node)
+      this.size--
+    }
+  }
+}

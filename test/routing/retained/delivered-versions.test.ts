@@ -1,0 +1,18 @@
+import assert from 'node:assert/strict'
+import { DeliveredVersions } from '../../../routing/retained/sharing/delivered-versions.ts'
+
+describe('DeliveredVersions', () => {
+  it('keeps the needed topics, and stays small while others come and go', () => {
+    const versions = new DeliveredVersions(1, topic => topic.startsWith('kept/'))
+    const versionOf = (time: number) => ({
+      stamp: { time, origin: 2 },
+      lastSubscription: 3,
+      endsAtMs: Infinity,
+    })
+    for (let number = 0; number < 10_000; number++)
+      versions.set(`${number % 100 === 0 ? 'kept' : 'brief'}/${number >> 1}/${number}`, versionOf(number))
+    assert(versions.size < 300, `${versions.size}`)
+    for (let number = 0; number < 10_000; number += 100)
+      assert.deepEqual(versions.get(`kept/${number >> 1}/${number}`), versionOf(number))
+  })
+})
