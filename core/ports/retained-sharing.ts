@@ -30,8 +30,10 @@ export interface RetainedSharing {
   readonly usage: RetainedUsage | undefined
   /** True if any shared index has space for more messages; undefined if this member's own space decides. */
   readonly hasSpace: boolean | undefined
-  /** True if only a complete index can decide on a retained PUBLISH, and this member does not have one yet. */
-  mustWait(topic: string, isFromLink: boolean): boolean
+  /** Returns the size of the topic's payload in the shared index: 0 if it has none or is not used, undefined while it is looked up. */
+  payloadBytesOf(topic: string): number | undefined
+  /** Returns 0 if a retained PUBLISH can be decided now. Otherwise it needs a lookup or a complete index, and must ask again that much later. */
+  retryDelayMs(topic: string, isFromLink: boolean): number
   /** Returns undefined if the subscription is to read this member's own index. Call `replayEnded` afterwards in either case. */
   beginReplay(subscription: LocalSubscription, listener: RemoteCursorListener): RemoteCursor | undefined
   replayEnded(cursor: RemoteCursor | undefined): void

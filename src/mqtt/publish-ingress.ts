@@ -88,9 +88,9 @@ export class PublishIngress {
     return isTooLong(topic) ? refusals.tooLongInTenant : undefined
   }
 
-  /** See `RetainedSharing.mustWait`. The connection asks, because only it can wait in order. */
-  mustAwaitIndex(topic: string, isFromLink: boolean): boolean {
-    return this.#services.retained.sharing?.mustWait(topic, isFromLink) === true
+  /** See `RetainedSharing.retryDelayMs`. The connection asks, because only it can wait in order. */
+  retainDelayMs(topic: string, isFromLink: boolean): number {
+    return this.#services.retained.sharing?.retryDelayMs(topic, isFromLink) ?? 0
   }
 
   /** Returns the hook that an admitted message must pass before `publish`. The publisher calls it, because only it can wait in order. */

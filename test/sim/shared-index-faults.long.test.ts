@@ -118,6 +118,28 @@ describe('a shared retained index', function () {
       for (const worker of [A1, C1]) assert.deepEqual(await stage.read(worker, 't'), [])
     })
 
+    it('takes updates, but no new topics, while all machines are low on space', async () => {
+      const stage = await SharingStage.start()
+      const known = ['known/0', 'known/1', 'known/will']
+      for (const topic of known) await stage.publish(B0, topic, 'old')
+      const client = await stage.connect(C1, 'c')
+      await stage.pass(2500)
+      for (const { nodeId } of stage.world.nodes) stage.world.capacityOf(nodeId).level = 'low'
+      await stage.pass(5000)
+      for (const prefix of ['known', 'new']) {
+        for (const qos of [0, 1] as const) client.publish(`${prefix}/${qos}`, qos, { retain: true })
+        stage.broker(C1).mqtt.publications.publish(brokerMessage(`${prefix}/will`, 'offline', 0, true))
+      }
+      await stage.pass(500)
+      assert.equal(client.outstanding, 0)
+      assert.equal(stage.broker(C1).mqtt.stats.publishesNoSpace, 1)
+      for (const topic of known) {
+        assert.notEqual((await stage.valueOn(A0, topic)) ?? 'old', 'old', topic)
+        for (const worker of [A0, C1])
+          assert.equal(await stage.valueOn(worker, topic.replace('known', 'new')), undefined)
+      }
+    })
+
     it('survives the loss of a machine, whose new second worker copies nothing', async () => {
       const stage = await SharingStage.start({ copies: 2 })
       await stage.publishPending()

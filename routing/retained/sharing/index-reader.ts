@@ -9,7 +9,12 @@ import type { NodeId } from '../../../core/ids.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { RemoteCursorListener, RetainedUsage } from '../../../core/ports/retained-sharing.ts'
 import type { LocalSubscription } from '../../../core/ports/routing.ts'
-import { compareStamps, isTombstone, withoutPayload } from '../../../core/retained/retained-entry.ts'
+import {
+  compareStamps,
+  isTombstone,
+  payloadBytesOf,
+  withoutPayload,
+} from '../../../core/retained/retained-entry.ts'
 import type { IndexSummary, SharingFrame } from '../../wire/retained-frame-codec.ts'
 import { decodeEntries } from '../entry-frames.ts'
 import type { RetainedLink } from '../retained-links.ts'
@@ -17,6 +22,7 @@ import { detached, inFrames } from './entry-payloads.ts'
 import { LateMessages } from './late-messages.ts'
 import type { MemberRoles } from './member-roles.ts'
 import { PagedCursor, type CursorSource } from './paged-cursor.ts'
+import { PayloadSizes } from './payload-sizes.ts'
 import { RECENT_MS, RecentEntries } from './recent-entries.ts'
 import { NO_SUMMARY, type SharingContext } from './sharing-context.ts'
 
@@ -29,6 +35,8 @@ export class IndexReader implements CursorSource {
   source: RetainedLink | undefined
   /** Undefined until a source has responded. */
   usage: RetainedUsage | undefined
+  /** Undefined without a source. */
+  sizes: PayloadSizes | undefined
   readonly late: LateMessages
   readonly #context: SharingContext
   readonly #recent: RecentEntries
@@ -58,6 +66,7 @@ export class IndexReader implements CursorSource {
 
   tick(): void {
     this.#recent.evict()
+    this.sizes?.evict()
     this.#sendUnsent()
     for (const link of this.#unresponsive) {
       if (!link.isUp) this.#unresponsive.delete(link)
@@ -98,6 +107,8 @@ export class IndexReader implements CursorSource {
   #attach(link: RetainedLink | undefined): void {
     this.source?.send({ type: 'detach' })
     this.source = link
+    this.sizes =
+      link && new PayloadSizes(this.#context.clock, topic => this.#sendRead(++this.#lastId, topic, false))
     this.#unansweredPings = 0
     this.#isCatchingUp = true
     this.#recent.sourceChanged()
@@ -126,10 +137,13 @@ export class IndexReader implements CursorSource {
 
   request({ id, subscription: { filter, routedFromMs = 0 } }: PagedCursor): number {
     if (this.source === undefined) return Infinity
-    if (this.#recent.mayHaveUnsent(filter)) this.#sendUnsent()
     this.#unconfirmedUntilMs = Math.max(this.#unconfirmedUntilMs, routedFromMs)
-    const isUnconfirmed = this.#isFuture(routedFromMs)
-    this.source.send({ type: 'read', cursor: id, request: ++this.#lastId, isUnconfirmed, filter })
+    return this.#sendRead(id, filter, this.#isFuture(routedFromMs))
+  }
+
+  #sendRead(cursor: number, filter: string, isUnconfirmed: boolean): number {
+    if (this.#recent.mayHaveUnsent(filter)) this.#sendUnsent()
+    this.source?.send({ type: 'read', cursor, request: ++this.#lastId, isUnconfirmed, filter })
     return this.#lastId
   }
 
@@ -197,6 +211,10 @@ export class IndexReader implements CursorSource {
   }
 
   #onFound(frame: Extract<SharingFrame, { type: 'found' }>, entries: readonly RetainedEntry[]): void {
+    if (this.sizes?.receive(frame.request, entries[0] ? payloadBytesOf(entries[0]) : 0) === true) {
+      if (!frame.isLast) this.source?.send({ type: 'close', cursor: frame.cursor })
+      return
+    }
     if (this.#isCatchingUp) {
       // The page may lack entries that the summary includes, and may have some that older subscriptions are still waiting for.
       this.#summary = { ...this.#summary, checksums: NO_SUMMARY.checksums }

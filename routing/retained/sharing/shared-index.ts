@@ -53,6 +53,7 @@ interface SharingOptions {
 const ROLE_SETTLE_MS = 4000
 /** How long the confirmation of a reader's interest waits for its first worker, which may have failed. */
 const FLUSH_TIMEOUT_MS = 2000
+const LOOKUP_RETRY_MS = 20
 
 export class SharedIndex implements RetainedSharing {
   readonly source: IndexSource
@@ -347,11 +348,17 @@ export class SharedIndex implements RetainedSharing {
     return this.#reader !== undefined
   }
 
-  mustWait(topic: string, isFromLink: boolean): boolean {
+  payloadBytesOf(topic: string): number | undefined {
+    const sizes = this.#reader?.sizes
+    return this.#role !== 'reader' || sizes === undefined ? 0 : sizes.lookUp(topic)
+  }
+
+  retryDelayMs(topic: string, isFromLink: boolean): number {
     const { usage } = this
-    if (usage === undefined) return false
+    if (usage === undefined) return 0
     const isOfTenant = tenantOfTopic(topic) !== undefined && this.#obstacle() !== undefined
-    return isFromLink || isOfTenant || isAtLimit(usage, this.#options.limit)
+    if (isFromLink || isOfTenant || isAtLimit(usage, this.#options.limit)) return SHARING_TICK_MS
+    return this.#context.replica.limits.awaitsLookup(topic) ? LOOKUP_RETRY_MS : 0
   }
 
   beginReplay(subscription: LocalSubscription, listener: RemoteCursorListener): RemoteCursor | undefined {

@@ -33,9 +33,6 @@ export interface PublishingConnection
   >
 }
 
-/** How often a retained PUBLISH checks whether this worker has loaded its index. */
-const INDEX_RETRY_MS = 1000
-
 /**
  * Handles PUBLISH:
  *
@@ -75,8 +72,9 @@ export function handlePublish(
   if (hook !== undefined && connection.hookVerdict === 'pending') return 'retry'
   const hold = qos === 0 ? undefined : (holdOf(connection) ?? connection.link?.hold())
   if (hold !== undefined) return hold
-  if (decoder.retain && services.ingress.mustAwaitIndex(topic, connection.link !== undefined)) {
-    services.clock.schedule(INDEX_RETRY_MS, () => connection.continueReading())
+  const delayMs = decoder.retain ? services.ingress.retainDelayMs(topic, connection.link !== undefined) : 0
+  if (delayMs > 0) {
+    services.clock.schedule(delayMs, () => connection.continueReading())
     return 'retry'
   }
 

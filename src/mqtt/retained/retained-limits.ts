@@ -3,6 +3,7 @@ import { limits } from '../../../core/limits.ts'
 import { printable } from '../../../core/logging/printable.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { RetainedEntry, RetainedIndex } from '../../../core/ports/retained.ts'
+import type { RetainedSharing } from '../../../core/ports/retained-sharing.ts'
 import { exceedsShare } from '../../../core/ports/tenants.ts'
 import { isTombstone, payloadBytesOf } from '../../../core/retained/retained-entry.ts'
 import { TenantCounter } from '../../../core/directory/tenant-counter.ts'
@@ -20,16 +21,15 @@ export class RetainedLimits {
   readonly #tenantBytes = new TenantCounter()
   readonly #index: RetainedIndex
   readonly #services: LimitServices
-  readonly #hasSharedSpace: () => boolean | undefined
+  readonly #sharing: () => RetainedSharing | undefined
   readonly #log: ThrottledLog
   /** Unlike the index's size, this excludes the node's own `$SYS` statistics. */
   #messageCount = 0
   /** The tenants' payloads that only other nodes store. They count towards a share, or a tenant could fill those nodes through this one. */
   #absentBytes = 0
 
-  /** For `hasSharedSpace`, see `RetainedSharing.hasSpace`. */
-  constructor(index: RetainedIndex, services: LimitServices, hasSharedSpace: () => boolean | undefined) {
-    this.#hasSharedSpace = hasSharedSpace
+  constructor(index: RetainedIndex, services: LimitServices, sharing: () => RetainedSharing | undefined) {
+    this.#sharing = sharing
     this.#index = index
     this.#services = services
     this.#log = new ThrottledLog(services.clock, (topic, count) =>
@@ -61,9 +61,31 @@ export class RetainedLimits {
 
   /** True if the heap or disk is nearly full, and the payload would add a topic or enlarge a topic's message by over `GROWTH_BYTES`. */
   exceedsCapacity(topic: string, payloadBytes: number): boolean {
-    if (payloadBytes === 0 || (this.#hasSharedSpace() ?? !this.#services.room.isFull)) return false
-    const known = this.#index.get(topic)
-    return known === undefined || payloadBytes > payloadBytesOf(known as RetainedEntry) + GROWTH_BYTES
+    if (payloadBytes === 0 || this.#hasSpace) return false
+    const knownBytes = this.#payloadBytesOf(topic) ?? 0
+    return knownBytes === 0 || payloadBytes > knownBytes + GROWTH_BYTES
+  }
+
+  /** True if space is low, and the shared index has not said yet whether it has the topic. */
+  awaitsLookup(topic: string): boolean {
+    return !this.#hasSpace && this.#payloadBytesOf(topic) === undefined
+  }
+
+  /** True if a message that cannot await the lookup may be left to the members with an index, which store it only as an update. */
+  mayPassOn(topic: string, payloadBytes: number): boolean {
+    return payloadBytes <= GROWTH_BYTES && this.awaitsLookup(topic)
+  }
+
+  get #hasSpace(): boolean {
+    return this.#sharing()?.hasSpace ?? !this.#services.room.isFull
+  }
+
+  /** See `RetainedSharing.payloadBytesOf`. */
+  #payloadBytesOf(topic: string): number | undefined {
+    const known = this.#index.get(topic) as RetainedEntry | undefined
+    if (known !== undefined) return payloadBytesOf(known)
+    const sharing = this.#sharing()
+    return sharing === undefined ? 0 : sharing.payloadBytesOf(topic)
   }
 
   /** True if the message cannot be retained, and either its topic would keep an older one or its tenant is at its quota. */

@@ -100,7 +100,7 @@ export class RetainedMessages implements RetainedReplica {
     })
     this.hybridClock = new HybridClock(services.clock)
     this.coverage = new CoverageTracker(services.clock, journal)
-    this.limits = new RetainedLimits(index, services, () => this.sharing?.hasSpace)
+    this.limits = new RetainedLimits(index, services, () => this.sharing)
     this.budget = new ScanBudget(services.clock)
     this.#scans = new BackgroundScans(this.budget, services.journal)
   }
@@ -185,14 +185,15 @@ export class RetainedMessages implements RetainedReplica {
    */
   publish(publication: Publication, isAdmitted = false): boolean {
     const { topic, payload, properties, publisher } = publication
-    if (!this.limits.hasRoomFor(topic, payload.length, properties?.length ?? 0, isAdmitted)) {
+    const hasRoom = this.limits.hasRoomFor(topic, payload.length, properties?.length ?? 0, isAdmitted)
+    if (!hasRoom && !this.limits.mayPassOn(topic, payload.length)) {
       this.limits.report(topic)
       return false
     }
     const origin = this.#origins.originOf(publisher, this.#incarnation)
     const stamp = { time: this.hybridClock.next(), origin }
     stampWith(publication, stamp)
-    this.#store(entryOf(publication, stamp))
+    if (hasRoom) this.#store(entryOf(publication, stamp))
     return true
   }
 
