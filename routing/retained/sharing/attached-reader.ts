@@ -9,13 +9,13 @@ import { limits } from '../../../core/limits.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { RetainedCursor, RetainedEntry } from '../../../core/ports/retained.ts'
 import { isAbsent, isErasure, payloadBytesOf } from '../../../core/retained/retained-entry.ts'
-import type { EncodedEntry, IndexSummary, SharingFrame } from '../../wire/retained-frame-codec.ts'
+import type { EncodedEntry, IndexSummary } from '../../wire/retained-frame-codec.ts'
 import { encodeEntry } from '../entry-frames.ts'
 import type { RetainedLink } from '../retained-links.ts'
 import { inFrames } from './entry-payloads.ts'
-import { FRAME_BYTES, type SharingContext } from './sharing-context.ts'
+import { FRAME_BYTES, type FrameOf, type SharingContext } from './sharing-context.ts'
 
-type Read = Extract<SharingFrame, { type: 'read' }>
+type Read = FrameOf<'read'>
 
 /** Changes are collected for this long. The reader has usually received the forward by then, and ignores the report. */
 const REPORT_DELAY_MS = 100
@@ -134,7 +134,7 @@ export class AttachedReader {
     this.#context.barrier.after(awaited, () => this.#readPage(read, cursor))
   }
 
-  skip(frame: Extract<SharingFrame, { type: 'skip' }>): void {
+  skip(frame: FrameOf<'skip'>): void {
     const cursor = this.#cursorOf(frame)
     for (const topic of frame.topics) cursor.skip(topic)
   }

@@ -6,10 +6,10 @@
 import { wallMsOf } from '../../../core/hybrid-clock.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import { isAbsent, payloadBytesOf } from '../../../core/retained/retained-entry.ts'
-import { storeOutcome, type SharingFrame } from '../../wire/retained-frame-codec.ts'
+import { storeOutcome } from '../../wire/retained-frame-codec.ts'
 import { encodeEntry } from '../entry-frames.ts'
 import type { RetainedLink } from '../retained-links.ts'
-import { FRAME_BYTES, type SharingContext } from './sharing-context.ts'
+import { FRAME_BYTES, type FrameOf, type SharingContext } from './sharing-context.ts'
 
 /** The pause between two rounds over the store. */
 const ROUND_INTERVAL_MS = 2000
@@ -59,7 +59,7 @@ export class Handover {
   }
 
   /** Returns false if the frame is invalid. */
-  onStored(link: RetainedLink, { request, outcomes }: Extract<SharingFrame, { type: 'stored' }>): boolean {
+  onStored(link: RetainedLink, { request, outcomes }: FrameOf<'stored'>): boolean {
     const round = this.#round
     if (round?.link !== link || round.pending?.request !== request) return true
     const { sent, known } = round.pending

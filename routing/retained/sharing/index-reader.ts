@@ -5,7 +5,6 @@
  * therefore returns nothing older, whichever member is the source.
  */
 import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../../core/hybrid-clock.ts'
-import type { NodeId } from '../../../core/ids.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { RemoteCursorListener, RetainedUsage } from '../../../core/ports/retained-sharing.ts'
 import type { LocalSubscription } from '../../../core/ports/routing.ts'
@@ -15,7 +14,7 @@ import {
   payloadBytesOf,
   withoutPayload,
 } from '../../../core/retained/retained-entry.ts'
-import type { IndexSummary, SharingFrame } from '../../wire/retained-frame-codec.ts'
+import type { IndexSummary } from '../../wire/retained-frame-codec.ts'
 import { decodeEntries } from '../entry-frames.ts'
 import type { RetainedLink } from '../retained-links.ts'
 import { detached, inFrames } from './entry-payloads.ts'
@@ -24,15 +23,10 @@ import type { MemberRoles } from './member-roles.ts'
 import { PagedCursor, type CursorSource } from './paged-cursor.ts'
 import { PayloadSizes } from './payload-sizes.ts'
 import { RECENT_MS, RecentEntries } from './recent-entries.ts'
-import { NO_SUMMARY, type SharingContext } from './sharing-context.ts'
-
-/** A source is replaced after this many pings without any frame from it. */
-const UNANSWERED_PINGS_MAX = 2
-/** How long unfinished cursors can postpone the return to a preferred source. */
-const RETURN_DELAY_MS_MAX = 30_000
+import { NO_SUMMARY, type FrameOf, type SharingContext } from './sharing-context.ts'
+import { SourceSelector } from './source-selector.ts'
 
 export class IndexReader implements CursorSource {
-  source: RetainedLink | undefined
   /** Undefined until a source has responded. */
   usage: RetainedUsage | undefined
   /** Undefined without a source. */
@@ -42,22 +36,24 @@ export class IndexReader implements CursorSource {
   readonly #recent: RecentEntries
   readonly #cursors = new Map<number, PagedCursor>()
   readonly #cursorOf = new Map<LocalSubscription, PagedCursor>()
-  /** Former sources that have not responded since. */
-  readonly #unresponsive = new Set<RetainedLink>()
+  readonly #selector: SourceSelector
   #lastId = 0
-  #unansweredPings = 0
   /** Describes an index whose entries the subscriptions have. A new source reports how its own differs. */
   #summary: IndexSummary = NO_SUMMARY
   /** True until the source has reported those differences. */
   #isCatchingUp = false
   /** Until this time, a source may not know all subscriptions. */
   #unconfirmedUntilMs = 0
-  #returnDueMs: number | undefined
 
   constructor(context: SharingContext) {
     this.#context = context
+    this.#selector = new SourceSelector(context)
     this.#recent = new RecentEntries(context.clock)
     this.late = new LateMessages(context, () => this.usage?.count ?? 0)
+  }
+
+  get source(): RetainedLink | undefined {
+    return this.#selector.source
   }
 
   get isIdle(): boolean {
@@ -68,61 +64,31 @@ export class IndexReader implements CursorSource {
     this.#recent.evict()
     this.sizes?.evict()
     this.#sendUnsent()
-    for (const link of this.#unresponsive) {
-      if (!link.isUp) this.#unresponsive.delete(link)
-      else if (link !== this.source) this.#ping(link)
-    }
-    if (this.source === undefined) return
-    if (this.#unansweredPings++ >= UNANSWERED_PINGS_MAX) this.#unresponsive.add(this.source)
-    this.#ping(this.source)
+    this.#selector.tick()
   }
 
   /** Call after every tick, and when the members or links have changed. */
-  chooseSource({ sources, ownSource }: MemberRoles): void {
-    const { links, clock, logger } = this.#context
-    const current = this.source
-    const linked = sources.flatMap(({ nodeId }) => links.get(nodeId) ?? [])
-    const responsive = linked.filter(link => !this.#unresponsive.has(link))
-    const best = responsive[0] ?? linked.find(link => link === current) ?? linked[0]
-    if (current !== undefined && best !== current && responsive.includes(current)) {
-      this.#returnDueMs ??= clock.now() + RETURN_DELAY_MS_MAX
-      if (clock.now() < this.#returnDueMs && [...this.#cursors.values()].some(cursor => cursor.isUnderWay))
-        return
-    }
-    this.#returnDueMs = undefined
-    if (best === current) return
-    if (best !== undefined)
-      logger.info('reading retained messages from the index of another member', {
-        event: 'retained.source-changed',
-        source: best.nodeId,
-        isOnThisMachine: best.nodeId === ownSource,
-      })
-    this.#attach(best)
+  chooseSource(roles: MemberRoles): void {
+    const previous = this.source
+    this.#selector.select(roles, () => [...this.#cursors.values()].some(cursor => cursor.isUnderWay))
+    if (this.source === previous) return
+    previous?.send({ type: 'detach' })
+    this.sizes = undefined
+    if (this.source !== undefined) this.#attach(this.source)
+    for (const cursor of this.#cursors.values()) cursor.sourceChanged()
   }
 
   stop(): void {
     this.source?.send({ type: 'detach' })
   }
 
-  #attach(link: RetainedLink | undefined): void {
-    this.source?.send({ type: 'detach' })
-    this.source = link
-    this.sizes =
-      link && new PayloadSizes(this.#context.clock, topic => this.#sendRead(++this.#lastId, topic, false))
-    this.#unansweredPings = 0
+  #attach(link: RetainedLink): void {
+    this.sizes = new PayloadSizes(this.#context.clock, topic => this.#sendRead(++this.#lastId, topic, false))
     this.#isCatchingUp = true
     this.#recent.sourceChanged()
-    link?.send({
-      type: 'attach',
-      isUnconfirmed: this.#isFuture(this.#unconfirmedUntilMs),
-      summary: this.#summary,
-    })
-    if (link !== undefined) this.#ping(link)
-    for (const cursor of this.#cursors.values()) cursor.sourceChanged()
-  }
-
-  #ping(link: RetainedLink): void {
-    link.send({ type: 'ping', time: this.#context.replica.hybridClock.next() })
+    const isUnconfirmed = this.#isFuture(this.#unconfirmedUntilMs)
+    link.send({ type: 'attach', isUnconfirmed, summary: this.#summary })
+    this.#selector.ping(link)
   }
 
   open(subscription: LocalSubscription, listener: RemoteCursorListener): PagedCursor {
@@ -172,11 +138,9 @@ export class IndexReader implements CursorSource {
   }
 
   /** Returns false if the frame is invalid. */
-  handle(from: NodeId, frame: Extract<SharingFrame, { type: 'status' | 'changes' | 'found' }>): boolean {
-    const link = this.#context.links.get(from)
-    if (link !== undefined) this.#unresponsive.delete(link)
+  handle(link: RetainedLink, frame: FrameOf<'status' | 'changes' | 'found'>): boolean {
+    this.#selector.responded(link)
     if (link !== this.source) return true
-    this.#unansweredPings = 0
     if (frame.type === 'status') {
       this.#onStatus(frame)
       return true
@@ -188,7 +152,7 @@ export class IndexReader implements CursorSource {
     return true
   }
 
-  #onStatus({ time, count, byteCount, summary }: Extract<SharingFrame, { type: 'status' }>): void {
+  #onStatus({ time, count, byteCount, summary }: FrameOf<'status'>): void {
     const { replica, clock } = this.#context
     replica.hybridClock.follow(time)
     if (Math.abs(wallMsOf(time) - clock.wallNow()) < STAMP_AHEAD_MS_MAX) replica.clockConfirmed()
@@ -210,7 +174,7 @@ export class IndexReader implements CursorSource {
     })
   }
 
-  #onFound(frame: Extract<SharingFrame, { type: 'found' }>, entries: readonly RetainedEntry[]): void {
+  #onFound(frame: FrameOf<'found'>, entries: readonly RetainedEntry[]): void {
     if (this.sizes?.receive(frame.request, entries[0] ? payloadBytesOf(entries[0]) : 0) === true) {
       if (!frame.isLast) this.source?.send({ type: 'close', cursor: frame.cursor })
       return

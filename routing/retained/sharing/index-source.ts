@@ -17,7 +17,7 @@ import type { RetainedLink } from '../retained-links.ts'
 import { SETTLED_MS } from '../retained-sync.ts'
 import { AttachedReader } from './attached-reader.ts'
 import { detached } from './entry-payloads.ts'
-import { NO_SUMMARY, type SharingContext } from './sharing-context.ts'
+import { NO_SUMMARY, type FrameOf, type SharingContext } from './sharing-context.ts'
 
 type Request = Exclude<SharingFrame, { type: 'time' | 'status' | 'changes' | 'found' | 'stored' }>
 
@@ -97,7 +97,7 @@ export class IndexSource {
     return reader !== undefined
   }
 
-  #attach(link: RetainedLink, { isUnconfirmed, summary }: Extract<Request, { type: 'attach' }>): void {
+  #attach(link: RetainedLink, { isUnconfirmed, summary }: FrameOf<'attach'>): void {
     this.detach(link.nodeId)
     const reader = new AttachedReader(this.#context, link)
     this.#readers.set(link.nodeId, reader)
@@ -120,7 +120,7 @@ export class IndexSource {
     return { second, checksums: replica.checksums.ofBuckets(second) }
   }
 
-  #onStore(link: RetainedLink, frame: Extract<Request, { type: 'store' }>): boolean {
+  #onStore(link: RetainedLink, frame: FrameOf<'store'>): boolean {
     const { replica, timeline, journal } = this.#context
     const { request } = frame
     const entries = decodeEntries(frame.entries, timeline.now())

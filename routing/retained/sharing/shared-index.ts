@@ -29,24 +29,19 @@ import { IndexReader } from './index-reader.ts'
 import { IndexSource } from './index-source.ts'
 import { MemberRoles } from './member-roles.ts'
 import { SHARING_TICK_MS, type SharingContext } from './sharing-context.ts'
-import { isAtLimit, isNearLimit, SHARING_MACHINES_MIN } from './sharing-policy.ts'
+import { SharingPolicy, type PolicyOptions } from './sharing-policy.ts'
 
 interface SharingComponents extends Omit<SharingContext, 'links' | 'barrier' | 'role'>, BarrierComponents {
   readonly batches: Pick<BatchSender, 'distribute' | 'flushMatching'>
   readonly sync: Pick<RetainedSync, 'setMembers' | 'agreedUntilMs' | 'isSynchronized'>
-  /** Returns a feature in use that needs an index on every worker, in words for the log. */
-  readonly featureNeedingIndex: () => string | undefined
   /** Publishes the role in the member record. */
   readonly announce: (role: RetainedRole | undefined) => void
 }
 
-interface SharingOptions {
+interface SharingOptions extends PolicyOptions {
   readonly nodeId: NodeId
   /** `retiring` is a former worker that only migrates its sessions. It keeps the role that it had. */
   readonly worker: 'first' | 'additional' | 'retiring' | 'promoted'
-  /** Undefined turns sharing off. */
-  readonly messagesMin: number | undefined
-  readonly limit: RetainedUsage
 }
 
 /** Time for the other members to learn of a role and act on it, and for the batches from before to arrive. */
@@ -59,6 +54,7 @@ export class SharedIndex implements RetainedSharing {
   readonly source: IndexSource
   readonly #context: SharingContext & SharingComponents
   readonly #options: SharingOptions
+  readonly #policy: SharingPolicy
   readonly #handover: Handover
   readonly #clockSteps: ClockSteps
   readonly #listeners: (() => void)[] = []
@@ -70,8 +66,6 @@ export class SharedIndex implements RetainedSharing {
   #announcedAtMs = Infinity
   /** Unfinished replays of this member's own index. */
   #ownReplays = 0
-  /** Never reset: more indexes divide the large payloads among more members, so the roles would otherwise alternate forever. */
-  #wasNearLimit = false
   #isRunning = false
   /** Never started in a cluster without workers. */
   #timer: Timer | undefined
@@ -85,6 +79,7 @@ export class SharedIndex implements RetainedSharing {
     }
     this.#options = options
     this.#roles = new MemberRoles(options.nodeId, [])
+    this.#policy = new SharingPolicy(components, options)
     this.source = new IndexSource(this.#context)
     this.#handover = new Handover(this.#context, entry => this.#reader?.late.deliveredFromOwnIndex(entry))
     this.#clockSteps = new ClockSteps(components)
@@ -174,25 +169,17 @@ export class SharedIndex implements RetainedSharing {
     this.#handover.update(this.#role === 'reader' ? this.#reader?.source : undefined)
   }
 
-  /** Returns the reason why this worker needs its own index, if there is one. */
   #obstacle(): string | undefined {
-    const { replica, featureNeedingIndex } = this.#context
-    const { limit, messagesMin } = this.#options
-    if (messagesMin === undefined) return 'retained.sharedIndexMessagesMin is not set'
-    const usage = this.#reader?.usage
-    this.#wasNearLimit ||= usage !== undefined && isNearLimit(usage, limit)
-    if (this.#wasNearLimit || isNearLimit(replica, limit))
-      return 'retained.messagesMax or retained.bytesMax is nearly reached'
-    if (usage !== undefined && usage.count < messagesMin / 2)
-      return 'there are far fewer messages than retained.sharedIndexMessagesMin'
-    return this.#roles.hasOutdated ? 'a member runs an older release' : featureNeedingIndex()
+    return this.#policy.obstacle(this.#roles, this.#reader?.usage)
   }
 
   #nextRole(mayShare: boolean): RetainedRole | undefined {
     const { sources, ownSource } = this.#roles
     switch (this.#role) {
       case undefined:
-        return mayShare && this.#options.worker === 'additional' ? this.#firstRole() : undefined
+        return mayShare && this.#options.worker === 'additional'
+          ? this.#policy.firstRole(this.#roles)
+          : undefined
       case 'leaving': {
         if (!mayShare) return undefined
         const source = this.#reader?.source?.nodeId
@@ -204,17 +191,6 @@ export class SharedIndex implements RetainedSharing {
       case 'loading':
         return sources.some(({ nodeId }) => this.#agreesWith(nodeId)) ? undefined : 'loading'
     }
-  }
-
-  #firstRole(): RetainedRole | undefined {
-    const { replica } = this.#context
-    const { self, sources, ownSource, readers } = this.#roles
-    // A new worker need not copy an index only to delete it.
-    if (self?.state === 'joining')
-      return replica.entryCount === 0 && readers.length > 0 ? 'reader' : undefined
-    const healthy = sources.filter(({ state, health }) => state === 'ready' && health === undefined)
-    const hasSources = healthy.length >= SHARING_MACHINES_MIN && healthy[0]?.nodeId === ownSource
-    return hasSources && replica.count >= (this.#options.messagesMin ?? Infinity) ? 'leaving' : undefined
   }
 
   /** True if both indexes were equal as of a time at which all members knew this member's role. */
@@ -280,13 +256,13 @@ export class SharedIndex implements RetainedSharing {
         this.#context.replica.hybridClock.follow(frame.time)
         return true
       case 'status':
-        this.#reader?.handle(from, frame)
+        this.#reader?.handle(link, frame)
         this.update()
         this.#changed()
         return true
       case 'changes':
       case 'found':
-        return this.#reader?.handle(from, frame) ?? true
+        return this.#reader?.handle(link, frame) ?? true
       case 'stored': {
         const isValid = this.#handover.onStored(link, frame)
         this.#changed()
@@ -357,7 +333,7 @@ export class SharedIndex implements RetainedSharing {
     const { usage } = this
     if (usage === undefined) return 0
     const isOfTenant = tenantOfTopic(topic) !== undefined && this.#obstacle() !== undefined
-    if (isFromLink || isOfTenant || isAtLimit(usage, this.#options.limit)) return SHARING_TICK_MS
+    if (isFromLink || isOfTenant || this.#policy.isAtLimit(usage)) return SHARING_TICK_MS
     return this.#context.replica.limits.awaitsLookup(topic) ? LOOKUP_RETRY_MS : 0
   }
 

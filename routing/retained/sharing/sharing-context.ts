@@ -7,7 +7,7 @@ import type { RetainedCursor, RetainedEntry, RetainedReplica } from '../../../co
 import type { LateSource, RetainedUsage } from '../../../core/ports/retained-sharing.ts'
 import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../../core/publication.ts'
-import type { IndexSummary } from '../../wire/retained-frame-codec.ts'
+import type { IndexSummary, SharingFrame } from '../../wire/retained-frame-codec.ts'
 import type { EntrySource } from '../entry-frames.ts'
 import type { RetainedLinks } from '../retained-links.ts'
 import type { RetainedPlacement } from '../retained-placement.ts'
@@ -39,9 +39,13 @@ export interface SharingContext extends EntrySource {
   readonly logger: Logger
   /** Returns the other members that have announced a matching subscription. */
   readonly interestedIn: (publication: Publication) => readonly NodeId[]
+  /** Returns a feature in use that needs an index on every worker, in words for the log. */
+  readonly featureNeedingIndex: () => string | undefined
   readonly hasSubscriber: (topic: string) => boolean
   readonly deliverLate: (entry: RetainedEntry, source: LateSource) => void
 }
+
+export type FrameOf<Type> = Extract<SharingFrame, { type: Type }>
 
 export const NO_SUMMARY: IndexSummary = { second: 0, checksums: new Uint32Array() }
 /** The interval of pings, clock readings and role decisions. */
