@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import { retainedHash } from '../../core/retained/retained-buckets.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
 import { A0, A1, B0, B1, C0, C1, SharingStage } from './support/sharing-stage.ts'
@@ -40,6 +41,21 @@ describe('a subscriber on a worker without a retained index', function () {
       const live = ['live 1', 'live 2', 'live 3']
       assert.deepEqual([stage.received(early, 't'), stage.received(late, 't')], [live, live])
     })
+
+  it('gets no stored message while live ones wait for a link to return', async () => {
+    const stage = new SharingStage()
+    const { mesh, conditions } = stage.world
+    const transports = mock.method(mesh, 'transport').mock
+    await (await stage.boot()).untilRole('reader')
+    const client = await stage.subscribe(C1, 't', 'local')
+    conditions.block('node-0.w1', 'node-2.w1')
+    transports.calls.find(call => call.arguments[0] === 'node-2.w1')!.result!.disconnect('node-0.w1')
+    for (const text of ['1', '2', '3']) send(stage, A1, 't', text)
+    await stage.pass(1000)
+    conditions.unblock('node-0.w1', 'node-2.w1')
+    await stage.pass(6000)
+    assert.deepEqual(stage.received(client, 't'), ['live 1', 'live 2', 'live 3'])
+  })
 
   it('does not make a stored message overtake live ones on its first worker', async () => {
     const stage = await SharingStage.start()

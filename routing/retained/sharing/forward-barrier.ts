@@ -6,7 +6,7 @@
 import { wallMsOf } from '../../../core/hybrid-clock.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
-import type { PeerAddress, PeerTransport } from '../../../core/ports/peer-transport.ts'
+import type { PeerAddress } from '../../../core/ports/peer-transport.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import { mayBeFrom } from '../../../core/retained/retained-origin.ts'
 import type { FlushRounds } from '../../forward/flush-rounds.ts'
@@ -14,7 +14,6 @@ import { SETTLED_MS } from '../retained-sync.ts'
 
 export interface BarrierComponents {
   readonly flushes: Pick<FlushRounds, 'flushPeer' | 'onPeerFlushed'>
-  readonly transport: PeerTransport
   readonly clock: Clock
 }
 
@@ -24,38 +23,28 @@ interface Wait {
   readonly done: () => void
 }
 
-interface Origin extends Pick<PeerAddress, 'nodeId' | 'incarnation'> {
-  waits: Wait[]
-}
-
 export class ForwardBarrier {
+  /** The other members. One without a link counts too, because it sends its forwards again on the next link. */
+  peers: readonly PeerAddress[] = []
   readonly #components: BarrierComponents
-  /** The linked peers. */
-  readonly #origins = new Map<NodeId, Origin>()
+  /** By origin. */
+  readonly #waits = new Map<NodeId, Wait[]>()
   /** Entries stamped before this time do not wait, because anti-entropy would bring them to a worker with an index too. */
   #settledMs = 0
 
   constructor(components: BarrierComponents) {
     this.#components = components
     components.flushes.onPeerFlushed = (nodeId, round) => this.#release(nodeId, round)
-    components.transport.addPeerListener({
-      onPeerUp: ({ nodeId, incarnation }) => this.#origins.set(nodeId, { nodeId, incarnation, waits: [] }),
-      onPeerDown: ({ nodeId }) => {
-        const waits = this.#origins.get(nodeId)?.waits ?? []
-        this.#origins.delete(nodeId)
-        for (const { done } of waits) done()
-      },
-    })
   }
 
   /** Drops the waits. */
   stop(): void {
-    this.#origins.clear()
+    this.#waits.clear()
   }
 
   tick(): void {
     this.#settledMs = this.#components.clock.wallNow() - SETTLED_MS
-    for (const nodeId of this.#origins.keys()) this.#release(nodeId, 0)
+    for (const nodeId of this.#waits.keys()) this.#release(nodeId, 0)
   }
 
   /** Calls back, possibly synchronously, once the forwards that preceded the entries have arrived. */
@@ -65,11 +54,14 @@ export class ForwardBarrier {
       if (--pending === 0) onArrived()
     }
     for (const { stamp } of entries) {
-      const stampMs = wallMsOf(stamp.time)
+      // A clock that was set back must not prolong the wait.
+      const stampMs = Math.min(wallMsOf(stamp.time), this.#components.clock.wallNow())
       if (stampMs < this.#settledMs) continue
-      for (const { nodeId, incarnation, waits } of this.#origins.values()) {
+      for (const { nodeId, incarnation } of this.peers) {
         if (!mayBeFrom(stamp.origin, incarnation)) continue
         pending++
+        const waits = this.#waits.get(nodeId) ?? []
+        this.#waits.set(nodeId, waits)
         waits.push({ round: this.#components.flushes.flushPeer(nodeId), stampMs, done })
       }
     }
@@ -77,11 +69,11 @@ export class ForwardBarrier {
   }
 
   #release(nodeId: NodeId, flushedRound: number): void {
-    const origin = this.#origins.get(nodeId)
-    if (origin === undefined || origin.waits.length === 0) return
+    const waits = this.#waits.get(nodeId) ?? []
     const isOver = ({ round, stampMs }: Wait): boolean => round <= flushedRound || stampMs < this.#settledMs
-    const over = origin.waits.filter(isOver)
-    origin.waits = origin.waits.filter(wait => !isOver(wait))
-    for (const { done } of over) done()
+    const remaining = waits.filter(wait => !isOver(wait))
+    if (remaining.length > 0) this.#waits.set(nodeId, remaining)
+    else this.#waits.delete(nodeId)
+    for (const { done } of waits.filter(isOver)) done()
   }
 }

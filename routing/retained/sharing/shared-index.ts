@@ -149,6 +149,7 @@ export class SharedIndex implements RetainedSharing {
   /** Replaces the members, including this one, and passes them on to anti-entropy. */
   setMembers(members: readonly Member[]): void {
     this.#roles = new MemberRoles(this.#options.nodeId, members)
+    this.#context.barrier.peers = this.#roles.peers
     this.update()
     this.#updateSyncPartners()
   }

@@ -34,6 +34,8 @@ export class SharingStage extends RetainedStage {
   /** Afterwards `t` is `old` on machine C, while the acknowledged `value` waits in a batch of A1. */
   async publishPending(value = 'new'): Promise<void> {
     await this.publish(A1, 't', 'old')
+    // A read of a younger message would wait for the forwards of A1, which many scenarios crash.
+    await this.pass(4000)
     await this.beginBatching(A1)
     await this.publish(A1, 't', value)
   }
