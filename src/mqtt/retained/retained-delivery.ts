@@ -2,6 +2,7 @@ import type { LocalSubscription } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { levelsMatch } from '../../../core/topic.ts'
 import type { Session } from '../session/session.ts'
+import { LiveTopics } from './live-topics.ts'
 import { RetainedReplay, type ReplaySource } from './retained-replay.ts'
 
 /** With more unfinished replays than this, a replay is dropped as soon as its subscription is replaced or removed. */
@@ -73,8 +74,12 @@ export class RetainedDelivery {
   beforeLive({ topic, stamp }: Publication): void {
     if (stamp !== undefined) return
     const levels = topic.split('/')
-    for (const replay of this.#replays)
+    const { client } = this.#session
+    for (const replay of this.#replays) {
+      // Recording normally begins with the first stored message, which this worker's own index would have supplied by now.
+      if (replay.isRemote && client !== undefined) client.liveTopics ??= new LiveTopics()
       if (levelsMatch(replay.filterLevels, levels) && this.#session.canTakeRetained) replay.sendEarly(topic)
+    }
   }
 
   /** Call after a live message was sent or queued. Drops its topic's pending message, unless that is newer. */

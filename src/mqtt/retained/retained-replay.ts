@@ -75,6 +75,10 @@ export class RetainedReplay {
     this.#isOwnMessage = subscription.noLocal ? retained.publishedBy(session.clientId) : undefined
   }
 
+  get isRemote(): boolean {
+    return this.#remote !== undefined
+  }
+
   /** Returns true once everything is sent; false if it must wait for the client, a payload or its turn. */
   send(): boolean {
     while (this.#next < this.#batch.length || !this.#cursor.isDone) {
