@@ -10,7 +10,8 @@ import { cached, isCached } from './tool-cache.ts'
 
 const HELM = '4.3.2'
 const KUBERNETES_VALIDATE = '1.37.0'
-const DEBIAN_PACKAGES = ['haproxy', 'nginx-light', 'libnginx-mod-stream-js', 'prometheus']
+/** Every package whose files are used must be named, because apt does not download a dependency that is already installed. */
+const DEBIAN_PACKAGES = ['haproxy', 'nginx', 'libnginx-mod-stream', 'libnginx-mod-stream-js', 'prometheus']
 const NGINX_MODULE = 'usr/lib/nginx/modules/ngx_stream_js_module.so'
 
 /** The command line and environment that run a program. */
