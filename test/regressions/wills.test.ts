@@ -24,4 +24,24 @@ describe('A will', () => {
 
     assert.deepEqual(world.receivedBy('observer'), ['will:device:2'])
   })
+
+  for (const previous of ['offline', 'connected']) {
+    it(`survives its node after Clean Start has published the delayed will of the ${previous} session there`, async () => {
+      const world = await ClusterWorld.start(1, { nodes: 2 })
+      await world.subscribe('observer', 'node-1', 'w/#')
+      const first = await world.connect('device', 'node-0', { willDelaySeconds: 600 })
+      first.disableReconnect()
+      if (previous === 'offline') first.dropConnection(false)
+      await world.clock.advance(200)
+      await world.connect('device', 'node-0', { cleanStart: true, willDelaySeconds: 0 })
+      assert.deepEqual(world.receivedBy('observer'), ['will:device:2'])
+
+      const failing = world.node('node-0')
+      failing.shouldRestart = false
+      failing.crash('killed by the test')
+      await world.clock.advance(30_000)
+
+      assert.deepEqual(world.receivedBy('observer'), ['will:device:2', 'will:device:3'])
+    })
+  }
 })

@@ -192,8 +192,8 @@ export class SessionEstablisher {
 
   #onClaimed(clientId: ClientId, claimed: ConnectRequest | undefined, answer: ClaimAnswer): void {
     const request = this.#claims.get(clientId)
-    this.#claims.delete(clientId)
     if (answer.status === 'refused') {
+      this.#claims.delete(clientId)
       if (request !== undefined) this.#refuse(request, answer.reason)
       this.#storeWillAndExpiry(clientId)
       return
@@ -226,6 +226,7 @@ export class SessionEstablisher {
 
   /** Completes a claim without a client: keeps a resumable session, creates a queue's session, or else releases the ownership. */
   #finishClaimWithoutClient(clientId: ClientId, token: FencingToken, isResumable: boolean): void {
+    this.#claims.delete(clientId)
     const session = this.#held.get(clientId)
     if (session === undefined || !isResumable) {
       if (session !== undefined) this.#held.end(session, 'anew')
@@ -268,6 +269,8 @@ export class SessionEstablisher {
       this.#components.wills.cancel(clientId) // reconnected within the will delay [MQTT-3.1.3-9]
     else if (held !== undefined)
       this.#held.end(held, held.expiryIntervalSeconds > 0 ? 'anew' : 'connection', true)
+    // The claim ends only now. Otherwise publishing the old session's will would delete the new one, which is stored under the same key.
+    this.#claims.delete(clientId)
     const session = isPresent ? held : makeSession(clientId, token, true, this.#services)
     session.token = token
     session.isClaimed = true
