@@ -107,16 +107,16 @@ export class ClientSubscriptions {
     }
   }
 
-  /** True if the user may have been deleted with its session, and a later CONNECT, whose CONNACK was lost, may have created another. */
+  /** True if the user may have been deleted with its session, and a later CONNECT, whose CONNACK was missed, may have created another. */
   #mayHaveNewSession(): boolean {
     const { clientId, username } = this.#profile
     if (username === undefined) return false
-    const earlier = this.#world.history.connections.filter(
-      one => one.clientId === clientId && one !== this.#link.connection(),
-    )
-    const attempts = earlier.slice(earlier.findLastIndex(({ reasonCode }) => reasonCode === 0) + 1)
-    const refusedAt = attempts.findIndex(({ reasonCode }) => reasonCode === NOT_AUTHORIZED)
-    return refusedAt >= 0 && attempts.slice(refusedAt).some(({ reasonCode }) => reasonCode === undefined)
+    const earlier = this.#world.history.connections
+      .filter(one => one.clientId === clientId && one !== this.#link.connection())
+      .map(one => (wasAcceptedAfterClose(one) ? undefined : one.reasonCode))
+    const attempts = earlier.slice(earlier.lastIndexOf(0) + 1)
+    const refusedAt = attempts.indexOf(NOT_AUTHORIZED)
+    return refusedAt >= 0 && attempts.includes(undefined, refusedAt)
   }
 
   #granted(wanted: DesiredSubscription): void {
@@ -164,4 +164,13 @@ export class ClientSubscriptions {
       })
     }
   }
+}
+
+/** The history records a CONNACK that arrives on a dropped connection, but the client ignores it and its Session Present flag. */
+function wasAcceptedAfterClose({
+  reasonCode,
+  connackMs = 0,
+  closedMs = Infinity,
+}: ConnectionRecord): boolean {
+  return reasonCode === 0 && connackMs > closedMs
 }
