@@ -44,4 +44,22 @@ describe('A will', () => {
       assert.deepEqual(world.receivedBy('observer'), ['will:device:2', 'will:device:3'])
     })
   }
+
+  it('is published if Clean Start ends its session on the node to which the session is just migrating', async () => {
+    const world = await ClusterWorld.start(1, { nodes: 2 })
+    await world.subscribe('observer', 'node-1', 'w/#')
+    const device = await world.connect('device', 'node-0', { willDelaySeconds: 600 })
+    device.dropConnection(false)
+    await world.clock.advance(200)
+
+    // The CONNECT arrives during the claim that accepts an offered session.
+    world.conditions.slow('node-1', STORE, 100)
+    const { establisher } = brokerOf(world.node('node-1')).mqtt.sessions
+    const claimed = establisher.claimUnattended('device', 3600, 'node-0')
+    await world.connect('device', 'node-1', { cleanStart: true })
+    await world.clock.advance(5000)
+
+    assert.equal(await claimed, true)
+    assert.deepEqual(world.receivedBy('observer'), ['will:device:2'])
+  })
 })

@@ -260,6 +260,8 @@ export class SessionEstablisher {
     if (held !== undefined) this.#held.replaceClient(held)
     // Checked after the claim, which brings an existing session here.
     else if (this.#isTenantFull(connection.tenant)) this.#refuse(request, 'tenant-full')
+    // A migration suspends the will, and ending the session publishes only a pending one.
+    if (held !== undefined && isResumable && !isPresent) this.#held.resumeWill(held)
     if (connection.state === 'closed') {
       // The connection closed during the claim, or was refused.
       this.#finishClaimWithoutClient(clientId, token, isPresent)
