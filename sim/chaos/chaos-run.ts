@@ -6,6 +6,7 @@ import { decodeOwnership } from '../../coordination/records/session-record.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { check, type FoundViolation } from '../checkers/all-checkers.ts'
 import type { FinalNodeState, Outcome, OwnershipChange } from '../checkers/checker.ts'
+import { willsFire } from '../checkers/wills.ts'
 import { History } from '../clients/history.ts'
 import { SimClient } from '../clients/sim-client.ts'
 import { isolated } from '../world/ambient.ts'
@@ -173,7 +174,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
       RECOVERY_MS,
     isCommonPause: fault.kind === 'machine' && fault.name === commonPause.name,
   }))
-  const outcome: Outcome = {
+  const outcomeNow = (): Outcome => ({
     history,
     work,
     connectors: connectorWork?.outcome,
@@ -204,7 +205,8 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     lateTails: world.lateTails.all,
     repairsMs: world.repairsMs,
     endMs: clock.now(),
-  }
+  })
+  const outcome = await afterWillDeadlines(world, outcomeNow)
   return {
     seed: options.seed,
     faults,
@@ -217,6 +219,18 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     connections: history.connections.length,
     timeline: trace.lines,
   }
+}
+
+/** A cluster usually settles before the deadline of a will that a fault may have delayed, so a lost will would go unreported. */
+async function afterWillDeadlines({ clock }: World, outcomeNow: () => Outcome): Promise<Outcome> {
+  const outcome = outcomeNow()
+  const deadlineMs = Math.max(...willsFire({ ...outcome, endMs: Infinity }).map(({ atMs }) => atMs))
+  if (outcome.unsettled.length > 0 || deadlineMs < clock.now()) return outcome
+  const { unsettled } = await withinEventBudget(async () => {
+    await clock.advance(deadlineMs - clock.now() + 1)
+    return outcome
+  })
+  return { ...outcomeNow(), unsettled }
 }
 
 function randomFaults(world: World, options: ChaosOptions): Fault[] {
