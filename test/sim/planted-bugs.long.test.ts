@@ -134,7 +134,7 @@ const retainedCases: readonly (readonly [
 /** Bugs that need a machine fault, each with the index of that fault in its seed. */
 const diskCases: readonly (readonly [bug: PlantedBug, seed: number, fault: number])[] = [
   ['a node that lost its log tail overwrites its replica', 159, 1],
-  ['a node with an older disk overwrites its replica', 5, 0],
+  ['a node with an older disk overwrites its replica', 14, 2],
 ]
 
 interface Planted {
