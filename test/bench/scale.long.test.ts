@@ -15,7 +15,7 @@ async function measureTiny(id: string, flags: Partial<ScenarioFlags> = {}) {
   return median
 }
 
-describe('cluster scenarios of the bench', function () {
+describe('cluster scenarios of the bench @soak', function () {
   this.timeout(300_000)
 
   // The test runner installs the programs that a file runs.

@@ -16,7 +16,7 @@ const CONCURRENT_CONNECTS = 150
 /** The restore's output accounts for all sessions, and this many are also resumed. */
 const RESUMED_MAX = 1500
 
-describe('a managed cluster that is backed up, destroyed and restored', function () {
+describe('a managed cluster that is backed up, destroyed and restored @soak', function () {
   this.timeout(1_800_000)
   let cluster: ManagedCluster
   eachWithCluster(created => (cluster = created))
