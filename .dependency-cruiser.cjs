@@ -16,7 +16,10 @@ const socketInternals = '^src/system/socket-internals\\.ts$'
 const vendor = names => `node_modules/(${names})/`
 
 const vendors = [
-  { names: '@libp2p|@multiformats|libp2p|@chainsafe', only: '^src/mesh/|^gossip/gossipsub-adapter\\.ts$' },
+  {
+    names: '@libp2p|@multiformats|libp2p|@chainsafe',
+    only: '^src/mesh/|^(gossip/gossipsub-adapter|sim/convergence/gossipsub-host)\\.ts$',
+  },
   { names: 'etcd3', only: '^coordination/etcd/' },
   { names: 'level|classic-level|abstract-level', only: '^src/storage/' },
   { names: 'fastify', only: '^src/admin/' },
@@ -209,9 +212,9 @@ module.exports = {
       from: { path: '^sim/', pathNot: '^sim/calibrate' },
       to: {
         path: `${adapters}|${wiring}|^test/|^bench/(?!document/)`,
-        // Store logic that does no I/O of its own, so the simulator can use it.
+        // Store and gossip logic that does no I/O of its own, so the simulator can use it.
         pathNot:
-          '^src/storage/(memory-store|paced-store|lingering-store|write-buffer|session-keys|session-record-codec|commit-progress|journal-writer|retained-checkpoint|integrity/.*|replication/(replicated-store|replication-frames|preload-store|guarded-replica-stores|local-store-replication)|store-journals|store-(epoch|timeline)-memory|store-.*-journal)\\.ts$|^coordination/embedded/(key-value-state|watch-hub)\\.ts$',
+          '^src/storage/(memory-store|paced-store|lingering-store|write-buffer|session-keys|session-record-codec|commit-progress|journal-writer|retained-checkpoint|integrity/.*|replication/(replicated-store|replication-frames|preload-store|guarded-replica-stores|local-store-replication)|store-journals|store-(epoch|timeline)-memory|store-.*-journal)\\.ts$|^coordination/embedded/(key-value-state|watch-hub)\\.ts$|^(gossip/gossipsub-adapter|src/mesh/silent-logger)\\.ts$',
       },
     },
     {

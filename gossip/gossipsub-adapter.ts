@@ -3,22 +3,10 @@ import type { GossipSub, GossipSubComponents } from '@libp2p/gossipsub'
 import { createTopicScoreParams } from '@libp2p/gossipsub/score'
 import { limits } from '../core/limits.ts'
 import type { Gossip, GossipListener } from '../core/ports/gossip.ts'
+import { gossipsubTuning } from './gossipsub-tuning.ts'
 
 /** Bytes that gossipsub may buffer for a peer that does not read. Beyond that, gossip to the peer stops until it reconnects. */
 const OUTBOUND_BYTES_MAX = 16 * 1024 * 1024
-
-/** Interval of gossipsub's mesh maintenance and score decay. Flooding needs neither, but peer scores are cached for this long. */
-const MAINTENANCE_INTERVAL_MS = 3000
-
-/**
- * Flooding reaches every node in one hop, except siblings (see `areSiblings`), which get deltas over their links. Relaying only replaces
- * lost copies and costs each node a message per copy, so the mesh degree is small. IHAVE announcements are off: digests detect losses.
- */
-const FLOOD_AND_A_THIN_MESH = {
-  floodPublish: true,
-  ...{ D: 2, Dlo: 1, Dhi: 3, Dout: 0, Dscore: 1 },
-  ...{ Dlazy: 0, gossipFactor: 0 },
-}
 
 /**
  * Gossipsub ignores a peer that sends invalid messages, such as those with a bad signature, at a high rate. Nothing else is
@@ -35,7 +23,10 @@ export function gossipTopic(cluster: string): string {
 }
 
 /** Returns the libp2p factory for the gossipsub service that `GossipsubGossip` wraps. */
-export function gossipsubService(cluster: string): (components: GossipSubComponents) => GossipSub {
+export function gossipsubService(
+  cluster: string,
+  tuning = gossipsubTuning,
+): (components: GossipSubComponents) => GossipSub {
   return gossipsub({
     // The connection authenticates only the relaying neighbour; the signature authenticates the origin.
     globalSignaturePolicy: StrictSign,
@@ -45,15 +36,14 @@ export function gossipsubService(cluster: string): (components: GossipSubCompone
     allowedTopics: [gossipTopic(cluster)],
     fallbackToFloodsub: false,
     maxOutboundBufferSize: OUTBOUND_BYTES_MAX,
-    ...FLOOD_AND_A_THIN_MESH,
-    heartbeatInterval: MAINTENANCE_INTERVAL_MS,
+    ...tuning,
     // The message cache is measured in heartbeats.
     mcacheLength: 2,
     mcacheGossip: 1,
     // No penalties for behaviour or a shared IP address: peers are members admitted by id, and many may run on one machine.
     scoreParams: {
       ...{ IPColocationFactorWeight: 0, behaviourPenaltyWeight: 0 },
-      decayInterval: MAINTENANCE_INTERVAL_MS,
+      decayInterval: gossipsubTuning.heartbeatInterval,
       topics: { [gossipTopic(cluster)]: ONLY_INVALID_COUNTS },
     },
   })

@@ -21,7 +21,8 @@ import { Backoff } from '../../core/backoff.ts'
 import { entryOf, isAbsent, isAtRevision, isPresent, isTransient, newNonce } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
-interface RecordsContext extends Omit<CoordinationContext, 'logger'> {
+interface RecordsContext extends Omit<CoordinationContext, 'logger' | 'store'> {
+  readonly store: Pick<CoordinationContext['store'], 'range' | 'transact' | 'watch'>
   /** This process's incarnation; 0 before it is allocated. */
   readonly incarnation: () => Incarnation
   /** The lease to attach writes to; undefined while the node has none or is suspended. */

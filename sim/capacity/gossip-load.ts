@@ -32,7 +32,7 @@ export interface GossipLoad {
   readonly isRelayed: boolean
 }
 
-/** Assumed transmissions of each gossip message per node: the gossipsub mesh degree `D` in gossipsub-adapter.ts. */
+/** Assumed transmissions of each gossip message per node: the gossipsub mesh degree `D` in gossipsub-tuning.ts. */
 const GOSSIP_COPIES_PER_NODE = 2
 
 /** Returns the filters per second that are added to or removed from a member's interest, in the whole cluster. */

@@ -1,178 +1,164 @@
+import type { NodeId } from '../../core/ids.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import type { Random } from '../../core/ports/random.ts'
+import { decodeInterestFrame } from '../../gossip/wire/interest-frame-codec.ts'
 import { SeededRandom } from '../ports/seeded-random.ts'
-import { VirtualClock } from '../ports/virtual-clock.ts'
-import { CoreClock, CpuCore } from '../world/cpu-core.ts'
-import { GossipMesh } from '../world/gossip-mesh.ts'
-import { MeshNetwork } from '../world/mesh-network.ts'
-import { Trace } from '../world/trace.ts'
-import { hopOverhead } from './hop-overhead.ts'
-import { InterestNode } from './interest-node.ts'
+import type { VirtualClock } from '../ports/virtual-clock.ts'
+import { CpuCore } from '../world/cpu-core.ts'
+import { STORE } from '../world/network-conditions.ts'
+import { EtcdServer } from './etcd-server.ts'
+import { GossipsubNetwork } from './gossipsub-host.ts'
+import { InterestNode, type Machine, type NodeContext } from './interest-node.ts'
 import { PlacedNetwork, placements } from './placed-network.ts'
 import type { PointCosts, PointSettings } from './point.ts'
 import { PropagationLog } from './propagation-log.ts'
 
 /** Approximate fraction of the time for which a simulated process is stalled by random pauses. */
 const PAUSED_SHARE = 0.1
-
 /** An idle process's background CPU time is charged in this many equal slices per second. */
 const IDLE_SLICES_PER_SECOND = 20
+/** Time for which a restarting node is down. */
+const DOWNTIME_MS = 2000
 
-/** Frames sent over direct node-to-node streams (not gossip) since the start, by type, and their total bytes. */
-interface FrameCounts {
-  deltas: number
-  applied: number
-  digests: number
-  repairs: number
-  bytes: number
-}
-
-/** The nodes and network of one run, on one virtual clock. */
+/** The nodes, network and etcd of one run, on one virtual clock. */
 export class InterestCluster {
-  /** Does not wait for promises to settle between events, because the code that this simulation runs awaits nothing. */
-  readonly clock = new VirtualClock(() => Promise.resolve())
+  readonly clock: VirtualClock
   readonly network: PlacedNetwork
-  readonly gossip: GossipMesh
-  readonly nodes: readonly InterestNode[]
+  readonly gossip: GossipsubNetwork
+  readonly etcd: EtcdServer
+  /** The latest incarnation of each node, which may have stopped. */
+  readonly nodes: InterestNode[] = []
   readonly cores: readonly CpuCore[]
-  readonly log: PropagationLog
-  readonly frames: FrameCounts = { deltas: 0, applied: 0, digests: 0, repairs: 0, bytes: 0 }
-  readonly uncaughtErrors: unknown[] = []
-  readonly #peers: PeerAddress[] = []
-  /** CPU time of one slice of an idle process's background work, excluding the wake-up. Charged per core, not per node. */
-  readonly #idleMs: number
-  readonly #pauses: { readonly pauseMs: number; readonly random: Random }
+  readonly log = new PropagationLog()
+  /** Frames sent over direct node-to-node streams (not gossip) since the start, by type, and their total bytes. */
+  readonly frames = { deltas: 0, applied: 0, digests: 0, repairs: 0, bytes: 0 }
+  /** The statistics of every incarnation so far. */
+  readonly stats: InterestNode['interest']['stats'][] = []
+  readonly #nodeIds: readonly NodeId[]
+  readonly #members = new Map<NodeId, InterestNode>()
+  readonly #context: NodeContext
 
-  constructor(settings: PointSettings, costs: PointCosts) {
-    this.#idleMs = Math.max(0, costs.idleMsPerSecond / IDLE_SLICES_PER_SECOND - costs.wakeMs)
-    this.#pauses = {
-      pauseMs: costs.pauseMs * settings.nodesPerCore,
-      random: SeededRandom.for(settings.seed, 'pauses'),
-    }
-    const { seed, nodes, nodesPerCore, profile, loss, gossipDegree, gossipLazy, heartbeatMs, floodPublish } =
-      settings
-    const nodeIds = Array.from({ length: nodes }, (_, index) => `node-${index}`)
+  constructor(clock: VirtualClock, settings: PointSettings, costs: PointCosts) {
+    const { seed, nodes, nodesPerCore, profile, latencyMs } = settings
+    const random = (purpose: string): Random => SeededRandom.for(seed, purpose)
+    this.clock = clock
+    this.#nodeIds = Array.from({ length: nodes }, (_, index) => `node-${index}`)
     this.cores = Array.from(
       { length: Math.ceil(nodes / nodesPerCore) },
-      () => new CpuCore(this.clock, costs.wakeMs),
+      () => new CpuCore(clock, costs.wakeMs),
     )
-    const coreOf = new Map(
-      nodeIds.map((nodeId, index) => [nodeId, this.cores[Math.floor(index / nodesPerCore)] as CpuCore]),
-    )
-    const network = new PlacedNetwork(
-      nodeIds,
-      placements[profile],
-      loss,
-      SeededRandom.for(seed, 'latency'),
-      nodeId => coreOf.get(nodeId)?.aheadMs ?? 0,
-    )
-    this.network = network
-    this.log = new PropagationLog(nodeIds)
-    const byId = new Map<string, InterestNode>()
-    this.gossip = new GossipMesh(
-      this.clock,
-      {
-        isBlocked: (from, to) => network.isBlocked(from, to),
-        delayMs: (from, to, bytes) => network.unrepeatedDelayMs(from, to, bytes),
-      },
-      SeededRandom.for(seed, 'gossip'),
-      {
-        degree: gossipDegree,
-        lazy: gossipLazy,
-        heartbeatMs,
-        isFlooding: floodPublish,
-        lossShare: loss,
-        sendMs: costs.gossipSendMs,
-        receiveMs: costs.gossipReceiveMs,
-        handleMs: costs.gossipChangeMs,
-        overheadMs: hopOverhead(costs, SeededRandom.for(seed, 'overhead')),
-        isLinked: (a, b) => byId.get(a)?.isLinkedTo(b) === true,
-      },
-    )
-    const mesh = new MeshNetwork({
-      clock: this.clock,
-      conditions: network,
-      random: SeededRandom.for(seed, 'links'),
-      trace: new Trace(() => this.clock.now()),
-    })
-    this.nodes = nodeIds.map((nodeId, index) => {
-      const clock = new CoreClock(this.clock, coreOf.get(nodeId) as CpuCore, error =>
-        this.uncaughtErrors.push(error),
-      )
-      const transport = mesh.transport(nodeId, clock)
-      this.#peers.push({ nodeId, incarnation: index + 1, ...transport.self })
-      const node = new InterestNode(
-        { clock, transport, gossip: this.gossip.member(nodeId, transport.self.peerId, clock) },
-        {
-          nodeId,
-          batchIntervalMs: settings.batchIntervalMs,
-          frames: { frameMs: costs.streamFrameMs, bytesPerMs: costs.streamBytesPerMs },
-          onAnnounced: from => this.log.announced(from.nodeId, from.interest.sequence),
-          onSent: (from, to, frame, bytes) => {
-            this.frames.bytes += bytes
-            if (frame?.type === 'applied') {
-              this.frames.applied++
-              this.log.applied(to, from.nodeId, frame.sequence, clock.now())
-            } else if (frame?.type === 'delta') this.frames.deltas++
-            else if (frame?.type === 'digest') this.frames.digests++
-            else this.frames.repairs++
-          },
-        },
-      )
-      byId.set(nodeId, node)
-      return node
-    })
-  }
-
-  start(filtersPerNode: number): void {
+    this.network = new PlacedNetwork(this.#nodeIds, placements[profile], latencyMs, random('latency'))
+    this.gossip = new GossipsubNetwork(clock, settings, costs)
+    this.etcd = new EtcdServer(clock, this.network, costs, random('etcd'))
+    this.#context = {
+      ...{ clock, settings, costs, network: this.network, gossip: this.gossip, etcd: this.etcd },
+      random: random('links'),
+      listening: new Map(),
+      onSent: (from, to, frame, atMs) => this.#onSent(from, to, frame, atMs),
+    }
+    const pauses = random('pauses')
     for (const core of this.cores) {
-      this.#idleLater(core)
-      this.#pauseLater(core)
+      this.#chargeIdleWork(core)
+      this.#pauseLater(core, pauses)
     }
-    for (const [index, node] of this.nodes.entries()) {
-      const filters = Array.from({ length: filtersPerNode }, (_, filter) => `fill/${index}/${filter}`)
-      node.fill(filters)
-      const peer = this.#peers[index] as PeerAddress
-      node.clock.deliver(() =>
-        node.start(
-          peer,
-          this.#peers.filter(other => other !== peer),
-        ),
+  }
+
+  /** Starts the nodes in the course of one gossip heartbeat, so that their heartbeats are out of phase. Then all join at once. */
+  async start(): Promise<void> {
+    const { nodes, nodesPerCore, filtersPerNode, heartbeatMs } = this.#context.settings
+    let starting = nodes
+    for (const [index, nodeId] of this.#nodeIds.entries()) {
+      const host = await this.gossip.createIdentity(this.cores[Math.floor(index / nodesPerCore)]!)
+      const filters = new Set(
+        Array.from({ length: filtersPerNode }, (_, filter) => `fill/${index}/${filter}`),
+      )
+      const node = this.#incarnate({ nodeId, host, filters })
+      this.nodes.push(node)
+      void node.start().then(() => starting--)
+      await this.clock.advance(heartbeatMs / nodes)
+    }
+    while (starting > 0) await this.clock.advance(1)
+    this.#join(this.nodes)
+  }
+
+  /** Stops the node cleanly. It returns as a new incarnation with the same subscriptions. */
+  async restart(node: InterestNode): Promise<void> {
+    await node.stop()
+    this.#members.delete(node.nodeId)
+    this.log.left(node.nodeId, this.clock.now())
+    this.#announceMembers()
+    await new Promise<void>(resolve => this.clock.schedule(DOWNTIME_MS, resolve))
+    const next = this.#incarnate(node.machine)
+    this.nodes[this.nodes.indexOf(node)] = next
+    await next.start()
+    this.#join([next])
+    this.#announceMembers()
+  }
+
+  /** Number of ordered pairs of members in which one lacks the other's current interest. */
+  get divergentPairs(): number {
+    let pairs = 0
+    for (const { interest } of this.#members.values()) {
+      for (const { nodeId, known, sequence } of interest.status())
+        if (!known || sequence !== this.#members.get(nodeId)?.interest.sequence) pairs++
+    }
+    return pairs
+  }
+
+  #incarnate(machine: Machine): InterestNode {
+    const node = new InterestNode(machine, this.stats.length + 1, this.#context)
+    this.stats.push(node.interest.stats)
+    return node
+  }
+
+  #join(nodes: readonly InterestNode[]): void {
+    for (const node of nodes) {
+      this.#members.set(node.nodeId, node)
+      this.log.joined(node.nodeId)
+    }
+    for (const node of nodes) node.join(this.#addresses())
+  }
+
+  /** Tells each member of a membership change after a round trip to etcd, whatever the packet loss or partition. */
+  #announceMembers(): void {
+    const addresses = this.#addresses()
+    for (const node of this.#members.values()) {
+      this.clock.schedule(this.network.roundTripMs(STORE, node.nodeId), () =>
+        node.clock.deliver(() => node.setMembers(addresses)),
       )
     }
   }
 
-  #idleLater(core: CpuCore): void {
-    if (this.#idleMs === 0) return
-    this.clock.schedule(1000 / IDLE_SLICES_PER_SECOND, () => {
-      core.run(this.#idleMs, () => undefined)
-      this.#idleLater(core)
-    })
+  #addresses(): PeerAddress[] {
+    return Array.from(this.#members.values(), ({ address }) => address)
+  }
+
+  #onSent(from: NodeId, to: NodeId, bytes: Uint8Array, atMs: number): void {
+    const frame = decodeInterestFrame(bytes)
+    this.frames.bytes += bytes.length
+    if (frame?.type === 'applied') {
+      this.frames.applied++
+      if (frame.incarnation === this.#members.get(to)?.address.incarnation)
+        this.log.applied(to, from, frame.sequence, atMs)
+    } else if (frame?.type === 'delta') this.frames.deltas++
+    else if (frame?.type === 'digest') this.frames.digests++
+    else this.frames.repairs++
+  }
+
+  /** Charges an idle process's background work, once per core. The core adds the cost of waking up. */
+  #chargeIdleWork(core: CpuCore): void {
+    const { idleMsPerSecond, wakeMs } = this.#context.costs
+    const sliceMs = idleMsPerSecond / IDLE_SLICES_PER_SECOND - wakeMs
+    if (sliceMs > 0) this.clock.repeat(1000 / IDLE_SLICES_PER_SECOND, () => core.run(sliceMs, () => {}))
   }
 
   /** Schedules the next random process pause, whose length grows with the number of nodes in the process. */
-  #pauseLater(core: CpuCore): void {
-    const { pauseMs } = this.#pauses
+  #pauseLater(core: CpuCore, random: Random): void {
+    const pauseMs = this.#context.costs.pauseMs * this.#context.settings.nodesPerCore
     if (pauseMs === 0) return
-    const meanMs = pauseMs / PAUSED_SHARE
-    this.clock.schedule(-Math.log(1 - this.#pauses.random.fraction()) * meanMs, () => {
+    this.clock.schedule((-Math.log(1 - random.fraction()) * pauseMs) / PAUSED_SHARE, () => {
       core.stall(pauseMs)
-      this.#pauseLater(core)
+      this.#pauseLater(core, random)
     })
-  }
-
-  get isSynchronized(): boolean {
-    return this.nodes.every(node => node.isSynchronized)
-  }
-
-  /** Number of ordered node pairs in which one node lacks the other's current interest. */
-  get divergentPairs(): number {
-    const sequences = new Map(this.nodes.map(({ nodeId, interest }) => [nodeId, interest.sequence]))
-    let pairs = 0
-    for (const { interest } of this.nodes) {
-      for (const { nodeId, known, sequence } of interest.status())
-        if (!known || sequence !== sequences.get(nodeId)) pairs++
-    }
-    return pairs
   }
 }

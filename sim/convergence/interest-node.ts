@@ -1,127 +1,141 @@
 /**
- * The parts of a broker that propagate subscriptions: the production local index, interest exchange and remote index,
- * wired as in `src/node/assembly/routing-parts.ts` but on simulated ports, and without a coordination store or a disk.
+ * One incarnation of a broker, reduced to the parts that propagate subscriptions: the production interest exchange and remote index,
+ * wired as in `src/node/assembly/routing-parts.ts`, with gossipsub or the etcd feed.
  *
- * Sessions, ownership and MQTT are left out: they would slow down runs of up to a hundred nodes, and add CPU time that
- * is unrelated to propagation. Membership is fixed.
+ * Sessions, ownership, MQTT and the routes to offline nodes are left out.
  */
-import { InterestExchange } from '../../gossip/interest-exchange.ts'
-import type { InterestFrame } from '../../gossip/wire/interest-frame-codec.ts'
-import { KeptInterest } from '../../routing/index/kept-interest.ts'
-import { TrieLocalIndex } from '../../routing/index/local-index.ts'
-import { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
-import type { NodeId } from '../../core/ids.ts'
-import type { Gossip } from '../../core/ports/gossip.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
-import type { LocalDelivery } from '../../core/ports/routing.ts'
-import type { CoreClock } from '../world/cpu-core.ts'
-import type { MeshTransport } from '../world/mesh-network.ts'
-import { CostedTransport, type FrameCosts } from './costed-transport.ts'
+import { routingDefaults } from '../../core/routing-defaults.ts'
+import { InterestExchange } from '../../gossip/interest-exchange.ts'
+import { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
+import { CoreClock } from '../world/cpu-core.ts'
+import type { EtcdServer } from './etcd-server.ts'
+import { GossipsubHost, type GossipsubNetwork, type HostIdentity } from './gossipsub-host.ts'
+import { CLUSTER, type PointSettings } from './point.ts'
+import { TcpTransport, type TransportContext } from './tcp-transport.ts'
 
-const CLUSTER = 'sim'
-const DIGEST_INTERVAL_MS = 1000
-
-export interface InterestNodePorts {
-  readonly clock: CoreClock
-  readonly transport: MeshTransport
-  readonly gossip: Gossip
+/** Shared by all nodes of a run. */
+export interface NodeContext extends TransportContext {
+  readonly settings: PointSettings
+  readonly gossip: GossipsubNetwork
+  readonly etcd: EtcdServer
 }
 
-export interface InterestNodeOptions {
+/** The state of a node that survives a restart. */
+export interface Machine {
   readonly nodeId: NodeId
-  readonly batchIntervalMs: number
-  readonly frames: FrameCosts
-  readonly onSent: (from: InterestNode, to: NodeId, frame: InterestFrame | undefined, bytes: number) => void
-  /** Called for each message of subscription changes that the node sends, by which time the changes have sequence numbers. */
-  readonly onAnnounced: (node: InterestNode) => void
+  readonly host: HostIdentity
+  /** The subscribed filters, oldest first. */
+  readonly filters: Set<string>
 }
 
 export class InterestNode {
   readonly nodeId: NodeId
+  readonly machine: Machine
+  readonly address: PeerAddress
   readonly clock: CoreClock
   readonly interest: InterestExchange
-  readonly remoteIndex = new HashedRemoteIndex(CLUSTER)
-  readonly #localIndex = new TrieLocalIndex()
-  readonly #transport: CostedTransport
-  readonly #linked = new Set<NodeId>()
+  readonly #context: NodeContext
+  readonly #remoteIndex = new HashedRemoteIndex(CLUSTER)
+  readonly #transport: TcpTransport
+  readonly #gossip: GossipsubHost
+  #state: 'starting' | 'joining' | 'ready' | 'stopping' = 'starting'
+  /** The number of filters that were added while the node's sequence was `sequence`. */
+  #lastBatch = { sequence: 0, added: 0 }
 
-  constructor({ clock, transport, gossip }: InterestNodePorts, options: InterestNodeOptions) {
-    const { nodeId, batchIntervalMs, frames, onSent, onAnnounced } = options
+  constructor(machine: Machine, incarnation: Incarnation, context: NodeContext) {
+    const { nodeId, host, filters } = machine
+    const { mode, batchIntervalMs } = context.settings
+    const clock = new CoreClock(context.clock, host.core, error => {
+      throw error
+    })
     this.nodeId = nodeId
+    this.machine = machine
+    this.address = { nodeId, incarnation, peerId: host.peerId.toString(), addresses: [`/sim/${nodeId}`] }
     this.clock = clock
-    this.#transport = new CostedTransport(transport, clock.core, frames, {
-      sent: (to, frame, bytes) => {
-        if (frame?.type === 'delta') onAnnounced(this)
-        onSent(this, to, frame, bytes)
-      },
-    })
-    this.#transport.addPeerListener({
-      onPeerUp: peer => void this.#linked.add(peer.nodeId),
-      onPeerDown: peer => void this.#linked.delete(peer.nodeId),
-    })
+    this.#context = context
+    this.#transport = new TcpTransport(this.address, clock, context)
+    this.#gossip = new GossipsubHost(host, context.gossip)
     this.interest = new InterestExchange(
       {
-        gossip: {
-          publish: message => {
-            onAnnounced(this)
-            return gossip.publish(message)
-          },
-          onMessage: listener => gossip.onMessage(listener),
-        },
-        transport: this.#transport,
-        local: this.#localIndex,
-        remote: new KeptInterest(this.remoteIndex),
-        clock,
-        logger: silent,
+        ...{ clock, gossip: this.#gossip, transport: this.#transport, logger: silent },
+        ...(mode === 'etcd' ? { records: context.etcd.register(this.address, clock) } : {}),
+        local: { filters: () => [...filters] },
+        remote: this.#remoteIndex,
       },
-      { cluster: CLUSTER, batchIntervalMs, digestIntervalMs: DIGEST_INTERVAL_MS },
+      { cluster: CLUSTER, batchIntervalMs, digestIntervalMs: routingDefaults.digestIntervalMs },
     )
+    for (const filter of filters) this.interest.added(filter)
   }
 
-  /** Adds the subscriptions that exist before the node starts. */
-  fill(filters: Iterable<string>): void {
-    for (const filter of filters) this.#localIndex.add(subscriptionTo(filter))
+  /** Prepares the node for `join`. Gossipsub would be idle in etcd mode, so it is not started. */
+  async start(): Promise<void> {
+    const { mode, nodes } = this.#context.settings
+    if (mode === 'gossip') await this.#gossip.start(this.#transport)
+    await this.interest.load(nodes - 1)
   }
 
-  start(peer: PeerAddress, peers: readonly PeerAddress[]): void {
-    this.#transport.start(this.nodeId, peer.incarnation)
-    this.interest.start(this.nodeId, peer.incarnation)
+  join(members: readonly PeerAddress[]): void {
+    const { mode } = this.#context.settings
+    this.#state = 'joining'
+    this.#transport.start()
+    this.interest.start(this.nodeId, this.address.incarnation)
+    this.interest.feeds.follow({ writes: [mode], reads: [mode], compares: undefined }, () => {})
+    this.setMembers(members)
+  }
+
+  /** `members` includes this node. */
+  setMembers(members: readonly PeerAddress[]): void {
+    const peers = members.filter(({ nodeId }) => nodeId !== this.nodeId)
     this.interest.setMembers(peers)
     this.#transport.setMembers(peers)
   }
 
-  get isSynchronized(): boolean {
-    return this.interest.missing.length === 0 && this.interest.unheard.length === 0
+  /** Refuses further clients, finishes the queued work and shuts down cleanly. */
+  async stop(): Promise<void> {
+    this.#state = 'stopping'
+    await new Promise<void>(resolve => this.clock.deliver(resolve))
+    this.clock.kill()
+    this.interest.stop()
+    await this.#transport.close()
+    await this.#gossip.stop()
+    this.#context.etcd.deregister(this.address)
   }
 
-  isLinkedTo(nodeId: NodeId): boolean {
-    return this.#linked.has(nodeId)
+  /** True if the node serves clients: it has exchanged its interest with all members, and is not stopping. */
+  get isReady(): boolean {
+    const { interest } = this
+    if (this.#state === 'joining' && interest.missing.length === 0 && interest.unheard.length === 0)
+      this.#state = 'ready'
+    return this.#state === 'ready'
   }
 
-  /** Adds a subscription, as a client's SUBSCRIBE does. */
+  /** Subscribes to a new filter. */
   subscribe(filter: string): void {
-    if (this.#localIndex.add(subscriptionTo(filter))) this.interest.added(filter)
+    this.#lastBatch = { sequence: this.interest.sequence, added: this.#unannounced + 1 }
+    this.machine.filters.add(filter)
+    this.interest.added(filter)
+  }
+
+  /** Unsubscribes from the oldest filter. Returns false if none has been announced, since peers would then see no change. */
+  unsubscribe(): boolean {
+    const { filters } = this.machine
+    const [oldest] = filters
+    if (oldest === undefined || filters.size === this.#unannounced) return false
+    filters.delete(oldest)
+    this.interest.removed(oldest)
+    return true
   }
 
   /** True if a message published here on the topic is forwarded to `nodeId`. */
   routesTo(nodeId: NodeId, topic: string): boolean {
-    return this.remoteIndex.match(topic).includes(nodeId)
+    return this.#remoteIndex.match(topic).includes(nodeId)
   }
-}
 
-const subscriber: LocalDelivery = {
-  clientId: 'sim',
-  isConnected: true,
-  canTakeShared: true,
-  hasRoomFor: () => true,
-  deliver: () => undefined,
-}
-
-function subscriptionTo(filter: string): Parameters<TrieLocalIndex['add']>[0] {
-  return {
-    ...{ filter, subscriber, group: undefined, qos: 0, noLocal: false, retainAsPublished: false },
-    subscriptionIdentifiers: [],
+  get #unannounced(): number {
+    return this.#lastBatch.sequence === this.interest.sequence ? this.#lastBatch.added : 0
   }
 }
 

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../core/ids.ts'
 import type { Random } from '../../core/ports/random.ts'
-import { NetworkConditions, type Site } from '../world/network-conditions.ts'
+import { type Site, STORE } from '../world/network-conditions.ts'
 
 /** One-way latencies between nodes. The values are assumed for well-built networks, not measured. */
 export interface Placement {
@@ -61,79 +61,65 @@ export const placements = {
 
 export type PlacementName = keyof typeof placements
 
-/** Minimum retransmission timeout of a stream. The timeout is two round trips if that is longer. */
-const RETRANSMIT_MS_MIN = 200
-
-/**
- * Network conditions that depend on node placement. A message leaves once its sender's current CPU work is done. There
- * is at most one partition at a time. Streams retransmit lost packets, and stall across a partition until it heals
- * or their link times out.
- */
-export class PlacedNetwork extends NetworkConditions {
+/** The latency and loss of packets between nodes and etcd. There is at most one partition at a time. */
+export class PlacedNetwork {
+  /** Fraction of packets that are dropped, in each direction. */
+  lossShare = 0
   readonly #placement: Placement
+  readonly #extraMs: number
   readonly #random: Random
-  readonly #lossShare: number
-  readonly #zones: ReadonlyMap<Site, number>
-  readonly #aheadMs: (nodeId: NodeId) => number
-  readonly #cutListeners = new Set<() => void>()
-  #isApart: ((nodeId: Site) => boolean) | undefined
+  readonly #zones: Map<Site, number>
+  #cutOff: ReadonlySet<Site> = new Set()
 
-  constructor(
-    nodeIds: readonly NodeId[],
-    placement: Placement,
-    lossShare: number,
-    random: Random,
-    aheadMs: (nodeId: NodeId) => number,
-  ) {
-    super({ baseMs: 0, jitterMs: 0, tailShare: 0, tailMs: 0, bytesPerMs: 1 }, random, () => 0)
+  /** `extraMs` is added to the one-way latency between any two sites. */
+  constructor(nodeIds: readonly NodeId[], placement: Placement, extraMs: number, random: Random) {
     this.#placement = placement
+    this.#extraMs = extraMs
     this.#random = random
-    this.#lossShare = lossShare
-    this.#aheadMs = aheadMs
     this.#zones = new Map(nodeIds.map((nodeId, index) => [nodeId, index % placement.zones]))
+    // Not in zone 0, which a partition may cut off.
+    this.#zones.set(STORE, 1 % placement.zones)
   }
 
-  /** Partitions the selected nodes from the others until `heal`. */
-  cut(isApart: (nodeId: Site) => boolean): void {
-    this.#isApart = isApart
+  /** Partitions the nodes from the others and from etcd. An empty list heals the partition. */
+  cut(nodeIds: readonly NodeId[]): void {
+    this.#cutOff = new Set(nodeIds)
   }
 
-  heal(): void {
-    this.#isApart = undefined
-    for (const listener of [...this.#cutListeners]) listener()
+  zoneOf(site: Site): number {
+    return this.#zones.get(site) ?? 0
   }
 
-  zoneOf(nodeId: Site): number {
-    return this.#zones.get(nodeId) ?? 0
+  isBlocked(from: Site, to: Site): boolean {
+    return this.#cutOff.has(from) !== this.#cutOff.has(to)
   }
 
-  override isBlocked(from: Site, to: Site): boolean {
-    return this.#isApart !== undefined && this.#isApart(from) !== this.#isApart(to)
+  mayDrop(from: Site, to: Site): boolean {
+    return this.lossShare > 0 || this.isBlocked(from, to)
   }
 
-  /** Returns the delay on a stream in ms, including the sender's current work and any retransmissions. */
-  override delayMs(from: Site, to: Site, bytes: number): number {
-    let delayMs = this.unrepeatedDelayMs(from, to, bytes)
-    while (this.#lossShare > 0 && this.#random.fraction() < this.#lossShare)
-      delayMs += Math.max(RETRANSMIT_MS_MIN, 4 * this.travelMs(from, to))
-    return delayMs
+  /** Draws whether one packet is lost. */
+  drops(from: Site, to: Site): boolean {
+    return this.isBlocked(from, to) || this.#random.fraction() < this.lossShare
   }
 
-  /** Like `delayMs`, but without retransmissions. */
-  unrepeatedDelayMs(from: Site, to: Site, bytes: number): number {
-    return this.#aheadMs(from) + this.travelMs(from, to) + bytes / this.#placement.bytesPerMs
+  /** Draws a one-way latency in ms. From a node to itself, it is the latency to a nearby client. */
+  travelMs(from: Site, to: Site, bytes = 0): number {
+    const { baseMs, jitterMs } = this.#distance(from, to)
+    const fixedMs = baseMs + (from === to ? 0 : this.#extraMs) + bytes / this.#placement.bytesPerMs
+    return fixedMs - Math.log(1 - this.#random.fraction()) * jitterMs
   }
 
-  /** Returns a random one-way latency in ms between the two nodes' zones. */
-  travelMs(from: Site, to: Site): number {
-    const [low, high] = [this.zoneOf(from), this.zoneOf(to)].sort((a, b) => a - b) as [number, number]
+  /** Returns the mean round-trip time in ms. */
+  roundTripMs(from: Site, to: Site): number {
+    const { baseMs, jitterMs } = this.#distance(from, to)
+    return 2 * (baseMs + jitterMs + this.#extraMs)
+  }
+
+  #distance(from: Site, to: Site): Distance {
     const { within, between } = this.#placement
-    const distance = low === high ? within : (between[low + high - 1] ?? within)
-    return distance.baseMs - Math.log(1 - this.#random.fraction()) * distance.jitterMs
-  }
-
-  override onChanged(listener: () => void): () => void {
-    this.#cutListeners.add(listener)
-    return () => this.#cutListeners.delete(listener)
+    const one = this.zoneOf(from)
+    const other = this.zoneOf(to)
+    return one === other ? within : (between[one + other - 1] ?? within)
   }
 }

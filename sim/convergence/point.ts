@@ -2,14 +2,24 @@
 import type { Constants, ConstantName } from '../constants/constants.ts'
 import type { PlacementName } from './placed-network.ts'
 
+export const CLUSTER = 'sim'
+
 export interface PointSettings {
   readonly seed: number
   /** Virtual time during which changes are made. The cluster forms before it and settles after it. */
   readonly seconds: number
   readonly nodes: number
   readonly profile: PlacementName
-  /** New subscriptions per second in the whole cluster. */
+  /** How subscriptions propagate (`routing.mode`). */
+  readonly mode: 'gossip' | 'etcd'
+  /** One-way delay added to every link, including those to etcd. */
+  readonly latencyMs: number
+  /** Node restarts per minute in the whole cluster. */
+  readonly churnPerMinute: number
+  /** Subscription changes per second in the whole cluster. */
   readonly changesPerSecond: number
+  /** Fraction of the changes that are unsubscribes. */
+  readonly unsubscribeShare: number
   /** Poisson arrivals on random nodes, or evenly spaced arrivals round-robin. */
   readonly arrivals: 'random' | 'even'
   readonly batchIntervalMs: number
@@ -17,7 +27,7 @@ export interface PointSettings {
   /** Maximum number of nodes, other than its mesh neighbours, to which a node advertises recent messages on each heartbeat. */
   readonly gossipLazy: number
   readonly heartbeatMs: number
-  /** Fraction of packets that the network drops. */
+  /** Fraction of packets that the network drops once the cluster has formed. TCP retransmits them. */
   readonly loss: number
   readonly nodesPerCore: number
   readonly filtersPerNode: number
@@ -50,6 +60,11 @@ export interface PointCosts {
   readonly streamFrameMs: number
   readonly streamBytesPerMs: number
   readonly packetMs: number
+  /** Latency of a transaction in a lightly loaded etcd. */
+  readonly etcdWriteMsP50: number
+  readonly etcdWriteMsP99: number
+  /** The part of that latency during which etcd serves no other request. */
+  readonly etcdPutMs: number
 }
 
 export const usedConstants = [
@@ -64,6 +79,9 @@ export const usedConstants = [
   'stream.cpuUsPerFrame',
   'stream.megabytesPerSecond',
   'node.cpuUsPerPublishAlone',
+  'etcd.writeMsP50',
+  'etcd.writeMsP99',
+  'etcd.putsPerSecond',
 ] as const satisfies readonly ConstantName[]
 
 export function costsOf({ values }: Constants): PointCosts {
@@ -79,9 +97,13 @@ export function costsOf({ values }: Constants): PointCosts {
     streamFrameMs: values['stream.cpuUsPerFrame'].value / 1000,
     streamBytesPerMs: values['stream.megabytesPerSecond'].value * 1000,
     packetMs: values['node.cpuUsPerPublishAlone'].value / 1000,
+    etcdWriteMsP50: values['etcd.writeMsP50'].value,
+    etcdWriteMsP99: values['etcd.writeMsP99'].value,
+    etcdPutMs: 1000 / values['etcd.putsPerSecond'].value,
   }
 }
 
+/** In ms. A change that was never applied counts as `Infinity`. */
 export interface Percentiles {
   readonly count: number
   readonly p50: number
@@ -103,7 +125,11 @@ export interface PointResult {
   readonly settings: PointSettings
   /** Time from the start until every node knew the interest of every other, in ms. */
   readonly formedMs: number
+  /** False if the cluster did not form, or if a change had not reached every running node by the end of the run. */
+  readonly converged: boolean
   readonly changes: number
+  /** Node restarts during the workload. */
+  readonly restarts: number
   /** Number of (change, node) pairs still not applied at the end of the run. */
   readonly neverApplied: number
   /** Milliseconds from a change until all other nodes had sent their `applied` acknowledgement for it. */
@@ -112,11 +138,18 @@ export interface PointResult {
   readonly perNode: Percentiles
   /** Percentiles 1 to 100 of `everywhere`, in ms. */
   readonly curve: readonly number[]
+  /** The broker's default barrier, `settled`. It sends SUBACK even after a timeout, so `suback` includes the `timedOut` ones. */
+  readonly settledBarrier: {
+    readonly suback: Percentiles
+    readonly timedOut: number
+    readonly misses: Misses
+  }
   /** Milliseconds from SUBSCRIBE until the node sends SUBACK, per barrier. Barriers that timed out are excluded. */
   readonly suback: { readonly quorum: Percentiles; readonly all: Percentiles }
   readonly refused: { readonly quorum: number; readonly all: number }
   readonly misses: {
     readonly local: Misses
+    /** Probes sent 100 ms after a `local` SUBACK. For the barrier of this name, see `settledBarrier`. */
     readonly settled: Misses
     readonly quorum: Misses
     readonly all: Misses
@@ -125,7 +158,9 @@ export interface PointResult {
     readonly published: number
     readonly copies: number
     readonly duplicates: number
+    /** IHAVE announcements. */
     readonly told: number
+    /** IWANT requests. */
     readonly asked: number
     readonly bytes: number
   }
@@ -136,6 +171,17 @@ export interface PointResult {
     readonly digests: number
     readonly repairs: number
     readonly bytes: number
+  }
+  /** Load of the subscription feeds on etcd while changes were being made. All 0 in gossip mode. */
+  readonly etcd: {
+    /** Committed write transactions. */
+    readonly writes: number
+    /** Bytes of the keys and values written. */
+    readonly bytes: number
+    /** Bytes of the keys and values sent to watchers. */
+    readonly watchBytes: number
+    /** Bytes of the current keys and values at the end, without history. */
+    readonly storedBytes: number
   }
   readonly gaps: number
   readonly repairs: number

@@ -3,39 +3,30 @@ import type { Misses, Percentiles } from './point.ts'
 
 interface Change {
   readonly atMs: number
-  /** The last sequence number of the batch that announced the change; undefined until then. */
-  sequence: number | undefined
+  /** The lowest acknowledged sequence that includes the change. The caller sets it once the origin has processed the change. */
+  sequence: number
   /** Number of receivers that have not applied the change. */
   missing: number
   lastMs: number
 }
 
+interface Origin {
+  readonly changes: Change[]
+  /** For each other member, the index of the first change that it has not applied. Changes are applied in order. */
+  readonly cursors: Map<NodeId, number>
+}
+
 /**
- * Records when each change was applied on each node, taken as the time at which that node sends its `applied` frame. An origin's
- * changes are applied in order, so one cursor per pair of nodes tracks the receiver's progress.
+ * Records when each change was applied on each node, taken as the time at which that node sends its `applied` frame.
+ *
+ * A change must reach the nodes that are members when it is made, unless they stop first. Until then it counts as infinitely late.
  */
 export class PropagationLog {
-  readonly #origins: Map<
-    NodeId,
-    { readonly changes: Change[]; readonly marks: Map<NodeId, number>; announced: number }
-  >
+  readonly #origins = new Map<NodeId, Origin>()
+  readonly #members = new Set<NodeId>()
   readonly #perNodeMs: number[] = []
-  readonly #everywhereMs: number[] = []
   #changes = 0
   #missing = 0
-
-  constructor(nodeIds: readonly NodeId[]) {
-    this.#origins = new Map(
-      nodeIds.map(nodeId => [
-        nodeId,
-        {
-          changes: [],
-          marks: new Map(nodeIds.filter(other => other !== nodeId).map(other => [other, 0])),
-          announced: 0,
-        },
-      ]),
-    )
-  }
 
   get changes(): number {
     return this.#changes
@@ -46,52 +37,81 @@ export class PropagationLog {
     return this.#missing
   }
 
-  changed(origin: NodeId, atMs: number): void {
-    const { changes, marks } = this.#of(origin)
-    changes.push({ atMs, sequence: undefined, missing: marks.size, lastMs: atMs })
+  joined(nodeId: NodeId): void {
+    if (!this.#origins.has(nodeId))
+      this.#origins.set(nodeId, {
+        changes: [],
+        cursors: new Map(Array.from(this.#members, other => [other, 0])),
+      })
+    this.#members.add(nodeId)
+    for (const [origin, { changes, cursors }] of this.#origins)
+      if (origin !== nodeId) cursors.set(nodeId, changes.length)
+  }
+
+  left(nodeId: NodeId, atMs: number): void {
+    this.#members.delete(nodeId)
+    for (const { changes, cursors } of this.#origins.values()) {
+      for (const change of changes.slice(cursors.get(nodeId) ?? Infinity)) this.#removeReceiver(change, atMs)
+      cursors.delete(nodeId)
+    }
+    // The node's own changes are part of the initial interest of its next incarnation.
+    for (const change of this.#of(nodeId).changes) change.sequence = 0
+  }
+
+  changed(origin: NodeId, atMs: number): Pick<Change, 'atMs' | 'sequence'> {
+    const { changes, cursors } = this.#of(origin)
+    const change = { atMs, sequence: Infinity, missing: cursors.size, lastMs: atMs }
+    // A change without receivers has no propagation time.
+    if (cursors.size > 0) changes.push(change)
     this.#changes++
-    this.#missing += marks.size
+    this.#missing += cursors.size
+    return change
   }
 
-  /** Assigns `sequence` to all of the origin's changes that were not yet announced. */
-  announced(origin: NodeId, sequence: number): void {
-    const of = this.#of(origin)
-    for (; of.announced < of.changes.length; of.announced++) {
-      const change = of.changes[of.announced]
-      if (change !== undefined) change.sequence = sequence
-    }
-  }
-
+  /** Records the receiver's acknowledgement of the origin's current incarnation. */
   applied(origin: NodeId, receiver: NodeId, sequence: number, atMs: number): void {
-    const { changes, marks } = this.#of(origin)
-    let mark = marks.get(receiver) ?? 0
-    for (; mark < changes.length; mark++) {
-      const change = changes[mark]
-      if (change?.sequence === undefined || change.sequence > sequence) break
+    const { changes, cursors } = this.#of(origin)
+    let cursor = cursors.get(receiver)
+    if (cursor === undefined) return
+    for (
+      let change = changes[cursor];
+      change !== undefined && change.sequence <= sequence;
+      change = changes[++cursor]
+    ) {
       this.#perNodeMs.push(atMs - change.atMs)
-      this.#missing--
-      change.lastMs = Math.max(change.lastMs, atMs)
-      if (--change.missing === 0) this.#everywhereMs.push(change.lastMs - change.atMs)
+      this.#removeReceiver(change, atMs)
     }
-    marks.set(receiver, mark)
+    cursors.set(receiver, cursor)
   }
 
   perNode(): Percentiles {
-    return percentilesOf(this.#perNodeMs)
+    return percentilesOf(this.#perNodeMs.concat(new Array<number>(this.#missing).fill(Infinity)))
   }
 
   everywhere(): Percentiles {
-    return percentilesOf(this.#everywhereMs)
+    return percentilesOf(this.#everywhereMs())
   }
 
   /** Returns percentiles 1 to 100 of the time until a change is applied on all nodes. */
   curve(): number[] {
-    const sorted = this.#everywhereMs.toSorted((a, b) => a - b)
+    const sorted = Float64Array.from(this.#everywhereMs()).sort()
     if (sorted.length === 0) return []
     return Array.from({ length: 100 }, (_, index) => round(atPercentile(sorted, index + 1)))
   }
 
-  #of(origin: NodeId) {
+  #everywhereMs(): number[] {
+    return [...this.#origins.values()].flatMap(({ changes }) =>
+      changes.map(({ atMs, lastMs, missing }) => (missing > 0 ? Infinity : lastMs - atMs)),
+    )
+  }
+
+  #removeReceiver(change: Change, atMs: number): void {
+    this.#missing--
+    change.missing--
+    change.lastMs = Math.max(change.lastMs, atMs)
+  }
+
+  #of(origin: NodeId): Origin {
     const found = this.#origins.get(origin)
     if (found === undefined) throw new Error(`${origin} is not a node of this run`)
     return found
@@ -111,12 +131,12 @@ export class MissCount implements Misses {
 
 /** Returns nearest-rank percentiles, rounded to microseconds; all 0 for empty input. */
 export function percentilesOf(values: readonly number[]): Percentiles {
-  const sorted = values.toSorted((a, b) => a - b)
+  const sorted = Float64Array.from(values).sort()
   const at = (percentile: number): number => round(atPercentile(sorted, percentile))
   return { count: sorted.length, p50: at(50), p90: at(90), p95: at(95), p99: at(99), max: at(100) }
 }
 
-function atPercentile(sorted: readonly number[], percentile: number): number {
+function atPercentile(sorted: Float64Array, percentile: number): number {
   return sorted[Math.max(0, Math.ceil((sorted.length * percentile) / 100) - 1)] ?? 0
 }
 

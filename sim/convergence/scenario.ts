@@ -6,6 +6,7 @@
  */
 import { z } from 'zod'
 import { bloomBitsFor } from '../../gossip/bloom-sizing.ts'
+import { gossipsubTuning } from '../../gossip/gossipsub-tuning.ts'
 import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
 import { placements, type PlacementName } from './placed-network.ts'
 import type { PointSettings } from './point.ts'
@@ -72,7 +73,9 @@ export const scenarioFields = {
     .describe(
       'nodes that receive an advertisement of recent messages per heartbeat (gossipsub’s Dlazy; brokers use 0)',
     ),
-  heartbeatMs: several(z.int().min(50).max(60_000), 1000).describe('gossip heartbeat (brokers use 3000)'),
+  heartbeatMs: several(z.int().min(50).max(60_000), gossipsubTuning.heartbeatInterval).describe(
+    'gossip heartbeat (brokers use 3000)',
+  ),
   loss: several(z.number().min(0).max(0.5), 0).describe('share of packets lost, 0 to 0.5'),
   arrivals: z
     .enum(['random', 'even'])
@@ -136,7 +139,9 @@ export function parseScenario(input: Readonly<Record<string, unknown>>): Scenari
 
 /** Returns every combination of the swept values, in order. */
 export function pointsOf(scenario: Scenario): readonly PointSettings[] {
-  let points: readonly Record<string, unknown>[] = [{ ...scenario }]
+  let points: readonly Record<string, unknown>[] = [
+    { mode: 'gossip', latencyMs: 0, churnPerMinute: 0, unsubscribeShare: 0, ...scenario },
+  ]
   for (const field of sweptFields)
     points = points.flatMap(point => scenario[field].map(value => ({ ...point, [field]: value })))
   return points as unknown as readonly PointSettings[]

@@ -6,6 +6,9 @@
  * blocks only its own thread.
  */
 import { isMainThread } from 'node:worker_threads'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Random } from '../../core/ports/random.ts'
+import { SeededRandom } from '../ports/seeded-random.ts'
 
 /** Global sources of real time and randomness, replaced while a simulation runs. */
 const forbidden: readonly (readonly [holder: object, name: string])[] = [
@@ -64,15 +67,43 @@ export async function isolated<T>(
   }
 }
 
+/** Runs `simulation` with global timers, time and randomness taken from the ports, for a library that has none. Call it within `isolated`. */
+export async function withVirtualGlobals<T>(
+  clock: Clock,
+  random: Random,
+  simulation: () => Promise<T>,
+): Promise<T> {
+  const cancel = (timer?: Timer): void => timer?.cancel()
+  // A separate generator, because cryptographic code may draw more bytes on its first use in a thread.
+  const entropy = new SeededRandom(random.uint32())
+  const restores = [
+    replace(Date, 'now', () => clock.wallNow()),
+    replace(Math, 'random', () => random.fraction()),
+    replace(globalThis.crypto, 'getRandomValues', (bytes: Uint8Array) =>
+      Object.assign(bytes, entropy.bytes(bytes.length)),
+    ),
+    replace(globalThis, 'setTimeout', (task: () => void, ms = 0) => clock.schedule(ms, task)),
+    replace(globalThis, 'setInterval', (task: () => void, ms: number) => clock.repeat(ms, task)),
+    replace(globalThis, 'clearTimeout', cancel),
+    replace(globalThis, 'clearInterval', cancel),
+  ]
+  try {
+    return await simulation()
+  } finally {
+    for (const restore of restores) restore()
+  }
+}
+
 function forbid(holder: object, name: string): () => void {
-  const own = Object.getOwnPropertyDescriptor(holder, name)
-  Object.defineProperty(holder, name, {
-    configurable: true,
-    writable: true,
-    value: () => {
-      throw new Error(`${name} was called in a simulation: use the Clock and Random ports instead`)
-    },
+  return replace(holder, name, () => {
+    throw new Error(`${name} was called in a simulation: use the Clock and Random ports instead`)
   })
+}
+
+/** Replaces a property, and returns a function that restores it. */
+function replace(holder: object, name: string, value: unknown): () => void {
+  const own = Object.getOwnPropertyDescriptor(holder, name)
+  Object.defineProperty(holder, name, { configurable: true, writable: true, value })
   return () => {
     if (own === undefined) Reflect.deleteProperty(holder, name)
     else Object.defineProperty(holder, name, own)

@@ -1,4 +1,4 @@
-import type { VirtualClock } from '../ports/virtual-clock.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 import { ProcessClock } from './process-clock.ts'
 
 interface Job {
@@ -12,19 +12,20 @@ interface Job {
  * A CPU core that runs jobs one at a time in FIFO order. It models a Node event loop, or a core shared by several
  * processes.
  *
- * A job's declared cost elapses before its task runs. Time added with `spend` elapses after the task returns.
+ * A job's declared cost elapses before its task runs. Time that the task or its promise continuations add with `spend` elapses afterwards.
  */
 export class CpuCore {
-  readonly #clock: VirtualClock
+  readonly #clock: Clock
   readonly #wakeMs: number
   readonly #jobs: Job[] = []
   #next = 0
-  #isBusy = false
-  #aheadMs = 0
+  #hasJob = false
+  /** The time at which the work of the tasks run so far ends. */
+  #freeAtMs = -Infinity
   #busyMs = 0
 
   /** `wakeMs` is the extra cost that `run` adds to a job if the core is idle. */
-  constructor(clock: VirtualClock, wakeMs = 0) {
+  constructor(clock: Clock, wakeMs = 0) {
     this.#clock = clock
     this.#wakeMs = wakeMs
   }
@@ -34,14 +35,15 @@ export class CpuCore {
     return this.#busyMs
   }
 
-  /** Time that the running task has added with `spend` and that has not yet elapsed on the virtual clock, in ms. */
+  /** Time that was added with `spend` and that has not yet elapsed on the virtual clock, in ms. */
   get aheadMs(): number {
-    return this.#aheadMs
+    return Math.max(0, this.#freeAtMs - this.#clock.now())
   }
 
   /** Runs the task after all earlier jobs and a further `costMs` of work. */
   run(costMs: number, task: () => void): void {
-    this.#add(this.#isBusy ? costMs : costMs + this.#wakeMs, task)
+    const isAwake = this.#hasJob || this.#freeAtMs >= this.#clock.now()
+    this.#add(isAwake ? costMs : costMs + this.#wakeMs, task)
   }
 
   /** Queues a task at no cost, to observe the state after all earlier jobs. */
@@ -51,7 +53,8 @@ export class CpuCore {
 
   /** Adds work to the current job, which delays its later sends and all later jobs. */
   spend(costMs: number): void {
-    this.#aheadMs += costMs
+    this.#freeAtMs = Math.max(this.#freeAtMs, this.#clock.now()) + costMs
+    this.#busyMs += costMs
   }
 
   /** Queues a pause, such as a garbage collection or another process being scheduled. */
@@ -61,31 +64,38 @@ export class CpuCore {
 
   #add(costMs: number, task: () => void, isStall = false): void {
     this.#jobs.push({ costMs, task, isStall })
-    if (!this.#isBusy) this.#begin()
+    if (!this.#hasJob) this.#begin()
   }
 
   #begin(): void {
-    this.#isBusy = true
-    const { costMs, task, isStall } = this.#jobs[this.#next++] as Job
+    this.#hasJob = true
+    const job = this.#jobs[this.#next++] as Job
     if (this.#next > 1024 && this.#next * 2 > this.#jobs.length) {
       this.#jobs.splice(0, this.#next)
       this.#next = 0
     }
-    this.#clock.schedule(costMs, () => {
-      this.#aheadMs = 0
-      task()
-      const spentMs = this.#aheadMs
-      this.#busyMs += (isStall === true ? 0 : costMs) + spentMs
-      if (spentMs === 0) return this.#end()
-      this.#clock.schedule(spentMs, () => this.#end())
-      // The time added with `spend` now elapses on the virtual clock, so `aheadMs` must not count it as well.
-      this.#aheadMs = 0
+    this.#runWhenFree(job)
+  }
+
+  #runWhenFree(job: Job): void {
+    const freeAtMs = this.#freeAtMs
+    this.#clock.schedule(this.aheadMs + job.costMs, () => {
+      // The previous task's promise continuations may have spent more time since.
+      const lateMs = this.#freeAtMs === freeAtMs ? 0 : this.#freeAtMs + job.costMs - this.#clock.now()
+      if (lateMs > 0) this.#clock.schedule(lateMs, () => this.#finish(job))
+      else this.#finish(job)
     })
   }
 
-  #end(): void {
+  #finish({ costMs, task, isStall }: Job): void {
+    this.#freeAtMs = Math.max(this.#freeAtMs, this.#clock.now())
+    if (isStall !== true) this.#busyMs += costMs
+    task()
     if (this.#next < this.#jobs.length) this.#begin()
-    else this.#isBusy = false
+    else {
+      this.#hasJob = false
+      this.#next = this.#jobs.length = 0
+    }
   }
 }
 
@@ -93,7 +103,7 @@ export class CpuCore {
 export class CoreClock extends ProcessClock {
   readonly core: CpuCore
 
-  constructor(world: VirtualClock, core: CpuCore, onThrown: (error: unknown) => void) {
+  constructor(world: Clock, core: CpuCore, onThrown: (error: unknown) => void) {
     super(world, 0, onThrown)
     this.core = core
   }

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 
 /**
- * The clock of one simulated process, through which its timers and external events run. `GossipMesh` transmissions bypass it.
+ * The clock of one simulated process, through which its timers and external events run.
  *
  * While the process is stopped (SIGSTOP), due tasks are held and run in order when it resumes. A dead process runs
  * no tasks. A virtual machine suspension also halts the monotonic clock, while wall time continues.

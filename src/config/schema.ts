@@ -1,5 +1,6 @@
 import { hostname } from 'node:os'
 import { z } from 'zod'
+import { routingDefaults } from '../../core/routing-defaults.ts'
 import { connectorSchema } from '../connectors/types/connector-types.ts'
 import { rulesSchema } from '../rules/pipeline/rule-schema.ts'
 import { limits } from '../../core/limits.ts'
@@ -163,10 +164,10 @@ export const configSchema = z.strictObject({
           'how subscription changes propagate in a new cluster: by gossip or through the coordination store; use `grapevine mode set` to change an existing cluster',
         ),
       batchIntervalMs: milliseconds
-        .default(20)
+        .default(routingDefaults.batchIntervalMs)
         .describe('how long subscription changes are batched before they are propagated'),
       digestIntervalMs: milliseconds
-        .default(1000)
+        .default(routingDefaults.digestIntervalMs)
         .describe('interval at which nodes compare routing digests (anti-entropy)'),
       subackBarrier: z
         .enum(['local', 'settled', 'quorum', 'all'])
@@ -175,7 +176,7 @@ export const configSchema = z.strictObject({
           'which nodes must know a subscription before SUBACK is sent: this node (local), all connected nodes, waiting at most 200 ms (settled), a majority (quorum), or all; a SUBSCRIBE can override it with the user property suback-barrier',
         ),
       barrierTimeoutMs: milliseconds
-        .default(2000)
+        .default(routingDefaults.barrierTimeoutMs)
         .describe(
           'timeout for the quorum and all barriers; after it the subscription is refused with 0x80 Unspecified error',
         ),

@@ -3,8 +3,6 @@ import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.t
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { ClientSocket } from '../../sim/world/client-socket.ts'
 import { CrashDisk } from '../../sim/world/crash-disk.ts'
-import { CoreClock, CpuCore } from '../../sim/world/cpu-core.ts'
-import { GossipMesh } from '../../sim/world/gossip-mesh.ts'
 import { GossipNetwork } from '../../sim/world/gossip-network.ts'
 import { MeshNetwork } from '../../sim/world/mesh-network.ts'
 import { NetworkConditions } from '../../sim/world/network-conditions.ts'
@@ -85,35 +83,6 @@ describe('GossipNetwork', () => {
       close: () => Promise.resolve(),
     })
   })
-})
-
-describe('GossipMesh', () => {
-  gossipContract(() => {
-    const { clock, conditions, random } = world()
-    const mesh = new GossipMesh(clock, conditions, random, {
-      degree: 2,
-      lazy: 1,
-      heartbeatMs: 100,
-      isFlooding: false,
-      lossShare: 0.1,
-      sendMs: 0.1,
-      receiveMs: 0.1,
-      handleMs: 0.1,
-      overheadMs: () => 1,
-      isLinked: () => true,
-    })
-    const fail = (error: unknown): never => {
-      throw error
-    }
-    const members = ['a', 'b', 'c', 'd'].map(site =>
-      mesh.member(site, `peer-${site}`, new CoreClock(clock, new CpuCore(clock), fail)),
-    )
-    return Promise.resolve({
-      subject: { members, peerIds: members.map(({ peerId }) => peerId) },
-      advance: ms => clock.advance(ms),
-      close: () => Promise.resolve(),
-    })
-  }, false)
 })
 
 coordinationStoreContract('StoreClient', () => {

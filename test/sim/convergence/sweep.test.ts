@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
-import type { PointCosts, PointResult } from '../../../sim/convergence/point.ts'
+import type { PointCosts, PointResult, PointSettings } from '../../../sim/convergence/point.ts'
 import { parseScenario, pointsOf, type Scenario } from '../../../sim/convergence/scenario.ts'
-import { sweep } from '../../../sim/convergence/sweep.ts'
+import { sweep, type PointRequest } from '../../../sim/convergence/sweep.ts'
+import { SimulationPool } from '../../../sim/world/simulation-pool.ts'
 
 const costs: PointCosts = {
   wakeMs: 0,
@@ -15,41 +16,46 @@ const costs: PointCosts = {
   streamFrameMs: 0.05,
   streamBytesPerMs: 300_000,
   packetMs: 0.01,
+  etcdWriteMsP50: 4,
+  etcdWriteMsP99: 4,
+  etcdPutMs: 0.5,
 }
 
-async function resultsOf(
-  input: Record<string, unknown>,
-  differing: Partial<PointCosts> = {},
-): Promise<readonly PointResult[]> {
-  const scenario = parseScenario({ seconds: 5, ...input })
-  assert.ok(!Array.isArray(scenario), JSON.stringify(scenario))
-  const results = await sweep(pointsOf(scenario as Scenario), {
-    costs: { ...costs, ...differing },
-    threads: 2,
-    onProgress: () => undefined,
-    signal: new AbortController().signal,
-  })
-  return results.filter(result => result !== undefined)
-}
-
-async function resultOf(
-  input: Record<string, unknown>,
-  differing?: Partial<PointCosts>,
-): Promise<PointResult> {
-  const [result] = await resultsOf(input, differing)
-  assert.ok(result)
-  return result
-}
+const defaults = pointsOf(parseScenario({ nodes: 4, seconds: 3, filtersPerNode: 100 }) as Scenario)[0]!
 
 describe('a simulation of subscription propagation', function () {
   this.timeout(30_000)
+  const { signal } = new AbortController()
+  // The tests share a thread, because loading gossipsub takes longer than most runs.
+  const script = new URL('../../../sim/convergence/point-thread.ts', import.meta.url)
+  let pool: SimulationPool<PointRequest, PointResult>
+  before(() => void (pool = new SimulationPool(script, 1, signal)))
+  after(() => pool.close())
+
+  const resultOf = (
+    settings: Partial<PointSettings>,
+    differing: Partial<PointCosts> = {},
+  ): Promise<PointResult> =>
+    pool.run({ settings: { ...defaults, ...settings }, costs: { ...costs, ...differing } })
+
+  for (const mode of ['gossip', 'etcd'] as const) {
+    it(`converges repeatably in ${mode} mode despite loss, restarts and unsubscribes`, async () => {
+      const settings = { mode, loss: 0.05, churnPerMinute: 40, unsubscribeShare: 0.3, seconds: 6 }
+      const result = await resultOf(settings)
+      assert.notDeepEqual((await resultOf({ ...settings, seed: 2 })).curve, result.curve)
+      assert.deepEqual(await resultOf(settings), result)
+      assert.deepEqual([result.converged, result.restarts, result.misses.all.missed], [true, 4, 0])
+      assert.ok(result.misses.all.sent > 0)
+      assert.ok(result.stream.repairs > 0, 'restarted nodes fetch their peers’ interest')
+    })
+  }
 
   it('reports a two-node delay equal to the CPU time at both ends plus the network latency', async () => {
     const { everywhere, changes } = await resultOf(
       { nodes: 2, profile: 'this-machine', changesPerSecond: 5, arrivals: 'even' },
       { gossipSendMs: 5, gossipReceiveMs: 3, gossipChangeMs: 0, packetMs: 1 },
     )
-    assert.equal(changes, 25)
+    assert.equal(changes, 15)
     assert.ok(everywhere.p50 > 9.02 && everywhere.p50 < 9.2, String(everywhere.p50))
   })
 
@@ -61,11 +67,12 @@ describe('a simulation of subscription propagation', function () {
     const frames = stream.applied + stream.digests + stream.repairs + stream.deltas
     // Each message costs CPU time at both ends, so the gossip and stream costs count twice.
     const workMs = rpcs * 0.2 + frames * 0.1 + changes * 0.01
-    assert.ok(Math.abs(cpu.mean - workMs / 5000) < 0.02, `${cpu.mean} and ${workMs / 5000}`)
+    assert.ok(Math.abs(cpu.mean - workMs / 3000) < 0.02, `${cpu.mean} and ${workMs / 3000}`)
   })
 
   it('reports longer delays when the nodes are further apart', async () => {
-    const results = await resultsOf({ nodes: 6, profile: ['one-rack', 'three-zones', 'three-regions'] })
+    const profiles = ['one-rack', 'three-zones', 'three-regions'] as const
+    const results = await Promise.all(profiles.map(profile => resultOf({ profile })))
     const medians = results.map(({ everywhere }) => everywhere.p50)
     assert.deepEqual(
       medians,
@@ -75,18 +82,74 @@ describe('a simulation of subscription propagation', function () {
     assert.ok((medians[2] ?? 0) > 110)
   })
 
-  it('applies every change on every node despite packet loss, and misses no message with barrier "all"', async () => {
-    const result = await resultOf({ nodes: 4, loss: 0.5, profile: 'one-rack' })
-    assert.equal(result.neverApplied, 0)
-    assert.ok(result.repairs + result.gossip.asked > 0)
-    assert.ok(result.misses.all.sent > 0)
-    assert.equal(result.misses.all.missed, 0)
+  it('takes one hop in gossip mode, and two hops and a commit in etcd mode', async () => {
+    const settings = { latencyMs: 20, arrivals: 'even' } as const
+    const byGossip = await resultOf(settings)
+    const byEtcd = await resultOf({ ...settings, mode: 'etcd' })
+    assert.deepEqual(
+      [byGossip, byEtcd].map(({ perNode }) => Math.floor(perNode.p50)),
+      [20, 44],
+    )
+    assert.deepEqual(byGossip.etcd, { writes: 0, bytes: 0, watchBytes: 0, storedBytes: 0 })
+    assert.equal(byEtcd.gossip.bytes + byEtcd.stream.deltas, 0)
+    // The last change is written after the workload has ended.
+    assert.equal(byEtcd.etcd.writes, byEtcd.changes - 1)
+    assert.ok(byEtcd.etcd.bytes > 0 && byEtcd.etcd.watchBytes > byEtcd.etcd.bytes)
+  })
+
+  it('announces the initial filters', async () => {
+    const none = await resultOf({ mode: 'etcd', filtersPerNode: 0 })
+    const many = await resultOf({ mode: 'etcd', filtersPerNode: 5000 })
+    assert.ok(many.etcd.storedBytes > none.etcd.storedBytes + 4 * 5000)
+  })
+
+  it('propagates unsubscribes, which have no SUBACK', async () => {
+    const { converged, changes, everywhere, settledBarrier } = await resultOf({ unsubscribeShare: 1 })
+    assert.deepEqual([converged, everywhere.count, settledBarrier.suback.count], [true, changes, 0])
+  })
+
+  it('converges if every unsubscribe follows its subscribe within a batch interval', async () => {
+    const result = await resultOf({ unsubscribeShare: 1, filtersPerNode: 0, batchIntervalMs: 1000 })
+    assert.equal(result.converged, true)
+  })
+
+  it('delays gossip on packet loss instead of losing it', async () => {
+    const { everywhere, gaps, repairs } = await resultOf({
+      nodes: 2,
+      loss: 0.1,
+      changesPerSecond: 3,
+      seconds: 30,
+    })
+    assert.ok(everywhere.p50 < 1 && everywhere.max > 200, JSON.stringify(everywhere))
+    assert.deepEqual([gaps, repairs], [0, 0])
+  })
+
+  it('reports changes that never arrive as infinitely late, and the misses of the barrier "settled"', async () => {
+    const { converged, changes, everywhere, settledBarrier, refused } = await resultOf({ loss: 1 })
+    assert.deepEqual([converged, everywhere.count, everywhere.p50], [false, changes, Infinity])
+    const { suback, timedOut, misses } = settledBarrier
+    assert.deepEqual([refused.all, timedOut, Math.floor(suback.p50)], [changes, changes, 200])
+    assert.deepEqual(misses, { sent: 3 * changes, missed: 3 * changes })
+  })
+
+  it('relays at mesh degree 1, and more at a higher degree', async () => {
+    const { gossip: thin } = await resultOf({ nodes: 8, seconds: 1, gossipDegree: 1 })
+    const { gossip: dense } = await resultOf({ nodes: 8, seconds: 1, gossipDegree: 6 })
+    assert.ok(thin.duplicates > 0 && dense.duplicates > thin.duplicates)
+    assert.equal(thin.copies - thin.duplicates, 7 * thin.published)
+  })
+
+  it('uses IHAVE and IWANT where a mesh without flooding does not reach', async () => {
+    const { gossip } = await resultOf({
+      ...{ nodes: 8, seconds: 1, latencyMs: 20 },
+      ...{ gossipDegree: 1, floodPublish: false, gossipLazy: 3, heartbeatMs: 100 },
+    })
+    assert.ok(gossip.told > 0 && gossip.asked > 0)
   })
 
   it('sends subscription changes over direct peer streams at a high change rate, but not at a low one', async () => {
-    const [few, many] = await resultsOf({ nodes: 5, changesPerSecond: [10, 400], seconds: 3 })
-    assert.equal(few?.stream.deltas, 0)
-    assert.ok((many?.stream.deltas ?? 0) > 0)
+    assert.equal((await resultOf({ changesPerSecond: 10 })).stream.deltas, 0)
+    assert.ok((await resultOf({ changesPerSecond: 400 })).stream.deltas > 0)
   })
 
   it('counts at least 18 diverged node pairs once six nodes have been split in half for 5 s, and none after healing', async () => {
@@ -110,10 +173,11 @@ describe('a simulation of subscription propagation', function () {
   })
 
   it('returns the results of a sweep in the order of its parameter values', async () => {
-    const results = await resultsOf({ nodes: [12, 2, 5] })
+    const points = [8, 2, 3].map(nodes => ({ ...defaults, nodes }))
+    const results = await sweep(points, { costs, threads: 2, onProgress: () => {}, signal })
     assert.deepEqual(
-      results.map(({ settings }) => settings.nodes),
-      [12, 2, 5],
+      results.map(result => result?.settings.nodes),
+      [8, 2, 3],
     )
   })
 })

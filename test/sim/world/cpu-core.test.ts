@@ -45,6 +45,16 @@ describe('CpuCore', () => {
     assert.equal(core.busyMs, 9)
   })
 
+  it('delays later jobs by the time that a promise continuation spends', async () => {
+    const clock = new VirtualClock()
+    const core = new CpuCore(clock)
+    let secondAtMs = 0
+    core.run(1, () => queueMicrotask(() => core.spend(7)))
+    core.run(1, () => (secondAtMs = clock.now()))
+    await clock.advance(100)
+    assert.deepEqual([secondAtMs, core.busyMs], [9, 9])
+  })
+
   it('serializes two processes on one core, and advances their clocks while they work', async () => {
     const world = new VirtualClock()
     const core = new CpuCore(world)
