@@ -17,6 +17,7 @@ import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
 import { SocketDirectory } from '../mesh/socket-directory.ts'
+import type { Scrubber } from '../storage/integrity/scrubber.ts'
 import type { LevelStore, StoreSnapshot } from '../storage/level-store.ts'
 import { workerIndices } from '../config/worker-plan.ts'
 import { encodeHeader, encodeSection } from './backup-file.ts'
@@ -28,6 +29,7 @@ interface NodeBackupContext {
   /** The member id under which this process joined the cluster. */
   readonly member: NodeId
   readonly disk: Pick<LevelStore, 'snapshot'>
+  readonly scrubber: Pick<Scrubber, 'verified'>
   readonly coordinationStore: CoordinationStore
   readonly clock: Clock
   readonly logger: Logger
@@ -104,8 +106,9 @@ export class NodeBackup {
   }
 
   async #snapshot(): Promise<WorkerSnapshot> {
-    const { disk, member } = this.#context
-    return Object.assign(await disk.snapshot(), { member })
+    const { disk, scrubber, member } = this.#context
+    const snapshot = await disk.snapshot()
+    return { ...snapshot, member, pages: () => scrubber.verified(snapshot.pages()) }
   }
 
   /** Adds one snapshot per worker to `snapshots`. The caller must close them, even if this method rejects. */

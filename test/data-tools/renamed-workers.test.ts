@@ -31,6 +31,7 @@ describe('the backup of workers that joined under new member ids', () => {
           config: configOf('a'),
           member: `${id}.2`,
           disk,
+          scrubber: { verified: pages => pages },
           coordinationStore,
           clock,
         })

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { gunzipSync } from 'node:zlib'
 import { Level } from 'level'
 import mqtt from 'mqtt'
 import { configSchema } from '../../src/config/schema.ts'
@@ -24,8 +25,9 @@ describe('A single node with a damaged LevelDB', function () {
   let node: GrapevineNode
   const storeDir = (): string => join(dataDir, 'store')
 
-  async function start(): Promise<void> {
+  async function start(storage = {}): Promise<void> {
     const config = {
+      storage,
       node: { dataDir },
       mqtt: { host: '127.0.0.1', port: 0 },
       admin: { port: 0 },
@@ -86,6 +88,15 @@ describe('A single node with a damaged LevelDB', function () {
     await damageAt(storeDir(), MARK, garble)
     await start()
     assert.deepEqual([await missing(), await count('lost')], [[5], 1])
+  })
+
+  it('fails a backup that finds damage, and has the repaired message in the next one', async () => {
+    const backUp = async (): Promise<Buffer> =>
+      gunzipSync(await (await fetch(`${node.adminUrl}/api/v1/backup`, { method: 'POST' })).bytes())
+    await start({ scrubBytesPerSecond: 0 })
+    await damageAt(storeDir(), MARK, flipBit)
+    await assert.rejects(backUp())
+    assert.ok((await backUp()).includes(payloads[5]!))
   })
 
   it('starts without a damaged message whose block has a valid checksum, as after a compaction', async () => {

@@ -131,7 +131,7 @@ async function openListeners(
 /** Opens the admin server and its backup service, and returns the server's URL, which is empty on a worker other than `workers[0]`. */
 async function openAdmin(
   startup: Startup,
-  { disk }: NodeStorage,
+  { disk, integrity: { scrubber } }: NodeStorage,
   { coordination: { coordinationStore }, identity: { nodeId, configuredId }, isTrial }: NodeMembership,
   { broker, directory }: OpenBroker,
   files: FileReload,
@@ -142,7 +142,7 @@ async function openAdmin(
   const { config, components, ports, closers } = startup
   const { worker, siblings } = components
   const { clock, logger } = ports
-  const backup = new NodeBackup({ config, member: nodeId, disk, coordinationStore, clock, logger })
+  const backup = new NodeBackup({ config, member: nodeId, disk, scrubber, coordinationStore, clock, logger })
   closers.add(() => backup.close())
   if (worker !== undefined && siblings !== undefined)
     await backup.joinWorkers(worker.workers, configuredId ?? nodeId, siblings.directory)

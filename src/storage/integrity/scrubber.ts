@@ -123,6 +123,28 @@ export class Scrubber {
     return this.unrepairedCount > 0
   }
 
+  /**
+   * Yields the pages of a snapshot, and throws if that reveals new damage, whose repair has then begun. Damage that was already reported
+   * passes, because a store without a good copy needs its backup most.
+   */
+  async *verified(pages: AsyncIterable<StorePage>): AsyncIterable<StorePage> {
+    const { store, findings } = this
+    const assertNoFindings = (): void => {
+      if (this.findings > findings) throw new Error('the store is damaged and is being repaired; retry')
+    }
+    await store.disk.files?.verify(ALL_KEYS).catch((error: unknown) => this.#failed(error))
+    assertNoFindings()
+    for await (const page of pages) {
+      store.check(page)
+      yield page
+    }
+    assertNoFindings()
+    if (this.unrepairedCount > 0)
+      this.#context.logger.warn('the backup contains damaged records; take another after the repair', {
+        event: 'backup.damaged',
+      })
+  }
+
   async #scrubRepeatedly({ shedding }: RepairPolicy): Promise<void> {
     const { clock, report, scrubBytesPerSecond } = this.#context
     const { store } = this
