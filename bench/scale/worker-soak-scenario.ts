@@ -2,7 +2,6 @@ import { clientDescriptorsMax } from '../../src/listeners/open-files.ts'
 import { anonymousKiB, cpuSecondsOf, mainThreadSecondsOf, ownCpuSeconds } from '../load/cpu-meter.ts'
 import { startSettledCluster, withoutDrain } from '../mesh/linked-nodes.ts'
 import { createCertificate } from '../peers/certificate.ts'
-import { pin } from '../pinned-process.ts'
 import { slope } from '../report/statistics.ts'
 import { withFlags, type Measurement, type RunContext, type ScenarioFlags } from '../scenarios/scenario.ts'
 import { ackDelayMs } from './soak-client.ts'
@@ -66,7 +65,7 @@ export const workerSoakScenario = withFlags(defaults, flags => {
 })
 
 async function soak(context: RunContext, spec: SoakSpec): Promise<Measurement> {
-  const { broker: etcd, cores } = context
+  const { broker: etcd } = context
   const certificate = createCertificate(context.directory)
   const messagesMax = 2 * Math.max(clusterClients, spec.topics)
   const configuration = {
@@ -86,11 +85,6 @@ async function soak(context: RunContext, spec: SoakSpec): Promise<Measurement> {
   await load.prepare()
   await warmUp(context, load)
   const otherPids = [etcd.pid, origin.pid, backup.pid]
-  // The clients in this process stay unpinned, so that they cannot starve the peers.
-  if (cores !== null) {
-    pin(pid, cores.broker)
-    for (const other of otherPids) pin(other, cores.load)
-  }
   const measurement = await measureLoad(context, load, () => takeSample(load, pid, otherPids))
   const { messages, sessions, statuses } = await load.countLosses()
   const lost = messages + sessions + statuses
