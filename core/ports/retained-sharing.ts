@@ -8,7 +8,7 @@ export interface RetainedUsage {
   readonly byteCount: number
 }
 
-/** A cursor in another member's index. If that member fails, the cursor starts over at another one. */
+/** A cursor in another member's index. If that member fails, the cursor continues at another one. */
 export interface RemoteCursor extends Omit<RetainedCursor, 'skip'> {
   /** True while `next` can return nothing until a page arrives. */
   readonly isWaiting: boolean
@@ -20,7 +20,7 @@ export interface RemoteCursor extends Omit<RetainedCursor, 'skip'> {
 
 export interface RemoteCursorListener {
   onPage(): void
-  /** The cursor cannot start over, because the skipped topics were lost with the member. */
+  /** The cursor has closed, because too many topics were skipped while no member responded. */
   onLost(): void
 }
 

@@ -14,7 +14,7 @@ const kind = {
   ...{ large: 8, fetch: 9, payload: 10, offer: 11, held: 12, coverage: 13 },
   ...{ batch: 14, batchAck: 15, compare: 16, checksums: 17, list: 18, rest: 19, scan: 20, page: 21 },
   ...{ time: 22, attach: 23, detach: 24, ping: 25, status: 26, read: 27, found: 28 },
-  ...{ skip: 29, close: 30, changes: 31, store: 32, stored: 33 },
+  ...{ lookup: 29, close: 30, changes: 31, store: 32, stored: 33, sizes: 34 },
 } as const
 const typeOfKind = new Map<number, RetainedFrame['type']>(
   Object.entries(kind).map(([type, byte]) => [byte, type as keyof typeof kind]),
@@ -52,7 +52,8 @@ export type SharingFrame = Readonly<
   | { type: 'status'; time: number; count: number; byteCount: number; summary: IndexSummary }
   | { type: 'read'; cursor: number; request: number; isUnconfirmed: boolean; filter: string }
   | { type: 'found'; cursor: number; request: number; isLast: boolean; entries: readonly EncodedEntry[] }
-  | { type: 'skip'; cursor: number; filter: string; topics: readonly string[] }
+  | { type: 'lookup'; request: number; topics: readonly string[] }
+  | { type: 'sizes'; request: number; sizes: readonly number[] }
   | { type: 'close'; cursor: number }
   | { type: 'changes'; lastRequest: number; entries: readonly EncodedEntry[] }
   | { type: 'store'; request: number; entries: readonly EncodedEntry[] }
@@ -186,8 +187,10 @@ function writeBody(writer: ByteWriter, frame: RetainedFrame): ByteWriter {
     case 'found':
       writer.double(frame.cursor).double(frame.request).uint8(Number(frame.isLast))
       return writeEntries(writer, frame.entries)
-    case 'skip':
-      return writer.double(frame.cursor).text(frame.filter).list(frame.topics, writeTopic)
+    case 'lookup':
+      return writer.double(frame.request).list(frame.topics, writeTopic)
+    case 'sizes':
+      return writer.double(frame.request).list(frame.sizes, (to, size) => to.uint32(size))
     case 'close':
       return writer.double(frame.cursor)
     case 'changes':
@@ -275,8 +278,10 @@ function readFrame(reader: ByteReader): RetainedFrame | undefined {
       return { type, ...readRequest(reader), isUnconfirmed: reader.uint8() === 1, filter: reader.text() }
     case 'found':
       return { type, ...readRequest(reader), isLast: reader.uint8() === 1, entries: reader.list(readEntry) }
-    case 'skip':
-      return { type, cursor: reader.integer(0), filter: reader.text(), topics: reader.list(readTopic) }
+    case 'lookup':
+      return { type, request: reader.integer(0), topics: reader.list(readTopic) }
+    case 'sizes':
+      return { type, request: reader.integer(0), sizes: reader.list(from => from.uint32()) }
     case 'close':
       return { type, cursor: reader.integer(0) }
     case 'changes':

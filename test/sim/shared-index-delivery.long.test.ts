@@ -120,6 +120,25 @@ describe('a subscriber on a worker without a retained index', function () {
       )
     })
 
+    it('gets the newer message of a topic that its unfinished read has passed', async () => {
+      const stage = await SharingStage.start()
+      const topics = Array.from({ length: 300 }, (_, number) => `${number}`.padEnd(2000, 'x'))
+      for (const topic of ['t', ...topics]) send(stage, C0, topic, 'old')
+      await stage.publishPending()
+      withholdFromC0(stage)
+      await stage.pass(5000)
+      const client = await stage.connect(C1, 'slow')
+      client.setStalled(true)
+      client.subscribe({ filter: '+', qos: 1, barrier: 'local' })
+      await stage.pass(200)
+      stage.crash(C0)
+      await stage.pass(1000)
+      client.setStalled(false)
+      await stage.pass(3000)
+      assert.deepEqual(stage.received(client, 't'), ['stored old', 'stored new'])
+      for (const topic of topics) assert.deepEqual(stage.received(client, topic), ['stored old'])
+    })
+
     it('gets a message late that the new source lacked, although an earlier subscriber had it', async () => {
       const stage = await SharingStage.start()
       await stage.publishPending()

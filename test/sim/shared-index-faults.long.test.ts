@@ -74,11 +74,11 @@ describe('a shared retained index', function () {
       assert.deepEqual(stage.received(client, 't'), ['stored new'])
     })
 
-    for (const fate of ['is undisturbed', 'starts over', 'is lost'])
-      it(`sends no stored message after a live one during a long read that ${fate}`, async () => {
+    for (const [fate, liveCount] of [['stays', 150], ['crashes', 10], ['crashes', 150], ['stalls', 150]] as const)
+      it(`sends each stored message once, and none after ${liveCount} live ones, during a long read whose source ${fate}`, async () => {
         const stage = await SharingStage.start()
         const topics = Array.from({ length: 300 }, (_, number) => `w/${number}/`.padEnd(2000, 'x'))
-        const live = topics.slice(fate === 'starts over' ? 290 : 150)
+        const live = topics.slice(-liveCount)
         for (const topic of topics)
           stage.broker(C0).mqtt.publications.publish(brokerMessage(topic, 'old', 1, true))
         await stage.pass(2500)
@@ -87,15 +87,19 @@ describe('a shared retained index', function () {
         client.setStalled(true)
         client.subscribe({ filter: 'w/#', qos: 1, barrier: 'local' })
         await stage.pass(200)
+        if (fate === 'stalls') stage.node(C0).stop()
         for (const topic of live)
           stage.broker(C1).mqtt.publications.publish(brokerMessage(topic, 'new', 1, false))
-        if (fate !== 'is undisturbed') stage.crash(C0)
         await stage.pass(200)
+        if (fate === 'crashes') stage.crash(C0)
+        await stage.pass(fate === 'stalls' ? 4000 : 200)
         client.setStalled(false)
         await stage.pass(3000)
-        assert.equal(client.isConnected, fate !== 'is lost')
-        for (const topic of fate === 'is lost' ? [] : topics)
-          assert.equal(stage.received(client, topic).at(-1), live.includes(topic) ? 'live new' : 'stored old')
+        assert(client.isConnected)
+        for (const topic of topics) {
+          const expected = live.includes(topic) ? /^(stored old,)?live new$/ : /^stored old$/
+          assert.match(stage.received(client, topic).join(), expected)
+        }
       })
 
     it('keeps a message that only a worker without an index has stored', async () => {

@@ -130,24 +130,14 @@ export class AttachedReader {
     this.flush()
     this.#lastRequest = read.request
     if (read.isUnconfirmed) this.markUnconfirmed()
-    const cursor = this.#cursorOf(read)
+    const cursor = this.#cursors.get(read.cursor) ?? this.#context.replica.cursor(read.filter)
+    this.#cursors.set(read.cursor, cursor)
     this.#context.barrier.after(awaited, () => this.#readPage(read, cursor))
-  }
-
-  skip(frame: FrameOf<'skip'>): void {
-    const cursor = this.#cursorOf(frame)
-    for (const topic of frame.topics) cursor.skip(topic)
   }
 
   closeCursor(id: number): void {
     this.#cursors.get(id)?.close()
     this.#cursors.delete(id)
-  }
-
-  #cursorOf({ cursor: id, filter }: Pick<Read, 'cursor' | 'filter'>): RetainedCursor {
-    const cursor = this.#cursors.get(id) ?? this.#context.replica.cursor(filter)
-    this.#cursors.set(id, cursor)
-    return cursor
   }
 
   #readPage(read: Read, cursor: RetainedCursor): void {

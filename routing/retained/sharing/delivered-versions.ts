@@ -1,5 +1,6 @@
 import type { RetainedStamp } from '../../../core/publication.ts'
 import { grown } from '../columns.ts'
+import { NodeBits } from '../node-bits.ts'
 import { TopicTable } from '../topic-table.ts'
 
 export interface DeliveredVersion {
@@ -10,6 +11,16 @@ export interface DeliveredVersion {
   readonly endsAtMs: number
 }
 
+/** A set that takes one bit per topic of `DeliveredVersions`, and loses a topic when that does. */
+export interface TopicMarks {
+  add(topic: string): void
+  has(topic: string): boolean
+  /** Must be called on a set that is no longer needed. */
+  close(): void
+}
+
+/** The row of a topic that is only marked. */
+const UNDELIVERED: DeliveredVersion = { stamp: { time: 0, origin: 0 }, lastSubscription: -1, endsAtMs: Infinity }
 const ROW_LENGTH = 4
 /** Tree nodes that are checked for each added topic. A topic adds at most two, so the sweep outpaces the growth. */
 const SWEEP_STEPS = 4
@@ -30,7 +41,8 @@ export class DeliveredVersions {
 
   get(topic: string): DeliveredVersion | undefined {
     const node = this.#topics.find(topic)
-    return node === undefined ? undefined : this.#versionAt(node)
+    const version = node === undefined ? undefined : this.#versionAt(node)
+    return version?.lastSubscription === UNDELIVERED.lastSubscription ? undefined : version
   }
 
   set(topic: string, { stamp, lastSubscription, endsAtMs }: DeliveredVersion): void {
@@ -41,6 +53,24 @@ export class DeliveredVersions {
     const start = this.#topics.add(topic) * ROW_LENGTH
     this.#rows = grown(this.#rows, start + ROW_LENGTH)
     this.#rows.set([stamp.time, stamp.origin, lastSubscription, endsAtMs], start)
+  }
+
+  newMarks(): TopicMarks {
+    const topics = this.#topics
+    const bits = new NodeBits()
+    const listener = { onRemoved: (node: number) => bits.delete(node) }
+    topics.removalListeners.add(listener)
+    return {
+      add: topic => {
+        if (topics.find(topic) === undefined) this.set(topic, UNDELIVERED)
+        bits.add(topics.add(topic))
+      },
+      has: topic => {
+        const node = topics.find(topic)
+        return node !== undefined && bits.has(node)
+      },
+      close: () => topics.removalListeners.delete(listener),
+    }
   }
 
   #versionAt(node: number): DeliveredVersion {

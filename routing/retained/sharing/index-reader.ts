@@ -11,12 +11,12 @@ import type { LocalSubscription } from '../../../core/ports/routing.ts'
 import {
   compareStamps,
   isTombstone,
-  payloadBytesOf,
   withoutPayload,
 } from '../../../core/retained/retained-entry.ts'
 import type { IndexSummary } from '../../wire/retained-frame-codec.ts'
 import { decodeEntries } from '../entry-frames.ts'
 import type { RetainedLink } from '../retained-links.ts'
+import type { TopicMarks } from './delivered-versions.ts'
 import { detached, inFrames } from './entry-payloads.ts'
 import { LateMessages } from './late-messages.ts'
 import type { MemberRoles } from './member-roles.ts'
@@ -36,6 +36,8 @@ export class IndexReader implements CursorSource {
   readonly #recent: RecentEntries
   readonly #cursors = new Map<number, PagedCursor>()
   readonly #cursorOf = new Map<LocalSubscription, PagedCursor>()
+  /** The callbacks of the lookups that the source has not answered, by request. */
+  readonly #lookups = new Map<number, (sizes: readonly number[]) => void>()
   readonly #selector: SourceSelector
   #lastId = 0
   /** Describes an index whose entries the subscriptions have. A new source reports how its own differs. */
@@ -70,10 +72,11 @@ export class IndexReader implements CursorSource {
   /** Call after every tick, and when the members or links have changed. */
   chooseSource(roles: MemberRoles): void {
     const previous = this.source
-    this.#selector.select(roles, () => [...this.#cursors.values()].some(cursor => cursor.isUnderWay))
+    this.#selector.select(roles)
     if (this.source === previous) return
     previous?.send({ type: 'detach' })
     this.sizes = undefined
+    this.#lookups.clear()
     if (this.source !== undefined) this.#attach(this.source)
     for (const cursor of this.#cursors.values()) cursor.sourceChanged()
   }
@@ -83,7 +86,7 @@ export class IndexReader implements CursorSource {
   }
 
   #attach(link: RetainedLink): void {
-    this.sizes = new PayloadSizes(this.#context.clock, topic => this.#sendRead(++this.#lastId, topic, false))
+    this.sizes = new PayloadSizes(this.#context.clock, this)
     this.#isCatchingUp = true
     this.#recent.sourceChanged()
     const isUnconfirmed = this.#isFuture(this.#unconfirmedUntilMs)
@@ -104,19 +107,21 @@ export class IndexReader implements CursorSource {
   request({ id, subscription: { filter, routedFromMs = 0 } }: PagedCursor): number {
     if (this.source === undefined) return Infinity
     this.#unconfirmedUntilMs = Math.max(this.#unconfirmedUntilMs, routedFromMs)
-    return this.#sendRead(id, filter, this.#isFuture(routedFromMs))
-  }
-
-  #sendRead(cursor: number, filter: string, isUnconfirmed: boolean): number {
+    const isUnconfirmed = this.#isFuture(routedFromMs)
     if (this.#recent.mayHaveUnsent(filter)) this.#sendUnsent()
-    this.source?.send({ type: 'read', cursor, request: ++this.#lastId, isUnconfirmed, filter })
+    this.source.send({ type: 'read', cursor: id, request: ++this.#lastId, isUnconfirmed, filter })
     return this.#lastId
   }
 
-  skip({ id, subscription: { filter } }: PagedCursor, topics: readonly string[]): boolean {
+  lookUp(topics: readonly string[], done: (sizes: readonly number[]) => void): void {
+    if (this.source === undefined) return
     this.#sendUnsent()
-    this.source?.send({ type: 'skip', cursor: id, filter, topics })
-    return this.source !== undefined
+    this.#lookups.set(++this.#lastId, done)
+    this.source.send({ type: 'lookup', request: this.#lastId, topics })
+  }
+
+  newMarks(): TopicMarks {
+    return this.late.versions.newMarks()
   }
 
   close({ id, subscription, isOpenAtSource }: PagedCursor): void {
@@ -138,11 +143,16 @@ export class IndexReader implements CursorSource {
   }
 
   /** Returns false if the frame is invalid. */
-  handle(link: RetainedLink, frame: FrameOf<'status' | 'changes' | 'found'>): boolean {
+  handle(link: RetainedLink, frame: FrameOf<'status' | 'changes' | 'found' | 'sizes'>): boolean {
     this.#selector.responded(link)
     if (link !== this.source) return true
     if (frame.type === 'status') {
       this.#onStatus(frame)
+      return true
+    }
+    if (frame.type === 'sizes') {
+      this.#lookups.get(frame.request)?.(frame.sizes)
+      this.#lookups.delete(frame.request)
       return true
     }
     const entries = decodeEntries(frame.entries, this.#context.timeline.now())
@@ -175,10 +185,6 @@ export class IndexReader implements CursorSource {
   }
 
   #onFound(frame: FrameOf<'found'>, entries: readonly RetainedEntry[]): void {
-    if (this.sizes?.receive(frame.request, entries[0] ? payloadBytesOf(entries[0]) : 0) === true) {
-      if (!frame.isLast) this.source?.send({ type: 'close', cursor: frame.cursor })
-      return
-    }
     if (this.#isCatchingUp) {
       // The page may lack entries that the summary includes, and may have some that older subscriptions are still waiting for.
       this.#summary = { ...this.#summary, checksums: NO_SUMMARY.checksums }
@@ -196,6 +202,7 @@ export class IndexReader implements CursorSource {
 
   /** Records an entry of a page. Returns the message that the subscription gets for its topic, if any. */
   #read(cursor: PagedCursor, found: RetainedEntry): RetainedEntry | undefined {
+    if (cursor.omits(found.topic)) return undefined
     const { hybridClock } = this.#context.replica
     hybridClock.observe(found.stamp.time)
     if (this.#isRecent(found)) this.#recent.add(found, true)
@@ -228,7 +235,7 @@ export class IndexReader implements CursorSource {
     if (own !== undefined && !isStored && role() !== 'loading') this.late.deliveredFromOwnIndex(own)
     replica.hybridClock.observe(entry.stamp.time)
     const willRead = (subscription: LocalSubscription): boolean =>
-      (this.#cursorOf.get(subscription)?.firstRequest ?? 0) > (lastRequest ?? this.#lastId)
+      this.#cursorOf.get(subscription)?.willRead(entry.topic, lastRequest ?? this.#lastId) === true
     const isNew = this.late.deliver(entry, willRead, isStored)
     if (isNew || this.#isRecent(entry)) this.#recent.add(entry, lastRequest !== undefined)
   }

@@ -4,7 +4,7 @@ import type { NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import { covers, type RetainedCoverage } from '../../../core/retained/retained-coverage.ts'
-import { compareStamps, isTombstone } from '../../../core/retained/retained-entry.ts'
+import { compareStamps, isTombstone, payloadBytesOf } from '../../../core/retained/retained-entry.ts'
 import { topicMatches } from '../../../core/topic.ts'
 import {
   storeOutcome,
@@ -19,7 +19,7 @@ import { AttachedReader } from './attached-reader.ts'
 import { detached } from './entry-payloads.ts'
 import { NO_SUMMARY, type FrameOf, type SharingContext } from './sharing-context.ts'
 
-type Request = Exclude<SharingFrame, { type: 'time' | 'status' | 'changes' | 'found' | 'stored' }>
+type Request = Exclude<SharingFrame, { type: 'time' | 'status' | 'changes' | 'found' | 'sizes' | 'stored' }>
 
 export class IndexSource {
   readonly #context: SharingContext
@@ -88,8 +88,8 @@ export class IndexSource {
           [...this.#awaited].filter(({ topic }) => topicMatches(frame.filter, topic)),
         )
         break
-      case 'skip':
-        reader?.skip(frame)
+      case 'lookup':
+        this.#onLookup(link, frame)
         break
       case 'close':
         reader?.closeCursor(frame.cursor)
@@ -118,6 +118,11 @@ export class IndexSource {
     const { replica, clock } = this.#context
     const second = Math.floor((clock.wallNow() - SETTLED_MS) / 1000)
     return { second, checksums: replica.checksums.ofBuckets(second) }
+  }
+
+  #onLookup(link: RetainedLink, { request, topics }: FrameOf<'lookup'>): void {
+    const entries = topics.map(topic => this.#context.replica.entryOf(topic))
+    link.send({ type: 'sizes', request, sizes: entries.map(entry => (entry ? payloadBytesOf(entry) : 0)) })
   }
 
   #onStore(link: RetainedLink, frame: FrameOf<'store'>): boolean {

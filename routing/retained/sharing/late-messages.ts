@@ -14,8 +14,8 @@ import type { SharingContext } from './sharing-context.ts'
 const OWN_INDEX = 0
 
 export class LateMessages {
+  readonly versions: DeliveredVersions
   readonly #context: SharingContext
-  readonly #versions: DeliveredVersions
   readonly #numbers = new WeakMap<LocalSubscription, number>()
   #lastSubscription = OWN_INDEX
 
@@ -24,8 +24,8 @@ export class LateMessages {
     const { secret, timeline, replica, hasSubscriber } = context
     this.#context = context
     // A deletion is remembered within the same limits as an index's tombstone.
-    this.#versions = new DeliveredVersions(secret, (topic, { endsAtMs }) => {
-      const isFull = this.#versions.size > messageCount() + limits.retainedDeletionsMax
+    this.versions = new DeliveredVersions(secret, (topic, { endsAtMs }) => {
+      const isFull = this.versions.size > messageCount() + limits.retainedDeletionsMax
       return timeline.now() < endsAtMs + (isFull ? 0 : replica.tombstoneTtlMs) && hasSubscriber(topic)
     })
   }
@@ -37,7 +37,7 @@ export class LateMessages {
 
   /** True if subscribers have received a newer version. */
   isSuperseded(entry: RetainedEntry): boolean {
-    return compareVersions(entry, this.#versions.get(entry.topic)) < 0
+    return compareVersions(entry, this.versions.get(entry.topic)) < 0
   }
 
   /** Records a version that the current subscriptions have received, or are about to read. */
@@ -48,7 +48,7 @@ export class LateMessages {
   /** Records a version that subscriptions may have read in this worker's own index. */
   deliveredFromOwnIndex(entry: RetainedEntry): void {
     const { topic } = entry
-    if (this.#versions.get(topic) === undefined && this.#context.hasSubscriber(topic))
+    if (this.versions.get(topic) === undefined && this.#context.hasSubscriber(topic))
       this.#record(entry, OWN_INDEX)
   }
 
@@ -61,7 +61,7 @@ export class LateMessages {
     willRead: (subscription: LocalSubscription) => boolean,
     replacesOwn = false,
   ): boolean {
-    const known = this.#versions.get(entry.topic)
+    const known = this.versions.get(entry.topic)
     const difference = compareVersions(entry, known)
     if (difference < 0) return false
     this.#record(entry, this.#lastSubscription)
@@ -83,17 +83,17 @@ export class LateMessages {
 
   /** Call when a subscription reads a superseded version, because the source lags. It then gets the newer one late. */
   readSuperseded(topic: string, subscription: LocalSubscription): void {
-    const known = this.#versions.get(topic) as DeliveredVersion
+    const known = this.versions.get(topic) as DeliveredVersion
     const isDeleted = known.endsAtMs <= this.#context.timeline.now()
     if (!isDeleted && (this.#numbers.get(subscription) as number) > known.lastSubscription) return
     // With a stamp just below it, the newer version counts as undelivered, although other subscriptions then get it twice.
     const stamp = { time: known.stamp.time, origin: -1 }
-    this.#versions.set(topic, { stamp, lastSubscription: this.#lastSubscription, endsAtMs: Infinity })
+    this.versions.set(topic, { stamp, lastSubscription: this.#lastSubscription, endsAtMs: Infinity })
   }
 
   #record(entry: RetainedEntry, lastSubscription: number): void {
     const endsAtMs = isTombstone(entry) ? this.#context.timeline.now() : (entry.expiresAtMs ?? Infinity)
-    this.#versions.set(entry.topic, { stamp: entry.stamp, lastSubscription, endsAtMs })
+    this.versions.set(entry.topic, { stamp: entry.stamp, lastSubscription, endsAtMs })
   }
 }
 

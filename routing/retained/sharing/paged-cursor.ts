@@ -2,16 +2,17 @@ import type { RetainedCursor, RetainedEntry } from '../../../core/ports/retained
 import type { RemoteCursor, RemoteCursorListener } from '../../../core/ports/retained-sharing.ts'
 import type { LocalSubscription } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
+import type { TopicMarks } from './delivered-versions.ts'
+import type { SizeSource } from './sharing-context.ts'
 
-export interface CursorSource {
+export interface CursorSource extends SizeSource {
   /** Requests the next page. Returns the number of the request, or Infinity if there is no source. */
   request(cursor: PagedCursor): number
-  /** Returns false if there is no source. */
-  skip(cursor: PagedCursor, topics: readonly string[]): boolean
+  newMarks(): TopicMarks
   close(cursor: PagedCursor): void
 }
 
-/** The most `skip` calls to remember while one page is awaited. */
+/** The most `skip` calls to remember while no source responds. */
 const PENDING_SKIPS_MAX = 128
 
 /** One subscription's position in the source's index. It requests a page only when the previous one has been consumed. */
@@ -21,20 +22,23 @@ export class PagedCursor implements RemoteCursor {
   isWaiting = false
   /** True while the source has state for this cursor. */
   isOpenAtSource = false
-  /** The cursor sees all changes that the source made before it received the request with this number. */
-  firstRequest = Infinity
   /** True if the subscription has read pages of an earlier source. */
   hasRestarted = false
   readonly #source: CursorSource
   readonly #listener: RemoteCursorListener
   /** Finds this member's own `$SYS` statistics, which no other index has. */
   readonly #statistics: RetainedCursor | undefined
+  /** The cursor sees all changes that the source made before it received the request with this number. */
+  #firstRequest = Infinity
   #pendingRequest = Infinity
   /** In reverse order. */
   #page: RetainedEntry[] = []
   #pendingSkips: ((message: Publication) => boolean)[] = []
+  /** The topics that were read or skipped. They are kept here, so that they outlast the source. */
+  #omitted: TopicMarks | undefined
+  /** Skipped topics that are being looked up. Only those with a message enter `#omitted`, which bounds its size. */
+  readonly #lookups: (readonly string[])[] = []
   #hasPage = false
-  #hasSkipped = false
   #isAtEnd = false
 
   constructor(
@@ -54,9 +58,13 @@ export class PagedCursor implements RemoteCursor {
     return this.#isAtEnd && this.#page.length === 0
   }
 
-  /** True if starting over would affect the client. */
-  get isUnderWay(): boolean {
-    return !this.#isAtEnd && (this.#hasPage || this.#hasSkipped)
+  omits(topic: string): boolean {
+    return this.#omitted?.has(topic) === true
+  }
+
+  /** True if the cursor will return a change that the source made when `lastRequest` was the last request that it had received. */
+  willRead(topic: string, lastRequest: number): boolean {
+    return this.#firstRequest > lastRequest && !this.omits(topic)
   }
 
   prefetch(): boolean {
@@ -79,12 +87,13 @@ export class PagedCursor implements RemoteCursor {
     if (this.#isAtEnd) return
     if (this.isWaiting && this.#pendingSkips.push(isSuperseded) > PENDING_SKIPS_MAX) return this.#lose()
     if (topics.length === 0) return
-    if (!this.#source.skip(this, topics)) return this.#lose()
-    this.#hasSkipped = this.isOpenAtSource = true
+    if (this.#lookups.push(topics) > PENDING_SKIPS_MAX) return this.#lose()
+    this.#lookUp(topics)
   }
 
   close(): void {
     this.#statistics?.close()
+    this.#omitted?.close()
     this.#source.close(this)
     this.#page = []
     this.#isAtEnd = true
@@ -100,8 +109,8 @@ export class PagedCursor implements RemoteCursor {
     this.#page = entries.filter(entry => !skips.some(isSuperseded => isSuperseded(entry))).reverse()
     this.#hasPage = true
     this.#isAtEnd = isLast
-    // A SKIP that crossed the last page has opened the cursor again.
-    this.isOpenAtSource = !isLast || this.#hasSkipped
+    this.isOpenAtSource = !isLast
+    for (const { topic } of entries) this.#omit(topic)
     this.isWaiting = false
     this.#listener.onPage()
   }
@@ -109,18 +118,29 @@ export class PagedCursor implements RemoteCursor {
   /** Starts over, because indexes do not share an order. */
   sourceChanged(): void {
     this.isOpenAtSource = false
-    this.firstRequest = this.#isAtEnd ? 0 : Infinity
+    this.#firstRequest = this.#isAtEnd ? 0 : Infinity
     if (this.#isAtEnd) return
     this.hasRestarted = this.#hasPage
-    if (this.#hasSkipped) this.#lose()
-    else if (this.isWaiting) this.#request()
+    for (const topics of this.#lookups) this.#lookUp(topics)
+    if (this.isWaiting) this.#request()
+  }
+
+  #lookUp(topics: readonly string[]): void {
+    this.#source.lookUp(topics, sizes => {
+      this.#lookups.shift()
+      for (const [index, topic] of topics.entries()) if (sizes[index] !== 0) this.#omit(topic)
+    })
+  }
+
+  #omit(topic: string): void {
+    if (!this.#isAtEnd) (this.#omitted ??= this.#source.newMarks()).add(topic)
   }
 
   #request(): void {
     this.isWaiting = true
     this.#pendingRequest = this.#source.request(this)
     this.isOpenAtSource = this.#pendingRequest < Infinity
-    this.firstRequest = Math.min(this.firstRequest, this.#pendingRequest)
+    this.#firstRequest = Math.min(this.#firstRequest, this.#pendingRequest)
   }
 
   #lose(): void {

@@ -1,4 +1,5 @@
 import type { Clock } from '../../../core/ports/clock.ts'
+import type { SizeSource } from './sharing-context.ts'
 
 /** Long enough for a refused publisher to retry. */
 const KEPT_MS = 10_000
@@ -14,35 +15,25 @@ interface Lookup {
 /** Looks up topics in the source's index, so that a reader can tell updates from new topics while space is low (PROTOCOL 1.7). */
 export class PayloadSizes {
   readonly #clock: Pick<Clock, 'now'>
-  readonly #request: (topic: string) => number
+  readonly #source: SizeSource
   /** By topic, oldest first. */
   readonly #lookups = new Map<string, Lookup>()
-  /** By request number. */
-  readonly #pending = new Map<number, Lookup>()
   #byteCount = 0
 
-  /** `request` sends a READ for the topic, and returns its number. */
-  constructor(clock: Pick<Clock, 'now'>, request: (topic: string) => number) {
+  constructor(clock: Pick<Clock, 'now'>, source: SizeSource) {
     this.#clock = clock
-    this.#request = request
+    this.#source = source
   }
 
   /** Returns the size of the topic's payload, or 0 if it has no message. If that is unknown, requests it and returns undefined. */
   lookUp(topic: string): number | undefined {
     const known = this.#lookups.get(topic)
     if (known !== undefined || this.#byteCount > BYTES_MAX) return known?.payloadBytes
-    const lookup = { atMs: this.#clock.now(), payloadBytes: undefined }
+    const lookup: Lookup = { atMs: this.#clock.now(), payloadBytes: undefined }
     this.#lookups.set(topic, lookup)
-    this.#pending.set(this.#request(topic), lookup)
+    this.#source.lookUp([topic], ([size]) => (lookup.payloadBytes = size))
     this.#byteCount += LOOKUP_BYTES + topic.length
     return undefined
-  }
-
-  /** Returns false if the request was not a lookup. */
-  receive(request: number, payloadBytes: number): boolean {
-    const lookup = this.#pending.get(request)
-    if (lookup !== undefined) lookup.payloadBytes = payloadBytes
-    return this.#pending.delete(request)
   }
 
   evict(): void {

@@ -263,6 +263,7 @@ export class SharedIndex implements RetainedSharing {
         return true
       case 'changes':
       case 'found':
+      case 'sizes':
         return this.#reader?.handle(link, frame) ?? true
       case 'stored': {
         const isValid = this.#handover.onStored(link, frame)

@@ -45,6 +45,14 @@ export interface SharingContext extends EntrySource {
   readonly deliverLate: (entry: RetainedEntry, source: LateSource) => void
 }
 
+export interface SizeSource {
+  /**
+   * Calls back with the size of each topic's payload, or 0 if it has no message, before any page arrives that is requested later. Never
+   * calls back if there is no source, or if it changes first.
+   */
+  lookUp(topics: readonly string[], done: (sizes: readonly number[]) => void): void
+}
+
 export type FrameOf<Type> = Extract<SharingFrame, { type: Type }>
 
 export const NO_SUMMARY: IndexSummary = { second: 0, checksums: new Uint32Array() }

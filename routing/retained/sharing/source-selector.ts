@@ -4,8 +4,6 @@ import type { SharingContext } from './sharing-context.ts'
 
 /** A source is replaced after this many pings without any frame from it. */
 const UNANSWERED_PINGS_MAX = 2
-/** How long unfinished cursors can postpone the return to a preferred source. */
-const RETURN_DELAY_MS_MAX = 30_000
 
 /** Selects a reader's source: the most preferred one that is linked and responds. */
 export class SourceSelector {
@@ -14,7 +12,6 @@ export class SourceSelector {
   /** Former sources that have not responded since. */
   readonly #unresponsive = new Set<RetainedLink>()
   #unansweredPings = 0
-  #returnDueMs: number | undefined
 
   constructor(context: SharingContext) {
     this.#context = context
@@ -39,18 +36,13 @@ export class SourceSelector {
     if (link === this.source) this.#unansweredPings = 0
   }
 
-  /** Updates `source`. `isInUse` returns true if a change would make a cursor start over. */
-  select({ sources, ownSource }: MemberRoles, isInUse: () => boolean): void {
-    const { links, clock, logger } = this.#context
+  /** Updates `source`. */
+  select({ sources, ownSource }: MemberRoles): void {
+    const { links, logger } = this.#context
     const current = this.source
     const linked = sources.flatMap(({ nodeId }) => links.get(nodeId) ?? [])
     const responsive = linked.filter(link => !this.#unresponsive.has(link))
     const best = responsive[0] ?? linked.find(link => link === current) ?? linked[0]
-    if (current !== undefined && best !== current && responsive.includes(current)) {
-      this.#returnDueMs ??= clock.now() + RETURN_DELAY_MS_MAX
-      if (clock.now() < this.#returnDueMs && isInUse()) return
-    }
-    this.#returnDueMs = undefined
     if (best === current) return
     this.source = best
     this.#unansweredPings = 0

@@ -15,4 +15,15 @@ describe('DeliveredVersions', () => {
     for (let number = 0; number < 10_000; number += 100)
       assert.deepEqual(versions.get(`kept/${number >> 1}/${number}`), versionOf(number))
   })
+
+  it('marks a topic without giving it a version, and does not pass the mark on when the topic is removed', () => {
+    const versions = new DeliveredVersions(1, () => false)
+    const [marks, others] = [versions.newMarks(), versions.newMarks()]
+    marks.add('t')
+    assert.deepEqual([marks.has('t'), others.has('t'), versions.get('t')], [true, false, undefined])
+    for (const topic of ['a', 'b', 'c']) {
+      others.add(topic)
+      assert(!marks.has(topic))
+    }
+  })
 })
