@@ -93,6 +93,8 @@ export interface CompiledRules {
   withExtendedSyntax(): readonly string[]
   /** Returns undefined, without allocating, if no rule matches the topic. Does not modify `message`. */
   run(origin: MessageOrigin, message: Publication): RuleOutput | Refusal | undefined
+  /** Returns the messages that `run` would publish. Changes no counter. */
+  preview(origin: MessageOrigin, message: Publication): readonly Publication[]
   /** Changes no counter. */
   test(sample: RuleSample): DryRun
   explain(topic: string): RuleExplanation

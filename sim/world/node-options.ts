@@ -12,7 +12,7 @@ export const LEASE_TTL_MS = 10_000
 export const RESTART_GRACE_MS = 15_000
 
 export type RetainedSettings = Partial<
-  Pick<BrokerOptions['mqtt'], 'retainedTombstoneTtlMs' | 'retainedBytesMax'>
+  Pick<BrokerOptions['mqtt'], 'retainedTombstoneTtlMs' | 'retainedBytesMax' | 'retainedMessagesMax'>
 > & { isIndexShared?: boolean }
 
 /** Removes the suffix that a member takes after a failover: `node-0.w1` for `node-0.w1.2`. */

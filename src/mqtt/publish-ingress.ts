@@ -45,6 +45,8 @@ export class PublishIngress {
   readonly #services: IngressServices
   readonly #space: SpaceAdmission
   readonly #encoder = new PublishEncoder()
+  /** The topics that each waiting publisher's message will retain. They are computed once, because a rule's topic can depend on the time. */
+  readonly #awaited = new WeakMap<PublishOrigin, { topic: string; topics: readonly string[] }>()
 
   constructor(services: IngressServices) {
     this.#services = services
@@ -88,9 +90,32 @@ export class PublishIngress {
     return isTooLong(topic) ? refusals.tooLongInTenant : undefined
   }
 
-  /** See `RetainedSharing.retryDelayMs`. The connection asks, because only it can wait in order. */
-  retainDelayMs(topic: string, isFromLink: boolean): number {
-    return this.#services.retained.sharing?.retryDelayMs(topic, isFromLink) ?? 0
+  /** Returns false if `retainDelayMs` would return 0. It takes no message, so that a packet is not copied for it. */
+  mayDelay({ source }: PublishOrigin, topic: string, retain: boolean): boolean {
+    if (!retain && this.rules === undefined) return false
+    return this.#services.retained.sharing?.mayDelay(topic, source.kind === 'link') === true
+  }
+
+  /**
+   * Like `RetainedSharing.retryDelayMs`, for everything that `publish` would retain. The publisher asks after the hook, because only it can
+   * wait in order.
+   */
+  retainDelayMs(origin: PublishOrigin, message: Publication): number {
+    const { sharing } = this.#services.retained
+    const known = this.#awaited.get(origin)
+    const topics = known?.topic === message.topic ? known.topics : this.#retainedTopicsOf(origin, message)
+    const isFromLink = origin.source.kind === 'link'
+    const delayMs = Math.max(0, ...topics.map(topic => sharing?.retryDelayMs(topic, isFromLink) ?? 0))
+    if (delayMs > 0) this.#awaited.set(origin, { topic: message.topic, topics })
+    else this.#awaited.delete(origin)
+    return delayMs
+  }
+
+  #retainedTopicsOf(origin: PublishOrigin, message: Publication): string[] {
+    const rules = passesPipeline(origin, message.topic) ? this.rules : undefined
+    return (rules?.preview(origin, message) ?? [message])
+      .filter(({ retain }) => retain)
+      .map(({ topic }) => topic)
   }
 
   /** Returns the hook that an admitted message must pass before `publish`. The publisher calls it, because only it can wait in order. */

@@ -127,6 +127,8 @@ describe('a subscriber on a worker without a retained index', function () {
       await stage.publishPending()
       withholdFromC0(stage)
       await stage.pass(5000)
+      // Reading the payload caches it, so that it comes first in its page.
+      assert.equal(await stage.valueOn(C0, 't'), 'old')
       const client = await stage.connect(C1, 'slow')
       client.setStalled(true)
       client.subscribe({ filter: '+', qos: 1, barrier: 'local' })

@@ -74,7 +74,12 @@ describe('a shared retained index', function () {
       assert.deepEqual(stage.received(client, 't'), ['stored new'])
     })
 
-    for (const [fate, liveCount] of [['stays', 150], ['crashes', 10], ['crashes', 150], ['stalls', 150]] as const)
+    for (const [fate, liveCount] of [
+      ['stays', 150],
+      ['crashes', 10],
+      ['crashes', 150],
+      ['stalls', 150],
+    ] as const)
       it(`sends each stored message once, and none after ${liveCount} live ones, during a long read whose source ${fate}`, async () => {
         const stage = await SharingStage.start()
         const topics = Array.from({ length: 300 }, (_, number) => `w/${number}/`.padEnd(2000, 'x'))

@@ -20,7 +20,11 @@ export interface TopicMarks {
 }
 
 /** The row of a topic that is only marked. */
-const UNDELIVERED: DeliveredVersion = { stamp: { time: 0, origin: 0 }, lastSubscription: -1, endsAtMs: Infinity }
+const UNDELIVERED: DeliveredVersion = {
+  stamp: { time: 0, origin: 0 },
+  lastSubscription: -1,
+  endsAtMs: Infinity,
+}
 const ROW_LENGTH = 4
 /** Tree nodes that are checked for each added topic. A topic adds at most two, so the sweep outpaces the growth. */
 const SWEEP_STEPS = 4

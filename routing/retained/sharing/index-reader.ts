@@ -8,11 +8,7 @@ import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../../core/hybrid-clock.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { RemoteCursorListener, RetainedUsage } from '../../../core/ports/retained-sharing.ts'
 import type { LocalSubscription } from '../../../core/ports/routing.ts'
-import {
-  compareStamps,
-  isTombstone,
-  withoutPayload,
-} from '../../../core/retained/retained-entry.ts'
+import { compareStamps, isTombstone, withoutPayload } from '../../../core/retained/retained-entry.ts'
 import type { IndexSummary } from '../../wire/retained-frame-codec.ts'
 import { decodeEntries } from '../entry-frames.ts'
 import type { RetainedLink } from '../retained-links.ts'

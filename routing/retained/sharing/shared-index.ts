@@ -328,15 +328,24 @@ export class SharedIndex implements RetainedSharing {
 
   payloadBytesOf(topic: string): number | undefined {
     const sizes = this.#reader?.sizes
-    return this.#role !== 'reader' || sizes === undefined ? 0 : sizes.lookUp(topic)
+    return this.hasCompleteIndex || sizes === undefined ? 0 : sizes.lookUp(topic)
+  }
+
+  mayDelay(topic: string, isFromLink: boolean): boolean {
+    if (this.hasCompleteIndex) return false
+    return this.#needsIndex(topic, isFromLink) || !this.#context.replica.limits.hasSpace
   }
 
   retryDelayMs(topic: string, isFromLink: boolean): number {
-    const { usage } = this
-    if (usage === undefined) return 0
-    const isOfTenant = tenantOfTopic(topic) !== undefined && this.#obstacle() !== undefined
-    if (isFromLink || isOfTenant || this.#policy.isAtLimit(usage)) return SHARING_TICK_MS
+    if (this.#needsIndex(topic, isFromLink)) return SHARING_TICK_MS
     return this.#context.replica.limits.awaitsLookup(topic) ? LOOKUP_RETRY_MS : 0
+  }
+
+  #needsIndex(topic: string, isFromLink: boolean): boolean {
+    const { usage } = this
+    if (usage === undefined) return false
+    const isOfTenant = tenantOfTopic(topic) !== undefined && this.#obstacle() !== undefined
+    return isFromLink || isOfTenant || this.#policy.isAtLimit(usage)
   }
 
   beginReplay(subscription: LocalSubscription, listener: RemoteCursorListener): RemoteCursor | undefined {

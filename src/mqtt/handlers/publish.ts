@@ -72,15 +72,10 @@ export function handlePublish(
   if (hook !== undefined && connection.hookVerdict === 'pending') return 'retry'
   const hold = qos === 0 ? undefined : (holdOf(connection) ?? connection.link?.hold())
   if (hold !== undefined) return hold
-  const delayMs = decoder.retain ? services.ingress.retainDelayMs(topic, connection.link !== undefined) : 0
-  if (delayMs > 0) {
-    services.clock.schedule(delayMs, () => connection.continueReading())
-    return 'retry'
-  }
 
   // Without a verdict, the message is published as it was sent.
   const verdict = hook === undefined ? refusal : hookVerdictOf(connection, hook, topic, refusal)
-  if (verdict === 'pending') return 'retry'
+  if (verdict === 'pending' || awaitIndex(connection, topic, verdict)) return 'retry'
   services.stats.publishesReceived++
   services.stats.payloadBytesReceived += payloadBytes
   if (verdict === 'disconnect') {
@@ -104,6 +99,23 @@ export function handlePublish(
   if (!slot.isFull) return 'continue'
   connection.awaitWake()
   return 'pause'
+}
+
+/** Returns true, and schedules a retry, if the message must wait for a shared retained index (PROTOCOL 10.11). */
+function awaitIndex(
+  connection: PublishingConnection,
+  topic: string,
+  verdict: HookVerdict | 'disconnect' | undefined,
+): boolean {
+  const { clock, decoder, ingress } = connection.services
+  if (verdict !== undefined && (verdict === 'disconnect' || !isPublication(verdict))) return false
+  if (!ingress.mayDelay(connection, topic, (verdict ?? decoder).retain)) return false
+  const message = verdict ?? publicationOf(connection, topic, decoder.payload, decoder.properties)
+  const delayMs = ingress.retainDelayMs(connection, message)
+  if (delayMs === 0) return false
+  connection.hookVerdict = verdict // the retry must not call the hook again
+  clock.schedule(delayMs, () => connection.continueReading())
+  return true
 }
 
 /** After an asynchronous call of the hook, the packet is retried, which checks the ACL and the lease again. */

@@ -30,10 +30,11 @@ export class OrderedPublisher implements LocalPublisher {
   /** Messages that wait for flow control, from index `#next` on. */
   #waiting: { readonly message: Publication; readonly outcome: Outcome }[] = []
   #next = 0
-  /** The outcome of an asynchronous `onPublish` call for the message at `#next`. */
+  /** The outcome of the `onPublish` call for the message at `#next`, if that has to wait. */
   #hookVerdict: HookVerdict | 'pending' | undefined
   #isYielding = false
   #suspension: Timer | undefined
+  #indexRetry: Timer | undefined
   #error: GrapevineError | undefined
 
   constructor(origin: PublishOrigin, services: PublisherServices, onClosed: () => void) {
@@ -77,6 +78,7 @@ export class OrderedPublisher implements LocalPublisher {
     this.#unsettled.clear()
     this.#waiting = []
     this.#suspension?.cancel()
+    this.#indexRetry?.cancel()
     this.#services.scheduler.forget(this.#pending)
     this.#onClosed()
   }
@@ -112,6 +114,18 @@ export class OrderedPublisher implements LocalPublisher {
       this.#pending.scheduleFlush()
     })
     return (this.#hookVerdict = 'pending')
+  }
+
+  /** Returns true, and schedules a retry, if the message must wait for a shared retained index (PROTOCOL 10.11). */
+  #awaitIndex(message: Publication): boolean {
+    const { clock, ingress } = this.#services
+    if (!ingress.mayDelay(this.#origin, message.topic, message.retain)) return false
+    const delayMs = ingress.retainDelayMs(this.#origin, message)
+    if (delayMs === 0) return false
+    this.#hookVerdict = message
+    this.#indexRetry?.cancel()
+    this.#indexRetry = clock.schedule(delayMs, () => this.#pending.scheduleFlush())
+    return true
   }
 
   /**
@@ -153,7 +167,7 @@ export class OrderedPublisher implements LocalPublisher {
       if (message.qos > 0 && (isSuspended || slots.isHeld(journal) || slots.length >= options.receiveMax))
         break
       const verdict = this.#hookVerdict ?? this.#callHook(message)
-      if (verdict === 'pending') break
+      if (verdict === 'pending' || (isPublication(verdict) && this.#awaitIndex(verdict))) break
       this.#hookVerdict = undefined
       this.#next++
       byteCount += queuedBytes(message)

@@ -61,22 +61,22 @@ export class RetainedLimits {
 
   /** True if the heap or disk is nearly full, and the payload would add a topic or enlarge a topic's message by over `GROWTH_BYTES`. */
   exceedsCapacity(topic: string, payloadBytes: number): boolean {
-    if (payloadBytes === 0 || this.#hasSpace) return false
+    if (payloadBytes === 0 || this.hasSpace) return false
     const knownBytes = this.#payloadBytesOf(topic) ?? 0
     return knownBytes === 0 || payloadBytes > knownBytes + GROWTH_BYTES
   }
 
   /** True if space is low, and the shared index has not said yet whether it has the topic. */
   awaitsLookup(topic: string): boolean {
-    return !this.#hasSpace && this.#payloadBytesOf(topic) === undefined
+    return !this.hasSpace && this.#payloadBytesOf(topic) === undefined
   }
 
-  /** True if a message that cannot await the lookup may be left to the members with an index, which store it only as an update. */
+  /** True if a will, which cannot await the lookup, may be left to the members with an index, which store it only as an update. */
   mayPassOn(topic: string, payloadBytes: number): boolean {
     return payloadBytes <= GROWTH_BYTES && this.awaitsLookup(topic)
   }
 
-  get #hasSpace(): boolean {
+  get hasSpace(): boolean {
     return this.#sharing()?.hasSpace ?? !this.#services.room.isFull
   }
 

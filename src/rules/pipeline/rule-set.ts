@@ -52,16 +52,18 @@ class RuleSet implements CompiledRules {
     return this.#rules.filter(rule => !rule.isBaseline()).map(({ name }) => name)
   }
 
-  run(origin: MessageOrigin, message: Publication): RuleOutput | Refusal | undefined {
+  run(origin: MessageOrigin, message: Publication, steps?: RuleStep[]): RuleOutput | Refusal | undefined {
     const tenant = tenantOfTopic(message.topic)
     const first = this.#next(localTopicOf(tenant, message.topic), tenant ?? '', 0)
     if (first === -1) return undefined
-    const output = this.#runFrom(
-      first,
-      this.#scopeOf(tenant, localOrigin(tenant, origin), message),
-      undefined,
-    )
+    const output = this.#runFrom(first, this.#scopeOf(tenant, localOrigin(tenant, origin), message), steps)
     return 'reasonCode' in output ? output : fullOutput(tenant, message, output)
+  }
+
+  preview(origin: MessageOrigin, message: Publication): readonly Publication[] {
+    const output = this.run(origin, message, []) ?? { message, copies: [] }
+    if ('reasonCode' in output) return []
+    return output.message === undefined ? output.copies : [output.message, ...output.copies]
   }
 
   test(sample: RuleSample): DryRun {
