@@ -72,9 +72,10 @@ export class BatchSender {
   readonly #nodeId: NodeId
   /** One per link to a member that supports batches. */
   readonly #streams = new Map<NodeId, Stream>()
+  #members: readonly Member[] = []
   #peers: readonly Member[] = []
   #backups: readonly NodeId[] = []
-  /** With a replication factor of 3: for each of `#backups`, the members that can hold the third copy. */
+  /** With a replication factor of 3: for each backup that has been used, the members that can hold the third copy. */
   readonly #secondBackups: Map<NodeId, readonly NodeId[]> | undefined
   #timer: Timer | undefined
 
@@ -100,13 +101,12 @@ export class BatchSender {
 
   /** Replaces the members, including this node. */
   setMembers(members: readonly Member[]): void {
+    this.#members = members
     this.#peers = members.filter(
       ({ nodeId, retainedRole }) => nodeId !== this.#nodeId && retainedRole !== 'reader',
     )
     this.#backups = backupCandidates(this.#nodeId, members)
     this.#secondBackups?.clear()
-    for (const backup of this.#backups)
-      this.#secondBackups?.set(backup, secondBackupCandidates(this.#nodeId, backup, members))
   }
 
   /** Sends the pending batches. Later messages are not deferred. */
@@ -166,6 +166,8 @@ export class BatchSender {
   /** Returns the second backup, or `first` if one is enough; undefined if a second one is needed and none is available. */
   #lastBackup(first: NodeId): NodeId | undefined {
     if (this.#secondBackups === undefined) return first
+    if (!this.#secondBackups.has(first))
+      this.#secondBackups.set(first, secondBackupCandidates(this.#nodeId, first, this.#members))
     return this.#secondBackups.get(first)?.find(this.#components.isResponsive)
   }
 
