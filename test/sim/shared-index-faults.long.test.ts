@@ -225,7 +225,9 @@ describe('a shared retained index', function () {
     })
 
     it('only without tenants, whose first messages wait for an index that enforces the quota', async () => {
-      const stage = await SharingStage.start({ users: { acls: [] } })
+      const stage = await SharingStage.start({
+        users: { acls: [{ judge: () => true, mayReadSome: () => true }] },
+      })
       const { records } = stage.broker(A0).features.directory!
       await Promise.all([
         records.write(() => [{ kind: 'tenants', name: 'acme', record: { retainedMax: 1 } }]),
@@ -239,6 +241,7 @@ describe('a shared retained index', function () {
       await stage.untilRole(undefined)
       await stage.pass(3000)
       assert.equal(client.outstanding, 0)
+      assert.equal(stage.broker(C1).mqtt.stats.publishesDenied, 0)
       for (const worker of [A0, C1])
         assert.equal(stage.broker(worker).mqtt.retained.limits.tenantMessages.of('acme'), 1)
     })
