@@ -239,6 +239,11 @@ export const limits = {
   routeLogBytesMax: 1024 * 1024,
   /** Entries in the interest change log; beyond it a new snapshot is written. A large snapshot allows more. */
   routeLogValuesMax: 512,
+  /** A switch to etcd mode needs the coordination store's estimated size to stay within this share of its quota. */
+  etcdQuotaShareMax: 0.8,
+  /** The rates up to which a dry run accepts etcd mode. Each takes about 40 % of a core of etcd: 370 µs per write, 8 µs per event. */
+  etcdModeWritesPerSecondMax: 1000,
+  etcdModeWatchEventsPerSecondMax: 50_000,
   /** Operations in a coordination transaction's longest list, plus the same count for its largest nested transaction (etcd's default). */
   coordinationTransactionOpsMax: 128,
   /** Past events an embedded coordination store keeps for watchers that start from an older revision. */

@@ -7,6 +7,7 @@ import type {
   RemoteInterestStatus,
   RouteBarrier,
 } from '../core/ports/routing.ts'
+import type { FeedLoad } from '../core/ports/subscription-mode.ts'
 import { AppliedReports } from './applied-reports.ts'
 import { AppliedTracker } from './applied-tracker.ts'
 import { decodeDelta } from './wire/delta-codec.ts'
@@ -17,6 +18,7 @@ import { DigestTimer } from './digest-timer.ts'
 import type { InterestExchangeComponents, InterestExchangeOptions } from './exchange-options.ts'
 import { OfflineInterest } from './offline-interest.ts'
 import { InterestFeeds } from './feeds/interest-feeds.ts'
+import { FeedForecast } from './feeds/feed-forecast.ts'
 import { recordedBytes } from './feeds/feed-writer.ts'
 import { decodeInterestFrame, encodeApplied, encodeDigest, encodePull } from './wire/interest-frame-codec.ts'
 import type { InterestFrame } from './wire/interest-frame-codec.ts'
@@ -64,6 +66,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   /** Relayed acknowledgements share one write anyway, so they are not delayed. */
   readonly #relayedReports: AppliedReports
   readonly #backlog: DeltaBacklog
+  readonly #forecast: FeedForecast
   readonly #members = new Map<NodeId, MemberInterest>()
   #byPeerId = new Map<string, MemberInterest>()
   /** Incarnations whose link is up, including those not yet known as members. */
@@ -94,6 +97,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       this.#spreader.intervalMs(0, this.#churnDelayMs > 0 ? 0 : this.#local.batchChanges),
     )
     this.#relayedReports = new AppliedReports(clock, () => 0)
+    this.#forecast = new FeedForecast(clock, options.batchIntervalMs)
     this.#local = new LocalInterest(
       {
         local,
@@ -102,6 +106,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
           if (this.feeds.writesGossip) this.#spreader.spread(messages, this.#local.batchChanges, sequence)
           this.#tracker.batchSent(sequence, changedAtMs)
           this.feeds.spread(messages)
+          this.#forecast.add(messages, this.#local.batchChanges, changedAtMs)
           if (this.feeds.dependsOnEtcd) this.#backlog.add(messages, sequence)
           this.#reports.sendNow()
           this.#wakeDigests()
@@ -275,6 +280,11 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     let bytes = recordedBytes(this.#local.size)
     for (const { remote } of this.#members.values()) bytes += recordedBytes(remote.size)
     return bytes
+  }
+
+  /** Estimates this member's writes in `etcd` mode. */
+  feedLoad(): FeedLoad {
+    return this.#forecast.load(this.#local.size)
   }
 
   stop(): void {

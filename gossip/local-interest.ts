@@ -41,6 +41,9 @@ export interface InterestRepair {
   readonly patterns: readonly Pattern[] | undefined
 }
 
+/** The size of a node's announced interest: its Bloom filter's bitmap, the filters hashed into it, and its patterns (see `Pattern`). */
+export type InterestSize = Readonly<Record<'bloomBytes' | 'hashes' | 'patterns' | 'patternBytes', number>>
+
 export interface LocalInterestComponents {
   readonly local: Pick<LocalIndex, 'filters'>
   readonly clock: Clock
@@ -133,9 +136,9 @@ export class LocalInterest {
     return this.#batchChanges
   }
 
-  /** Size of the Bloom filter's bitmap, and the number of announced patterns (see `Pattern`). */
-  get size(): { readonly bloomBytes: number; readonly patterns: number } {
-    return { bloomBytes: 2 ** (this.#bloom.bits - 3), patterns: this.#patterns.size }
+  get size(): InterestSize {
+    const { size: patterns, bytes: patternBytes } = this.#patterns
+    return { bloomBytes: 2 ** (this.#bloom.bits - 3), hashes: this.#exactCount, patterns, patternBytes }
   }
 
   /** Per-segment checksums of the announced Bloom filter. Do not modify. */

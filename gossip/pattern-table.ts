@@ -1,12 +1,13 @@
 import type { TopicHasher } from '../core/interest-hash.ts'
 import { patternChecksum } from '../core/interest-hash.ts'
-import type { Pattern } from './wire/pattern-codec.ts'
+import { patternBytes, type Pattern } from './wire/pattern-codec.ts'
 
 /** One node's announced patterns (see `Pattern`), with their additive checksum. */
 export class PatternTable {
   readonly #hasher: TopicHasher
   readonly #patterns = new Map<string, Pattern>()
   #checksum = 0
+  #bytes = 0
 
   constructor(hasher: TopicHasher) {
     this.#hasher = hasher
@@ -14,6 +15,11 @@ export class PatternTable {
 
   get size(): number {
     return this.#patterns.size
+  }
+
+  /** Encoded size of all patterns. */
+  get bytes(): number {
+    return this.#bytes
   }
 
   /** Sum of `patternChecksum` of all patterns, modulo 2^32. */
@@ -31,7 +37,9 @@ export class PatternTable {
 
   set(pattern: Pattern): void {
     const { group, filter, members } = pattern
-    const difference = checksumChange(this.#hasher, pattern, this.membersOf(group, filter))
+    const before = this.membersOf(group, filter)
+    this.#bytes += (Math.sign(members) - Math.sign(before)) * patternBytes(pattern)
+    const difference = checksumChange(this.#hasher, pattern, before)
     this.#checksum = (this.#checksum + difference) >>> 0
     if (members > 0) this.#patterns.set(patternKey(group, filter), pattern)
     else this.#patterns.delete(patternKey(group, filter))

@@ -29,10 +29,14 @@ const checkCommand = defineCommand({
     }),
   handler: async argv => {
     try {
-      const { config } = await loadConfig(configSources(argv.file, argv))
+      const { config, origins } = await loadConfig(configSources(argv.file, argv))
       const { fileFaults } = await import('../../src/node/wiring/file-faults.ts')
       const faults = await fileFaults(config, commandLogger({ level: 'warn', format: config.log.format }))
       if (faults.length > 0) throw invalidConfig(faults)
+      if (origins.get('routing.mode') !== 'default')
+        say(
+          `routing.mode applies only to a new cluster; to switch an existing one, run grapevine mode set ${config.routing.mode}`,
+        )
     } catch (error) {
       if (!argv.json || !(error instanceof GrapevineError)) throw error
       const [title, ...details] = error.message.split('\n').map(line => line.trim())

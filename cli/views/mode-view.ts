@@ -11,11 +11,15 @@ export function renderModeProgress({ switch: current }: ModeStatusView): string 
 
 /** Renders the output of `grapevine mode get`. */
 export function renderMode(status: ModeStatusView): string {
-  const { mode, epoch, last } = status
-  const lines = [`mode ${mode} (epoch ${epoch})`]
-  if (status.switch !== null) lines.push(`switching ${renderModeProgress(status)}`)
-  if (last !== null) lines.push(`last switch: ${renderPastSwitch(last)}`)
-  return lines.join('\n')
+  return [`mode ${status.mode} (epoch ${status.epoch})`, ...switchLines(status)].join('\n')
+}
+
+/** Describes the switch in progress and the last one, if any. */
+export function switchLines(status: ModeStatusView): string[] {
+  return [
+    ...(status.switch === null ? [] : [`switching ${renderModeProgress(status)}`]),
+    ...(status.last === null ? [] : [`last switch: ${renderPastSwitch(status.last)}`]),
+  ]
 }
 
 export function renderPastSwitch(last: NonNullable<ModeStatusView['last']>): string {

@@ -1,6 +1,8 @@
+import type { ModeStatusView } from '../../src/schemas/admin/mode.ts'
 import type { NodeStatusView } from '../../src/schemas/admin/status.ts'
 import { memberLimitWarning } from '../../core/member-limit.ts'
 import { counted } from '../../core/plural.ts'
+import { switchLines } from './mode-view.ts'
 import { replicationColumns, replicationLines, stateText } from './replication-view.ts'
 import { duration, indentedTable, markedNodeId, printable, table } from './table.ts'
 
@@ -10,7 +12,7 @@ const EVENTS_SHOWN = 8
  * Renders the output of `grapevine status`: the cluster, its nodes, the responding node's clients and recent events.
  */
 export function renderStatus(
-  { ready, checks, cluster, tlsListeners = [] }: NodeStatusView,
+  { ready, checks, cluster, tlsListeners = [], mode }: NodeStatusView & { mode?: ModeStatusView },
   nowMs: number,
 ): string {
   const { local, members, gone, silent } = cluster
@@ -53,6 +55,7 @@ export function renderStatus(
     `cluster ${cluster.cluster}, coordination ${cluster.coordination}, leader ${cluster.leader ?? 'none'}, ` +
       `as seen by ${cluster.nodeId}: ${ready ? 'ready' : 'not ready'}${cluster.suspended ? ', SUSPENDED' : ''}`,
     ...warnings,
+    ...(mode === undefined ? [] : [`subscription mode ${mode.mode}`, ...switchLines(mode)]),
     '',
     ...table([header, ...rows]),
     ...members.flatMap(({ nodeId, progress }) =>

@@ -38,6 +38,7 @@ const STATUS_HIDDEN: CoordinationStoreStatus = {
   sizeBytes: 0,
   sizeInUseBytes: 0,
   quotaBytes: undefined,
+  quotaSource: 'hidden',
   alarm: undefined,
   version: 'unknown',
 }

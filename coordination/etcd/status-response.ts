@@ -32,6 +32,7 @@ export function decodeStatusResponse(bytes: Buffer, quotaBytes: number | undefin
     sizeBytes,
     sizeInUseBytes: sizeInUseBytes > 0 ? sizeInUseBytes : sizeBytes,
     quotaBytes: quota > 0 ? quota : undefined,
+    quotaSource: quotaBytes !== undefined ? 'configured' : reported === 0 ? 'assumed' : 'reported',
     alarm: alarms.size === 0 ? undefined : [...alarms].sort().join(', '),
     version,
   }

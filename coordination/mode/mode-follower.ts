@@ -7,10 +7,12 @@
  * the progress that the feeds reported for that record's plan.
  */
 import type { Incarnation } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type {
   CoordinationEntry,
   CoordinationEvent,
+  CoordinationStoreStatus,
   CoordinationWatch,
 } from '../../core/ports/coordination-store.ts'
 import {
@@ -18,8 +20,10 @@ import {
   type FeedProgress,
   type InterestFeedSwitch,
   type ModeAnswer,
+  type ModeRefusal,
   type ModeStatus,
   type SubscriptionMode,
+  type SwitchCheck,
 } from '../../core/ports/subscription-mode.ts'
 import { Backoff } from '../../core/backoff.ts'
 import type { IncarnationRef } from '../records/keys.ts'
@@ -47,8 +51,10 @@ interface FollowerContext extends CoordinationContext {
   readonly initialMode: SubscriptionMode
 }
 
-/** A switch to mode `etcd` is refused if the coordination store's estimated size afterwards exceeds this fraction of its quota. */
-const QUOTA_SHARE_MAX = 0.8
+/** `before` is undefined for the first record. Records are skipped if the watch is reset. */
+type RecordListener = (record: ModeRecord, before: ModeRecord | undefined) => void
+
+const NOT_SET = refusal('joining', 'the cluster’s subscription mode is not set yet')
 
 export class ModeFollower {
   readonly stats = {
@@ -60,6 +66,7 @@ export class ModeFollower {
   readonly #backoff: Backoff
   readonly #acks = new Map<string, ModeAck>()
   readonly #known: (() => void)[] = []
+  readonly #recordListeners: RecordListener[] = []
   #watch: CoordinationWatch | undefined
   #record: ModeRecord | undefined
   #revision = 0
@@ -88,6 +95,10 @@ export class ModeFollower {
   /** Sets the listener that is called when the record or an acknowledgement has changed. */
   onChanged(listener: () => void): void {
     this.#onChanged = listener
+  }
+
+  onRecord(listener: RecordListener): void {
+    this.#recordListeners.push(listener)
   }
 
   /** Resolves when the mode is known, or on `close`. */
@@ -131,6 +142,16 @@ export class ModeFollower {
     }
   }
 
+  /** Makes the checks of `request` without writing. Rejects with COORDINATION_UNAVAILABLE. */
+  async check(to: SubscriptionMode, bytes: number): Promise<SwitchCheck> {
+    const store = await this.#context.store.status()
+    const record = this.#record
+    if (record === undefined) return { store, refusal: NOT_SET }
+    const { current, mode } = record
+    if (current !== undefined) return { store, refusal: current.to === to ? undefined : busyWith(current.to) }
+    return { store, refusal: to === 'etcd' && mode !== to ? quotaRefusal(store, bytes) : undefined }
+  }
+
   /**
    * Requests a switch to mode `to`. `bytes` estimates the space that all members' subscriptions would take in the store in mode `etcd`.
    * Rejects with COORDINATION_UNAVAILABLE if a store request fails; the switch may then have started, and it is safe to retry.
@@ -139,16 +160,15 @@ export class ModeFollower {
     const { store, clock, keys, nodeId } = this.#context
     const { entry } = await store.get(keys.mode)
     const record = entry && decodeMode(entry.value)
-    if (entry === undefined || record === undefined)
-      return refusal('joining', 'the cluster’s subscription mode is not set yet')
+    if (entry === undefined || record === undefined) return NOT_SET
     const { epoch, current, mode } = record
     if (current !== undefined) {
       if (current.to === to) return { isAccepted: true, isChange: true, epoch }
-      return refusal('busy', `a switch to ${current.to} is in progress`)
+      return busyWith(current.to)
     }
     if (mode === to) return { isAccepted: true, isChange: false, epoch }
-    const fault = to === 'etcd' ? await this.#quotaFault(bytes) : undefined
-    if (fault !== undefined) return refusal('quota', fault)
+    const refused = to === 'etcd' ? quotaRefusal(await store.status(), bytes) : undefined
+    if (refused !== undefined) return refused
     const generation = (await store.get(keys.generation)).entry?.modRevision ?? 0
     const { entries } = await store.range(keys.members)
     const incarnations = entries.map(({ key }) => key.slice(keys.members.length))
@@ -170,13 +190,6 @@ export class ModeFollower {
     this.#watch?.close()
     this.#retry?.cancel()
     for (const resolve of this.#known.splice(0)) resolve()
-  }
-
-  async #quotaFault(bytes: number): Promise<string | undefined> {
-    const { sizeInUseBytes, quotaBytes, alarm } = await this.#context.store.status()
-    if (alarm !== undefined) return `the coordination store rejects writes (${alarm})`
-    if (quotaBytes === undefined || sizeInUseBytes + bytes <= quotaBytes * QUOTA_SHARE_MAX) return undefined
-    return `about ${bytes} bytes would be written, ${sizeInUseBytes} of ${quotaBytes} are in use, and the limit is 80 %`
   }
 
   #reset(entries: readonly CoordinationEntry[]): void {
@@ -219,7 +232,8 @@ export class ModeFollower {
     if (record === undefined) return
     const before = this.#record
     this.#record = record
-    if (before !== undefined && record.epoch === before.epoch + 1) this.#report(before, record)
+    if (before !== undefined && record.epoch > before.epoch) this.#report(before, record)
+    for (const listener of this.#recordListeners) listener(record, before)
     for (const resolve of this.#known.splice(0)) resolve()
     if (before?.epoch !== record.epoch || before.mode !== record.mode) this.#follow()
   }
@@ -234,7 +248,8 @@ export class ModeFollower {
         to,
         phase,
       })
-    } else if (before.current !== undefined && last !== undefined) {
+    }
+    if (last !== undefined && last.epoch > before.epoch) {
       this.stats[last.outcome]++
       if (last.outcome === 'switched')
         logger.info('switched the subscription mode', { event: 'subscription-mode.switched', mode })
@@ -324,6 +339,23 @@ export class ModeFollower {
   }
 }
 
-function refusal(reason: 'busy' | 'quota' | 'joining', detail: string): ModeAnswer {
+function quotaRefusal(
+  { sizeInUseBytes, quotaBytes, alarm }: CoordinationStoreStatus,
+  bytes: number,
+): ModeRefusal | undefined {
+  if (alarm !== undefined) return refusal('quota', `the coordination store rejects writes (${alarm})`)
+  if (quotaBytes === undefined || sizeInUseBytes + bytes <= quotaBytes * limits.etcdQuotaShareMax)
+    return undefined
+  return refusal(
+    'quota',
+    `about ${bytes} bytes would be written, ${sizeInUseBytes} of ${quotaBytes} are in use, and the limit is 80 %`,
+  )
+}
+
+function busyWith(to: SubscriptionMode): ModeRefusal {
+  return refusal('busy', `a switch to ${to} is in progress`)
+}
+
+function refusal(reason: ModeRefusal['refusal'], detail: string): ModeRefusal {
   return { isAccepted: false, refusal: reason, detail }
 }

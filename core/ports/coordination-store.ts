@@ -106,6 +106,8 @@ export interface CoordinationStoreStatus {
   readonly sizeInUseBytes: number
   /** The store's quota, as configured or reported, or else etcd's default; undefined if the store has no quota or hides its status. */
   readonly quotaBytes: number | undefined
+  /** The origin of `quotaBytes`; only etcd sets it. If `hidden`, the sizes are unknown too. */
+  readonly quotaSource?: 'configured' | 'reported' | 'assumed' | 'hidden'
   /** Why writes are blocked: etcd's NOSPACE or CORRUPT alarm, or the embedded store's disk fault; undefined if none is reported. */
   readonly alarm: string | undefined
   /** Version of the store's software, for status displays. */

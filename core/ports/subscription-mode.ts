@@ -1,4 +1,5 @@
 import type { Incarnation, NodeId } from '../ids.ts'
+import type { CoordinationStoreStatus } from './coordination-store.ts'
 
 /** How subscription changes propagate: by gossip between nodes, or as keys in the coordination store. */
 export type SubscriptionMode = 'gossip' | 'etcd'
@@ -77,6 +78,40 @@ export type ModeAnswer =
    * its quota with the subscriptions. `joining`: no mode is stored yet.
    */
   | { readonly isAccepted: false; readonly refusal: 'busy' | 'quota' | 'joining'; readonly detail: string }
+
+export type ModeRefusal = Extract<ModeAnswer, { isAccepted: false }>
+
+/** The conditions that a request for a switch would meet now. */
+export interface SwitchCheck {
+  readonly store: CoordinationStoreStatus
+  readonly refusal: ModeRefusal | undefined
+}
+
+/** Interest records of similar size. `bytes` is the total of their values. */
+export interface RecordGroup {
+  readonly count: number
+  readonly bytes: number
+}
+
+/** The records that one member would hold in etcd mode (`snapshot`), and those that it would have written in the last `windowMs`. */
+export interface FeedLoad {
+  readonly windowMs: number
+  readonly snapshot: readonly RecordGroup[]
+  readonly log: RecordGroup
+  /** The records of the snapshots that truncate the log. */
+  readonly rewritten: readonly RecordGroup[]
+  /** Transactions of all kinds. */
+  readonly writes: number
+}
+
+/** The load on etcd that results from a `FeedLoad`. */
+export interface EtcdLoad {
+  readonly windowMs: number
+  readonly snapshotBytes: number
+  readonly historyBytes: number
+  readonly writesPerSecond: number
+  readonly logWritesPerSecond: number
+}
 
 /** Formats an incarnation as `<node>/<incarnation>`. */
 export function incarnationName(nodeId: NodeId, incarnation: Incarnation): string {

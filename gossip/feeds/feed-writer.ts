@@ -84,9 +84,9 @@ interface Snapshot {
 }
 
 /** Minimum time between the starts of two log writes. */
-const WRITE_INTERVAL_MS = 50
+export const WRITE_INTERVAL_MS = 50
 /** Interval of an idle writer's empty writes, which check that its records still exist. Also the retry delay if the store is full. */
-const PROBE_INTERVAL_MS = 5000
+export const PROBE_INTERVAL_MS = 5000
 const LOG_BYTES_MIN = 64 * 1024
 /** A few thousand changes touch every segment, so rewriting a large snapshot after a short log would fill the store's history. */
 const LOG_VALUES_PER_SEGMENT = 4
@@ -292,8 +292,8 @@ export class FeedWriter {
 
   #plan(): void {
     if (this.#snapshot !== undefined) return
-    const valuesMax = Math.max(limits.routeLogValuesMax, LOG_VALUES_PER_SEGMENT * this.#written.segments.size)
-    const isLong = this.#log.length > valuesMax || this.#logBytes > logBytesMax(this.#written)
+    const { valuesMax, bytesMax } = logLimits(this.#written.segments.size, bytesOf(this.#written))
+    const isLong = this.#log.length > valuesMax || this.#logBytes > bytesMax
     if (!this.#isSnapshotDue && !isLong) return
     this.#isSnapshotDue = false
     this.#snapshot = this.#makeSnapshot()
@@ -353,11 +353,18 @@ export function recordedBytes({ bloomBytes, patterns }: { bloomBytes: number; pa
   return 3 * Math.max(LOG_BYTES_MIN, bloomBytes + patterns * PATTERN_BYTES)
 }
 
-/** Returns the log size that triggers a snapshot: the size of the snapshot itself, within bounds. */
-function logBytesMax({ segments, patterns }: Written): number {
+/** Returns the log length and size that trigger a snapshot. The size is that of the snapshot itself, within bounds. */
+export function logLimits(segments: number, snapshotBytes: number): { valuesMax: number; bytesMax: number } {
+  return {
+    valuesMax: Math.max(limits.routeLogValuesMax, LOG_VALUES_PER_SEGMENT * segments),
+    bytesMax: Math.min(limits.routeLogBytesMax, Math.max(LOG_BYTES_MIN, snapshotBytes)),
+  }
+}
+
+function bytesOf({ segments, patterns }: Written): number {
   let bytes = 0
   for (const record of [...segments.values(), ...patterns.records]) bytes += record.bytes
-  return Math.min(limits.routeLogBytesMax, Math.max(LOG_BYTES_MIN, bytes))
+  return bytes
 }
 
 function segmentRecords(generation: number, segments: readonly Segment[]): Map<number, InterestRecord> {

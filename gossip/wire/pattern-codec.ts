@@ -30,6 +30,10 @@ export function patternBytesMax({ group, filter }: Pattern): number {
   return 4 + 2 + 2 + 3 * (group.length + filter.length)
 }
 
+export function patternBytes({ group, filter }: Pattern): number {
+  return 4 + 2 + 2 + Buffer.byteLength(group) + Buffer.byteLength(filter)
+}
+
 export function encodePattern(writer: ByteWriter, { group, filter, members }: Pattern): void {
   writer.uint32(members)
   writer.text(group)

@@ -4,6 +4,7 @@ import { addConnectorRoutes } from './routes/connector-routes.ts'
 import { addDirectoryRoutes } from './routes/directory-routes.ts'
 import { addHistoryRoutes } from './routes/history-routes.ts'
 import { addMessageRoutes } from './routes/message-routes.ts'
+import { addModeRoutes } from './routes/mode-routes.ts'
 import { addNodeSettingRoutes } from './routes/node-setting-routes.ts'
 import { addQueueRoutes } from './routes/queue-routes.ts'
 import { addRecoveryRoutes } from './routes/recovery-routes.ts'
@@ -19,6 +20,7 @@ export const ROUTES = [
   addStatusRoutes,
   addNodeSettingRoutes,
   addClusterRoutes,
+  addModeRoutes,
   addRecoveryRoutes,
   addSessionRoutes,
   addHistoryRoutes,

@@ -14,11 +14,14 @@ export interface ConfigOrigin {
 interface ConfigChanges {
   readonly applied: string[]
   readonly needsRestart: string[]
+  readonly warnings?: string[]
 }
 
 interface ReloadTarget {
   setLimits(limits: NodeConfig['limits']): void
   setLogLevel(level: NodeConfig['log']['level']): void
+  /** Returns a warning if the cluster has another mode. */
+  compareMode(mode: NodeConfig['routing']['mode']): string[]
 }
 
 export function isReloadable(path: string): boolean {
@@ -55,9 +58,14 @@ export class ConfigReload {
       this.#last = config
       if (applied.some(path => path.startsWith('limits.'))) this.#target.setLimits(config.limits)
       if (applied.includes('log.level')) this.#target.setLogLevel(config.log.level)
+      const warnings = this.#target.compareMode(config.routing.mode)
       return {
         applied,
-        needsRestart: changedKeys(this.#origin.config, config).filter(path => !isReloadable(path)),
+        // A restart does not apply `routing.mode` either.
+        needsRestart: changedKeys(this.#origin.config, config).filter(
+          path => !isReloadable(path) && path !== 'routing.mode',
+        ),
+        ...(warnings.length > 0 && { warnings }),
       }
     }
   }

@@ -2,7 +2,7 @@ import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { errorMessage } from '../../core/errors.ts'
 
-type ConfigChanges = Record<'applied' | 'needsRestart', string[]>
+type ConfigChanges = Record<'applied' | 'needsRestart', string[]> & { warnings?: string[] }
 
 interface Reloaded extends Partial<ConfigChanges> {
   /** Clients whose credentials are no longer valid. */

@@ -103,6 +103,8 @@ describe('createAdminServer', () => {
       '/api/v1/leader',
       '/api/v1/log-level',
       '/api/v1/mode',
+      '/api/v1/mode/estimate',
+      '/api/v1/mode/estimate/here',
       '/api/v1/nodes',
       '/api/v1/nodes/{nodeId}',
       '/api/v1/openapi.json',

@@ -12,7 +12,13 @@ import type {
 } from '../../core/ports/operator/message-control.ts'
 import { connectorQueue } from '../../core/queues/connector-queue.ts'
 import type { QueueControl, QueueStatus } from '../../core/ports/queues.ts'
-import type { ModeAnswer, ModeStatus, SubscriptionMode } from '../../core/ports/subscription-mode.ts'
+import type {
+  EtcdLoad,
+  ModeAnswer,
+  ModeStatus,
+  SubscriptionMode,
+  SwitchCheck,
+} from '../../core/ports/subscription-mode.ts'
 import type { LeaderCensus, LocalSession } from '../../core/ports/operator/node-control.ts'
 import type {
   DrainAnswer,
@@ -265,6 +271,32 @@ export class FakeControl implements NodeControl {
   readonly modes: SubscriptionMode[] = []
   modeStatus: ModeStatus = { mode: 'gossip', epoch: 1, current: undefined, last: undefined }
   modeAnswer: ModeAnswer = { isAccepted: true, isChange: true, epoch: 2 }
+  switchCheck: SwitchCheck = {
+    store: {
+      sizeBytes: 2 ** 21,
+      sizeInUseBytes: 2 ** 20,
+      quotaBytes: 100 * 2 ** 20,
+      quotaSource: 'configured',
+      alarm: undefined,
+      version: '3.5.0',
+    },
+    refusal: undefined,
+  }
+  etcdLoad: EtcdLoad = {
+    windowMs: 60_000,
+    snapshotBytes: 2 ** 21,
+    historyBytes: 2 ** 23,
+    writesPerSecond: 12,
+    logWritesPerSecond: 10,
+  }
+
+  checkMode(): Promise<SwitchCheck> {
+    return Promise.resolve(this.switchCheck)
+  }
+
+  etcdModeLoad(): EtcdLoad {
+    return this.etcdLoad
+  }
 
   mode(): ModeStatus {
     return this.modeStatus

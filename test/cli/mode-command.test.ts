@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { createAdminServer, type AdminServer } from '../../src/admin/admin-server.ts'
-import type { ModeStatusView } from '../../src/schemas/admin/mode.ts'
+import type { ModeEstimateView, ModeStatusView } from '../../src/schemas/admin/mode.ts'
 import type { ModeStatus, PastSwitch, SwitchStatus } from '../../core/ports/subscription-mode.ts'
 import { adminOptions, FakeControl } from '../admin/fake-node.ts'
 import { runCli } from './run-cli.ts'
@@ -100,6 +103,81 @@ describe('grapevine mode', () => {
     assert.equal(code, 1)
     assert.equal(stdout, '')
     assert.match(stderr, /MODE_REFUSED: 9 bytes too many; raise the quota of the coordination store/)
+  })
+
+  it('status shows the mode, the current switch and the last one', async () => {
+    control.statuses = [{ ...running, last: abortedSwitch }]
+    const { stdout } = await runCli(['status', '--admin', server.url])
+    assert.match(
+      stdout,
+      /^subscription mode gossip\nswitching gossip → etcd, compare.*\nlast switch: .*aborted.*node-1 left/m,
+    )
+  })
+
+  describe('set --dry-run', () => {
+    const dryRun = (to = 'etcd') => mode('set', to, '--dry-run')
+
+    afterEach(() => assert.deepEqual(control.modes, []))
+
+    it('adds the subscriptions and their history to the size of etcd, unless it already has them', async () => {
+      const { code, stdout } = await dryRun()
+      assert.equal(code, 0)
+      assert.match(stdout, /size +11.0 MiB +80.0 MiB\n[^]*etcd mode fits\n$/)
+      control.statuses = [idle(switched, 'etcd')]
+      assert.match((await dryRun()).stdout, /already etcd[^]*size +10.0 MiB/)
+    })
+
+    for (const [figure, load] of [
+      ['size', { historyBytes: 78 * 2 ** 20 }],
+      ['writes per second', { writesPerSecond: 1001 }],
+      ['watch events per second', { members: 320, logWritesPerSecond: 100 }],
+    ] as const)
+      it(`exits with 1 for etcd, but not for gossip, beyond the limit of ${figure}`, async () => {
+        control.etcdLoad = { ...control.etcdLoad, ...load }
+        const { code, stdout } = await dryRun()
+        assert.equal(code, 1)
+        assert.match(stdout, new RegExp(`${figure} .*exceeded[^]*does not fit`))
+        assert.equal((await dryRun('gossip')).code, 0)
+      })
+
+    it('reports that the switch would be refused', async () => {
+      const refusal = {
+        isAccepted: false,
+        refusal: 'busy',
+        detail: 'a switch to etcd is in progress',
+      } as const
+      control.switchCheck = { ...control.switchCheck, refusal }
+      const { code, stdout } = await dryRun('gossip')
+      assert.equal(code, 1)
+      assert.match(stdout, /would be refused: a switch to etcd is in progress/)
+    })
+
+    it('gives no verdict if etcd hides its size', async () => {
+      const store = { ...control.switchCheck.store, quotaBytes: undefined, quotaSource: 'hidden' } as const
+      control.switchCheck = { store, refusal: undefined }
+      const { code, stdout } = await mode('set', 'etcd', '--dry-run', '--json')
+      const { fits, complete, inUseBytes } = JSON.parse(stdout) as ModeEstimateView
+      assert.deepEqual([code, fits, complete, inUseBytes], [1, null, false, null])
+    })
+
+    it('refuses a misspelt or misplaced flag', async () => {
+      for (const args of [['set', 'etcd', '--dryRun'], ['set', 'etcd', '--dry-run=maybe'], ['--dry-run']])
+        assert.equal((await mode(...args)).code, 2)
+    })
+
+    it('sends an older version nothing that could start a switch', async () => {
+      const requests: string[] = []
+      const older = createServer(({ method, url }, response) => {
+        requests.push(`${method} ${url}`)
+        response.writeHead(404).end('{"error":{"code":"NOT_FOUND","message":"no such route"}}')
+      })
+      await once(older.listen(0, '127.0.0.1'), 'listening')
+      const admin = `http://127.0.0.1:${(older.address() as AddressInfo).port}`
+      const { code, stderr } = await runCli(['mode', 'set', 'etcd', '--dry-run', '--admin', admin])
+      older.close()
+      assert.deepEqual([code, requests], [1, ['GET /api/v1/mode/estimate?to=etcd']])
+      assert.match(stderr, /older version, which has no dry run; nothing was changed/)
+    })
   })
 
   it('exits with 2 on invalid arguments', async () => {

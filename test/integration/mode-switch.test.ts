@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { ModeStatusView } from '../../src/schemas/admin/mode.ts'
+import type { ModeEstimateView, ModeStatusView } from '../../src/schemas/admin/mode.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { deliveryViolations } from '../durability/delivery-checker.ts'
 import { LoadPublisher } from '../durability/load-publisher.ts'
@@ -9,6 +9,7 @@ import { RealMesh } from '../support/real-mesh.ts'
 /** However slow the machine is, the load continues until more than this many messages are acknowledged. */
 const MESSAGES_MIN = 1000
 const ROUNDS_MIN = 20
+const QUOTA_BYTES = 2 ** 30
 
 /** Three real nodes, controlled through the command line. */
 describe('grapevine mode on a live cluster', () => {
@@ -21,7 +22,10 @@ describe('grapevine mode on a live cluster', () => {
     (await (await fetch(`${adminUrl(index)}/api/v1/mode`)).json()) as ModeStatusView
 
   before(async () => {
-    mesh = await RealMesh.start({ config: { routing: { mode: 'etcd', barrierTimeoutMs: 30_000 } } })
+    mesh = await RealMesh.start({
+      etcdFlags: [`--quota-backend-bytes=${QUOTA_BYTES}`],
+      config: { routing: { mode: 'etcd', barrierTimeoutMs: 30_000 } },
+    })
   })
 
   after(() => mesh.close())
@@ -99,12 +103,25 @@ describe('grapevine mode on a live cluster', () => {
     }
   }).timeout(120_000)
 
+  it('estimates etcd mode for all members against the quota that etcd exports, and changes nothing', async () => {
+    const before = await modeOf(0)
+    for (const to of ['etcd', 'gossip']) {
+      const { stdout } = await runCli(['mode', 'set', to, '--dry-run', '--json', '--admin', adminUrl(0)])
+      const { fits, members, quota } = JSON.parse(stdout) as ModeEstimateView
+      assert.deepEqual([fits, members, quota], [true, 3, { bytes: QUOTA_BYTES, source: 'reported' }])
+    }
+    assert.deepEqual(await modeOf(0), before)
+  })
+
   it("makes a restarted node adopt the cluster's routing mode, regardless of its own configuration", async () => {
     await mesh.node(1).stop()
     const { code, stdout } = await runCli(['mode', 'set', 'gossip', '--admin', adminUrl(0)])
     assert.equal(code, 0, stdout)
     await mesh.startAgain(1)
     assert.equal((await modeOf(1)).mode, 'gossip')
+    const status = async (index: number) => (await runCli(['status', '--admin', adminUrl(index)])).stdout
+    assert.match(await status(1), /routing\.mode is etcd, but the cluster stays in gossip mode/)
+    assert.doesNotMatch(await status(0), /routing\.mode/)
     const [subscriber, publisher] = [await mesh.connect(1, 'back'), await mesh.connect(0, 'forth')]
     await subscriber.subscribeAsync('back/again', {
       qos: 1,

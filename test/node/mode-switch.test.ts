@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import type { SubscriptionMode, SwitchPhase } from '../../core/ports/subscription-mode.ts'
+import { ClusterEventLog } from '../../src/node/events/cluster-event-log.ts'
 import { ModeWorld, type ModeNode } from './support/mode-world.ts'
 
 const PHASES: readonly SwitchPhase[] = ['write-both', 'compare', 'cut-over', 'stop-old']
@@ -297,12 +298,36 @@ describe('Subscription modes (gossip and etcd) and the switch between them (phas
     assert.equal((await world.end()).last?.outcome, 'switched')
   }).timeout(60_000)
 
+  it('each switch appears in the cluster events, with the reason for an abort', async () => {
+    const world = new ModeWorld()
+    const [first, second] = await world.start(...NODES)
+    assert.ok(first !== undefined && second !== undefined)
+    const log = new ClusterEventLog(world.clock, second.logger)
+    second.coordinator.mode.onRecord((record, before) => log.modeChanged(record, before))
+    for (const [index, isStoreFull] of [true, false].entries()) {
+      for (const node of world.nodes) node.isStoreFull = isStoreFull
+      await world.begin(first, 'etcd')
+      await world.until('the switch ends', () => log.events.length >= 2 * (index + 1))
+    }
+    assert.deepEqual(
+      log.events.map(({ event, nodeId, detail }) => `${event} ${nodeId} ${detail}`),
+      [
+        'mode-switching node-0 gossip → etcd',
+        'mode-switch-aborted node-0 gossip → etcd: the coordination store is nearly full (quota)',
+        'mode-switching node-0 gossip → etcd',
+        'mode-switched node-0 gossip → etcd',
+      ],
+    )
+  })
+
   it('a switch to etcd is refused if it would exceed the quota, and is aborted when space runs out', async () => {
     const [world, [first]] = await switching('gossip')
     assert.ok(first !== undefined)
     world.service.quotaBytes = 400_000
     const refused = await world.settled(first.request('etcd'))
     assert.equal(!refused.isAccepted && refused.refusal, 'quota')
+    const check = await world.settled(first.coordinator.mode.check('etcd', first.exchange.recordedBytes()))
+    assert.equal(check.refusal?.refusal, 'quota')
     world.service.quotaBytes = 100_000_000
     first.hold('compare')
     await world.begin(first, 'etcd')

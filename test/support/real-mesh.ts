@@ -14,6 +14,7 @@ export interface RealMeshOptions {
   readonly nodeIds?: readonly string[]
   /** The coordination store: a private etcd by default, or with `shared` one embedded store for all nodes. */
   readonly store?: 'etcd' | 'shared'
+  readonly etcdFlags?: readonly string[]
   /** MQTT ports of the nodes. Default: free ports, which change when a node restarts. */
   readonly mqttPorts?: readonly number[]
   /** Ids of the nodes that link to each other over Unix sockets, as the workers of one machine do. */
@@ -47,7 +48,7 @@ export class RealMesh {
     const store =
       options.store === 'shared'
         ? await openSharedCoordination(join(directory, 'coordination'))
-        : await startPrivateEtcd()
+        : await startPrivateEtcd({ flags: options.etcdFlags ?? [] })
     const mesh = new RealMesh(options, directory, store)
     mesh.nodes.push(...(await Promise.all(mesh.#nodeIds.map(nodeId => mesh.#boot(nodeId)))))
     await Promise.all(mesh.nodes.map(node => node.whenReady()))

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SessionDetailsView, SessionPageView } from '../../src/schemas/admin/sessions.ts'
+import type { ModeEstimateView } from '../../src/schemas/admin/mode.ts'
 import type { StatsView } from '../../src/schemas/admin/stats.ts'
 import type { NodeStatusView } from '../../src/schemas/admin/status.ts'
 import type { TopicsView } from '../../src/schemas/admin/topics.ts'
@@ -90,6 +91,8 @@ describe('a node with workers', function () {
     }
     const stats = await node.ask<StatsView>('/api/v1/stats')
     assert.deepEqual([stats.nodes.map(({ nodeId }) => nodeId), stats.silent], [['edge'], []])
+    const { members, fits } = await node.ask<ModeEstimateView>('/api/v1/mode/estimate')
+    assert.deepEqual([members, fits], [2, true])
   })
 
   it('resumes the sessions of 2,000 reconnecting clients, with no migration between workers in a sample of 50', async () => {

@@ -1,8 +1,9 @@
 import { modeOps, type ModeAnswerView, type ModeStatusView } from '../../../src/schemas/admin/mode.ts'
 import { GrapevineError } from '../../../core/errors.ts'
-import type { AdminClient } from '../../admin/admin-client.ts'
+import { UnknownRouteError, type AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { say, UsageError } from '../../errors.ts'
+import { renderEstimate } from '../../views/mode-estimate-view.ts'
 import { renderMode, renderModeProgress, renderPastSwitch } from '../../views/mode-view.ts'
 import { pollWithProgress } from '../../waiting.ts'
 import { printResult } from '../../print-result.ts'
@@ -18,20 +19,39 @@ export const modeCommand = defineCommand({
   builder: yargs =>
     addAdminOptions(yargs)
       .positional('action', { type: 'string', default: 'get', describe: 'get or set' })
-      .positional('to', { type: 'string', describe: 'the mode to set: gossip or etcd' }),
+      .positional('to', { type: 'string', describe: 'the mode to set: gossip or etcd' })
+      .option('dry-run', {
+        type: 'boolean',
+        default: false,
+        describe:
+          'with set: estimate etcd’s size and write rate, and change nothing; exits with 1 unless they fit',
+      }),
   handler: async argv => {
     const client = adminClient(argv)
     const { action, to } = argv
     if (action === 'get' && to === undefined) {
+      if (argv['dry-run']) throw new UsageError('--dry-run needs "mode set gossip" or "mode set etcd"')
       const status = await client.call(modeOps.show)
       printResult(argv, status, renderMode)
     } else if (action === 'set' && (to === 'gossip' || to === 'etcd')) {
-      await setMode(client, to, argv.json)
+      await (argv['dry-run'] ? dryRun : setMode)(client, to, argv.json)
     } else {
       throw new UsageError('expected "mode get", "mode set gossip" or "mode set etcd"')
     }
   },
 })
+
+async function dryRun(client: AdminClient, to: 'gossip' | 'etcd', json: boolean): Promise<void> {
+  const estimate = await client.call(modeOps.estimate, { to }).catch((error: unknown) => {
+    if (!(error instanceof UnknownRouteError)) throw error
+    throw new GrapevineError(
+      'ADMIN_REFUSED',
+      `${client.url} runs an older version, which has no dry run; nothing was changed. Upgrade it, or name an upgraded node with --admin`,
+    )
+  })
+  printResult({ json }, estimate, renderEstimate)
+  if (estimate.fits !== true || estimate.refusal !== null) setExitCode(1)
+}
 
 async function setMode(client: AdminClient, to: 'gossip' | 'etcd', isJson: boolean): Promise<void> {
   const others = await othersOf(client)

@@ -26,12 +26,13 @@ export const reloadCommand = defineCommand({
     )
     if (argv.json) print(JSON.stringify(argv.all ? done : done[0], null, 2))
     else {
-      for (const { nodeId, disconnected, applied = [], needsRestart = [] } of done) {
+      for (const { nodeId, disconnected, applied = [], needsRestart = [], warnings = [] } of done) {
         print(
           `${nodeId} reloaded its users, ACLs and certificates; ${counted(disconnected, 'client')} lost access and ${disconnected === 1 ? 'was' : 'were'} disconnected`,
         )
         if (applied.length > 0) print(`${nodeId} applied ${applied.join(', ')}`)
         if (needsRestart.length > 0) print(`${nodeId} needs a restart for ${needsRestart.join(', ')}`)
+        for (const warning of warnings) print(`${nodeId}: ${warning}`)
       }
       const without = done.filter(({ applied }) => applied === undefined).map(({ nodeId }) => nodeId)
       if (without.length > 0)

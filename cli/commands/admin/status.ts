@@ -1,4 +1,5 @@
 import { directoryOps, type DirectoryView } from '../../../src/schemas/admin/directory.ts'
+import { modeOps } from '../../../src/schemas/admin/mode.ts'
 import { statusOps, type NodeStatusView } from '../../../src/schemas/admin/status.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import type { ManagedEtcdStatus } from '../../../core/ports/managed-etcd.ts'
@@ -22,8 +23,9 @@ export const statusCommand = defineCommand({
   builder: yargs => addAdminOptions(yargs),
   handler: async argv => {
     const client = adminClient(argv)
-    const [status, warnings, etcd, directory] = await Promise.all([
+    const [status, mode, warnings, etcd, directory] = await Promise.all([
       client.call(statusOps.show),
+      client.call(modeOps.show).catch(() => undefined),
       fetchConnectorWarnings(client),
       fetchEtcd(client),
       fetchDirectory(client),
@@ -33,6 +35,7 @@ export const statusCommand = defineCommand({
       {
         ...status,
         checks: [...status.checks, ...warnings],
+        ...(mode && { mode }),
         ...(etcd && { etcd }),
         ...(directory && { directory }),
       },

@@ -1,10 +1,9 @@
-/** The members of the cluster, its subscription mode, and moving clients between members. */
+/** The members of the cluster, and moving clients between members. */
 import type { ManagedEtcdStatus } from '../../../core/ports/managed-etcd.ts'
 import type { LeaderCensus } from '../../../core/ports/operator/node-control.ts'
 import type { Rebalancing } from '../../../core/ports/operator/rebalancing.ts'
 import { clusterOps } from '../../schemas/admin/cluster.ts'
 import { drainOps } from '../../schemas/admin/drain.ts'
-import { modeOps } from '../../schemas/admin/mode.ts'
 import type { NodeControl } from '../../schemas/admin/node-control.ts'
 import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
 import { rebalanceOps } from '../../schemas/admin/rebalance.ts'
@@ -22,12 +21,6 @@ const FORGET_REFUSALS = {
   'goes-on':
     'that node has an in-sync replica and will fail over, so it need not be forgotten: see grapevine status. --force discards its sessions, unless the failover has begun',
   unknown: 'the cluster does not know that node, and this node stores nothing for it; check the node id',
-} as const
-
-const MODE_ADVICE = {
-  busy: 'wait until it has ended (grapevine mode get), then retry',
-  quota: 'raise the quota of the coordination store, or stay with gossip',
-  joining: 'retry when the node is ready',
 } as const
 
 interface Ports {
@@ -54,18 +47,6 @@ export function addClusterRoutes(api: AdminApi, { source, control, rebalancing, 
       return { ...control.leader(), duties: control.leaderDuties(), census: census && censusView(census) }
     },
     etcd: async () => (await etcdStatus?.()) ?? { members: [], warnings: [] },
-  })
-  api.serve(modeOps, {
-    show() {
-      const { current, ...status } = control.mode()
-      return { ...status, switch: current }
-    },
-    async set({ mode }, { reply }) {
-      const answer = await control.setMode(mode)
-      if (!answer.isAccepted) refuse('MODE_REFUSED', `${answer.detail}; ${MODE_ADVICE[answer.refusal]}`)
-      if (answer.isChange) void reply.code(202)
-      return { to: mode, change: answer.isChange, epoch: answer.epoch }
-    },
   })
   api.serve(drainOps, {
     show: () => control.drainStatus(),

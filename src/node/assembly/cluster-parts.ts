@@ -29,6 +29,7 @@ export function assembleCluster(ports: BrokerPorts, options: BrokerOptions) {
       initialMode: options.routing.mode,
     },
   )
+  coordinator.mode.onRecord((record, before) => eventLog.modeChanged(record, before))
   const nodeEvents = new NodeEventReporter({
     ...{ nodeId, configuredId, clock, events: ports.events },
     renewIntervalMs: coordinator.renewIntervalMs,

@@ -1,3 +1,4 @@
+import type { ModeRecord } from '../../../coordination/records/mode-record.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { LogEvent, Logger } from '../../../core/ports/logger.ts'
 import type { NodeId } from '../../../core/ids.ts'
@@ -7,10 +8,13 @@ import type { ClusterEvent } from '../../schemas/admin/node-status.ts'
 
 const EVENTS_MAX = 100
 
+/** `ModeFollower` logs the mode switches. */
+type LoggedEvent = Exclude<ClusterEvent['event'], `mode-${string}`>
+
 /** Events logged only at debug level, because the transport also logs them or they are routine. */
 const quiet: ReadonlySet<ClusterEvent['event']> = new Set(['link-up', 'link-down', 'member-state'])
 
-const logEvents: Readonly<Record<ClusterEvent['event'], LogEvent>> = {
+const logEvents: Readonly<Record<LoggedEvent, LogEvent>> = {
   'member-joined': 'member.joined',
   'member-left': 'member.left',
   'member-state': 'member.state-changed',
@@ -63,10 +67,25 @@ export class ClusterEventLog {
     this.#isTooLarge = warning !== undefined
   }
 
-  add(event: ClusterEvent['event'], nodeId: string, detail: string): void {
-    this.#events.push({ atMs: this.#clock.wallNow(), event, nodeId, detail })
-    if (this.#events.length > EVENTS_MAX) this.#events = this.#events.slice(-EVENTS_MAX)
+  /** Records the start and end of each mode switch, under the node that received the request if that is known. */
+  modeChanged({ current, last }: ModeRecord, before: ModeRecord | undefined): void {
+    if (before !== undefined && last !== undefined && last.epoch > before.epoch) {
+      const event = last.outcome === 'switched' ? 'mode-switched' : 'mode-switch-aborted'
+      const reason = last.reason === undefined ? '' : `: ${last.reason}`
+      this.#keep(event, before.current?.requestedBy ?? '', `${last.from} → ${last.to}${reason}`)
+    }
+    if (current !== undefined && current.startedAtMs !== before?.current?.startedAtMs)
+      this.#keep('mode-switching', current.requestedBy, `${current.from} → ${current.to}`)
+  }
+
+  add(event: LoggedEvent, nodeId: string, detail: string): void {
+    this.#keep(event, nodeId, detail)
     const level = event === 'suspended' ? 'warn' : quiet.has(event) ? 'debug' : 'info'
     this.#logger[level](`${event.replace('-', ' ')}: ${nodeId}`, { event: logEvents[event], detail })
+  }
+
+  #keep(event: ClusterEvent['event'], nodeId: string, detail: string): void {
+    this.#events.push({ atMs: this.#clock.wallNow(), event, nodeId, detail })
+    if (this.#events.length > EVENTS_MAX) this.#events = this.#events.slice(-EVENTS_MAX)
   }
 }

@@ -4,6 +4,7 @@
  * The cluster-wide view is `ClusterStatus`. Invariant: lookups have no side effects.
  */
 import type { Coordinator } from '../../../coordination/coordinator.ts'
+import { etcdLoadOf } from '../../../coordination/mode/etcd-footprint.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeOwnership } from '../../../coordination/records/session-record.ts'
 import type { InterestExchange } from '../../../gossip/interest-exchange.ts'
@@ -30,7 +31,13 @@ import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
 import type { Random } from '../../../core/ports/random.ts'
 import type { PromotedReplicas } from '../../../core/ports/replication/store-replication.ts'
 import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
-import type { ModeAnswer, ModeStatus, SubscriptionMode } from '../../../core/ports/subscription-mode.ts'
+import type {
+  EtcdLoad,
+  ModeAnswer,
+  ModeStatus,
+  SubscriptionMode,
+  SwitchCheck,
+} from '../../../core/ports/subscription-mode.ts'
 import type { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
 import { Drain, type DrainPorts, type ForwardBacklog } from '../drain/drain.ts'
 import {
@@ -62,7 +69,7 @@ export interface ControlContext extends Pick<DrainPorts, 'clock' | 'logger' | 's
     readonly peers: Pick<ForwardPeers, 'awayNodes' | 'queues'>
     whenFlushed(heard: () => void): void
   }
-  readonly interest: Pick<InterestExchange, 'recordedBytes' | 'setDraining' | 'whenApplied'>
+  readonly interest: Pick<InterestExchange, 'feedLoad' | 'recordedBytes' | 'setDraining' | 'whenApplied'>
   /** Returns the members that would not enforce this node's access control. They get sessions only if no other member is ready. */
   avoidedTargets?(): readonly NodeId[]
   /** True once the node serves clients, until it begins to stop. */
@@ -252,6 +259,17 @@ export class BrokerControl implements NodeControl {
   setMode(to: SubscriptionMode): Promise<ModeAnswer> {
     const { coordinator, interest } = this.#context
     return coordinator.mode.request(to, interest.recordedBytes())
+  }
+
+  checkMode(to: SubscriptionMode): Promise<SwitchCheck> {
+    const { coordinator, interest } = this.#context
+    return coordinator.mode.check(to, interest.recordedBytes())
+  }
+
+  etcdModeLoad(): EtcdLoad {
+    const { nodeId, interest } = this.#context
+    const prefix = this.#keys.routesOf(nodeId, this.#member(nodeId)?.incarnation ?? 0)
+    return etcdLoadOf(interest.feedLoad(), prefix.length)
   }
 
   async #owner(clientId: ClientId): Promise<SessionOwner | undefined> {

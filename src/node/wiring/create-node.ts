@@ -5,6 +5,7 @@
 import { fenceEarlierIncarnations } from '../../../coordination/peer-leases/operator-fence.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { createAdminServer } from '../../admin/admin-server.ts'
+import type { StatusWarning } from '../../admin/routes/status-routes.ts'
 import { withCurrentNames } from '../../config/renamed-keys.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { workerCount } from '../../config/worker-count.ts'
@@ -28,10 +29,11 @@ import { EtcdMonitor } from './etcd-monitor.ts'
 import { isFailedOver } from './joining-name.ts'
 import { listenerOptions } from './listener-options.ts'
 import { loadAccess } from './load-access.ts'
+import { ModeDrift } from './mode-drift.ts'
 import { NodeHooks } from './node-hooks.ts'
 import { watchWarnings } from './node-warnings.ts'
 import { openBroker, type OpenBroker } from './open-broker.ts'
-import { managedEtcdStatus } from './open-coordination.ts'
+import { etcdQuota, managedEtcdStatus } from './open-coordination.ts'
 import { openConfigReload } from './open-config-reload.ts'
 import { openMembership, type NodeMembership } from './open-membership.ts'
 import { openStorage, type NodeStorage } from './open-storage.ts'
@@ -83,7 +85,8 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     hooks.listenTo(opened.events)
     const tlsEngines = await openListeners(startup, opened)
     const { broker, listeners, webhooks } = opened
-    const configFile = await openConfigReload(startup, broker)
+    const modeDrift = new ModeDrift(config.routing.mode, broker.coordinator.mode, logger)
+    const configFile = await openConfigReload(startup, broker, modeDrift)
     const files = new FileReload({
       configFile,
       loadAccess: readAccess,
@@ -94,7 +97,8 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
       broker,
       logger,
     })
-    const adminUrl = await openAdmin(startup, storage, membership, opened, files, users, etcd, tlsEngines)
+    const warnings = await watchWarnings(startup, broker, etcd, modeDrift, membership.isTrial)
+    const adminUrl = await openAdmin(startup, storage, membership, opened, files, users, warnings, tlsEngines)
     return await joinCluster(startup, membership, opened, files, adminUrl)
   } catch (error) {
     const mustRetry = membership !== undefined && (await isCausedByFailover(error, config, membership))
@@ -132,11 +136,11 @@ async function openListeners(
 async function openAdmin(
   startup: Startup,
   { disk, integrity: { scrubber } }: NodeStorage,
-  { coordination: { coordinationStore }, identity: { nodeId, configuredId }, isTrial }: NodeMembership,
+  { coordination: { coordinationStore }, identity: { nodeId, configuredId } }: NodeMembership,
   { broker, directory }: OpenBroker,
   files: FileReload,
   users: UserControl,
-  etcd: EtcdMonitor,
+  warnings: () => StatusWarning[],
   tlsEngines: TlsEngines,
 ): Promise<string> {
   const { config, components, ports, closers } = startup
@@ -154,10 +158,11 @@ async function openAdmin(
       fence: () => fenceEarlierIncarnations(coordinationStore, new CoordinationKeys(config.node.cluster)),
     },
     etcdStatus: () => managedEtcdStatus(config, ports),
+    etcdQuota: () => etcdQuota(config),
     users,
     ...broker.features,
     source: broker,
-    warnings: await watchWarnings(startup, broker, etcd, isTrial),
+    warnings,
     tlsListeners: () => tlsEngines.status(),
     control: broker.control,
     rebalancing: broker.control.rebalancing,

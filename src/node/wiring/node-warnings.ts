@@ -3,6 +3,7 @@ import { swapDeclaredNames } from '../data-dir.ts'
 import type { BrokerNode } from '../broker-node.ts'
 import { ConfigDrift } from './config-drift.ts'
 import type { EtcdMonitor } from './etcd-monitor.ts'
+import type { ModeDrift } from './mode-drift.ts'
 import type { Startup } from './startup.ts'
 
 const TRIAL =
@@ -16,6 +17,7 @@ export async function watchWarnings(
   { config, components: { worker }, ports: { logger } }: Startup,
   { features: { queues, rules }, coordinator }: BrokerNode,
   etcd: EtcdMonitor,
+  modeDrift: ModeDrift,
   isTrial: boolean,
 ): Promise<() => StatusWarning[]> {
   // All workers have the same configuration, and the first one responds for the node.
@@ -37,7 +39,7 @@ export async function watchWarnings(
       .filter(({ replicasSetAside = 0 }) => replicasSetAside > 0)
       .map(({ nodeId }) => ({ name: 'replica', detail: `${nodeId} ${SET_ASIDE}` })),
     ...etcd.warnings().map(detail => ({ name: 'etcd certificate', detail })),
-    ...drift.warnings().map(detail => ({ name: 'configuration', detail })),
+    ...[...drift.warnings(), ...modeDrift.warnings()].map(detail => ({ name: 'configuration', detail })),
     ...(rules?.warnings() ?? []).map(detail => ({ name: 'rules', detail })),
   ]
 }

@@ -2,18 +2,24 @@ import { errorMessage } from '../../../core/errors.ts'
 import type { ConfigReload } from '../../config/config-reload.ts'
 import { logLevelOf } from '../../observability/logger.ts'
 import type { BrokerNode } from '../broker-node.ts'
+import type { ModeDrift } from './mode-drift.ts'
 import type { Startup } from './startup.ts'
 
 /** Returns undefined if the node has no configuration file. */
 export async function openConfigReload(
   { components: { configOrigin, worker }, ports: { logger } }: Startup,
   broker: BrokerNode,
+  modeDrift: ModeDrift,
 ): Promise<ConfigReload | undefined> {
   if (configOrigin === undefined) return undefined
   const { ConfigReload } = await import('../../config/config-reload.ts')
   const config = new ConfigReload(configOrigin, {
     setLimits: limits => broker.mqtt.sessions.setLimits(limits),
     setLogLevel: level => logLevelOf(logger)?.set(level),
+    compareMode(mode) {
+      modeDrift.configure(mode)
+      return modeDrift.warnings()
+    },
   })
   // A restarted worker is given the configuration from the node's start, and has missed the reloads since then.
   if (worker !== undefined)

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { responderSchema, timeSchema } from './common-schemas.ts'
+import { coverageShape, responderSchema, timeSchema, totals } from './common-schemas.ts'
 import { operation } from './operation.ts'
 
 const modeSchema = z
@@ -48,6 +48,60 @@ const modeAnswerSchema = z
   })
   .describe('The switch that was started.')
 
+const loadShape = {
+  members: z.number().describe('The members that were measured; each worker is one.'),
+  windowMs: z
+    .number()
+    .describe('The period over which subscription changes were counted: a minute, or the shortest uptime.'),
+  snapshotBytes: z.number().describe('Space in etcd for the current subscriptions.'),
+  historyBytes: z
+    .number()
+    .describe('Space in etcd for the ten minutes of changes that accumulate until compaction.'),
+}
+
+const modeLoadSchema = z
+  .object({
+    nodeId: responderSchema,
+    ...loadShape,
+    writesPerSecond: z.number().describe('Transactions.'),
+    logWritesPerSecond: z.number().describe('The transactions that every other member watches.'),
+    silent: z.array(z.string()).optional().describe('Workers that did not respond.'),
+  })
+  .describe('The load that this node puts on etcd in etcd mode.')
+
+const figureSchema = z.object({ estimate: z.number(), limit: z.number().nullable() })
+
+const modeEstimateSchema = z
+  .object({
+    nodeId: responderSchema,
+    mode: modeSchema.describe('The mode in force.'),
+    to: modeSchema,
+    fits: z
+      .boolean()
+      .nullable()
+      .describe('Whether etcd can carry mode `to`; null if an incomplete estimate is within the limits.'),
+    complete: z.boolean().describe('False if a member or the size of etcd is missing from the estimate.'),
+    refusal: z.string().nullable().describe('Why the switch would be refused now.'),
+    ...loadShape,
+    inUseBytes: z.number().nullable().describe('The current size of etcd; null if etcd hides it.'),
+    quota: z.object({
+      bytes: z.number().nullable().describe('Null if there is no quota, or etcd hides it.'),
+      source: z.enum(['reported', 'configured', 'assumed', 'hidden']),
+    }),
+    sizeBytes: figureSchema.describe(
+      'The size of etcd just before a compaction. The limit is 80 % of the quota.',
+    ),
+    writesPerSecond: figureSchema.describe('Transactions for subscriptions. The limit is a guideline.'),
+    watchEventsPerSecond: figureSchema.describe(
+      'Events that etcd sends to members. The limit is a guideline.',
+    ),
+    ...coverageShape,
+    down: z.array(z.string()).describe('Nodes that are offline or failing over, whose data is missing.'),
+  })
+  .describe('A dry run of a switch. The figures describe etcd mode, whichever mode `to` is.')
+
+export type ModeLoadView = z.output<typeof modeLoadSchema>
+export type ModeEstimateView = z.output<typeof modeEstimateSchema>
 export type ModeStatusView = z.output<typeof modeStatusSchema>
 export type ModeAnswerView = z.output<typeof modeAnswerSchema>
 
@@ -64,4 +118,24 @@ export const modeOps = {
     response: modeAnswerSchema,
     statuses: [200, 202],
   }),
+  // A separate GET route, so that no version can mistake a dry run for a switch.
+  estimate: operation('GET /api/v1/mode/estimate', {
+    summary: 'Estimate the load of etcd mode on etcd, and check a switch without starting it',
+    scope: 'cluster',
+    query: z.strictObject({ to: modeSchema.default('etcd') }),
+    response: modeEstimateSchema,
+  }),
+  load: operation('GET /api/v1/mode/estimate/here', {
+    summary: 'Estimate the load that this node puts on etcd in etcd mode',
+    scope: 'node',
+    merge: views => ({ ...views[0], ...totalLoad(views) }),
+    response: modeLoadSchema,
+  }),
+}
+
+export function totalLoad(views: readonly ModeLoadView[]): Omit<ModeLoadView, 'nodeId' | 'silent'> {
+  return {
+    windowMs: views.length === 0 ? 0 : Math.min(...views.map(({ windowMs }) => windowMs)),
+    ...totals(views, 'members', 'snapshotBytes', 'historyBytes', 'writesPerSecond', 'logWritesPerSecond'),
+  }
 }

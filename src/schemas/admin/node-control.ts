@@ -6,7 +6,13 @@ import type {
   SessionConnection,
 } from '../../../core/ports/operator/node-control.ts'
 import type { Page } from '../../../core/ports/operator/page.ts'
-import type { ModeAnswer, ModeStatus, SubscriptionMode } from '../../../core/ports/subscription-mode.ts'
+import type {
+  EtcdLoad,
+  ModeAnswer,
+  ModeStatus,
+  SubscriptionMode,
+  SwitchCheck,
+} from '../../../core/ports/subscription-mode.ts'
 import type { QoS } from '../../../core/qos.ts'
 import type { LeaderView } from './cluster.ts'
 import type { PayloadView } from './common-schemas.ts'
@@ -109,4 +115,8 @@ export interface NodeControl {
   mode(): ModeStatus
   /** Starts a subscription mode switch. Rejects with COORDINATION_UNAVAILABLE if the outcome is unknown. */
   setMode(to: SubscriptionMode): Promise<ModeAnswer>
+  /** Makes the checks of `setMode` and changes nothing. Rejects with COORDINATION_UNAVAILABLE. */
+  checkMode(to: SubscriptionMode): Promise<SwitchCheck>
+  /** Estimates the load that this member puts on etcd in etcd mode. */
+  etcdModeLoad(): EtcdLoad
 }

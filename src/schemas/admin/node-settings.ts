@@ -36,6 +36,10 @@ const reloadedSchema = z
       .array(z.string())
       .optional()
       .describe('Changed keys that keep their old values until a restart.'),
+    warnings: z
+      .array(z.string())
+      .optional()
+      .describe('Keys that a restart would not apply either, each with its remedy.'),
     silent: z.array(z.string()).optional().describe('Workers that failed to reload or did not respond.'),
   })
   .describe('The password, ACL and certificate files have been reloaded.')

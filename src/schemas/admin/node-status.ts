@@ -14,6 +14,7 @@ export interface ClusterEvent extends Readonly<ClusterStatusView['events'][numbe
   readonly event:
     | `member-${'joined' | 'left' | 'state'}`
     | `link-${'up' | 'down'}`
+    | `mode-${'switching' | 'switched' | 'switch-aborted'}`
     | 'leader-changed'
     | 'suspended'
     | 'resumed'

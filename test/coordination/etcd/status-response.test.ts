@@ -19,13 +19,17 @@ const GIB = 1024 ** 3
 describe('decodeStatusResponse', () => {
   it('reads version, sizes and alarms', () => {
     const expected = { version: '3.6.1', sizeBytes: 4096, sizeInUseBytes: 2048, alarm: 'NOSPACE' }
-    assert.deepEqual(decode(), { ...expected, quotaBytes: 2 * GIB })
+    assert.deepEqual(decode(), { ...expected, quotaBytes: 2 * GIB, quotaSource: 'assumed' })
   })
 
   it('prefers the configured quota, then the reported one, then the etcd default', () => {
     const sixMiB = '60808080' + '03' + '6a020801'
     assert.equal(decode(sixMiB).quotaBytes, 6 * 1024 ** 2)
     assert.equal(decode(sixMiB, 5000).quotaBytes, 5000)
+    assert.deepEqual(
+      [decode(sixMiB).quotaSource, decode(sixMiB, 5000).quotaSource],
+      ['reported', 'configured'],
+    )
     assert.equal(decode(sixMiB, 0).quotaBytes, undefined)
     assert.equal(decode('', 0).quotaBytes, undefined)
     assert.equal(decode('6000').quotaBytes, 2 * GIB)
