@@ -207,7 +207,7 @@ describe('the dashboard in Chromium', function () {
       it('shows the subscription propagation time', async () => {
         await goTo('Cluster')
         await row('node-2', 'ready').waitFor()
-        const spread = page.locator('.tiles div', { hasText: 'subscription propagation' })
+        const spread = page.locator('.tiles div', { hasText: 'propagation time' })
         const panel = await mesh.connect(1, 'panel')
         await panel.subscribeAsync('spreads')
         await spread.getByText(/\d ms/).waitFor()
@@ -468,6 +468,9 @@ describe('the dashboard in Chromium', function () {
           await press('Switch')
           await page.getByText(`Switched to ${mode}`).waitFor()
         }
+        await goTo('Cluster')
+        await row('mode-switched', 'etcd → gossip').waitFor()
+        await page.getByRole('definition').getByText('gossip', { exact: true }).waitFor()
       })
 
       it('drains a node', async () => {

@@ -23,6 +23,7 @@ interface Rules {
 }
 
 interface Dashboard {
+  readonly annotations: { readonly list: readonly { readonly expr: string }[] }
   readonly panels: readonly { readonly targets: readonly { readonly expr: string }[] }[]
 }
 
@@ -37,8 +38,10 @@ describe('the files in deploy/', () => {
   before(async () => {
     const { groups } = parse(await read('deploy/monitoring/alerts.yaml')) as Rules
     rules = groups.flatMap(group => group.rules)
-    const { panels } = JSON.parse(await read('deploy/monitoring/dashboard.json')) as Dashboard
-    queries = [...rules, ...panels.flatMap(({ targets }) => targets)].map(({ expr }) => expr)
+    const { panels, annotations } = JSON.parse(await read('deploy/monitoring/dashboard.json')) as Dashboard
+    queries = [...rules, ...annotations.list, ...panels.flatMap(({ targets }) => targets)].map(
+      ({ expr }) => expr,
+    )
   })
 
   it('query only metrics, labels and label values that a node exports or Prometheus adds', async () => {

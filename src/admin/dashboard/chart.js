@@ -2,9 +2,15 @@
 import uPlot from './uPlot.esm.js'
 import { element } from './dom.js'
 
+/** @typedef {{ atMs: number, label: string, isFailure: boolean }} Mark An event, drawn as a labelled vertical line. */
+
+const LABEL_ROWS = 4
+
 /** A line chart of series sampled at a fixed interval up to the present. */
 export class Chart {
   #plot
+  /** @type {readonly Mark[]} */
+  #marks = []
 
   /**
    * @param {string} caption
@@ -20,11 +26,13 @@ export class Chart {
       stroke: resolved(style.getPropertyValue('--faint')),
       grid: { stroke: resolved(style.getPropertyValue('--line')), width: 1 },
     }
+    const failureColor = resolved(style.getPropertyValue('--bad'))
     this.#plot = new uPlot(
       {
         width: 400,
         height: 190,
         cursor: { drag: { x: false } },
+        hooks: { draw: [plot => drawMarks(plot, this.#marks, axis.stroke, failureColor)] },
         legend: { live: false },
         series: [
           {},
@@ -53,8 +61,10 @@ export class Chart {
   /**
    * @param {number} intervalMs
    * @param {(number | null)[][]} series Of equal length, ending now; null leaves a gap.
+   * @param {readonly Mark[]} marks
    */
-  show(intervalMs, series) {
+  show(intervalMs, series, marks = []) {
+    this.#marks = marks
     const { length } = series[0] ?? []
     const times = Array.from(
       { length },
@@ -67,6 +77,27 @@ export class Chart {
     this.observer.disconnect()
     this.#plot.destroy()
   }
+}
+
+/** @param {uPlot} plot @param {readonly Mark[]} marks @param {string} color @param {string} failureColor */
+function drawMarks(plot, marks, color, failureColor) {
+  const { ctx, bbox } = plot
+  const pixel = devicePixelRatio
+  ctx.save()
+  ctx.font = `${12 * pixel}px system-ui, sans-serif`
+  ctx.textBaseline = 'top'
+  for (const [index, { atMs, label, isFailure }] of marks.entries()) {
+    const x = Math.min(plot.valToPos(atMs / 1000, 'x', true), bbox.left + bbox.width)
+    if (x < bbox.left) continue
+    const isLabelLeft = x > bbox.left + bbox.width / 2
+    // Staggered, so that the labels of close marks stay readable.
+    const y = bbox.top + ((isLabelLeft ? marks.length - 1 - index : index) % LABEL_ROWS) * 15 * pixel
+    ctx.fillStyle = isFailure ? failureColor : color
+    ctx.textAlign = isLabelLeft ? 'right' : 'left'
+    ctx.fillRect(x, y, pixel, bbox.top + bbox.height - y)
+    ctx.fillText(label, x + (isLabelLeft ? -4 : 4) * pixel, y)
+  }
+  ctx.restore()
 }
 
 /** Resolves a CSS color such as `light-dark(…)` to a plain color for the canvas, in the current color scheme. @param {string} color */

@@ -1,5 +1,6 @@
 // @ts-check
 /** @import { ConnectorsView, ConnectorView } from '../../schemas/admin/connectors.ts' */
+/** @import { ModeStatusView } from '../../schemas/admin/mode.ts' */
 /** @import { StatsView } from '../../schemas/admin/stats.ts' */
 /** @import { NodeStatusView } from '../../schemas/admin/status.ts' */
 /** @import { Page } from './page.js' */
@@ -42,15 +43,16 @@ export function clusterPage(main) {
   )
   return {
     async update(status) {
-      /** @type {[Promise<StatsView>, Promise<ConnectorsView>]} */
-      const requests = [ask('api/v1/stats'), ask('api/v1/connectors')]
-      const [stats, { connectors }] = await Promise.all(requests)
+      /** @type {[Promise<StatsView>, Promise<ConnectorsView>, Promise<ModeStatusView>]} */
+      const requests = [ask('api/v1/stats'), ask('api/v1/connectors'), ask('api/v1/mode')]
+      const [stats, { connectors }, mode] = await Promise.all(requests)
       warnings.replaceChildren(...checkWarnings(status), ...connectors.flatMap(connectorWarning))
       const { intervalMs, history } = stats
       missing.replaceChildren(missingData(stats, 'Message rates and resource use there are missing.'))
-      messages.show(intervalMs, [history.received, history.sent, history.dropped])
-      spread.show(intervalMs, [history.propagationMs])
-      tiles.replaceChildren(...summary(status, stats))
+      const marks = switchMarks(status)
+      messages.show(intervalMs, [history.received, history.sent, history.dropped], marks)
+      spread.show(intervalMs, [history.propagationMs], marks)
+      tiles.replaceChildren(...summary(status, stats, mode))
       nodes.replaceChildren(nodeTable(status, stats))
       events.replaceChildren(eventTable(status))
     },
@@ -59,6 +61,14 @@ export function clusterPage(main) {
       spread.close()
     },
   }
+}
+
+/** Returns a chart mark for the end of each mode switch. @param {NodeStatusView} status */
+function switchMarks({ cluster: { events } }) {
+  return events.flatMap(({ atMs, event, detail }) => {
+    if (event === 'mode-switched') return [{ atMs, label: detail, isFailure: false }]
+    return event === 'mode-switch-aborted' ? [{ atMs, label: 'mode switch aborted', isFailure: true }] : []
+  })
 }
 
 /** Renders the checks of the serving node that fail or warn. @param {NodeStatusView} status */
@@ -86,8 +96,8 @@ function connectorWarning({ name, state, messages, oldestMs, partitions }) {
   return [element('p', { class: 'missing failing' }, 'The ', connectorLink(name), text)]
 }
 
-/** @param {NodeStatusView} status @param {StatsView} stats */
-function summary({ cluster: { members } }, { history }) {
+/** @param {NodeStatusView} status @param {StatsView} stats @param {ModeStatusView} mode */
+function summary({ cluster: { members } }, { history }, { mode, switch: current }) {
   const spreadMs = history.propagationMs.findLast(ms => ms !== null) ?? NaN
   const total = (/** @type {'connections' | 'sessions'} */ what) =>
     members.reduce((sum, { load }) => sum + (load?.[what] ?? 0), 0)
@@ -98,7 +108,8 @@ function summary({ cluster: { members } }, { history }) {
     ['sessions', amount(total('sessions'))],
     ['messages in/s', amount(history.received.at(-1) ?? NaN)],
     ['messages out/s', amount(history.sent.at(-1) ?? NaN)],
-    ['subscription propagation', Number.isFinite(spreadMs) ? `${amount(spreadMs)} ms` : '–'],
+    ['subscription mode', current === null ? mode : `${mode} → ${current.to}`],
+    ['propagation time', Number.isFinite(spreadMs) ? `${amount(spreadMs)} ms` : '–'],
   ].map(([name, value]) => element('div', {}, element('dt', {}, name), element('dd', {}, value)))
 }
 
@@ -227,7 +238,7 @@ function eventTable({ cluster: { events } }) {
     latest.map(({ atMs, nodeId, event, detail }) => [
       moment(atMs),
       untrusted(nodeId),
-      event,
+      element('span', { class: event === 'mode-switch-aborted' && 'bad' }, event),
       untrusted(detail),
     ]),
   )
