@@ -1,5 +1,4 @@
-import { get as getHttp, type IncomingMessage } from 'node:http'
-import { get as getHttps } from 'node:https'
+import type { IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import type { EtcdAccess } from './etcd-access.ts'
 
@@ -20,7 +19,7 @@ export async function exportedQuota(
 
 async function quotaOf(endpoint: string, { tls }: EtcdAccess): Promise<number> {
   const url = new URL('/metrics', endpoint)
-  const get = url.protocol === 'https:' ? getHttps : getHttp
+  const { get } = process.getBuiltinModule(url.protocol === 'https:' ? 'node:https' : 'node:http')
   const { rootCertificate: ca, certChain: cert, privateKey: key } = tls ?? {}
   const options = { ca, cert, key, agent: false, signal: AbortSignal.timeout(TIMEOUT_MS) }
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
