@@ -222,7 +222,10 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
 }
 
 /** A cluster usually settles before the deadline of a will that a fault may have delayed, so a lost will would go unreported. */
-async function afterWillDeadlines({ clock }: World, outcomeNow: () => Outcome): Promise<Outcome> {
+export async function afterWillDeadlines(
+  { clock }: Pick<World, 'clock'>,
+  outcomeNow: () => Outcome,
+): Promise<Outcome> {
   const outcome = outcomeNow()
   const deadlineMs = Math.max(...willsFire({ ...outcome, endMs: Infinity }).map(({ atMs }) => atMs))
   if (outcome.unsettled.length > 0 || deadlineMs < clock.now()) return outcome
