@@ -62,6 +62,7 @@ export class TransferOwner {
   readonly #migrations = new Map<ClientId, Migration>()
   readonly #tails = new Map<ClientId, TransferTail>()
   readonly #tailPorts: TailPorts
+  #isClosed = false
 
   constructor(
     ports: Omit<TailPorts, 'turns' | 'done'> & { readonly transport: PeerTransport },
@@ -118,6 +119,7 @@ export class TransferOwner {
 
   /** False if the session is being claimed here or migrating to a third node, or `token` is stale; `to` must then reread the record. */
   #mayHandOver(clientId: ClientId, token: FencingToken, to: NodeId): boolean {
+    if (this.#isClosed) return false // the journal is about to close
     return this.#departures.mayBeGiven(clientId, token, to) && this.#owned.mayRelease(clientId, token)
   }
 
@@ -137,6 +139,7 @@ export class TransferOwner {
   }
 
   close(): void {
+    this.#isClosed = true
     for (const move of this.#migrations.values()) move.timer.cancel()
     for (const tail of this.#tails.values()) tail.close()
     this.#migrations.clear()
