@@ -38,6 +38,8 @@ interface OwnershipContext extends CoordinatorPorts {
 
 /** How long each startup check of stored or staged sessions is retried while the coordination store is unavailable. */
 const VERIFY_TIMEOUT_MS = 30_000
+/** How long a stopping node waits for its published wills. By default, forwards to an unresponsive member are spooled in half that time. */
+const WILLS_TIMEOUT_MS = 2000
 
 export class ClusterOwnership {
   readonly transfer: SessionTransfer
@@ -48,6 +50,7 @@ export class ClusterOwnership {
   readonly #handoffOwner: HandoffOwner
   readonly #check: OwnershipCheck
   readonly #context: OwnershipContext
+  readonly #owned: OwnedSessions
   readonly #held: SessionHolder
 
   constructor(context: OwnershipContext, options: CoordinatorOptions, sessions: SessionPorts) {
@@ -56,7 +59,7 @@ export class ClusterOwnership {
     const held = (this.#held = sessions.held)
     this.#context = context
     const awaitedOwners = (this.awaitedOwners = () => (onOwnerLost === 'wait' ? epoch.awaited : []))
-    const owned = new OwnedSessions(context, storedWillBytesMax)
+    const owned = (this.#owned = new OwnedSessions(context, storedWillBytesMax))
     const shared = {
       ...{ ...context, nodeId, owned, held, onOwnerLost },
       ownIncarnation: () => registration.incarnation,
@@ -172,6 +175,13 @@ export class ClusterOwnership {
   onMembersChanged(members: readonly Member[]): void {
     this.claims.onMembersChanged()
     this.handoff.onMembersChanged(members)
+  }
+
+  /** Waits briefly for unconfirmed wills, which the leader would publish again after this node has left. Undefined if there is no need. */
+  whenWillsConfirmed(): Promise<void> | undefined {
+    return this.#context.presence.isActive()
+      ? this.#owned.unconfirmedWills.drained(WILLS_TIMEOUT_MS)
+      : undefined
   }
 
   /** Stops migrations, record updates and the waits for owners. Resolves when pending releases have been sent or given up. */

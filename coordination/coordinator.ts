@@ -392,8 +392,8 @@ export class Coordinator implements SessionOwnership {
     return this.ownership.claims.setWill(clientId, token, will, dueAtMs)
   }
 
-  storeWillUntil(will: WillRecord, published: Promise<unknown>): void {
-    this.ownership.claims.storeWillUntil(will, published)
+  keepWillUntil(will: WillRecord, confirmed: Promise<unknown>, isOverwritten: boolean): void {
+    this.ownership.claims.keepWillUntil(will, confirmed, isOverwritten)
   }
 
   setExpiry(clientId: ClientId, token: FencingToken, seconds: number): void {

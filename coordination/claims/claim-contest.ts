@@ -311,6 +311,7 @@ export class ClaimContest {
       kind,
       holder ?? self.incarnation,
       this.#observation,
+      this.#context.hasState(this.#request.clientId),
     )
     const recording = willDecision === 'due' ? previousWills.recordDeath(this.#observation) : undefined
     if (recording !== undefined && !(await recording)) return 'unavailable'

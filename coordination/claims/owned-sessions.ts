@@ -11,17 +11,20 @@ import type { CoordinationContext } from '../coordination-context.ts'
 import type { OwnedRecord } from './claim-owned.ts'
 import { newClaimStats, type ClaimStats } from './claim-stats.ts'
 import type { OwnedSession } from './session-readback.ts'
+import { UnconfirmedWills } from './unconfirmed-wills.ts'
 import { WillBudget } from './will-budget.ts'
 
 export class OwnedSessions {
   readonly stats: ClaimStats = newClaimStats()
   readonly wills: WillBudget
+  readonly unconfirmedWills: UnconfirmedWills
   readonly claiming = new Set<ClientId>()
   readonly #records = new Map<ClientId, OwnedRecord>()
 
   /** `storedWillBytesMax` is the byte budget for this node's wills in the coordination store; see `WillBudget`. */
   constructor(context: Pick<CoordinationContext, 'logger' | 'clock'>, storedWillBytesMax?: number) {
     this.wills = new WillBudget(storedWillBytesMax, context, this.stats)
+    this.unconfirmedWills = new UnconfirmedWills(context.clock)
   }
 
   get records(): ReadonlyMap<ClientId, OwnedRecord> {

@@ -25,14 +25,23 @@ export class PreviousWills {
     this.#policy = policy
   }
 
-  /** `holder` is the live incarnation of the owner's node that gives the session up; it is ignored for a dead owner. */
-  decide(request: ClaimRequest, kind: ClaimKind, holder: Incarnation, seen: RecordObservation): WillDecision {
+  /**
+   * `holder` is the live incarnation of the owner's node that gives the session up; it is ignored for a dead owner.
+   * `hasState`: this node has the session, stored or staged.
+   */
+  decide(
+    request: ClaimRequest,
+    kind: ClaimKind,
+    holder: Incarnation,
+    seen: RecordObservation,
+    hasState: boolean,
+  ): WillDecision {
     const { owner, will, deathRecord } = seen
     // A running owner publishes or cancels the will itself.
     if (owner === undefined || (kind !== 'dead' && holder === owner.incarnation)) return 'delete'
     if (request.cleanStart || owner.expiry === 0) return 'due' // the session ends [MQTT-3.1.2-8]
-    // A later incarnation has the session's will in its journal.
-    if (kind !== 'dead') return 'delete'
+    // A later incarnation has the session's will in its journal, unless the session has ended.
+    if (kind !== 'dead') return hasState ? 'delete' : 'due'
     const stored = will && decodeWill(will.value)
     // An offered session has no client that could cancel the will.
     if (stored?.will === undefined || request.offeredBy !== undefined) return 'due'

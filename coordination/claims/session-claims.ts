@@ -34,7 +34,7 @@ import type { OwnedSessions } from './owned-sessions.ts'
 import type { OwnedSession } from './session-readback.ts'
 import { SessionReleases, type Release } from './session-releases.ts'
 import { newNonce } from '../store/store-calls.ts'
-import { storeDetachedWill } from './detached-will.ts'
+import { DetachedWills } from './detached-wills.ts'
 import { OwnerWaits } from './owner-waits.ts'
 import { PreviousWills } from './previous-will.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
@@ -73,6 +73,7 @@ export class SessionClaims {
   readonly #contest: ContestContext
   readonly #releases: SessionReleases
   readonly #rewrites: ClaimRewrites
+  readonly #detachedWills: DetachedWills
   readonly #policy: ClaimPolicy
   readonly #owned: OwnedSessions
   readonly #held: SessionHolder
@@ -123,6 +124,7 @@ export class SessionClaims {
       owned: clientId => this.#owned.get(clientId),
     })
     this.#releases = new SessionReleases(context, keys)
+    this.#detachedWills = new DetachedWills(this.#contest, this.#owned.wills)
     const contest = this.#contest
     this.#failoverWaits = new OwnerWaits(clock, node =>
       contest.liveIncarnation(node) === undefined
@@ -166,6 +168,8 @@ export class SessionClaims {
       const owned = this.#owned.get(clientId)
       if (owned !== undefined) return await this.#claimOwned(request, owned)
       if (this.#context.isSettling?.() === true) return this.#refused('unavailable')
+      if (this.#owned.unconfirmedWills.has(clientId) && !(await this.#secureWills(clientId)))
+        return this.#refused('unavailable')
       this.stats.claims++
       isAdmitted = this.#admission.tryEnter() || (await this.#admission.wait())
       if (!isAdmitted) return this.#refused('unavailable')
@@ -232,15 +236,30 @@ export class SessionClaims {
   ): Promise<boolean> {
     const owned = this.#owned.under(clientId, token)
     if (owned === undefined) return Promise.resolve(false)
+    if (this.#owned.unconfirmedWills.has(clientId)) {
+      const written = new Promise<boolean>(resolve =>
+        this.#owned.unconfirmedWills.after(clientId, () =>
+          resolve(this.setWill(clientId, token, will, dueAtMs)),
+        ),
+      )
+      if (will === undefined) return Promise.resolve(true)
+      return this.#secureWills(clientId).then(isSecured => isSecured && written)
+    }
     const value = this.#chargeWill(clientId, owned, will, dueAtMs)
     if (value !== undefined) return this.#rewrites.putWill(clientId, owned, value)
     if (owned.hasWill) this.#rewrites.deleteWill(clientId, owned)
     return Promise.resolve(true)
   }
 
-  /** Implements `SessionOwnership.storeWillUntil`. */
-  storeWillUntil(will: WillRecord, published: Promise<unknown>): void {
-    void storeDetachedWill(this.#contest, will, published)
+  /** Implements `SessionOwnership.keepWillUntil`. */
+  keepWillUntil(will: WillRecord, confirmed: Promise<unknown>, isOverwritten: boolean): void {
+    const { publisher } = will.publication
+    this.#owned.unconfirmedWills.add(publisher, confirmed, () => this.#detachedWills.store(will, confirmed))
+    if (isOverwritten) void this.#secureWills(publisher, 0)
+  }
+
+  #secureWills(clientId: ClientId, waitMs?: number): Promise<boolean> {
+    return new Promise(resolve => this.#owned.unconfirmedWills.secure(clientId, resolve, waitMs))
   }
 
   /** Implements `SessionOwnership.setExpiry`. */
@@ -269,10 +288,10 @@ export class SessionClaims {
   surrender(clientIds: readonly ClientId[], willsGone: ReadonlySet<ClientId> = new Set()): void {
     for (const clientId of clientIds) {
       const owned = this.#owned.remove(clientId)
-      // This node no longer owns the record, but must still delete its own will key.
-      if (owned?.hasWill === true) this.#addRelease(clientId, this.#releaseOf(clientId, owned.token, owned))
       // A will that is still stored was neither published nor cancelled, and the leader leaves it to this node now that it is back.
       this.#held.surrender(clientId, owned?.hasWill === true && !willsGone.has(clientId))
+      // This node no longer owns the record, but must still delete its own will key.
+      if (owned?.hasWill === true) this.#addRelease(clientId, this.#releaseOf(clientId, owned.token, owned))
     }
   }
 
@@ -314,6 +333,7 @@ export class SessionClaims {
     this.#failoverWaits.close()
     this.#linkWaits.close()
     this.#rewrites.close()
+    this.#detachedWills.close()
     return this.#releases.close()
   }
 
@@ -375,6 +395,8 @@ export class SessionClaims {
   }
 
   #addRelease(clientId: ClientId, release: Release): void {
+    if (this.#owned.unconfirmedWills.has(clientId))
+      return this.#owned.unconfirmedWills.after(clientId, () => this.#addRelease(clientId, release))
     if (this.#releases.add(clientId, release)) return
     this.#context.logger.debug(
       'too many pending releases; the session record stays until it is claimed again',

@@ -27,6 +27,8 @@ import { TailTurns } from './tail-turns.ts'
 import { isJoin, TransferTail, type TailPorts } from './session-transfer-tail.ts'
 import { isCount, type Fields } from '../records/json-record.ts'
 
+type Consent = 'consent' | 'retry'
+
 interface Migration {
   readonly clientId: ClientId
   readonly token: FencingToken
@@ -96,25 +98,23 @@ export class TransferOwner {
   }
 
   onRequest(from: PeerAddress, id: number, clientId: ClientId, token: FencingToken, isClean: boolean): void {
-    if (!this.#mayHandOver(clientId, token, from.nodeId)) {
-      this.#answer(from.nodeId, id, 'retry')
-      return
-    }
-    if (isClean) {
-      this.#answer(from.nodeId, id, this.consentClean(clientId, token, from.nodeId))
-      return
-    }
+    const respond = (answer: Consent): void => this.#answer(from.nodeId, id, answer)
+    if (!this.#mayHandOver(clientId, token, from.nodeId)) return respond('retry')
+    if (isClean) return this.#surrender(clientId, respond)
     const move = this.#newMigration(clientId, token, from.nodeId, id, 0)
     const answer = this.#departures.freeze(clientId, token, from.nodeId, snapshot =>
-      this.#onFrozen(move, snapshot),
+      // The claimant's swap deletes the stored will. If that is not safe yet, the freeze times out.
+      this.#owned.unconfirmedWills.secure(clientId, isSecured => {
+        if (isSecured) this.#onFrozen(move, snapshot)
+      }),
     )
     if (answer === 'frozen') {
       this.#owned.release(clientId)
       return
     }
     this.#drop(move)
-    if (answer === 'busy') this.#answer(from.nodeId, id, 'retry')
-    else this.#answer(from.nodeId, id, this.#surrender(clientId))
+    if (answer === 'busy') respond('retry')
+    else this.#surrender(clientId, respond)
   }
 
   /** False if the session is being claimed here or migrating to a third node, or `token` is stale; `to` must then reread the record. */
@@ -127,8 +127,9 @@ export class TransferOwner {
    * Consents to a takeover by `to` that needs no session state. Returns `retry` if the session is being claimed here or
    * migrating to a third node, or if the claimant's token is stale.
    */
-  consentClean(clientId: ClientId, token: FencingToken, to: NodeId): 'consent' | 'retry' {
-    return this.#mayHandOver(clientId, token, to) ? this.#surrender(clientId) : 'retry'
+  consentClean(clientId: ClientId, token: FencingToken, to: NodeId): Promise<Consent> {
+    if (!this.#mayHandOver(clientId, token, to)) return Promise.resolve('retry')
+    return new Promise(resolve => this.#surrender(clientId, resolve))
   }
 
   /** Called when a link goes down: uses the ownership records to settle the migrations to that node. */
@@ -146,14 +147,15 @@ export class TransferOwner {
     this.#tails.clear()
   }
 
-  #surrender(clientId: ClientId): 'consent' {
+  /** Ends the session. Consent waits for its will, because the claimant's swap deletes the stored one. */
+  #surrender(clientId: ClientId, respond: (answer: Consent) => void): void {
     this.#owned.release(clientId)
     this.#held.surrender(clientId, true)
-    return 'consent'
+    this.#owned.unconfirmedWills.secure(clientId, isSecured => respond(isSecured ? 'consent' : 'retry'))
   }
 
   /** Answers a session request. If the answer cannot be sent, the claimant's request fails as `unreachable`. */
-  #answer(nodeId: NodeId, id: number, answer: 'consent' | 'retry'): void {
+  #answer(nodeId: NodeId, id: number, answer: Consent): void {
     this.#channel.send(nodeId, { type: 'answer', id, answer })
   }
 

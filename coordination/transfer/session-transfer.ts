@@ -137,7 +137,7 @@ export class SessionTransfer {
    * Consents to a takeover by `to` that needs no session state. Returns `retry` if the session is being claimed here or
    * migrating to a third node, or if `token` is stale.
    */
-  consentClean(clientId: ClientId, token: FencingToken, to: NodeId): 'consent' | 'retry' {
+  consentClean(clientId: ClientId, token: FencingToken, to: NodeId): Promise<'consent' | 'retry'> {
     return this.#owner.consentClean(clientId, token, to)
   }
 

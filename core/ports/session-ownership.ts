@@ -246,8 +246,11 @@ export interface SessionOwnership {
   boundUser?(clientId: ClientId): string | undefined
   /** Releases ownership lazily, unless another claim has replaced it in the meantime. */
   release(clientId: ClientId, token: FencingToken): void
-  /** Keeps a due will in the store, independently of its session, so that it survives this node until `published` resolves. */
-  storeWillUntil?(will: WillRecord, published: Promise<unknown>): void
+  /**
+   * Keeps a published will in the store until `confirmed` resolves, whatever happens to its session (PROTOCOL 11.6). `isOverwritten`: a claim
+   * may have replaced the stored will already, so it is written again.
+   */
+  keepWillUntil?(will: WillRecord, confirmed: Promise<unknown>, isOverwritten: boolean): void
   /**
    * Replaces or clears the stored will without a new claim, as when the client disconnects. Resolves to true once stored, false on failure
    * or timeout; clearing resolves immediately and is written lazily. `dueAtMs` (wall clock) is set if the client has disconnected: the will

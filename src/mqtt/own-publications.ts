@@ -32,18 +32,29 @@ export class OwnPublications {
     this.#services = services
   }
 
-  /** Publishes without waiting for the message to be stored or accepted. Calls `done` at once, unless the hook is asynchronous. */
-  publish(message: Publication, origin = BROKER, done: OnOutcome = ignore): void {
-    this.#screen(message, origin, done, passed => done(this.#services.ingress.publish(origin, passed)))
+  /** Publishes without waiting for the message to be stored or accepted. */
+  publish(message: Publication, origin = BROKER): void {
+    this.#screen(message, origin, ignore, passed => this.#services.ingress.publish(origin, passed))
   }
 
-  /** Resolves when a client would be acknowledged, and at any QoS only after the journal has committed. */
-  publishAndWait(message: Publication, origin: PublishOrigin): Promise<Refusal | undefined> {
-    return new Promise(resolve =>
-      this.#screen(message, origin, resolve, passed =>
-        new PendingPublishes(origin, this.#services).add(passed, true, resolve),
-      ),
+  /**
+   * Resolves when a client would be acknowledged, and at any QoS only after the journal has committed. Calls `onRouted` when this node has
+   * routed or refused the message: at once, unless the hook is asynchronous.
+   */
+  publishAndWait(
+    message: Publication,
+    origin: PublishOrigin,
+    onRouted = ignore,
+  ): Promise<Refusal | undefined> {
+    const { promise, resolve } = Promise.withResolvers<Refusal | undefined>()
+    const onStopped: OnOutcome = refusal => {
+      onRouted(refusal)
+      resolve(refusal)
+    }
+    this.#screen(message, origin, onStopped, passed =>
+      onRouted(new PendingPublishes(origin, this.#services).add(passed, true, resolve)),
     )
+    return promise
   }
 
   /** Validates a message and passes it through the hook. Calls either `onPassed` or `onStopped`. */

@@ -334,6 +334,8 @@ export class BrokerNode implements NodeStatusSource {
     this.#loadReports?.cancel()
     this.mqtt.stop()
     if (this.mqtt.ingress.hook !== undefined) await this.mqtt.ingress.hook.whenWillsSettled()
+    const willsConfirmed = this.coordinator.ownership.whenWillsConfirmed()
+    if (willsConfirmed !== undefined) await willsConfirmed
     this.#nodeEvents.leaving()
     this.interest.stop()
     this.retainedBatches.stop()

@@ -25,6 +25,7 @@ import type { HeldSessions } from '../session/held-sessions.ts'
 import { makeSession } from '../queue-port.ts'
 import type { OrphanedMessages } from '../session/orphaned-messages.ts'
 import type { WillScheduler } from '../session/will-scheduler.ts'
+import type { Session } from '../session/session.ts'
 import { SessionRights } from '../session/session-rights.ts'
 
 interface EstablisherComponents {
@@ -45,6 +46,8 @@ export class SessionEstablisher {
   readonly #connacks: ConnackEncoder
   /** CONNECTs that wait for a claim that is not their user's, because its outcome decides whom the session is bound to. */
   readonly #deferred = new Map<ClientId, ConnectRequest[]>()
+  /** Tokens of the sessions that `#publishReplacedWill` has ended, while their claims are in progress. */
+  readonly #endedEarly = new Map<ClientId, FencingToken>()
 
   constructor(services: ConnectionServices, components: EstablisherComponents) {
     this.#services = services
@@ -86,10 +89,22 @@ export class SessionEstablisher {
     const hasWill = request.will !== undefined || session?.will !== undefined
     const isChanged = request.expiryIntervalSeconds !== session?.expiryIntervalSeconds
     const isUnbound = user !== undefined && ownership.boundUser?.(clientId) === undefined
+    if (session?.isClaimed === true) this.#publishReplacedWill(session, request)
     // In case this node fails, a claim writes the will (space permitting) to the coordination store before CONNACK. It also writes the
     // expiry, but may do that later.
     if (session?.isClaimed !== true || hasWill || isChanged || isUnbound) this.#claim(request, user)
     else this.#establish(request, session.token, true)
+  }
+
+  /** A claim overwrites the stored will, so a takeover that makes that will due happens before the claim (PROTOCOL 11.6). */
+  #publishReplacedWill(session: Session, { cleanStart }: ConnectRequest): void {
+    const { clientId, token, will, expiryIntervalSeconds } = session
+    const isEnding = cleanStart || expiryIntervalSeconds === 0
+    if (will === undefined || session.standing !== 'current' || (!isEnding && will.delaySeconds > 0)) return
+    this.#held.replaceClient(session)
+    if (!isEnding) return this.#held.markOffline(session)
+    this.#held.end(session, expiryIntervalSeconds > 0 ? 'anew' : 'connection', true)
+    this.#endedEarly.set(clientId, token)
   }
 
   /** Claims a session that has no connected client. Resolves to false if the claim fails or cannot start. */
@@ -192,7 +207,10 @@ export class SessionEstablisher {
 
   #onClaimed(clientId: ClientId, claimed: ConnectRequest | undefined, answer: ClaimAnswer): void {
     const request = this.#claims.get(clientId)
+    const endedToken = this.#endedEarly.get(clientId)
+    this.#endedEarly.delete(clientId)
     if (answer.status === 'refused') {
+      if (endedToken !== undefined) this.#services.ownership.release(clientId, endedToken)
       this.#claims.delete(clientId)
       if (request !== undefined) this.#refuse(request, answer.reason)
       this.#storeWillAndExpiry(clientId)
@@ -208,7 +226,7 @@ export class SessionEstablisher {
     const isResumable = isIntact && expected !== undefined && compareTokens(session.token, expected) === 0
     if (request === undefined) this.#finishClaimWithoutClient(clientId, token, isResumable)
     else {
-      this.#establish(request, token, isResumable)
+      this.#establish(request, token, isResumable, endedToken !== undefined)
       // A claim that this CONNECT did not start has stored another will and expiry, which must be overwritten.
       if (claimed !== request) this.#storeWillAndExpiry(clientId)
     }
@@ -247,7 +265,13 @@ export class SessionEstablisher {
     this.#services.journal.putSession(session.record())
   }
 
-  #establish(request: ConnectRequest, token: FencingToken, isResumable: boolean): void {
+  /** `isReplacement`: the client's previous session ended just before the claim, so its tenant gains no session. */
+  #establish(
+    request: ConnectRequest,
+    token: FencingToken,
+    isResumable: boolean,
+    isReplacement = false,
+  ): void {
     const { clientId, connection, cleanStart } = request
     const { journal } = this.#services
     this.#held.endIfOverdue(clientId)
@@ -259,7 +283,7 @@ export class SessionEstablisher {
       held !== undefined && isResumable && !isInherited && !cleanStart && held.expiryIntervalSeconds > 0
     if (held !== undefined) this.#held.replaceClient(held)
     // Checked after the claim, which brings an existing session here.
-    else if (this.#isTenantFull(connection.tenant)) this.#refuse(request, 'tenant-full')
+    else if (!isReplacement && this.#isTenantFull(connection.tenant)) this.#refuse(request, 'tenant-full')
     // A migration suspends the will, and ending the session publishes only a pending one.
     if (held !== undefined && isResumable && !isPresent) this.#held.resumeWill(held)
     if (connection.state === 'closed') {

@@ -255,17 +255,13 @@ export class HeldSessions implements SessionHolder {
   /** Publishes or schedules an offline client's will, with the delay counted from its disconnect time. Does nothing before `serve`. */
   resumeWill(session: Session): void {
     const will = this.#isServing ? this.#remainingWill(session) : undefined
-    if (will === undefined) return
-    this.#wills.connectionLost(session, will)
-    if (!this.#wills.isPending(session.clientId)) session.saveWill(undefined)
+    if (will !== undefined) this.#wills.connectionLost(session, will)
   }
 
   /** Call when a session begins to migrate. A will that waits only for `serve` is published now, or the client's return would cancel it. */
   publishDueWill(session: Session): void {
     const will = this.#isServing ? undefined : this.#remainingWill(session)
-    if (will?.delaySeconds !== 0) return
-    this.#wills.connectionLost(session, will, true)
-    session.saveWill(undefined)
+    if (will?.delaySeconds === 0) this.#wills.connectionLost(session, will, true)
   }
 
   /** Returns an offline client's will with the rest of its delay. */

@@ -272,10 +272,20 @@ export class Session extends SessionDelivery implements LocalDelivery {
 
   /** Sets or clears the session's will, in the journal too if the session is journaled. */
   saveWill(will: Will | undefined): void {
+    if (will === undefined && this.will === undefined) return // the journal may still need a published will
     this.will = will
     if (!this.isJournaled) return
     if (will === undefined) this.services.journal.deleteWill(this.clientId)
     else this.services.journal.putWill(this.clientId, willRecord(will))
+  }
+
+  /** Clears a published will. The journal keeps it until `confirmed` resolves, so that the next incarnation can publish it again. */
+  clearWillAfter(confirmed: Promise<unknown>): void {
+    this.will = undefined
+    void confirmed.then(() => {
+      if (this.isJournaled && !this.isEnded && this.will === undefined)
+        this.services.journal.deleteWill(this.clientId)
+    })
   }
 
   /**

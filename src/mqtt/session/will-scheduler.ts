@@ -3,7 +3,7 @@
  * section 3.1.3.2.2). On the cluster leader it also publishes the wills of dead nodes.
  *
  * A will keeps the id it got at CONNECT, so nodes and sessions that remember the id drop a repeat. Invariant: each pending will fires once
- * or is cancelled. After it fires, its copy in the coordination store is removed lazily.
+ * or is cancelled. After it fires, it stays in the journal and the coordination store until its publication is confirmed (PROTOCOL 11.6).
  */
 import type { ClientId, FencingToken } from '../../../core/ids.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
@@ -23,7 +23,7 @@ interface WillServices extends Pick<
   MqttServices,
   'clock' | 'timeline' | 'logger' | 'stats' | 'ownership' | 'access' | 'storesWillIdentity'
 > {
-  readonly publications: Pick<OwnPublications, 'publish' | 'publishAndWait'>
+  readonly publications: Pick<OwnPublications, 'publishAndWait'>
 }
 
 interface WillOwner {
@@ -32,7 +32,7 @@ interface WillOwner {
   readonly expiryIntervalSeconds: number
   /** The will currently stored for the session. */
   readonly will: Will | undefined
-  saveWill(will: undefined): void
+  clearWillAfter(confirmed: Promise<unknown>): void
   readonly rights: SessionRights
 }
 
@@ -109,7 +109,6 @@ export class WillScheduler {
     this.cancel(clientId)
     const { owner, will, token } = pending
     this.#publishOf(owner, will)
-    if (owner.will?.publication === will.publication) owner.saveWill(undefined)
     this.#keep(clientId, token, undefined)
   }
 
@@ -132,17 +131,16 @@ export class WillScheduler {
     if (!this.#claims.has(clientId)) void this.#services.ownership.setWill(clientId, token, will, dueAtMs)
   }
 
-  #publishOf({ clientId, rights }: WillOwner, will: Will): void {
+  #publishOf(owner: WillOwner, will: Will): void {
     const { publications, ownership } = this.#services
-    const published = Promise.withResolvers<void>()
-    let isWaitingForHook = true
-    publications.publish(this.#messageOf(will), originOf(clientId, rights), refusal => {
-      isWaitingForHook = false
-      published.resolve()
-      this.#report(clientId, refusal)
-    })
-    // The session's copies of the will are deleted now, although the hook has yet to return.
-    if (isWaitingForHook) ownership.storeWillUntil?.(this.recordOf(will, rights), published.promise)
+    const { clientId, rights } = owner
+    const confirmed = publications.publishAndWait(
+      this.#messageOf(will),
+      originOf(clientId, rights),
+      refusal => this.#report(clientId, refusal),
+    )
+    if (owner.will?.publication === will.publication) owner.clearWillAfter(confirmed)
+    ownership.keepWillUntil?.(this.recordOf(will, rights), confirmed, this.#claims.has(clientId))
   }
 
   #report(clientId: ClientId, refusal: Refusal | undefined): void {

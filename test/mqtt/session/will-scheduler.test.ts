@@ -82,7 +82,7 @@ describe('WillScheduler', () => {
     token,
     expiryIntervalSeconds: 100,
     will: undefined,
-    saveWill() {},
+    clearWillAfter() {},
     rights: SessionRights.unidentified,
   }
 
