@@ -18,6 +18,8 @@ const SETTLING_MS_MAX = 20_000
 const SETTLING_MS_MIN = routingDefaults.barrierTimeoutMs + 100
 const DIVERGENCE_SAMPLES = 300
 const PROGRESS_PARTS = 40
+/** The part of the reported progress that stands for forming the cluster, which takes minutes with hundreds of nodes. */
+const FORMING_SHARE = 0.25
 
 type Counts = Pick<PointResult, 'gossip' | 'stream'> & {
   readonly etcd: Omit<PointResult['etcd'], 'storedBytes'>
@@ -59,7 +61,9 @@ class PointRun {
     const { clock, log } = this.#cluster
     const { seconds, partition, heartbeatMs } = this.#settings
     await this.#cluster.start()
+    const reports = clock.repeat(10, () => onProgress(FORMING_SHARE * this.#formedShare()))
     const formedMs = await this.#form()
+    reports.cancel()
     if (formedMs === undefined)
       return this.#result(
         0,
@@ -74,7 +78,7 @@ class PointRun {
     this.#sampleDivergence(beginMs, seconds * 1000)
     for (let part = 1; part <= PROGRESS_PARTS; part++) {
       await clock.advance((seconds * 1000) / PROGRESS_PARTS)
-      onProgress(part / PROGRESS_PARTS)
+      onProgress(FORMING_SHARE + ((1 - FORMING_SHARE) * part) / PROGRESS_PARTS)
     }
     const counted = difference(this.#counts(), before)
     for (let waitedMs = 0; waitedMs < SETTLING_MS_MAX; waitedMs += 100) {
@@ -93,6 +97,13 @@ class PointRun {
       await clock.advance(50)
     }
     return undefined
+  }
+
+  /** Estimates how far the cluster has formed: each node fetches the interest of every other. */
+  #formedShare(): number {
+    const { nodes } = this.#settings
+    const fetched = this.#cluster.stats.reduce((sum, { repairsReceived }) => sum + repairsReceived, 0)
+    return Math.min(1, fetched / (nodes * (nodes - 1)))
   }
 
   #sampleDivergence(beginMs: number, durationMs: number): void {

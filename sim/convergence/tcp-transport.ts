@@ -90,7 +90,9 @@ export class TcpTransport implements PeerTransport {
     if (link === undefined) return false
     const { costs, onSent } = this.#context
     const { remote } = link
-    const copy = new Uint8Array(frame)
+    // Node's buffer pool is much cheaper than an ArrayBuffer per frame.
+    const { buffer, byteOffset } = Buffer.from(frame)
+    const copy = new Uint8Array(buffer, byteOffset, frame.length)
     const costMs = frameCostMs(costs, copy.length)
     this.#process.core.spend(costMs)
     link.hasSent = true
