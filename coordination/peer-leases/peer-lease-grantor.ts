@@ -34,7 +34,7 @@ export class PeerLeaseGrantor {
     const grantedMs = Math.min(forMs, this.#peerLeaseMs)
     const untilMs = this.#clock.now() + grantedMs
     if (untilMs > (this.#granted.get(key) ?? 0)) this.#granted.set(key, untilMs)
-    this.#clock.schedule(grantedMs, () => this.#forgetLapsed(key))
+    this.#clock.schedule(grantedMs, () => this.#forgetLapsed(key, untilMs))
     return grantedMs
   }
 
@@ -60,9 +60,14 @@ export class PeerLeaseGrantor {
     if (revision > (this.#refused.get(key) ?? Infinity)) this.#refused.delete(key)
   }
 
-  #forgetLapsed(key: string): void {
-    const untilMs = this.#granted.get(key)
-    if (untilMs === undefined || untilMs > this.#clock.now()) return
+  #forgetLapsed(key: string, untilMs: number): void {
+    if (this.#granted.get(key) !== untilMs) return
+    const leftMs = untilMs - this.#clock.now()
+    if (leftMs > 0) {
+      // Timers can fire slightly early. Without another one, an unregistered holder would stay a member.
+      this.#clock.schedule(Math.ceil(leftMs), () => this.#forgetLapsed(key, untilMs))
+      return
+    }
     this.#granted.delete(key)
     this.#onLapsed()
   }
