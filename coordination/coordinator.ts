@@ -367,6 +367,10 @@ export class Coordinator implements SessionOwnership {
     return this.presence.isActive()
   }
 
+  isStoreUnreachable(): boolean {
+    return this.presence.isOnPeerLeases
+  }
+
   claim(request: ClaimRequest): Promise<ClaimAnswer> {
     return this.ownership.claim(request)
   }

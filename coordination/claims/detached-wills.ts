@@ -6,6 +6,7 @@ import { Backoff } from '../../core/backoff.ts'
 import type { CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
 import type { ContestContext } from './claim-contest.ts'
+import type { UnconfirmedWills } from './unconfirmed-wills.ts'
 import type { WillBudget } from './will-budget.ts'
 
 type DetachedContext = Pick<ContestContext, 'batcher' | 'clock' | 'random' | 'keys' | 'nodeId' | 'self'>
@@ -15,13 +16,15 @@ const WRITE_TIMEOUT_MS = 3000
 export class DetachedWills {
   readonly #context: DetachedContext
   readonly #budget: WillBudget
+  readonly #unconfirmed: UnconfirmedWills
   /** The values of the keys that may be in the store. */
   readonly #values = new Map<string, Uint8Array>()
   #isClosed = false
 
-  constructor(context: DetachedContext, budget: WillBudget) {
+  constructor(context: DetachedContext, budget: WillBudget, unconfirmed: UnconfirmedWills) {
     this.#context = context
     this.#budget = budget
+    this.#unconfirmed = unconfirmed
   }
 
   /** Stores the will until `confirmed` resolves. Resolves to false if the write fails; it may then be retried. Never rejects. */
@@ -34,7 +37,8 @@ export class DetachedWills {
     if (value === undefined) return true
     if (!this.#values.has(key)) {
       this.#values.set(key, value)
-      void confirmed.then(() => this.#delete(key)).then(() => this.#budget.refund(publisher, value.length))
+      const deleted = confirmed.then(() => this.#delete(key))
+      this.#unconfirmed.addCopy(deleted.then(() => this.#budget.refund(publisher, value.length)))
     }
     return this.#write({ type: 'put', key, value })
   }

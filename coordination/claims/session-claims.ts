@@ -124,7 +124,7 @@ export class SessionClaims {
       owned: clientId => this.#owned.get(clientId),
     })
     this.#releases = new SessionReleases(context, keys)
-    this.#detachedWills = new DetachedWills(this.#contest, this.#owned.wills)
+    this.#detachedWills = new DetachedWills(this.#contest, this.#owned.wills, this.#owned.unconfirmedWills)
     const contest = this.#contest
     this.#failoverWaits = new OwnerWaits(clock, node =>
       contest.liveIncarnation(node) === undefined

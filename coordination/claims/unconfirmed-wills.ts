@@ -19,6 +19,8 @@ const DETACH_AFTER_MS = 250
 export class UnconfirmedWills {
   readonly #clock: Clock
   readonly #byClient = new Map<ClientId, Unconfirmed>()
+  #copyCount = 0
+  #onDrained: (() => void) | undefined
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -35,6 +37,7 @@ export class UnconfirmedWills {
       if (!entry.wills.delete(will) || entry.wills.size > 0) return
       this.#byClient.delete(clientId)
       for (const action of entry.waiting) action()
+      if (this.#isDrained) this.#onDrained?.()
     }
     const will = async (): Promise<void> => {
       if (await detach()) remove()
@@ -68,18 +71,28 @@ export class UnconfirmedWills {
     entry.waiting.push(onSecured)
   }
 
-  /** Resolves when the clients that are listed now have left the list, or after `timeoutMs`. Returns undefined if there are none. */
+  /** Makes `drained` wait for the deletion of a detached copy. */
+  addCopy(deleted: Promise<void>): void {
+    this.#copyCount++
+    void deleted.then(() => {
+      this.#copyCount--
+      if (this.#isDrained) this.#onDrained?.()
+    })
+  }
+
+  /** Resolves when no will is listed or has a detached copy, or after `timeoutMs`. Returns undefined if there is none. Call it only once. */
   drained(timeoutMs: number): Promise<void> | undefined {
-    let left = this.#byClient.size
-    if (left === 0) return undefined
+    if (this.#isDrained) return undefined
     return new Promise(resolve => {
       const timer = this.#clock.schedule(timeoutMs, resolve)
-      const onRemoved = (): void => {
-        if (--left > 0) return
+      this.#onDrained = () => {
         timer.cancel()
         resolve()
       }
-      for (const { waiting } of this.#byClient.values()) waiting.push(onRemoved)
     })
+  }
+
+  get #isDrained(): boolean {
+    return this.#byClient.size === 0 && this.#copyCount === 0
   }
 }

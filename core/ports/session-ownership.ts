@@ -244,6 +244,8 @@ export interface SessionOwnership {
   claimAtOnce?(request: ClaimRequest): FencingToken | undefined
   /** Returns the `ClaimRequest.user` of a session that this node owns; undefined if it is not owned here or not bound. */
   boundUser?(clientId: ClientId): string | undefined
+  /** True while this node serves without the coordination store, so that a claim that needs a write is likely to be refused. */
+  isStoreUnreachable?(): boolean
   /** Releases ownership lazily, unless another claim has replaced it in the meantime. */
   release(clientId: ClientId, token: FencingToken): void
   /**

@@ -89,6 +89,8 @@ export interface PublishOrigin {
   readonly username?: string | undefined
   /** Absent if no ACL applies. */
   readonly rights?: Pick<ClientRights, 'mayWrite'> | undefined
+  /** True if the outcome does not wait for slow subscribers, because there is no publisher to slow down. */
+  readonly ignoresBackpressure?: boolean
   /** The session of a connected client. */
   readonly session?: (Subscriber & { readonly queueDeliveries: QueueDeliveries | undefined }) | undefined
 }

@@ -15,6 +15,8 @@ const PUBACK = packetType.puback
 const PUBREL = packetType.pubrel
 
 interface AcknowledgementOwner {
+  /** True if slow subscribers do not delay the slots. */
+  readonly ignoresBackpressure?: boolean
   /** Called when a slot's message has been accepted by all its destinations, or a SUBACK's barrier wait has ended. */
   onSettled(): void
   /** Called when a slow subscriber starts or stops delaying a slot's acknowledgement. */
@@ -90,12 +92,14 @@ export class AcknowledgementSlot implements Acceptance {
   }
 
   hold(): void {
+    if (this.#queue.owner.ignoresBackpressure === true) return
     this.heldCount++
     this.#queue.heldCount++
     this.#queue.owner.onBackpressureChanged()
   }
 
   releaseHold(): void {
+    if (this.#queue.owner.ignoresBackpressure === true) return
     this.heldCount--
     this.#queue.heldCount--
     this.#queue.owner.onBackpressureChanged()

@@ -101,6 +101,8 @@ export class SessionEstablisher {
     const { clientId, token, will, expiryIntervalSeconds } = session
     const isEnding = cleanStart || expiryIntervalSeconds === 0
     if (will === undefined || session.standing !== 'current' || (!isEnding && will.delaySeconds > 0)) return
+    // The connected client could not return, and its successor would be refused.
+    if (this.#services.ownership.isStoreUnreachable?.() === true) return
     this.#held.replaceClient(session)
     if (!isEnding) return this.#held.markOffline(session)
     this.#held.end(session, expiryIntervalSeconds > 0 ? 'anew' : 'connection', true)

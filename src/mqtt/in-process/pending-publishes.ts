@@ -32,6 +32,10 @@ export class PendingPublishes implements Flushable {
     this.#onProgress = onProgress
   }
 
+  get ignoresBackpressure(): boolean {
+    return this.#origin.ignoresBackpressure === true
+  }
+
   /**
    * Publishes a validated message. With `awaitsCommit`, the outcome also waits for all journal writes so far, even at QoS 0. Returns the
    * refusal if it is known already, but `done` has yet to be called.

@@ -136,7 +136,7 @@ export class WillScheduler {
     const { clientId, rights } = owner
     const confirmed = publications.publishAndWait(
       this.#messageOf(will),
-      originOf(clientId, rights),
+      { ...originOf(clientId, rights), ignoresBackpressure: true },
       refusal => this.#report(clientId, refusal),
     )
     if (owner.will?.publication === will.publication) owner.clearWillAfter(confirmed)

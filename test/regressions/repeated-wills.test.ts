@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict'
+import { STORE } from '../../sim/world/network-conditions.ts'
+import { ClusterWorld } from '../node/support/cluster-world.ts'
+import { advanceUntil, brokerOf } from './support.ts'
+
+const WITH_WILL = { willDelaySeconds: 0 }
+
+describe('A takeover of a client with a will', () => {
+  let world: ClusterWorld
+
+  beforeEach(async () => {
+    world = await ClusterWorld.start(1)
+    const device = await world.connect('device', 'node-0', WITH_WILL)
+    device.disableReconnect()
+  })
+
+  /** A repeat of a retained will would overwrite the status that the client has published since. */
+  async function assertStopRepeatsNothing(): Promise<void> {
+    void brokerOf(world.node('node-0')).stop()
+    await world.clock.advance(20_000)
+    for (const node of world.nodes.slice(1)) assert.equal(brokerOf(node).mqtt.stats.willsPublished, 0)
+  }
+
+  for (const nodeId of ['node-0', 'node-1']) {
+    it(`does not wait for a slow subscriber on ${nodeId}`, async () => {
+      await world.subscribe('slow', nodeId, 'w/#', { answer: () => undefined })
+      const { mqtt } = brokerOf(world.node(nodeId))
+      const { services } = mqtt.sessions.sessions.get('slow') ?? assert.fail()
+      Object.assign(services.options, { queueMessagesMax: 1 })
+      const publisher = await world.connect('publisher', nodeId)
+      await advanceUntil(world, () => {
+        publisher.publish('w/other', 1)
+        return mqtt.slow.heldTotal > 0
+      })
+      const returned = await world.connect('device', 'node-2', WITH_WILL)
+      assert.equal(returned.isConnected, true)
+      await assertStopRepeatsNothing()
+    })
+  }
+
+  it('leaves no detached copy to the leader if the old owner then stops', async () => {
+    await world.subscribe('observer', 'node-1', 'w/#')
+    world.conditions.slow('node-1', 'node-0', 700)
+    const returned = await world.connect('device', 'node-2', WITH_WILL)
+    await advanceUntil(world, () => returned.isConnected)
+    await assertStopRepeatsNothing()
+  })
+
+  it('changes nothing if it is refused during an outage of the store', async () => {
+    const { coordinator, mqtt } = brokerOf(world.node('node-0'))
+    for (const { nodeId } of world.nodes) world.conditions.block(nodeId, STORE)
+    await advanceUntil(world, () => coordinator.presence.isOnPeerLeases, 500)
+    await world.connect('device', 'node-0', { ...WITH_WILL, cleanStart: true })
+    await advanceUntil(world, () => mqtt.stats.connectsRefused > 0, 500)
+    assert.equal(mqtt.sessions.sessions.get('device')?.isConnected, true)
+    assert.equal(mqtt.stats.willsPublished, 0)
+  })
+})
