@@ -175,6 +175,24 @@ describe('tenants on one node', function () {
     assert.throws(() => map(record), /begins with \$/)
   })
 
+  it('keep the session slot of a client with a will during its takeover', async () => {
+    await change(node, 'PATCH', 'tenants/acme', { sessionsMax: 1 })
+    const device = {
+      ...PERSISTENT,
+      clean: true,
+      clientId: 'device',
+      will: { topic: 'status', payload: Buffer.from('off') },
+    }
+    await login(node, 'acme:u', device)
+    for (let i = 0; i < 10; i++) {
+      const [code] = await Promise.all([
+        loginCode(node, 'acme:u', { clientId: `other-${i}`, ...PERSISTENT }),
+        login(node, 'acme:u', device),
+      ])
+      assert.equal(code, 0x97)
+    }
+  })
+
   it('have quotas that affect no other tenant', async () => {
     await change(node, 'PATCH', 'tenants/acme', { sessionsMax: 2, usersMax: 2, retainedMax: 1 })
     const batch = { users: [{ name: 'acme:b' }, { name: 'acme:c' }] }

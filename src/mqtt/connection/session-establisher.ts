@@ -6,6 +6,7 @@
  * a journaled session is sent only after its commit; Session Present is 1 only if the session is on this node or has migrated here
  * [MQTT-3.2.2-3].
  */
+import { tenantOfClientId } from '../../../core/directory/tenant-names.ts'
 import { NEVER_EXPIRES } from '../../../core/limits.ts'
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../../core/ids.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
@@ -169,7 +170,10 @@ export class SessionEstablisher {
   #isTenantFull(tenant: string | undefined): boolean {
     if (tenant === undefined) return false
     const quotas = this.#services.access.policy.rules?.tenants?.active.get(tenant)
-    return this.#held.sessionsOf(tenant) >= (quotas?.sessionsMax ?? Infinity)
+    const free = (quotas?.sessionsMax ?? Infinity) - this.#held.sessionsOf(tenant)
+    if (free > this.#endedEarly.size) return false
+    // A session that is being replaced keeps its slot.
+    return free <= [...this.#endedEarly.keys()].filter(id => tenantOfClientId(id) === tenant).length
   }
 
   #claim(request: ConnectRequest, user: string | undefined): void {
