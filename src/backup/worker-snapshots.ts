@@ -61,7 +61,7 @@ export async function fetchSnapshot(directory: SocketDirectory, index: number): 
     socket.destroy()
     throw new GrapevineError(
       'BACKUP_FAILED',
-      `worker ${index} did not provide its snapshot (${errorMessage(error)}); check that it is ready and not overloaded, then retry`,
+      `worker ${index} did not provide its snapshot (${errorMessage(error)}); check that it is ready, and has logged no overload or damage, then retry`,
     )
   }
   socket.setTimeout(PAUSE_MS_MAX, () => socket.destroy(new Error(`no response within ${PAUSE_MS_MAX} ms`)))

@@ -71,6 +71,10 @@ describe('A single node with a damaged LevelDB', function () {
     return Number(new RegExp(`damaged_records_total{.*outcome="${outcome}".*} (\\d+)`).exec(metrics)?.[1])
   }
 
+  async function backUp(): Promise<Buffer> {
+    return gunzipSync(await (await fetch(`${node.adminUrl}/api/v1/backup`, { method: 'POST' })).bytes())
+  }
+
   /** Opens the closed store without the broker, which moves the log's rows into a table. */
   async function withLevel(use: (level: Level<string, Buffer>) => Promise<void>): Promise<void> {
     const level = new Level<string, Buffer>(storeDir(), { valueEncoding: 'buffer' })
@@ -91,10 +95,18 @@ describe('A single node with a damaged LevelDB', function () {
   })
 
   it('fails a backup that finds damage, and has the repaired message in the next one', async () => {
-    const backUp = async (): Promise<Buffer> =>
-      gunzipSync(await (await fetch(`${node.adminUrl}/api/v1/backup`, { method: 'POST' })).bytes())
     await start({ scrubBytesPerSecond: 0 })
     await damageAt(storeDir(), MARK, flipBit)
+    await assert.rejects(backUp())
+    assert.ok((await backUp()).includes(payloads[5]!))
+  })
+
+  it('can still be backed up once it has reported damage that it cannot repair', async () => {
+    // The key sorts among the settings, which a salvage must not lose.
+    const value = createHash('sha512').digest('base64')
+    await withLevel(level => level.put('coordination/padding', Buffer.from(value)))
+    await start({ scrubBytesPerSecond: 0 })
+    await damageAt(storeDir(), value, garble)
     await assert.rejects(backUp())
     assert.ok((await backUp()).includes(payloads[5]!))
   })

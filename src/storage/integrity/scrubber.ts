@@ -132,7 +132,9 @@ export class Scrubber {
     const assertNoFindings = (): void => {
       if (this.findings > findings) throw new Error('the store is damaged and is being repaired; retry')
     }
-    await store.disk.files?.verify(ALL_KEYS).catch((error: unknown) => this.#failed(error))
+    // Each attempt to salvage a file reopens the store, which ends the snapshot.
+    if (!this.#isUnrepairable)
+      await store.disk.files?.verify(ALL_KEYS).catch((error: unknown) => this.#failed(error))
     assertNoFindings()
     for await (const page of pages) {
       store.check(page)
