@@ -25,8 +25,8 @@ describe('A takeover of a client with a will', () => {
     it(`does not wait for a slow subscriber on ${nodeId}`, async () => {
       await world.subscribe('slow', nodeId, 'w/#', { answer: () => undefined })
       const { mqtt } = brokerOf(world.node(nodeId))
-      const { services } = mqtt.sessions.sessions.get('slow') ?? assert.fail()
-      Object.assign(services.options, { queueMessagesMax: 1 })
+      const session = mqtt.sessions.sessions.get('slow') ?? assert.fail()
+      Object.assign(session['services'].options, { queueMessagesMax: 1 })
       const publisher = await world.connect('publisher', nodeId)
       await advanceUntil(world, () => {
         publisher.publish('w/other', 1)
