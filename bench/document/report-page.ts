@@ -1,6 +1,7 @@
 import { escapeHtml } from './page/escape-html.ts'
 import { barPlot } from './page/bar-plot.ts'
 import { heatPlot } from './page/heat-plot.ts'
+import { intervalPlot } from './page/interval-plot.ts'
 import { linePlot } from './page/line-plot.ts'
 import { pageStyle } from './page/page-style.ts'
 import type { Cell, Chart, Report, Section, Table } from './report.ts'
@@ -65,6 +66,8 @@ function chartHtml(chart: Chart): string {
   switch (chart.kind) {
     case 'lines':
       return linePlot(chart)
+    case 'intervals':
+      return intervalPlot(chart)
     case 'bars':
       return barPlot(chart)
     case 'heat':

@@ -2,7 +2,7 @@ import type { Cell, Report, Section, Table } from './report.ts'
 
 /** Renders the report for a terminal, without charts or a trailing newline. */
 export function reportText(report: Report): string {
-  return [`${report.title}\n${report.subtitle}`, ...report.sections.map(sectionText)].join('\n\n')
+  return [`${report.title}\n${wrapped(report.subtitle)}`, ...report.sections.map(sectionText)].join('\n\n')
 }
 
 /** Maximum width of prose. Tables are not wrapped. */

@@ -27,7 +27,7 @@ export interface Table {
 export type Cell =
   string | { readonly text: string; readonly verdict: 'good' | 'warn' | 'bad'; readonly note?: string }
 
-export type Chart = LineChart | BarChart | HeatMap
+export type Chart = LineChart | IntervalChart | BarChart | HeatMap
 
 interface Axis {
   /** The axis label, including the unit. */
@@ -47,6 +47,27 @@ export interface LineChart {
   }[]
   /** Spans of x to shade, such as a partition. */
   readonly spans?: readonly { readonly from: number; readonly to: number; readonly label: string }[]
+}
+
+/** Estimates with confidence intervals against one parameter. An axis is logarithmic if its values span a wide range. */
+export interface IntervalChart {
+  readonly kind: 'intervals'
+  readonly title: string
+  readonly xLabel: string
+  readonly yLabel: string
+  /** The meaning of `hasFailed`, for the reader. */
+  readonly failureLabel: string
+  readonly series: readonly { readonly name: string; readonly points: readonly IntervalPoint[] }[]
+}
+
+/** The estimate `y` and its bounds can be Infinity. */
+export interface IntervalPoint {
+  /** A number, or the name of a category. */
+  readonly x: number | string
+  readonly y: number
+  readonly low: number
+  readonly high: number
+  readonly hasFailed: boolean
 }
 
 /** Grouped or stacked bars per category. */

@@ -1,24 +1,30 @@
-import { constantMeanings, type ConstantName, type Constants } from '../constants/constants.ts'
-import { GrapevineError } from '../../core/errors.ts'
-import { convergenceReport } from './convergence-report.ts'
-import { costsOf, usedConstants, type PointResult } from './point.ts'
-import { parseScenario, pointsOf, type Scenario } from './scenario.ts'
-import { sweep, type SweepOptions } from './sweep.ts'
 import type { Report } from '../../bench/document/report.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import { constantMeanings, type ConstantName, type Constants } from '../constants/constants.ts'
+import { convergenceCsv } from './convergence-csv.ts'
+import { convergenceReport } from './convergence-report.ts'
+import { constantsDigest, groupRuns, type Experiment, type Software, type Summary } from './experiment.ts'
+import { costsOf, usedConstants, type PointResult, type PointSettings } from './point.ts'
+import { parseScenario, runsOf, type Scenario } from './scenario.ts'
+import { sweep, type SweepOptions } from './sweep.ts'
 
 export interface ConvergenceOutcome {
-  /** False if interrupted; `document` and `report` then cover only the finished runs. */
+  /** False if interrupted; the outputs then cover only the finished runs. */
   readonly isComplete: boolean
-  /** The JSON output. For a complete sweep, it depends only on the scenario, seed and constants. */
   readonly document: ConvergenceDocument
   readonly report: Report
+  readonly csv: string
 }
 
+/** The JSON output, in which an infinite latency becomes null. If complete, it depends only on the software, scenario and constants. */
 interface ConvergenceDocument {
   readonly schema: 'grapevine-sim-convergence/1'
   readonly isComplete: boolean
+  readonly software: Software
   readonly scenario: Scenario
   readonly constants: Readonly<Partial<Record<ConstantName, { value: number; origin: string; unit: string }>>>
+  readonly constantsDigest: string
+  readonly points: readonly (Summary & { readonly settings: PointSettings })[]
   readonly runs: readonly PointResult[]
 }
 
@@ -26,41 +32,42 @@ interface ConvergenceDocument {
 export async function converge(
   input: Readonly<Record<string, unknown>>,
   constants: Constants,
-  options: Omit<SweepOptions, 'costs'>,
+  { software, ...options }: Omit<SweepOptions, 'costs'> & { readonly software: Software },
 ): Promise<ConvergenceOutcome> {
   const scenario = parseScenario(input)
-  if (Array.isArray(scenario)) {
-    const faults = (scenario as readonly { field: string; reason: string }[]).map(
-      ({ field, reason }) => `${field}: ${reason}`,
-    )
+  if (!('seed' in scenario)) {
+    const faults = scenario.map(({ field, reason }) => `${field}: ${reason}`)
     throw new GrapevineError('CONFIG_INVALID', ['the scenario is invalid:', ...faults].join('\n  '))
   }
-  return outcomeOf(scenario as Scenario, constants, options)
-}
-
-async function outcomeOf(
-  scenario: Scenario,
-  constants: Constants,
-  options: Omit<SweepOptions, 'costs'>,
-): Promise<ConvergenceOutcome> {
-  const points = pointsOf(scenario)
-  const results = await sweep(points, { ...options, costs: costsOf(constants) })
+  const results = await sweep(runsOf(scenario), { ...options, costs: costsOf(constants) })
   const finished = results.filter(result => result !== undefined)
-  const isComplete = finished.length === points.length
+  const isComplete = finished.length === results.length
+  const experiment = { scenario, constants, software, points: groupRuns(scenario, finished) }
   return {
     isComplete,
-    document: {
-      schema: 'grapevine-sim-convergence/1',
-      isComplete,
-      scenario,
-      constants: Object.fromEntries(
-        usedConstants.map(name => {
-          const { value, origin } = constants.values[name]
-          return [name, { value, origin, unit: constantMeanings[name] }]
-        }),
-      ),
-      runs: finished,
-    },
-    report: convergenceReport({ scenario, constants, points, results: finished }),
+    document: documentOf(experiment, isComplete),
+    report: convergenceReport(experiment),
+    csv: convergenceCsv(experiment),
+  }
+}
+
+function documentOf(
+  { software, scenario, constants, points }: Experiment,
+  isComplete: boolean,
+): ConvergenceDocument {
+  return {
+    schema: 'grapevine-sim-convergence/1',
+    isComplete,
+    software,
+    scenario,
+    constants: Object.fromEntries(
+      usedConstants.map(name => {
+        const { value, origin } = constants.values[name]
+        return [name, { value, origin, unit: constantMeanings[name] }]
+      }),
+    ),
+    constantsDigest: constantsDigest(constants),
+    points: points.map(({ settings, summary }) => ({ settings, ...summary })),
+    runs: points.flatMap(({ runs }) => runs),
   }
 }

@@ -1,92 +1,94 @@
-import type { Chart, Section } from '../../bench/document/report.ts'
-import { runCells, runName, runTable, successfulRuns, type Convergence } from './run-names.ts'
+import type { BarChart, Cell, Section, Table } from '../../bench/document/report.ts'
+import { bytesText, countText } from '../figures.ts'
+import { formedPoints, total, type Experiment, type Point } from './experiment.ts'
+import { pointName, pointTable } from './point-labels.ts'
+import type { PointResult } from './point.ts'
 
 /** CPU utilization above which a core is saturated. */
 const BUSY_SHARE_MAX = 0.9
 
-/** Reports the cost of propagation: network traffic per change, and CPU utilization. */
-export function costSection(convergence: Convergence): Section {
-  const shown = successfulRuns(convergence)
-  const rows = shown.map(result => {
-    const { changes, gossip, stream, settings, cpu } = result
-    const background = stream.digests / settings.seconds / settings.nodes
-    return [
-      ...runCells(convergence, result),
-      per(gossip.copies, changes),
-      percent(gossip.copies === 0 ? 0 : gossip.duplicates / gossip.copies),
-      per(gossip.told + gossip.asked, changes),
-      kilobytes(gossip.bytes / changes),
-      per(stream.applied, changes),
-      per(stream.deltas, changes),
-      kilobytes(stream.bytes / changes),
-      background.toFixed(1),
-      String(result.gaps),
-      String(result.repairs),
-      percent(cpu.mean),
-      cpu.most > BUSY_SHARE_MAX
-        ? {
-            text: percent(cpu.most),
-            verdict: 'bad' as const,
-            note: 'CPU saturated: latencies grow with the length of the run',
-          }
-        : percent(cpu.most),
-    ]
+type Reading = (run: PointResult) => number
+
+/** Reports network traffic, CPU utilization and the load on etcd. */
+export function costSection(experiment: Experiment): Section {
+  const points = formedPoints(experiment)
+  const traffic = pointTable(experiment, points, {
+    'gossip sends': point => countText(perChange(point, run => run.gossip.copies)),
+    duplicates: point => countText(perChange(point, run => run.gossip.duplicates)),
+    'IHAVE+IWANT': point => countText(perChange(point, run => run.gossip.told + run.gossip.asked)),
+    gossip: point => bytesText(perChange(point, run => run.gossip.bytes)),
+    acks: point => countText(perChange(point, run => run.stream.applied)),
+    deltas: point => countText(perChange(point, run => run.stream.deltas)),
+    streams: point => bytesText(perChange(point, run => run.stream.bytes)),
   })
-  const headings = [
-    'gossip sends',
-    'duplicates',
-    'control',
-    'gossip kB',
-    'applied',
-    'deltas',
-    'stream kB',
-    'digests/s',
-    'gaps',
-    'repairs',
-    'mean CPU',
-    'busiest',
-  ]
-  const bars: Chart = {
-    kind: 'bars',
-    title: 'Messages per change',
-    categories: shown.map(result => runName(convergence, result)),
-    y: { label: 'messages per change, all nodes together' },
-    isStacked: true,
-    series: [
-      { name: 'gossip sends', values: shown.map(({ gossip, changes }) => gossip.copies / changes) },
-      {
-        name: 'gossip control',
-        values: shown.map(({ gossip, changes }) => (gossip.told + gossip.asked) / changes),
-      },
-      { name: 'applied', values: shown.map(({ stream, changes }) => stream.applied / changes) },
-      { name: 'deltas by stream', values: shown.map(({ stream, changes }) => stream.deltas / changes) },
-      {
-        name: 'digests and repairs',
-        values: shown.map(({ stream, changes }) => (stream.digests + stream.repairs) / changes),
-      },
-    ],
-  }
+  const load = pointTable(experiment, points, {
+    'digests/s per node': point =>
+      countText(perSecond(point, run => run.stream.digests) / point.settings.nodes),
+    gaps: point => countText(mean(point, run => run.gaps)),
+    repairs: point => countText(mean(point, run => run.repairs)),
+    'mean CPU': point => cpuCell(mean(point, run => run.cpu.mean)),
+    'busiest core': point => cpuCell(mean(point, run => run.cpu.most)),
+  })
   return {
     heading: 'Propagation cost',
     prose:
-      'Per change, summed over all nodes. Gossip: transmissions, the share that were duplicates, control ' +
-      'messages (advertisements and requests) and total bytes. Streams: “applied” acknowledgements, which ' +
-      'satisfy barriers; deltas, which use streams when there are too many for gossip; and total bytes. Digests ' +
-      'are per node per second and are sent even without changes. A gap is a delta that arrived before its ' +
-      'predecessor. A repair fetches part of a node’s interest after a loss.',
-    tables: [runTable(convergence, headings, rows)],
-    charts: shown.length === 0 ? [] : [bars],
+      'Means across seeds. Direct streams carry acknowledgements (acks) for barriers, periodic digests, and deltas ' +
+      'when there are too many for gossip. A gap is a delta that arrived before its predecessor. A repair fetches ' +
+      'subscriptions that a node has missed.',
+    tables: [
+      { caption: 'Traffic per change, summed over all nodes', ...traffic },
+      { caption: 'Load per run', ...load },
+      ...etcdTables(experiment, points),
+    ],
+    charts: [trafficChart(experiment, points)],
   }
 }
 
-function percent(value: number): string {
-  return `${(100 * value).toFixed(value < 0.1 ? 1 : 0)} %`
+function etcdTables(experiment: Experiment, points: readonly Point[]): readonly Table[] {
+  const shown = points.filter(({ settings }) => settings.mode === 'etcd')
+  const table = pointTable(experiment, shown, {
+    'writes/s': point => countText(perSecond(point, run => run.etcd.writes)),
+    'written/s': point => bytesText(perSecond(point, run => run.etcd.bytes)),
+    'sent to watchers/s': point => bytesText(perSecond(point, run => run.etcd.watchBytes)),
+    stored: point => bytesText(mean(point, run => run.etcd.storedBytes)),
+  })
+  return shown.length === 0 ? [] : [{ caption: 'Load on etcd: keys and values, without history', ...table }]
 }
 
-function per(count: number, changes: number): string {
-  return changes === 0 ? '–' : (count / changes).toFixed(count / changes < 10 ? 2 : 0)
+function trafficChart(experiment: Experiment, points: readonly Point[]): BarChart {
+  const parts: Record<string, Reading> = {
+    gossip: run => run.gossip.bytes,
+    streams: run => run.stream.bytes,
+    etcd: run => run.etcd.bytes + run.etcd.watchBytes,
+  }
+  return {
+    kind: 'bars',
+    title: 'Traffic per change',
+    categories: points.map(point => pointName(experiment, point)),
+    y: { label: 'bytes, summed over all nodes' },
+    isStacked: true,
+    series: Object.entries(parts).map(([name, read]) => ({
+      name,
+      values: points.map(point => perChange(point, read)),
+    })),
+  }
 }
 
-function kilobytes(bytes: number): string {
-  return (bytes / 1000).toFixed(bytes < 10_000 ? 2 : 1)
+function cpuCell(share: number): Cell {
+  const text = `${(100 * share).toFixed(1)} %`
+  if (share <= BUSY_SHARE_MAX) return text
+  return { text, verdict: 'bad', note: 'CPU saturated: latencies grow with the length of the run' }
+}
+
+function mean({ runs }: Point, read: Reading): number {
+  return total(runs, read) / runs.length
+}
+
+function perSecond(point: Point, read: Reading): number {
+  return mean(point, read) / point.settings.seconds
+}
+
+function perChange({ runs }: Point, read: Reading): number {
+  const changes = total(runs, run => run.changes)
+  return changes === 0 ? 0 : total(runs, read) / changes
 }

@@ -1,44 +1,37 @@
-import type { Section } from '../../bench/document/report.ts'
-import type { PointResult } from './point.ts'
-import { CURVES_MAX, runCells, runName, runTable, type Convergence } from './run-names.ts'
+import type { Cell, Section } from '../../bench/document/report.ts'
+import { formedPoints, type Experiment, type Point } from './experiment.ts'
+import { estimateMedian } from './median-interval.ts'
+import { CURVES_MAX, pointName, pointTable } from './point-labels.ts'
+import type { Partition, PointResult } from './point.ts'
 
 /** Reports divergence during the partition and the time to converge afterwards. Empty without a partition. */
-export function partitionSections(convergence: Convergence): readonly Section[] {
-  const { scenario, results } = convergence
-  const { partition } = scenario
-  const shown = results.filter(({ divergence }) => divergence.length > 0)
-  if (partition === undefined || shown.length === 0) return []
+export function partitionSections(experiment: Experiment): readonly Section[] {
+  const { partition } = experiment.scenario
+  if (partition === undefined) return []
   const { from, to, cut } = partition
-  const rows = shown.map(result => {
-    const during = result.divergence.filter(([at]) => at >= from && at < to).map(([, pairs]) => pairs)
-    const healed = result.divergence.find(([at, pairs]) => at >= to && pairs <= baselinePairs(result, from))
-    const seconds = healed === undefined ? undefined : healed[0] - to
-    return [
-      ...runCells(convergence, result),
-      String(result.settings.nodes * (result.settings.nodes - 1)),
-      String(Math.max(0, ...during)),
-      seconds === undefined ? { text: 'not within the run', verdict: 'bad' as const } : seconds.toFixed(1),
-      String(result.repairs),
-    ]
-  })
+  const points = formedPoints(experiment)
   return [
     {
       heading: 'Network partition',
       prose:
         `From ${from} to ${to} s: ${cutText(cut)}. A pair of nodes diverges when one lacks the other’s current ` +
-        'interest. A few pairs always do while changes are in flight.',
+        'subscriptions. A few pairs always do while changes are in flight.',
       tables: [
-        runTable(convergence, ['pairs', 'most diverged', 's to converge after healing', 'repairs'], rows),
+        pointTable(experiment, points, {
+          pairs: ({ settings }) => String(settings.nodes * (settings.nodes - 1)),
+          'most diverged': ({ runs }) => String(Math.max(...runs.map(run => peakPairs(run, from, to)))),
+          's to converge after healing': point => recoveryCell(point, partition),
+        }),
       ],
       charts: [
         {
           kind: 'lines',
-          title: 'Diverged pairs of nodes',
+          title: 'Diverged pairs of nodes, first seed',
           x: { label: 'seconds from the first change' },
           y: { label: 'pairs' },
-          series: shown.slice(0, CURVES_MAX).map(result => ({
-            name: runName(convergence, result),
-            points: result.divergence,
+          series: points.slice(0, CURVES_MAX).map(point => ({
+            name: pointName(experiment, point),
+            points: point.runs[0]?.divergence ?? [],
           })),
           spans: [{ from, to, label: cutText(cut) }],
         },
@@ -47,12 +40,24 @@ export function partitionSections(convergence: Convergence): readonly Section[] 
   ]
 }
 
-/** Returns the peak number of diverged node pairs before the partition. After healing, this many or fewer counts as converged. */
-function baselinePairs({ divergence }: PointResult, from: number): number {
-  return Math.max(0, ...divergence.filter(([at]) => at < from).map(([, pairs]) => pairs))
+/** Returns the seconds from healing until no more pairs diverge than before the partition, or Infinity. */
+export function recoverySeconds(run: PointResult, { from, to }: Partition): number {
+  const baseline = peakPairs(run, 0, from)
+  const [recoveredAt] = run.divergence.find(([at, pairs]) => at >= to && pairs <= baseline) ?? [Infinity]
+  return Math.round((recoveredAt - to) * 1000) / 1000
 }
 
-/** Describes the partition for the report. */
-export function cutText(cut: 'one-node' | 'half' | 'zone'): string {
+function recoveryCell({ runs }: Point, partition: Partition): Cell {
+  const { median, low, high } = estimateMedian(runs.map(run => recoverySeconds(run, partition)))
+  const shown = (seconds: number): string => (seconds === Infinity ? 'never' : seconds.toFixed(1))
+  const text = runs.length === 1 ? shown(median) : `${shown(median)} [${shown(low)}, ${shown(high)}]`
+  return high === Infinity ? { text, verdict: 'bad' } : text
+}
+
+function peakPairs({ divergence }: PointResult, from: number, to: number): number {
+  return Math.max(0, ...divergence.filter(([at]) => at >= from && at < to).map(([, pairs]) => pairs))
+}
+
+export function cutText(cut: Partition['cut']): string {
   return { 'one-node': 'one node cut off', half: 'cut in two halves', zone: 'one zone cut off' }[cut]
 }

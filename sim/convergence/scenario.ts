@@ -1,18 +1,22 @@
 /**
- * The scenario of a convergence sweep. Some settings can have several values, and each combination is one run.
+ * The scenario of a convergence sweep. Some settings can have several values, and each combination is one point,
+ * which runs once per seed.
  *
  * Validation reports all errors at once, each with its field: first types and bounds, then conflicts between valid
  * fields.
  */
 import { z } from 'zod'
+import { routingDefaults } from '../../core/routing-defaults.ts'
 import { bloomBitsFor } from '../../gossip/bloom-sizing.ts'
 import { gossipsubTuning } from '../../gossip/gossipsub-tuning.ts'
 import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
+import { SAMPLES_MIN } from './median-interval.ts'
 import { placements, type PlacementName } from './placed-network.ts'
 import type { PointSettings } from './point.ts'
 
-const NODES_MAX = 100
-const POINTS_MAX = 500
+const NODES_MAX = 320
+const SEED_MAX = 2 ** 32 - 1
+const RUNS_MAX = 500
 /** Minimum expected number of changes in a run, because percentiles of fewer samples say little. */
 const CHANGES_MIN = 20
 /** Maximum (change, node) pairs in one run. Each takes a few numbers in memory. */
@@ -41,57 +45,57 @@ const partition = z.strictObject({
 
 /** The bounds and description of every scenario field. The command's flags are derived from this table. */
 export const scenarioFields = {
-  seed: z
-    .int()
-    .min(0)
-    .max(2 ** 32 - 1)
-    .default(1)
-    .describe('random seed; the same seed gives the same result'),
-  seconds: z.number().min(1).max(3600).default(30).describe('virtual time during which subscriptions change'),
-  nodes: several(z.int().min(2).max(NODES_MAX), 20).describe(`brokers, 2 to ${NODES_MAX}`),
-  profile: several(z.enum(profileNames), 'one-rack').describe(
-    `network placement: ${profileNames.join(', ')}`,
+  mode: several(z.enum(['gossip', 'etcd']), 'gossip').describe(
+    'routing.mode; etcd ignores the gossipsub settings',
   ),
+  nodes: several(z.int().min(2).max(NODES_MAX), 20).describe('cluster members'),
+  profile: several(z.enum(profileNames), 'one-rack').describe('network'),
+  latencyMs: several(z.number().min(0).max(2000), 0).describe('one-way delay added to every link'),
+  loss: several(z.number().min(0).max(0.5), 0).describe('share of packets lost, which TCP retransmits'),
   changesPerSecond: several(z.number().positive().max(10_000), 20).describe(
-    'new subscriptions per second in the whole cluster',
+    'subscription changes in the whole cluster',
   ),
-  batchIntervalMs: several(z.int().min(1).max(10_000), 20).describe(
-    'minimum time between two deltas of a node (routing.batchIntervalMs)',
+  unsubscribeShare: several(z.number().min(0).max(1), 0).describe(
+    'share of the changes that are unsubscribes',
+  ),
+  churnPerMinute: several(z.number().min(0).max(600), 0).describe('node restarts in the whole cluster'),
+  batchIntervalMs: several(z.int().min(1).max(10_000), routingDefaults.batchIntervalMs).describe(
+    'minimum time between two deltas of a node',
   ),
   gossipDegree: several(
     z
       .int()
       .min(1)
       .max(NODES_MAX - 1),
-    2,
-  ).describe('neighbours in the gossip mesh (gossipsub’s D; brokers use 2)'),
+    gossipsubTuning.D,
+  ).describe('gossipsub’s D: neighbours in the mesh'),
+  heartbeatMs: several(z.int().min(50).max(60_000), gossipsubTuning.heartbeatInterval).describe(
+    'gossipsub’s heartbeat interval',
+  ),
+  seeds: z
+    .int()
+    .min(1)
+    .max(RUNS_MAX)
+    .default(1)
+    .describe(`runs per point; a 95 % interval and a verdict need ${SAMPLES_MIN}`),
+  seed: z.int().min(0).max(SEED_MAX).default(1).describe('first of the consecutive random seeds'),
+  seconds: z.number().min(1).max(3600).default(30).describe('virtual time during which subscriptions change'),
   gossipLazy: z
     .int()
     .min(0)
     .max(NODES_MAX - 1)
-    .default(0)
-    .describe(
-      'nodes that receive an advertisement of recent messages per heartbeat (gossipsub’s Dlazy; brokers use 0)',
-    ),
-  heartbeatMs: several(z.int().min(50).max(60_000), gossipsubTuning.heartbeatInterval).describe(
-    'gossip heartbeat (brokers use 3000)',
-  ),
-  loss: several(z.number().min(0).max(0.5), 0).describe('share of packets lost, 0 to 0.5'),
+    .default(gossipsubTuning.Dlazy)
+    .describe('gossipsub’s Dlazy: recipients of IHAVE per heartbeat'),
   arrivals: z
     .enum(['random', 'even'])
     .default('random')
-    .describe('changes at random times and nodes, or evenly spaced and round-robin'),
+    .describe('Poisson on random nodes, or evenly spaced round-robin'),
   nodesPerCore: z.int().min(1).max(NODES_MAX).default(1).describe('nodes that share one core'),
-  filtersPerNode: z
-    .int()
-    .min(0)
-    .max(1_000_000)
-    .default(1000)
-    .describe('subscriptions per node before the first change'),
+  filtersPerNode: z.int().min(0).max(1_000_000).default(1000).describe('initial subscriptions per node'),
   floodPublish: z
     .boolean()
-    .default(true)
-    .describe('send a node’s own gossip to all nodes, not only to its mesh neighbours'),
+    .default(gossipsubTuning.floodPublish)
+    .describe('gossipsub publishes to all nodes, not only to its mesh'),
   partition: partition
     .optional()
     .describe(
@@ -104,14 +108,20 @@ export type Scenario = { readonly [Field in ScenarioField]: z.output<(typeof sce
 
 /** The fields that accept a list of values. The first field varies slowest across runs. */
 export const sweptFields = [
+  'mode',
   'profile',
   'nodes',
   'changesPerSecond',
+  'unsubscribeShare',
+  'churnPerMinute',
   'batchIntervalMs',
   'gossipDegree',
   'heartbeatMs',
+  'latencyMs',
   'loss',
 ] as const
+
+export type SweptField = (typeof sweptFields)[number]
 
 export interface ScenarioFault {
   readonly field: string
@@ -133,18 +143,25 @@ export function parseScenario(input: Readonly<Record<string, unknown>>): Scenari
     if (parsed.success) valid[field] = parsed.data
     else faults.push(...parsed.error.issues.map(issue => faultOf(field, input[field], issue)))
   }
-  faults.push(...contradictions(valid as Partial<Scenario>, input))
+  faults.push(...contradictions(valid as Partial<Scenario>))
   return faults.length > 0 ? faults : (valid as Scenario)
 }
 
-/** Returns every combination of the swept values, in order. */
+/** Returns every combination of the swept values, in order, with the first seed. */
 export function pointsOf(scenario: Scenario): readonly PointSettings[] {
-  let points: readonly Record<string, unknown>[] = [
-    { mode: 'gossip', latencyMs: 0, churnPerMinute: 0, unsubscribeShare: 0, ...scenario },
-  ]
+  const shared: Record<string, unknown> = { ...scenario }
+  delete shared['seeds']
+  let points = [shared]
   for (const field of sweptFields)
     points = points.flatMap(point => scenario[field].map(value => ({ ...point, [field]: value })))
   return points as unknown as readonly PointSettings[]
+}
+
+/** Returns each point once per seed. All points use the same seeds. */
+export function runsOf(scenario: Scenario): readonly PointSettings[] {
+  return pointsOf(scenario).flatMap(point =>
+    Array.from({ length: scenario.seeds }, (_, index) => ({ ...point, seed: point.seed + index })),
+  )
 }
 
 function faultOf(field: string, value: unknown, issue: z.core.$ZodIssue): ScenarioFault {
@@ -156,16 +173,13 @@ function faultOf(field: string, value: unknown, issue: z.core.$ZodIssue): Scenar
 }
 
 /** Returns conflicts between fields that are individually valid. */
-function contradictions(
-  scenario: Partial<Scenario>,
-  input: Readonly<Record<string, unknown>>,
-): readonly ScenarioFault[] {
+function contradictions(scenario: Partial<Scenario>): readonly ScenarioFault[] {
   const faults: ScenarioFault[] = []
   const fault = (field: ScenarioField, reason: string): void => void faults.push({ field, reason })
   const { nodes, profile, changesPerSecond, seconds, gossipDegree, nodesPerCore, batchIntervalMs } = scenario
-  if (nodes !== undefined && gossipDegree !== undefined && input['gossipDegree'] !== undefined) {
+  if (nodes !== undefined && gossipDegree !== undefined) {
     const [degree, most] = [Math.max(...gossipDegree), Math.max(...nodes)]
-    if (degree >= most)
+    if (degree >= most && degree > gossipsubTuning.D)
       fault('gossipDegree', `${degree} neighbours need at least ${degree + 1} nodes, there are ${most}`)
   }
   if (nodes !== undefined && nodesPerCore !== undefined && nodesPerCore > Math.max(...nodes))
@@ -186,6 +200,15 @@ function contradictions(
         `${Math.max(...batchIntervalMs)} ms allows fewer than two batches in ${seconds} s`,
       )
   }
+  const { seed = 0, seeds = 1, churnPerMinute = [] } = scenario
+  if (seed + seeds - 1 > SEED_MAX)
+    fault('seeds', `the last seed would exceed ${SEED_MAX}: start from a lower seed`)
+  const slowChurn = churnPerMinute.find(rate => rate > 0 && rate * (seconds ?? Infinity) < 60)
+  if (slowChurn !== undefined)
+    fault(
+      'churnPerMinute',
+      `${slowChurn} per minute is less than one restart per run: use at least ${Math.ceil(60 / slowChurn)} seconds`,
+    )
   faults.push(...partitionFaults(scenario), ...sizeFaults(scenario))
   return faults
 }
@@ -230,12 +253,14 @@ function sizeFaults(scenario: Partial<Scenario>): readonly ScenarioFault[] {
       })
   }
   if ([...sweptFields, 'seconds' as const].some(field => scenario[field] === undefined)) return faults
+  // Count before expanding, because the lists can have more combinations than fit in memory.
+  const { seeds = 1 } = scenario
+  const runs = sweptFields.reduce((product, field) => product * (scenario[field]?.length ?? 1), seeds)
+  if (runs > RUNS_MAX) {
+    const reason = `the sweep has ${runs} runs; the limit is ${RUNS_MAX}: use fewer values or seeds`
+    return [...faults, { field: seeds > 1 ? 'seeds' : 'nodes', reason }]
+  }
   const points = pointsOf(scenario as Scenario)
-  if (points.length > POINTS_MAX)
-    faults.push({
-      field: 'nodes',
-      reason: `the lists make ${points.length} runs; the limit is ${POINTS_MAX}`,
-    })
   const most = Math.max(...points.map(point => point.seconds * point.changesPerSecond * point.nodes))
   if (most > APPLICATIONS_MAX)
     faults.push({
@@ -244,13 +269,13 @@ function sizeFaults(scenario: Partial<Scenario>): readonly ScenarioFault[] {
         `one run has ${Math.round(most / 1e6)} million changes to apply; the limit is ${APPLICATIONS_MAX / 1e6} ` +
         'million: use fewer seconds',
     })
-  const events = points.reduce((sum, point) => sum + eventsOf(point), 0)
+  const events = seeds * points.reduce((sum, point) => sum + eventsOf(point), 0)
   if (events > EVENTS_MAX)
     faults.push({
       field: 'seconds',
       reason:
         `the sweep has about ${Math.round(events / 1e6)} million events; the limit is ${EVENTS_MAX / 1e6} million: ` +
-        'use fewer runs or seconds',
+        'use fewer values, seeds or seconds',
     })
   return faults
 }

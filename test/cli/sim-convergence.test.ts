@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { msText } from '../../sim/convergence/point-labels.ts'
 import { parseScenario } from '../../sim/convergence/scenario.ts'
 import { readScenario } from '../../cli/commands/sim/scenario-file.ts'
 import { cleanEnvironment, grapevine, runCli, spawnCli } from './run-cli.ts'
@@ -37,21 +38,51 @@ describe('grapevine sim convergence', function () {
     assert.ok(!one.stdout.includes(process.cwd()))
   })
 
-  it('repeats the figures of a printed table row in the HTML report', async () => {
-    const html = join(directory, 'report.html')
-    const { code, stdout, stderr } = await spawnCli([...small, '--html', html])
+  it('writes a CSV row per point and seed, whose median and range are in the table and the HTML report', async () => {
+    const [html, csv] = [join(directory, 'report.html'), join(directory, 'runs.csv')]
+    const sweep = ['--nodes', '3', '--mode', 'gossip,etcd', '--seeds', '3', '--filtersPerNode', '5']
+    const { code, stdout, stderr } = await spawnCli([...small, ...sweep, '--html', html, '--csv', csv])
     assert.equal(code, 0, stderr)
-    const page = await readFile(html, 'utf8')
-    const row = stdout.split('\n').find(line => /^ +5 +\d/.test(line))
-    const figures = (row ?? '')
-      .trim()
-      .split(/ +/)
-      .filter(cell => cell !== '✓')
-    assert.equal(figures.length, 9, stdout)
-    for (const figure of figures)
-      assert.ok(page.includes(`>${figure}<`) || page.includes(` ${figure}<`), figure)
-    assert.match(page, /<polyline class="curve/)
-    assert.match(stderr, /report\.html/)
+    const [names = [], ...rows] = (await readFile(csv, 'utf8'))
+      .trimEnd()
+      .split('\n')
+      .map(line => line.split(','))
+    const column = (name: string): number[] => rows.map(row => Number(row[names.indexOf(name)]))
+    assert.deepEqual(column('seed'), [1, 2, 3, 1, 2, 3])
+    assert.deepEqual(new Set(column('filters_per_node')), new Set([5]))
+    assert.deepEqual(column('etcd_writes').map(Math.sign), [0, 0, 0, 1, 1, 1])
+    const [low, median, high] = column('p50_ms')
+      .slice(3)
+      .sort((a, b) => a - b)
+      .map(msText)
+    for (const report of [stdout, await readFile(html, 'utf8')])
+      assert.ok(report.includes(`${median} [${low}, ${high}]`), stdout)
+    assert.match(stdout, /gossipsub \d+\.\d+/)
+    assert.match(stderr, /report\.html[^]*runs\.csv/)
+  })
+
+  it('refuses unusable output files before it simulates', async () => {
+    const file = join(directory, 'both')
+    for (const [flags, expected] of [
+      [['--csv', join(directory, 'missing/runs.csv')], /cannot write --csv/],
+      [['--html', directory], /cannot write --html .* is a directory/],
+      [['--csv', file, '--html', file], /use two files/],
+    ] as const) {
+      const { code, stdout, stderr } = await runCli([...small, ...flags])
+      assert.notEqual(code, 0)
+      assert.equal(stdout, '')
+      assert.match(stderr, expected)
+    }
+  })
+
+  it('shows types, defaults, lists and built-in scenarios in 120 columns of help', async () => {
+    const { stdout } = await runCli(['sim', 'convergence', '--help'])
+    assert.match(
+      stdout,
+      /take a list[^]*--nodes .*\[integer, 2 to 320\] +\[default: 20\][^]*one value[^]*--seeds/,
+    )
+    assert.match(stdout, /partition-and-heal/)
+    assert.doesNotMatch(stdout, /.{121}/)
   })
 
   it('lists every error of an invalid scenario and exits with 2', async () => {

@@ -8,7 +8,10 @@ import { scaleOf } from './scale.ts'
  * span more than a decade.
  */
 export function heatPlot({ title, x, y, values, unit }: HeatMap): string {
-  const known = values.flat().filter(value => value !== undefined)
+  const known = values
+    .flat()
+    .filter(value => value !== undefined)
+    .filter(Number.isFinite)
   const least = Math.min(...known.filter(value => value > 0))
   const scale = scaleOf(known, Math.max(...known) > 10 * least, { ticks: 1 })
   const head = x.values.map(value => `<th scope="col" class="n">${escapeHtml(value)}</th>`)

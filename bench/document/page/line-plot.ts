@@ -49,8 +49,7 @@ export function linePlot({ title, x, y, series, spans = [] }: LineChart): string
       ({ from, label }) =>
         `<span class="span-label" style="left:${place(across.at(from))}%">${escapeHtml(label)}</span>`,
     ),
-    ...up.ticks.map(({ at, text }) => `<span class="tick-y" style="bottom:${place(at)}%">${text}</span>`),
-    ...across.ticks.map(({ at, text }) => `<span class="tick-x" style="left:${place(at)}%">${text}</span>`),
+    ...tickLabels(across, up),
     `</div><p class="x-label">${escapeHtml(x.label)} →</p>`,
     figures({ title, x, y, series, kind: 'lines' }),
     '</figure>',
@@ -66,7 +65,16 @@ export function legend(names: readonly string[]): string {
   return `<ul class="legend">${keys.join('')}</ul>`
 }
 
-function grid(across: Scale, up: Scale): string {
+export function tickLabels(across: Scale, up: Scale): readonly string[] {
+  return [
+    ...up.ticks.map(({ at, text }) => `<span class="tick-y" style="bottom:${place(at)}%">${text}</span>`),
+    ...across.ticks.map(
+      ({ at, text }) => `<span class="tick-x" style="left:${place(at)}%">${escapeHtml(text)}</span>`,
+    ),
+  ]
+}
+
+export function grid(across: Scale, up: Scale): string {
   const lines = [
     ...up.ticks.map(({ at }) => ({ x1: 0, x2: 100, y1: 100 - at, y2: 100 - at })),
     ...across.ticks.map(({ at }) => ({ x1: at, x2: at, y1: 0, y2: 100 })),
@@ -100,10 +108,10 @@ function thinned<T>(points: readonly T[], most: number): readonly T[] {
   return Array.from({ length: most }, (_, index) => points[Math.round(index * step)] as T)
 }
 
-function curveClass(index: number): string {
+export function curveClass(index: number): string {
   return `c${index % COLOURS} d${Math.floor(index / COLOURS) % 3}`
 }
 
-function place(percent: number): string {
+export function place(percent: number): string {
   return String(Number(percent.toFixed(2)))
 }

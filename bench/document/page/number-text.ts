@@ -7,6 +7,7 @@ const prefixes = [
 
 /** Formats a number for charts and their tables, with an SI prefix from 1,000 up: 0.05, 12, 1.5k, 20M. */
 export function shortNumber(value: number): string {
+  if (value === Infinity) return '∞'
   const size = Math.abs(value)
   for (const { from, unit } of prefixes) if (size >= from) return significant(value / from) + unit
   return significant(value)

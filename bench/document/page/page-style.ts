@@ -36,6 +36,10 @@ figure{margin:1.4rem 0 .6rem}figcaption{font-weight:600}
 .grid{stroke:var(--line);stroke-width:1}
 .curve{fill:none;stroke-width:2.2;stroke-linejoin:round}
 .d1{stroke-dasharray:7 4}.d2{stroke-dasharray:2 4}
+.intervals .plot{height:16rem;margin-top:1.3rem}.intervals .plot svg{overflow:visible}.intervals path{vector-effect:non-scaling-stroke}
+.band{fill:currentColor;stroke:none;opacity:.16}.dot{stroke-width:8;stroke-linecap:round}
+.failed{position:absolute;bottom:100%;transform:translateX(-50%);line-height:1;font-weight:700}
+@media(min-width:60rem){.intervals{display:inline-block;vertical-align:top;width:49.5%;padding-right:1rem}}
 .span{fill:var(--soft);opacity:.16}
 .span-label{position:absolute;top:.1rem;padding:0 .3rem;font-size:.76rem;color:var(--soft);white-space:nowrap}
 .tick-y,.tick-x{position:absolute;color:var(--soft);font-size:.76rem;line-height:1;font-variant-numeric:tabular-nums;white-space:nowrap}
@@ -58,7 +62,7 @@ figure{margin:1.4rem 0 .6rem}figcaption{font-weight:600}
 details{font-size:.86rem;margin:.4rem 0}summary{cursor:pointer;color:var(--soft)}
 .figures{display:flex;flex-wrap:wrap;gap:1rem 2rem;overflow:auto;max-height:24rem;padding:.4rem 0}
 .hidden{position:absolute;width:1px;height:1px;overflow:hidden;clip-path:inset(50%)}
-${Array.from({ length: 8 }, (_, i) => `.c${i}{stroke:var(--s${i})}.b${i}{background:var(--s${i})}`).join('')}
+${Array.from({ length: 8 }, (_, i) => `.c${i}{stroke:var(--s${i});color:var(--s${i})}.b${i}{background:var(--s${i})}`).join('')}
 @media(max-width:44rem){.data td:not(.n):not(:first-child){min-width:11rem}}
 @media(max-width:32rem){main{padding:.6rem}section{padding:.8rem}.plot{margin-left:2.5rem}}
 @media print{section{break-inside:avoid;border:0}nav{display:none}}

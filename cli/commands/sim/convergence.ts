@@ -1,75 +1,84 @@
+import { readFile, writeFile } from 'node:fs/promises'
 import { availableParallelism } from 'node:os'
-import { progressBar } from '../../progress-bar.ts'
-import { constantsOf, constantsOption } from './constants-option.ts'
-import { reportOptions, writeReport } from './report-output.ts'
-import { readScenario } from './scenario-file.ts'
-import { untilInterrupted } from '../../process-handlers.ts'
+import { resolve } from 'node:path'
+import { GrapevineError } from '../../../core/errors.ts'
+import type { Software } from '../../../sim/convergence/experiment.ts'
+import { packageVersion } from '../../../src/config/package-version.ts'
 import { TEXT } from '../../common-options.ts'
 import { defineCommand } from '../../define-command.ts'
-import { setExitCode } from '../../io.ts'
+import { say } from '../../errors.ts'
+import { io, setExitCode } from '../../io.ts'
+import { untilInterrupted } from '../../process-handlers.ts'
+import { progressBar } from '../../progress-bar.ts'
+import { commit } from './commit.ts'
+import { constantsOf, constantsOption } from './constants-option.ts'
+import { checkWritable, reportOptions, writeReport } from './report-output.ts'
+import { readScenario, scenarioNames } from './scenario-file.ts'
+
+const HELP_COLUMNS = 120
 
 export const convergenceCommand = defineCommand({
   command: 'convergence',
-  describe:
-    'Simulate how fast subscriptions reach all nodes, by cluster size, rate, network and gossip settings',
+  describe: 'Simulate how fast subscriptions reach all nodes, by mode, cluster size, workload and network',
   builder: async yargs => {
-    const { scenarioFields } = await import('../../../sim/convergence/scenario.ts')
-    for (const [field, { description }] of Object.entries(scenarioFields)) {
-      yargs.option(kebabCase(field), {
-        ...TEXT,
-        describe: description ?? '',
-        ...(kebabCase(field) === field ? {} : { alias: field }),
-        group: 'Scenario (some fields accept a list, such as 3,20,100):',
-      })
-    }
+    const { scenarioOptions } = await import('./scenario-options.ts')
+    yargs.options(scenarioOptions())
+    const names = (await scenarioNames()).join(', ')
     return yargs
-      .option('scenario', {
-        ...TEXT,
-        describe: 'YAML file of these fields, or the name of a built-in scenario; flags override it',
+      .options({
+        scenario: {
+          ...TEXT,
+          describe: `YAML file of the settings above in camelCase, which flags override, or a built-in scenario: ${names}`,
+        },
+        ...constantsOption,
+        ...reportOptions,
+        csv: { ...TEXT, describe: 'write one row per point and seed to this CSV file' },
       })
-      .options({ ...constantsOption, ...reportOptions })
+      .epilogue(
+        'Example:\n  $0 sim convergence --nodes 5,20 --mode gossip,etcd --seeds 6 --csv out.csv --html out.html',
+      )
+      .wrap(Math.min(HELP_COLUMNS, io().stdout.columns || HELP_COLUMNS))
   },
   handler: async argv => {
-    const { scenarioFields } = await import('../../../sim/convergence/scenario.ts')
+    const { scenarioFlags } = await import('./scenario-options.ts')
     const { converge } = await import('../../../sim/convergence/convergence-command.ts')
     const constants = await constantsOf(argv.constants)
-    const input: Record<string, unknown> =
-      argv.scenario === undefined ? {} : await readScenario(argv.scenario)
-    for (const field of Object.keys(scenarioFields)) {
-      const text = (argv as Record<string, unknown>)[field]
-      if (typeof text === 'string') input[field] = valueOf(field, text)
+    const input = {
+      ...(argv.scenario === undefined ? {} : await readScenario(argv.scenario)),
+      ...scenarioFlags(argv),
     }
+    await checkOutputs(argv.csv, argv.html)
+    const software = await runningSoftware()
     const signal = untilInterrupted()
     const bar = progressBar('simulating')
+    const { isComplete, document, report, csv } = await converge(input, constants, {
+      software,
+      threads: availableParallelism(),
+      onProgress: share => bar.show(share),
+      signal,
+    }).finally(() => bar.close())
     try {
-      const { isComplete, document, report } = await converge(input, constants, {
-        threads: availableParallelism(),
-        onProgress: share => bar.show(share),
-        signal,
-      })
-      bar.close()
       await writeReport(argv, report, document)
-      setExitCode(isComplete ? 0 : 1)
     } finally {
-      bar.close()
+      if (argv.csv !== undefined) {
+        await writeFile(argv.csv, csv)
+        say(`the ${isComplete ? 'runs' : 'finished runs of the interrupted sweep'} are in ${argv.csv}`)
+      }
     }
+    setExitCode(isComplete ? 0 : 1)
   },
 })
 
-function kebabCase(field: string): string {
-  return field.replace(/[A-Z]/g, letter => `-${letter.toLowerCase()}`)
+async function checkOutputs(csv: string | undefined, html: string | undefined): Promise<void> {
+  if (csv !== undefined && html !== undefined && resolve(csv) === resolve(html))
+    throw new GrapevineError('CONFIG_INVALID', `--csv and --html both name ${csv}; use two files`)
+  await checkWritable('csv', csv)
+  await checkWritable('html', html)
 }
 
-/**
- * Parses a flag as a number, boolean, list or partition (10-20:zone). Anything else stays a string, for the schema to
- * validate.
- */
-function valueOf(field: string, text: string): unknown {
-  if (field === 'partition') {
-    const [, from, to, cut] = /^([\d.]+)-([\d.]+):([a-z-]+)$/.exec(text) ?? []
-    return cut === undefined ? text : { from: Number(from), to: Number(to), cut }
-  }
-  if (text.includes(',')) return text.split(',').map(part => valueOf(field, part.trim()))
-  if (text === 'true' || text === 'false') return text === 'true'
-  return /^-?\d+(\.\d+)?$/.test(text) ? Number(text) : text
+async function runningSoftware(): Promise<Software> {
+  // The package does not export its package.json; its entry point is dist/src/index.js.
+  const manifest = new URL('../../package.json', import.meta.resolve('@libp2p/gossipsub'))
+  const { version: gossipsub } = JSON.parse(await readFile(manifest, 'utf8')) as { version: string }
+  return { version: packageVersion(), commit: commit(), node: process.versions.node, gossipsub }
 }

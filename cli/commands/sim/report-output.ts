@@ -1,4 +1,7 @@
-import { writeFile } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { access, constants, stat, writeFile } from 'node:fs/promises'
+import { dirname, resolve } from 'node:path'
+import { errorMessage } from '../../../core/errors.ts'
 import type { Report } from '../../../bench/document/report.ts'
 import { say } from '../../errors.ts'
 import { TEXT } from '../../common-options.ts'
@@ -20,14 +23,30 @@ export async function writeReport(
   report: Report,
   document: object,
 ): Promise<void> {
-  if (html !== undefined) {
-    const { reportPage } = await import('../../../bench/document/report-page.ts')
-    await writeFile(html, reportPage(report))
-  }
   if (json) print(JSON.stringify(document, undefined, 2))
   else {
     const { reportText } = await import('../../../bench/document/report-text.ts')
     print(reportText(report))
   }
-  if (html !== undefined) say(`the report with plots is in ${html}`)
+  if (html === undefined) return
+  const { reportPage } = await import('../../../bench/document/report-page.ts')
+  await writeFile(html, reportPage(report))
+  say(`the report with plots is in ${html}`)
+}
+
+/** Throws if the file cannot be written, so that a typo does not cost a long simulation. Leaves the file unchanged. */
+export async function checkWritable(flag: string, file: string | undefined): Promise<void> {
+  if (file === undefined) return
+  const path = resolve(file)
+  try {
+    const exists = existsSync(path)
+    if (file.endsWith('/') || (exists && (await stat(path)).isDirectory()))
+      throw new Error('it is a directory')
+    await access(exists ? path : `${dirname(path)}/`, constants.W_OK)
+  } catch (error) {
+    throw new Error(
+      `cannot write --${flag} ${file}: ${errorMessage(error)}; name a file in a writable directory`,
+      { cause: error },
+    )
+  }
 }

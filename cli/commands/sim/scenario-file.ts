@@ -6,6 +6,10 @@ import { GrapevineError } from '../../../core/errors.ts'
 
 const shipped = fileURLToPath(new URL('../../../sim/scenarios/', import.meta.url))
 
+export async function scenarioNames(): Promise<readonly string[]> {
+  return (await readdir(shipped)).map(name => name.replace('.yaml', ''))
+}
+
 /**
  * Reads a scenario from a YAML file, or a built-in one by name. Throws CONFIG_FILE_UNREADABLE if it is missing or
  * invalid YAML, and CONFIG_INVALID if it is not a mapping.
@@ -14,7 +18,7 @@ export async function readScenario(nameOrFile: string): Promise<Record<string, u
   const isName = /^[a-z0-9-]+$/.test(nameOrFile)
   const file = isName ? `${shipped}${nameOrFile}.yaml` : nameOrFile
   if (isName && !existsSync(file)) {
-    const names = (await readdir(shipped)).map(name => name.replace('.yaml', '')).join(', ')
+    const names = (await scenarioNames()).join(', ')
     throw new GrapevineError(
       'CONFIG_FILE_UNREADABLE',
       `unknown scenario ${nameOrFile}; choose one of ${names}, or give a file: ./${nameOrFile}.yaml`,

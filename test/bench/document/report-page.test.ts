@@ -18,6 +18,18 @@ describe('reportPage', () => {
     assert.doesNotMatch(page, /<script|https?:|@import|url\(|<link|src=/)
   })
 
+  it('draws a band between finite estimates only, and marks a failed point', () => {
+    const points = [3, 1, 4, 2].map(x => {
+      const y = x === 3 ? Infinity : 30
+      return { x, y, low: 15, high: 2 * y, hasFailed: x === 3 }
+    })
+    const labels = { title: 'T', xLabel: 'x', yLabel: 'y', failureLabel: 'lost' }
+    const page = pageOf({ kind: 'intervals', ...labels, series: [{ name: 'a', points }] })
+    assert.match(page, /class="band" d="M6,75V0L35.33,0V75Z"/)
+    assert.equal(page.match(/class="dot"/g)?.length, 3)
+    assert.match(page, /✕ lost[^]*left:64.67%">✕/)
+  })
+
   it('escapes HTML in text', () => {
     const page = reportPage({
       title: '<b>',

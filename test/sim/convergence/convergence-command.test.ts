@@ -3,18 +3,21 @@ import { shippedConstants } from '../../../sim/constants/constants.ts'
 import { converge } from '../../../sim/convergence/convergence-command.ts'
 import { reportText } from '../../../bench/document/report-text.ts'
 
+const software = { version: '1.2.3', commit: 'abc', node: '24.0.0', gossipsub: '17.0.0' }
+
 describe('converge', function () {
   this.timeout(30_000)
 
   it('returns the finished runs when aborted, and starts the report with a notice', async () => {
     const stop = new AbortController()
-    const { isComplete, document, report } = await converge(
-      { nodes: [2, 40], seconds: 60, changesPerSecond: 5 },
+    const { isComplete, document, report, csv } = await converge(
+      { nodes: [2, 10], seeds: 2, seconds: 10, changesPerSecond: 5 },
       shippedConstants,
       {
+        software,
         threads: 1,
         onProgress: share => {
-          if (share > 0.5) stop.abort() // the second run has started
+          if (share > 0.5) stop.abort() // the third run has started
         },
         signal: stop.signal,
       },
@@ -22,14 +25,16 @@ describe('converge', function () {
     assert.equal(isComplete, false)
     assert.deepEqual(
       document.runs.map(({ settings }) => settings.nodes),
-      [2],
+      [2, 2],
     )
+    assert.equal(csv.trimEnd().split('\n').length, 3)
     assert.equal(report.sections[0]?.heading, 'Interrupted')
-    assert.match(reportText(report), /interrupted after 1 of 2 runs/)
+    assert.match(reportText(report), /interrupted after 2 of 4 runs/)
   })
 
   it('reports no runs when aborted before any finished', async () => {
     const { report, document } = await converge({ nodes: 5 }, shippedConstants, {
+      software,
       threads: 1,
       onProgress: () => undefined,
       signal: AbortSignal.abort(),
@@ -41,6 +46,7 @@ describe('converge', function () {
   it('rejects an invalid scenario with all of its errors', async () => {
     await assert.rejects(
       converge({ nodes: 1, loss: 7 }, shippedConstants, {
+        software,
         threads: 1,
         onProgress: () => undefined,
         signal: new AbortController().signal,

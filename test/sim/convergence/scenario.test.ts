@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import {
   parseScenario,
   pointsOf,
+  runsOf,
+  sweptFields,
   type Scenario,
   type ScenarioFault,
 } from '../../../sim/convergence/scenario.ts'
@@ -29,6 +31,29 @@ describe('parseScenario', () => {
         [5, 0],
         [5, 0.01],
       ],
+    )
+  })
+
+  it('runs each point once by default, and otherwise with the same consecutive seeds', () => {
+    const runs = (input: Record<string, unknown>): string[] =>
+      runsOf(taken({ mode: ['gossip', 'etcd'], ...input })).map(({ mode, seed }) => `${mode} ${seed}`)
+    assert.deepEqual(runs({}), ['gossip 1', 'etcd 1'])
+    assert.deepEqual(runs({ seed: 7, seeds: 2 }), ['gossip 7', 'gossip 8', 'etcd 7', 'etcd 8'])
+  })
+
+  it('accepts its own output, so that a result can be reproduced from its JSON', () => {
+    const scenario = taken({ nodes: 2, seeds: 3 })
+    assert.deepEqual(taken(scenario), scenario)
+  })
+
+  it('rejects billions of combinations without expanding them', () => {
+    const values = Array.from({ length: 30 }, (_, index) => 50 + index)
+    const fields = sweptFields.filter(
+      field => !['mode', 'profile', 'loss', 'unsubscribeShare'].includes(field),
+    )
+    assert.match(
+      faultsOf(Object.fromEntries(fields.map(field => [field, values]))).join(),
+      /21870000000 runs/,
     )
   })
 
@@ -85,6 +110,18 @@ describe('parseScenario', () => {
       'a zone partition in a single-zone profile',
       { partition: { from: 1, to: 3, cut: 'zone' } },
       /^partition.cut: profile one-rack/,
+    ],
+    ['too many runs, counting seeds', { nodes: [2, 3], seeds: 251 }, /^seeds: the sweep has 502 runs/],
+    [
+      'too many events, counting seeds',
+      { nodes: 100, seconds: 60, seeds: 500 },
+      /^seconds: .*fewer values, seeds/,
+    ],
+    ['seeds beyond 32 bits', { seed: 2 ** 32 - 1, seeds: 2 }, /^seeds: the last seed/],
+    [
+      'churn too slow to restart a node',
+      { churnPerMinute: [0, 1] },
+      /^churnPerMinute: .* at least 60 seconds/,
     ],
     ['routing tables above 2 GiB', { nodes: 100, filtersPerNode: 1_000_000 }, /^filtersPerNode: .*GiB/],
     [

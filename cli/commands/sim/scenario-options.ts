@@ -1,0 +1,64 @@
+/** The flags of `sim convergence` that set scenario fields. */
+import type { Options } from 'yargs'
+import { scenarioFields } from '../../../sim/convergence/scenario.ts'
+import { flagOf } from '../../../sim/parameters.ts'
+
+/** The options have no yargs type: `number` would reject lists, and `string` would be misleading in the help. */
+export function scenarioOptions(): Record<string, Options> {
+  const options: Record<string, Options> = {}
+  for (const [field, schema] of Object.entries(scenarioFields)) {
+    const { items, default: preset, ...single } = schema.toJSONSchema() as ValueSchema
+    // The camelCase spelling is accepted too.
+    if (flagOf(field) !== field) options[field] = { requiresArg: true, hidden: true }
+    options[flagOf(field)] = {
+      requiresArg: true,
+      describe: `${schema.description ?? ''} [${typeText(items ?? single)}]`,
+      defaultDescription: String(preset ?? 'none'),
+      group:
+        items === undefined
+          ? 'Settings with one value:'
+          : 'Settings that take a list, such as 5,20,80 (each combination is one point):',
+    }
+  }
+  return options
+}
+
+/** Returns the scenario fields that were given as flags. */
+export function scenarioFlags(argv: Readonly<Record<string, unknown>>): Record<string, unknown> {
+  const input: Record<string, unknown> = {}
+  for (const field of Object.keys(scenarioFields)) {
+    const given = argv[flagOf(field)] ?? argv[field]
+    if (given !== undefined) input[field] = typeof given === 'string' ? valueOf(field, given) : given
+  }
+  return input
+}
+
+/** The parts of a field's JSON Schema that the help shows. */
+interface ValueSchema {
+  readonly type: string
+  readonly items?: ValueSchema
+  readonly enum?: readonly string[]
+  readonly minimum?: number
+  readonly maximum?: number
+  readonly default?: string | number | boolean | readonly (string | number)[]
+}
+
+function typeText({ type, enum: choices, minimum, maximum }: ValueSchema): string {
+  if (choices !== undefined) return choices.join(', ')
+  if (maximum !== undefined) return `${type}, ${minimum ?? 'up'} to ${maximum}`
+  return type === 'boolean' ? 'true, false' : 'FROM-TO:CUT'
+}
+
+/**
+ * Parses a flag as a number, boolean, list or partition (10-20:zone). Anything else stays a string, for the schema to
+ * validate.
+ */
+function valueOf(field: string, text: string): unknown {
+  if (field === 'partition') {
+    const [, from, to, cut] = /^([\d.]+)-([\d.]+):([a-z-]+)$/.exec(text) ?? []
+    return cut === undefined ? text : { from: Number(from), to: Number(to), cut }
+  }
+  if (text.includes(',')) return text.split(',').map(part => valueOf(field, part.trim()))
+  if (text === 'true' || text === 'false') return text === 'true'
+  return /^-?\d+(\.\d+)?$/.test(text) ? Number(text) : text
+}

@@ -1,0 +1,65 @@
+import type { Cell, Section } from '../../bench/document/report.ts'
+import { BUDGET_MS, latencies, type Experiment, type Point, type Verdict } from './experiment.ts'
+import { latencyCharts } from './latency-charts.ts'
+import { intervalRank, SAMPLES_MIN, type Estimate } from './median-interval.ts'
+import { keyTables, msText, pointTable } from './point-labels.ts'
+
+const verdictCells: Record<Verdict, Cell> = {
+  met: { text: 'met', verdict: 'good' },
+  missed: { text: 'missed', verdict: 'bad' },
+  inconclusive: 'inconclusive',
+  'not-converged': { text: 'not converged', verdict: 'bad' },
+  'not-applicable': '–',
+}
+
+/** Reports each point's convergence time and verdict. */
+export function latencySection(experiment: Experiment): Section {
+  const { scenario, points } = experiment
+  const hasMissingRuns = points.some(({ runs }) => runs.length < scenario.seeds)
+  const table = pointTable(experiment, points, {
+    ...(hasMissingRuns ? { seeds: ({ runs }) => String(runs.length) } : {}),
+    p50: ({ summary, runs }) => estimateText(summary.everywhere.p50, runs.length),
+    p90: ({ summary }) => msText(summary.everywhere.p90.median),
+    p99: ({ summary, runs }) => estimateText(summary.everywhere.p99, runs.length),
+    max: ({ runs }) => msText(Math.max(...latencies(runs, run => run.everywhere.max))),
+    verdict: verdictCell,
+  })
+  return {
+    heading: 'Convergence time',
+    prose: [
+      'Milliseconds from a subscription change until every node has applied it.' +
+        (scenario.partition === undefined ? '' : ' This includes the wait for the partition to heal.'),
+      ...(scenario.seeds === 1 ? [] : [methodText(points)]),
+      `The budget is a p99 below ${BUDGET_MS} ms, in one region and without a partition. ` +
+        (scenario.seeds < SAMPLES_MIN
+          ? `A verdict needs --seeds ${SAMPLES_MIN} or more.`
+          : `The verdict is inconclusive if the interval contains ${BUDGET_MS} ms.`),
+    ].join('\n'),
+    tables: [...keyTables(experiment), table],
+    charts: latencyCharts(experiment),
+  }
+}
+
+function methodText(points: readonly Point[]): string {
+  const counts = new Set(points.map(({ runs }) => runs.length))
+  const levels = Array.from(
+    counts,
+    count => `${Math.floor(1000 * intervalRank(count).confidence) / 10} % for n = ${count}`,
+  )
+  return (
+    'Each percentile is the median across seeds, and max is the maximum of all seeds. Brackets and bands give the ' +
+    `median’s distribution-free confidence interval, from order statistics: ${levels.join(', ')}.`
+  )
+}
+
+function estimateText({ median, low, high }: Estimate, seeds: number): string {
+  return seeds === 1 ? msText(median) : `${msText(median)} [${msText(low)}, ${msText(high)}]`
+}
+
+function verdictCell({ summary, runs }: Point): Cell {
+  const cell = verdictCells[summary.verdict]
+  const failed = summary.unconvergedSeeds.length
+  if (failed === 0 || typeof cell === 'string') return cell
+  const reason = runs.find(run => run.fault !== undefined)?.fault ?? 'a change never reached every node'
+  return { ...cell, note: `${failed} of ${runs.length} runs: ${reason}` }
+}
