@@ -2,6 +2,7 @@ import type { Chart, HeatMap, IntervalChart, LineChart } from '../../bench/docum
 import { median } from '../../bench/report/statistics.ts'
 import { latencies, type Experiment, type Point } from './experiment.ts'
 import {
+  confidenceText,
   CURVES_MAX,
   fieldLabels,
   fieldPhrase,
@@ -42,7 +43,7 @@ function sweepChart(experiment: Experiment, x: SweptField, percentile: 'p50' | '
     kind: 'intervals',
     title: `Convergence time, ${percentile}${heldText(scenario, held)}`,
     xLabel: fieldLabels[x].axis,
-    yLabel: scenario.seeds === 1 ? 'ms, one seed' : 'ms, median across seeds with confidence interval',
+    yLabel: estimateLabel(points),
     failureLabel: 'not converged',
     series: Array.from(new Set(points.map(nameOf)), name => ({
       name,
@@ -60,6 +61,14 @@ function sweepChart(experiment: Experiment, x: SweptField, percentile: 'p50' | '
         }),
     })),
   }
+}
+
+function estimateLabel(points: readonly Point[]): string {
+  const [seeds = 1, ...otherCounts] = new Set(points.map(({ runs }) => runs.length))
+  if (otherCounts.length > 0) return 'ms, median of the finished seeds with confidence interval'
+  return seeds === 1
+    ? 'ms, one seed'
+    : `ms, median of ${seeds} seeds with ${confidenceText(seeds)} confidence interval`
 }
 
 /** A curve ends below 100 % if the remaining changes never converged. */

@@ -1,8 +1,8 @@
 import type { Cell, Section } from '../../bench/document/report.ts'
 import { BUDGET_MS, latencies, type Experiment, type Point, type Verdict } from './experiment.ts'
 import { latencyCharts } from './latency-charts.ts'
-import { intervalRank, SAMPLES_MIN, type Estimate } from './median-interval.ts'
-import { keyTables, msText, pointTable } from './point-labels.ts'
+import { SAMPLES_MIN, type Estimate } from './median-interval.ts'
+import { confidenceText, keyTables, msText, pointTable } from './point-labels.ts'
 
 const verdictCells: Record<Verdict, Cell> = {
   met: { text: 'met', verdict: 'good' },
@@ -42,10 +42,7 @@ export function latencySection(experiment: Experiment): Section {
 
 function methodText(points: readonly Point[]): string {
   const counts = new Set(points.map(({ runs }) => runs.length))
-  const levels = Array.from(
-    counts,
-    count => `${Math.floor(1000 * intervalRank(count).confidence) / 10} % for n = ${count}`,
-  )
+  const levels = Array.from(counts, count => `${confidenceText(count)} for n = ${count}`)
   return (
     'Each percentile is the median across seeds, and max is the maximum of all seeds. Brackets and bands give the ' +
     `median’s distribution-free confidence interval, from order statistics: ${levels.join(', ')}.`

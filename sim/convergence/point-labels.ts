@@ -1,6 +1,7 @@
 /** Labels the points of a sweep, in tables and charts, by the fields in which they differ. */
 import type { Cell, Table } from '../../bench/document/report.ts'
 import type { Experiment, Point } from './experiment.ts'
+import { intervalRank } from './median-interval.ts'
 import type { PointSettings } from './point.ts'
 import { sweptFields, type Scenario, type SweptField } from './scenario.ts'
 
@@ -74,6 +75,11 @@ export function keyTables(experiment: Experiment): readonly Table[] {
 
 export function msText(ms: number): string {
   return ms === Infinity ? 'never' : ms.toFixed(ms < 10 ? 2 : ms < 100 ? 1 : 0)
+}
+
+/** Rounds down, so that the level is never overstated. */
+export function confidenceText(seeds: number): string {
+  return `${Math.floor(1000 * intervalRank(seeds).confidence) / 10} %`
 }
 
 function namingFields(scenario: Scenario): readonly SweptField[] {

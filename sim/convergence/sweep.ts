@@ -8,7 +8,7 @@ export interface PointRequest {
 
 export interface SweepOptions {
   readonly costs: PointCosts
-  /** Number of parallel runs, each in its own thread. */
+  /** Maximum number of parallel runs, each in its own thread. */
   readonly threads: number
   /** Receives the completed fraction of the whole sweep, from 0 to 1. */
   readonly onProgress: (share: number) => void
@@ -21,13 +21,27 @@ const script = new URL(
   import.meta.url,
 )
 
+/** Approximate resident memory of a run: its thread, and the connection state of each ordered pair of nodes. */
+const THREAD_BYTES = 300e6
+const PAIR_BYTES = 40e3
+
+/** Returns how many of the largest run fit in memory at once, and at least 1. */
+export function runsThatFit(points: readonly Pick<PointSettings, 'nodes'>[], availableBytes: number): number {
+  const nodes = Math.max(...points.map(point => point.nodes))
+  return Math.max(1, Math.floor(availableBytes / (THREAD_BYTES + PAIR_BYTES * nodes ** 2)))
+}
+
 /** Returns the results in the order of `points`, with undefined for aborted runs. Rejects if a run throws. */
 export async function sweep(
   points: readonly PointSettings[],
   { costs, threads, onProgress, signal }: SweepOptions,
 ): Promise<(PointResult | undefined)[]> {
   if (signal.aborted) return points.map(() => undefined)
-  const pool = new SimulationPool<PointRequest, PointResult>(script, threads, signal)
+  const pool = new SimulationPool<PointRequest, PointResult>(
+    script,
+    Math.min(threads, runsThatFit(points, process.availableMemory())),
+    signal,
+  )
   const shares = new Array<number>(points.length).fill(0)
   const runs = points.map(async (settings, index) => {
     try {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { shippedConstants } from '../../../sim/constants/constants.ts'
 import { converge } from '../../../sim/convergence/convergence-command.ts'
+import { runsThatFit } from '../../../sim/convergence/sweep.ts'
 import { reportText } from '../../../bench/document/report-text.ts'
 
 const software = { version: '1.2.3', commit: 'abc', node: '24.0.0', gossipsub: '17.0.0' }
@@ -53,5 +54,12 @@ describe('converge', function () {
       }),
       (error: Error) => /nodes: .*\n {2}loss: /.test(error.message),
     )
+  })
+})
+
+describe('runsThatFit', () => {
+  it('runs small clusters in parallel, and the largest one at a time, on a small machine', () => {
+    assert.ok(runsThatFit([{ nodes: 20 }], 2e9) >= 4)
+    assert.equal(runsThatFit([{ nodes: 20 }, { nodes: 320 }], 2e9), 1)
   })
 })
