@@ -15,12 +15,12 @@ export function partitionSections(experiment: Experiment): readonly Section[] {
       heading: 'Network partition',
       prose:
         `From ${from} to ${to} s: ${cutText(cut)}. A pair of nodes diverges when one lacks the other’s current ` +
-        'subscriptions. A few pairs always do while changes are in flight.',
+        'subscriptions. A few pairs always do while changes are in flight, so recovery ends at the earlier peak.',
       tables: [
         pointTable(experiment, points, {
           pairs: ({ settings }) => String(settings.nodes * (settings.nodes - 1)),
           'most diverged': ({ runs }) => String(Math.max(...runs.map(run => peakPairs(run, from, to)))),
-          's to converge after healing': point => recoveryCell(point, partition),
+          's to recover after healing': point => recoveryCell(point, partition),
         }),
       ],
       charts: [
@@ -40,15 +40,27 @@ export function partitionSections(experiment: Experiment): readonly Section[] {
   ]
 }
 
-/** Returns the seconds from healing until no more pairs diverge than before the partition, or Infinity. */
-export function recoverySeconds(run: PointResult, { from, to }: Partition): number {
+/**
+ * Returns the seconds from healing until no more pairs diverge than before the partition, or Infinity. Returns undefined
+ * if changes in flight already made as many pairs diverge as the partition did.
+ */
+export function recoverySeconds(run: PointResult, { from, to }: Partition): number | undefined {
+  if (!run.converged) return Infinity
   const baseline = peakPairs(run, 0, from)
+  if (peakPairs(run, from, to) <= baseline) return undefined
   const [recoveredAt] = run.divergence.find(([at, pairs]) => at >= to && pairs <= baseline) ?? [Infinity]
   return Math.round((recoveredAt - to) * 1000) / 1000
 }
 
 function recoveryCell({ runs }: Point, partition: Partition): Cell {
-  const { median, low, high } = estimateMedian(runs.map(run => recoverySeconds(run, partition)))
+  const times = runs.flatMap(run => recoverySeconds(run, partition) ?? [])
+  if (times.length < runs.length)
+    return {
+      text: 'unknown',
+      verdict: 'warn',
+      note: 'as many pairs diverged before the partition: lower the change rate',
+    }
+  const { median, low, high } = estimateMedian(times)
   const shown = (seconds: number): string => (seconds === Infinity ? 'never' : seconds.toFixed(1))
   const text = runs.length === 1 ? shown(median) : `${shown(median)} [${shown(low)}, ${shown(high)}]`
   return high === Infinity ? { text, verdict: 'bad' } : text

@@ -37,11 +37,19 @@ function several<T extends z.ZodType>(item: T, otherwise: z.output<T>) {
   return z.preprocess((value): unknown => (Array.isArray(value) ? value : [value]), list).default([otherwise])
 }
 
-const partition = z.strictObject({
-  from: z.number().min(0).describe('seconds from the first change'),
-  to: z.number().positive(),
-  cut: z.enum(['one-node', 'half', 'zone']),
-})
+const partition = z.strictObject(
+  {
+    from: z.number().min(0).describe('seconds from the first change'),
+    to: z.number().positive(),
+    cut: z.enum(['one-node', 'half', 'zone']),
+  },
+  {
+    error: ({ code }) =>
+      code === 'invalid_type'
+        ? 'expected FROM-TO:CUT, such as 15-30:half, or { from, to, cut } in a file'
+        : undefined,
+  },
+)
 
 /** The bounds and description of every scenario field. The command's flags are derived from this table. */
 export const scenarioFields = {

@@ -5,6 +5,7 @@ import { shippedConstants } from '../../../sim/constants/constants.ts'
 import { convergenceCsv } from '../../../sim/convergence/convergence-csv.ts'
 import { convergenceReport } from '../../../sim/convergence/convergence-report.ts'
 import { groupRuns, type Experiment } from '../../../sim/convergence/experiment.ts'
+import { recoverySeconds } from '../../../sim/convergence/partition-section.ts'
 import { costsOf, type PointResult } from '../../../sim/convergence/point.ts'
 import { parseScenario, runsOf, type Scenario } from '../../../sim/convergence/scenario.ts'
 import { sweep } from '../../../sim/convergence/sweep.ts'
@@ -78,6 +79,16 @@ describe('the summary of a convergence experiment', function () {
       assert.doesNotMatch(reportPage(report) + reportPage(hopeless), /NaN|Infinity/)
     })
   }
+
+  it('reports a recovery time only if the partition raised the divergence and the run converged', () => {
+    const recovery = (pairs: readonly number[], converged = true): number | undefined => {
+      const divergence = pairs.map((count, second) => [second, count] as const)
+      return recoverySeconds({ ...template, converged, divergence }, { from: 1, to: 2, cut: 'half' })
+    }
+    assert.equal(recovery([2, 12, 12, 2]), 1)
+    assert.equal(recovery([12, 12, 12, 2]), undefined)
+    assert.equal(recovery([2, 12, 12, 2], false), Infinity)
+  })
 
   const wide = { profile: ['one-rack', 'three-regions'], heartbeatMs: [100, 200], latencyMs: [0, 20] }
   const wider = { ...wide, mode: ['gossip', 'etcd'], nodes: [3, 5], loss: [0, 0.07] }
