@@ -1,7 +1,7 @@
 import type { Cell, Section } from '../../bench/document/report.ts'
-import { median } from '../../bench/report/statistics.ts'
 import { countText } from '../figures.ts'
 import { formedPoints, hasBudget, total, type Experiment, type Point } from './experiment.ts'
+import { median } from './median-interval.ts'
 import { msText, pointTable } from './point-labels.ts'
 import type { Misses, Percentiles, PointResult } from './point.ts'
 

@@ -1,6 +1,6 @@
 import type { Chart, HeatMap, IntervalChart, LineChart } from '../../bench/document/report.ts'
-import { median } from '../../bench/report/statistics.ts'
 import { latencies, type Experiment, type Point } from './experiment.ts'
+import { median } from './median-interval.ts'
 import {
   confidenceText,
   CURVES_MAX,

@@ -3,7 +3,6 @@
  * test). Tail latencies are skewed and often bimodal, and a run that never converges is infinite, so an interval that
  * assumes a normal distribution would be wrong.
  */
-import { median } from '../../bench/report/statistics.ts'
 
 export const CONFIDENCE = 0.95
 /** The smallest sample whose range covers the median with `CONFIDENCE`. */
@@ -19,7 +18,13 @@ export interface Estimate {
 export function estimateMedian(values: readonly number[]): Estimate {
   const sorted = values.toSorted((a, b) => a - b)
   const { rank } = intervalRank(values.length)
-  return { median: median(sorted), low: sorted[rank - 1] ?? Number.NaN, high: sorted.at(-rank) ?? Number.NaN }
+  const at = (index: number): number => sorted.at(index) ?? Number.NaN
+  const middle = (sorted.length - 1) / 2
+  return { median: (at(Math.floor(middle)) + at(Math.ceil(middle))) / 2, low: at(rank - 1), high: at(-rank) }
+}
+
+export function median(values: readonly number[]): number {
+  return estimateMedian(values).median
 }
 
 /**

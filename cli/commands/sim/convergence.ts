@@ -14,6 +14,7 @@ import { commit } from './commit.ts'
 import { constantsOf, constantsOption } from './constants-option.ts'
 import { checkWritable, reportOptions, writeReport } from './report-output.ts'
 import { readScenario, scenarioNames } from './scenario-file.ts'
+import { scenarioFlags, scenarioOptions } from './scenario-options.ts'
 
 const HELP_COLUMNS = 120
 
@@ -21,8 +22,7 @@ export const convergenceCommand = defineCommand({
   command: 'convergence',
   describe: 'Simulate how fast subscriptions reach all nodes, by mode, cluster size, workload and network',
   builder: async yargs => {
-    const { scenarioOptions } = await import('./scenario-options.ts')
-    yargs.options(scenarioOptions())
+    yargs.options(await scenarioOptions())
     const names = (await scenarioNames()).join(', ')
     return yargs
       .options({
@@ -40,12 +40,11 @@ export const convergenceCommand = defineCommand({
       .wrap(Math.min(HELP_COLUMNS, io().stdout.columns || HELP_COLUMNS))
   },
   handler: async argv => {
-    const { scenarioFlags } = await import('./scenario-options.ts')
     const { converge } = await import('../../../sim/convergence/convergence-command.ts')
     const constants = await constantsOf(argv.constants)
     const input = {
       ...(argv.scenario === undefined ? {} : await readScenario(argv.scenario)),
-      ...scenarioFlags(argv),
+      ...(await scenarioFlags(argv)),
     }
     await checkOutputs(argv.csv, argv.html)
     const software = await runningSoftware()

@@ -1,10 +1,10 @@
 /** The flags of `sim convergence` that set scenario fields. */
 import type { Options } from 'yargs'
-import { scenarioFields } from '../../../sim/convergence/scenario.ts'
-import { flagOf } from '../../../sim/parameters.ts'
 
 /** The options have no yargs type: `number` would reject lists, and `string` would be misleading in the help. */
-export function scenarioOptions(): Record<string, Options> {
+export async function scenarioOptions(): Promise<Record<string, Options>> {
+  const { scenarioFields } = await import('../../../sim/convergence/scenario.ts')
+  const { flagOf } = await import('../../../sim/parameters.ts')
   const options: Record<string, Options> = {}
   for (const [field, schema] of Object.entries(scenarioFields)) {
     const { items, default: preset, ...single } = schema.toJSONSchema() as ValueSchema
@@ -24,7 +24,11 @@ export function scenarioOptions(): Record<string, Options> {
 }
 
 /** Returns the scenario fields that were given as flags. */
-export function scenarioFlags(argv: Readonly<Record<string, unknown>>): Record<string, unknown> {
+export async function scenarioFlags(
+  argv: Readonly<Record<string, unknown>>,
+): Promise<Record<string, unknown>> {
+  const { scenarioFields } = await import('../../../sim/convergence/scenario.ts')
+  const { flagOf } = await import('../../../sim/parameters.ts')
   const input: Record<string, unknown> = {}
   for (const field of Object.keys(scenarioFields)) {
     const given = argv[flagOf(field)] ?? argv[field]
