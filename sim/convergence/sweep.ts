@@ -10,6 +10,8 @@ export interface SweepOptions {
   readonly costs: PointCosts
   /** Maximum number of parallel runs, each in its own thread. */
   readonly threads: number
+  /** Free memory, which can lower the number of threads. */
+  readonly availableBytes?: number
   /** Receives the completed fraction of the whole sweep, from 0 to 1. */
   readonly onProgress: (share: number) => void
   /** Aborts the sweep and abandons unfinished runs. */
@@ -34,12 +36,12 @@ export function runsThatFit(points: readonly Pick<PointSettings, 'nodes'>[], ava
 /** Returns the results in the order of `points`, with undefined for aborted runs. Rejects if a run throws. */
 export async function sweep(
   points: readonly PointSettings[],
-  { costs, threads, onProgress, signal }: SweepOptions,
+  { costs, threads, availableBytes = Infinity, onProgress, signal }: SweepOptions,
 ): Promise<(PointResult | undefined)[]> {
   if (signal.aborted) return points.map(() => undefined)
   const pool = new SimulationPool<PointRequest, PointResult>(
     script,
-    Math.min(threads, runsThatFit(points, process.availableMemory())),
+    Math.min(threads, runsThatFit(points, availableBytes)),
     signal,
   )
   const shares = new Array<number>(points.length).fill(0)

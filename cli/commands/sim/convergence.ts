@@ -53,6 +53,7 @@ export const convergenceCommand = defineCommand({
     const { isComplete, document, report, csv } = await converge(input, constants, {
       software,
       threads: availableParallelism(),
+      availableBytes: process.availableMemory(),
       onProgress: share => bar.show(share),
       signal,
     }).finally(() => bar.close())
