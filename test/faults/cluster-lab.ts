@@ -41,6 +41,10 @@ export interface LabOptions {
   readonly smallDisks?: Readonly<Record<string, number>>
   /** Path of the checkout that each node runs until `upgrade` is called for it. Default: this repository. */
   readonly software?: string
+  /** Node.js flags of every broker. */
+  readonly nodeArgs?: readonly string[]
+  /** Aborts the start and every `until`. */
+  readonly signal?: AbortSignal
 }
 
 interface EtcdMember {
@@ -60,6 +64,7 @@ export class ClusterLab {
   readonly #nodes = new Map<string, Running>()
   readonly #proxies: ChildProcess[] = []
   readonly #extra: Readonly<Record<string, object>>
+  readonly #options: LabOptions
   readonly #etcd: EtcdMember[]
   /** Mount points to unmount on close. */
   readonly #smallDisks: string[] = []
@@ -69,10 +74,12 @@ export class ClusterLab {
     directory: string,
     etcdHosts: readonly string[],
     extra: Readonly<Record<string, object>>,
+    options: LabOptions,
   ) {
     this.network = network
     this.#directory = directory
     this.#extra = extra
+    this.#options = options
     this.#etcd = etcdHosts.map(host => ({ host, proxy: join(directory, `${host}.proxy`), child: undefined }))
   }
 
@@ -83,15 +90,16 @@ export class ClusterLab {
   static async start(
     nodeCount: number,
     extra: Readonly<Record<string, object>> = {},
-    { etcdMembers = 1, smallDisks = {}, software = here, workers }: LabOptions = {},
+    options: LabOptions = {},
   ): Promise<ClusterLab> {
+    const { etcdMembers = 1, smallDisks = {}, software = here, workers } = options
     const nodeIds = Array.from({ length: nodeCount }, (_, index) => `n${index}`)
     const etcdHosts = Array.from({ length: etcdMembers }, (_, index) =>
       index === 0 ? 'etcd' : `etcd${index}`,
     )
     const network = await NetworkLab.create([...etcdHosts, ...nodeIds])
     const directory = await mkdtemp(join(tmpdir(), 'grapevine-lab-'))
-    const lab = new ClusterLab(network, directory, etcdHosts, extra)
+    const lab = new ClusterLab(network, directory, etcdHosts, extra, options)
     try {
       for (const [nodeId, bytes] of Object.entries(smallDisks)) await lab.#mountDisk(nodeId, bytes)
       for (const { host, proxy } of lab.#etcd) await lab.#openProxy(host, [proxy, String(ETCD_PORT)])
@@ -132,6 +140,7 @@ export class ClusterLab {
     const node = this.#running(nodeId)
     const child = this.#spawn(nodeId, [
       process.execPath,
+      ...(this.#options.nodeArgs ?? []),
       join(node.software, 'bin/grapevine.js'),
       'start',
       '--config',
@@ -271,6 +280,7 @@ export class ClusterLab {
   async until(what: string, condition: () => Promise<boolean> | boolean, withinMs = 60_000): Promise<void> {
     const endMs = performance.now() + withinMs
     while (!(await condition())) {
+      this.#options.signal?.throwIfAborted()
       if (performance.now() >= endMs) throw new Error(`not within ${withinMs} ms: ${what}\n${this.output}`)
       await new Promise(resolve => setTimeout(resolve, 50))
     }
@@ -354,7 +364,7 @@ export class ClusterLab {
   async #openProxy(host: string, pairs: readonly string[]): Promise<void> {
     const proxy = this.#spawn(host, [process.execPath, proxyScript, ...pairs])
     this.#proxies.push(proxy)
-    if (proxy.stdout !== null) await once(proxy.stdout, 'data')
+    if (proxy.stdout !== null) await once(proxy.stdout, 'data', { signal: this.#options.signal })
   }
 
   async #mountDisk(nodeId: string, bytes: number): Promise<void> {

@@ -57,6 +57,16 @@ export class NetworkLab {
     return ['ip', 'netns', 'exec', this.#namespace(host)]
   }
 
+  /** Command-line prefix that runs a process on the switch. */
+  enterSwitch(): EnterHost {
+    return ['ip', 'netns', 'exec', this.#namespace('hub')]
+  }
+
+  /** Every host, with the switch's network device that leads to it. */
+  get ports(): readonly { readonly host: string; readonly device: string }[] {
+    return [...this.#hosts.keys()].map((host, index) => ({ host, device: `p${index}` }))
+  }
+
   /** Silently drops all packets from `from` to `to`. */
   async cutOneWay(from: string, to: string): Promise<void> {
     // A permanent neighbour entry sends the packets to an unused MAC address.
