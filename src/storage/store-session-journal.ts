@@ -417,7 +417,7 @@ export class StoreSessionJournal implements SessionJournal {
     const loader = new SessionLoader(loaded => take(this.#register(loaded)), queuedMax, keepsLists)
     for await (const page of pagesOf(this.#writer.reader, SESSIONS_PREFIX)) loader.take(page)
     loader.finish()
-    await this.watermarks.loadCeilings()
+    await this.watermarks.load()
   }
 
   #register({ stored, rows, isOver }: LoadedSession): StoredSession {

@@ -4,6 +4,7 @@ import type { ClientId, Incarnation } from '../../core/ids.ts'
 import type { WatermarkArchive, WatermarkRecord } from '../../core/ports/storage/watermark-archive.ts'
 import type { MessageId } from '../../core/publication.ts'
 import type { JournalWriter } from './journal-writer.ts'
+import { pagesOf } from './pages.ts'
 import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
 
 /*
@@ -53,8 +54,10 @@ export class StoreWatermarkArchive implements WatermarkArchive {
     this.#join(clientId, this.#group(groupId))
   }
 
-  /** Call after all sessions are restored. Throws STORE_CORRUPT. */
-  async loadCeilings(): Promise<void> {
+  /** Loads the ceilings, and verifies the other rows because `read` cannot wait for a repair. Call after `restore`. Throws STORE_CORRUPT. */
+  async load(): Promise<void> {
+    for await (const page of pagesOf(this.#writer.reader, WATERMARKS_PREFIX))
+      for (const [key, row] of page) unseal(key, row, 'watermark list', 0)
     for (const group of this.#groups.values()) {
       const key = ceilingsKey(group)
       const row = await this.#writer.reader.get(key)

@@ -160,6 +160,18 @@ describe('The watermarks of a migrated session', () => {
     })
   }
 
+  it('are recovered from the replica before a restarted node serves, if they are damaged', async () => {
+    const { world, owner, restart, retransmit } = await migrated([FIRST], 2)
+    owner.disk.rot('seen-watermarks/device', 'value')
+    await restart()
+    await world.clock.advance(3000)
+    const [holder = ''] = world.holdersOf('device')
+    assert.deepEqual(
+      [1, 2].map(number => retransmit(holder, number)),
+      [0, 1],
+    )
+  })
+
   it('are deleted when the session leaves', async () => {
     const { visit, archiveKeys } = await migrated()
     assert.equal(archiveKeys().length, 2)
