@@ -13,7 +13,7 @@ import type { ArrivingSessions } from '../../core/ports/session-ownership.ts'
 import type { SessionPart, TailMark } from '../../core/ports/storage/session-journal.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import type { IncarnationRef } from '../records/keys.ts'
-import type { SessionChannel } from './session-channel.ts'
+import type { SessionChannel, SessionFrame } from './session-channel.ts'
 import { type PartReader, readAll } from '../records/part-reader.ts'
 import { isCount, type Fields } from '../records/json-record.ts'
 
@@ -30,6 +30,7 @@ interface PendingRequest {
   readonly nodeId: NodeId
   readonly clientId: ClientId
   readonly token: FencingToken
+  readonly frame: SessionFrame
   readonly silenceMaxMs: number
   readonly endMs: number
   readonly settle: (answer: ConsentAnswer) => void
@@ -71,12 +72,23 @@ export class TransferClaimant {
     this.discard(clientId)
     const { epoch, revision } = token
     const frame = { type: 'request', id, owner: incarnation, clientId, epoch, revision, cleanStart }
-    if (!this.#channel.send(nodeId, frame)) return Promise.resolve('unreachable')
+    if (!this.#channel.send(nodeId, cleanStart ? { ...frame, canConfirm: true } : frame))
+      return Promise.resolve('unreachable')
     this.#channel.piggybacking.noteRequest(nodeId)
     return new Promise(settle => {
       const timer = this.#clock.schedule(silenceMaxMs, () => this.#settle(id, 'unreachable'))
       const endMs = this.#clock.now() + limits.transferMs
-      this.#requests.set(id, { nodeId, clientId, token, silenceMaxMs, endMs, settle, timer, nextFrame: 0 })
+      this.#requests.set(id, {
+        nodeId,
+        clientId,
+        token,
+        frame,
+        silenceMaxMs,
+        endMs,
+        settle,
+        timer,
+        nextFrame: 0,
+      })
     })
   }
 
@@ -109,9 +121,12 @@ export class TransferClaimant {
   }
 
   #onAnswer(from: PeerAddress, { id, answer }: Fields): boolean {
-    if (!isCount(id) || (answer !== 'consent' && answer !== 'retry')) return false
+    if (!isCount(id) || (answer !== 'consent' && answer !== 'retry' && answer !== 'confirm')) return false
+    const pending = this.#requests.get(id)
     // Only the node that was asked may answer.
-    if (this.#requests.get(id)?.nodeId === from.nodeId) this.#settle(id, answer)
+    if (pending?.nodeId !== from.nodeId) return true
+    if (answer !== 'confirm') this.#settle(id, answer)
+    else if (this.#channel.send(from.nodeId, pending.frame)) this.#extendTimeout(id, pending)
     return true
   }
 

@@ -56,6 +56,7 @@ export class SessionTransfer {
     { readonly nodeId: NodeId; readonly timer: Timer; settle(isTaken: boolean): void }
   >()
   readonly #tails: ArrivingTails
+  readonly #held: SessionPorts['held']
   #lastOffer = 0
   /** Called when another member requests a session from this incarnation over a link, before the request is granted or declined. */
   onRequested: (clientId: ClientId) => void = () => undefined
@@ -64,6 +65,7 @@ export class SessionTransfer {
     const { channel, clock, timeline, transport } = context
     this.#context = context
     this.#tails = sessions.tails
+    this.#held = sessions.held
     this.outcomes = new SessionOutcomes(context, context.keys, context.nodeId)
     this.#claimant = new TransferClaimant({ channel, clock, timeline }, sessions.arrivals)
     this.#owner = new TransferOwner(
@@ -160,15 +162,18 @@ export class SessionTransfer {
   }
 
   #onRequest(from: PeerAddress, fields: Fields): boolean {
-    const { id, owner, clientId, epoch, revision, cleanStart } = fields
+    const { id, owner, clientId, epoch, revision, cleanStart, canConfirm } = fields
     if (!isCount(id) || !isCount(owner) || !isCount(epoch) || !isCount(revision)) return false
     if (typeof clientId !== 'string' || typeof cleanStart !== 'boolean') return false
-    if (owner === this.#context.ownIncarnation()) {
+    if (owner !== this.#context.ownIncarnation()) {
+      this.#context.channel.send(from.nodeId, { type: 'answer', id, answer: 'retry' })
+    } else if (canConfirm === true && (this.#held.expiryOf(clientId) ?? 0) > 0) {
+      // A delayed Clean Start may have been refused meanwhile, and must not end a session that its client has resumed here.
+      this.#context.channel.send(from.nodeId, { type: 'answer', id, answer: 'confirm' })
+    } else {
       this.#context.channel.piggybacking.noteRequest(from.nodeId)
       this.onRequested(clientId)
       this.#owner.onRequest(from, id, clientId, { epoch, revision }, cleanStart)
-    } else {
-      this.#context.channel.send(from.nodeId, { type: 'answer', id, answer: 'retry' })
     }
     return true
   }

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict'
+import { ClusterWorld } from '../node/support/cluster-world.ts'
+import { advanceUntil, brokerOf } from './support.ts'
+
+describe('A Clean Start that was refused because its request was delayed', () => {
+  it('does not end the session that the client has resumed since', async () => {
+    const world = await ClusterWorld.start(1)
+    const device = await world.subscribe('device', 'node-0', 't')
+    device.disconnect()
+    // The delay grows in steps, so that the link does not time out.
+    for (let delayMs = 1000; delayMs <= 7000; delayMs += 1000) {
+      world.conditions.slow('node-1', 'node-0', delayMs)
+      await world.clock.advance(1000)
+    }
+    const refused = await world.connect('device', 'node-1', { cleanStart: true })
+    refused.disableReconnect()
+    await advanceUntil(world, () => brokerOf(world.node('node-1')).mqtt.stats.connectsRefused > 0)
+
+    const resumed = await world.connect('device', 'node-0')
+    resumed.disableReconnect()
+    await world.clock.advance(15_000)
+    assert.equal(resumed.isConnected, true)
+    assert.deepEqual(world.holdersOf('device'), ['node-0'])
+  })
+})
