@@ -59,6 +59,8 @@ export class PeerQueue {
   readonly #outgoing = new OutgoingForwards(entry => this.#onAccepted(entry))
   /** Publications that wait, in order, for space in a live peer's outbox. They are neither stored nor acknowledged yet. */
   #held: Held[] = []
+  /** The newest records of a nearly drained outbox. Reads alone would never catch up, because under load some are always uncommitted. */
+  readonly #newest: OutboxRecord[] = []
   #isDurable: boolean
   #isOffline = false
   #isFull = false
@@ -310,7 +312,18 @@ export class PeerQueue {
       return // leave `#isReading` set, so that the failing read is not retried
     }
     this.#isReading = false
+    this.#takeNewest()
     this.#useFreedSpace() // the read may have deleted expired records
+  }
+
+  /** Continues from memory once the reads have reached `#newest`. */
+  #takeNewest(): void {
+    const readCount = this.#newest.length - this.#outbox.unreadCount
+    if (readCount < 0 || this.#isStopped) return
+    for (const record of this.#newest.splice(0).slice(readCount)) {
+      if (this.#hasRoom()) this.#take(record)
+      else this.#newest.push(record)
+    }
   }
 
   #useFreedSpace(): void {
@@ -378,8 +391,14 @@ export class PeerQueue {
     acceptance?.requireCommitted(sequence)
     this.#components.stats.stored++
     this.#components.onSpooling()
-    if (this.#outbox.unreadCount > 1 || !this.#hasRoom()) return
-    const { last } = this.#outbox
+    const { last, unreadCount, byteCount } = this.#outbox
+    if (unreadCount > 1 || !this.#hasRoom()) {
+      const isNearlyDrained =
+        unreadCount <= limits.outboxWindowMessagesMax && byteCount <= limits.outboxWindowBytesMax
+      if (isNearlyDrained) this.#newest.push({ position: last, expiresAtMs, publisher, frame })
+      else this.#newest.length = 0
+      return
+    }
     this.#outbox.taken(last)
     const { clock } = this.#components
     this.#outgoing.addStored(frame, expiresAtMs, last, clock.now(), publisher, acceptance)

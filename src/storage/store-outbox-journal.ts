@@ -1,5 +1,6 @@
 import type { NodeId } from '../../core/ids.ts'
 import type { OutboxJournal, OutboxRecord } from '../../core/ports/storage/outbox-journal.ts'
+import { pagesIn } from './integrity/key-ranges.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { writeText } from './publication-codec.ts'
 import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
@@ -12,9 +13,6 @@ import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal
 export const OUTBOX_PREFIX = 'outbox/'
 const KEY = /^outbox\/([^/]+)\/([0-9]{16})$/
 const POSITION_DIGITS = 16
-/** Positions per page. A page's keys differ only in the last three digits, so a prefix read finds them and skips earlier pages. */
-const PAGE_POSITIONS = 1000
-const PAGE_DIGITS = POSITION_DIGITS - 3
 const EXPIRY_BYTES = 8
 const LENGTH_BYTES = 2
 const FIRST_WITH_PUBLISHER = 4
@@ -42,18 +40,9 @@ export class StoreOutboxJournal implements OutboxJournal {
 
   async *read(nodeId: NodeId, position: number): AsyncIterable<OutboxRecord> {
     // `0` is the character after `/`, so this is above every key of the node.
-    const end = `${OUTBOX_PREFIX}${nodeId}0`
-    for (let page = Math.floor(position / PAGE_POSITIONS); ;) {
-      const prefix = `${OUTBOX_PREFIX}${nodeId}/${digits(page, PAGE_DIGITS)}`
-      for await (const [key, value] of this.#writer.reader.range(prefix)) {
-        const { record } = decode(key, value)
-        if (record.position >= position) yield record
-      }
-      // Records can be deleted out of order, as when they expire, so the next one may be many pages ahead.
-      const [next] = await this.#writer.reader.page(keyOf(nodeId, (page + 1) * PAGE_POSITIONS), end, 1)
-      if (next === undefined) return
-      page = Math.floor(decode(...next).record.position / PAGE_POSITIONS)
-    }
+    const range = { from: keyOf(nodeId, position), to: `${OUTBOX_PREFIX}${nodeId}0` }
+    for await (const page of pagesIn(this.#writer.reader, range))
+      for (const [key, value] of page) yield decode(key, value).record
   }
 
   recover(nodeId: NodeId, position: number): Promise<boolean> {
@@ -66,11 +55,7 @@ export class StoreOutboxJournal implements OutboxJournal {
 }
 
 function keyOf(nodeId: NodeId, position: number): string {
-  return `${OUTBOX_PREFIX}${nodeId}/${digits(position, POSITION_DIGITS)}`
-}
-
-function digits(value: number, count: number): string {
-  return String(value).padStart(count, '0')
+  return `${OUTBOX_PREFIX}${nodeId}/${String(position).padStart(POSITION_DIGITS, '0')}`
 }
 
 function decode(key: string, value: Uint8Array): { nodeId: NodeId; record: OutboxRecord } {

@@ -121,6 +121,33 @@ describe('the outbox of a peer', () => {
     assert.equal(a.kept, 3)
   })
 
+  it('is bypassed again under a load that always leaves some records uncommitted', async () => {
+    await meet()
+    const { queue } = a.forwarder.peers.byId.get('b') ?? assert.fail()
+    queue.makeDurable()
+    const backlog = 3 * limits.outboxWindowMessagesMax
+    publish(a, numbers(1, backlog))
+    await clock.advance(0)
+    for (const text of numbers(backlog + 1, backlog + 100)) {
+      a.commit()
+      a.isHeld = true
+      publish(a, [text])
+      await clock.advance(10)
+    }
+    assert.equal(queue.isDurable, false)
+    assert.deepEqual(b.received, numbers(1, backlog + 100))
+  })
+
+  it('does not read the rows before the requested position', async () => {
+    const store = new HeldStore(clock)
+    const journal = new StoreOutboxJournal(new JournalWriter(store))
+    const record = { position: 2, expiresAtMs: undefined, publisher: 'p', frame: Buffer.alloc(32) }
+    journal.put('b', record)
+    await clock.advance(1)
+    store.content.set('outbox/b/0000000000000001', Buffer.from('would throw if it were decoded'))
+    assert.deepEqual(await Array.fromAsync(journal.read('b', 2)), [record])
+  })
+
   it('delivers everything to a lagging peer in order, and is bypassed once empty', async () => {
     await meet()
     b.isJournaling = b.isHeld = true
