@@ -7,7 +7,7 @@ import { UsageError } from './errors.ts'
  * Returns the usage error with the command whose help applies; `help` is that command's help text. Rewords yargs's messages about missing
  * and unknown arguments, adding spelling suggestions.
  */
-export function explainUsage({ message }: UsageError, args: readonly string[], help: string): UsageError {
+export function explainUsage({ message }: Error, args: readonly string[], help: string): UsageError {
   const usage = help.slice(0, help.indexOf('\n'))
   const command = /^grapevine( [a-z]+)*/.exec(usage)?.[0]
   if (message.startsWith('Not enough non-option'))

@@ -61,13 +61,18 @@ async function parse(args: readonly string[]): Promise<void> {
     })
     if (output !== '') await printHelp(output)
   } catch (error) {
-    if (!(error instanceof UsageError)) throw error
-    // The help of the innermost command that was recognized.
-    const help = await parser.getHelp()
+    // yargs bypasses `fail` for the parse errors of a command whose builder is asynchronous.
+    if (!(error instanceof UsageError || isYargsError(error))) throw error
+    // The help of the innermost command that was recognized. The used parser would name such a command twice.
+    const help = await (await parserOf(joined)).getHelp()
     if (error.message !== COMMAND_MISSING) throw explainUsage(error, args, help)
     await printHelp(help)
     setExitCode(2)
   }
+}
+
+function isYargsError(error: unknown): error is Error & { name: 'YError' } {
+  return error instanceof Error && error.name === 'YError'
 }
 
 async function printHelp(text: string): Promise<void> {
@@ -91,7 +96,7 @@ async function parserOf(args: readonly string[]): Promise<Argv> {
     .wrap(helpColumns())
     .exitProcess(false)
     .fail((message: string | null, error: Error | undefined) => {
-      const isUsage = error === undefined || error.name === 'YError'
+      const isUsage = error === undefined || isYargsError(error)
       throw isUsage ? new UsageError((message ?? error?.message ?? '').replaceAll('\n', ' ')) : error
     })
 }

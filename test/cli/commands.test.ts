@@ -78,6 +78,11 @@ describe('grapevine', () => {
     assertFault(await runCli(['nope']), 2, /nope is unknown {2}\(grapevine --help\)/)
     assertFault(await runCli(['config', 'check']), 2, /config check <file>/)
     assertFault(await runCli(['dev', '--nodes']), 2, /--nodes needs a value/)
+    assertFault(
+      await runCli(['sim', 'convergence', '--html']),
+      2,
+      /--html needs a value {2}\(grapevine sim convergence --help/,
+    )
   })
 
   it('exits with 1 when stdout is on a full disk, and with 0 when the pipe is closed', async () => {
