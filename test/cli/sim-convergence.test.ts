@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { msText } from '../../sim/convergence/point-labels.ts'
 import { parseScenario } from '../../sim/convergence/scenario.ts'
 import { readScenario } from '../../cli/commands/sim/scenario-file.ts'
+import { scenarioFlags } from '../../cli/commands/sim/scenario-options.ts'
 import { cleanEnvironment, grapevine, runCli, spawnCli } from './run-cli.ts'
 
 const small = ['sim', 'convergence', '--nodes', '3,5', '--seconds', '2'] as const
@@ -83,6 +84,11 @@ describe('grapevine sim convergence', function () {
     )
     assert.match(stdout, /partition-and-heal/)
     assert.doesNotMatch(stdout, /.{121}/)
+  })
+
+  it('reads numbers as Python, R and bc print them', () => {
+    assert.deepEqual(scenarioFlags({ loss: '0.,1e-05,1E-3,.02' }), { loss: [0, 0.00001, 0.001, 0.02] })
+    assert.deepEqual(scenarioFlags({ loss: '2%,.,' }), { loss: ['2%', '.', ''] })
   })
 
   it('lists every error of an invalid scenario and exits with 2', async () => {

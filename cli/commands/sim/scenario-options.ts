@@ -64,5 +64,5 @@ function valueOf(field: string, text: string): unknown {
   }
   if (text.includes(',')) return text.split(',').map(part => valueOf(field, part.trim()))
   if (text === 'true' || text === 'false') return text === 'true'
-  return /^-?\d+(\.\d+)?$/.test(text) ? Number(text) : text
+  return /^-?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?$/i.test(text) ? Number(text) : text
 }
