@@ -1,4 +1,5 @@
 import type { Cell, Section } from '../../bench/document/report.ts'
+import { counted } from '../../core/plural.ts'
 import { BUDGET_MS, latencies, type Experiment, type Point, type Verdict } from './experiment.ts'
 import { latencyCharts } from './latency-charts.ts'
 import { SAMPLES_MIN, type Estimate } from './median-interval.ts'
@@ -27,8 +28,9 @@ export function latencySection(experiment: Experiment): Section {
   return {
     heading: 'Convergence time',
     prose: [
-      'Milliseconds from a subscription change until every node has applied it.' +
+      'Milliseconds from a subscription change until every node has applied and acknowledged it.' +
         (scenario.partition === undefined ? '' : ' This includes the wait for the partition to heal.'),
+      ...streamingNote(points),
       ...(scenario.seeds === 1 ? [] : [methodText(points)]),
       `The budget is a p99 below ${BUDGET_MS} ms, in one region and without a partition. ` +
         (scenario.seeds < SAMPLES_MIN
@@ -38,6 +40,16 @@ export function latencySection(experiment: Experiment): Section {
     tables: [...keyTables(experiment), table],
     charts: latencyCharts(experiment),
   }
+}
+
+/** Keeps the results of a high change rate from being cited as those of gossipsub. */
+function streamingNote(points: readonly Point[]): string[] {
+  const streamed = points.flatMap(({ runs }) => runs).filter(({ settings, stream }) => settings.mode === 'gossip' && stream.deltas > 0)
+  if (streamed.length === 0) return []
+  return [
+    `In ${counted(streamed.length, 'run')}, some changes bypassed gossipsub: at high rates, nodes use direct streams, and ` +
+      'batch their acknowledgements for up to 1 ms per peer. The times include that delay.',
+  ]
 }
 
 function methodText(points: readonly Point[]): string {

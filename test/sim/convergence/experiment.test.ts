@@ -90,6 +90,13 @@ describe('the summary of a convergence experiment', function () {
     assert.equal(recovery([2, 12, 12, 2], false), Infinity)
   })
 
+  it('says how many runs in gossip mode bypassed gossipsub', () => {
+    const streamed = { stream: { ...template.stream, deltas: 1 } }
+    const textOf = (mode: string): string => reportText(convergenceReport(experimentOf({ mode }, [streamed, {}, streamed])))
+    assert.match(textOf('gossip'), /In 2 runs, .* bypassed gossipsub/)
+    assert.doesNotMatch(textOf('etcd'), /bypassed/)
+  })
+
   const wide = { profile: ['one-rack', 'three-regions'], heartbeatMs: [100, 200], latencyMs: [0, 20] }
   const wider = { ...wide, mode: ['gossip', 'etcd'], nodes: [3, 5], loss: [0, 0.07] }
 
