@@ -181,6 +181,9 @@ export class HeldSessions implements SessionHolder {
     if (session === undefined || this.#services.queues?.disown(clientId) === true) return
     this.cancelConnect(clientId)
     if (!isWillDue) this.#wills.cancel(clientId)
+    // Before `serve` the will is not pending yet, and the store may lack it.
+    else if (!this.#isServing && session.will !== undefined)
+      this.#wills.connectionLost(session, session.will, true)
     this.#dropClient(session, 'the session was taken over on another node')
     this.end(session, 'anew')
   }
