@@ -44,7 +44,9 @@ export function latencySection(experiment: Experiment): Section {
 
 /** Keeps the results of a high change rate from being cited as those of gossipsub. */
 function streamingNote(points: readonly Point[]): string[] {
-  const streamed = points.flatMap(({ runs }) => runs).filter(({ settings, stream }) => settings.mode === 'gossip' && stream.deltas > 0)
+  const streamed = points
+    .flatMap(({ runs }) => runs)
+    .filter(({ settings, stream }) => settings.mode === 'gossip' && stream.deltas > 0)
   if (streamed.length === 0) return []
   return [
     `In ${counted(streamed.length, 'run')}, some changes bypassed gossipsub: at high rates, nodes use direct streams, and ` +

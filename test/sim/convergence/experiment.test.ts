@@ -92,7 +92,8 @@ describe('the summary of a convergence experiment', function () {
 
   it('says how many runs in gossip mode bypassed gossipsub', () => {
     const streamed = { stream: { ...template.stream, deltas: 1 } }
-    const textOf = (mode: string): string => reportText(convergenceReport(experimentOf({ mode }, [streamed, {}, streamed])))
+    const textOf = (mode: string): string =>
+      reportText(convergenceReport(experimentOf({ mode }, [streamed, {}, streamed])))
     assert.match(textOf('gossip'), /In 2 runs, .* bypassed gossipsub/)
     assert.doesNotMatch(textOf('etcd'), /bypassed/)
   })
