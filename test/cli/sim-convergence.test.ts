@@ -86,9 +86,9 @@ describe('grapevine sim convergence', function () {
     assert.doesNotMatch(stdout, /.{121}/)
   })
 
-  it('reads numbers as Python, R and bc print them', () => {
-    assert.deepEqual(scenarioFlags({ loss: '0.,1e-05,1E-3,.02' }), { loss: [0, 0.00001, 0.001, 0.02] })
-    assert.deepEqual(scenarioFlags({ loss: '2%,.,' }), { loss: ['2%', '.', ''] })
+  it('reads numbers as Python, R and bc print them', async () => {
+    assert.deepEqual(await scenarioFlags({ loss: '0.,1e-05,1E-3,.02' }), { loss: [0, 0.00001, 0.001, 0.02] })
+    assert.deepEqual(await scenarioFlags({ loss: '2%,.,' }), { loss: ['2%', '.', ''] })
   })
 
   it('lists every error of an invalid scenario and exits with 2', async () => {
