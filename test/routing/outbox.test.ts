@@ -145,7 +145,9 @@ describe('the outbox of a peer', () => {
     journal.put('b', record)
     await clock.advance(1)
     store.content.set('outbox/b/0000000000000001', Buffer.from('would throw if it were decoded'))
-    assert.deepEqual(await Array.fromAsync(journal.read('b', 2)), [record])
+    const records = []
+    for await (const read of journal.read('b', 2)) records.push(read)
+    assert.deepEqual(records, [record])
   })
 
   it('delivers everything to a lagging peer in order, and is bypassed once empty', async () => {
