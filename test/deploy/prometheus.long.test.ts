@@ -83,7 +83,7 @@ describe('Prometheus with the configuration in deploy/, scraping three nodes und
     await writeFile(join(directory, 'alerts.yaml'), alerts.replaceAll(/for: \d+[sm]/g, 'for: 1s'))
   }
 
-  /** Returns the number of matching series, or undefined until Prometheus listens. Throws for an invalid expression. */
+  /** Returns the number of matching series, or undefined until Prometheus is ready. Throws for an invalid expression. */
   async function ask(expression: string): Promise<number | undefined> {
     const { command, env } = promtool
     const query = ['query', 'instant', '-o', 'json', `http://127.0.0.1:${PORT}`, expression]
@@ -92,7 +92,7 @@ describe('Prometheus with the configuration in deploy/, scraping three nodes und
       const { stdout } = await promisify(execFile)(program, args, { env: { ...process.env, ...env } })
       return (JSON.parse(stdout) as unknown[]).length
     } catch (error) {
-      if (String(error).includes('connection refused')) return undefined
+      if (/connection refused|Service Unavailable/.test(String(error))) return undefined
       throw error
     }
   }
