@@ -18,7 +18,7 @@ const ETCD_WARNING_INTERVAL_MS = 30_000
 
 /** Callbacks from `runNode` to the command that started it. */
 export interface NodeEvents {
-  onListening(node: Pick<GrapevineNode, 'nodeId' | 'mqttAddress' | 'adminUrl'>): void
+  onListening(node: Pick<GrapevineNode, 'nodeId' | 'listeners' | 'adminUrl'>): void
   onReady(): void
   /** Called if the drain at shutdown completes. */
   onDrained?(): void

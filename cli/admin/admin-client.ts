@@ -1,5 +1,10 @@
-import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import type { IncomingMessage } from 'node:http'
+import { json } from 'node:stream/consumers'
+import { GrapevineError } from '../../core/errors.ts'
+import { toHttpsUrl, toHttpUrl } from '../../src/config/host-port.ts'
 import { requestOf, requiredFields, type Operation } from '../../src/schemas/admin/operation.ts'
+import { AdminAccessError, connectionError } from './connection-errors.ts'
+import { sendRequest } from './http-request.ts'
 
 const TIMEOUT_MS = 5000
 
@@ -10,22 +15,35 @@ export class UnknownRouteError extends GrapevineError {}
 export class AdminClient {
   readonly url: string
   readonly #token: string | undefined
+  readonly #ca: string | undefined
   readonly #prefix: string
 
-  constructor(url: string, token: string | undefined, prefix = '') {
+  /** `ca` holds the PEM certificates that replace Node's default CAs. */
+  constructor(url: string, token: string | undefined, ca?: string, prefix = '') {
     this.url = url
     this.#token = token
+    this.#ca = ca
     this.#prefix = prefix
   }
 
   /** Returns a client, with the same token, whose requests the node at `url` proxies to the member `nodeId`. */
   viaProxy(nodeId: string): AdminClient {
-    return new AdminClient(this.url, this.#token, `/nodes/${encodeURIComponent(nodeId)}`)
+    return new AdminClient(this.url, this.#token, this.#ca, `/nodes/${encodeURIComponent(nodeId)}`)
   }
 
-  /** Returns a client for another admin URL, with the same token. */
-  at(url: string): AdminClient {
-    return new AdminClient(url, this.#token)
+  /** False for the empty URL of a member without an admin port, and for a downgrade from HTTPS to HTTP. */
+  canVisit(url: string): boolean {
+    return isHttps(this.url) ? isHttps(url) : url !== ''
+  }
+
+  /** Returns a client with the same token and CA for another admin URL, or for host:port with the same scheme. Throws on a downgrade. */
+  at(address: string): AdminClient {
+    const url = isHttps(this.url) ? toHttpsUrl(address) : toHttpUrl(address)
+    if (isHttps(this.url) && !isHttps(url))
+      throw new AdminAccessError(
+        `${url} is not HTTPS, unlike --admin, so no request is sent there; set admin.tls on that node`,
+      )
+    return new AdminClient(url, this.#token, this.#ca)
   }
 
   /**
@@ -38,15 +56,15 @@ export class AdminClient {
   call<Input extends object, View>(operation: Operation<Input, View>, input: NoInfer<Input>): Promise<View>
   async call(operation: Operation, input = {}): Promise<unknown> {
     checkPathNames(operation, input)
-    let response: Response
+    let response: IncomingMessage
     let answer: unknown
     try {
-      response = await this.#fetch(operation, input, AbortSignal.timeout(operation.timeoutMs ?? TIMEOUT_MS))
-      answer = await response.json()
+      response = await this.#send(operation, input, AbortSignal.timeout(operation.timeoutMs ?? TIMEOUT_MS))
+      answer = await json(response)
     } catch (error) {
-      throw unreachable(this.url, error)
+      throw connectionError(this.url, error)
     }
-    if (response.ok && resembles(answer, operation)) return answer
+    if (isOk(response) && resembles(answer, operation)) return answer
     return this.#fail(response, answer)
   }
 
@@ -54,45 +72,59 @@ export class AdminClient {
   async download<Input extends object>(
     operation: Operation<Input, string>,
     input: NoInfer<Input>,
-    signal: AbortSignal | null = null,
+    signal?: AbortSignal,
   ): Promise<{ body: AsyncIterable<Uint8Array>; headers: Headers }> {
-    const response = await this.#fetch(operation, input, signal).catch((error: unknown) => {
-      throw unreachable(this.url, error)
+    const response = await this.#send(operation, input, signal).catch((error: unknown) => {
+      throw connectionError(this.url, error)
     })
-    if (response.ok && response.body !== null && response.headers.get('content-type') === 'application/gzip')
-      return { body: response.body, headers: response.headers }
-    return this.#fail(response, await response.json().catch(() => undefined))
+    if (isOk(response) && response.headers['content-type'] === 'application/gzip')
+      return { body: response, headers: new Headers(response.headers as Record<string, string>) }
+    return this.#fail(response, await json(response).catch(() => undefined))
   }
 
-  #fetch(operation: Operation, input: object, signal: AbortSignal | null): Promise<Response> {
-    const { method, url, body = null } = requestOf(operation, input)
+  #send(operation: Operation, input: object, signal: AbortSignal | undefined): Promise<IncomingMessage> {
+    const { method, url, body } = requestOf(operation, input)
     const headers = {
-      ...(this.#token !== undefined && { authorization: `Bearer ${this.#token}` }),
-      ...(body !== null && { 'content-type': 'application/json' }),
+      // A token from a file or a Kubernetes secret often ends with a newline.
+      ...(this.#token !== undefined && { authorization: `Bearer ${this.#token.trimEnd()}` }),
+      ...(body !== undefined && {
+        'content-type': 'application/json',
+        'content-length': Buffer.byteLength(body),
+      }),
     }
-    return fetch(new URL(this.#prefix + url, this.url), { method, headers, body, signal })
+    return sendRequest(new URL(this.#prefix + url, this.url), { method, headers, ca: this.#ca, signal }, body)
   }
 
-  #fail(response: Response, answer: unknown): never {
-    if (response.status === 401) {
-      throw new GrapevineError(
-        'ADMIN_UNREACHABLE',
+  #fail({ statusCode }: IncomingMessage, answer: unknown): never {
+    if (statusCode === 401)
+      throw new AdminAccessError(
         `${this.url} requires a valid admin token; pass --token or set GRAPEVINE_ADMIN__TOKEN`,
       )
-    }
     const fault = apiErrorOf(answer)
+    if (statusCode === 426 && fault !== undefined)
+      throw new AdminAccessError(
+        `${this.url} serves only HTTPS; use https:// in --admin, and --admin-ca FILE for a private CA`,
+      )
     if (fault?.code === 'TOPIC_INVALID') throw new GrapevineError('TOPIC_INVALID', fault.message)
     if (fault !== undefined && fault.code !== 'NOT_FOUND') {
       throw new GrapevineError('ADMIN_REFUSED', `${this.url} responded with ${fault.code}: ${fault.message}`)
     }
     throw new (fault === undefined ? GrapevineError : UnknownRouteError)(
       'ADMIN_UNREACHABLE',
-      `${this.url} responded (HTTP ${response.status}), but not as a Grapevine node${fault === undefined ? '' : ' that supports this request; is it an older version?'}; check --admin`,
+      `${this.url} responded (HTTP ${statusCode}), but not as a Grapevine node${fault === undefined ? '' : ' that supports this request; is it an older version?'}; check --admin`,
     )
   }
 }
 
-/** `fetch` resolves the path segments `.` and `..`, even if they are percent-encoded, so the request would reach a different route. */
+function isHttps(url: string): boolean {
+  return url.startsWith('https://')
+}
+
+function isOk({ statusCode = 0 }: IncomingMessage): boolean {
+  return statusCode >= 200 && statusCode < 300
+}
+
+/** `URL` resolves the path segments `.` and `..`, even if they are percent-encoded, so the request would reach a different route. */
 function checkPathNames({ path }: Operation, input: object): void {
   for (const [field, value] of Object.entries(input))
     if ((value === '.' || value === '..') && path.split('/').includes(`:${field}`))
@@ -113,14 +145,4 @@ function apiErrorOf(answer: unknown): { readonly code: string; readonly message:
   if (!isObject(answer) || !('error' in answer) || !isObject(answer.error)) return undefined
   const { code, message } = answer.error as { code?: unknown; message?: unknown }
   return typeof code === 'string' && typeof message === 'string' ? { code, message } : undefined
-}
-
-function unreachable(adminUrl: string, error: unknown): GrapevineError {
-  const cause = error instanceof Error ? error.cause : undefined
-  const reason = systemErrorCode(cause) ?? errorMessage(cause ?? error)
-  return new GrapevineError(
-    'ADMIN_UNREACHABLE',
-    `no node answers at ${adminUrl} (${reason}); check that it is running, or set its admin address with --admin URL`,
-    { cause: error },
-  )
 }

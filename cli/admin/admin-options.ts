@@ -1,5 +1,9 @@
+import { X509Certificate } from 'node:crypto'
+import { readFileSync, statSync } from 'node:fs'
 import type { Argv } from 'yargs'
-import { toHttpUrl } from '../../src/config/host-port.ts'
+import { decodePem } from '../../core/decode-text.ts'
+import { errorMessage, systemErrorCode } from '../../core/errors.ts'
+import { toHttpsUrl, toHttpUrl } from '../../src/config/host-port.ts'
 import { parseQuantity, quantityForms, type Unit } from '../../src/config/quantity.ts'
 import { AdminClient } from './admin-client.ts'
 import { UsageError } from '../errors.ts'
@@ -9,6 +13,7 @@ import { io } from '../io.ts'
 /** Options shared by the admin commands. */
 export interface AdminArguments {
   readonly admin: string
+  readonly 'admin-ca'?: string | undefined
   readonly token?: string | undefined
   readonly json: boolean
 }
@@ -17,8 +22,12 @@ export function addAdminOptions<T>(yargs: Argv<T>): Argv<T & AdminArguments> {
   return yargs
     .option('admin', {
       ...TEXT,
-      default: 'http://127.0.0.1:8080',
-      describe: 'admin URL of any node, or host:port',
+      default: '127.0.0.1:8080',
+      describe: 'admin URL of any node, or host:port, which means HTTPS if a CA is given',
+    })
+    .option('admin-ca', {
+      ...TEXT,
+      describe: 'PEM file of the CA that verifies HTTPS admin ports; defaults to GRAPEVINE_ADMIN_CA',
     })
     .option('token', {
       ...TEXT,
@@ -28,12 +37,34 @@ export function addAdminOptions<T>(yargs: Argv<T>): Argv<T & AdminArguments> {
 }
 
 /** Returns a client for the node given by `--admin`. Throws a UsageError if that is neither a URL nor host:port. */
-export function adminClient({ admin, token }: AdminArguments): AdminClient {
-  const url = toHttpUrl(admin)
+export function adminClient({ admin, token, 'admin-ca': caFlag }: AdminArguments): AdminClient {
+  const caFile = caFlag ?? (io().env['GRAPEVINE_ADMIN_CA'] || undefined)
+  const ca =
+    caFile === undefined
+      ? undefined
+      : readCa(caFlag === undefined ? 'GRAPEVINE_ADMIN_CA' : '--admin-ca', caFile)
+  const url = ca === undefined ? toHttpUrl(admin) : toHttpsUrl(admin)
   if (!/^https?:\/\/[^/]/.test(url) || !URL.canParse(url)) {
     throw new UsageError(`--admin ${admin} is not a URL or host:port; example: 127.0.0.1:8080`)
   }
-  return new AdminClient(url, token ?? io().env['GRAPEVINE_ADMIN__TOKEN'])
+  return new AdminClient(url, token ?? io().env['GRAPEVINE_ADMIN__TOKEN'], ca)
+}
+
+/** Returns the contents of a PEM file of certificates. Throws a UsageError that names `source`, the setting that gave the path. */
+export function readCa(source: string, file: string): string {
+  let pem: string | undefined
+  try {
+    if (!statSync(file).isFile()) throw new Error('it is not a regular file')
+    pem = decodePem(readFileSync(file))
+    new X509Certificate(pem)
+    return pem
+  } catch (error) {
+    const fault =
+      pem === undefined
+        ? `cannot be read (${systemErrorCode(error) ?? errorMessage(error)})`
+        : 'is not a certificate'
+    throw new UsageError(`${source}: ${file} ${fault}; give a PEM file that begins with BEGIN CERTIFICATE`)
+  }
 }
 
 /** Parses an integer from `min` to `max`. Throws a UsageError that names the flag. */

@@ -52,6 +52,7 @@ export async function clientOf(client: AdminClient, nodeId: string): Promise<Adm
 
 export async function reach(client: AdminClient, member: ListedNode): Promise<AdminClient> {
   const through = client.viaProxy(member.nodeId)
+  if (!client.canVisit(member.adminUrl)) return through
   const isReachable = await through.call(statusOps.health).then(
     () => true,
     () => false,

@@ -94,6 +94,8 @@ async function locate(
 ): Promise<Source> {
   if (!isNodeId(nodeId)) throw failed(`${JSON.stringify(nodeId)} is not a node id; check --admin`)
   if (self) return { nodeId, client: entry }
+  if (adminUrl === '')
+    throw failed(`${nodeId} has no admin port to download its backup from; set its admin.enabled to true`)
   const attempts = [...extraUrls, ...adminUrls].map(async url => {
     const client = entry.at(url)
     const own = (await client.call(statusOps.show)).cluster.members.find(member => member.self)

@@ -56,7 +56,7 @@ function sendToParent(message: FromNodeProcess): Promise<void> {
 }
 
 const events: NodeEvents = {
-  onListening: ({ mqttAddress, adminUrl }) => notifyParent({ type: 'listening', mqttAddress, adminUrl }),
+  onListening: ({ listeners, adminUrl }) => notifyParent({ type: 'listening', listeners, adminUrl }),
   onReady: () => notifyParent({ type: 'ready' }),
   onDrained: () => notifyParent({ type: 'drained' }),
 }

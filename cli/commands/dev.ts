@@ -62,6 +62,12 @@ export const devCommand = defineCommand({
     const { flags, flagNames } = devFlags({ ...argv })
     const { config, origins } = await loadConfig({ env: io().env, flags, flagNames, presets: devPresets })
     const { store } = config.coordination
+    if (!config.admin.enabled)
+      throw new UsageError(
+        'dev needs admin.enabled, because it asks the admin ports whether the mesh is ready',
+      )
+    if (regions > 1 && !config.mqtt.enabled)
+      throw new UsageError('--regions needs mqtt.enabled, because the links use the plain MQTT ports')
     if (regions > 1 && !config.mqtt.port)
       throw new UsageError(
         '--regions needs a fixed --port, because each link names the ports of the other region',

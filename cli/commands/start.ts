@@ -35,8 +35,8 @@ export const startCommand = defineCommand({
         config,
         { logger, configOrigin },
         {
-          onListening: ({ nodeId, mqttAddress, adminUrl }) =>
-            print(nodeLine({ nodeId, mqttAddress, adminUrl, pid: process.pid })),
+          onListening: ({ nodeId, listeners, adminUrl }) =>
+            print(nodeLine({ nodeId, listeners, adminUrl, pid: process.pid })),
           onReady: () => print('ready'),
         },
       )

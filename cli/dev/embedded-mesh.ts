@@ -72,6 +72,6 @@ async function stopAll(nodes: readonly GrapevineNode[], shared: SharedCoordinati
   await settledWithin(STOP_WITHIN_MS, shared.close())
 }
 
-function describe({ nodeId, mqttAddress, adminUrl }: GrapevineNode): NodeEndpoints {
-  return { nodeId, mqttAddress, adminUrl, pid: process.pid }
+function describe({ nodeId, listeners, adminUrl }: GrapevineNode): NodeEndpoints {
+  return { nodeId, listeners, adminUrl, pid: process.pid }
 }

@@ -6,6 +6,8 @@ import type { NodeConfig } from '../../src/config/schema.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { AdminClient } from '../admin/admin-client.ts'
+import { readCa } from '../admin/admin-options.ts'
+import { AdminAccessError } from '../admin/connection-errors.ts'
 import { nodeLine } from '../views/node-line.ts'
 import { withProgress, stopInTime } from '../waiting.ts'
 import { untilStopped } from '../process-handlers.ts'
@@ -175,14 +177,23 @@ class MeshRun {
   async #ask(mesh: RunningNodes): Promise<Map<string, NodeStatusView | undefined>> {
     const answers = this.#plan.configs.map(async ({ node: { id }, admin }) => {
       const node = mesh.nodes.get(id)
-      const status =
-        node === undefined
-          ? undefined
-          : await new AdminClient(node.adminUrl, anyToken(admin)).call(statusOps.show).catch(() => undefined)
-      return [id, status] as const
+      return [id, node && (await fetchStatus(node, admin))] as const
     })
     return new Map(await Promise.all(answers))
   }
+}
+
+/** Returns undefined if the node does not respond. With HTTPS, it trusts the node's own certificate, and throws if that is not valid. */
+function fetchStatus(
+  { adminUrl }: NodeEndpoints,
+  admin: NodeConfig['admin'],
+): Promise<NodeStatusView | undefined> {
+  const ca = admin.tls.certFile && readCa('admin.tls.certFile', admin.tls.certFile)
+  const url = adminUrl.replace(/\/\/(0\.0\.0\.0|\[::\]):/, '//127.0.0.1:')
+  return new AdminClient(url, anyToken(admin), ca).call(statusOps.show).catch((error: unknown) => {
+    if (error instanceof AdminAccessError) throw error
+    return undefined
+  })
 }
 
 /** Lists the nodes that do not respond or are not ready, and each ready node's missing links. Empty if the mesh is complete. */

@@ -22,8 +22,8 @@ export function renderNodes({ cluster, nodeId, nodes, gone }: NodesView, nowMs: 
     duration(nowMs - node.startedAtMs),
     String(node.incarnation),
     node.version,
-    node.mqttAddress,
-    node.adminUrl,
+    node.mqttAddress || '-',
+    node.adminUrl || '-',
   ])
   const warnings = [
     ...nodes.flatMap(node => (node.health === null ? [] : [`${node.nodeId}: ${printable(node.health)}`])),

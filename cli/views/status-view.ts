@@ -40,8 +40,8 @@ export function renderStatus(
     ...(copies[index] ?? []),
     duration(nowMs - member.startedAtMs),
     member.version,
-    member.mqttAddress,
-    member.adminUrl,
+    member.mqttAddress || '-',
+    member.adminUrl || '-',
   ])
   const warnings = checks
     .filter(({ ok, warns }) => !ok || warns === true)

@@ -40,6 +40,7 @@ VOLUME /var/lib/grapevine
 USER 1000
 # MQTT, mesh and admin. With node.workers, each further worker takes the next mesh port.
 EXPOSE 1883 7883 8080
-HEALTHCHECK --start-period=60s CMD ["node", "-e", "fetch('http://127.0.0.1:8080/health').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
+# With admin.tls, a live node answers plain HTTP with 426. With admin.enabled: false, run with --no-healthcheck.
+HEALTHCHECK --start-period=60s CMD ["node", "-e", "fetch('http://127.0.0.1:8080/health').then(({ ok, status }) => process.exit(ok || status === 426 ? 0 : 1), () => process.exit(1))"]
 ENTRYPOINT ["grapevine"]
 CMD ["start"]

@@ -101,7 +101,7 @@ groups:
           summary: '{{ $labels.instance }} is low on disk space or heap and refuses to store new data'
           runbook: A node is low on memory or disk space
       - alert: GrapevineCertificateExpires
-        expr: grapevine_mqtt_certificate_expires_seconds > 0 and grapevine_mqtt_certificate_expires_seconds - time() < 7 * 86400
+        expr: (grapevine_mqtt_certificate_expires_seconds > 0) - time() < 7 * 86400 or (grapevine_admin_certificate_expires_seconds > 0) - time() < 7 * 86400
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -7,5 +7,8 @@ scrape_configs:
   - job_name: grapevine
     # The file contains only an admin token. A viewer token is enough.
     authorization: { credentials_file: admin.token }
+    # With admin.tls, whose certificates must name the targets:
+    # scheme: https
+    # tls_config: { ca_file: admin-ca.pem }
     static_configs:
       - targets: ['node-0:8080', 'node-1:8080', 'node-2:8080']

@@ -1,4 +1,6 @@
-import type { AddressInfo } from 'node:net'
+import { lookup } from 'node:dns/promises'
+import { isIPv6, type AddressInfo } from 'node:net'
+import { Server as TlsServer, type SecureContextOptions } from 'node:tls'
 import fastify, { type FastifyInstance } from 'fastify'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
@@ -10,7 +12,7 @@ import { addMemberProxy } from './member-proxy.ts'
 import { serveBothNames } from './renamed-api.ts'
 import { schemaErrorFormatter } from './route-schemas.ts'
 import { compilersFactory } from './schema-compilers.ts'
-import { skipProxyHeader, type ProxyHeaderParser } from './skip-proxy-header.ts'
+import { screenConnections, type ProxyHeaderParser } from './screen-connections.ts'
 import { crossSiteFault } from './cross-site-guard.ts'
 import { addTenantGateway } from './tenant-gateway.ts'
 import { AdminApi } from './admin-api.ts'
@@ -22,6 +24,14 @@ import { ROUTES, type RoutePorts } from './routes.ts'
  * of `/ready`.
  */
 export interface AdminServerOptions extends AdminTokens, RoutePorts {
+  /** If false, no port is opened, and only the requests that other members forward are served. */
+  readonly enabled?: boolean
+  readonly certificate?: {
+    /** If set, the port serves only HTTPS. */
+    readonly current: SecureContextOptions | undefined
+    /** Registers the server that receives reloaded certificates. */
+    attach(server: TlsServer): void
+  }
   readonly host: string
   /** 0 picks a free port. */
   readonly port: number
@@ -37,7 +47,7 @@ export interface AdminServerOptions extends AdminTokens, RoutePorts {
 }
 
 export interface AdminServer {
-  /** Base URL with the actual port; empty for a worker that does not listen. */
+  /** Base URL with the actual port; empty if the server does not listen. */
   readonly url: string
   /** Aborts open requests and stops the server. Idempotent. */
   close(): Promise<void>
@@ -49,7 +59,9 @@ const PATH_PART_LENGTH_MAX = 4096
 
 /** Starts a node's admin server. Rejects with PORT_IN_USE or ADDRESS_UNAVAILABLE. */
 export async function createAdminServer(options: AdminServerOptions): Promise<AdminServer> {
-  const app = fastify({
+  const { enabled = true, certificate, workers = [], source } = options
+  const app: FastifyInstance = fastify({
+    https: certificate?.current ? { ...certificate.current, handshakeTimeout: REQUEST_TIMEOUT_MS } : null,
     logger: false,
     forceCloseConnections: true,
     requestTimeout: REQUEST_TIMEOUT_MS,
@@ -64,12 +76,12 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     // Fastify's own 503 response during shutdown would bypass the error handler.
     return503OnClosing: false,
   })
+  if (app.server instanceof TlsServer) certificate?.attach(app.server)
   const callers = new Callers(options, options.users?.tenants)
-  const { workers = [], source } = options
-  const isListening = workers.length === 0 || workers[0] === source.clusterStatus().nodeId
+  const isFirstWorker = workers.length === 0 || workers[0] === source.clusterStatus().nodeId
   const close = (): Promise<void> => app.close()
   try {
-    skipProxyHeader(app, options.parseProxyHeader, REQUEST_TIMEOUT_MS)
+    screenConnections(app, options.parseProxyHeader, REQUEST_TIMEOUT_MS)
     guard(app, callers)
     addErrorResponses(app, options.logger)
     auditRequests(app, options.logger)
@@ -77,16 +89,15 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     serveBothNames(app)
     const nodeId = (): string => source.clusterStatus().nodeId
     const send = addMemberProxy(app, nodeId, options.others, callers, options.memberIdOf)
-    const api = new AdminApi(app, source, send, isListening ? workers : [])
+    const api = new AdminApi(app, source, send, isFirstWorker ? workers : [])
     for (const addRoutes of ROUTES) addRoutes(api, options)
     addDashboard(app)
-    if (isListening) await app.listen({ host: options.host, port: options.port })
-    else await app.ready()
+    await app.ready()
+    return { url: enabled && isFirstWorker ? await listen(app, options) : '', close }
   } catch (error) {
     await close()
     throw listenError(error, options)
   }
-  return { url: isListening ? urlOf(app) : '', close }
 }
 
 /** Authenticates requests, and refuses the browser requests for which `crossSiteFault` returns a reason. */
@@ -107,9 +118,14 @@ function guard(app: FastifyInstance, callers: Callers): void {
   })
 }
 
-function urlOf(app: FastifyInstance): string {
-  const { address, port, family } = app.server.address() as AddressInfo
-  return `http://${family === 'IPv6' ? `[${address}]` : address}:${port}`
+/** Returns the base URL. With HTTPS it keeps a configured host name, which clients compare with the certificate. */
+async function listen(app: FastifyInstance, { host, port }: AdminServerOptions): Promise<string> {
+  const isTls = app.server instanceof TlsServer
+  // Given `localhost`, Fastify opens a second server for the other IP version, which would miss reloaded certificates.
+  await app.listen({ host: isTls ? (await lookup(host)).address : host, port })
+  const bound = app.server.address() as AddressInfo
+  const name = isTls ? host : bound.address
+  return `${isTls ? 'https' : 'http'}://${isIPv6(name) ? `[${name}]` : name}:${bound.port}`
 }
 
 function listenError(error: unknown, { host, port }: AdminServerOptions): unknown {

@@ -60,13 +60,17 @@ export function clientErrorHandler(error: Error, socket: Socket): void {
       : code === 'HPE_HEADER_OVERFLOW'
         ? [431, 'the request headers are too large']
         : [400, 'the request is not valid HTTP']
-  const body = JSON.stringify({ error: { code: 'BAD_REQUEST', message } })
-  if (socket.writable && code !== 'ECONNRESET')
-    socket.write(
-      `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\nConnection: close\r\n` +
-        `Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
-    )
+  if (socket.writable && code !== 'ECONNRESET') socket.write(rawErrorResponse(status, message))
   socket.destroy()
+}
+
+/** Returns a whole HTTP response, for a connection that reaches no route. `message` must be ASCII. */
+export function rawErrorResponse(status: number, message: string): string {
+  const body = JSON.stringify({ error: { code: 'BAD_REQUEST', message } })
+  return (
+    `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\nConnection: close\r\n` +
+    `Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`
+  )
 }
 
 function isDeeperThan(value: unknown, levels: number): boolean {

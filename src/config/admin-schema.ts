@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { host, port } from './listener-schema.ts'
+import { host, path, port } from './listener-schema.ts'
 import { entryAndValue, secretText } from '../schemas/schema-values.ts'
 
 const ADMIN_TOKEN_LENGTH_MIN = 16
@@ -15,10 +15,22 @@ const adminTokens = (variable: string) =>
     .default([])
 
 export const adminSchema = z.strictObject({
+  enabled: z
+    .boolean()
+    .default(true)
+    .describe('open the admin port; without it, the node is still administered through other members'),
   host: host
     .default('127.0.0.1')
     .describe('bind address of the admin API; any address other than loopback requires a token'),
   port: port.default(8080).describe('port of the admin API; 0 picks a free port'),
+  tls: z
+    .strictObject({
+      certFile: path
+        .optional()
+        .describe('PEM file of the certificate and chain; if set, the admin port serves only HTTPS'),
+      keyFile: path.optional().describe('PEM file of the unencrypted private key'),
+    })
+    .prefault({}),
   token: secretText('GRAPEVINE_ADMIN__TOKEN')
     .min(ADMIN_TOKEN_LENGTH_MIN, `expected at least ${ADMIN_TOKEN_LENGTH_MIN} characters`)
     .regex(/^[\x21-\x7e]*$/, 'expected printable ASCII without spaces')

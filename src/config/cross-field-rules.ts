@@ -2,7 +2,13 @@ import { resolve, sep } from 'node:path'
 import { MANAGED_ETCD_DIR } from '../../core/ports/managed-etcd.ts'
 import { LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
 import { votersOf } from './etcd-voters.ts'
-import { entryFaults, givenSources, listenerFaults, type ConfigFault } from './listener-rules.ts'
+import {
+  entryFaults,
+  givenSources,
+  hasClientListener,
+  listenerFaults,
+  type ConfigFault,
+} from './listener-rules.ts'
 import type { NodeConfig } from './schema.ts'
 import { postgresUrlFault } from '../postgres/postgres-url.ts'
 import { parseUserQuery } from '../postgres/user-query.ts'
@@ -21,6 +27,7 @@ export function crossFieldFaults(config: NodeConfig, hasNoOtherFaults = true): C
     ...(config.coordination.etcd.managed.voters.length > 0 ? managedEtcdFaults(config) : etcdFaults(config)),
     ...listenerFaults(config),
     ...exposureFaults(config),
+    ...adminTlsFaults(config),
     ...adminTokenFaults(config),
     ...webhookFaults(config),
     ...drainFaults(config),
@@ -31,10 +38,17 @@ export function crossFieldFaults(config: NodeConfig, hasNoOtherFaults = true): C
     ...connectorFaults(config),
     ...tokenFaults(config),
   ]
+  if (faults.length > 0 || !hasNoOtherFaults) return faults
+  if (!hasClientListener(config))
+    return [
+      {
+        path: 'mqtt.enabled',
+        message:
+          'is false and there is no other listener, so nobody could connect; set mqtt.tls.port, or add one to mqtt.listeners',
+      },
+    ]
   // The hooks may authenticate clients; `loadAccess` checks that once they are imported.
-  return faults.length === 0 && hasNoOtherFaults && config.hooks.file === undefined
-    ? entryFaults(config)
-    : faults
+  return config.hooks.file === undefined ? entryFaults(config) : []
 }
 
 /** Checks that `node.id` leaves room for the suffix of a worker id (`edge.w1`) within the id length limit. */
@@ -236,13 +250,29 @@ function managedEtcdFaults({ node, coordination: { store, etcd } }: NodeConfig):
 
 function exposureFaults({ admin }: NodeConfig): ConfigFault[] {
   const hasToken = admin.token !== undefined || admin.operators.length > 0 || admin.viewers.length > 0
-  if (hasToken || isLoopback(admin.host)) return []
+  if (!admin.enabled || hasToken || isLoopback(admin.host)) return []
   return [
     {
       path: 'admin.token',
       message: `admin.host ${admin.host} is reachable from other machines, so a token is required; set admin.token, or set admin.host to 127.0.0.1`,
     },
   ]
+}
+
+function adminTlsFaults({ admin: { enabled, tls } }: NodeConfig): ConfigFault[] {
+  const unset = (['certFile', 'keyFile'] as const).filter(key => tls[key] === undefined)
+  if (unset.length === 2) return []
+  if (!enabled)
+    return [
+      {
+        path: 'admin.enabled',
+        message: 'is false, so there is no port for admin.tls; remove one of the two',
+      },
+    ]
+  return unset.map(key => ({
+    path: `admin.tls.${key}`,
+    message: 'is required, because HTTPS needs both certFile and keyFile',
+  }))
 }
 
 function webhookFaults({ webhooks }: NodeConfig): ConfigFault[] {

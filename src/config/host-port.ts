@@ -7,6 +7,10 @@ export function toHttpUrl(address: string): string {
   return split(address) === undefined ? address : `http://${address}`
 }
 
+export function toHttpsUrl(address: string): string {
+  return split(address) === undefined ? address : `https://${address}`
+}
+
 export function toMultiaddr(address: string): string {
   const found = split(address)
   return found === undefined ? address : `/${found.protocol}/${found.host}/tcp/${found.port}`

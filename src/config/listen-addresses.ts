@@ -18,8 +18,10 @@ export function listenAddresses(config: NodeConfig): ListenAddress[] {
   const meshPorts = mesh.port === 0 || coordination.store === 'embedded' ? 1 : workerCount(config)
   const all = { mqtt, 'mqtt.tls': mqtt.tls, 'mqtt.ws': mqtt.ws, 'mqtt.wss': mqtt.wss, mesh, admin }
   return [
-    ...Object.entries(all).flatMap(([section, { host, port }]) => {
-      return port === undefined ? [] : [{ path: `${section}.port`, host, port }]
+    ...Object.entries(all).flatMap(([section, keys]) => {
+      const { host, port } = keys
+      const isDisabled = 'enabled' in keys && !keys.enabled
+      return port === undefined || isDisabled ? [] : [{ path: `${section}.port`, host, port }]
     }),
     ...Array.from({ length: meshPorts - 1 }, (_, index) => {
       return { path: 'mesh.port', host: mesh.host, port: mesh.port + index + 1 }

@@ -27,6 +27,7 @@ export function listenerFaults(config: NodeConfig): ConfigFault[] {
  * `mqtt.listeners` accepts clients either.
  */
 export function entryFaults(config: NodeConfig): ConfigFault[] {
+  if (!hasClientListener(config)) return []
   const { auth, mqtt } = config
   const closed = mqtt.listeners.filter(({ tls, auth: own }) => {
     return !(own.anonymous ?? auth.anonymous) && !hasUsers(config, own.order ?? auth.order, tls)
@@ -48,6 +49,10 @@ export function entryFaults(config: NodeConfig): ConfigFault[] {
     path: 'mqtt.listeners',
     message: `${name}: nobody could connect to this listener; set its auth.anonymous to true, or list a configured source in its auth.order`,
   }))
+}
+
+export function hasClientListener({ mqtt: { enabled, tls, ws, wss, listeners } }: NodeConfig): boolean {
+  return enabled || [tls, ws, wss, ...listeners].some(({ port }) => port !== undefined)
 }
 
 /** Maps each authentication source except `certificate` to the setting that enables it; undefined if unset. */

@@ -13,6 +13,10 @@ import {
 import { integer } from '../schemas/schema-values.ts'
 
 export const mqttSchema = z.strictObject({
+  enabled: z
+    .boolean()
+    .default(true)
+    .describe('open the plain MQTT port; the other listeners do not depend on this'),
   host: host.default('0.0.0.0').describe('bind address for plain MQTT'),
   port: port.default(1883).describe('port for plain MQTT; 0 picks a free port'),
   keepAliveMax: integer(0, 65_535)

@@ -14,10 +14,11 @@ export interface NodeDrainOptions {
 /** A running broker, as returned by `createNode`. */
 export interface GrapevineNode extends NodeStatusSource, Messaging, NodeEventSource {
   readonly nodeId: NodeId
-  /** `host:port` of the MQTT listener, with the actual port if port 0 was configured. */
+  /** `host:port` of the first of `listeners`, with the actual port if port 0 was configured; empty if there is none. */
   readonly mqttAddress: string
   /** URLs of all listeners for clients, plain MQTT first, `mqtt.listeners` last: `mqtt://…`, `mqtts://…`, `ws://…`, `wss://…`. */
   readonly listeners: readonly string[]
+  /** Empty with `admin.enabled: false`. */
   readonly adminUrl: string
   /** True while every readiness check passes. */
   readonly isReady: boolean

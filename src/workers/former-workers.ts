@@ -123,7 +123,7 @@ export function retireWorkers(
   }
 }
 
-/** Makes the worker drain when stopped. Of its client listeners only `mqtt.port` remains, which is handed no connections. */
+/** Makes the worker drain when stopped. Of its client listeners at most `mqtt.port` remains, which is handed no connections. */
 function retiringConfig(config: NodeConfig): NodeConfig {
   const { mqtt, admin, sessions } = config
   return {

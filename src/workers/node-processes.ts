@@ -51,8 +51,8 @@ export function startNodeProcesses(options: NodeProcessesOptions): RunningNodes 
       } else if (message.type === 'listening') {
         // Keep the automatically chosen MQTT and admin ports across restarts, so that clients can reconnect.
         current = { ...order, config: withPorts(order.config, message) }
-        const { mqttAddress, adminUrl } = message
-        const node = { nodeId, mqttAddress, adminUrl, pid: child.pid ?? 0 }
+        const { listeners, adminUrl } = message
+        const node = { nodeId, listeners, adminUrl, pid: child.pid ?? 0 }
         nodes.set(nodeId, node)
         options.onListening(node, child)
       } else if (wasReady) {
@@ -124,12 +124,14 @@ function spawnNode(
 
 function withPorts(
   config: NodeConfig,
-  { mqttAddress, adminUrl }: { mqttAddress: string; adminUrl: string },
+  { listeners: [mqttUrl = ''], adminUrl }: Pick<NodeEndpoints, 'listeners' | 'adminUrl'>,
 ): NodeConfig {
+  const { mqtt, admin } = config
+  // Not `URL.port`, which is empty for 80 and 443.
+  const portOf = (url: string): number => Number(url.slice(url.lastIndexOf(':') + 1))
   return {
     ...config,
-    mqtt: { ...config.mqtt, port: Number(mqttAddress.slice(mqttAddress.lastIndexOf(':') + 1)) },
-    // `adminUrl` is empty for workers after the first, which have no admin listener unless they are retiring.
-    admin: adminUrl === '' ? config.admin : { ...config.admin, port: Number(new URL(adminUrl).port) },
+    mqtt: mqtt.enabled ? { ...mqtt, port: portOf(mqttUrl) } : mqtt,
+    admin: adminUrl === '' ? admin : { ...admin, port: portOf(adminUrl) },
   }
 }

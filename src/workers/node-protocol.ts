@@ -40,7 +40,7 @@ export interface FormerWorkersUpdate {
 
 /** IPC messages from a node or worker process to its parent. */
 export type FromNodeProcess =
-  | { readonly type: 'listening'; readonly mqttAddress: string; readonly adminUrl: string }
+  | { readonly type: 'listening'; readonly listeners: readonly string[]; readonly adminUrl: string }
   | { readonly type: 'ready' }
   /** A worker has reloaded a listener's TLS files. */
   | { readonly type: 'tls-reloaded' }

@@ -1,8 +1,8 @@
 /** Where a running node can be reached. */
 export interface NodeEndpoints {
   readonly nodeId: string
-  /** The `host:port` that clients connect to. */
-  readonly mqttAddress: string
+  /** The URLs that clients connect to, plain MQTT first. */
+  readonly listeners: readonly string[]
   readonly adminUrl: string
   readonly pid: number
 }

@@ -43,6 +43,20 @@ tests:
           - { labels: '{alertname="GrapevineEtcdMemberDown"}', value: 1 }
           - { labels: '{alertname="GrapevineEtcdCertificateExpires",instance="a"}', value: 1 }
 
+  - name: GrapevineCertificateExpires covers MQTT and admin certificates
+    interval: 1m
+    input_series:
+      - { series: 'grapevine_mqtt_certificate_expires_seconds{instance="a"}', values: 86400+0x90 }
+      - { series: 'grapevine_mqtt_certificate_expires_seconds{instance="b"}', values: 8640000+0x90 }
+      - { series: 'grapevine_admin_certificate_expires_seconds{instance="b"}', values: 86400+0x90 }
+      - { series: 'grapevine_admin_certificate_expires_seconds{instance="c"}', values: 0+0x90 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GrapevineCertificateExpires",alertstate="firing"})
+        eval_time: 90m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+          - { labels: '{instance="b"}', value: 1 }
+
   - name: GrapevineMemberMissing fires for a node that is down, even while its promoted replicas are members
     interval: 1m
     input_series:

@@ -66,6 +66,22 @@ describe('the Helm chart @soak', function () {
     assert.deepEqual(await routing('service.sticky=true', 'service.type=LoadBalancer'), ['ClientIP', 'Local'])
   })
 
+  it('probes and drains over HTTPS with admin.tls', async () => {
+    const tls = ['config.admin.tls.certFile=/tls.crt', 'config.admin.tls.keyFile=/tls.key']
+    const pod = JSON.stringify(await podWith(...tls, 'adminCaFile=/ca.crt'))
+    assert.equal(pod.match(/"scheme":"HTTPS"/g)?.length, 3)
+    assert.match(pod, /"GRAPEVINE_ADMIN_CA","value":"\/ca.crt".*--admin=https:/)
+    assert.doesNotMatch(JSON.stringify(await podWith()), /https|ADMIN_CA/i)
+    await assert.rejects(podWith(...tls), /set both config.admin.tls and adminCaFile/)
+    await assert.rejects(podWith('config.admin.enabled=false'), /must be true/)
+  })
+
+  it('exposes no plain port with mqtt.enabled: false', async () => {
+    const { ports } = await specOf('Service', 'config.mqtt.enabled=false', 'config.mqtt.tls.port=8883')
+    assert.deepEqual(ports, [{ name: 'mqtts', port: 8883, targetPort: 'mqtts' }])
+    await assert.rejects(podWith('config.mqtt.enabled=false'), /the Service has no port/)
+  })
+
   it('mounts a writable /tmp, where workers create their sockets', async () => {
     const { containers, volumes } = await podWith('config.node.workers=2')
     const mount = containers[0].volumeMounts.find(({ mountPath }) => mountPath === '/tmp')

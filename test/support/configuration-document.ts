@@ -49,7 +49,7 @@ for several thousand declared queues. A file beyond a limit is refused with \`CO
 `
 
 /** Keys that name a file which a reload re-reads: credentials, the ACL, `auth.caFile` and the listeners' TLS files. */
-const RELOADED = /^(auth|mqtt)\..*([fF]ile|jwks)$/
+const RELOADED = /^(admin|auth|mqtt)\..*([fF]ile|jwks)$/
 
 export function configurationMarkdown(): string {
   const keys = configKeys()

@@ -5,7 +5,11 @@ import { silentLogger } from '../support/silent-logger.ts'
 
 const stopRequest = untilStopped(silentLogger)
 await nextParentMessage()
-process.send?.({ type: 'listening', mqttAddress: '127.0.0.1:0', adminUrl: '' } satisfies FromNodeProcess)
+process.send?.({
+  type: 'listening',
+  listeners: ['mqtt://127.0.0.1:0'],
+  adminUrl: '',
+} satisfies FromNodeProcess)
 const { forced } = await stopRequest
 await forced
 process.exit(0)

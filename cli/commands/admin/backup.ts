@@ -1,7 +1,6 @@
 import { existsSync } from 'node:fs'
 import { GrapevineError } from '../../../core/errors.ts'
 import { counted } from '../../../core/plural.ts'
-import { toHttpUrl } from '../../../src/config/host-port.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { backUpCluster } from '../../backup/cluster-backup.ts'
 import { saveBackup } from '../../backup/save-backup.ts'
@@ -50,7 +49,7 @@ async function saveNode(argv: BackupArguments): Promise<void> {
 }
 
 async function saveCluster(argv: BackupArguments): Promise<void> {
-  const urls = argv['admin-urls']?.split(',').map(toHttpUrl) ?? []
+  const urls = argv['admin-urls']?.split(',') ?? []
   const manifest = await showingBytes(onReceived =>
     backUpCluster(adminClient(argv), argv.file, urls, onReceived),
   )

@@ -100,5 +100,7 @@ async function fetchModeFromAny(clients: readonly AdminClient[]): Promise<ModeSt
 
 /** Returns clients for the other members, as fallbacks in case the node of `client` stops during the switch. */
 async function othersOf(client: AdminClient): Promise<AdminClient[]> {
-  return (await fetchAdminNodes(client)).filter(({ self }) => !self).map(node => client.at(node.adminUrl))
+  return (await fetchAdminNodes(client))
+    .filter(({ self, adminUrl }) => !self && client.canVisit(adminUrl))
+    .map(node => client.at(node.adminUrl))
 }

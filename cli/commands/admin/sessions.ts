@@ -143,7 +143,10 @@ async function lookUp(
     const remark = `details are missing: ${found.silent?.join(', ') ?? ''} did not respond; run the command again`
     return { details: found, remark: isPartial ? remark : undefined }
   } catch (error) {
-    const remark = `for its connection and queue ask ${owner.nodeId}: grapevine sessions --admin ${owner.adminUrl} (from here: ${errorMessage(error)})`
+    const remark =
+      owner.adminUrl === ''
+        ? `its connection and queue are unknown: ${errorMessage(error)}`
+        : `for its connection and queue ask ${owner.nodeId}: grapevine sessions --admin ${owner.adminUrl} (from here: ${errorMessage(error)})`
     return { details, remark }
   }
 }

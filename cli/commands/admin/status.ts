@@ -4,7 +4,10 @@ import { statusOps, type NodeStatusView } from '../../../src/schemas/admin/statu
 import { errorMessage } from '../../../core/errors.ts'
 import type { ManagedEtcdStatus } from '../../../core/ports/managed-etcd.ts'
 import { UnknownRouteError, type AdminClient } from '../../admin/admin-client.ts'
-import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient, quantity, wholeNumber } from '../../admin/admin-options.ts'
+import { WAIT_CONDITIONS, waitForStatus, type WaitGoal } from '../../admin/wait-for-status.ts'
+import { TEXT } from '../../common-options.ts'
+import { UsageError } from '../../errors.ts'
 import { connectorWarning } from '../../views/connectors-view.ts'
 import { renderSequences } from '../../views/directory-view.ts'
 import { renderEtcd } from '../../views/etcd-view.ts'
@@ -16,13 +19,31 @@ import { connectorOps } from '../../../src/schemas/admin/connectors.ts'
 
 /** Shorter than for `grapevine connectors`, so that a node which hangs does not hold up the overview. */
 const CONNECTORS_TIMEOUT_MS = 5000
+const WAIT_SECONDS_MAX = 86_400
+const WAIT_NODES_MAX = 10_000
 
 export const statusCommand = defineCommand({
   command: 'status',
   describe: 'Show an overview of the cluster',
-  builder: yargs => addAdminOptions(yargs),
+  builder: yargs =>
+    addAdminOptions(yargs)
+      .option('wait', {
+        type: 'string',
+        describe:
+          'first wait for a condition: ready (the default; this node is ready), failover (all members are ready, and lost nodes have failed over) or healthy (also, replicas are in sync and managed etcd voters are up)',
+      })
+      .option('nodes', {
+        ...TEXT,
+        describe: 'with --wait: also wait until at least this many nodes are ready',
+      })
+      .option('timeout', {
+        ...TEXT,
+        describe: 'with --wait: exit with 1 after this time, in seconds or as a duration; 2m by default',
+      }),
   handler: async argv => {
     const client = adminClient(argv)
+    const goal = waitGoal(argv)
+    if (goal !== undefined) await waitForStatus(client, goal)
     const [status, mode, warnings, etcd, directory] = await Promise.all([
       client.call(statusOps.show),
       client.call(modeOps.show).catch(() => undefined),
@@ -46,6 +67,27 @@ export const statusCommand = defineCommand({
     )
   },
 })
+
+function waitGoal({
+  wait,
+  nodes,
+  timeout,
+}: Record<'wait' | 'nodes' | 'timeout', string | undefined>): WaitGoal | undefined {
+  if (wait === undefined) {
+    if ((nodes ?? timeout) !== undefined) throw new UsageError('--nodes and --timeout require --wait')
+    return undefined
+  }
+  const condition = wait === '' ? 'ready' : WAIT_CONDITIONS.find(name => name === wait)
+  if (condition === undefined)
+    throw new UsageError(
+      `--wait must be one of ${WAIT_CONDITIONS.join(', ')}, got "${wait}"; --timeout sets the time limit`,
+    )
+  return {
+    condition,
+    nodesMin: wholeNumber('nodes', nodes ?? '1', 1, WAIT_NODES_MAX),
+    timeoutMs: 1000 * quantity('timeout', timeout ?? '2m', 'seconds', 1, WAIT_SECONDS_MAX),
+  }
+}
 
 /** A separate request, because it involves every node, whereas `/api/v1/status` must respond promptly while others hang. Never rejects. */
 async function fetchConnectorWarnings(client: AdminClient): Promise<NodeStatusView['checks']> {

@@ -41,6 +41,10 @@ secrets: []
 # named tokens, as alice=<token>,bob=<token>.
 adminTokenSecret: ''
 
+# Required with `config.admin.tls`: the CA with which commands in the pod, such as the preStop hook, verify the admin certificate. For
+# example, /etc/grapevine/secrets/admin-tls/ca.crt. The certificate must include the IP address 127.0.0.1.
+adminCaFile: ''
+
 # On scale-in, a pod migrates its clients and sessions to the other nodes, at this rate and for at most this long. The rest stays on its
 # volume. Allow one second per `ratePerSecond` clients of a node, plus 30 seconds. `seconds` also accepts a duration, such as 10m.
 drain:

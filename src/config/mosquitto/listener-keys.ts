@@ -28,13 +28,7 @@ export function setListeners(values: Values, endpoints: readonly Endpoint[], rep
   // `certificate`, which has no effect without mTLS.
   if (shared.source === 'none' && values.has('auth.passwordFile')) values.set('auth.order', ['certificate'])
   if (isAllProxied) values.set('mqtt.proxyProtocol', [...ANY_ADDRESS])
-  if (main === undefined) {
-    values.set('mqtt.host', '127.0.0.1').set('mqtt.port', 0)
-    report.note(
-      undefined,
-      'Grapevine always opens mqtt.port; here it is a free loopback port that refuses every client',
-    )
-  }
+  if (main === undefined) values.set('mqtt.enabled', false)
 
   const others: Listener[] = []
   let sharedTls: Endpoint['tls']

@@ -23,6 +23,7 @@ import { saveJoinedName, setDiscardsReplica } from '../data-dir.ts'
 import { FileReload } from '../file-reload.ts'
 import type { GrapevineNode } from '../grapevine-node.ts'
 import { RunningNode } from '../running-node.ts'
+import { AdminCertificate } from './admin-certificate.ts'
 import { Closers } from './closers.ts'
 import { countFailedStart } from './failed-start.ts'
 import { EtcdMonitor } from './etcd-monitor.ts'
@@ -76,10 +77,12 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const readAccess = (): Promise<AccessPolicy> => loadAccess(config, ports, hooks.access, stores)
     const access = await readAccess().catch(failEarly)
     await Promise.resolve(config).then(checkTlsEngine).catch(failEarly)
+    const certificate = await AdminCertificate.load(config, ports).catch(failEarly)
     storage = await openStorage(startup).catch(failEarly)
     membership = await openMembership(startup, storage)
     const etcd = await EtcdMonitor.open(startup)
-    const opened = await openBroker(startup, access, storage, membership, stores, etcd)
+    const metrics = [...etcd.metrics, ...certificate.metrics]
+    const opened = await openBroker(startup, access, storage, membership, stores, metrics)
     const users = await openDirectory(startup, stores, opened)
     await hooks.attach(opened.broker, closers)
     hooks.listenTo(opened.events)
@@ -90,7 +93,7 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const files = new FileReload({
       configFile,
       loadAccess: readAccess,
-      listeners,
+      listeners: [...listeners, certificate],
       tlsEngines,
       webhooks,
       etcd,
@@ -98,7 +101,8 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
       logger,
     })
     const warnings = await watchWarnings(startup, broker, etcd, modeDrift, membership.isTrial)
-    const adminUrl = await openAdmin(startup, storage, membership, opened, files, users, warnings, tlsEngines)
+    const adminParts = { files, users, warnings, tlsEngines, certificate }
+    const adminUrl = await openAdmin(startup, storage, membership, opened, adminParts)
     return await joinCluster(startup, membership, opened, files, adminUrl)
   } catch (error) {
     const mustRetry = membership !== undefined && (await isCausedByFailover(error, config, membership))
@@ -132,16 +136,21 @@ async function openListeners(
   return tlsEngines
 }
 
-/** Opens the admin server and its backup service, and returns the server's URL, which is empty on a worker other than `workers[0]`. */
+interface AdminParts {
+  readonly files: FileReload
+  readonly users: UserControl
+  readonly warnings: () => StatusWarning[]
+  readonly tlsEngines: TlsEngines
+  readonly certificate: AdminCertificate
+}
+
+/** Opens the admin server and its backup service, and returns the server's URL, which is empty if it does not listen. */
 async function openAdmin(
   startup: Startup,
   { disk, integrity: { scrubber } }: NodeStorage,
   { coordination: { coordinationStore }, identity: { nodeId, configuredId } }: NodeMembership,
   { broker, directory }: OpenBroker,
-  files: FileReload,
-  users: UserControl,
-  warnings: () => StatusWarning[],
-  tlsEngines: TlsEngines,
+  { files, users, warnings, tlsEngines, certificate }: AdminParts,
 ): Promise<string> {
   const { config, components, ports, closers } = startup
   const { worker, siblings } = components
@@ -152,6 +161,7 @@ async function openAdmin(
     await backup.joinWorkers(worker.workers, configuredId ?? nodeId, siblings.directory)
   const admin = await createAdminServer({
     ...config.admin,
+    certificate,
     reload: () => files.run(),
     recovery: {
       backup: pauseMs => backup.take(pauseMs),

@@ -11,6 +11,7 @@ import { readTlsFiles } from '../../listeners/tls-files.ts'
 import { compileRules } from '../../rules/pipeline/rule-set.ts'
 import { SystemClock } from '../../system/system-clock.ts'
 import { SystemRandom } from '../../system/system-random.ts'
+import { AdminCertificate } from './admin-certificate.ts'
 import { tlsOptions } from './listener-options.ts'
 import { loadAccess } from './load-access.ts'
 import { NodeHooks } from './node-hooks.ts'
@@ -45,6 +46,7 @@ export async function fileFaults(config: NodeConfig, logger: Logger): Promise<st
   for (const tls of mqtt.listeners.map(tlsOptions)) if (tls) uses.push(readTlsFiles(tls, { clock, logger }))
   const ports = { clock, random: new SystemRandom(), logger }
   uses.push(NodeHooks.load(config, ports).then(hooks => loadAccess(config, ports, hooks.access)))
+  uses.push(AdminCertificate.load(config, ports))
   uses.push(readCaFile(config.auth.caFile))
   if (coordination.store === 'etcd') uses.push(readEtcdAccess(coordination.etcd, coordination.etcd.endpoints))
   const problems = (await Promise.allSettled(uses)).flatMap(use =>

@@ -11,13 +11,13 @@ type ListenerSection = Pick<
   readonly port?: number | undefined
 }
 
-/** Returns all client listeners: plain MQTT first, since its address is advertised to other nodes, and `mqtt.listeners` last. */
+/** Returns all client listeners: plain MQTT first, and `mqtt.listeners` last. The address of the first is advertised to other nodes. */
 export function listenerOptions({ mqtt }: Pick<NodeConfig, 'mqtt'>): ListenerOptions[] {
   const { host, port, ws, wss } = mqtt
   const messageBytesMax = Math.max(mqtt.packetBytesMax, limits.connectPacketBytesMax)
   const tls = { ...mqtt.tls, certFile: mqtt.tls.certFile ?? '', keyFile: mqtt.tls.keyFile ?? '' }
   const sections: readonly ListenerSection[] = [
-    { host, port },
+    { host, port: mqtt.enabled ? port : undefined },
     { host: tls.host, port: tls.port, tls },
     { ...ws, ws },
     { ...wss, ws: wss, tls },

@@ -7,6 +7,7 @@ import { connectorQueue } from '../../../core/queues/connector-queue.ts'
 import { limits } from '../../../core/limits.ts'
 import type { AccessPolicy } from '../../../core/ports/access-policy.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
+import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import { EventListeners } from '../../embedding/event-listeners.ts'
 import { NodeMessaging } from '../../embedding/node-messaging.ts'
 import type { Listener } from '../../listeners/listener.ts'
@@ -27,7 +28,6 @@ import type { NodeReplication } from './open-replication.ts'
 import type { NodeStorage } from './open-storage.ts'
 import type { Startup } from './startup.ts'
 import type { UserStores } from './user-stores.ts'
-import type { EtcdMonitor } from './etcd-monitor.ts'
 
 export interface OpenBroker {
   readonly broker: BrokerNode
@@ -48,7 +48,7 @@ export async function openBroker(
   { room, integrity, replicated, journals }: NodeStorage,
   { isStandalone, isTrial, coordination, leaseStandby, restartNotice, identity }: NodeMembership,
   users: UserStores,
-  etcd: EtcdMonitor,
+  otherMetrics: readonly Metric[],
 ): Promise<OpenBroker> {
   const { config, components, ports, closers } = startup
   const { clock, logger } = ports
@@ -107,7 +107,7 @@ export async function openBroker(
         meshMetrics(mesh),
         webhooks.metrics,
         users.metrics,
-        etcd.metrics,
+        otherMetrics,
         listenerMetrics(listeners),
         replication?.metrics ?? [],
       ].flat(),

@@ -75,8 +75,8 @@ export const memberSchema = z.object({
       'Distinct topic filters of its clients. Other members may count those of an ended session for another minute.',
     ),
   version: z.string(),
-  mqttAddress: z.string().describe('host:port for clients.'),
-  adminUrl: z.string(),
+  mqttAddress: z.string().describe('host:port of its first client listener; empty if it has none.'),
+  adminUrl: z.string().describe('Empty if it has no admin port.'),
   adminUrls: z
     .array(z.string())
     .readonly()

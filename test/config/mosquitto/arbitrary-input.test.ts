@@ -60,9 +60,9 @@ async function convertsOrExplains(text: string | Uint8Array): Promise<boolean> {
     const { values, notes } = await convertText(text)
     const faults = crossFieldFaults(configSchema.parse(nested(values)))
     const isClosed =
-      notes.some(note => note.includes('before starting Grapevine')) || values.get('mqtt.port') === 0
+      notes.some(note => note.includes('before starting Grapevine')) || values.get('mqtt.enabled') === false
     assert.deepEqual(
-      faults.filter(({ path }) => !(isClosed && path === 'auth.anonymous')),
+      faults.filter(({ path }) => !(isClosed && ['auth.anonymous', 'mqtt.enabled'].includes(path))),
       [],
     )
     return true

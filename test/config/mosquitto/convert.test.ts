@@ -246,11 +246,11 @@ describe('config from-mosquitto', () => {
       assert.match(notes.join('\n'), /refuses every client/)
     })
 
-    it('makes mqtt.port refuse every client if the only Mosquitto listener uses TLS and a password file', async () => {
+    it('disables mqtt.port if the only Mosquitto listener uses TLS and a password file', async () => {
       const { auth, mqtt } = await convert(`allow_anonymous true|password_file p|${TLS}`)
       assert.deepEqual(
-        [auth.anonymous, auth.order, mqtt.tls.clientCaFile],
-        [false, ['certificate'], undefined],
+        [mqtt.enabled, auth.anonymous, auth.order, mqtt.tls.clientCaFile],
+        [false, false, ['certificate'], undefined],
       )
       assert.deepEqual(mqtt.listeners[0]?.auth, { anonymous: true, order: ['passwordFile'] })
     })

@@ -1,6 +1,13 @@
 {{- if not (has .Values.podAntiAffinity (list "required" "preferred")) }}
 {{- fail "podAntiAffinity must be required or preferred" }}
 {{- end }}
+{{- if not (dig "enabled" true .Values.config.admin) }}
+{{- fail "config.admin.enabled must be true: the probes and the preStop hook use the admin port" }}
+{{- end }}
+{{- $scheme := ternary "http" "https" (empty (dig "tls" "certFile" "" .Values.config.admin)) }}
+{{- if ne (eq $scheme "http") (empty .Values.adminCaFile) }}
+{{- fail "set both config.admin.tls and adminCaFile, or neither: the preStop hook verifies the admin certificate with that CA" }}
+{{- end }}
 {{- $isOnePerHost := eq .Values.podAntiAffinity "required" }}
 {{- $drainSeconds := include "grapevine.seconds" (list "drain.seconds" .Values.drain.seconds 1000) }}
 {{- /* 30000 is the node's own default, which applies if the value is set to null. */}}
@@ -88,6 +95,9 @@ spec:
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
               {{- end }}
             {{- end }}
+            {{- with .Values.adminCaFile }}
+            - { name: GRAPEVINE_ADMIN_CA, value: {{ quote . }} }
+            {{- end }}
             - name: GRAPEVINE_ADMIN__TOKEN
               valueFrom:
                 secretKeyRef:
@@ -109,17 +119,17 @@ spec:
             - { name: admin, containerPort: {{ .Values.config.admin.port }} }
           # Allows ten minutes for opening the data directory and waiting for etcd; the admin port opens after that.
           startupProbe:
-            httpGet: { path: /health, port: admin }
+            httpGet: { path: /health, port: admin, scheme: {{ upper $scheme }} }
             periodSeconds: 5
             failureThreshold: 120
           # /health stays 200 during an etcd outage, because a restart would not help.
           livenessProbe:
-            httpGet: { path: /health, port: admin }
+            httpGet: { path: /health, port: admin, scheme: {{ upper $scheme }} }
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /ready, port: admin }
+            httpGet: { path: /ready, port: admin, scheme: {{ upper $scheme }} }
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 2
@@ -133,7 +143,7 @@ spec:
                   - >-
                     node /etc/grapevine/will-return.mjs "$GRAPEVINE_NODE__ID" /var/run/secrets/kubernetes.io/serviceaccount ||
                     exec timeout {{ $drainSeconds }} grapevine drain
-                    --admin=http://127.0.0.1:{{ .Values.config.admin.port }} --rate={{ int64 .Values.drain.ratePerSecond }}
+                    --admin={{ $scheme }}://127.0.0.1:{{ .Values.config.admin.port }} --rate={{ int64 .Values.drain.ratePerSecond }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
             allowPrivilegeEscalation: false

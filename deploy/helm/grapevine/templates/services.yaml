@@ -1,3 +1,6 @@
+{{- if not (include "grapevine.clientPorts" .) }}
+{{- fail "config.mqtt.enabled is false, so the Service has no port: set config.mqtt.tls.port" }}
+{{- end }}
 # The Service for clients. It routes to ready nodes only.
 apiVersion: v1
 kind: Service

@@ -1,0 +1,39 @@
+import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+
+/** The token, scheme or certificate is wrong, so a retry would not help. */
+export class AdminAccessError extends GrapevineError {
+  constructor(message: string, cause?: unknown) {
+    super('ADMIN_UNREACHABLE', message, { cause })
+  }
+}
+
+/** Explains why a request to `url` got no response. */
+export function connectionError(url: string, error: unknown): GrapevineError {
+  const code = systemErrorCode(error)
+  const fault = tlsFault(code ?? '', error)
+  if (fault !== undefined) return new AdminAccessError(`${url} ${fault}`, error)
+  const reason = code === 'ABORT_ERR' ? errorMessage((error as Error).cause) : (code ?? errorMessage(error))
+  return new GrapevineError(
+    'ADMIN_UNREACHABLE',
+    `no node answers at ${url} (${reason}); check that it is running, or set its admin address with --admin URL`,
+    { cause: error },
+  )
+}
+
+function tlsFault(code: string, error: unknown): string | undefined {
+  if (/wrong version number|packet length too long/.test(errorMessage(error)))
+    return 'does not serve HTTPS; use http:// in --admin, or set admin.tls on the node'
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
+    const { host, cert } = error as { host: string; cert?: { subjectaltname?: string } }
+    return `has a certificate for ${cert?.subjectaltname ?? 'another name'}, not for ${host}; connect with a name from the certificate, or issue one that includes ${host}`
+  }
+  if (code === 'CERT_HAS_EXPIRED')
+    return 'has a certificate or CA that has expired; replace the files of admin.tls, and send the node SIGHUP to reload them'
+  if (code === 'CERT_NOT_YET_VALID')
+    return 'has a certificate that is not valid yet; check the clocks of this machine and of the issuer'
+  if (/SELF_SIGNED|^UNABLE_TO_(GET_ISSUER|VERIFY)|^CERT_SIGNATURE_FAILURE/.test(code))
+    return `has a certificate from an unknown CA (${code}); pass that CA with --admin-ca FILE, or set GRAPEVINE_ADMIN_CA`
+  if (/^CERT_|^INVALID_(CA|PURPOSE)/.test(code))
+    return `has an unusable certificate (${errorMessage(error)}); put a TLS server certificate in admin.tls.certFile`
+  return undefined
+}
