@@ -49,7 +49,13 @@ async function fetchGaps(client: AdminClient, goal: WaitGoal): Promise<string[]>
   // A node knows only its own links and readiness, and the other nodes' replicas as of their last report.
   const requests = status.cluster.members
     .filter(({ self }) => !self)
-    .map(async ({ nodeId }) => statusGaps(await client.viaProxy(nodeId).call(statusOps.show), goal))
+    .map(async ({ nodeId, copy }) => {
+      const own = await client.viaProxy(nodeId).call(statusOps.show)
+      const isUnreported = !copy && own.cluster.members.some(member => member.self && member.copy)
+      // Until that report, the status printed after the wait would show no replica.
+      if (goal.condition === 'healthy' && isUnreported) return [`${nodeId} to report its replica`]
+      return statusGaps(own, goal)
+    })
   if (goal.condition === 'healthy') requests.push(fetchEtcdGaps(client))
   return (await Promise.all(requests)).flat()
 }

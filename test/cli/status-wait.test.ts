@@ -9,6 +9,7 @@ import { runCli } from './run-cli.ts'
 interface Fault {
   readonly notReady?: 'a' | 'b'
   readonly b?: Partial<MemberStatus>
+  readonly isReplicaUnreported?: boolean
   readonly gone?: ClusterStatus['gone']
   readonly etcd?: EtcdMemberStatus['state']
 }
@@ -43,6 +44,7 @@ describe('grapevine status --wait', function () {
       }
       source.clusterStatus = () => {
         const members = [member('a', nodeId === 'a'), { ...member('b', nodeId === 'b'), ...fault.b }]
+        if (fault.isReplicaUnreported && nodeId === 'a') Reflect.deleteProperty(members[1]!, 'copy')
         return { ...base, nodeId, members, gone: fault.gone ?? [] }
       }
       const etcdStatus = () =>
@@ -76,6 +78,7 @@ describe('grapevine status --wait', function () {
     ['a running failover', { b: { standIn: 'a' } }, '--wait failover'],
     ['a replica', { b: { copy: LAGGING } }, '--wait healthy', '--wait failover'],
     ['a second replica', { b: { copy: { ...IN_SYNC, replicas: [IN_SYNC, LAGGING] } } }, '--wait healthy'],
+    ['the first report of a replica', { isReplicaUnreported: true }, '--wait healthy', '--wait failover'],
     ['an etcd voter', { etcd: 'learner' }, '--wait healthy', '--wait failover'],
   ]
   for (const [title, given, waits, passes] of cases)
