@@ -52,6 +52,9 @@ export type Undelivered = Pick<
 
 type Held = Omit<Undelivered, 'attempt'>
 
+/** A record that is taken from memory may be uncommitted, so it needs its `OutgoingForward.gate`. */
+type GatedRecord = OutboxRecord & { readonly gate?: Acceptance | undefined }
+
 export class PeerQueue {
   readonly #components: PeerQueueComponents
   readonly #outbox: Outbox
@@ -60,7 +63,7 @@ export class PeerQueue {
   /** Publications that wait, in order, for space in a live peer's outbox. They are neither stored nor acknowledged yet. */
   #held: Held[] = []
   /** The newest records of a nearly drained outbox. Reads alone would never catch up, because under load some are always uncommitted. */
-  readonly #newest: OutboxRecord[] = []
+  readonly #newest: GatedRecord[] = []
   #isDurable: boolean
   #isOffline = false
   #isFull = false
@@ -332,7 +335,7 @@ export class PeerQueue {
     this.#onRefilled()
   }
 
-  #take({ position, expiresAtMs, publisher, frame }: OutboxRecord): void {
+  #take({ position, expiresAtMs, publisher, frame, gate }: GatedRecord): void {
     const { clock, timeline, stats } = this.#components
     this.#outbox.taken(position)
     if (expiresAtMs !== undefined && expiresAtMs <= timeline.now()) {
@@ -343,7 +346,7 @@ export class PeerQueue {
     } else {
       // Copy the frame, because sending modifies it.
       const copy = Uint8Array.from(frame)
-      this.#outgoing.addStored(copy, expiresAtMs, position, clock.now(), publisher, undefined)
+      this.#outgoing.addStored(copy, expiresAtMs, position, clock.now(), publisher, gate)
     }
   }
 
@@ -395,7 +398,8 @@ export class PeerQueue {
     if (unreadCount > 1 || !this.#hasRoom()) {
       const isNearlyDrained =
         unreadCount <= limits.outboxWindowMessagesMax && byteCount <= limits.outboxWindowBytesMax
-      if (isNearlyDrained) this.#newest.push({ position: last, expiresAtMs, publisher, frame })
+      if (isNearlyDrained)
+        this.#newest.push({ position: last, expiresAtMs, publisher, frame, gate: acceptance })
       else this.#newest.length = 0
       return
     }

@@ -138,6 +138,24 @@ describe('the outbox of a peer', () => {
     assert.deepEqual(b.received, numbers(1, backlog + 100))
   })
 
+  it('does not send a QoS 2 message before its receipt is committed, while it catches up', async () => {
+    await meet()
+    a.forwarder.peers.byId.get('b')?.queue.makeDurable()
+    const backlog = numbers(1, limits.outboxWindowMessagesMax + 1)
+    a.isHeld = true
+    publish(a, backlog)
+    a.commit()
+    const acceptance = new CountedAcceptance()
+    acceptance.sendAfter = Infinity
+    a.router.publish(publication('once', 2), acceptance)
+    acceptance.sendAfter = a.writer.appended
+    await clock.advance(100)
+    assert.equal(b.received.at(-1), backlog.at(-1))
+    a.commit()
+    await clock.advance(100)
+    assert.deepEqual(b.received, [...backlog, 'once'])
+  })
+
   it('does not read the rows before the requested position', async () => {
     const store = new HeldStore(clock)
     const journal = new StoreOutboxJournal(new JournalWriter(store))
