@@ -22,7 +22,7 @@ import {
 import { sessionBucket } from '../records/keys.ts'
 import type { HandoffContext } from './session-handoff.ts'
 import type { SessionTransfer } from './session-transfer.ts'
-import { isAtRevision } from '../store/store-calls.ts'
+import { isAtRevision, isPresent } from '../store/store-calls.ts'
 
 interface OwnerContext extends HandoffContext {
   readonly logger: Logger
@@ -77,6 +77,8 @@ export class HandoffOwner {
   }
 
   async #answer({ key, modRevision, leaseId }: CoordinationEntry, request: HandoffRequest): Promise<void> {
+    // The watch can lag. A Clean Start that was refused meanwhile must not end a session that its client has resumed here.
+    if (request.cleanStart && !(await this.#isStillRequested(key))) return
     const claimant = this.#context.keys.claimantOf(key)
     const answer = claimant === undefined ? 'retry' : await this.#decide(request, claimant)
     // The answer stays on the claimant's lease. If the write fails, the claimant's request times out.
@@ -91,6 +93,16 @@ export class HandoffOwner {
       claimant,
       answer,
     })
+  }
+
+  /** False if the claimant has withdrawn the request, the read fails, or this node was suspended during it. */
+  async #isStillRequested(key: string): Promise<boolean> {
+    const outcome = await this.#context.store.transact({
+      compare: [isPresent(key)],
+      success: [],
+      failure: [],
+    })
+    return outcome.outcome === 'done' && outcome.result.succeeded && this.#context.leaseId() !== undefined
   }
 
   async #decide(

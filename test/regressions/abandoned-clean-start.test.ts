@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { STORE } from '../../sim/world/network-conditions.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
 import { advanceUntil, brokerOf } from './support.ts'
 
@@ -20,6 +21,28 @@ describe('A Clean Start that was refused because its request was delayed', () =>
     resumed.disableReconnect()
     await world.clock.advance(15_000)
     assert.equal(resumed.isConnected, true)
+    assert.deepEqual(world.holdersOf('device'), ['node-0'])
+  })
+
+  it('does not end that session if the request went through the store', async () => {
+    const world = await ClusterWorld.start(1)
+    const { mqtt, coordinator } = brokerOf(world.node('node-1'))
+    const device = await world.subscribe('device', 'node-0', 't')
+    device.disconnect()
+    world.conditions.block('node-0', 'node-1')
+    world.conditions.block('node-1', 'node-0')
+    await world.clock.advance(15_000)
+    world.conditions.block(STORE, 'node-0')
+    const refused = await world.connect('device', 'node-1', { cleanStart: true })
+    refused.disableReconnect()
+    await advanceUntil(world, () => mqtt.stats.connectsRefused > 0)
+    assert.equal(coordinator.ownership.handoff.stats.unanswered, 1)
+
+    const resumed = await world.connect('device', 'node-0')
+    resumed.disableReconnect()
+    assert.equal(resumed.isConnected, true)
+    world.conditions.unblock(STORE, 'node-0')
+    await world.clock.advance(3000)
     assert.deepEqual(world.holdersOf('device'), ['node-0'])
   })
 })
