@@ -100,7 +100,7 @@ export class TransferOwner {
   onRequest(from: PeerAddress, id: number, clientId: ClientId, token: FencingToken, isClean: boolean): void {
     const respond = (answer: Consent): void => this.#answer(from.nodeId, id, answer)
     if (!this.#mayHandOver(clientId, token, from.nodeId)) return respond('retry')
-    if (isClean) return this.#surrender(clientId, respond)
+    if (isClean) return this.#surrender(clientId, token, respond)
     const move = this.#newMigration(clientId, token, from.nodeId, id, 0)
     const answer = this.#departures.freeze(clientId, token, from.nodeId, snapshot =>
       // The claimant's swap deletes the stored will. If that is not safe yet, the freeze times out.
@@ -114,7 +114,7 @@ export class TransferOwner {
     }
     this.#drop(move)
     if (answer === 'busy') respond('retry')
-    else this.#surrender(clientId, respond)
+    else this.#surrender(clientId, token, respond)
   }
 
   /** False if the session is being claimed here or migrating to a third node, or `token` is stale; `to` must then reread the record. */
@@ -129,7 +129,7 @@ export class TransferOwner {
    */
   consentClean(clientId: ClientId, token: FencingToken, to: NodeId): Promise<Consent> {
     if (!this.#mayHandOver(clientId, token, to)) return Promise.resolve('retry')
-    return new Promise(resolve => this.#surrender(clientId, resolve))
+    return new Promise(resolve => this.#surrender(clientId, token, resolve))
   }
 
   /** Called when a link goes down: uses the ownership records to settle the migrations to that node. */
@@ -148,9 +148,9 @@ export class TransferOwner {
   }
 
   /** Ends the session. Consent waits for its will, because the claimant's swap deletes the stored one. */
-  #surrender(clientId: ClientId, respond: (answer: Consent) => void): void {
+  #surrender(clientId: ClientId, token: FencingToken, respond: (answer: Consent) => void): void {
     this.#owned.release(clientId)
-    this.#held.surrender(clientId, true)
+    this.#held.surrender(clientId, true, this.#departures.isLeaving(clientId, token))
     this.#owned.unconfirmedWills.secure(clientId, isSecured => respond(isSecured ? 'consent' : 'retry'))
   }
 

@@ -117,9 +117,9 @@ export interface SessionHolder {
   /**
    * Called when the session has ended, or another node takes it over without a migration from here. Synchronously disconnects the client
    * (0x8E Session taken over) and discards the session. Unknown client ids are ignored. The delayed will of an offline client is published if
-   * `isWillDue`, and otherwise cancelled.
+   * `isWillDue`, and otherwise cancelled. `isFrozen`: the session is migrating under the token that its record still has.
    */
-  surrender(clientId: ClientId, isWillDue?: boolean): void
+  surrender(clientId: ClientId, isWillDue?: boolean, isFrozen?: boolean): void
   /** Sets an unclaimed session's token in memory. Called if an earlier incarnation obtained a newer token but did not persist it. */
   renew(clientId: ClientId, token: FencingToken): void
   /** Returns a local session's expiry interval in seconds, or undefined if there is no such session. */

@@ -176,13 +176,14 @@ export class HeldSessions implements SessionHolder {
     session.disconnectedAtMs ??= this.#services.timeline.now()
   }
 
-  surrender(clientId: ClientId, isWillDue = false): void {
+  surrender(clientId: ClientId, isWillDue = false, isFrozen = false): void {
     const session = this.get(clientId)
     if (session === undefined || this.#services.queues?.disown(clientId) === true) return
     this.cancelConnect(clientId)
+    // `end` publishes only a pending will. None is pending before `serve` or during a migration.
+    const isWillSuspended = !this.#isServing || (isFrozen && session.departure?.isGiven !== true)
     if (!isWillDue) this.#wills.cancel(clientId)
-    // Before `serve` the will is not pending yet, and the store may lack it.
-    else if (!this.#isServing && session.will !== undefined)
+    else if (isWillSuspended && session.will !== undefined)
       this.#wills.connectionLost(session, session.will, true)
     this.#dropClient(session, 'the session was taken over on another node')
     this.end(session, 'anew')
