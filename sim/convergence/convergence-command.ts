@@ -1,16 +1,19 @@
 import type { Report } from '../../bench/document/report.ts'
-import { GrapevineError } from '../../core/errors.ts'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import { constantMeanings, type ConstantName, type Constants } from '../constants/constants.ts'
 import { convergenceCsv } from './convergence-csv.ts'
 import { convergenceReport } from './convergence-report.ts'
 import { constantsDigest, groupRuns, type Experiment, type Software, type Summary } from './experiment.ts'
 import { costsOf, usedConstants, type PointResult, type PointSettings } from './point.ts'
+import { settingsPhrase, variedFields } from './point-labels.ts'
 import { parseScenario, runsOf, type Scenario } from './scenario.ts'
 import { sweep, type SweepOptions } from './sweep.ts'
 
 export interface ConvergenceOutcome {
-  /** False if interrupted; the outputs then cover only the finished runs. */
+  /** False if interrupted or if a run threw; the outputs then cover only the finished runs. */
   readonly isComplete: boolean
+  /** One message for each run that threw. */
+  readonly failures: readonly string[]
   readonly document: ConvergenceDocument
   readonly report: Report
   readonly csv: string
@@ -32,19 +35,25 @@ interface ConvergenceDocument {
 export async function converge(
   input: Readonly<Record<string, unknown>>,
   constants: Constants,
-  { software, ...options }: Omit<SweepOptions, 'costs'> & { readonly software: Software },
+  { software, ...options }: Omit<SweepOptions, 'costs' | 'onFailure'> & { readonly software: Software },
 ): Promise<ConvergenceOutcome> {
   const scenario = parseScenario(input)
   if (!('seed' in scenario)) {
     const faults = scenario.map(({ field, reason }) => `${field}: ${reason}`)
     throw new GrapevineError('CONFIG_INVALID', ['the scenario is invalid:', ...faults].join('\n  '))
   }
-  const results = await sweep(runsOf(scenario), { ...options, costs: costsOf(constants) })
+  const failures: string[] = []
+  const onFailure = (settings: PointSettings, error: unknown): void => {
+    const name = [settingsPhrase(variedFields(scenario), settings), `seed ${settings.seed}`].filter(Boolean)
+    failures.push(`a run failed (${name.join(', ')}): ${errorMessage(error)}`)
+  }
+  const results = await sweep(runsOf(scenario), { ...options, onFailure, costs: costsOf(constants) })
   const finished = results.filter(result => result !== undefined)
   const isComplete = finished.length === results.length
   const experiment = { scenario, constants, software, points: groupRuns(scenario, finished) }
   return {
     isComplete,
+    failures,
     document: documentOf(experiment, isComplete),
     report: convergenceReport(experiment),
     csv: convergenceCsv(experiment),

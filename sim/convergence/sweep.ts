@@ -14,6 +14,8 @@ export interface SweepOptions {
   readonly availableBytes?: number
   /** Receives the completed fraction of the whole sweep, from 0 to 1. */
   readonly onProgress: (share: number) => void
+  /** If set, it receives the error of a run that throws, and the sweep continues. */
+  readonly onFailure?: (settings: PointSettings, error: unknown) => void
   /** Aborts the sweep and abandons unfinished runs. */
   readonly signal: AbortSignal
 }
@@ -33,10 +35,10 @@ export function runsThatFit(points: readonly Pick<PointSettings, 'nodes'>[], ava
   return Math.max(1, Math.floor(availableBytes / (THREAD_BYTES + PAIR_BYTES * nodes ** 2)))
 }
 
-/** Returns the results in the order of `points`, with undefined for aborted runs. Rejects if a run throws. */
+/** Returns the results in the order of `points`, with undefined for aborted and failed runs. Without `onFailure`, rejects if a run throws. */
 export async function sweep(
   points: readonly PointSettings[],
-  { costs, threads, availableBytes = Infinity, onProgress, signal }: SweepOptions,
+  { costs, threads, availableBytes = Infinity, onProgress, onFailure, signal }: SweepOptions,
 ): Promise<(PointResult | undefined)[]> {
   if (signal.aborted) return points.map(() => undefined)
   const pool = new SimulationPool<PointRequest, PointResult>(
@@ -53,7 +55,9 @@ export async function sweep(
       })
     } catch (error) {
       if (signal.aborted) return undefined
-      throw error
+      if (onFailure === undefined) throw error
+      onFailure(settings, error)
+      return undefined
     }
   })
   try {

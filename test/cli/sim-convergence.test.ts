@@ -4,6 +4,8 @@ import { once } from 'node:events'
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { mock } from 'node:test'
+import { SimulationPool } from '../../sim/world/simulation-pool.ts'
 import { msText } from '../../sim/convergence/point-labels.ts'
 import { parseScenario } from '../../sim/convergence/scenario.ts'
 import { readScenario } from '../../cli/commands/sim/scenario-file.ts'
@@ -37,6 +39,20 @@ describe('grapevine sim convergence', function () {
       [3, 5],
     )
     assert.ok(!one.stdout.includes(process.cwd()))
+  })
+
+  it('writes the finished runs, names the failed one and exits with 1 if a run throws', async () => {
+    const csv = join(directory, 'failed.csv')
+    const { mock: run } = mock.method(SimulationPool.prototype, 'run')
+    run.mockImplementationOnce(async () => {
+      await run.calls[0]?.result
+      throw new Error('out of memory')
+    }, 1)
+    const { code, stdout, stderr } = await runCli([...small, '--csv', csv]).finally(() => run.restore())
+    assert.equal(code, 1)
+    assert.match(stdout, /interrupted after 1 of 2 runs/)
+    assert.match(stderr, /5 nodes.*seed 1.*out of memory/)
+    assert.equal((await readFile(csv, 'utf8')).trimEnd().split('\n').length, 2)
   })
 
   it('writes a CSV row per point and seed, whose median and range are in the table and the HTML report', async () => {

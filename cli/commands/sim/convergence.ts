@@ -50,13 +50,14 @@ export const convergenceCommand = defineCommand({
     const software = await runningSoftware()
     const signal = untilInterrupted()
     const bar = progressBar('simulating')
-    const { isComplete, document, report, csv } = await converge(input, constants, {
+    const { isComplete, failures, document, report, csv } = await converge(input, constants, {
       software,
       threads: availableParallelism(),
       availableBytes: process.availableMemory(),
       onProgress: share => bar.show(share),
       signal,
     }).finally(() => bar.close())
+    for (const failure of failures) say(failure)
     try {
       await writeReport(argv, report, document)
     } finally {
