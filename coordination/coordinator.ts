@@ -178,7 +178,7 @@ export class Coordinator implements SessionOwnership {
       },
       failoverGraceMs: leaseTtlMs,
       pausedWithin: presence.pausedWithin,
-      publish: will => this.#publishWill(will),
+      publish: (will, dueAtMs) => this.#publishWill(will, dueAtMs),
     }))
     this.leadership = new Leadership(context, {
       onChanged: term => this.#emit(listener => listener.onLeaderChanged?.(term?.leader)),

@@ -28,12 +28,12 @@ export class DetachedWills {
   }
 
   /** Stores the will until `confirmed` resolves. Resolves to false if the write fails; it may then be retried. Never rejects. */
-  async store(will: WillRecord, confirmed: Promise<unknown>): Promise<boolean> {
+  async store(will: WillRecord, dueAtMs: number, confirmed: Promise<unknown>): Promise<boolean> {
     const { keys, nodeId } = this.#context
     const { id, publisher } = will.publication
     if (id === undefined) return true
     const key = keys.will(nodeId, this.#context.self().incarnation, `\0will/${id.incarnation}/${id.number}`)
-    const value = this.#values.get(key) ?? this.#budget.take(publisher, { ...will, delaySeconds: 0 })
+    const value = this.#values.get(key) ?? this.#budget.take(publisher, { ...will, delaySeconds: 0 }, dueAtMs)
     if (value === undefined) return true
     if (!this.#values.has(key)) {
       this.#values.set(key, value)

@@ -254,7 +254,10 @@ export class SessionClaims {
   /** Implements `SessionOwnership.keepWillUntil`. */
   keepWillUntil(will: WillRecord, confirmed: Promise<unknown>, isOverwritten: boolean): void {
     const { publisher } = will.publication
-    this.#owned.unconfirmedWills.add(publisher, confirmed, () => this.#detachedWills.store(will, confirmed))
+    const dueAtMs = this.#context.clock.wallNow()
+    this.#owned.unconfirmedWills.add(publisher, confirmed, () =>
+      this.#detachedWills.store(will, dueAtMs, confirmed),
+    )
     if (isOverwritten) void this.#secureWills(publisher, 0)
   }
 

@@ -22,8 +22,9 @@ import type { CoordinationContext } from '../coordination-context.ts'
 /**
  * Publishes a will under its message id. Resolves after the local commit and, at QoS 1 or 2, once each matching node has accepted
  * the will or the will is in the outbox for that node. It also resolves if a full outbox drops the will or a durable queue refuses it.
+ * `dueAtMs` is the will's stored due time, by its owner's wall clock.
  */
-export type PublishWill = (will: WillRecord) => Promise<void>
+export type PublishWill = (will: WillRecord, dueAtMs?: number) => Promise<void>
 
 interface WillsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'> {
   readonly publish: PublishWill
@@ -165,7 +166,7 @@ export class LeaderWills {
     }
     try {
       this.stats.published++
-      await publish(kept.will)
+      await publish(kept.will, kept.dueAtMs)
       return true
     } catch (error) {
       logger.warn('could not publish a will; retrying later', {

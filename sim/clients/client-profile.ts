@@ -14,6 +14,7 @@ export interface ClientProfile {
   /** Session Expiry Interval; 0 ends the session with the connection. */
   readonly expirySeconds: number
   readonly willDelaySeconds: number | undefined
+  readonly isWillRetained?: boolean
   /** The node this client connects to, unless `SimClient.connect` names another; undefined means any node. */
   readonly home?: NodeId | undefined
   /**

@@ -9,7 +9,7 @@ export const RECEIVE_MAX = 10
 const KEEP_ALIVE_SECONDS = 30
 
 export function connectPacket(
-  { clientId, username, cleanStart, expirySeconds, version }: ClientProfile,
+  { clientId, username, cleanStart, expirySeconds, version, isWillRetained = false }: ClientProfile,
   will: WillRecord | undefined,
 ): IConnectPacket {
   const isVersion5 = version === 5
@@ -27,7 +27,7 @@ export function connectPacket(
         topic: will.topic,
         payload: Buffer.from(will.payload),
         qos: 2,
-        retain: false,
+        retain: isWillRetained,
         ...(isVersion5 && { properties: { willDelayInterval: will.delaySeconds } }),
       },
     }),

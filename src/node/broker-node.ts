@@ -354,7 +354,7 @@ export class BrokerNode implements NodeStatusSource {
   #listen(): void {
     const { store, transport, logger } = this.#ports
     const { nodeId } = this.#options
-    this.coordinator.serveWills(will => this.mqtt.sessions.publishWill(will))
+    this.coordinator.serveWills((will, dueAtMs) => this.mqtt.sessions.publishWill(will, dueAtMs))
     this.coordinator.addListener({
       onMembersChanged: members => this.#membersChanged(members),
       onKnownNodesChanged: () => {

@@ -56,3 +56,30 @@ describe('A takeover of a client with a will', () => {
     assert.equal(mqtt.stats.willsPublished, 0)
   })
 })
+
+describe('A retained will that the leader repeats from its detached copy', () => {
+  for (const hasNewStatus of [true, false]) {
+    it(hasNewStatus ? 'does not replace a newer status' : 'replaces an older status', async () => {
+      const world = await ClusterWorld.start(1)
+      await world.subscribe('observer', 'node-1', 'w/#')
+      const device = await world.connect('device', 'node-0', { ...WITH_WILL, isWillRetained: true })
+      device.disableReconnect()
+      device.publish('w/device', 1, { retain: true })
+      await world.clock.advance(200)
+      for (const peer of ['node-1', 'node-2']) world.conditions.block('node-0', peer)
+      const returned = await world.connect('device', 'node-0', { willDelaySeconds: 600 })
+      returned.disableReconnect()
+      await advanceUntil(world, () => returned.isConnected)
+      world.node('node-0').shouldRestart = false
+      world.node('node-0').crash('killed by the test')
+      const publisher = await world.connect('publisher', 'node-2')
+      if (hasNewStatus) publisher.publish('w/device', 1, { retain: true })
+
+      const isWill = (payload: string): boolean => payload.startsWith('will:')
+      await advanceUntil(world, () => world.receivedBy('observer').some(isWill), 500)
+      await world.subscribe('late', 'node-1', 'w/#')
+      await advanceUntil(world, () => world.receivedBy('late').length > 0, 500)
+      assert.deepEqual(world.receivedBy('late').map(isWill), [!hasNewStatus])
+    })
+  }
+})

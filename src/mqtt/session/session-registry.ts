@@ -271,8 +271,8 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   }
 
   /** Publishes the will of a dead node's client; see `WillScheduler.publishFor`. */
-  publishWill(will: WillRecord): Promise<void> {
-    return this.#wills.publishFor(will)
+  publishWill(will: WillRecord, dueAtMs?: number): Promise<void> {
+    return this.#wills.publishFor(will, dueAtMs)
   }
 
   /**

@@ -5,8 +5,10 @@
  * A will keeps the id it got at CONNECT, so nodes and sessions that remember the id drop a repeat. Invariant: each pending will fires once
  * or is cancelled. After it fires, it stays in the journal and the coordination store until its publication is confirmed (PROTOCOL 11.6).
  */
+import { wallMsOf } from '../../../core/hybrid-clock.ts'
 import type { ClientId, FencingToken } from '../../../core/ids.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
+import type { RetainedReplica } from '../../../core/ports/retained.ts'
 import type { WillRecord } from '../../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
@@ -23,6 +25,7 @@ interface WillServices extends Pick<
   MqttServices,
   'clock' | 'timeline' | 'logger' | 'stats' | 'ownership' | 'access' | 'storesWillIdentity'
 > {
+  readonly retained: Pick<RetainedReplica, 'entryOf'>
   readonly publications: Pick<OwnPublications, 'publishAndWait'>
 }
 
@@ -113,13 +116,25 @@ export class WillScheduler {
   }
 
   /** Publishes the will of a dead node's client. Resolves when `OwnPublications.publishAndWait` does. */
-  async publishFor(will: WillRecord): Promise<void> {
+  async publishFor(will: WillRecord, dueAtMs?: number): Promise<void> {
     const { publisher: clientId } = will.publication
     const origin = originOf(
       clientId,
       SessionRights.restore(clientId, this.#services.access.policy, will.identity ?? {}),
     )
-    this.#report(clientId, await this.#services.publications.publishAndWait(this.#messageOf(will), origin))
+    const retain = will.publication.retain && !this.#isSuperseded(will, dueAtMs)
+    const message = { ...this.#messageOf(will), retain }
+    this.#report(clientId, await this.#services.publications.publishAndWait(message, origin))
+  }
+
+  /**
+   * True if the topic's retained message has changed since the will was due. That compares two nodes' clocks, so it is limited to wills
+   * with a due time but no delay, which a later CONNECT has left behind.
+   */
+  #isSuperseded({ publication, delaySeconds }: WillRecord, dueAtMs: number | undefined): boolean {
+    if (dueAtMs === undefined || delaySeconds > 0) return false
+    const current = this.#services.retained.entryOf(publication.topic)
+    return current !== undefined && wallMsOf(current.stamp.time) > dueAtMs
   }
 
   /** Cancels the timers. Delayed wills stay stored, for the next incarnation or the leader to publish. */
