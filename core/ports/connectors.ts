@@ -223,10 +223,14 @@ export interface ConnectorRefusal {
 export interface ConnectorControl {
   /** The partitions that this node owns. */
   here(): readonly ConnectorStatus[]
-  /** Creates a connector, or replaces its definition and keeps its backlog. With `revision`, only if the stored one has that revision. */
+  /**
+   * Creates a connector, or replaces its definition and keeps its backlog. With `revision` or `id`, only if the stored one has these
+   * values. An `id` of null requires that there is none.
+   */
   apply(
     definition: ConnectorDefinition,
     revision?: number,
+    id?: string | null,
   ): Promise<'created' | 'updated' | 'unchanged' | ConnectorRefusal>
   /** Opens and closes the destination from this node. Resolves to the error, or to undefined on success. */
   test(definition: ConnectorDefinition): Promise<string | undefined>

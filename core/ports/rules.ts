@@ -131,6 +131,8 @@ export interface RuleControl {
   readonly compiled: Pick<CompiledRules, 'counters' | 'warnings' | 'test'>
   /** `hook` is true if the `onPublish` hook gets the message first. */
   explain(topic: string): RuleExplanation & { readonly hook: boolean }
+  /** Compiles valid rules for a dry run, without putting them into effect. */
+  compile(rules: readonly RuleDefinition[]): Pick<CompiledRules, 'test'>
   /** Replaces the list with valid rules. With `revision`, only if the stored list has that revision. */
   apply(rules: readonly RuleDefinition[], revision?: number): Promise<RuleList | RuleRefusal>
   delete(name: string): Promise<RuleList | RuleRefusal>

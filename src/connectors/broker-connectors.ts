@@ -88,18 +88,22 @@ export class BrokerConnectors implements ConnectorControl, Feature {
     })
   }
 
-  async apply(definition: ConnectorDefinition, revision?: number): ReturnType<ConnectorControl['apply']> {
+  async apply(
+    definition: ConnectorDefinition,
+    revision?: number,
+    id?: string | null,
+  ): ReturnType<ConnectorControl['apply']> {
     const { name, partitions } = definition
     if (isLink(definition) && name === this.#ports.context.cluster) return conflict(LINK_TO_ITSELF)
     const older = this.#ports.coordinator.lacking(this.#requirementOf(definition))
     if (older.length > 0) return unsupported(older)
     let isChanged = false
     const outcome = await this.#queues.change<ConnectorRefusal>(name, current => {
-      const changed = withDefinition(current, definition, revision)
+      const changed = withDefinition(current, definition, revision, id)
       isChanged = changed !== current
       return changed
     })
-    if (outcome === 'unknown') return this.#create(definition, revision)
+    if (outcome === 'unknown') return typeof id === 'string' ? DELETED : this.#create(definition, revision)
     if (outcome !== 'updated') return outcome
     // If the resize fails, applying the same definition again retries it.
     const resized = await this.#queues.resize(name, partitions)
@@ -194,9 +198,12 @@ function withDefinition(
   current: QueueDeclaration,
   definition: ConnectorDefinition,
   expectedRevision: number | undefined,
+  expectedId: string | null | undefined,
 ): QueueDeclaration | ConnectorRefusal {
   const { connector, revision = 0, partitions = 1, older } = current
   if (connector === undefined) return conflict('a queue has this name; choose another')
+  if (expectedId === null) return conflict('a connector has this name; choose another')
+  if (expectedId !== undefined && expectedId !== current.id) return DELETED
   if (connector.type !== definition.type)
     return conflict(`the type cannot be changed from ${connector.type}; delete the connector first`)
   if (expectedRevision !== undefined && expectedRevision !== revision)
@@ -212,6 +219,8 @@ function withDefinition(
 function isSame(a: ConnectorDefinition | undefined, b: ConnectorDefinition | undefined): boolean {
   return JSON.stringify(a) === JSON.stringify(b)
 }
+
+const DELETED = conflict('the connector with this id has been deleted; review the connectors and try again')
 
 const BUSY: ConnectorRefusal = {
   refusal: 'busy',

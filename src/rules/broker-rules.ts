@@ -93,7 +93,7 @@ export class BrokerRules implements RuleControl, Feature {
       return { refusal: 'unsupported', message }
     }
     const older = this.#ports.coordinator.lacking('extendedSyntax')
-    const extended = older.length === 0 ? [] : this.#compiledFrom(rules).withExtendedSyntax()
+    const extended = older.length === 0 ? [] : this.compile(rules).withExtendedSyntax()
     if (extended.length > 0) {
       const message = `these rules need version 0.4.0 on every member: ${extended.join(', ')}; upgrade ${older.join(', ')} first`
       return { refusal: 'unsupported', message }
@@ -171,7 +171,7 @@ export class BrokerRules implements RuleControl, Feature {
       logger.warn('a part of a schema is not enforced', { event: 'rule.not-enforced', warning })
   }
 
-  #compiledFrom(rules: readonly RuleDefinition[]): CompiledRules {
+  compile(rules: readonly RuleDefinition[]): CompiledRules {
     const { clock, logger, compileRules } = this.#ports
     // `#seed` retries the current list every second.
     return rules === this.list.rules

@@ -15,6 +15,7 @@ import type { Fields } from '../../schemas/admin/operation.ts'
 import type { AdminApi } from '../admin-api.ts'
 import { refuse, refuseIssues } from '../admin-error.ts'
 import type { AskMembers } from '../ask-members.ts'
+import { hasPlaceholder, redactedText, redactedView, withStoredValues } from './connector-redaction.ts'
 import { overflowOf } from './queue-views.ts'
 
 const ROUTED_TIMEOUT_MS = 5000
@@ -43,28 +44,40 @@ export function addConnectorRoutes(api: AdminApi, { queues, connectors }: Ports)
   const viewOf = async (name: string, ask: AskMembers) => (await survey(ask)).find(view => view.name === name)
 
   api.serve(connectorOps, {
-    list: async (_, { ask }) => ({ connectors: await survey(ask) }),
+    async list({ redact }, { ask }) {
+      const views = await survey(ask)
+      return { connectors: redact === true ? views.map(redactedView) : views }
+    },
     here: () => ({ partitions: connectors.here().map(partitionViewOf) }),
     show: async ({ name }, { ask }) => (await viewOf(name, ask)) ?? refuse(...UNKNOWN),
-    async apply({ name, definition: given, revision, force }, { ask }) {
-      const definition = parseDefinition(name, given)
+    async apply({ name, definition: given, revision, id, force, redact }, { ask }) {
+      const draft = parseDefinition(name, given)
       const current = find(name)
+      // Hidden values come from the cache, so the write must be conditional on the cached version.
+      if (hasPlaceholder(draft) && !isVersion(current, id, revision))
+        refuse(
+          'CONNECTOR_CONFLICT',
+          "keeping a hidden value needs the connector's current id and revision; review it and try again",
+        )
+      const definition = withStoredValues(draft, current?.connector)
       if (current !== undefined && force !== true) {
         const overflow = overflowOf(current, definition.maxBytes, await viewOf(name, ask))
         const advice = 'try again later, or use --force ("force": true) to drop the oldest messages'
         if (overflow !== undefined) refuse('QUEUE_TOO_LARGE', `${overflow}; ${advice}`)
       }
-      const outcome = await connectors.apply(definition, revision)
+      const outcome = await connectors.apply(definition, revision, id)
       if (typeof outcome !== 'string') refuse(REFUSALS[outcome.refusal], outcome.message)
       for (const endMs = performance.now() + ROUTED_TIMEOUT_MS; ; await delay(POLL_MS)) {
         const connector = (await viewOf(name, ask)) ?? refuse(...UNKNOWN)
-        if (connector.isRouted || performance.now() >= endMs) return { outcome, connector }
+        if (connector.isRouted || performance.now() >= endMs)
+          return { outcome, connector: redact === true ? redactedView(connector) : connector }
       }
     },
-    async test({ name, definition: given }) {
-      const definition = given ? parseDefinition(name, given) : find(name)?.connector
-      const error = await connectors.test(definition ?? refuse(...UNKNOWN))
-      return { ok: error === undefined, error }
+    async test({ name, definition: given, redact }) {
+      const definition = given ? parseDefinition(name, given) : (find(name)?.connector ?? refuse(...UNKNOWN))
+      const error = await connectors.test(definition)
+      if (error === undefined) return { ok: true }
+      return { ok: false, error: redact === true ? redactedText(error, definition) : error }
     },
     async resync({ name }, { ask }) {
       const view = (await viewOf(name, ask)) ?? refuse(...UNKNOWN)
@@ -87,6 +100,12 @@ function parseDefinition(name: string, given: Fields): ConnectorDefinition {
   return data
 }
 
+function isVersion(stored: QueueDeclaration | undefined, id?: string | null, revision?: number): boolean {
+  return stored === undefined
+    ? typeof id !== 'string'
+    : id === stored.id && revision === (stored.revision ?? 0)
+}
+
 export type ConnectorDeclaration = QueueDeclaration & { readonly connector: ConnectorDefinition }
 
 function isConnector(declaration: QueueDeclaration): declaration is ConnectorDeclaration {
@@ -107,7 +126,7 @@ function connectorViewOf(
   declaration: ConnectorDeclaration,
   reported: readonly ConnectorPartitionView[],
 ): ConnectorView {
-  const { name, connector, revision = 0 } = declaration
+  const { name, id, connector, revision = 0 } = declaration
   const labels = partsOf(declaration).map(({ part }) => part?.label)
   const found = labels.map(label => reported.find(one => one.name === name && one.partition === label))
   const partitions = found.filter(one => one !== undefined)
@@ -117,6 +136,7 @@ function connectorViewOf(
   return {
     ...{
       name,
+      id,
       definition: { ...connector },
       revision,
       ...totals(partitions, ...CONNECTOR_COUNTERS),

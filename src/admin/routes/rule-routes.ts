@@ -58,17 +58,24 @@ export function addRuleRoutes(api: AdminApi, { routing, rules: control }: Ports)
     here: () => ({
       members: [{ nodeId: api.nodeId, revision: control.list.revision, rules: control.compiled.counters }],
     }),
-    async apply({ rules, revision }, { ask }) {
-      const { data, error } = rulesSchema.safeParse(rules)
-      if (error !== undefined) refuseIssues(error.issues.slice(0, 20), 'rules')
-      return whenApplied(await control.apply(data, revision), ask)
-    },
+    apply: async ({ rules, revision }, { ask }) =>
+      whenApplied(await control.apply(parseRules(rules), revision), ask),
     delete: async ({ name }, { ask }) => whenApplied(await control.delete(name), ask),
-    test(sample) {
+    test({ rules, ...sample }, { caller }) {
       checkTopic('topic', routing.topicFault(sample.topic))
-      return control.compiled.test(sample as RuleSample)
+      // Compiling and running arbitrary rules can keep the broker's event loop busy.
+      if (rules !== undefined && caller?.role !== 'operator')
+        refuse('FORBIDDEN', 'testing a draft needs an operator token')
+      const compiled = rules === undefined ? control.compiled : control.compile(parseRules(rules))
+      return compiled.test(sample as RuleSample)
     },
   })
+}
+
+function parseRules(rules: unknown): RuleDefinition[] {
+  const { data, error } = rulesSchema.safeParse(rules)
+  if (error !== undefined) refuseIssues(error.issues.slice(0, 20), 'rules')
+  return data
 }
 
 function ruleView(rule: RuleDefinition, reported: readonly RuleCounters[]) {

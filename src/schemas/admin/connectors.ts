@@ -3,6 +3,13 @@ import { connectorName } from '../queue-schema.ts'
 import { responderSchema } from './common-schemas.ts'
 import { operation } from './operation.ts'
 
+export const REDACTED = '[redacted]'
+
+const redact = z
+  .boolean()
+  .optional()
+  .describe(`Respond with \`${REDACTED}\` for the header and query values of HTTP sinks.`)
+
 const countersShape = {
   messages: z.number().describe('The backlog: messages that the destination has not accepted yet.'),
   bytes: z.number(),
@@ -46,6 +53,7 @@ const definitionSchema = z
 export const connectorViewSchema = z
   .object({
     name: z.string(),
+    id: z.string().optional().describe('Differs from that of any deleted connector of this name.'),
     definition: definitionSchema,
     revision: z.number().describe('Number of updates of the definition.'),
     state: z
@@ -89,6 +97,14 @@ const deletedSchema = z
 const applySchema = z.strictObject({
   definition: definitionSchema,
   revision: z.int().min(0).optional().describe('Refuse the update unless the connector has this revision.'),
+  id: z
+    .string()
+    .nullable()
+    .optional()
+    .describe(
+      `Refuse unless the connector has this id; null if it must not exist. With id and revision, \`${REDACTED}\` keeps a stored value.`,
+    ),
+  redact,
   force: z.boolean().optional().describe('Lower maxBytes even if stored messages will be dropped.'),
 })
 
@@ -108,6 +124,7 @@ export const connectorOps = {
   list: operation('GET /api/v1/connectors', {
     summary: 'Connectors of the cluster',
     scope: 'cluster',
+    query: z.object({ redact }),
     response: connectorsSchema,
     timeoutMs,
   }),
@@ -139,6 +156,7 @@ export const connectorOps = {
     params,
     body: z.strictObject({
       definition: definitionSchema.optional().describe('Default: the stored definition.'),
+      redact,
     }),
     response: testSchema,
     timeoutMs,

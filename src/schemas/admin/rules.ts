@@ -50,6 +50,9 @@ const sampleSchema = z.strictObject({
   retain: z.boolean().default(false),
   clientId: z.string().default(''),
   user: z.string().default(''),
+  rules: applyRulesSchema.shape.rules
+    .optional()
+    .describe('A draft to run instead of the stored rules; needs an operator.'),
 })
 
 const messageSchema = z.object({
