@@ -3,16 +3,18 @@
 /** @typedef {{ node?: string | undefined, method?: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE', body?: object }} Question */
 
 const KEY = 'grapevine-token'
+const WRONG_TOKEN = 'The node refused this token. Check it and try again.'
+const TENANT_TOKEN = 'A tenant token works only with commands and the API. Enter an operator or viewer token.'
 
 /** The open token prompt, shared by all waiting requests. @type {Promise<void> | undefined} */
 let asking
 
-/** @param {boolean} wasRefused Whether the node has refused a token that was entered before. */
-function askForToken(wasRefused) {
+/** @param {string} reason Why the token that was entered before cannot be used; empty if there was none. */
+function askForToken(reason) {
   const dialog = /** @type {HTMLDialogElement} */ (document.getElementById('token-dialog'))
   const input = /** @type {HTMLInputElement} */ (document.getElementById('token'))
   const refusal = /** @type {HTMLElement} */ (document.getElementById('token-refusal'))
-  refusal.textContent = wasRefused ? 'The node refused this token. Check it and try again.' : ''
+  refusal.textContent = reason
   input.value = ''
   dialog.showModal()
   return /** @type {Promise<void>} */ (
@@ -54,17 +56,23 @@ export async function ask(path, { node, method = 'GET', body } = {}) {
       ...(body === undefined ? {} : { body: JSON.stringify(body) }),
     })
   } catch {
-    throw new Error('This node is not responding. Retrying.')
+    const advice = method === 'GET' ? 'Retrying.' : 'Check whether the request took effect, and try again.'
+    throw new Error(`This node is not responding. ${advice}`)
   }
   if (response.status === 401) {
     // If another token has been entered since this request was sent, try that one first.
-    if (sessionStorage.getItem(KEY) === token) await (asking ??= askForToken(Boolean(token)))
+    if (sessionStorage.getItem(KEY) === token) await (asking ??= askForToken(token ? WRONG_TOKEN : ''))
     return await ask(path, { node, method, ...(body === undefined ? {} : { body }) })
   }
   if (!response.ok) {
     /** @type {unknown} */
     const answer = await response.json().catch(() => undefined)
     const fault = /** @type {{ error?: { message?: string } } | undefined} */ (answer)
+    if (response.status === 403 && fault?.error?.message?.startsWith('a tenant token') === true) {
+      await (asking ??= askForToken(TENANT_TOKEN))
+      // The page was built for the role of the tenant's token.
+      location.reload()
+    }
     throw new Error(fault?.error?.message ?? `The node responded with HTTP ${response.status}.`, {
       cause: response.status,
     })

@@ -44,7 +44,7 @@ export function clusterPage(main) {
   return {
     async update(status) {
       /** @type {[Promise<StatsView>, Promise<ConnectorsView>, Promise<ModeStatusView>]} */
-      const requests = [ask('api/v1/stats'), ask('api/v1/connectors'), ask('api/v1/mode')]
+      const requests = [ask('api/v1/stats'), ask('api/v1/connectors?redact=true'), ask('api/v1/mode')]
       const [stats, { connectors }, mode] = await Promise.all(requests)
       warnings.replaceChildren(...checkWarnings(status), ...connectors.flatMap(connectorWarning))
       const { intervalMs, history } = stats

@@ -2,15 +2,20 @@
 /** @import { PageView, WrittenView } from '../../schemas/admin/directory.ts' */
 /** @import { Child } from './dom.js' */
 import { ask } from './api.js'
-import { operatorControls } from './caller.js'
 import { amount, button, confirmed, element, submitted, table, untrusted } from './dom.js'
+import { nameInput, openEditor, pendingNotice } from './editor.js'
+
+/** @typedef {{ next: string, offset: number }} PageStart A page's cursor, and the number of records before it. */
 
 /**
  * A searchable table of one kind of directory record, with the requests that change them.
  *
- * @template {{ name: string }} View
+ * @template {{ name: string, revision: number }} View
  */
 export class RecordList {
+  /** The pages after the first, up to the one that is shown. @type {PageStart[]} */
+  #trail = []
+
   /**
    * @param {string} kind
    * @param {string[]} headings Of the columns after the name.
@@ -21,7 +26,7 @@ export class RecordList {
     this.headings = headings
     this.cells = cells
     this.shown = ''
-    this.search = element('input', { type: 'search', oninput: () => void this.update() })
+    this.search = element('input', { type: 'search', oninput: () => this.#turnTo([]) })
     this.rows = element('div')
     this.outcome = element('div', { role: 'status' })
     const label = element('label', { class: 'grow' }, `Find ${kind} by prefix`, this.search)
@@ -35,29 +40,56 @@ export class RecordList {
 
   async update() {
     const { kind } = this
-    const prefix = this.search.value
+    const trail = this.#trail
+    const query = { prefix: this.search.value, next: trail.at(-1)?.next ?? '', limit: '50' }
     /** @type {PageView & Record<string, View[]>} */
-    const page = await ask(`api/v1/${kind}?${new URLSearchParams({ prefix, limit: '50' })}`)
+    const page = await ask(`api/v1/${kind}?${new URLSearchParams(query)}`)
     // Redraw only on change, so that a button is not replaced during a click.
-    if (prefix !== this.search.value || JSON.stringify(page) === this.shown) return page
-    this.shown = JSON.stringify(page)
+    const state = JSON.stringify([trail, page])
+    if (trail !== this.#trail || state === this.shown) return page
+    this.shown = state
     const rows = (page[kind] ?? []).map(record => [untrusted(record.name), ...this.cells(record)])
-    this.rows.replaceChildren(
-      rows.length === 0 ? element('p', {}, `No ${kind}.`) : table(kind, ['name', ...this.headings], rows),
-      page.next === null
-        ? ''
-        : element('p', {}, `The first ${rows.length} of ${amount(page.total)} ${kind}.`),
-    )
+    if (rows.length === 0 && trail.length > 0) this.#turnTo(trail.slice(0, -1))
+    else if (rows.length === 0) this.rows.replaceChildren(element('p', {}, `No ${kind}.`))
+    else
+      this.rows.replaceChildren(this.#pager(page, rows.length), table(kind, ['name', ...this.headings], rows))
     return page
   }
 
-  /** @param {'PUT' | 'PATCH' | 'DELETE'} method @param {string} name @param {object} [body] */
-  async write(method, name, body) {
+  /** @param {PageStart[]} trail */
+  #turnTo(trail) {
+    this.#trail = trail
+    void this.update()
+  }
+
+  /** @param {PageView} page @param {number} count The records on this page. */
+  #pager({ next, total }, count) {
+    const trail = this.#trail
+    if (next === null && trail.length === 0) return ''
+    const end = next === null ? total : (trail.at(-1)?.offset ?? 0) + count
+    const back = button('Previous page', () => this.#turnTo(trail.slice(0, -1)))
+    const forward = button('Next page', () => this.#turnTo([...trail, { next: next ?? '', offset: end }]))
+    back.disabled = trail.length === 0
+    forward.disabled = next === null
+    const range = `${amount(end - count + 1)}–${amount(end)} of ${amount(total)} ${this.kind}`
+    return element('p', { class: 'record-pages' }, back, forward, range)
+  }
+
+  /**
+   * @param {'PUT' | 'PATCH' | 'DELETE'} method
+   * @param {{ name: string, revision: number }} record The write fails unless the stored record has this revision.
+   * @param {object} [fields]
+   */
+  async write(method, { name, revision }, fields) {
+    const query = method === 'DELETE' ? `revision=${revision}` : ''
     /** @type {WrittenView} */
-    const { secret, pending, references } = await ask(`api/v1/${this.kind}/${encodeURIComponent(name)}`, {
-      method,
-      ...(body && { body }),
-    })
+    const { secret, pending, references } = await ask(
+      `api/v1/${this.kind}/${encodeURIComponent(name)}?${query}`,
+      {
+        method,
+        ...(fields && { body: { ...fields, revision } }),
+      },
+    )
     this.outcome.replaceChildren(
       element('p', {}, method === 'DELETE' ? 'Deleted ' : 'Saved ', untrusted(name), '.'),
       ...(secret === undefined
@@ -66,57 +98,46 @@ export class RecordList {
       references === undefined
         ? ''
         : element('p', { class: 'warn' }, `The name is still referred to by: ${references.join('; ')}.`),
-      pending.length === 0
-        ? ''
-        : element('p', { class: 'warn' }, `Not yet in effect on ${pending.join(', ')}.`),
+      pendingNotice(pending),
     )
-    await this.update()
+    void this.update()
   }
 
-  /** @param {string} name @param {string} question */
-  deleteButton(name, question) {
+  /** @param {View} record @param {string} question */
+  deleteButton(record, question) {
     const remove = async () => {
-      if (await confirmed(question, 'Delete', name)) await this.write('DELETE', name)
+      if (await confirmed(question, 'Delete', record.name)) await this.write('DELETE', record)
     }
     return button('Delete', () => void remove())
   }
-}
 
-/**
- * Shows a form in a dialog, which stays open and shows the error if `save` fails.
- *
- * @param {string} title
- * @param {HTMLElement[]} fields
- * @param {() => Promise<void>} save
- */
-export function editDialog(title, fields, save) {
-  const fault = element('p', { class: 'bad', role: 'alert' })
-  const onsubmit = submitted(async () => {
+  /**
+   * Opens the editor. An existing record is patched, so it keeps the fields that the form lacks, such as its password or tokens.
+   *
+   * @param {View | undefined} original
+   * @param {Child[]} fields
+   * @param {(base: View | undefined) => object} read Returns the values of the fields.
+   */
+  edit(original, fields, read) {
+    const name = nameInput(original?.name)
+    openEditor({
+      noun: this.kind.slice(0, -1),
+      original,
+      name,
+      fields,
+      save: base => this.write(base ? 'PATCH' : 'PUT', base ?? { name: name.value, revision: 0 }, read(base)),
+      load: () => this.#load(name.value),
+      versionOf: ({ revision }) => revision,
+    })
+  }
+
+  /** @param {string} name @returns {Promise<View | undefined>} */
+  async #load(name) {
     try {
-      await save()
-      dialog.close()
+      return await ask(`api/v1/${this.kind}/${encodeURIComponent(name)}`)
     } catch (error) {
-      fault.textContent = error instanceof Error ? error.message : String(error)
+      if (error instanceof Error && error.cause === 404) return undefined
+      throw error
     }
-  })
-  const buttons = operatorControls(
-    element('button', {}, 'Save'),
-    ' ',
-    button('Cancel', () => dialog.close()),
-  )
-  const dialog = element(
-    'dialog',
-    { 'aria-label': title },
-    element(
-      'form',
-      { onsubmit },
-      element('h2', {}, title),
-      fields.map(field => element('p', {}, field)),
-      fault,
-      buttons,
-    ),
-  )
-  dialog.addEventListener('close', () => dialog.remove())
-  document.body.append(dialog)
-  dialog.showModal()
+  }
 }

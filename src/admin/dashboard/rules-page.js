@@ -1,113 +1,101 @@
 // @ts-check
-/** @import { DryRun, ResultingMessage } from '../../../core/ports/rules.ts' */
+/** @import { Rule } from '../../rules/pipeline/rule-schema.ts' */
 /** @import { RulesView } from '../../schemas/admin/rules.ts' */
 /** @import { Page } from './page.js' */
-import { ask } from './api.js'
-import { amount, element, moment, submitted, table, untrusted, untrustedText } from './dom.js'
+import { operatorControls } from './caller.js'
+import { amount, button, confirmed, element, moment, table, untrustedText } from './dom.js'
+import { pendingNotice } from './editor.js'
+import { jsonBlock } from './json-text.js'
+import { redraw } from './redraw.js'
+import { editRule, loadRules, saveRule } from './rule-editor.js'
+import { ruleTestForm } from './rule-test-form.js'
 
-/** @param {HTMLElement} main @returns {Page} */
-export function rulesPage(main) {
-  const list = element('div', {})
-  main.append(element('h2', {}, 'Rules'), list, element('h2', {}, 'Test a message'), testForm())
+/** @typedef {RulesView['rules'][number]} RuleView */
 
-  async function update() {
-    /** @type {RulesView} */
-    const { revision, rules, pending } = await ask('api/v1/rules')
-    if (rules.length === 0)
-      return list.replaceChildren(element('p', {}, 'No rules. Create them with grapevine rules apply.'))
-    const unconfirmed = pending.length === 0 ? '' : ` It is not confirmed by ${pending.join(', ')}.`
-    list.replaceChildren(
-      element('p', {}, `Revision ${revision}.${unconfirmed}`),
-      table(
-        'Rules',
-        ['rule', 'action', 'filters', '#matched', '#applied', '#errors', 'last error'],
-        rules.map(({ name, action, filters, matched, applied, errors, lastError }) => [
-          name,
-          action,
-          untrustedText(filters.join(', ')),
-          amount(matched),
-          amount(applied),
-          amount(errors),
-          lastError === null
-            ? ''
-            : element('span', {}, moment(lastError.atMs), ' ', untrustedText(lastError.text)),
-        ]),
-      ),
+const HEADINGS = ['rule', 'filters and condition', 'action', '#matched', '#applied', '#errors', 'last error']
+
+/** @param {HTMLElement} main @param {string | null} selected The rule to show at first. @returns {Page} */
+export function rulesPage(main, selected) {
+  const list = element('div', { class: 'definitions' })
+  const details = element('div', {})
+  main.append(
+    element('h2', {}, 'Rules'),
+    element('p', {}, operatorControls(button('Add a rule', () => void edit()))),
+    list,
+    details,
+    element('h2', {}, 'Test a message'),
+    ruleTestForm(),
+  )
+
+  /** @param {string} [name] */
+  async function edit(name) {
+    editRule(await loadRules(), name, show)
+  }
+
+  /** @param {RuleView} rule */
+  async function remove({ name, definition }) {
+    if (await confirmed('Delete this rule?', 'Delete', name)) show(await saveRule({ name }, definition))
+  }
+
+  /** @param {string} name */
+  async function select(name) {
+    show(await loadRules(), name)
+    details.scrollIntoView({ block: 'nearest' })
+  }
+
+  /** @param {RulesView} view */
+  function show({ revision, rules, pending, warnings = [] }, name = selected) {
+    selected = name
+    redraw(
+      list,
+      element('p', {}, rules.length === 0 ? 'No rules.' : `Revision ${revision}. Rules run in this order.`),
+      revision === 0 ? '' : pendingNotice(pending),
+      warnings.map(warning => element('p', { class: 'warn' }, untrustedText(warning))),
+      rules.length === 0 ? '' : table('Rules', HEADINGS, rules.map(rowOf)),
     )
+    redraw(details, rules.filter(rule => rule.name === name).flatMap(detailsOf))
   }
 
-  return { update }
+  /** @param {RuleView} rule */
+  function rowOf({ name, action, filters, definition, matched, applied, errors, lastError }) {
+    const { where, tenant, republish, rewrite, reject, stamp } = /** @type {Partial<Rule>} */ (definition)
+    const target = republish?.topic ?? rewrite ?? reject ?? (stamp && Object.keys(stamp).join(', '))
+    return [
+      element('button', { type: 'button', class: 'link', onclick: () => void select(name) }, name),
+      withCode(filters.join(', ') + (tenant === undefined ? '' : ` in tenant ${tenant}`), where),
+      withCode(action, target),
+      ...[matched, applied, errors].map(amount),
+      lastError &&
+        element(
+          'div',
+          {},
+          untrustedText(lastError.text),
+          element('div', { class: 'faint' }, moment(lastError.atMs)),
+        ),
+    ]
+  }
+
+  /** @param {RuleView} rule */
+  function detailsOf(rule) {
+    return [
+      element('h3', {}, `Rule ${rule.name}`),
+      jsonBlock(rule.definition),
+      operatorControls(
+        button('Edit', () => void edit(rule.name)),
+        button('Delete', () => void remove(rule)),
+      ),
+    ]
+  }
+
+  return { update: async () => show(await loadRules()) }
 }
 
-function testForm() {
-  const topic = element('input', { required: true, autocomplete: 'off' })
-  const clientId = element('input', { autocomplete: 'off' })
-  const user = element('input', { autocomplete: 'off' })
-  const qos = element(
-    'select',
-    {},
-    [0, 1, 2].map(value => element('option', { value }, value)),
-  )
-  const retain = element('input', { type: 'checkbox' })
-  const payload = element('textarea', { rows: 3 })
-  const result = element('div', { role: 'status' })
-
-  async function test() {
-    result.replaceChildren()
-    const body = {
-      topic: topic.value,
-      payload: payload.value,
-      clientId: clientId.value,
-      user: user.value,
-      qos: Number(qos.value),
-      retain: retain.checked,
-    }
-    /** @type {DryRun} */
-    const { outcome, reasonCode, message, copies, steps } = await ask('api/v1/rules/test', {
-      method: 'POST',
-      body,
-    })
-    const messages = message === null ? copies : [message, ...copies]
-    const code = reasonCode === 0 ? '' : ` with reason code 0x${reasonCode.toString(16)}`
-    result.append(element('p', {}, `The message would be ${outcome}${code}.`))
-    const stepRows = steps.map(step => [
-      step.rule,
-      step.action,
-      step.result,
-      untrustedText(step.detail ?? ''),
-    ])
-    if (steps.length > 0)
-      result.append(table('Matching rules', ['rule', 'action', 'result', 'detail'], stepRows))
-    if (messages.length > 0)
-      result.append(
-        table('Resulting messages', ['topic', 'QoS', 'payload', 'user properties'], messages.map(messageRow)),
-      )
-  }
-
+/** @param {string} text @param {string | undefined} code */
+function withCode(text, code) {
   return element(
-    'form',
-    { onsubmit: submitted(test) },
-    element(
-      'div',
-      { class: 'line' },
-      element('label', { class: 'grow' }, 'Topic', topic),
-      element('label', {}, 'Client id', clientId),
-      element('label', {}, 'User', user),
-      element('label', {}, 'QoS', qos),
-      element('label', { class: 'check' }, retain, 'Retain'),
-    ),
-    element('label', {}, 'Payload', payload),
-    element('p', {}, element('button', {}, 'Test without publishing')),
-    result,
+    'div',
+    {},
+    untrustedText(text),
+    code && element('div', { class: 'value' }, untrustedText(code, true)),
   )
-}
-
-/** @param {ResultingMessage} message */
-function messageRow({ topic, payload, qos, retain, userProperties }) {
-  return [
-    untrusted(topic),
-    `${qos}${retain ? ', retained' : ''}`,
-    untrustedText(payload),
-    untrustedText(JSON.stringify(userProperties)),
-  ]
 }

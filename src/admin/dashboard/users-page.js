@@ -3,9 +3,16 @@
 /** @import { Page } from './page.js' */
 import { operatorControls } from './caller.js'
 import { button, element, untrustedText } from './dom.js'
-import { editDialog, RecordList } from './record-list.js'
+import { JsonField } from './json-text.js'
+import { RecordList } from './record-list.js'
 
 const EXAMPLE_ACL = [{ permission: 'allow', action: 'all', topic: 'devices/${username}/#' }]
+const QUOTAS = /** @type {const} */ ([
+  ['sessionsMax', 'Maximum sessions'],
+  ['usersMax', 'Maximum users'],
+  ['retainedMax', 'Maximum retained messages'],
+  ['publishesPerSecond', 'Publishes per second, for each client'],
+])
 
 /** @param {HTMLElement} main @returns {Page} */
 export function usersPage(main) {
@@ -19,13 +26,10 @@ export function usersPage(main) {
       ' ',
       button(
         user.disabled ? 'Enable' : 'Disable',
-        () => void users.write('PATCH', user.name, { disabled: !user.disabled }),
+        () => void users.write('PATCH', user, { disabled: !user.disabled }),
       ),
       ' ',
-      users.deleteButton(
-        user.name,
-        'Delete this user? Its sessions and their queued messages are deleted too.',
-      ),
+      users.deleteButton(user, 'Delete this user? Its sessions and their queued messages are deleted too.'),
     ),
   ])
   /** @type {RecordList<RoleView>} */
@@ -34,14 +38,15 @@ export function usersPage(main) {
     operatorControls(
       button('Edit', () => editRole(roles, role)),
       ' ',
-      roles.deleteButton(role.name, 'Delete this role?'),
+      roles.deleteButton(role, 'Delete this role?'),
     ),
   ])
   /** @type {RecordList<TenantView>} */
-  const tenants = new RecordList('tenants', ['state', 'sessions', 'retained messages'], tenant => [
+  const tenants = new RecordList('tenants', ['state', 'sessions', 'retained messages', ''], tenant => [
     tenant.deleting ? 'deleting' : 'active',
     usage(tenant.sessions, tenant.sessionsMax),
     usage(tenant.retained, tenant.retainedMax),
+    tenant.deleting ? '' : operatorControls(button('Edit', () => editTenant(tenants, tenant))),
   ])
   const disabled = element(
     'p',
@@ -57,6 +62,7 @@ export function usersPage(main) {
     element('p', {}, operatorControls(button('Add a role', () => editRole(roles)))),
     roles.place,
     element('h2', {}, 'Tenants'),
+    element('p', {}, operatorControls(button('Add a tenant', () => editTenant(tenants)))),
     tenants.place,
   )
   return {
@@ -75,16 +81,14 @@ function ruleLine({ permission, action, topic = [], topics = [], ...conditions }
 
 /** @param {RecordList<UserView>} list @param {UserView} [user] */
 function editUser(list, user) {
-  const name = nameInput(user)
   const password = element('input', { type: 'password', autocomplete: 'new-password', disabled: !user })
   const generate = element('input', { type: 'checkbox', checked: !user })
   generate.addEventListener('change', () => (password.disabled = generate.checked))
   const roles = element('textarea', { rows: 2 }, user?.roles.join('\n'))
   const clientIds = element('textarea', { rows: 2 }, user?.clientIds.join('\n'))
-  const acl = aclInput(user?.acl ?? [], 2)
+  const acl = new JsonField('Own ACL rules, as JSON', user?.acl ?? [], 4)
   const superuser = element('input', { type: 'checkbox', checked: user?.superuser })
   const fields = [
-    element('label', {}, 'Name', name),
     element('label', { class: 'check' }, generate, ' Generate a secret'),
     element(
       'label',
@@ -94,56 +98,36 @@ function editUser(list, user) {
     ),
     element('label', {}, 'Roles, one per line', roles),
     element('label', {}, 'Allowed client ids, one per line (optional)', clientIds),
-    element('label', {}, 'Own ACL rules, as JSON', acl),
+    acl.place,
     element('label', { class: 'check' }, superuser, ' Superuser'),
   ]
-  editDialog(user ? 'Edit the user' : 'New user', fields, () =>
-    list.write(user ? 'PATCH' : 'PUT', name.value, {
-      ...(generate.checked ? { generate: true } : { password: password.value || undefined }),
-      roles: roles.value.split('\n').filter(Boolean),
-      clientIds: clientIds.value.split('\n').filter(Boolean),
-      acl: parseAcl(acl.value),
-      superuser: superuser.checked,
-      revision: user?.revision ?? 0,
-    }),
-  )
+  list.edit(user, fields, base => ({
+    ...(generate.checked ? { generate: true } : { password: password.value || undefined }),
+    roles: roles.value.split('\n').filter(Boolean),
+    clientIds: clientIds.value.split('\n').filter(Boolean),
+    acl: acl.read() ?? [],
+    superuser: superuser.checked,
+    // A disabled user that is created again stays disabled.
+    disabled: (base ?? user)?.disabled,
+  }))
 }
 
 /** @param {RecordList<RoleView>} list @param {RoleView} [role] */
 function editRole(list, role) {
-  const name = nameInput(role)
-  const acl = aclInput(role?.acl ?? EXAMPLE_ACL, 12)
-  const fields = [
-    element('label', {}, 'Name', name),
-    element('label', {}, 'ACL rules, as JSON; the first match decides', acl),
-  ]
-  editDialog(role ? 'Edit the role' : 'New role', fields, () =>
-    list.write('PUT', name.value, { acl: parseAcl(acl.value), revision: role?.revision ?? 0 }),
-  )
+  const acl = new JsonField('ACL rules, as JSON; the first match decides', role?.acl ?? EXAMPLE_ACL, 12)
+  list.edit(role, [acl.place], () => ({ acl: acl.read() ?? [] }))
 }
 
-/** @param {{ name: string } | undefined} record */
-function nameInput(record) {
-  return element('input', {
-    required: true,
-    autocomplete: 'off',
-    value: record?.name,
-    readonly: record !== undefined,
+/** @param {RecordList<TenantView>} list @param {TenantView} [tenant] */
+function editTenant(list, tenant) {
+  const quotas = QUOTAS.map(([key, label]) => {
+    const input = element('input', { type: 'number', min: 0, required: true, value: tenant?.[key] ?? 0 })
+    return { key, input, place: element('label', {}, label, input) }
   })
-}
-
-/** @param {object[]} acl @param {number} rows */
-function aclInput(acl, rows) {
-  return element('textarea', { rows, spellcheck: 'false' }, JSON.stringify(acl, null, 2))
-}
-
-/** @param {string} text @returns {unknown} */
-function parseAcl(text) {
-  try {
-    return JSON.parse(text.trim() || '[]')
-  } catch (error) {
-    throw new Error(`The ACL rules are not valid JSON: ${String(error)}`, { cause: error })
-  }
+  const fields = [...quotas.map(({ place }) => place), element('p', { class: 'faint' }, '0 sets no quota.')]
+  list.edit(tenant, fields, () =>
+    Object.fromEntries(quotas.map(({ key, input }) => [key, input.valueAsNumber])),
+  )
 }
 
 /** @param {number} count @param {number} max 0 if there is no quota. */
