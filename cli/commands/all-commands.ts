@@ -6,6 +6,8 @@ type Loader = () => Promise<object>
 const GROUPS: Readonly<Record<string, Readonly<Record<string, Loader>>>> = {
   'Run nodes': {
     dev: async () => (await import('./dev.ts')).devCommand,
+    init: async () => (await import('./setup.ts')).initCommand,
+    join: async () => (await import('./setup.ts')).joinCommand,
     start: async () => (await import('./start.ts')).startCommand,
     config: async () => (await import('./config.ts')).configCommand,
     etcd: async () => (await import('./etcd.ts')).etcdCommand,

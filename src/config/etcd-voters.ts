@@ -69,7 +69,9 @@ export function withVoterEndpoints<Section extends EtcdSection>(etcd: Section): 
   return endpoints.length === 0 ? etcd : { ...etcd, endpoints }
 }
 
-function parseVoter(text: string): { nodeId: string; host: string; port: number | undefined } | undefined {
+export function parseVoter(
+  text: string,
+): { nodeId: string; host: string; port: number | undefined } | undefined {
   const [, nodeId = '', bracketed, name = '', digits] = VOTER.exec(text) ?? []
   const host = bracketed ?? name
   const port = digits === undefined ? undefined : Number(digits)

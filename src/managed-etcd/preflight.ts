@@ -54,7 +54,7 @@ export async function checkCertificate({
   if (fault !== undefined)
     throw new GrapevineError(
       'ETCD_FILES_UNUSABLE',
-      `coordination.etcd.certFile: ${etcd.certFile ?? ''} ${fault}; use the files that "grapevine etcd certs DIR" creates in DIR/voters/${node.id}`,
+      `coordination.etcd.certFile: ${etcd.certFile ?? ''} ${fault}; run "grapevine join --renew", or without a cluster token use the files that "grapevine etcd certs DIR" creates in DIR/voters/${node.id}`,
     )
   return tls?.certChain && new X509Certificate(tls.certChain)
 }

@@ -5,6 +5,7 @@ import { etcdFault, type EtcdFault } from '../../coordination/etcd/etcd-faults.t
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Voter } from '../config/etcd-voters.ts'
 import type { NodeConfig } from '../config/schema.ts'
+import { issueCertificate, type Credentials } from './certificate-authority.ts'
 
 export interface Survey {
   readonly voters: readonly Voter[]
@@ -46,6 +47,26 @@ export async function takeSurvey(admin: EtcdAdmin, voters: readonly Voter[]): Pr
   const [cluster] = reports.sort(byPreference)
   const healthy = reports.filter(({ clusterId }) => clusterId === cluster?.clusterId)
   return { voters, reports, faults, cluster, healthy }
+}
+
+/** Takes a survey from a machine that has no certificate yet. */
+export function surveyWithAuthority(
+  authority: Credentials,
+  voters: readonly Voter[],
+  clock: Clock,
+): Promise<Survey> {
+  const { cert, key } = issueCertificate(
+    authority,
+    { subject: 'join', hosts: [], isClient: true },
+    clock.wallNow(),
+  )
+  const tls = {
+    rootCertificate: Buffer.from(authority.cert),
+    certChain: Buffer.from(cert),
+    privateKey: Buffer.from(key),
+  }
+  const admin = new EtcdAdmin({ tls }, () => clock.wallNow())
+  return takeSurvey(admin, voters).finally(() => admin.close())
 }
 
 /** If `init` has created several clusters, all nodes prefer the same one. */

@@ -6,7 +6,7 @@ import type { Voter } from '../config/etcd-voters.ts'
 const CONNECT_TIMEOUT_MS = 2000
 
 /** etcd binds only to IP addresses and `localhost`, so a voter with another host name listens on all interfaces. */
-export function bindHost({ host }: Voter): string {
+export function bindHost({ host }: Pick<Voter, 'host'>): string {
   return isIP(host) !== 0 || host === 'localhost' ? host : '0.0.0.0'
 }
 

@@ -127,6 +127,11 @@ export class BrokerProcess {
     return new BrokerProcess(['start', ...args], options)
   }
 
+  /** Starts a node from an existing configuration file, without waiting for it. */
+  static withConfig(file: string, options: LaunchOptions = {}): BrokerProcess {
+    return new BrokerProcess(['start', '--config', file], options)
+  }
+
   /** Starts a development cluster, without waiting for it. */
   static dev(args: readonly string[], options: LaunchOptions = {}): BrokerProcess {
     return new BrokerProcess(['dev', '--log.level', 'warn', ...args], options)

@@ -1,0 +1,45 @@
+/** The instructions that `init` and `join` print. They contain no secret. */
+import { basename, join } from 'node:path'
+import { votersOf } from '../../src/config/etcd-voters.ts'
+import { ADMIN_FILE, adminUrl, CONFIG_FILE, shellWord } from './node-files.ts'
+import { hostAndPort, VOTERS_KEY, type NodePlan, type SetupOptions } from './node-plan.ts'
+
+export function afterInit(plan: NodePlan, { tokenFile }: SetupOptions): string {
+  const { node, coordination } = plan.config
+  const joins = votersOf(coordination.etcd)
+    .filter(({ nodeId }) => nodeId !== node.id)
+    .map(
+      ({ nodeId, host }) =>
+        `  grapevine join ${shellWord(plan.dir)} --node.id ${nodeId} --token-file ${shellWord(basename(tokenFile))}  # on ${host}`,
+    )
+  return `Created node ${node.id} in ${plan.dir}, and the cluster token ${tokenFile}.
+
+Copy the token to the other machines, and set them up:
+${joins.join('\n')}
+Start every node:
+${startAndUse(plan)}
+
+The token gives full access, and you need it to add or replace a machine. Store it safely, and delete it from the nodes.`
+}
+
+export function afterJoin(plan: NodePlan, { voters }: SetupOptions): string {
+  const changedVoters = `
+If this list of voters is new, run "grapevine etcd remove NODE" for each former voter. Once this node has joined, set
+${VOTERS_KEY} on the other nodes, and restart them one at a time.`
+  return `Created node ${plan.config.node.id} in ${plan.dir}.
+
+Start it:
+${startAndUse(plan)}
+
+The node does not need the token; delete it from this machine.${voters === undefined ? '' : changedVoters}`
+}
+
+function startAndUse(plan: NodePlan): string {
+  const path = (name: string): string => shellWord(join(plan.dir, name))
+  return `  grapevine start --config ${path(CONFIG_FILE)}
+Load the admin credentials, and wait for the cluster:
+  . ${path(ADMIN_FILE)}
+  grapevine status --wait healthy --nodes ${plan.config.coordination.etcd.managed.voters.length} --admin ${shellWord(adminUrl(plan))}
+Clients connect to mqtts://${hostAndPort(plan.host, plan.config.mqtt.tls.port ?? 0)} with the CA ${path('tls/ca.pem')}.
+Give them access with "grapevine roles set" and "grapevine users add".`
+}

@@ -1,0 +1,144 @@
+/** Derives a node's configuration from the cluster token and the flags. Writes nothing. */
+import { lookup } from 'node:dns/promises'
+import { once } from 'node:events'
+import { createServer, isIPv4, isIPv6 } from 'node:net'
+import { join, resolve } from 'node:path'
+import { GrapevineError } from '../../core/errors.ts'
+import { parseVoter, votersOf } from '../../src/config/etcd-voters.ts'
+import { loadConfig } from '../../src/config/load-config.ts'
+import type { NodeConfig } from '../../src/config/schema.ts'
+import { bindHost } from '../../src/managed-etcd/voter-ports.ts'
+import { UsageError } from '../errors.ts'
+import type { ClusterToken } from './cluster-token.ts'
+
+export const VOTERS_KEY = 'coordination.etcd.managed.voters'
+
+export interface SetupOptions {
+  /** An absolute path. */
+  readonly dir: string
+  readonly tokenFile: string
+  /** Replaces the token's voters. */
+  readonly voters?: string | undefined
+  readonly host?: string | undefined
+  /** Configuration flags, by key. */
+  readonly flags: Readonly<Record<string, string | boolean>>
+}
+
+export interface NodePlan {
+  readonly dir: string
+  /** The name or address at which clients and other nodes reach the node. */
+  readonly host: string
+  readonly isVoter: boolean
+  readonly config: NodeConfig
+  /** The keys of `config` that the configuration file must set. */
+  readonly keys: readonly string[]
+}
+
+/** Throws CONFIG_INVALID, ADDRESS_UNAVAILABLE or a UsageError. */
+export async function planNode(token: ClusterToken, options: SetupOptions): Promise<NodePlan> {
+  const { dir } = options
+  const flags = { ...withAbsolutePaths(options.flags), [VOTERS_KEY]: options.voters }
+  const load = async (presets: Record<string, unknown>): Promise<NodeConfig> =>
+    (await loadConfig({ env: {}, flags, presets, flagNames: new Map([[VOTERS_KEY, '--voters']]) })).config
+  const secured = securedSettings(token, dir)
+  const draft = await load(secured)
+  const host = hostOf(draft, options.host)
+  const bound = await listenHost(draft.node.id, host)
+  const presets = {
+    ...secured,
+    'mqtt.tls.host': bound,
+    'admin.host': bound,
+    'mesh.host': bound,
+    ...(bound !== host && { 'mesh.announce': [hostAndPort(host, draft.mesh.port)] }),
+  }
+  return {
+    dir,
+    host,
+    isVoter: voterHost(draft) !== undefined,
+    config: await load(presets),
+    keys: ['node.id', ...Object.keys({ ...presets, ...flags })],
+  }
+}
+
+export function voterHost({ node, coordination }: NodeConfig): string | undefined {
+  return votersOf(coordination.etcd).find(({ nodeId }) => nodeId === node.id)?.host
+}
+
+/** Returns a voter's host, or else `given`, the value of `--host`. Throws a UsageError. */
+export function hostOf(config: NodeConfig, given: string | undefined): string {
+  const { id } = config.node
+  const listed = voterHost(config)
+  if (given === undefined) {
+    if (listed !== undefined) return listed
+    throw new UsageError(
+      `${id} is not among the voters (${config.coordination.etcd.managed.voters.join()}); ` +
+        'add --host with its address, or make it a voter with --voters',
+    )
+  }
+  const parsed = parseVoter(`${id}=${isIPv6(given) ? `[${given}]` : given}`)
+  if (parsed === undefined || parsed.port !== undefined)
+    throw new UsageError(`--host must be a host name or an IP address, without a port, got "${given}"`)
+  if (listed !== undefined && listed !== parsed.host)
+    throw new UsageError(
+      `${id} is a voter at ${listed}; to move it, change the list of voters instead of --host`,
+    )
+  return parsed.host
+}
+
+export function hostAndPort(host: string, port: number): string {
+  return `${isIPv6(host) ? `[${host}]` : host}:${port}`
+}
+
+function securedSettings(token: ClusterToken, dir: string): Record<string, unknown> {
+  return {
+    'node.cluster': token.cluster,
+    'node.dataDir': join(dir, 'data'),
+    'mqtt.enabled': false,
+    'mqtt.tls.port': 8883,
+    'mqtt.tls.certFile': join(dir, 'tls/node.pem'),
+    'mqtt.tls.keyFile': join(dir, 'tls/node.key'),
+    'auth.directory': true,
+    'admin.token': token.adminToken,
+    'admin.tls.certFile': join(dir, 'tls/node.pem'),
+    'admin.tls.keyFile': join(dir, 'tls/node.key'),
+    'coordination.store': 'etcd',
+    'coordination.etcd.caFile': join(dir, 'etcd/ca.pem'),
+    'coordination.etcd.certFile': join(dir, 'etcd/node.pem'),
+    'coordination.etcd.keyFile': join(dir, 'etcd/node.key'),
+    [VOTERS_KEY]: token.voters,
+  }
+}
+
+/** The node may start in any working directory. */
+function withAbsolutePaths(flags: SetupOptions['flags']): SetupOptions['flags'] {
+  return Object.fromEntries(
+    Object.entries(flags).map(([key, value]) => {
+      const text = String(value)
+      const isPath = key.endsWith('.program') ? text.includes('/') : key.endsWith('.dataDir') && text !== ''
+      return [key, isPath ? resolve(text) : value]
+    }),
+  )
+}
+
+/** Returns the bind address for `host`. Refuses the host of another machine, whose etcd member this node would otherwise replace. */
+async function listenHost(nodeId: string, host: string): Promise<string> {
+  const addresses = (await lookup(host, { all: true }).catch(() => [])).map(({ address }) => address)
+  if (!(await Promise.all(addresses.map(isLocal))).includes(true))
+    throw new GrapevineError(
+      'ADDRESS_UNAVAILABLE',
+      `${host}, the host of ${nodeId}, ${addresses.length === 0 ? 'cannot be resolved' : 'is not this machine'}; ` +
+        'check --node.id and the token, or correct the host with --voters or --host',
+    )
+  const bound = bindHost({ host })
+  return bound === host || addresses.some(isIPv4) ? bound : '::'
+}
+
+function isLocal(address: string): Promise<boolean> {
+  const server = createServer().listen(0, address)
+  return once(server, 'listening')
+    .then(
+      () => true,
+      () => false,
+    )
+    .finally(() => server.close())
+}

@@ -1,0 +1,50 @@
+import { X509Certificate } from 'node:crypto'
+import { readFile, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { GrapevineError } from '../../core/errors.ts'
+import { loadConfig } from '../../src/config/load-config.ts'
+import { issueCertificate } from '../../src/managed-etcd/certificate-authority.ts'
+import { readToken } from './cluster-token.ts'
+import { replaceFile, whileLocked } from './node-directory.ts'
+import { CERTIFICATE_FOLDERS, certificateRequest, CONFIG_FILE } from './node-files.ts'
+import { hostOf, voterHost, type SetupOptions } from './node-plan.ts'
+
+/**
+ * Replaces those certificates of a node that the token issued, and returns their paths. The keys stay, so a running node never reads a
+ * certificate and a key that do not match.
+ */
+export async function renewCertificates(
+  { dir, tokenFile, host }: SetupOptions,
+  nowMs: number,
+): Promise<string[]> {
+  const { authorities } = await readToken(tokenFile)
+  const { config } = await loadConfig({ file: join(dir, CONFIG_FILE), env: {}, flags: {} })
+  const renewed = new Map<string, string>()
+  for (const folder of CERTIFICATE_FOLDERS) {
+    const file = join(dir, folder, 'node.pem')
+    const current = new X509Certificate(await readFile(file))
+    if (!current.verify(new X509Certificate(authorities[folder].cert).publicKey)) continue
+    if ((await stat(file)).uid !== process.getuid?.())
+      throw new GrapevineError(
+        'SETUP_FAILED',
+        `run this command as the owner of ${file}, or the node could not read the new file`,
+      )
+    const formerHost = /:([^,]+)/.exec(current.subjectAltName ?? '')?.[1]
+    const request = certificateRequest(
+      folder,
+      config.node.id,
+      hostOf(config, host ?? voterHost(config) ?? formerHost),
+    )
+    const key = await readFile(join(dir, folder, 'node.key'), 'utf8')
+    renewed.set(file, issueCertificate(authorities[folder], { ...request, key }, nowMs).cert)
+  }
+  if (renewed.size === 0)
+    throw new GrapevineError(
+      'CLUSTER_TOKEN_INVALID',
+      `${tokenFile} did not issue the certificates in ${dir}; use the token of this node's cluster`,
+    )
+  await whileLocked(dir, async () => {
+    for (const [file, cert] of renewed) await replaceFile(file, cert)
+  })
+  return [...renewed.keys()]
+}

@@ -1,0 +1,254 @@
+import assert from 'node:assert/strict'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { chmod, cp, mkdir, mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises'
+import { createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join, relative } from 'node:path'
+import { readToken } from '../../../cli/setup/cluster-token.ts'
+import { loadConfig } from '../../../src/config/load-config.ts'
+import { MemberDirectory } from '../../../src/managed-etcd/member-directory.ts'
+import { checkVoter } from '../../../src/managed-etcd/preflight.ts'
+import { reservePorts } from '../../support/free-port-range.ts'
+import { runCli, type CliResult } from '../run-cli.ts'
+
+describe('grapevine init and join', function () {
+  this.timeout(60_000)
+  let root: string
+  let port: number
+  let voters: string
+
+  before(async () => {
+    assert.ifError(spawnSync('etcd', ['--version']).error)
+    port = (await reservePorts(6)).first
+    voters = `a=127.0.0.1:${port},b=127.0.0.2:${port + 2},c=localhost:${port + 4}`
+  })
+  beforeEach(async () => (root = await mkdtemp(join(tmpdir(), "grapevine's setup-"))))
+  afterEach(() => rm(root, { recursive: true }))
+
+  const path = (name: string) => join(root, name)
+  const read = (name: string) => readFileSync(path(name), 'utf8')
+  const certificate = (name: string) => new X509Certificate(read(name))
+  const run = (command: string, dir: string, ...flags: string[]) =>
+    runCli([command, relative('.', path(dir)), '--token-file', path('token'), ...flags])
+  const init = (...flags: string[]) => run('init', 'a', '--node.id', 'a', '--voters', voters, ...flags)
+  const initOther = () =>
+    run('init', 'other', '--node.id', 'a', '--voters', voters, '--token-file', path('other.token'))
+  const joinAs = (id: string, ...flags: string[]) => run('join', id, '--node.id', id, ...flags)
+  const configOf = async (id: string) =>
+    (await loadConfig({ file: path(`${id}/node.yaml`), env: {}, flags: {} })).config
+  const requestOf = async (id: string) => new MemberDirectory(await configOf(id)).readRequest()
+
+  function snapshot(): Record<string, string> {
+    const names = readdirSync(root, { recursive: true, encoding: 'utf8' })
+    return Object.fromEntries(names.map(name => [name, statSync(path(name)).isFile() ? read(name) : '']))
+  }
+
+  async function succeeds(command: Promise<CliResult>): Promise<string> {
+    const { code, stdout, stderr } = await command
+    assert.equal(code, 0, stderr)
+    return stdout + stderr
+  }
+
+  /** Also asserts that no file changes, and that no part of a token is printed. */
+  async function refuses(command: () => Promise<CliResult>, message: RegExp): Promise<void> {
+    const before = snapshot()
+    const { code, stderr } = await command()
+    assert.notEqual(code, 0)
+    assert.match(stderr, message)
+    assert.doesNotMatch(stderr, /\w{40}/)
+    assert.deepEqual(snapshot(), before)
+  }
+
+  async function assertFounderMatchesToken(): Promise<void> {
+    const { authorities, adminToken } = await readToken(path('token'))
+    assert.equal(read('a/etcd/ca.pem'), authorities.etcd.cert)
+    assert.equal((await configOf('a')).admin.token, adminToken)
+    await checkVoter(await configOf('a'), Date.now())
+    assert.equal(await requestOf('a'), 'init')
+  }
+
+  it('write secured configurations with absolute paths, of which only the first founds a cluster', async () => {
+    assert.match(
+      await succeeds(init('--node.cluster', 'plant')),
+      /grapevine join .* --node.id c --token-file token/,
+    )
+    await assertFounderMatchesToken()
+    for (const id of ['b', 'c']) {
+      await succeeds(joinAs(id, '--node.dataDir', relative('.', path(`${id}-data`))))
+      const config = await configOf(id)
+      assert.partialDeepStrictEqual(config, {
+        node: { id, cluster: 'plant', dataDir: path(`${id}-data`) },
+        mqtt: { enabled: false, tls: { port: 8883 } },
+        auth: { anonymous: false, directory: true },
+        admin: { token: (await configOf('a')).admin.token, tls: { keyFile: path(`${id}/tls/node.key`) } },
+      })
+      await checkVoter(config, Date.now())
+      assert.equal(await requestOf(id), undefined)
+    }
+    assert(certificate('b/etcd/node.pem').checkIP('127.0.0.1'), 'the source address of a loopback voter')
+    const script = '. "$0" && echo "$GRAPEVINE_ADMIN_CA"'
+    assert.equal(String(execFileSync('sh', ['-c', script, path('b/admin.env')])).trim(), path('b/tls/ca.pem'))
+  })
+
+  it('keep secrets private, and the CA keys only in the token', async () => {
+    await mkdir(path('b'), { mode: 0o755 })
+    assert.doesNotMatch((await succeeds(init())) + (await succeeds(joinAs('b'))), /\w{40}/)
+    const files = Object.entries(snapshot())
+    for (const [name] of files)
+      if (name !== 'a/data/etcd/request') assert.equal(statSync(path(name)).mode & 0o077, 0, name)
+    assert.deepEqual(
+      files.filter(([, text]) => text.includes(read('token').slice(20, 60))).map(([name]) => name),
+      ['token'],
+    )
+    const keys = new Set(
+      files.flatMap(([, text]) => text.match(/-+BEGIN PRIVATE KEY[^]*?END PRIVATE KEY-+/g) ?? []),
+    )
+    assert.equal(keys.size, 4)
+    for (const ca of ['etcd', 'tls']) {
+      for (const key of keys) assert(!certificate(`a/${ca}/ca.pem`).checkPrivateKey(createPrivateKey(key)))
+      assert(!certificate(`b/${ca}/node.pem`).ca)
+      for (const own of ['etcd', 'tls']) {
+        const { status } = spawnSync('openssl', [
+          'verify',
+          '-x509_strict',
+          '-CAfile',
+          path(`a/${ca}/ca.pem`),
+          path(`b/${own}/node.pem`),
+        ])
+        assert.equal(status === 0, own === ca)
+      }
+    }
+    await chmod(path('token'), 0o644)
+    assert.match(await succeeds(joinAs('c')), /other users can read/)
+  })
+
+  it('refuse a token file among the files of the node', async () => {
+    await mkdir(path('a'))
+    await symlink(path('a'), path('link'))
+    for (const file of ['a/token', 'link/token', 'data/token'])
+      await refuses(
+        () => init('--token-file', path(file), '--node.dataDir', path('data')),
+        /must not store the token/,
+      )
+  })
+
+  it('refuse a wrong or truncated token, and accept one with line breaks', async () => {
+    await refuses(() => joinAs('b'), /CLUSTER_TOKEN_INVALID.*ENOENT/)
+    await succeeds(init())
+    const token = read('token')
+    await refuses(() => joinAs('b', '--token-file', token), /not the token itself/)
+    for (const [text, message] of [
+      ['', /not a cluster token/],
+      [read('a/tls/node.key'), /not a cluster token/],
+      [token.slice(0, 500), /truncated/],
+      [token.slice(0, -2), /truncated/],
+      [token.replace('.ey', '.ez'), /damaged/],
+      [token.replace('.1.', '.2.'), /newer Grapevine/],
+    ] as const) {
+      await writeFile(path('token'), text)
+      await refuses(() => joinAs('b'), message)
+    }
+    await writeFile(path('token'), token.replace(/.{76}/g, '$&\r\n'))
+    await succeeds(joinAs('b'))
+  })
+
+  it('refuse wrong arguments', async () => {
+    await refuses(() => init('--node.id', 'd'), /--voters must list --node.id/)
+    await refuses(() => init('--voters', 'a=127.0.0.1'), /--voters.*3 or 5/)
+    await refuses(() => init('--node.dataDir', path('a')), /data directory must not contain/)
+    await refuses(() => init('--token-file', path('missing/token')), /SETUP_FAILED: ENOENT/)
+    await succeeds(init())
+    await refuses(() => run('join', 'b'), /--node.id is required/)
+    await refuses(() => joinAs('d'), /d is not among the voters.*--host/)
+    await refuses(() => joinAs('d', '--host', '0.0.0.0'), /--host must be/)
+    await refuses(() => joinAs('b', '--host', '127.0.0.9'), /b is a voter at 127.0.0.2/)
+  })
+
+  it('need the etcd program on voters only', async () => {
+    const missing = ['--coordination.etcd.managed.program', path('no-etcd')]
+    await refuses(() => init(...missing), /ETCD_NOT_FOUND/)
+    await succeeds(init())
+    await refuses(() => joinAs('b', ...missing), /ETCD_NOT_FOUND/)
+    await succeeds(joinAs('d', '--host', '127.0.0.4', ...missing))
+  })
+
+  it('overwrite nothing when they run twice, even at the same time', async () => {
+    assert.deepEqual((await Promise.all([init(), init()])).map(({ code }) => code).sort(), [0, 1])
+    await assertFounderMatchesToken()
+    await succeeds(joinAs('b'))
+    await refuses(init, /already set up/)
+    await refuses(() => joinAs('b'), /already set up/)
+    await rm(path('b/node.yaml'))
+    await refuses(() => joinAs('b'), /not empty/)
+  })
+
+  it('found no second cluster on a replaced machine', async () => {
+    const data = ['--node.dataDir', path('data')]
+    await succeeds(init(...data))
+    await rm(path('a'), { recursive: true })
+    await refuses(init, /token already exists.*grapevine join/)
+    const voter = createServer(socket => socket.destroy()).listen(port + 3, '127.0.0.2')
+    await once(voter, 'listening')
+    await refuses(initOther, /CLUSTER_CONFLICT: b already listens/).finally(() => voter.close())
+    await succeeds(joinAs('a', ...data))
+    assert.equal(await requestOf('a'), undefined)
+  })
+
+  it('can be repeated after a failure, and keep the token', async () => {
+    await writeFile(path('file'), '')
+    const unusable = ['--node.dataDir', path('file/data')]
+    assert.match((await init(...unusable)).stderr, /SETUP_FAILED: ENOTDIR/)
+    assert.match((await joinAs('b', ...unusable)).stderr, /SETUP_FAILED: ENOTDIR/)
+    assert(!existsSync(path('a/node.yaml')) && !existsSync(path('b/node.yaml')))
+    await succeeds(initOther())
+    await refuses(() => init('--token-file', path('other.token')), /already exists/)
+    await refuses(() => init('--node.cluster', 'renamed'), /already exists/)
+    await refuses(() => run('init', 'b', '--node.id', 'b', '--voters', voters), /not empty/)
+    const token = read('token')
+    await succeeds(init())
+    await succeeds(joinAs('b'))
+    assert.equal(read('token'), token)
+    await assertFounderMatchesToken()
+  })
+
+  it('can be repeated after an interruption before the token was written', async () => {
+    await succeeds(init())
+    for (const loseToken of [() => rm(path('token')), () => writeFile(path('token'), '')]) {
+      await rename(path('a/node.yaml'), path('a/unfinished-init'))
+      await loseToken()
+      await succeeds(init())
+      await assertFounderMatchesToken()
+    }
+  })
+
+  it('accept the token after all voters have changed', async () => {
+    await succeeds(init())
+    const current = ['x', 'y', 'z'].map((id, index) => `${id}=127.0.0.${7 + index}:${port}`)
+    await succeeds(joinAs('x', '--voters', current.join()))
+    assert.deepEqual((await configOf('x')).coordination.etcd.managed.voters, current)
+    await checkVoter(await configOf('x'), Date.now())
+  })
+
+  it('renew only the certificates that the token issued', async () => {
+    await succeeds(init())
+    await succeeds(initOther())
+    await succeeds(joinAs('d', '--host', '127.0.0.4'))
+    const renew = async (id: string): Promise<string[]> => {
+      const before = snapshot()
+      await succeeds(run('join', id, '--renew'))
+      return Object.entries(snapshot())
+        .flatMap(([name, text]) => (text === before[name] ? [] : name))
+        .sort()
+    }
+    await refuses(() => run('join', 'other', '--renew'), /CLUSTER_TOKEN_INVALID.*did not issue/)
+    assert.deepEqual(await renew('d'), ['d/etcd/node.pem', 'd/tls/node.pem'])
+    assert(certificate('d/tls/node.pem').checkIP('127.0.0.4'))
+    await cp(path('other/tls'), path('a/tls'), { recursive: true })
+    await writeFile(path('a/node.yaml'), read('a/node.yaml').replaceAll('127.0.0.1', '127.0.0.9'))
+    assert.deepEqual(await renew('a'), ['a/etcd/node.pem'])
+    await checkVoter(await configOf('a'), Date.now())
+  })
+})
