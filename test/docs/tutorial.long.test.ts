@@ -21,9 +21,11 @@ interface Step {
 async function readSteps(): Promise<Step[]> {
   const page = await readFile(join(root, 'docs/start/TUTORIAL.md'), 'utf8')
   const written = [...new Set(page.match(PORT))]
-  // A voter also uses the port after the one that is written.
-  const { first } = await reservePorts(2 * written.length)
-  const text = page.replace(PORT, port => String(first + 2 * written.indexOf(port)))
+  const { first } = await reservePorts(written.length)
+  // The cluster uses the default ports, so each run gets its own loopback addresses.
+  const text = page
+    .replace(PORT, port => String(first + written.indexOf(port)))
+    .replaceAll('127.0.7.', `127.${first >> 8}.${first & 0xff}.`)
   const blocks = text.matchAll(/^```sh\n([^`]*)```\n(?:\n```text\n([^`]*)```)?/gm)
   const steps = [...blocks].map(([, commands = '', expected = '']) => ({ commands, expected }))
   assert.equal(2 * (steps.length + steps.filter(step => step.expected).length), text.match(/^```/gm)?.length)
@@ -38,12 +40,10 @@ describe('docs/start/TUTORIAL.md', function () {
   let output = ''
 
   before(async () => {
-    // Fails early if a program is missing, because the page's wait loops could otherwise run until the timeout.
     assert.ifError(spawnSync('etcd', ['--version']).error)
     assert.ifError(spawnSync('mosquitto_pub', ['--help']).error)
     assert.ifError(spawnSync('mosquitto_sub', ['--help']).error)
     assert.ifError(spawnSync('openssl', ['version']).error)
-    assert.ifError(spawnSync('curl', ['--version']).error)
     clone = await mkdtemp(join(tmpdir(), 'grapevine-tutorial-'))
     for (const name of ['bin', 'node_modules']) await symlink(join(root, name), join(clone, name))
   })
@@ -82,7 +82,8 @@ describe('docs/start/TUTORIAL.md', function () {
     assert.equal(printed.length, steps.length + 1)
     for (const [index, { commands, expected }] of steps.entries())
       assert.ok(printed[index]?.includes(expected), `${commands}did not print:\n${expected}`)
-    const listing = printed[steps.findIndex(({ commands }) => commands.includes('grapevine nodes'))] ?? ''
+    const listing =
+      printed[steps.findLastIndex(({ commands }) => commands.includes('grapevine status'))] ?? ''
     for (const nodeId of ['node-1', 'node-2', 'node-3'])
       assert.match(listing, new RegExp(`^${nodeId} .*\\bready\\b`, 'm'))
   })
