@@ -7,6 +7,7 @@ import type {
   SessionDetailsView,
   SessionPageView,
 } from '../../src/schemas/admin/sessions.ts'
+import type { SubscribedView } from '../../src/schemas/admin/subscriptions.ts'
 import { listingNotes } from '../admin/listing.ts'
 import { dateTime, duration, indentedTable, printableName, table } from './table.ts'
 
@@ -84,6 +85,14 @@ export function renderRemoval(view: RemovedView, filter: string | undefined): st
   return filter === undefined
     ? `${dryRun ? 'would delete' : 'deleted'} the session of ${client} with ${counted(subscriptions, 'subscription')} and ${counted(queued, 'queued message')}`
     : `${dryRun ? 'would unsubscribe' : 'unsubscribed'} ${client} from ${printableName(filter)}; MQTT does not tell the client`
+}
+
+export function renderSubscribed(view: SubscribedView): string {
+  const { nodeId, clientId, connected, filter, qos, retainedSkipped } = view
+  const line = `subscribed ${printableName(clientId)} (${connected ? 'connected' : 'offline'}, on ${nodeId}) to ${printableName(filter)} at QoS ${qos}`
+  return retainedSkipped
+    ? `${line}\nretained messages may be missing from its queue; repeat the command while the client is connected`
+    : line
 }
 
 function connectionLines({ connection }: SessionDetailsView): string[] {

@@ -136,6 +136,11 @@ export const adminErrorCodes = {
     'Retry, or upgrade the owner.',
   ],
   SESSION_UNKNOWN: [404, 'No session has that client id.', 'Check `grapevine sessions --all`.'],
+  SUBSCRIPTION_REFUSED: [
+    409,
+    'The client’s permissions or limits do not allow the subscription.',
+    'Follow the message.',
+  ],
   SUBSCRIPTION_UNKNOWN: [
     404,
     'The session has no subscription with that filter.',

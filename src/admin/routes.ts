@@ -12,6 +12,7 @@ import { addRoutingRoutes } from './routes/routing-routes.ts'
 import { addRuleRoutes } from './routes/rule-routes.ts'
 import { addSessionRoutes } from './routes/session-routes.ts'
 import { addStatusRoutes } from './routes/status-routes.ts'
+import { addSubscriptionRoutes } from './routes/subscription-routes.ts'
 import { addTopicRoutes } from './routes/topic-routes.ts'
 import { addTraceRoutes } from './routes/trace-routes.ts'
 
@@ -23,6 +24,7 @@ export const ROUTES = [
   addModeRoutes,
   addRecoveryRoutes,
   addSessionRoutes,
+  addSubscriptionRoutes,
   addHistoryRoutes,
   addBanRoutes,
   addRoutingRoutes,

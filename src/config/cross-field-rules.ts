@@ -1,6 +1,9 @@
 import { resolve, sep } from 'node:path'
 import { MANAGED_ETCD_DIR } from '../../core/ports/managed-etcd.ts'
 import { LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
+import { isQueueFilter } from '../../core/queues/queue-names.ts'
+import { templateFault } from '../../core/subscription-template.ts'
+import { hasWildcard, isSharedFilter } from '../../core/topic.ts'
 import { votersOf } from './etcd-voters.ts'
 import {
   entryFaults,
@@ -35,6 +38,7 @@ export function crossFieldFaults(config: NodeConfig, hasNoOtherFaults = true): C
     ...tenantFaults(config),
     ...postgresFaults(config),
     ...queueFaults(config),
+    ...autoSubscribeFaults(config),
     ...connectorFaults(config),
     ...tokenFaults(config),
   ]
@@ -82,6 +86,25 @@ function replicationFaults({
       },
     ]
   return []
+}
+
+function autoSubscribeFaults({
+  mqtt,
+  sessions: { autoSubscribe, subscriptionsMax },
+}: NodeConfig): ConfigFault[] {
+  const conflictOf = (filter: string, qos: number, index: number): string | undefined => {
+    if (autoSubscribe.findIndex(entry => entry.filter === filter) < index) return 'is listed twice'
+    if (index === subscriptionsMax) return 'exceeds sessions.subscriptionsMax'
+    if (isQueueFilter(filter)) return qos === 0 ? 'names a queue, which needs qos 1 or 2' : undefined
+    if (isSharedFilter(filter) && !mqtt.sharedAvailable) return 'needs mqtt.sharedAvailable'
+    return hasWildcard(filter) && !mqtt.wildcardAvailable ? 'needs mqtt.wildcardAvailable' : undefined
+  }
+  return autoSubscribe.flatMap(({ filter, qos }, index) => {
+    const fault = templateFault(filter, mqtt.topicLevelsMax) ?? conflictOf(filter, qos, index)
+    return fault === undefined
+      ? []
+      : { path: 'sessions.autoSubscribe', message: `the filter ${JSON.stringify(filter)} ${fault}` }
+  })
 }
 
 function queueFaults({ queues: { declared } }: NodeConfig): ConfigFault[] {

@@ -5,6 +5,7 @@ import { connectorSchema } from '../connectors/types/connector-types.ts'
 import { rulesSchema } from '../rules/pipeline/rule-schema.ts'
 import { limits } from '../../core/limits.ts'
 import { isNodeId } from '../../core/ids.ts'
+import type { QoS } from '../../core/qos.ts'
 import { adminSchema } from './admin-schema.ts'
 import { authSchema } from './auth-schema.ts'
 import { managedEtcdSchema, withVoterEndpoints } from './etcd-voters.ts'
@@ -212,6 +213,19 @@ export const configSchema = z.strictObject({
         .describe(
           'maximum topic levels from the first + onwards, summed over all filters of a session, which bounds its matching cost; further subscriptions are refused with 0x97 Quota exceeded',
         ),
+      autoSubscribe: z
+        .array(
+          z.strictObject({
+            filter: z
+              .string()
+              .describe(
+                'topic filter; ${clientid} or %c is the client id, ${username} or %u the authenticated user',
+              ),
+            qos: (integer(0, 2) as z.ZodType<QoS, QoS>).default(1).describe('maximum QoS of its messages'),
+          }),
+        )
+        .default([])
+        .describe('subscriptions that each client gets when it connects, unless its session has them'),
       onOwnerLost: z
         .enum(['wait', 'fresh'])
         .default('wait')

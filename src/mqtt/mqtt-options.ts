@@ -1,3 +1,4 @@
+import type { QoS } from '../../core/qos.ts'
 import type { BarrierLevel } from './connection/barrier-level.ts'
 
 /** MQTT settings. See the configuration reference for units and defaults. */
@@ -40,6 +41,8 @@ export interface MqttOptions {
   readonly subscriptionsMax: number
   /** Limit on the levels from the first `+` onwards, summed over a session's filters other than queue filters. */
   readonly wildcardLevelsMax: number
+  /** Subscriptions that every network client gets when it connects. For their filters, see `fillTemplate`. */
+  readonly autoSubscribe?: readonly { readonly filter: string; readonly qos: QoS }[]
   /** Interval between updates of `$SYS/broker/…`; 0 disables them. */
   readonly sysIntervalMs: number
   /** True to publish client presence under `$SYS/brokers/…`. */

@@ -183,6 +183,7 @@ export class FakeControl implements NodeControl {
     subscribers: () => ({ items: [], next: undefined }),
     moreSubscribers: () => undefined,
     remove: () => Promise.resolve('no-session'),
+    subscribe: () => Promise.resolve('no-session'),
   }
   readonly queries: SessionQuery[] = []
   readonly lookedUp: string[] = []

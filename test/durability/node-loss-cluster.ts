@@ -10,6 +10,7 @@ interface Boot {
   readonly copiesMin?: number
   readonly standInAfterMs?: number
   readonly onStop?: 'drain' | 'keep'
+  readonly autoSubscribe?: readonly { readonly filter: string }[]
   readonly heapMib?: number
   readonly workers?: number
   readonly leaseTtlMs?: number

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
+import { change } from '../directory/support.ts'
 import { nodeLossCluster, connected } from './node-loss-cluster.ts'
 
 const nodeIds = ['a', 'b', 'c'] as const
@@ -9,8 +10,10 @@ describe('A broker that is permanently lost with its disk', function () {
   this.timeout(120_000)
   const { brokers, boot, loseNode, connect } = nodeLossCluster()
 
-  it('fails over its sessions with every acknowledged message', async () => {
-    await Promise.all(nodeIds.map(id => boot(id)))
+  it('fails over its sessions with every acknowledged message and server-side subscription', async () => {
+    // Only the lost node has the entry, so that no other can add the subscription again.
+    const autoSubscribe = [{ filter: 'automatic/${clientid}' }]
+    await Promise.all(nodeIds.map(id => boot(id, id === 'a' ? { autoSubscribe } : {})))
     const subscriber = connect('a', { clientId: 'keeps', clean: true })
     await connected(subscriber)
     await subscriber.subscribeAsync('t/#', { qos: 1 })
@@ -21,13 +24,15 @@ describe('A broker that is permanently lost with its disk', function () {
     await Promise.all(
       Array.from({ length: MESSAGES }, (_, i) => publisher.publishAsync('t/x', String(i), { qos: 1 })),
     )
+    await change(brokers.get('b')!, 'POST', 'session/subscriptions', { clientId: 'keeps', filter: 'added' })
     await loseNode('a')
     const again = connect('c', { clientId: 'keeps', clean: false })
     const got = new Set<string>()
     again.on('message', (_topic, payload) => got.add(payload.toString()))
     const { sessionPresent } = await connected(again)
     assert.equal(sessionPresent, true)
-    while (got.size < MESSAGES) await new Promise<void>(resolve => again.once('message', () => resolve()))
+    for (const topic of ['automatic/keeps', 'added']) await publisher.publishAsync(topic, topic, { qos: 1 })
+    while (got.size < MESSAGES + 2) await new Promise<void>(resolve => again.once('message', () => resolve()))
     await boot('a')
     assert.ok(brokers.get('a')?.isRunning)
   })

@@ -263,7 +263,7 @@ describe('tenants on one node', function () {
         delete: [...records, 'session', 'session/subscriptions', 'retained'],
         put: records,
         patch: records,
-        post: ['kick', 'publish'],
+        post: ['kick', 'publish', 'session/subscriptions'],
       }
       assert.deepEqual(
         open.sort(),

@@ -27,6 +27,7 @@ describe('operator tasks on a node with workers', function () {
     await writeFile(config, '')
     node = await BrokerProcess.withFlags(join(directory, 'data'), {
       'node.workers': '2',
+      'sessions.autoSubscribe': '[{"filter": "own/${clientid}"}]',
       config,
     }).untilReady()
   })
@@ -66,6 +67,22 @@ describe('operator tasks on a node with workers', function () {
     }
     assert.deepEqual(owners, new Set(['edge', 'edge.w1']))
     await Promise.all(clients.map(client => client.closed()))
+  })
+
+  it('subscribes the sessions of both workers, automatically and on request', async () => {
+    const owners = new Set<string>()
+    for (const [index, client] of (await connectAll()).entries()) {
+      const response = await post('session/subscriptions', {
+        clientId: `c${index}`,
+        filter: `added/c${index}`,
+      })
+      owners.add(((await response.json()) as { nodeId: string }).nodeId)
+      for (const topic of [`own/c${index}`, `added/c${index}`]) {
+        await post('publish', { topic, payload: 'x' })
+        assert.equal((await client.expect('publish')).topic, topic)
+      }
+    }
+    assert.deepEqual(owners, new Set(['edge', 'edge.w1']))
   })
 
   it('changes the log level of both workers for a time, and keeps the audit log on', async () => {

@@ -4,13 +4,15 @@ import {
   type SessionDetailsView,
   type SessionPageView,
 } from '../../../src/schemas/admin/sessions.ts'
+import { subscriptionOps, type SubscribedView } from '../../../src/schemas/admin/subscriptions.ts'
+import type { QoS } from '../../../core/qos.ts'
 import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
-import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
 import { clientOf } from '../../admin/member-clients.ts'
 import { fetchListing, LISTING_OPTIONS } from '../../admin/listing.ts'
 import { UsageError } from '../../errors.ts'
-import { renderRemoval, renderSession, renderSessions } from '../../views/sessions-view.ts'
+import { renderRemoval, renderSession, renderSessions, renderSubscribed } from '../../views/sessions-view.ts'
 import { printableName } from '../../views/table.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
@@ -22,7 +24,7 @@ const LISTING_FLAGS = ['prefix', 'connected', 'disconnected', 'limited', 'user',
 
 export const sessionsCommand = defineCommand({
   command: 'sessions [id]',
-  describe: 'List sessions, or show, delete or unsubscribe one session on any node',
+  describe: 'List sessions, or show, delete, subscribe or unsubscribe one session on any node',
   builder: yargs =>
     addAdminOptions(yargs)
       .positional('id', { type: 'string', describe: 'a client id; put it after -- if it begins with a dash' })
@@ -46,6 +48,11 @@ export const sessionsCommand = defineCommand({
         default: false,
         describe: 'disconnect the client, and discard its subscriptions and messages',
       })
+      .option('subscribe', {
+        ...TEXT,
+        describe: 'subscribe the session to this filter; the client is not told',
+      })
+      .option('qos', { ...TEXT, describe: 'QoS for --subscribe: 0, 1 (default) or 2' })
       .option('unsubscribe', {
         ...TEXT,
         describe: 'remove the subscription with this filter; the client is not told',
@@ -59,6 +66,9 @@ export const sessionsCommand = defineCommand({
     const client = adminClient(argv)
     // yargs does not assign arguments after -- to positionals.
     const id = argv.id ?? argv._[1]
+    if (argv.subscribe !== undefined)
+      return printResult(argv, await subscribe(client, id, argv.subscribe, argv), renderSubscribed)
+    if (argv.qos !== undefined) throw new UsageError('--qos needs --subscribe')
     if (argv.delete || argv.unsubscribe !== undefined) {
       printResult(argv, await remove(client, id, argv), view => renderRemoval(view, argv.unsubscribe))
       return
@@ -96,6 +106,24 @@ function list(client: AdminClient, argv: SessionsArguments): Promise<SessionPage
     all: isClusterWide(argv) || undefined,
   }
   return fetchListing(client, sessionOps.list, query, argv)
+}
+
+function subscribe(
+  client: AdminClient,
+  clientId: string | number | undefined,
+  filter: string,
+  argv: SessionsArguments,
+): Promise<SubscribedView> {
+  const other = ([...LISTING_FLAGS, 'delete', 'unsubscribe', 'dry-run'] as const).find(flag =>
+    Boolean(argv[flag]),
+  )
+  if (other !== undefined) throw new UsageError(`--subscribe and --${other} are mutually exclusive`)
+  if (clientId === undefined)
+    throw new UsageError(
+      "--subscribe needs a client id; example: grapevine sessions sensor-7 --subscribe 'site/#'",
+    )
+  const qos = argv.qos === undefined ? undefined : (wholeNumber('qos', argv.qos, 0, 2) as QoS)
+  return client.call(subscriptionOps.subscribe, { clientId: String(clientId), filter, qos })
 }
 
 function remove(

@@ -30,6 +30,20 @@ export interface RemovalCounts {
 /** `internal`: the session of a queue or an in-process client. `unavailable`: the session is migrating, or the node is suspended. */
 export type RemovalRefusal = 'no-session' | 'no-subscription' | 'internal' | 'unavailable'
 
+export interface NewSubscription {
+  readonly clientId: ClientId
+  /** Must have no `subscriptionFault`. */
+  readonly filter: string
+  readonly qos: QoS
+}
+
+/** `unconfirmed`: the subscription exists, but not every member has confirmed its route. */
+export type SubscriptionOutcome =
+  | { readonly connected: boolean; readonly qos: QoS; readonly retainedSkipped: boolean }
+  | { readonly refused: string }
+  | RemovalRefusal
+  | 'unconfirmed'
+
 /** Admin operations on the sessions of one member. */
 export interface ClientControl {
   subscribers(topic: string, limit: number): Page<TopicSubscriber>
@@ -40,4 +54,6 @@ export interface ClientControl {
    * if the session record cannot be read.
    */
   remove(removal: SessionRemoval): Promise<RemovalCounts | RemovalRefusal | { readonly owner: NodeId }>
+  /** Like `remove`, and also waits until the subscription is routed. */
+  subscribe(wanted: NewSubscription): Promise<SubscriptionOutcome | { readonly owner: NodeId }>
 }

@@ -2,8 +2,9 @@ import { limits } from '../../../core/limits.ts'
 import type { RemovalRefusal, SessionRemoval } from '../../../core/ports/operator/client-control.ts'
 import type { NodeControl, SessionDetails, SessionMessage } from '../../schemas/admin/node-control.ts'
 import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
+import type { InputOf, Operation, ViewOf } from '../../schemas/admin/operation.ts'
 import type { RoutingControl } from '../../schemas/admin/routing-control.ts'
-import { sessionOps, type RemovedView } from '../../schemas/admin/sessions.ts'
+import { sessionOps } from '../../schemas/admin/sessions.ts'
 import type { AdminApi, ClusterRequest, Handler } from '../admin-api.ts'
 import { checkTopic, refuse } from '../admin-error.ts'
 import { relayError } from '../ask-members.ts'
@@ -16,13 +17,13 @@ import { payloadView } from './payload-view.ts'
 /** Maximum length of a topic or filter shown in a session's contents; longer ones are truncated. */
 const TOPIC_LENGTH_MAX = 1024
 
-const REFUSALS: Readonly<Record<RemovalRefusal, readonly [code: AdminErrorCode, message: string]>> = {
+export const REFUSALS: Readonly<Record<RemovalRefusal, readonly [code: AdminErrorCode, message: string]>> = {
   'no-session': ['SESSION_UNKNOWN', 'no session has that client id'],
   'no-subscription': ['SUBSCRIPTION_UNKNOWN', 'the session has no subscription with exactly that filter'],
   internal: ['BAD_REQUEST', 'that session belongs to a queue, a connector or the embedding program'],
   unavailable: [
     'SESSION_UNAVAILABLE',
-    'the session is migrating, or its owner is not ready; nothing was changed',
+    'the session is connecting or migrating, or its owner is not ready; nothing was changed',
   ],
 }
 
@@ -72,15 +73,15 @@ export function addSessionRoutes(api: AdminApi, { source, control, routing }: Po
   })
 }
 
-async function askOwner(
+export async function askOwner<Op extends Operation>(
   owner: string,
-  operation: typeof sessionOps.delete,
-  removal: SessionRemoval,
+  operation: Op,
+  input: InputOf<Op>,
   { caller, ask }: ClusterRequest,
-): Promise<RemovedView> {
+): Promise<ViewOf<Op>> {
   // `isWorker` marks a request for this member alone, which is not forwarded again.
   if (caller?.isWorker === true) refuse(...REFUSALS.unavailable)
-  const { response, view } = (await ask(operation, removal, [owner], { isWorker: true })).each[0]!
+  const { response, view } = (await ask(operation, input, [owner], { isWorker: true })).each[0]!
   if (response === undefined)
     refuse(
       'MEMBER_SILENT',

@@ -14,12 +14,17 @@ import type {
   ConnectionTerms,
   Responder,
 } from './connection-roles.ts'
+import type { RetainedDelivery } from '../retained/retained-delivery.ts'
+import type { Subscriber } from '../subscribing/grant-subscription.ts'
 import type { Session } from '../session/session.ts'
 
 export interface ClaimingConnection extends ClientIdentity, Responder, Closable {
   state: ConnectionState
   will: Will | undefined
   readonly link: { readonly greeting: string } | undefined
+  readonly isBridge: boolean
+  readonly services: Subscriber['services']
+  retainedDelivery(session: Session): RetainedDelivery
   established(session: Session, terms: ConnectionTerms): void
 }
 

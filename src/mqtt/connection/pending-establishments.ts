@@ -1,5 +1,6 @@
 /**
- * Sessions whose CONNACK is waiting for the journal to commit their state, or for their first queued messages to be read.
+ * Sessions whose CONNACK is waiting for the journal to commit their state, for their first queued messages to be read, or for the routes
+ * of their automatic subscriptions.
  *
  * Invariant: there is at most one entry per client id, and each entry is removed exactly once, as ready or cancelled.
  */
@@ -7,6 +8,7 @@ import type { ClientId } from '../../../core/ids.ts'
 import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 import type { ConnectRequest } from './connect-request.ts'
 import type { Session } from '../session/session.ts'
+import type { AutoSubscriptions } from '../subscribing/auto-subscribe.ts'
 
 export interface PendingEstablishment {
   /** The journal sequence to wait for; 0 if there is none. */
@@ -14,12 +16,13 @@ export interface PendingEstablishment {
   readonly request: ConnectRequest
   readonly session: Session
   readonly sessionPresent: boolean
+  readonly automatic: AutoSubscriptions | undefined
   isReadingQueue: boolean
 }
 
 export class PendingEstablishments {
   readonly #journal: Pick<SessionJournal, 'committed'>
-  #pending: PendingEstablishment[] = []
+  readonly #pending = new Map<ClientId, PendingEstablishment>()
 
   constructor(journal: Pick<SessionJournal, 'committed'>) {
     this.#journal = journal
@@ -28,27 +31,32 @@ export class PendingEstablishments {
   /** Returns false, without adding the entry, if it is already ready. */
   add(establishment: PendingEstablishment): boolean {
     if (this.#isReady(establishment)) return false
-    this.#pending.push(establishment)
+    this.#pending.set(establishment.request.clientId, establishment)
     return true
   }
 
   takeReady(): readonly PendingEstablishment[] {
-    if (this.#pending.length === 0) return this.#pending
-    const ready = this.#pending.filter(entry => this.#isReady(entry))
-    this.#pending = this.#pending.filter(entry => !this.#isReady(entry))
-    return ready
+    return this.#pending.size === 0
+      ? []
+      : [...this.#pending.values()].filter(entry => this.takeIfReady(entry))
   }
 
-  #isReady({ sequence, isReadingQueue }: PendingEstablishment): boolean {
-    return !isReadingQueue && sequence <= this.#journal.committed
+  takeIfReady(entry: PendingEstablishment): boolean {
+    const { clientId } = entry.request
+    return this.#isReady(entry) && this.#pending.get(clientId) === entry && this.#pending.delete(clientId)
+  }
+
+  #isReady({ sequence, isReadingQueue, automatic }: PendingEstablishment): boolean {
+    return !isReadingQueue && automatic?.isRouted !== false && sequence <= this.#journal.committed
   }
 
   /** Aborts the client id's waiting CONNECT, if there is one, as a takeover. Returns the session that it was waiting for. */
   cancel(clientId: ClientId): Session | undefined {
-    const index = this.#pending.findIndex(({ request }) => request.clientId === clientId)
-    if (index === -1) return undefined
-    const [cancelled] = this.#pending.splice(index, 1)
-    cancelled?.request.connection.abort('taken-over', 'taken over by a later CONNECT with the same client id')
-    return cancelled?.session
+    const cancelled = this.#pending.get(clientId)
+    if (cancelled === undefined) return undefined
+    this.#pending.delete(clientId)
+    cancelled.automatic?.rollBack()
+    cancelled.request.connection.abort('taken-over', 'taken over by a later CONNECT with the same client id')
+    return cancelled.session
   }
 }

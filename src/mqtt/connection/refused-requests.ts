@@ -12,7 +12,7 @@ type Requester = Pick<ClientIdentity, 'clientId' | 'username' | 'remote'>
 const MINUTE_MS = 60_000
 const UNREADABLE = 'the ACL does not let the client read any matching topic'
 
-/** Log explanations by SUBACK reason code, for filters other than queue filters. Quota refusals are logged separately. */
+/** Explanations by SUBACK reason code, for filters other than queue filters. */
 const subscriptionRefusals: Readonly<Partial<Record<number, string>>> = {
   [reason.notAuthorized]: UNREADABLE,
   [reason.topicFilterInvalid]: 'the filter is not valid, or has more levels than mqtt.topicLevelsMax',
@@ -24,6 +24,13 @@ const queueRefusals: typeof subscriptionRefusals = {
   [reason.topicFilterInvalid]: 'there is no such queue, or it has no such filter',
   [reason.implementationSpecificError]:
     'queue subscriptions require QoS 1 or 2 without No Local, and MQTT 5 if the queue has ackTopics',
+}
+
+export function explainRefusal(filter: string, reasonCode: number): string {
+  return (
+    (isQueueFilter(filter) ? queueRefusals : subscriptionRefusals)[reasonCode] ??
+    'the session has reached sessions.subscriptionsMax or sessions.wildcardLevelsMax, or its tenant its share of filters'
+  )
 }
 
 /**
@@ -48,9 +55,17 @@ export class RefusedRequests {
   }
 
   subscription(client: Requester, filter: string, reasonCode: number): void {
-    const why = (isQueueFilter(filter) ? queueRefusals : subscriptionRefusals)[reasonCode]
-    if (why !== undefined)
-      this.#note('client.subscription-refused', `a subscription was refused: ${why}`, client, { filter })
+    // Other quota refusals have their own log line, `client.subscription-limit`.
+    if (reasonCode === reason.quotaExceeded && !isQueueFilter(filter)) return
+    const message = `a subscription was refused: ${explainRefusal(filter, reasonCode)}`
+    this.#note('client.subscription-refused', message, client, { filter })
+  }
+
+  /** Logs an entry of `sessions.autoSubscribe` whose placeholders cannot be filled. */
+  template(client: Requester, filter: string): void {
+    const message =
+      'an automatic subscription was refused: the client id or authenticated user name is missing, begins with $, contains /, + or #, or makes the filter invalid'
+    this.#note('client.subscription-refused', message, client, { filter })
   }
 
   /** Logs a filter for which the ACL lets the client read no matching topic. Called only if `auth.refuseUnreadable` is off. */

@@ -28,6 +28,7 @@ import type { OrphanedMessages } from '../session/orphaned-messages.ts'
 import type { WillScheduler } from '../session/will-scheduler.ts'
 import type { Session } from '../session/session.ts'
 import { SessionRights } from '../session/session-rights.ts'
+import { AutoSubscriptions } from '../subscribing/auto-subscribe.ts'
 
 interface EstablisherComponents {
   readonly orphans: Pick<OrphanedMessages, 'takeDenied'>
@@ -317,8 +318,20 @@ export class SessionEstablisher {
     }
     session.saveWill(request.will)
     this.#components.orphans.takeDenied(session)
+    session.endDetachedRetained()
+    const automatic = AutoSubscriptions.add(connection, session)
     const sequence = session.isJournaled ? journal.appended : 0
-    const establishment = { sequence, request, session, sessionPresent: isPresent, isReadingQueue: false }
+    const establishment = {
+      sequence,
+      request,
+      session,
+      sessionPresent: isPresent,
+      automatic,
+      isReadingQueue: false,
+    }
+    automatic?.awaitRoutes(() => {
+      if (this.#components.pending.takeIfReady(establishment)) this.#finish(establishment)
+    })
     if (session.queuedCount > 0) this.#readQueue(establishment)
     if (!this.#components.pending.add(establishment)) this.#finish(establishment)
   }
@@ -331,13 +344,14 @@ export class SessionEstablisher {
     })
   }
 
-  #finish({ request, session, sessionPresent }: PendingEstablishment): void {
+  #finish({ request, session, sessionPresent, automatic }: PendingEstablishment): void {
     const { connection, version, clientId } = request
     const { options, ownership, logger } = this.#services
     const isClosed = connection.state === 'closed'
     // The cluster leader may have declared this node failed in the meantime and published the will.
     const isWillPublished = request.will !== undefined && session.will === undefined
     if (isClosed || isWillPublished || !ownership.mayAcknowledge()) {
+      automatic?.rollBack()
       if (!isClosed) {
         session.saveWill(undefined) // a refused CONNECT has no will
         this.#refuse(request, 'suspended')
@@ -361,6 +375,7 @@ export class SessionEstablisher {
       expirySeconds: request.expiryIntervalSeconds,
     })
     this.#services.presence?.connected(request)
+    automatic?.confirm()
     // `established` processes the packets that followed CONNECT, so it must come after the connect events.
     connection.established(session, {
       silenceMaxMs: request.keepAliveSeconds * 1500, // [MQTT-3.1.2-22]

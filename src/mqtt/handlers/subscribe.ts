@@ -1,9 +1,7 @@
 import { limits } from '../../../core/limits.ts'
 import type { LocalSubscription } from '../../../core/ports/routing.ts'
 import type { SubscriptionRecord } from '../../../core/ports/storage/session-journal.ts'
-import type { QoS } from '../../../core/qos.ts'
 import { isQueueFilter } from '../../../core/queues/queue-names.ts'
-import { hasWildcard, isSharedFilter, isTooLong, topicFilterFault } from '../../../core/topic.ts'
 import { fullFilter } from '../../../core/directory/tenant-names.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 import { BARRIER_PROPERTY, barrierLevelOf, type BarrierLevel } from '../connection/barrier-level.ts'
@@ -11,7 +9,15 @@ import { malformed, protocolError, reason } from '../reason-codes.ts'
 import type { RetainedReplay } from '../retained/retained-replay.ts'
 import type { Session } from '../session/session.ts'
 import { isMalformedFilter, parseFilter } from '../session/shared-filter.ts'
-import type { RequestedSubscription, SubscribePacket, UnsubscribePacket } from '../wire/control-decoder.ts'
+import {
+  emitChange,
+  grantSubscription,
+  overQuota,
+  retainedStarter,
+  type GrantedSubscription,
+  type Subscriber,
+} from '../subscribing/grant-subscription.ts'
+import type { SubscribePacket, UnsubscribePacket } from '../wire/control-decoder.ts'
 import { encodeSuback, encodeUnsuback, subackBytes } from '../wire/control-encoder.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
@@ -27,31 +33,11 @@ export interface SubscribingConnection extends SessionConnection, ClientIdentity
   readonly isBridge: boolean
   readonly pendingRetained: RetainedDelivery | undefined
   retainedDelivery(session: Session): RetainedDelivery
-  readonly services: Pick<
-    ConnectionServices,
-    | 'barrier'
-    | 'clock'
-    | 'events'
-    | 'interest'
-    | 'journal'
-    | 'options'
-    | 'overQuota'
-    | 'ownership'
-    | 'queues'
-    | 'refused'
-    | 'stats'
-  >
+  readonly services: Subscriber['services'] & Pick<ConnectionServices, 'journal' | 'ownership'>
 }
 
-/** The Retain Handling value that requests retained messages only if the subscription is new (MQTT 5 section 3.8.3.1). */
-const SEND_IF_NEW = 1
-const DO_NOT_SEND = 2
-
-interface CreatedSubscription {
+interface CreatedSubscription extends GrantedSubscription {
   readonly index: number
-  readonly text: string
-  readonly subscription: LocalSubscription
-  readonly before: LocalSubscription | undefined
 }
 
 /** The effects of a SUBSCRIBE whose SUBACK has not been sent yet. */
@@ -60,7 +46,7 @@ interface Subscribed {
   readonly codes: number[]
   readonly created: readonly CreatedSubscription[]
   /** Starts the new queue consumers and, unless the subscriptions were rolled back, their retained messages. Runs after SUBACK. */
-  readonly begin: ((isGranted?: boolean) => void) | undefined
+  readonly begin: (isGranted?: boolean) => void
 }
 
 /**
@@ -102,40 +88,21 @@ export function handleSubscribe(
   const codes = subscriptions.map((requested, i) => {
     if (barrier === undefined) return reason.implementationSpecificError
     if (i >= limits.filtersPerSubscribeMax) return overQuota(connection, session)
-    const { topic, qos } = requested
-    const isQueue = isQueueFilter(topic)
-    const code =
-      queues !== undefined && isQueue
-        ? queues.refusalOf(session, connection.version, requested)
-        : refusalOf(connection, session, topic)
-    if (code !== undefined) {
-      services.refused.subscription(connection, topic, code)
-      return code
-    }
-    queues?.unsubscribe(session, topic, topic)
-    const before = session.subscriptions.get(topic)
-    const subscription = subscribe(session, requested, connection.isBridge, subscriptionIdentifier)
+    const granted = grantSubscription(connection, session, requested, subscriptionIdentifier)
+    if (typeof granted === 'number') return granted
     // Queue subscriptions need no routes, so they do not wait for the barrier.
-    if (!isQueue) created.push({ index: i, text: topic, subscription, before })
-    emitChange(connection, session, topic, qos)
-    if (shouldSendRetained(requested, subscription, before === undefined))
-      retained.push(connection.retainedDelivery(session).hold(subscription))
-    return isQueue ? 1 : qos
+    if (!isQueueFilter(granted.text)) created.push({ index: i, ...granted })
+    emitChange(connection, session, granted.text, requested.qos)
+    if (granted.sendsRetained) retained.push(connection.retainedDelivery(session).hold(granted.subscription))
+    return granted.qos
   })
   const slot = connection.openSlot(0, packetId, encodeSuback(connection.version, packetId, codes))
   if (session.isJournaled) slot.requireCommitted(services.journal.appended)
-  for (const { subscription } of retained) session.client?.liveTopics?.forget(subscription.filter)
-  const subscribedAtMs = services.clock.now()
-  const begin =
-    retained.length === 0
-      ? startConsumers
-      : (isGranted = true): void => {
-          startConsumers?.()
-          const delayMs = services.barrier.isAppliedUpTo(subscribedAtMs) ? 0 : limits.retainedUnconfirmedMs
-          const routedFromMs = Math.ceil(services.clock.now() + delayMs)
-          for (const { subscription } of retained) subscription.routedFromMs = routedFromMs
-          for (const replay of retained) connection.pendingRetained?.release(replay, isGranted)
-        }
+  const startRetained = retainedStarter(connection, session, connection.pendingRetained, retained)
+  const begin = (isGranted = true): void => {
+    startConsumers?.()
+    startRetained?.(isGranted)
+  }
   slot.afterwards = begin
   if (barrier === undefined || barrier === 'local' || created.length === 0) connection.slotReady()
   else awaitBarrier(connection, session, barrier, { slot, codes, created, begin })
@@ -179,85 +146,16 @@ function awaitBarrier(
         emitChange(connection, session, text, before?.qos)
       }
       slot.bytes = encodeSuback(version, slot.packetId, codes)
-      slot.afterwards = () => begin?.(false)
+      slot.afterwards = () => begin(false)
       if (session.isJournaled) slot.requireCommitted(services.journal.appended)
     }
     slot.settle()
   })
 }
 
-function emitChange(
-  { services }: SubscribingConnection,
-  { clientId }: Session,
-  filter: string,
-  qos: QoS | undefined,
-): void {
-  services.events?.record({ kind: qos === undefined ? 'unsubscribed' : 'subscribed', clientId, filter, qos })
-}
-
 function recordOf(text: string, subscription: LocalSubscription): SubscriptionRecord {
   const { qos, noLocal, retainAsPublished, subscriptionIdentifiers } = subscription
   return { filter: text, qos, noLocal, retainAsPublished, subscriptionIdentifier: subscriptionIdentifiers[0] }
-}
-
-/** Returns the SUBACK reason code for refusing a filter, or undefined to grant it. */
-function refusalOf(connection: SubscribingConnection, session: Session, text: string): number | undefined {
-  const { tenant } = connection
-  const { options, refused, interest } = connection.services
-  const { subscriptions } = session
-  const parsed = parseFilter(text)
-  if (parsed === undefined) return reason.topicFilterInvalid
-  const { filter, group } = parsed
-  // A queue filter reaches this point only inside `$share/…` or if `services.queues` is absent. Both are refused.
-  if (isQueueFilter(filter)) return reason.topicFilterInvalid
-  // A tenant's prefix adds two levels, and may make the filter too long to store.
-  const isTenant = tenant !== undefined
-  if (
-    topicFilterFault(filter, options.topicLevelsMax + (isTenant ? 2 : 0)) !== undefined ||
-    (isTenant && isTooLong(text))
-  )
-    return reason.topicFilterInvalid
-  if (group !== undefined && !options.sharedAvailable) return reason.sharedSubscriptionsNotSupported
-  if (hasWildcard(filter) && !options.wildcardAvailable) return reason.wildcardSubscriptionsNotSupported
-  if (!session.rights.maySubscribe(filter, group)) return reason.notAuthorized
-  if (!session.rights.mayReadSome(filter)) {
-    if (options.refuseUnreadable) return reason.notAuthorized
-    refused.unreadable(connection, text)
-  }
-  if (subscriptions.get(text) !== undefined) return undefined
-  const exceedsShare = isTenant && interest.exceedsShare?.(tenant, filter, group) === true
-  if (!exceedsShare && subscriptions.hasRoomFor(filter)) return undefined
-  return overQuota(connection, session)
-}
-
-function overQuota({ services }: SubscribingConnection, { clientId }: Session): number {
-  services.stats.subscriptionsOverQuota++
-  services.overQuota.note(clientId)
-  return reason.quotaExceeded
-}
-
-function subscribe(
-  session: Session,
-  { topic, qos, nl, rap }: RequestedSubscription,
-  isBridge: boolean,
-  subscriptionIdentifier: number | undefined,
-): LocalSubscription {
-  return session.subscriptions.add({
-    filter: topic,
-    qos,
-    noLocal: nl || (isBridge && !isSharedFilter(topic)),
-    retainAsPublished: rap || isBridge,
-    subscriptionIdentifier,
-  })
-}
-
-/** True if retained messages are sent [MQTT-3.3.1-9] … [MQTT-3.3.1-11]; never for shared or queue subscriptions. */
-function shouldSendRetained(
-  { rh, topic }: RequestedSubscription,
-  { group }: LocalSubscription,
-  isNew: boolean,
-): boolean {
-  return group === undefined && !isQueueFilter(topic) && rh !== DO_NOT_SEND && (rh !== SEND_IF_NEW || isNew)
 }
 
 /**

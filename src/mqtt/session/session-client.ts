@@ -27,6 +27,7 @@ export interface SessionClient {
         beforeLive(publication: Publication): void
         afterLive(publication: Publication): void
         pump(): void
+        close(): void
         unsubscribed(filter: string): void
       }
     | undefined

@@ -40,6 +40,8 @@ const RESUME_FRACTION = 7 / 8
 export abstract class SessionDelivery {
   readonly clientId: ClientId
   protected attachedClient: SessionClient | undefined
+  /** Takes the place of the client's `pendingRetained` while the broker subscribes a session that has no client attached. */
+  detachedRetained: SessionClient['pendingRetained']
   /** True if the session's state and all changes to it are written to the journal. */
   isJournaled = false
   /** Undefined until `queue` is first used. */
@@ -60,6 +62,7 @@ export abstract class SessionDelivery {
     this.services = services
   }
 
+  abstract disconnectedAtMs: number | undefined
   abstract get client(): SessionClient | undefined
   abstract get tails(): readonly TailMark[]
   protected abstract get isDormant(): boolean
@@ -104,7 +107,15 @@ export abstract class SessionDelivery {
     const { client } = this
     // A migration tail is inserted ahead of the held messages, so a newer live message could overtake a retained one among them.
     if ((this.existingQueue?.holdFrom ?? Infinity) < Infinity) return false
-    return client !== undefined && client.canSendAcknowledged() && this.queuedCount < client.inflightMax
+    if (client !== undefined) return client.canSendAcknowledged() && this.queuedCount < client.inflightMax
+    // Before CONNACK they wait for the client, because QoS 0 messages are not queued.
+    if (this.detachedRetained === undefined || this.disconnectedAtMs === undefined) return false
+    return this.departure === undefined && this.hasRoom && !this.services.room.isFull
+  }
+
+  endDetachedRetained(): void {
+    this.detachedRetained?.close()
+    this.detachedRetained = undefined
   }
 
   hasRoomFor(publication: Publication): boolean {
@@ -148,7 +159,8 @@ export abstract class SessionDelivery {
       if (this.existingHistory?.takes(publication, match, from, mayLack) === false) return
       if (match.group === undefined && !this.recordWill(publication)) return
     }
-    const retained = this.attachedClient?.pendingRetained
+    const retained =
+      this.attachedClient === undefined ? this.detachedRetained : this.attachedClient.pendingRetained
     retained?.beforeLive(publication)
     if (this.attachedClient !== undefined && publication.stamp === undefined)
       (this.attachedClient.liveTopics ??= LiveTopics.unknown).add(publication.topic)

@@ -6,6 +6,7 @@
  */
 import type { ClientId, FencingToken } from '../../../core/ids.ts'
 import type { BanCandidate } from '../../../core/ports/operator/bans.ts'
+import type { NewSubscription, SubscriptionOutcome } from '../../../core/ports/operator/client-control.ts'
 import type { ByteStream } from '../../../core/ports/byte-stream.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { StoredSession, WillRecord } from '../../../core/ports/storage/session-journal.ts'
@@ -31,6 +32,7 @@ import { makeSession } from '../queue-port.ts'
 import type { Session } from './session.ts'
 import { WillScheduler } from './will-scheduler.ts'
 import { Reauthorization } from './reauthorization.ts'
+import { subscribeForOperator } from '../subscribing/operator-subscribe.ts'
 
 const SWEEP_INTERVAL_MS = 1000
 
@@ -299,6 +301,13 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   disconnectMatching(isUnwanted: (client: BanCandidate) => boolean): void {
     for (const connection of [...this.#connections].filter(isUnwanted))
       connection.disconnect(reason.administrativeAction, 'an operator has disconnected the client')
+  }
+
+  /** See `subscribeForOperator`. */
+  subscribe(session: Session, wanted: NewSubscription): Promise<SubscriptionOutcome> {
+    const connection =
+      session.client && [...this.#connections].find(one => one.session === session && one.isAttached)
+    return subscribeForOperator(this.#services, session, connection, wanted)
   }
 
   /** Changes the session's expiry interval, as an MQTT 5 DISCONNECT may. */

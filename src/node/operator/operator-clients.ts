@@ -1,20 +1,23 @@
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeOwnership } from '../../../coordination/records/session-record.ts'
-import type { NodeId } from '../../../core/ids.ts'
+import type { ClientId, NodeId } from '../../../core/ids.ts'
 import { isInProcessId } from '../../../core/in-process.ts'
 import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import type {
   ClientControl,
+  NewSubscription,
   RemovalCounts,
+  RemovalRefusal,
   SessionRemoval,
   TopicSubscriber,
 } from '../../../core/ports/operator/client-control.ts'
 import type { ClientEvent } from '../../../core/ports/operator/client-events.ts'
 import type { Random } from '../../../core/ports/random.ts'
-import { isQueueFilter, queueNameOf, withoutOption } from '../../../core/queues/queue-names.ts'
+import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import { levelsMatch } from '../../../core/topic.ts'
 import type { Session } from '../../mqtt/session/session.ts'
 import type { SessionRegistry } from '../../mqtt/session/session-registry.ts'
+import { storedFilter } from '../../mqtt/subscribing/grant-subscription.ts'
 import { Listings } from './listings.ts'
 import type { Page } from '../../../core/ports/operator/page.ts'
 
@@ -27,10 +30,11 @@ interface OperatorClientsContext {
   readonly events: { record(event: ClientEvent): void }
 }
 
-/** Lists the subscribers of a topic, and removes sessions and subscriptions for an operator. */
+/** Lists the subscribers of a topic, removes sessions, and adds and removes subscriptions for an operator. */
 export class OperatorClients implements ClientControl {
   readonly #context: OperatorClientsContext
   readonly #listings: Listings<TopicSubscriber>
+  readonly #subscribing = new Map<ClientId, Promise<unknown>>()
 
   constructor(context: OperatorClientsContext) {
     this.#context = context
@@ -45,7 +49,31 @@ export class OperatorClients implements ClientControl {
     return this.#listings.more(next)
   }
 
-  async remove({ clientId, filter, dryRun }: SessionRemoval): ReturnType<ClientControl['remove']> {
+  remove({ clientId, filter, dryRun }: SessionRemoval): ReturnType<ClientControl['remove']> {
+    return this.#change<RemovalCounts | RemovalRefusal>(clientId, dryRun, session =>
+      filter === undefined
+        ? this.#delete(session, dryRun)
+        : (this.#unsubscribe(session, filter, dryRun) ?? 'no-subscription'),
+    )
+  }
+
+  /** Requests for one session take turns. */
+  async subscribe(wanted: NewSubscription): ReturnType<ClientControl['subscribe']> {
+    const { clientId } = wanted
+    while (this.#subscribing.has(clientId)) await Promise.allSettled([this.#subscribing.get(clientId)])
+    const outcome = this.#change(clientId, false, session =>
+      this.#context.sessions.subscribe(session, wanted),
+    ).finally(() => this.#subscribing.delete(clientId))
+    this.#subscribing.set(clientId, outcome)
+    return outcome
+  }
+
+  /** Calls `apply` if this member owns the session and may change it, then waits for the commit. */
+  async #change<Outcome>(
+    clientId: ClientId,
+    dryRun: boolean,
+    apply: (session: Session) => Outcome | Promise<Outcome>,
+  ): Promise<Outcome | RemovalRefusal | { readonly owner: NodeId }> {
     const { nodeId, cluster, coordinationStore, sessions } = this.#context
     const { held, establisher, commits } = sessions
     if (queueNameOf(clientId) !== undefined || isInProcessId(clientId)) return 'internal'
@@ -59,11 +87,9 @@ export class OperatorClients implements ClientControl {
     if (!held.mayExpire || sessions.arrivals.isStaged(clientId)) return 'unavailable'
     if (session === undefined) return 'no-session'
     if (session.departure !== undefined || !(dryRun || session.isClaimed)) return 'unavailable'
-    const counts =
-      filter === undefined ? this.#delete(session, dryRun) : this.#unsubscribe(session, filter, dryRun)
-    if (counts === undefined) return 'no-subscription'
+    const outcome = await apply(session)
     if (!dryRun) await new Promise<void>(resolve => commits.whenCommitted(resolve))
-    return counts
+    return outcome
   }
 
   #delete(session: Session, dryRun: boolean): RemovalCounts {
@@ -80,13 +106,12 @@ export class OperatorClients implements ClientControl {
 
   #unsubscribe(session: Session, filter: string, dryRun: boolean): RemovalCounts | undefined {
     const { clientId, isConnected: connected } = session
-    const stored = Array.from(session.subscriptions, ([text]) => text).find(
-      text => text === filter || (isQueueFilter(text) && withoutOption(text) === filter),
-    )
+    const stored = storedFilter(session, filter)
     if (stored === undefined) return undefined
     if (!dryRun) {
       session.subscriptions.remove(stored)
       session.client?.pendingRetained?.unsubscribed(stored)
+      session.detachedRetained?.unsubscribed(stored)
       if (!connected) session.subscriptions.pack()
       this.#context.events.record({ kind: 'unsubscribed', clientId, filter, qos: undefined })
     }
