@@ -344,6 +344,9 @@ export const limits = {
   shownPayloadBytesMax: 4096,
   clientHistoryEventsPerClientMax: 20,
   clientHistoryEventsMax: 20_000,
+  /** Length at which the client history truncates a denied topic, and the names in a refused CONNECT. */
+  clientHistoryTextLengthMax: 512,
+  listedRefusalsMax: 100,
   /** Events queued for one webhook; beyond it, or beyond `webhookBytesMax`, later ones are dropped (counted). */
   webhookEventsMax: 10_000,
   webhookBytesMax: 16 * 1024 * 1024,

@@ -60,6 +60,6 @@ export async function clusterPage<Op extends Operation<object, ListingPage>>(
 }
 
 /** Returns the nodes that have sessions but no admin API: those that are offline or failing over. */
-function failedNodes({ members, gone = [] }: ClusterStatus): string[] {
+export function failedNodes({ members, gone = [] }: ClusterStatus): string[] {
   return [...gone, ...members.filter(({ standIn }) => standIn !== undefined)].map(({ nodeId }) => nodeId)
 }

@@ -27,7 +27,7 @@ export async function mergeWorkers(
   const [own] = each
   if (own?.view === undefined) return own?.response && relayError(own.response)
   const silent = each.filter(({ view }) => view === undefined).map(({ nodeId }) => nodeId)
-  return { ...operation.merge?.(views as [object], silent), ...(silent.length > 0 && { silent }) }
+  return { ...operation.merge?.(views as [object], silent, input), ...(silent.length > 0 && { silent }) }
 }
 
 async function mergePages(

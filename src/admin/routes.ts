@@ -11,6 +11,7 @@ import { addRecoveryRoutes } from './routes/recovery-routes.ts'
 import { addRoutingRoutes } from './routes/routing-routes.ts'
 import { addRuleRoutes } from './routes/rule-routes.ts'
 import { addSessionRoutes } from './routes/session-routes.ts'
+import { addSortedSessionRoutes } from './routes/sorted-session-routes.ts'
 import { addStatusRoutes } from './routes/status-routes.ts'
 import { addSubscriptionRoutes } from './routes/subscription-routes.ts'
 import { addTopicRoutes } from './routes/topic-routes.ts'
@@ -25,6 +26,7 @@ export const ROUTES = [
   addRecoveryRoutes,
   addSessionRoutes,
   addSubscriptionRoutes,
+  addSortedSessionRoutes,
   addHistoryRoutes,
   addBanRoutes,
   addRoutingRoutes,

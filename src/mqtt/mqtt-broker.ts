@@ -121,7 +121,7 @@ export class MqttBroker {
       connectLimits: new ConnectLimits(ports.clock, options.limits),
       decoder: new PublishDecoder(options.topicLevelsMax),
       encoder: new PublishEncoder(),
-      refused: new RefusedRequests(ports.clock, ports.logger),
+      refused: new RefusedRequests(ports.clock, ports.logger, ports.events),
       overRateLimit: new ThrottledLog(ports.clock, (clientId, count) => {
         ports.logger.warn(
           'clients exceed the rate limit (limits.publishesPerSecond or limits.publishBytesPerSecond); they are throttled or refused according to limits.publishExcess',

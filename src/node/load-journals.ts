@@ -70,7 +70,7 @@ function recordsInMemory(
   { journal }: BrokerPorts,
 ): RecordsInMemory {
   return {
-    clientIds: () => [...held.loaded.keys(), ...held.cold.clientIds()],
+    clientIds: () => held.clientIds(),
     rewriteSession: clientId => {
       const session = held.get(clientId)
       if (session?.isJournaled !== true) return false

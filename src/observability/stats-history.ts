@@ -1,18 +1,8 @@
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import { LoopDelay } from './loop-delay.ts'
+import { StatsRange, tenths } from './stats-range.ts'
 
-export const STATS_INTERVAL_MS = 2000
-/** Points per series, which cover ten minutes. */
-const POINTS_MAX = 300
-
-/** One value per interval, oldest first. Rates are per second. */
-export interface StatsSeries {
-  readonly received: number[]
-  readonly sent: number[]
-  readonly dropped: number[]
-  /** 99th percentile of the subscription propagation time; null if no change finished propagating to other nodes. */
-  readonly propagationMs: (number | null)[]
-}
+const SAMPLE_INTERVAL_MS = 2000
 
 /** The process's resource use during the last interval. */
 export interface ProcessStats {
@@ -22,14 +12,18 @@ export interface ProcessStats {
   readonly eventLoopDelayMs: number
 }
 
-/** Records recent message rates, so that the dashboard's charts have a history when they open. */
+/** Records recent message rates and connection counts, so that the dashboard's charts have a history when they open. */
 export class StatsHistory {
-  readonly series: StatsSeries = { received: [], sent: [], dropped: [], propagationMs: [] }
+  readonly ranges = {
+    '10m': new StatsRange(600_000, SAMPLE_INTERVAL_MS),
+    '1h': new StatsRange(3_600_000, SAMPLE_INTERVAL_MS),
+    '24h': new StatsRange(86_400_000, SAMPLE_INTERVAL_MS),
+  }
   process: ProcessStats = { cpuPercent: 0, memoryBytes: process.memoryUsage.rss(), eventLoopDelayMs: 0 }
   readonly #metrics: ReadonlyMap<string, readonly Metric[]>
   /** Separate from the histogram of `/metrics`, which every scrape resets. */
   readonly #loopDelay = new LoopDelay()
-  readonly #timer = setInterval(() => this.record(performance.now()), STATS_INTERVAL_MS).unref()
+  readonly #timer = setInterval(() => this.record(performance.now()), SAMPLE_INTERVAL_MS).unref()
   #last: ReturnType<typeof readCounters>
   #lastMs: number
 
@@ -45,16 +39,18 @@ export class StatsHistory {
     const elapsedMs = nowMs - this.#lastMs
     this.#last = now
     this.#lastMs = nowMs
-    // Series of different nodes are aligned by index, so a stall must fill every interval that it covered.
-    const points = Math.min(POINTS_MAX, Math.max(1, Math.round(elapsedMs / STATS_INTERVAL_MS)))
-    const append = <T>(series: T[], value: T): void => {
-      series.push(...Array<T>(points).fill(value))
-      series.splice(0, series.length - POINTS_MAX)
-    }
-    for (const name of ['received', 'sent', 'dropped'] as const)
-      append(this.series[name], tenths((1000 * (now[name] - last[name])) / elapsedMs))
+    const rate = (name: 'received' | 'sent' | 'dropped') => (1000 * (now[name] - last[name])) / elapsedMs
     const counts = now.propagation.map((count, index) => count - (last.propagation[index] ?? 0))
-    append(this.series.propagationMs, percentile99(counts, now.boundsMs))
+    const sample = {
+      received: rate('received'),
+      sent: rate('sent'),
+      dropped: rate('dropped'),
+      connections: now.connections,
+      propagationMs: percentile99(counts, now.boundsMs),
+    }
+    // Series of different nodes are aligned by index, so a stall must fill every interval that it covered.
+    const intervals = Math.max(1, Math.round(elapsedMs / SAMPLE_INTERVAL_MS))
+    for (const range of Object.values(this.ranges)) range.add(sample, intervals)
     this.process = {
       cpuPercent: tenths((100 * (now.cpuMs - last.cpuMs)) / elapsedMs),
       memoryBytes: process.memoryUsage.rss(),
@@ -71,7 +67,7 @@ export class StatsHistory {
 function readCounters(metrics: ReadonlyMap<string, readonly Metric[]>) {
   const total = (name: string): number =>
     (metrics.get(name) ?? []).reduce(
-      (sum, metric) => sum + (metric.type === 'counter' ? metric.read() : 0),
+      (sum, metric) => sum + (metric.type === 'histogram' ? 0 : metric.read()),
       0,
     )
   const histogram = metrics.get('gossip_spread_seconds')?.find(metric => metric.type === 'histogram')
@@ -80,6 +76,7 @@ function readCounters(metrics: ReadonlyMap<string, readonly Metric[]>) {
     received: total('mqtt_publishes_received_total'),
     sent: total('mqtt_publishes_sent_total'),
     dropped: total('messages_dropped_total'),
+    connections: total('mqtt_connections'),
     propagation: [...(histogram?.read().counts ?? [])],
     boundsMs: histogram?.bounds.map(seconds => seconds * 1000) ?? [],
     cpuMs: (user + system) / 1000,
@@ -91,8 +88,4 @@ function percentile99(counts: readonly number[], bounds: readonly number[]): num
   let left = 0.99 * counts.reduce((sum, count) => sum + count, 0)
   if (left === 0) return null
   return bounds[counts.findIndex(count => (left -= count) <= 0)] ?? bounds.at(-1) ?? null
-}
-
-function tenths(value: number): number {
-  return Math.round(value * 10) / 10
 }

@@ -172,6 +172,7 @@ export function localSession(clientId: string): LocalSession {
     subscriptions: 2,
     queued: 5,
     inflight: 1,
+    dropped: 0,
     expiryIntervalSeconds: 600,
     disconnectedAtMs: undefined,
   }
@@ -213,6 +214,10 @@ export class FakeControl implements NodeControl {
   sessions(query: SessionQuery): Page<LocalSession> {
     this.queries.push(query)
     return { items: [localSession('one')], next: 'page-2' }
+  }
+
+  sortedSessions() {
+    return Promise.resolve({ sessions: [localSession('one')], total: 1, offset: 0 })
   }
 
   moreSessions(next: string): Page<LocalSession> | undefined {
@@ -538,7 +543,7 @@ export function adminOptions(given: Partial<AdminServerOptions> = {}): AdminServ
     tracing: new FakeTracing(),
     topics: { live: () => noTopics, retained: () => noTopics },
     messages: new FakeMessages(),
-    stories: { historyOf: () => [] },
+    stories: { historyOf: () => [], refusals: () => [] },
     others: new FakeMembers().of('node-0'),
     reload: () => Promise.resolve({ disconnected: 0 }),
     recovery: { backup: () => Promise.reject(new Error('no store')), fence: () => Promise.resolve([]) },

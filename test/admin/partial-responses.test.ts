@@ -61,8 +61,16 @@ describe('admin responses of a node with two workers', () => {
       assert.equal((await fetch(`${url}/api/v1/sessions?next=${next}`)).status, 404, next)
   })
 
-  it('name an unreachable worker in session details, a client history, the topic tree, the statistics and the queue list', async () => {
-    for (const path of ['sessions/x', 'story?clientId=x', 'topics', 'stats', 'queues'])
+  it('name an unreachable worker in every merged response', async () => {
+    for (const path of [
+      'sessions/x',
+      'story?clientId=x',
+      'topics',
+      'stats',
+      'queues',
+      'refusals',
+      'sorted-sessions',
+    ])
       assert.deepEqual((await get<StatsView>(`/api/v1/${path}`)).silent, ['edge.w1'], path)
   })
 

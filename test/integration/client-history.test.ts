@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { ClientHistoryView } from '../../src/schemas/admin/history.ts'
+import type { ClientHistoryView, RefusalsView } from '../../src/schemas/admin/history.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
@@ -58,5 +58,18 @@ describe('client history', function () {
     assert.match(stdout, /node-1 +connected +127\.0\.0\.1:\d+ +eve +MQTT 5\.0, with a new session/)
     assert.match(stdout, /node-1 +disconnected .* topic has too many levels/)
     assert.match(stdout, /node-0 +refused .* an operator has banned/)
+    const { refusals } = (await (
+      await fetch(`${mesh.node(1).adminUrl}/api/v1/refusals`)
+    ).json()) as RefusalsView
+    assert.partialDeepStrictEqual(refusals, [
+      { clientId: 'bad "one"', username: 'eve', nodeId: 'node-0', count: 1 },
+    ])
+  })
+
+  it('records denied publishes', async () => {
+    const client = await mesh.connect(1, 'pump')
+    for (const topic of ['$SYS/a', '$SYS/b']) await assert.rejects(client.publishAsync(topic, '', { qos: 1 }))
+    const { stdout } = await runCli(['history', 'pump', '--admin', mesh.node(0).adminUrl])
+    assert.match(stdout, /node-1 +publish-denied .* to \$SYS\/b \(the latest of 2 denied messages\)/)
   })
 })

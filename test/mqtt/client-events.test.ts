@@ -67,6 +67,10 @@ describe('client events', () => {
       publisher.send({ cmd: 'publish', topic: 'a', payload, qos: 0, dup: false, retain: false })
       await harness.settle()
     }
+    assert.equal(
+      harness.broker.sessions.held.get('slow')?.droppedDeliveries,
+      harness.broker.stats.droppedSlowConsumer,
+    )
     slow.vanish()
     assert.deepEqual(historyOf(harness, 'slow'), [
       ...['connected', 'subscribed', 'dropping'],

@@ -255,6 +255,7 @@ describe('tenants on one node', function () {
           'sessions',
           'sessions/{clientId}',
           'session',
+          'sorted-sessions',
           'retained',
           'retained/message',
           'queues',
@@ -294,6 +295,7 @@ describe('tenants on one node', function () {
         ['users', 'users', { name: 'u', roles: ['r'] }],
         ['roles', 'roles', { name: 'r', acl: [allow('#')] }],
         ['sessions?all=true', 'sessions', { clientId: 'lamp', username: 'u' }],
+        ['sorted-sessions?sort=queued', 'sessions', { clientId: 'lamp', username: 'u' }],
         ['retained', 'messages', { topic: 'kept' }],
         ['queues', 'queues', { name: 'q', filters: ['jobs/#'] }],
       ] as const) {
@@ -302,6 +304,7 @@ describe('tenants on one node', function () {
         assert.partialDeepStrictEqual(response[field], [item])
         assert.doesNotMatch(JSON.stringify(response), /acme|beta/)
       }
+      assert.partialDeepStrictEqual(await call('GET', 'sorted-sessions?after=a'), { total: 1, offset: 0 })
       assert.partialDeepStrictEqual(await call('GET', 'sessions/lamp'), {
         will: { topic: 'will' },
         contents: { subscriptions: [{ filter: 'cmd' }] },

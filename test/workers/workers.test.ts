@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SessionDetailsView, SessionPageView } from '../../src/schemas/admin/sessions.ts'
 import type { ModeEstimateView } from '../../src/schemas/admin/mode.ts'
+import type { SortedSessionsView } from '../../src/schemas/admin/sorted-sessions.ts'
 import type { StatsView } from '../../src/schemas/admin/stats.ts'
 import type { NodeStatusView } from '../../src/schemas/admin/status.ts'
 import type { TopicsView } from '../../src/schemas/admin/topics.ts'
@@ -71,6 +72,11 @@ describe('a node with workers', function () {
       names(20)
         .filter(name => name.startsWith('c1'))
         .toSorted(),
+    )
+    const sorted = await node.ask<SortedSessionsView>('/api/v1/sorted-sessions?after=c1&limit=3')
+    assert.deepEqual(
+      [sorted.total, sorted.offset, sorted.sessions.map(({ clientId, nodeId }) => `${clientId} ${nodeId}`)],
+      [40, 2, ['c10 edge', 'c11 edge', 'c12 edge']],
     )
     const session = await node.ask<SessionDetailsView>('/api/v1/sessions/c3')
     assert.deepEqual([session.owner?.nodeId, session.local?.connected], ['edge', true])

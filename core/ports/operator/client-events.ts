@@ -69,8 +69,20 @@ export interface ClientLimited {
   readonly detail: string
 }
 
+/** The client may not publish to the topic of its PUBLISH or will. */
+export interface PublishDenied extends ClientEndpoint {
+  readonly kind: 'publish-denied'
+  readonly topic: string
+}
+
 export type ClientEvent =
-  ClientConnected | ClientDisconnected | ClientDropping | ClientLimited | SessionEnded | SubscriptionChanged
+  | ClientConnected
+  | ClientDisconnected
+  | ClientDropping
+  | ClientLimited
+  | PublishDenied
+  | SessionEnded
+  | SubscriptionChanged
 
 /** Receives client lifecycle events. Never throws or blocks. */
 export interface ClientEvents {

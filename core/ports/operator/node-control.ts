@@ -17,6 +17,8 @@ export interface LocalSession {
   readonly queued: number
   /** QoS ≥ 1 messages sent but not yet acknowledged. Unlike `queued`, it includes deliveries from durable queues. */
   readonly inflight: number
+  /** Messages dropped since this process got the session, except QoS 0 messages while the client was offline. */
+  readonly dropped: number
   /** Session Expiry Interval: 0 ends the session with its connection, 4294967295 never expires. */
   readonly expiryIntervalSeconds: number
   /** When the client disconnected, in wall clock ms; undefined while it is connected. */

@@ -1,5 +1,12 @@
+import { limits } from '../../../core/limits.ts'
+import { printable } from '../../../core/logging/printable.ts'
 import type { ClientHistoryEvent, ClientHistorySource } from '../../../core/ports/operator/client-history.ts'
-import { historyOps, mergeEvents, type ClientHistoryView } from '../../schemas/admin/history.ts'
+import {
+  historyOps,
+  mergeEvents,
+  mergeRefusals,
+  type ClientHistoryView,
+} from '../../schemas/admin/history.ts'
 import type { AdminApi } from '../admin-api.ts'
 
 export function addHistoryRoutes(
@@ -11,12 +18,27 @@ export function addHistoryRoutes(
       const { nodeId } = api
       const events = stories
         .historyOf(clientId)
-        .map(({ atMs, event }) => ({ atMs, nodeId, ...viewOf(event) }))
+        .map(({ atMs, event, count }) => ({ atMs, nodeId, ...viewOf(event, count) }))
       return { clientId, events, silent: [] }
     },
     async show({ clientId }, { ask }) {
       const { views, silent, outdated } = await ask(historyOps.here, { clientId })
       return { clientId, events: mergeEvents(views), silent: [...silent, ...outdated] }
+    },
+    refusalsHere() {
+      const { nodeId } = api
+      const refusals = stories.refusals().map(({ atMs, event, count = 1 }) => ({
+        atMs,
+        nodeId,
+        clientId: event.clientId,
+        count,
+        ...viewOf(event),
+      }))
+      return { refusals, silent: [], outdated: [] }
+    },
+    async refusals(_, { ask }) {
+      const { views, silent, outdated } = await ask(historyOps.refusalsHere, {})
+      return { refusals: mergeRefusals(views), silent, outdated }
     },
   })
 }
@@ -25,6 +47,7 @@ const NO_CONNECTION = { remote: null, username: null, cause: null }
 
 function viewOf(
   event: ClientHistoryEvent['event'],
+  count = 1,
 ): Omit<ClientHistoryView['events'][number], 'atMs' | 'nodeId'> {
   switch (event.kind) {
     case 'connected': {
@@ -37,6 +60,12 @@ function viewOf(
     case 'dropped':
     case 'limited':
       return { ...NO_CONNECTION, event: event.kind, detail: event.detail }
+    case 'publish-denied': {
+      const { remote, username = null } = event
+      const topic = printable(event.topic, limits.clientHistoryTextLengthMax)
+      const detail = `not authorized to publish to ${topic}${count > 1 ? ` (the latest of ${count} denied messages)` : ''}`
+      return { event: event.kind, remote, username, cause: null, detail }
+    }
     case 'session-ended': {
       const why = {
         connection: 'the connection ended',

@@ -1,5 +1,5 @@
 import { createMetricsRegistry } from '../../observability/metrics-registry.ts'
-import { STATS_INTERVAL_MS, StatsHistory } from '../../observability/stats-history.ts'
+import { StatsHistory } from '../../observability/stats-history.ts'
 import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
 import { mergeHistories, statsOps } from '../../schemas/admin/stats.ts'
 import { statusOps, type NodeStatusView } from '../../schemas/admin/status.ts'
@@ -53,16 +53,21 @@ export function addStatusRoutes(api: AdminApi, ports: Ports): void {
     openApi: () => openApiDocument(api.operations, anyToken(ports) !== undefined),
   })
   api.serve(statsOps, {
-    here() {
-      const { series: history, process } = stats
-      const rates = { received: history.received.at(-1) ?? 0, sent: history.sent.at(-1) ?? 0 }
-      const nodes = [{ nodeId: api.nodeId, ...process, ...rates }]
-      return { nodes, intervalMs: STATS_INTERVAL_MS, history, silent: [], outdated: [] }
+    here({ range }) {
+      const { received, sent } = stats.ranges['10m'].series()
+      const rates = { received: received.at(-1) ?? 0, sent: sent.at(-1) ?? 0 }
+      const nodes = [{ nodeId: api.nodeId, ...stats.process, ...rates }]
+      const { intervalMs } = stats.ranges[range]
+      return { nodes, intervalMs, history: stats.ranges[range].series(), silent: [], outdated: [] }
     },
-    async show(_, { ask }) {
-      const { views, silent, outdated } = await ask(statsOps.here, {})
-      const nodes = views.flatMap(view => view.nodes)
-      return { nodes, intervalMs: STATS_INTERVAL_MS, history: mergeHistories(views), silent, outdated }
+    async show({ range }, { ask }) {
+      const { views, silent, outdated } = await ask(statsOps.here, { range })
+      const { intervalMs } = stats.ranges[range]
+      // Releases before 0.4.0 ignore the range.
+      const usable = views.filter(view => view.intervalMs === intervalMs)
+      outdated.push(...views.filter(view => !usable.includes(view)).map(({ nodeId }) => nodeId))
+      const nodes = usable.flatMap(view => view.nodes)
+      return { nodes, intervalMs, history: mergeHistories(usable), silent, outdated }
     },
   })
 }

@@ -65,6 +65,10 @@ export class ClientDirectory {
     return this.#registry.sessions.values()
   }
 
+  clientIds(): readonly ClientId[] {
+    return this.#registry.held.clientIds()
+  }
+
   holds(clientId: ClientId): boolean {
     return this.#registry.sessions.has(clientId)
   }
@@ -74,9 +78,10 @@ export class ClientDirectory {
     return this.#registry.sessions.get(clientId)
   }
 
+  /** Does not load a cold session. */
   describe(clientId: ClientId): LocalSession | undefined {
-    const session = this.#registry.sessions.get(clientId)
-    if (session === undefined) return undefined
+    const session = this.#registry.held.loaded.get(clientId)
+    if (session === undefined) return this.#describeCold(clientId)
     const { disconnectedAtMs, isConnected } = session
     const isGone = disconnectedAtMs !== undefined && !isConnected
     return {
@@ -88,8 +93,34 @@ export class ClientDirectory {
       subscriptions: session.subscriptions.size,
       queued: session.queuedCount,
       inflight: session.inflightCount,
+      dropped: session.droppedDeliveries,
       expiryIntervalSeconds: session.expiryIntervalSeconds,
       disconnectedAtMs: isGone ? this.#timeline.wallAt(disconnectedAtMs) : undefined,
+    }
+  }
+
+  #describeCold(clientId: ClientId): LocalSession | undefined {
+    const { cold } = this.#registry.held
+    const session = cold.peek(clientId)
+    if (session === undefined) return undefined
+    const {
+      grant,
+      username,
+      expiryIntervalSeconds,
+      disconnectedAtMs = cold.disconnectedAtMs,
+    } = session.record
+    return {
+      clientId,
+      connected: false,
+      username: (grant?.username ?? username) || undefined,
+      remote: undefined,
+      limited: false,
+      subscriptions: session.subscriptionCount,
+      queued: 0,
+      inflight: 0,
+      dropped: 0,
+      expiryIntervalSeconds,
+      disconnectedAtMs: disconnectedAtMs === undefined ? undefined : this.#timeline.wallAt(disconnectedAtMs),
     }
   }
 

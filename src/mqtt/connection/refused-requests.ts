@@ -2,6 +2,7 @@ import { LogBudget } from '../../../core/logging/log-budget.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { LogEvent, Logger } from '../../../core/ports/logger.ts'
+import type { ClientEvents } from '../../../core/ports/operator/client-events.ts'
 import { printable } from '../../../core/logging/printable.ts'
 import { isQueueFilter } from '../../../core/queues/queue-names.ts'
 import { reason } from '../reason-codes.ts'
@@ -40,16 +41,20 @@ export function explainRefusal(filter: string, reasonCode: number): string {
 export class RefusedRequests {
   readonly #clock: Clock
   readonly #logger: Logger
+  readonly #events: ClientEvents | undefined
   #first = new LogBudget()
   #endsAtMs = -Infinity
   #more = 0
 
-  constructor(clock: Clock, logger: Logger) {
+  constructor(clock: Clock, logger: Logger, events?: ClientEvents) {
     this.#clock = clock
     this.#logger = logger
+    this.#events = events
   }
 
   publication(client: Requester, topic: string): void {
+    const { clientId = '', username, remote } = client
+    this.#events?.record({ kind: 'publish-denied', clientId, username, remote, topic })
     const message = 'a message was dropped: the client may not publish to this topic'
     this.#note('client.publish-denied', message, client, { topic })
   }

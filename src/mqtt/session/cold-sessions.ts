@@ -24,6 +24,11 @@ const EXPIRY = 2
 const DISCONNECTED_AT = 3
 const SUBSCRIPTIONS = 4
 
+interface ColdSession {
+  readonly record: SessionRecord
+  readonly subscriptionCount: number
+}
+
 export class ColdSessions {
   readonly #services: MqttServices
   readonly #onLoaded: (session: Session) => void
@@ -86,6 +91,12 @@ export class ColdSessions {
       .map(({ clientId }) => clientId)
   }
 
+  /** Reads a cold session without loading it. */
+  peek(clientId: ClientId): ColdSession | undefined {
+    const slot = this.#slotOf(clientId)
+    return slot === -1 ? undefined : this.#read(slot, clientId)
+  }
+
   /** Loads the session if it is cold. */
   load(clientId: ClientId): Session | undefined {
     const slot = this.#slotOf(clientId)
@@ -112,8 +123,7 @@ export class ColdSessions {
     this.#records[slot] = Object.keys(record).length > BASIC_FIELDS ? record : undefined
   }
 
-  #load(slot: number): Session {
-    const clientId = (this.#slots as StringSlots).delete(slot)
+  #read(slot: number, clientId: ClientId): ColdSession {
     const numberAt = (offset: number): number => this.#numbers[slot * STRIDE + offset] as number
     const record = this.#records[slot] ?? {
       clientId,
@@ -121,6 +131,12 @@ export class ColdSessions {
       expiryIntervalSeconds: numberAt(EXPIRY),
       disconnectedAtMs: Number.isNaN(numberAt(DISCONNECTED_AT)) ? undefined : numberAt(DISCONNECTED_AT),
     }
+    return { record, subscriptionCount: numberAt(SUBSCRIPTIONS) }
+  }
+
+  #load(slot: number): Session {
+    const clientId = (this.#slots as StringSlots).delete(slot)
+    const { record, subscriptionCount } = this.#read(slot, clientId)
     const session = new Session(clientId, record.token, false, this.#services)
     session.restore({
       session: record,
@@ -130,7 +146,7 @@ export class ColdSessions {
       known: [],
       will: undefined,
     })
-    session.subscriptions.restorePacked(slot, numberAt(SUBSCRIPTIONS), this.#addedAtMs)
+    session.subscriptions.restorePacked(slot, subscriptionCount, this.#addedAtMs)
     session.disconnectedAtMs ??= this.disconnectedAtMs
     session.outlived = this.outlived
     session.mayBeStale = true

@@ -85,6 +85,11 @@ export class HeldSessions implements SessionHolder {
     return this.#byId.get(clientId) ?? this.cold.load(clientId)
   }
 
+  /** Returns a snapshot of the client ids, without loading cold sessions. */
+  clientIds(): ClientId[] {
+    return [...this.#byId.keys()].concat(this.cold.clientIds())
+  }
+
   /** Iterates over all sessions, and loads the cold ones last. It skips removed sessions, and may skip those that are added meanwhile. */
   *values(): Generator<Session, undefined> {
     yield* this.#byId.values()

@@ -44,6 +44,8 @@ export abstract class SessionDelivery {
   detachedRetained: SessionClient['pendingRetained']
   /** True if the session's state and all changes to it are written to the journal. */
   isJournaled = false
+  /** See `LocalSession.dropped`. It is neither stored nor migrated. */
+  droppedDeliveries = 0
   /** Undefined until `queue` is first used. */
   protected existingQueue: DeliveryQueue | undefined
   /** The queue's next position, saved when `compactQueue` frees an empty queue, so that a new queue continues from there. */
@@ -207,7 +209,10 @@ export abstract class SessionDelivery {
       this.#enqueue(publication, match, qos, retain, byteCount)
     } else if (this.client?.sendUnacknowledged(publication, retain, match) === true) {
       this.services.stats.publishesSent++
-    } else return false
+    } else {
+      if (this.attachedClient !== undefined) this.droppedDeliveries++
+      return false
+    }
     return true
   }
 
@@ -247,6 +252,7 @@ export abstract class SessionDelivery {
       this.services.stats.publishesSent++
     } else {
       this.services.stats.droppedTooLarge++
+      this.droppedDeliveries++
       this.#complete(message)
     }
     return true
@@ -264,6 +270,7 @@ export abstract class SessionDelivery {
         queue.byteCount + byteCount <= queueBytesMax + limits.sessionExcessBytesMax
       if (isWithinExcess && slow.mayExceed(this)) return true
       stats.droppedQueueFull++
+      this.droppedDeliveries++
       slow.dropped(this)
       // In-flight messages cannot be dropped.
       if (queueDrop === 'newest' || queue.waitingCount === 0) return false
@@ -308,12 +315,14 @@ export abstract class SessionDelivery {
       } else if (!(message.duplicate && this.isClient) && this.isExpired(publication)) {
         // Drop it [MQTT-3.3.2-5], unless it is a retransmission to a client [MQTT-4.3.3-7]. A durable queue always sends a new PUBLISH.
         this.services.stats.droppedExpired++
+        this.droppedDeliveries++
         this.#forget(queue.dropNext())
       } else if (client.sendAcknowledged(message, publication)) {
         queue.markSent()
         this.services.stats.publishesSent++
       } else {
         this.services.stats.droppedTooLarge++
+        this.droppedDeliveries++
         this.#forget(queue.dropNext())
       }
     }
@@ -322,6 +331,7 @@ export abstract class SessionDelivery {
   /** A QoS 2 message that the client may have needs a PUBREL, or the next message with its packet identifier would pass for a duplicate. */
   #dropDenied({ qos, duplicate, position }: QueuedMessage, client: SessionClient): void {
     this.services.stats.droppedDenied++
+    this.droppedDeliveries++
     if (qos < 2 || !duplicate) return this.#forget(this.queue.dropNext())
     this.queue.markSent()
     this.release(packetIdOf(position))

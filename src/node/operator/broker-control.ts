@@ -24,7 +24,9 @@ import type {
   SessionDetails,
   SessionOwner,
   SessionQuery,
+  SortedSessions,
 } from '../../schemas/admin/node-control.ts'
+import type { SortedSessionsQuery } from '../../schemas/admin/sorted-sessions.ts'
 import type { ClientControl } from '../../../core/ports/operator/client-control.ts'
 import type { ReadinessCheck } from '../../../core/ports/operator/node-status.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
@@ -50,6 +52,7 @@ import { MemberRebalancing } from '../rebalance/member-rebalancing.ts'
 import { readSessionContents } from './session-contents.ts'
 import { describeWill } from './session-will.ts'
 import { SessionListings } from './session-listings.ts'
+import { SessionSorter } from './session-sorter.ts'
 import type { Page } from '../../../core/ports/operator/page.ts'
 
 /** Timeout for the other members to confirm that they no longer route to a drained node; the drain then retries. */
@@ -83,12 +86,14 @@ export class BrokerControl implements NodeControl {
   readonly #context: ControlContext
   readonly #keys: CoordinationKeys
   readonly #listings: SessionListings
+  readonly #sorter: SessionSorter
 
   constructor(context: ControlContext, clients: ClientControl) {
     this.clients = clients
     this.#context = context
     this.#keys = new CoordinationKeys(context.cluster)
     this.#listings = new SessionListings(context.clients, context.random)
+    this.#sorter = new SessionSorter(context.clients, context.clock)
     const { coordinator, transport, nodeId } = context
     this.#drain = new Drain({
       ...context,
@@ -197,6 +202,10 @@ export class BrokerControl implements NodeControl {
 
   moreSessions(next: string): Page<LocalSession> | undefined {
     return this.#listings.more(next)
+  }
+
+  sortedSessions(query: SortedSessionsQuery): Promise<SortedSessions> {
+    return this.#sorter.page(query)
   }
 
   async forgetNode(

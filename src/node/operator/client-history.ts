@@ -1,6 +1,12 @@
+import { evictOldest } from '../../../core/collections/evict-oldest.ts'
 import { limits } from '../../../core/limits.ts'
 import type { ClientId } from '../../../core/ids.ts'
-import type { ClientEvent, ClientEvents } from '../../../core/ports/operator/client-events.ts'
+import type {
+  ClientDisconnected,
+  ClientEvent,
+  ClientEvents,
+  PublishDenied,
+} from '../../../core/ports/operator/client-events.ts'
 import type { ClientHistoryEvent, ClientHistorySource } from '../../../core/ports/operator/client-history.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 
@@ -17,6 +23,8 @@ export class ClientHistory implements ClientEvents, ClientHistorySource {
   #old = this.#young
   /** Events in the young generation. */
   #count = 0
+  /** Oldest first, with one entry per client id, user and cause, so that a retrying client does not evict the others. */
+  readonly #refusals = new Map<string, ClientHistoryEvent>()
 
   constructor(clock: Pick<Clock, 'wallNow'>) {
     this.#clock = clock
@@ -26,8 +34,33 @@ export class ClientHistory implements ClientEvents, ClientHistorySource {
     if ('filter' in event) return // subscriptions are not part of the history
     // A session that ends with its connection is already covered by the disconnect event.
     if (event.kind === 'session-ended' && event.why === 'connection') return
-    const { clientId } = event
-    const entry = { atMs: this.#clock.wallNow(), event }
+    const atMs = this.#clock.wallNow()
+    if (event.kind === 'publish-denied') this.#recordDenial(atMs, event)
+    else if (event.kind === 'refused') this.#recordRefusal(atMs, event)
+    else this.#append({ atMs, event })
+  }
+
+  /** Consecutive denials share an entry, so that they do not evict the client's other events. */
+  #recordDenial(atMs: number, denial: PublishDenied): void {
+    const event = { ...denial, topic: truncated(denial.topic) }
+    const last = this.historyOf(event.clientId).at(-1)
+    if (last?.event.kind === event.kind) Object.assign(last, { atMs, event, count: (last.count ?? 1) + 1 })
+    else this.#append({ atMs, event })
+  }
+
+  #recordRefusal(atMs: number, refusal: ClientDisconnected): void {
+    const clientId = truncated(refusal.clientId)
+    const username = refusal.username && truncated(refusal.username)
+    const event = { ...refusal, clientId, username, detail: truncated(refusal.detail) }
+    this.#append({ atMs, event })
+    const key = JSON.stringify([clientId, username, event.cause])
+    const count = (this.#refusals.get(key)?.count ?? 0) + 1
+    this.#refusals.delete(key)
+    evictOldest(this.#refusals.set(key, { atMs, event, count }), limits.listedRefusalsMax)
+  }
+
+  #append(entry: ClientHistoryEvent): void {
+    const { clientId } = entry.event
     const young = this.#young.get(clientId)
     const known = young ?? this.#old.get(clientId)
     if (known === undefined) {
@@ -52,4 +85,14 @@ export class ClientHistory implements ClientEvents, ClientHistorySource {
     const history = this.#young.get(clientId) ?? this.#old.get(clientId) ?? []
     return Array.isArray(history) ? history : [history]
   }
+
+  refusals(): readonly ClientHistoryEvent[] {
+    return [...this.#refusals.values()].slice(-limits.listedRefusalsMax)
+  }
+}
+
+/** Copies the characters, because a slice would keep the whole text in memory. */
+function truncated(text: string): string {
+  const lengthMax = limits.clientHistoryTextLengthMax
+  return text.length > lengthMax ? Buffer.from(`${text.slice(0, lengthMax)}…`).toString() : text
 }

@@ -45,7 +45,7 @@ export class SessionListings {
   }
 }
 
-function detailsMatcher({ limited, user, address }: SessionQuery): (session: LocalSession) => boolean {
+export function detailsMatcher({ limited, user, address }: SessionQuery): (session: LocalSession) => boolean {
   const network = networkOf({ by: 'address', value: address ?? '' })
   const networks = new Map(network && [[address, network]])
   const isAtAddress = (remote: string): boolean =>

@@ -1,5 +1,6 @@
 import { z } from 'zod'
-import { responderSchema } from './common-schemas.ts'
+import { limits } from '../../../core/limits.ts'
+import { coverageShape, responderSchema } from './common-schemas.ts'
 import { operation } from './operation.ts'
 import { sessionPathSchema } from './sessions.ts'
 
@@ -15,10 +16,11 @@ const eventSchema = z.object({
       'dropping',
       'dropped',
       'limited',
+      'publish-denied',
       'session-ended',
     ])
     .describe(
-      'taken-over: replaced by a new connection with the same client id. dropping, dropped: start and end of a period in which messages for the client were dropped. limited: the client hit a rate limit.',
+      'taken-over: replaced by a new connection with the same client id. dropping, dropped: start and end of a period in which messages for the client were dropped. limited: the client hit a rate limit. publish-denied: one or more consecutive messages to topics that the client may not publish to.',
     ),
   remote: z.string().nullable().describe('Address and port of the client.'),
   username: z.string().nullable(),
@@ -40,6 +42,24 @@ const clientHistorySchema = z
   })
   .describe('The recent history of a client.')
 
+const refusalsSchema = z
+  .object({
+    nodeId: responderSchema,
+    refusals: z
+      .array(
+        eventSchema.omit({ event: true }).extend({
+          clientId: z.string(),
+          count: z
+            .number()
+            .describe('Attempts with this client id, user and cause. The other fields describe the latest.'),
+        }),
+      )
+      .describe(`The latest ${limits.listedRefusalsMax}, oldest first.`),
+    ...coverageShape,
+  })
+  .describe('Recently refused connections.')
+
+export type RefusalsView = z.output<typeof refusalsSchema>
 export type ClientHistoryView = z.output<typeof clientHistorySchema>
 
 export const historyOps = {
@@ -58,6 +78,22 @@ export const historyOps = {
     query: sessionPathSchema,
     response: clientHistorySchema,
   }),
+  refusalsHere: operation('GET /api/v1/refusals/here', {
+    summary: 'List the recently refused connections of this node',
+    scope: 'node',
+    merge: views => ({ ...views[0], refusals: mergeRefusals(views) }),
+    response: refusalsSchema,
+  }),
+  refusals: operation('GET /api/v1/refusals', {
+    summary: 'List the recently refused connections of all nodes',
+    scope: 'cluster',
+    response: refusalsSchema,
+  }),
+}
+
+export function mergeRefusals(views: readonly RefusalsView[]): RefusalsView['refusals'] {
+  const all = views.flatMap(({ refusals }) => refusals)
+  return all.sort((a, b) => a.atMs - b.atMs).slice(-limits.listedRefusalsMax)
 }
 
 export function mergeEvents(views: readonly ClientHistoryView[]): ClientHistoryView['events'] {

@@ -19,6 +19,7 @@ import type { PayloadView } from './common-schemas.ts'
 import type { DrainStatusView } from './drain.ts'
 import type { ParsedInputOf, Plain } from './operation.ts'
 import type { SessionContentsView, SessionDetailsView, sessionOps } from './sessions.ts'
+import type { SortedSessionsQuery, SortedSessionsView } from './sorted-sessions.ts'
 
 export interface DrainStatus extends Plain<Omit<DrainStatusView, 'nodeId' | 'silent'>> {
   /** `idle`: no drain is in effect. `draining`: moving clients and sessions off. `drained`: none are left; safe to stop. */
@@ -30,6 +31,10 @@ export type LeaderDutyCounts = Plain<LeaderView['duties']>
 export type SessionSubscription = Plain<SessionContentsView['subscriptions'][number]>
 /** `address` is normalized. */
 export type SessionQuery = Omit<ParsedInputOf<typeof sessionOps.list>, 'all' | 'next'>
+
+export interface SortedSessions extends Pick<SortedSessionsView, 'total' | 'offset'> {
+  readonly sessions: readonly LocalSession[]
+}
 
 export interface SessionMessage {
   /** The QoS of the delivery. */
@@ -91,6 +96,7 @@ export interface NodeControl {
   sessions(query: SessionQuery): Page<LocalSession>
   /** Returns the next page, or undefined if the cursor is unknown: already used, or evicted by later listings. */
   moreSessions(next: string): Page<LocalSession> | undefined
+  sortedSessions(query: SortedSessionsQuery): Promise<SortedSessions>
   /**
    * Makes all current and future members discard the interest and pending QoS ≥ 1 messages kept for a permanently lost node and its
    * workers. Rejects with COORDINATION_UNAVAILABLE if the outcome is unknown.

@@ -19,7 +19,7 @@ export type WorkerViews<View> = readonly [View, ...View[]]
 
 interface Merging<Input, View> {
   /** `silent` names the workers that failed or timed out. */
-  readonly merge: (views: WorkerViews<View>, silent: string[]) => View
+  readonly merge: (views: WorkerViews<View>, silent: string[], input: Input) => View
   /** Returns the input for one of `count` workers. Default: the input of the request. */
   readonly divide?: (input: Input, count: number) => Input
 }

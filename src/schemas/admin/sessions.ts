@@ -51,7 +51,7 @@ const willSchema = z
   })
   .describe('The will of the connection, or of the last one while its delay runs.')
 
-const localSessionSchema = z
+export const localSessionSchema = z
   .object({
     clientId: z.string(),
     nodeId: z.string().optional().describe('The owner, in a listing of all nodes.'),
@@ -67,6 +67,12 @@ const localSessionSchema = z
     subscriptions: z.number(),
     queued: z.number().describe('Messages at QoS ≥ 1 for the client, those in flight included.'),
     inflight: z.number().describe('Messages at QoS ≥ 1 sent and not acknowledged.'),
+    dropped: z
+      .number()
+      .optional()
+      .describe(
+        'Messages dropped for the client since its owner started or received the session; absent before 0.4.0.',
+      ),
     expiryIntervalSeconds: z
       .number()
       .describe('Session expiry interval; with 0 the session ends with its connection.'),
@@ -158,7 +164,7 @@ const sessionDetailsSchema = z
   })
   .describe('A session on any node.')
 
-const sessionsQuerySchema = z.strictObject({
+export const sessionsQuerySchema = z.strictObject({
   prefix: z.string().max(limits.clientIdBytesMax).default('').describe('Only client ids with this prefix.'),
   connected: z
     .boolean()

@@ -23,6 +23,10 @@ const statsSchema = z
         received: z.array(z.number()),
         sent: z.array(z.number()),
         dropped: z.array(z.number()),
+        connections: z
+          .array(z.number())
+          .optional()
+          .describe('Absent while a node runs a release before 0.4.0.'),
         propagationMs: z
           .array(z.number().nullable())
           .describe('99th percentile of the subscription propagation time; null if no subscription changed.'),
@@ -30,7 +34,11 @@ const statsSchema = z
       .describe('All nodes together, one value per interval, oldest first. Rates are messages per second.'),
     ...coverageShape,
   })
-  .describe('Resource use, and the message rates of the last ten minutes.')
+  .describe('Resource use, and the history of message rates and connections.')
+
+const querySchema = z.object({
+  range: z.enum(['10m', '1h', '24h']).default('10m').describe('The length of the history.'),
+})
 
 export type StatsView = z.output<typeof statsSchema>
 
@@ -39,11 +47,13 @@ export const statsOps = {
     summary: 'Show the resource use and recent message rates of this node',
     scope: 'node',
     merge: mergeStats,
+    query: querySchema,
     response: statsSchema,
   }),
   show: operation('GET /api/v1/stats', {
     summary: 'Show the resource use and recent message rates of all nodes',
     scope: 'cluster',
+    query: querySchema,
     response: statsSchema,
   }),
 }
@@ -67,12 +77,15 @@ export function mergeHistories(views: readonly StatsView[]): StatsView['history'
   const length = Math.max(0, ...views.map(({ history }) => history.received.length))
   const columns = (name: keyof StatsView['history']): number[][] =>
     Array.from({ length }, (_, index) =>
-      views.flatMap(({ history }) => history[name].at(index - length) ?? []),
+      views.flatMap(({ history }) => history[name]?.at(index - length) ?? []),
     )
   return {
     received: columns('received').map(sum),
     sent: columns('sent').map(sum),
     dropped: columns('dropped').map(sum),
+    ...(views.every(({ history }) => history.connections) && {
+      connections: columns('connections').map(sum),
+    }),
     propagationMs: columns('propagationMs').map(values => (values.length === 0 ? null : Math.max(...values))),
   }
 }

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { ClientRules } from '../../../src/auth/client-rules.ts'
+import { ClientDirectory } from '../../../src/mqtt/connection/client-directory.ts'
+import { SessionSorter } from '../../../src/node/operator/session-sorter.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'
 import { session, subscription } from '../../contract/session-journal-contract.ts'
 import { sessionJournal } from '../../storage/harnesses.ts'
@@ -34,6 +36,16 @@ describe('Cold sessions', () => {
     assert.deepEqual(held().cold.clientIds(), ['guest', 'reader'])
     assert.deepEqual(harness.local.match('inbox/guest'), [])
     assert.equal(harness.local.match('inbox/reader')[0]?.subscriber, held().get('reader'))
+  })
+
+  it('are sorted and filtered without being loaded', async () => {
+    await harness.restore()
+    const clients = new ClientDirectory(harness.broker.sessions, harness.timeline, {})
+    const sorter = new SessionSorter(clients, { defer: task => void setImmediate(task) })
+    const { sessions } = await sorter.page({ prefix: '', user: 'guest', sort: 'queued', limit: 5 })
+    assert.equal(held().cold.size, 2)
+    held().cold.load('guest')
+    assert.deepEqual(sessions, [clients.describe('guest')])
   })
 
   it('expire on time even if they are never verified', async () => {

@@ -26,6 +26,33 @@ describe('ClientHistory', () => {
     })
   })
 
+  const endpoint = { username: 'ann', remote: '127.0.0.1:1' }
+  const refuse = (clientId: string): void =>
+    history.record({ ...endpoint, kind: 'refused', clientId, cause: 'lost', detail: '', dropped: 0 })
+
+  it('counts consecutive denied messages in one entry, with a truncated topic', () => {
+    happen('pump')
+    for (let i = 0; i < 100; i++)
+      history.record({ ...endpoint, kind: 'publish-denied', clientId: 'pump', topic: 'x'.repeat(65_000) })
+    const events = history.historyOf('pump')
+    assert.deepEqual(
+      events.map(({ count }) => count),
+      [undefined, 100],
+    )
+    assert.ok(JSON.stringify(events).length < 1000)
+  })
+
+  it('lists a limited number of refusals, with one entry for a client that retries', () => {
+    for (let i = 0; i < 1000; i++) refuse(`client-${i}`)
+    for (let i = 0; i < 200; i++) refuse('x'.repeat(65_000))
+    const refusals = history.refusals().map(({ event, count }) => [event.clientId, count])
+    assert.equal(refusals.length, limits.listedRefusalsMax)
+    assert.deepEqual(refusals.slice(-2), [
+      ['client-999', 1],
+      [`${'x'.repeat(limits.clientHistoryTextLengthMax)}…`, 200],
+    ])
+  })
+
   it('evicts the least recently active clients and stays within its limit', () => {
     for (let i = 0; i < clientHistoryEventsMax * 3; i++) {
       happen(`client-${i}`)

@@ -28,6 +28,7 @@ describe('SessionListings', () => {
               subscriptions: 0,
               queued: 0,
               inflight: 0,
+              dropped: 0,
               expiryIntervalSeconds: 1,
               disconnectedAtMs: undefined,
             }
