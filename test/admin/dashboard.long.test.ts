@@ -220,6 +220,10 @@ describe('the dashboard in Chromium', function () {
         await page.getByLabel('Topic', { exact: true }).fill('site/7/temperature')
         await press('Explain')
         await row('node-1', 'a client subscribes to site/+/temperature').waitFor()
+        await page
+          .getByRole('listitem')
+          .getByText(/^node-1 to accept it/)
+          .waitFor()
       })
 
       it(`traces a message from its publisher to a subscriber on another node${narrowCi}`, async () => {
@@ -243,12 +247,14 @@ describe('the dashboard in Chromium', function () {
         const clientId = '<img src=x onerror=alert(1)> "pump"\u202e'
         const pump = await mesh.connect(2, clientId, { username: 'ann', password: 'x' })
         const gone = new Promise(resolve => pump.once('close', () => resolve(undefined)))
+        pump.publish('$SYS/uptime', 'denied')
         pump.publish('a/'.repeat(200), 'too deep', { qos: 1 })
         await gone
         await goTo('Clients')
         await page.getByLabel('Client id or prefix').fill(clientId)
         await press('Open client')
         await row('disconnected', 'topic has too many levels').waitFor()
+        await row('publish denied', '$SYS/uptime').waitFor()
         await page.getByRole('heading', { name: '<img src=x onerror=alert(1)> "pump"\\u{202e}' }).waitFor()
       })
 
@@ -266,6 +272,10 @@ describe('the dashboard in Chromium', function () {
         await gone('Disconnect')
         await gone('Ban')
         await untilAccepts(2, 'visitor', false)
+        await goTo('Clients')
+        await page.getByText('Refused connections').click()
+        await row('visitor', 'an operator has banned', 'node-2').waitFor()
+        await screenshot('refused connections')
         await goTo('Operations')
         await row('visitor').waitFor()
         await assertButtonsAreOnScreen()
@@ -386,6 +396,10 @@ describe('the dashboard in Chromium', function () {
         await press('Test without publishing')
         await row('new/oven').waitFor()
         await screenshot('dry run of the rules')
+        await goTo('Routing')
+        await page.getByLabel('Topic', { exact: true }).fill('old/1')
+        await press('Explain')
+        await row('move', 'rewrite', 'always').waitFor()
         assert.ok((await fetch(`${url}/move`, { method: 'DELETE' })).ok)
       })
 

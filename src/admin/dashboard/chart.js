@@ -5,12 +5,16 @@ import { element } from './dom.js'
 /** @typedef {{ atMs: number, label: string, isFailure: boolean }} Mark An event, drawn as a labelled vertical line. */
 
 const LABEL_ROWS = 4
+/** The time axis has room for at least this many points. */
+const POINTS_MIN = 30
+const COMPACT = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 })
 
 /** A line chart of series sampled at a fixed interval up to the present. */
 export class Chart {
   #plot
   /** @type {readonly Mark[]} */
   #marks = []
+  #intervalMs = 1000
 
   /**
    * @param {string} caption
@@ -40,12 +44,12 @@ export class Chart {
             label,
             stroke: colors[index] ?? 'gray',
             width: 2,
-            points: { show: hasGaps, size: 4 },
+            points: { show: (/** @type {uPlot} */ plot) => hasGaps || plot.data[0].length === 1, size: 4 },
           })),
         ],
-        axes: [axis, { ...axis, size: 60 }],
+        axes: [axis, { ...axis, size: 50, values: (_, ticks) => ticks.map(tick => COMPACT.format(tick)) }],
         scales: {
-          x: { range: (_, from, to) => [Math.min(from, to - 60), to] },
+          x: { range: plot => this.#timeRange(plot.data[0].length) },
           y: { range: (_, __, most) => [0, Math.max(1, most * 1.1)] },
         },
       },
@@ -65,12 +69,19 @@ export class Chart {
    */
   show(intervalMs, series, marks = []) {
     this.#marks = marks
+    this.#intervalMs = intervalMs
     const { length } = series[0] ?? []
     const times = Array.from(
       { length },
       (_, index) => (Date.now() - (length - 1 - index) * intervalMs) / 1000,
     )
     this.#plot.setData([times, ...series])
+  }
+
+  /** @param {number} points @returns {[fromSeconds: number, toSeconds: number]} */
+  #timeRange(points) {
+    const nowMs = Date.now()
+    return [(nowMs - Math.max(points, POINTS_MIN) * this.#intervalMs) / 1000, nowMs / 1000]
   }
 
   close() {

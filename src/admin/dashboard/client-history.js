@@ -13,6 +13,7 @@ const WORDS = {
   dropping: 'dropping messages',
   dropped: 'messages dropped',
   limited: 'rate-limited',
+  'publish-denied': 'publish denied',
   'session-ended': 'session ended',
 }
 
@@ -87,5 +88,5 @@ export async function clientHistory(clientId) {
 /** @param {ClientHistoryView['events'][number]['event']} event */
 function gradeOf(event) {
   if (event === 'connected') return 'good'
-  return event === 'refused' || event === 'dropping' ? 'bad' : 'warn'
+  return ['refused', 'dropping', 'publish-denied'].includes(event) ? 'bad' : 'warn'
 }

@@ -94,6 +94,7 @@ function sessionParts({ clientId, owner, local, contents, connection, will, sile
       ),
     ],
     ['expires', expirySeconds === 0 ? 'on disconnect' : expiry],
+    ['messages dropped', amount(local?.dropped ?? NaN)],
   ])
   if (local === null) return [summary, missingData({ silent }, 'Subscriptions and messages are missing.')]
   const { subscriptions = [], inflight = [], queued = [] } = contents ?? {}

@@ -1,12 +1,14 @@
 // @ts-check
-/** @import { LocalSessionView, SessionPageView } from '../../schemas/admin/sessions.ts' */
+/** @import { SortedSessionsView } from '../../schemas/admin/sorted-sessions.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import {
   amount,
   button,
+  choices,
   clientHash,
   clientLink,
+  counted,
   element,
   missingData,
   submitted,
@@ -14,8 +16,16 @@ import {
   untrusted,
 } from './dom.js'
 import { NodeChoice } from './node-choice.js'
+import { refusalList } from './refusal-list.js'
 
 const PAGE_SESSIONS = 50
+
+/** The query parameters of each state filter. @type {Record<string, Record<string, string>>} */
+const STATES = {
+  connected: { connected: 'true' },
+  offline: { connected: 'false' },
+  limited: { limited: 'true' },
+}
 
 /** Lists the sessions of one node or all nodes, a page at a time. @param {HTMLElement} main @returns {Page} */
 export function clientsPage(main) {
@@ -23,121 +33,129 @@ export function clientsPage(main) {
   const prefix = element('input', { type: 'search', autocomplete: 'off' })
   const user = element('input', { type: 'search', autocomplete: 'off' })
   const address = element('input', { type: 'search', autocomplete: 'off', placeholder: '10.0.0.0/8' })
-  const list = element('div', { 'aria-live': 'polite' })
-  /** Identifies the current page, so that late responses for earlier ones are ignored. */
-  let pageNumber = 0
+  const state = choices({ any: 'Any', connected: 'Connected', offline: 'Offline', limited: 'Rate-limited' })
+  const sort = choices({ clientId: 'Client id', queued: 'Longest backlog', dropped: 'Most dropped' })
+  const position = element('span', { role: 'status' })
+  const previous = button('Previous page', () => void show(queries.slice(0, -1)))
+  const next = button('Next page', () => void show([...queries, nextQuery]))
+  const [missing, list] = [element('div', { 'aria-live': 'polite' }), element('div')]
+  /** The queries of all pages up to the one that is shown. @type {Record<string, string>[]} */
+  let queries = []
+  /** @type {Record<string, string>} */
+  let nextQuery = {}
+  /** Identifies the latest request, so that late responses to earlier ones are ignored. */
+  let requestNumber = 0
 
   async function search() {
-    const limit = String(Math.ceil(PAGE_SESSIONS / choice.nodes.length))
     const query = {
       prefix: prefix.value,
-      limit,
+      limit: String(PAGE_SESSIONS),
+      sort: sort.value,
+      ...STATES[state.value],
       ...(user.value !== '' && { user: user.value }),
       ...(address.value !== '' && { address: address.value.trim() }),
+      ...(choice.node !== undefined && { node: choice.node }),
     }
-    // `showPage` would take the refusal of an invalid filter for an older version.
-    if ('address' in query || 'user' in query) await ask(`api/v1/sessions?${new URLSearchParams(query)}`)
-    await showPage(new Map(choice.nodes.map(node => [node, query])), new Set(), [])
+    await show([query])
   }
 
-  /**
-   * Draws the page again as each node responds, so that a slow node does not hold up the others.
-   *
-   * @param {Map<string, Record<string, string>>} queries By node.
-   * @param {Set<string>} silent Nodes and workers that have failed during this listing.
-   * @param {string[]} outdated Nodes whose version lacks a filter of the query.
-   */
-  async function showPage(queries, silent, outdated) {
-    const number = ++pageNumber
-    const pending = new Set(queries.keys())
-    /** @type {(LocalSessionView & { node: string })[]} */
-    const sessions = []
-    /** @type {typeof queries} */
-    const nextQueries = new Map()
-    const draw = () => {
-      const isDone = pending.size === 0
-      const next = button('Next page', () => void showPage(nextQueries, silent, outdated))
-      list.replaceChildren(
-        missingData({ silent: [...silent], outdated }, 'The list is incomplete.'),
-        sessions.length > 0 ? sessionTable(sessions) : isDone ? element('p', {}, 'No sessions found.') : '',
-        isDone ? '' : element('p', { class: 'faint' }, `Waiting for ${[...pending].join(', ')}…`),
-        isDone && nextQueries.size > 0 ? element('p', {}, next) : '',
-      )
+  /** @param {typeof queries} wanted */
+  async function show(wanted) {
+    const number = ++requestNumber
+    position.textContent = 'Searching…'
+    try {
+      /** @type {SortedSessionsView} */
+      const page = await ask(`api/v1/sorted-sessions?${new URLSearchParams(wanted.at(-1))}`)
+      if (number !== requestNumber) return
+      const { sessions, offset, total } = page
+      queries = wanted
+      nextQuery = queryAfter(sessions.at(-1), wanted[0])
+      previous.disabled = queries.length === 1
+      next.disabled = offset + sessions.length >= total
+      position.textContent = positionText(page)
+      missing.replaceChildren(missingData(page, 'The list and its total are incomplete.'))
+      list.replaceChildren(sessions.length === 0 ? '' : sessionTable(sessions))
+    } catch (error) {
+      if (number !== requestNumber) return
+      previous.disabled = next.disabled = true
+      for (const part of [position, missing, list]) part.replaceChildren()
+      throw error
     }
-    await Promise.all(
-      Array.from(queries, async ([node, query]) => {
-        const page = await fetchPage(node, query).catch((/** @type {unknown} */ error) => {
-          const isOutdated =
-            error instanceof Error && error.cause === 400 && ('address' in query || 'user' in query)
-          if (isOutdated) outdated.push(node)
-          return { sessions: [], next: null, silent: isOutdated ? [] : [node] }
-        })
-        sessions.push(...page.sessions.map(session => ({ ...session, node })))
-        for (const name of page.silent ?? []) silent.add(name)
-        if (page.next !== null) nextQueries.set(node, { next: page.next })
-        pending.delete(node)
-        if (number === pageNumber) draw()
-      }),
-    )
   }
 
   const find = () => {
     if (prefix.value === '') prefix.focus()
     else location.hash = clientHash(prefix.value)
   }
-  choice.select.addEventListener('change', () => void search())
+  previous.disabled = next.disabled = true
+  for (const select of [choice.select, state, sort]) select.addEventListener('change', () => void search())
   main.append(
+    refusalList(),
     element(
       'form',
       { class: 'line', onsubmit: submitted(search) },
       element('label', { class: 'grow' }, 'Client id or prefix', prefix),
       element('label', {}, 'User', user),
       element('label', {}, 'IP address or network', address),
-      choice.label,
       element('button', {}, 'Search'),
       button('Open client', find),
     ),
+    element(
+      'div',
+      { class: 'line' },
+      choice.label,
+      element('label', {}, 'State', state),
+      element('label', {}, 'Sort by', sort),
+      element('div', { class: 'pager' }, position, previous, next),
+    ),
+    missing,
     list,
   )
   return {
     async update(status) {
       choice.update(status)
-      if (pageNumber === 0) await search()
+      if (requestNumber === 0) await search()
     },
   }
 }
 
-/**
- * Fetches the next non-empty page, or the last one. A page can be empty because a node limits the sessions it scans.
- *
- * @param {string} node
- * @param {Record<string, string>} query
- * @returns {Promise<SessionPageView>}
- */
-async function fetchPage(node, query) {
-  /** @type {SessionPageView} */
-  const page = await ask(`api/v1/sessions?${new URLSearchParams(query)}`, { node })
-  return page.sessions.length === 0 && page.next !== null ? await fetchPage(node, { next: page.next }) : page
+/** @param {SortedSessionsView['sessions'][number] | undefined} last @param {Record<string, string>} query */
+function queryAfter(last, query = {}) {
+  if (last === undefined) return query
+  return {
+    ...query,
+    after: last.clientId,
+    afterValue: String(query['sort'] === 'dropped' ? last.dropped : last.queued),
+  }
 }
 
-/** @param {(LocalSessionView & { node: string })[]} sessions */
+/** @param {SortedSessionsView} page */
+function positionText({ sessions, offset, total, silent, outdated }) {
+  if (sessions.length > 0)
+    return `${amount(offset + 1)}–${amount(offset + sessions.length)} of ${counted(total, 'session')}`
+  if (total > 0) return 'No more sessions.'
+  return silent.length + outdated.length === 0
+    ? 'No sessions found.'
+    : 'No match on the nodes that were searched.'
+}
+
+/** @param {SortedSessionsView['sessions']} sessions */
 function sessionTable(sessions) {
   return table(
     'Sessions',
-    ['client', 'state', 'node', 'user', 'from', '#subscriptions', '#in flight', '#queued'],
-    sessions
-      .toSorted((a, b) => a.clientId.localeCompare(b.clientId, 'en', { numeric: true }))
-      .map(({ clientId, connected, limited, node, username, remote, subscriptions, inflight, queued }) => [
-        clientLink(clientId),
-        connected
-          ? element('span', { class: limited ? 'warn' : 'good' }, limited ? 'rate-limited' : 'connected')
-          : 'offline',
-        untrusted(node),
-        username === undefined ? '' : untrusted(username),
-        remote === null ? '' : untrusted(remote),
-        amount(subscriptions),
-        amount(inflight),
-        amount(Math.max(0, queued - inflight)),
-      ]),
+    ['client', 'state', 'node', 'user', 'from', '#subscriptions', '#in flight', '#backlog', '#dropped'],
+    sessions.map(({ clientId, connected, limited, nodeId = '', username, remote, ...counts }) => [
+      clientLink(clientId),
+      connected
+        ? element('span', { class: limited ? 'warn' : 'good' }, limited ? 'rate-limited' : 'connected')
+        : 'offline',
+      untrusted(nodeId),
+      username === undefined ? '' : untrusted(username),
+      remote === null ? '' : untrusted(remote),
+      amount(counts.subscriptions),
+      amount(counts.inflight),
+      amount(counts.queued),
+      element('span', { class: counts.dropped !== 0 && 'bad' }, amount(counts.dropped ?? NaN)),
+    ]),
   )
 }

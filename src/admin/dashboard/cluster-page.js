@@ -8,6 +8,7 @@ import { ask } from './api.js'
 import { Chart } from './chart.js'
 import {
   amount,
+  choices,
   connectorLink,
   counted,
   duration,
@@ -31,26 +32,50 @@ export function clusterPage(main) {
   const events = element('div')
   const messages = new Chart('Messages per second, all nodes', ['from clients', 'to clients', 'dropped'])
   const spread = new Chart('Subscription propagation time, ms', ['99th percentile'], true)
+  const connections = new Chart('Connections, all nodes', ['open connections'])
+  const range = choices({ '10m': '10 minutes', '1h': '1 hour', '24h': '24 hours' })
+  /** @type {NodeStatusView | undefined} */
+  let latest
+  range.addEventListener('change', () => void (latest && page.update(latest)))
   main.append(
     warnings,
     missing,
     tiles,
-    element('div', { class: 'charts' }, messages.figure, spread.figure),
+    element('label', { class: 'range' }, 'Time range', range),
+    element('div', { class: 'charts' }, messages.figure, connections.figure, spread.figure),
     element('h2', {}, 'Nodes'),
     nodes,
     element('h2', {}, 'Recent events'),
     events,
   )
-  return {
+  /** @type {Page} */
+  const page = {
     async update(status) {
+      latest = status
+      const requestedRange = range.value
       /** @type {[Promise<StatsView>, Promise<ConnectorsView>, Promise<ModeStatusView>]} */
-      const requests = [ask('api/v1/stats'), ask('api/v1/connectors?redact=true'), ask('api/v1/mode')]
+      const requests = [
+        ask(`api/v1/stats?range=${requestedRange}`),
+        ask('api/v1/connectors?redact=true'),
+        ask('api/v1/mode'),
+      ]
       const [stats, { connectors }, mode] = await Promise.all(requests)
-      warnings.replaceChildren(...checkWarnings(status), ...connectors.flatMap(connectorWarning))
+      if (range.value !== requestedRange) return
+      warnings.replaceChildren(
+        ...(status.cluster.gone ?? []).map(offlineNodeText),
+        ...checkWarnings(status),
+        ...connectors.flatMap(connectorWarning),
+      )
       const { intervalMs, history } = stats
-      missing.replaceChildren(missingData(stats, 'Message rates and resource use there are missing.'))
+      missing.replaceChildren(
+        missingData(stats, 'Message rates and resource use there are missing.'),
+        history.connections === undefined
+          ? element('p', { class: 'missing' }, 'Connections are charted once all nodes are upgraded.')
+          : '',
+      )
       const marks = switchMarks(status)
       messages.show(intervalMs, [history.received, history.sent, history.dropped], marks)
+      connections.show(intervalMs, [history.connections ?? []], marks)
       spread.show(intervalMs, [history.propagationMs], marks)
       tiles.replaceChildren(...summary(status, stats, mode))
       nodes.replaceChildren(nodeTable(status, stats))
@@ -58,9 +83,11 @@ export function clusterPage(main) {
     },
     close() {
       messages.close()
+      connections.close()
       spread.close()
     },
   }
+  return page
 }
 
 /** Returns a chart mark for the end of each mode switch. @param {NodeStatusView} status */
@@ -97,77 +124,93 @@ function connectorWarning({ name, state, messages, oldestMs, partitions }) {
 }
 
 /** @param {NodeStatusView} status @param {StatsView} stats @param {ModeStatusView} mode */
-function summary({ cluster: { members } }, { history }, { mode, switch: current }) {
+function summary({ cluster }, { history, nodes }, { mode, switch: current }) {
+  const { members } = cluster
   const spreadMs = history.propagationMs.findLast(ms => ms !== null) ?? NaN
   const total = (/** @type {'connections' | 'sessions'} */ what) =>
     members.reduce((sum, { load }) => sum + (load?.[what] ?? 0), 0)
-  const ready = members.filter(({ state }) => state === 'ready').length
+  const rate = (/** @type {'received' | 'sent'} */ what) => nodes.reduce((sum, node) => sum + node[what], 0)
   return [
-    ['nodes ready', `${ready} of ${members.length}`],
+    ['nodes ready', readyNodes(cluster)],
     ['clients connected', amount(total('connections'))],
     ['sessions', amount(total('sessions'))],
-    ['messages in/s', amount(history.received.at(-1) ?? NaN)],
-    ['messages out/s', amount(history.sent.at(-1) ?? NaN)],
+    ['messages in/s', amount(rate('received'))],
+    ['messages out/s', amount(rate('sent'))],
     ['subscription mode', current === null ? mode : `${mode} → ${current.to}`],
     ['propagation time', Number.isFinite(spreadMs) ? `${amount(spreadMs)} ms` : '–'],
   ].map(([name, value]) => element('div', {}, element('dt', {}, name), element('dd', {}, value)))
+}
+
+/** Counts each node once, whether it is running, down or failing over. @param {NodeStatusView['cluster']} cluster */
+function readyNodes({ members, gone = [] }) {
+  const running = members.filter(({ standIn }) => standIn === undefined)
+  const ready = running.filter(
+    ({ state, linkUp, suspended }) => state === 'ready' && linkUp && !suspended,
+  ).length
+  const nodeIds = new Set(running.map(({ nodeId }) => nodeId))
+  // A failed member may be named NODE.wN for a worker, with a further .N after an earlier failover.
+  for (const { nodeId } of [...gone, ...members.filter(({ standIn }) => standIn !== undefined)])
+    if (!nodeIds.has(nodeId.replace(/\.\d+$/, ''))) nodeIds.add(nodeId.replace(/\.w\d+(\.\d+)?$/, ''))
+  return element('span', { class: ready < nodeIds.size && 'bad' }, `${ready} of ${nodeIds.size}`)
 }
 
 /** @param {NodeStatusView} status @param {StatsView} stats */
 function nodeTable({ cluster: { members, gone = [] } }, stats) {
   const hasZones = members.some(({ zone }) => zone !== undefined)
   const hasCopies = members.some(({ copy }) => copy !== undefined)
-  const shown = table(
-    'Nodes',
-    [
-      'node',
-      'state',
-      'MQTT address',
-      '#clients',
-      '#sessions',
-      '#in/s',
-      '#out/s',
-      '#CPU',
-      '#memory',
-      '#loop delay',
-      ...(hasZones ? ['zone'] : []),
-      ...(hasCopies ? ['replica', 'replica lag'] : []),
-      'version',
-      '#uptime',
-    ],
-    members.map(member => {
-      const now =
-        member.standIn === undefined ? stats.nodes.find(({ nodeId }) => nodeId === member.nodeId) : undefined
-      return [
-        element('span', {}, untrusted(member.nodeId), member.leader ? ' (leader)' : ''),
-        condition(member),
-        member.standIn === undefined ? untrusted(member.mqttAddress) : '–',
-        member.load === null ? '–' : amount(member.load.connections),
-        member.load === null ? '–' : amount(member.load.sessions),
-        amount(now?.received ?? NaN),
-        amount(now?.sent ?? NaN),
-        ...(now === undefined
-          ? ['–', '–', '–']
-          : [`${Math.round(now.cpuPercent)} %`, size(now.memoryBytes), loopDelay(now.eventLoopDelayMs)]),
-        ...(hasZones ? [untrusted(member.zone ?? '–')] : []),
-        ...(hasCopies
-          ? [
-              member.copy === undefined
-                ? '–'
-                : untrusted(member.copy.hosts?.join(', ') ?? member.copy.at ?? 'none'),
-              replicaLag(member),
-            ]
-          : []),
-        untrusted(member.version),
-        element(
-          'span',
-          { title: `since ${new Date(member.startedAtMs).toLocaleString()}` },
-          duration(Date.now() - member.startedAtMs),
-        ),
-      ]
-    }),
-  )
-  return element('div', {}, shown, ...gone.map(offlineNodeText))
+  const headings = [
+    'node',
+    'state',
+    'MQTT address',
+    '#clients',
+    '#sessions',
+    '#in/s',
+    '#out/s',
+    '#CPU',
+    '#memory',
+    '#loop delay',
+    ...(hasZones ? ['zone'] : []),
+    ...(hasCopies ? ['replica', 'replica lag'] : []),
+    'version',
+    '#uptime',
+  ]
+  const rows = members.map(member => {
+    const now =
+      member.standIn === undefined ? stats.nodes.find(({ nodeId }) => nodeId === member.nodeId) : undefined
+    return [
+      element('span', {}, untrusted(member.nodeId), member.leader ? ' (leader)' : ''),
+      condition(member),
+      member.standIn === undefined ? untrusted(member.mqttAddress) : '–',
+      member.load === null ? '–' : amount(member.load.connections),
+      member.load === null ? '–' : amount(member.load.sessions),
+      amount(now?.received ?? NaN),
+      amount(now?.sent ?? NaN),
+      ...(now === undefined
+        ? ['–', '–', '–']
+        : [`${Math.round(now.cpuPercent)} %`, size(now.memoryBytes), loopDelay(now.eventLoopDelayMs)]),
+      ...(hasZones ? [untrusted(member.zone ?? '–')] : []),
+      ...(hasCopies
+        ? [
+            member.copy === undefined
+              ? '–'
+              : untrusted(member.copy.hosts?.join(', ') ?? member.copy.at ?? 'none'),
+            replicaLag(member),
+          ]
+        : []),
+      untrusted(member.version),
+      element(
+        'span',
+        { title: `since ${new Date(member.startedAtMs).toLocaleString()}` },
+        duration(Date.now() - member.startedAtMs),
+      ),
+    ]
+  })
+  const downRows = Array.from(new Set(gone.map(({ nodeId }) => nodeId)), nodeId => [
+    untrusted(nodeId),
+    element('span', { class: 'bad' }, 'down'),
+    ...headings.slice(2).map(() => ''),
+  ])
+  return table('Nodes', headings, [...downRows, ...rows])
 }
 
 /** @param {number} ms */
@@ -192,13 +235,13 @@ function offlineNodeText({ nodeId, copyAt: replicaHost, isCopyAtHand }) {
   if (replicaHost === null)
     return element(
       'p',
-      { class: 'bad' },
+      { class: 'missing failing' },
       untrusted(nodeId),
       ' is down and has no in-sync replica: messages for its sessions are kept until it returns',
     )
   return element(
     'p',
-    { class: isCopyAtHand ? 'warn' : 'bad' },
+    { class: isCopyAtHand ? 'missing' : 'missing failing' },
     untrusted(nodeId),
     ' is down',
     ...(isCopyAtHand

@@ -28,6 +28,15 @@ export function button(text, onclick) {
   return element('button', { type: 'button', onclick }, text)
 }
 
+/** A drop-down. @param {Record<string, string>} texts By value. */
+export function choices(texts) {
+  return element(
+    'select',
+    {},
+    Object.entries(texts).map(([value, text]) => element('option', { value }, text)),
+  )
+}
+
 /**
  * Renders an untrusted name, such as a client id or topic, like `untrustedText`. Quotes one whose spaces would be hard to see, and
  * escapes other blanks.

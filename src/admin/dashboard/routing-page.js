@@ -3,7 +3,17 @@
 /** @import { TracePageView, TraceSpanView, TraceStartedView } from '../../schemas/admin/traces.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
-import { amount, connectorLink, clientLink, element, size, untrusted, submitted, table } from './dom.js'
+import {
+  amount,
+  connectorLink,
+  clientLink,
+  element,
+  size,
+  untrusted,
+  untrustedText,
+  submitted,
+  table,
+} from './dom.js'
 import { NodeChoice } from './node-choice.js'
 import { subscriberList } from './subscriber-list.js'
 
@@ -22,9 +32,12 @@ export function routingPage(main) {
 
   async function explain() {
     const query = new URLSearchParams({ topic: topic.value })
+    /** @type {ExplanationView} */
+    const explanation = await ask(`api/v1/explain?${query}`, { node: choice.node })
     answer.replaceChildren(
-      ...explained(await ask(`api/v1/explain?${query}`, { node: choice.node })),
-      subscriberList(topic.value),
+      ...matchingRules(explanation),
+      ...explained(explanation),
+      subscriberList(explanation.routedTopic ?? explanation.topic),
     )
   }
 
@@ -83,6 +96,28 @@ export function routingPage(main) {
 }
 
 /** @param {ExplanationView} explanation */
+function matchingRules({ topic, routedTopic = topic, hook, rules = [] }) {
+  const rows = rules.map(({ name, action, where }) => [
+    element('a', { href: `#/rules?${new URLSearchParams({ id: name })}` }, untrusted(name)),
+    action,
+    where === undefined ? 'always' : element('span', { class: 'value' }, untrustedText(where)),
+  ])
+  return [
+    hook === true
+      ? element('p', {}, 'The onPublish hook runs first, and may change or stop the message.')
+      : '',
+    ...(rows.length === 0
+      ? []
+      : [
+          element('h3', {}, 'Matching rules'),
+          element('p', {}, 'These rules run in order, and may change or stop the message.'),
+          table('Matching rules', ['rule', 'action', 'condition'], rows),
+        ]),
+    routedTopic === topic ? '' : element('p', {}, 'The topic is rewritten to ', untrusted(routedTopic), '.'),
+  ]
+}
+
+/** @param {ExplanationView} explanation */
 function explained({ nodeId, local, nodes, groups, queues = [], connectors = [], retained, waitsFor }) {
   const rows = [
     ...local.clients.map(({ clientId, filters, qos, skipped, denied }) => [
@@ -125,14 +160,24 @@ function explained({ nodeId, local, nodes, groups, queues = [], connectors = [],
   ]
   const left = local.total - local.clients.length
   return [
+    element('h3', {}, 'Recipients'),
     rows.length === 0
-      ? element('p', {}, 'No recipients: no client subscribes to that topic.')
+      ? element('p', {}, 'No client subscribes to that topic.')
       : table('Recipients', ['recipient', 'node', 'reason'], rows),
     left > 0 ? element('p', {}, `… and ${amount(left)} more clients at ${nodeId}.`) : '',
     retained === null
       ? ''
       : element('p', {}, `The topic has a retained message of ${amount(retained.bytes)} bytes.`),
-    waitsFor.length === 0 ? '' : element('p', {}, `Its acknowledgement waits for ${waitsFor.join(', ')}.`),
+    ...(waitsFor.length === 0
+      ? []
+      : [
+          element('p', {}, 'Before the message is acknowledged, the publisher waits for:'),
+          element(
+            'ul',
+            {},
+            waitsFor.map(wait => element('li', {}, untrustedText(wait))),
+          ),
+        ]),
   ]
 }
 
