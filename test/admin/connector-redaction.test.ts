@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
-import { redactedText, withStoredValues } from '../../src/admin/routes/connector-redaction.ts'
+import { redactedText, redactedView, withStoredValues } from '../../src/admin/routes/connector-redaction.ts'
 import { connectorSchema } from '../../src/connectors/types/connector-types.ts'
+import type { ConnectorView } from '../../src/schemas/admin/connectors.ts'
 
 const sink = (query: string, keys: object = {}) =>
   connectorSchema.parse({
@@ -42,6 +43,17 @@ describe('the hidden values of an HTTP sink', () => {
       { headers: { ...headers, Host: 'b' } },
     ])
       assert.throws(() => withStoredValues(sink('', { headers, ...keys }), stored), /destination has changed/)
+  })
+
+  it('include a token in the path, which is kept only for the same destination', () => {
+    const hook = (path: string, host = '127.0.0.1') => sink('', { url: `https://${host}/${path}` })
+    const secret = hook('api/v1/T024/abcdefghijklmnopqrstuvwx/telemetry?k=a/B')
+    const shown = 'api/v1/[redacted]/[redacted]/telemetry?k=[redacted]'
+    const view = { definition: secret, partitions: [] } as unknown as ConnectorView
+    assert.deepEqual(redactedView(view).definition, hook(shown))
+    assert.deepEqual(withStoredValues(hook(shown), secret), secret)
+    for (const draft of [hook(shown, '127.0.0.2'), hook('api/v1/T025/[redacted]/telemetry')])
+      assert.throws(() => withStoredValues(draft, secret), /destination has changed/)
   })
 
   it('are removed from an error that quotes them', () => {

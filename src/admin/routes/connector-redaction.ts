@@ -1,6 +1,6 @@
 /**
- * A definition names its secrets' files, but an operator may also have put a credential in an HTTP sink's `headers` or in the query of
- * its `url`. These inline values are hidden on request, and restored when the definition is applied again.
+ * A definition names its secrets' files, but an operator may also have put a credential in an HTTP sink's `headers` or `url`.
+ * These inline values are hidden on request, and restored when the definition is applied again.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { ConnectorDefinition } from '../../../core/ports/queues.ts'
@@ -16,6 +16,8 @@ interface Definition {
 
 /** The places that are known to hold no credential. The parameters are InfluxDB's. */
 const PUBLIC = /^(header (content-type|host)|URL parameter (db|rp|org|bucket|precision))$/i
+/** A short word or an API version. Any other path segment may be a token, as in the URL of a Slack webhook. */
+const PUBLIC_SEGMENT = /^([a-z_.-]{1,15}|v\d{1,2})$/
 /** A shorter value would match unrelated parts of an error text. */
 const QUOTED_LENGTH_MIN = 6
 
@@ -56,18 +58,20 @@ export function withStoredValues(
   stored: ConnectorDefinition | undefined,
 ): ConnectorDefinition {
   const kept = Map.groupBy(stored === undefined ? [] : inlineValues(stored), ({ place }) => place)
-  return mapInlineValues(definition, (value, place) => {
+  const restored = mapInlineValues(definition, (value, place) => {
     const original = kept.get(place)?.shift()
     if (!value.includes(REDACTED)) return value
-    if (stored === undefined || original === undefined || value !== REDACTED)
+    if (original === undefined || value !== REDACTED)
       refuse('BAD_REQUEST', `${REDACTED} in the ${place} stands for no stored value; enter the whole value`)
-    if (!isDeepStrictEqual(destinationOf(definition), destinationOf(stored)))
-      refuse(
-        'BAD_REQUEST',
-        `the destination has changed, so the hidden value of the ${place} is not kept; enter it again, or remove it`,
-      )
     return original.value
   })
+  const hidden = inlineValues(definition).find(({ value }) => value === REDACTED)
+  if (hidden && stored && !isDeepStrictEqual(destinationOf(restored), destinationOf(stored)))
+    refuse(
+      'BAD_REQUEST',
+      `the destination has changed, so the hidden value of the ${hidden.place} is not kept; enter it again, or remove it`,
+    )
+  return restored
 }
 
 function destinationOf({ url, tls, headers = {} }: Definition): unknown[] {
@@ -91,6 +95,8 @@ function mapInlineValues<T extends Definition>(
 ): T {
   const { type, url = '', headers } = definition
   if (type !== 'http') return definition
+  const [, origin = '', path = '', query = ''] = /^([^:]*:\/*[^/?]*)([^?]*)(.*)/s.exec(url) ?? []
+  const mapSegment = (segment: string) => (PUBLIC_SEGMENT.test(segment) ? segment : map(segment, 'URL path'))
   const mapParameter = (parameter: string): string => {
     const prefix = /^[^=]*=(?=[^=])/.exec(parameter)?.[0] ?? ''
     return (
@@ -101,7 +107,7 @@ function mapInlineValues<T extends Definition>(
     [name, map(value, `header ${name.toLowerCase()}`)] as const
   return {
     ...definition,
-    url: url.replace(/(?<=\?).+/s, query => query.replace(/[^&]+/g, mapParameter)),
+    url: origin + path.replace(/[^/]+/g, mapSegment) + query.replace(/(?!^)[^&]+/g, mapParameter),
     ...(headers && { headers: Object.fromEntries(Object.entries(headers).map(mapHeader)) }),
   }
 }

@@ -8,7 +8,7 @@ export const REDACTED = '[redacted]'
 const redact = z
   .boolean()
   .optional()
-  .describe(`Respond with \`${REDACTED}\` for the header and query values of HTTP sinks.`)
+  .describe(`Respond with \`${REDACTED}\` for the header values, query values and path tokens of HTTP sinks.`)
 
 const countersShape = {
   messages: z.number().describe('The backlog: messages that the destination has not accepted yet.'),
