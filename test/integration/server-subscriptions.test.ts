@@ -83,6 +83,7 @@ describe('server-side subscriptions on real nodes', function () {
       [['pump', '--subscribe', 'secret'], /SUBSCRIPTION_REFUSED: the ACL/],
       [['pump', '--subscribe', '$queue/none'], /no such queue/],
       [['pump', '--subscribe', 'a/#/b'], /misuses a wildcard/],
+      [['pump', '--subscribe', 'cmd/${clientid}'], /only in sessions.autoSubscribe/],
       [['pump', '--subscribe', 'a', '--qos', '3'], /--qos/],
       [['pump', '--subscribe', 'a', '--dry-run'], /mutually exclusive/],
       [['pump', '--qos', '1'], /needs --subscribe/],
@@ -112,9 +113,9 @@ describe('server-side subscriptions on real nodes', function () {
       /^subscribed lamp .* to extra/,
     )
     for (const filter of ['#', '$tenant/beta/#', '$tenant/+/extra', '$queue/beta:jobs'])
-      assert.equal(
-        (await subscribe(node, '$tenant/acme/lamp', filter)).error?.code,
-        'SUBSCRIPTION_REFUSED',
+      assert.match(
+        (await cli(node, '$tenant/acme/lamp', '--subscribe', filter)).stderr,
+        /SUBSCRIPTION_REFUSED: the filter is outside the client's tenant/,
         filter,
       )
     for (const [index, client] of clients.entries())

@@ -97,6 +97,14 @@ describe('server-side subscriptions', () => {
       assert.deepEqual(seen(client), ['connack', 'all'])
     })
 
+    it('are not given to a bridge, which would publish the messages on its own broker', async () => {
+      await start()
+      const options = { clean: true, bridgeMode: true }
+      const bridge = await harness.connect('d', options, 4)
+      await publish('cmd/d/a', 'reboot')
+      assert.deepEqual(seen(bridge), ['connack'])
+    })
+
     it('are never widened or redirected by a name', () => {
       for (const name of ['', '+', '#', 'a/b', '$SYS', '$share', '$queue', '$tenant', 'a\0', '\ud800'])
         for (const template of ['%c/g/t', '$share/g/${clientid}/t', '$share/%u/t', 't/${username}'])

@@ -9,6 +9,8 @@ export function addSubscriptionRoutes(api: AdminApi, { control }: { readonly con
   api.serve(subscriptionOps, {
     async subscribe(wanted, request) {
       checkTopic('filter', subscriptionFault(wanted.filter))
+      if (/\$\{(clientid|username)\}/.test(wanted.filter))
+        refuse('BAD_REQUEST', 'placeholders are filled only in sessions.autoSubscribe; write the name itself')
       const outcome = await control.clients.subscribe(wanted)
       if (outcome === 'unconfirmed')
         refuse(

@@ -42,7 +42,9 @@ export class AutoSubscriptions {
   static add(connection: ClaimingConnection, session: Session): AutoSubscriptions | undefined {
     const { autoSubscribe } = connection.services.options
     if (autoSubscribe === undefined || autoSubscribe.length === 0) return undefined
-    if (connection.stream.isInProcess === true || connection.link !== undefined) return undefined
+    // A bridge or link would import topics that its configuration does not name.
+    if (connection.stream.isInProcess === true || connection.link !== undefined || connection.isBridge)
+      return undefined
     const granted = autoSubscribe.flatMap(({ filter, qos }) => {
       const topic = filterFor(connection, filter)
       if (topic === undefined) connection.services.refused.template(connection, filter)

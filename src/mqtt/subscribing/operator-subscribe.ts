@@ -1,6 +1,6 @@
 /** Subscribes a connected or offline session on an operator's request. */
 import { pause } from '../../../core/backoff.ts'
-import { tenantOfClientId } from '../../../core/directory/tenant-names.ts'
+import { fullFilter, localFilter, tenantOfClientId } from '../../../core/directory/tenant-names.ts'
 import type { NewSubscription, SubscriptionOutcome } from '../../../core/ports/operator/client-control.ts'
 import type { ClientConnection } from '../connection/client-connection.ts'
 import type { ConnectionServices } from '../connection/connection-services.ts'
@@ -34,6 +34,11 @@ export async function subscribeForOperator(
       refused: 'the permissions of the session cannot be determined; retry when its client has connected',
     }
   const subscriber = subscriberOf(services, session, connection)
+  const { tenant } = subscriber
+  if (tenant !== undefined && localFilter(tenant, filter) === undefined)
+    return {
+      refused: `the filter is outside the client's tenant; give its full name, such as ${fullFilter(tenant, 'site/#')}`,
+    }
   const topic = storedFilter(session, filter) ?? filter
   // The client may depend on the options that it has chosen, so only the QoS changes.
   const {
