@@ -4,6 +4,7 @@ import type { Logger } from '../../core/ports/logger.ts'
 import { printable } from '../../core/logging/printable.ts'
 import type { Caller } from './callers.ts'
 import { refuse } from './admin-error.ts'
+import { redactedDefinition } from './routes/connector-redaction.ts'
 
 declare module 'fastify' {
   interface FastifyRequest {
@@ -45,7 +46,10 @@ function isMutating({ routeOptions }: FastifyRequest): boolean {
  */
 function details({ params, query, body, routeOptions }: FastifyRequest, isDone: boolean): string {
   const fields = typeof body === 'object' && !Array.isArray(body) ? body : undefined
-  const all = { ...(params as object), ...(query as object), ...fields }
+  const all: { definition?: { type: string } } = { ...(params as object), ...(query as object), ...fields }
+  // Only a route with a body schema has validated the definition.
+  if (isDone && routeOptions.config.operation?.body !== undefined)
+    all.definition &&= redactedDefinition(all.definition)
   const hidden = isDone ? ['payload'] : ['payload', 'definition']
   const auditedFields = routeOptions.config.operation?.auditedFields
   const text = auditedFields

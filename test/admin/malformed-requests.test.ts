@@ -46,6 +46,19 @@ describe('the admin server', () => {
     return `${head.split(' ')[1] ?? ''} ${error.code}`
   }
 
+  it('audits a connector without the credentials in its URL and headers', async () => {
+    const url = 'http://127.0.0.1/in/hunter2?key=hunter2'
+    const definition = { type: 'http', filters: ['a'], url, headers: { 'X-Key': 'hunter2' } }
+    await fetch(`${server.url}/api/v1/connectors/x/test`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ definition }),
+    })
+    const line = JSON.stringify(audit.pop())
+    assert.match(line, /127.0.0.1\/in/)
+    assert.doesNotMatch(line, /hunter2/)
+  })
+
   it('answers 400 to a deeply nested body, and audits the request unless it was to be forwarded', async () => {
     const bodies = [
       `${'['.repeat(50_000)}${']'.repeat(50_000)}`,

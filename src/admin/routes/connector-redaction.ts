@@ -3,8 +3,9 @@
  * These inline values are hidden on request, and restored when the definition is applied again.
  */
 import { isDeepStrictEqual } from 'node:util'
+import { REDACTED, replacePathTokens } from '../../../core/logging/redaction.ts'
 import type { ConnectorDefinition } from '../../../core/ports/queues.ts'
-import { REDACTED, type ConnectorView } from '../../schemas/admin/connectors.ts'
+import type { ConnectorView } from '../../schemas/admin/connectors.ts'
 import { refuse } from '../admin-error.ts'
 
 interface Definition {
@@ -16,8 +17,6 @@ interface Definition {
 
 /** The places that are known to hold no credential. The parameters are InfluxDB's. */
 const PUBLIC = /^(header (content-type|host)|URL parameter (db|rp|org|bucket|precision))$/i
-/** A short word or an API version. Any other path segment may be a token, as in the URL of a Slack webhook. */
-const PUBLIC_SEGMENT = /^([a-z_.-]{1,15}|v\d{1,2})$/
 /** A shorter value would match unrelated parts of an error text. */
 const QUOTED_LENGTH_MIN = 6
 
@@ -34,9 +33,13 @@ export function redactedView(view: ConnectorView): ConnectorView {
   })
   return {
     ...withoutSecrets(view),
-    definition: mapInlineValues(view.definition, (value, place) => (PUBLIC.test(place) ? value : REDACTED)),
+    definition: redactedDefinition(view.definition),
     partitions: view.partitions.map(withoutSecrets),
   }
+}
+
+export function redactedDefinition<T extends Definition>(definition: T): T {
+  return mapInlineValues(definition, (value, place) => (PUBLIC.test(place) ? value : REDACTED))
 }
 
 /** An error text includes the destination's response, which may quote the request. */
@@ -96,7 +99,6 @@ function mapInlineValues<T extends Definition>(
   const { type, url = '', headers } = definition
   if (type !== 'http') return definition
   const [, origin = '', path = '', query = ''] = /^([^:]*:\/*[^/?]*)([^?]*)(.*)/s.exec(url) ?? []
-  const mapSegment = (segment: string) => (PUBLIC_SEGMENT.test(segment) ? segment : map(segment, 'URL path'))
   const mapParameter = (parameter: string): string => {
     const prefix = /^[^=]*=(?=[^=])/.exec(parameter)?.[0] ?? ''
     return (
@@ -107,7 +109,10 @@ function mapInlineValues<T extends Definition>(
     [name, map(value, `header ${name.toLowerCase()}`)] as const
   return {
     ...definition,
-    url: origin + path.replace(/[^/]+/g, mapSegment) + query.replace(/(?!^)[^&]+/g, mapParameter),
+    url:
+      origin +
+      replacePathTokens(path, token => map(token, 'URL path')) +
+      query.replace(/(?!^)[^&]+/g, mapParameter),
     ...(headers && { headers: Object.fromEntries(Object.entries(headers).map(mapHeader)) }),
   }
 }

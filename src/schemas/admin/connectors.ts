@@ -1,9 +1,8 @@
 import { z } from 'zod'
+import { REDACTED } from '../../../core/logging/redaction.ts'
 import { connectorName } from '../queue-schema.ts'
 import { responderSchema } from './common-schemas.ts'
 import { operation } from './operation.ts'
-
-export const REDACTED = '[redacted]'
 
 const redact = z
   .boolean()

@@ -49,10 +49,10 @@ describe('HTTP sink', () => {
     assert.equal(headers['authorization'], 'Bearer t')
   })
 
-  it('fails to open on HTTP 401, and omits the query string of the URL from the error', async () => {
+  it('fails to open on HTTP 401, and omits the query and path tokens of the URL from the error', async () => {
     server.answer = () => ({ status: 401 })
-    await assert.rejects(connect(), {
-      message: `${server.url} responded to an empty batch with HTTP 401; check authorizationFile and secretFile`,
+    await assert.rejects(connect({ url: `${server.url}/s3cr3t?token=in-query` }), {
+      message: `${server.url}/[redacted] responded to an empty batch with HTTP 401; check authorizationFile and secretFile`,
     })
   })
 
