@@ -70,6 +70,13 @@ describe('the dashboard of a fleet', function () {
     await rm(directory, { recursive: true, force: true })
   })
 
+  it('repeats the first search for clients if it fails', async () => {
+    await page.route(/sorted-sessions/, route => route.abort(), { times: 1 })
+    await open('Clients')
+    await shows('No sessions found.')
+    await open('Cluster')
+  })
+
   it('finds the longest queue and the most drops among 100,000 sessions', async () => {
     await Promise.all(
       Array.from({ length: CONCURRENT_CONNECTS }, async (_, first) => {
@@ -105,14 +112,19 @@ describe('the dashboard of a fleet', function () {
     assert.equal(await page.locator('[data-label=backlog]').first().innerText(), '40')
   })
 
-  it('names a 0.3.0 node, which has neither long charts nor sorting', async () => {
-    await start('old', 1, { program: join(await releasedSoftware('54f231db'), 'bin/grapevine.js') })
+  it('lists the clients of a 0.3.0 node, which has neither long charts nor drop counts', async () => {
+    const old = await start('old', 1, {
+      program: join(await releasedSoftware('54f231db'), 'bin/grapevine.js'),
+    })
     await open('Cluster')
     await shows('Connections are charted once all nodes are upgraded.')
     await page.getByLabel('Time range').selectOption('24 hours')
     await shows('An older version of Grapevine runs on old.')
+    await (await RawClient.open(old.mqttPort, 4)).connect({ clientId: 'a-veteran', clean: false })
     await open('Clients')
-    await shows('An older version of Grapevine runs on old. The list and its total are incomplete.')
+    await firstRowHas('a-veteran')
+    await page.getByLabel('Sort by').selectOption('Most dropped')
+    await shows('An older version of Grapevine runs on old. The list is incomplete.')
   })
 
   it('counts a node that is down, and says that its sessions are missing', async () => {

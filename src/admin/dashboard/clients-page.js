@@ -73,7 +73,7 @@ export function clientsPage(main) {
       previous.disabled = queries.length === 1
       next.disabled = offset + sessions.length >= total
       position.textContent = positionText(page)
-      missing.replaceChildren(missingData(page, 'The list and its total are incomplete.'))
+      missing.replaceChildren(missingData(page, 'The list is incomplete.'))
       list.replaceChildren(sessions.length === 0 ? '' : sessionTable(sessions))
     } catch (error) {
       if (number !== requestNumber) return
@@ -114,7 +114,8 @@ export function clientsPage(main) {
   return {
     async update(status) {
       choice.update(status)
-      if (requestNumber === 0) await search()
+      // Repeats the first search until it succeeds. `position` has a text while a search is running.
+      if (queries.length === 0 && position.textContent === '') await search()
     },
   }
 }
@@ -125,7 +126,7 @@ function queryAfter(last, query = {}) {
   return {
     ...query,
     after: last.clientId,
-    afterValue: String(query['sort'] === 'dropped' ? last.dropped : last.queued),
+    afterValue: String(query['sort'] === 'dropped' ? (last.dropped ?? 0) : last.queued),
   }
 }
 
@@ -155,7 +156,7 @@ function sessionTable(sessions) {
       amount(counts.subscriptions),
       amount(counts.inflight),
       amount(counts.queued),
-      element('span', { class: counts.dropped !== 0 && 'bad' }, amount(counts.dropped ?? NaN)),
+      element('span', { class: Boolean(counts.dropped) && 'bad' }, amount(counts.dropped ?? NaN)),
     ]),
   )
 }

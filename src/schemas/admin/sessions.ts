@@ -19,7 +19,7 @@ import {
 } from './common-schemas.ts'
 import { operation, type TenantMapping, type WorkerViews } from './operation.ts'
 
-const PAGE_SESSIONS_MAX = 1000
+export const PAGE_SESSIONS_MAX = 1000
 const PAGE_SESSIONS_DEFAULT = 100
 /** Maximum length of the `next` cursor, which joins one cursor per worker of each listed node. */
 const NEXT_LENGTH_MAX = 16_384
