@@ -84,14 +84,8 @@ export class AdminClient {
 
   #send(operation: Operation, input: object, signal: AbortSignal | undefined): Promise<IncomingMessage> {
     const { method, url, body } = requestOf(operation, input)
-    const headers = {
-      // A token from a file or a Kubernetes secret often ends with a newline.
-      ...(this.#token !== undefined && { authorization: `Bearer ${this.#token.trimEnd()}` }),
-      ...(body !== undefined && {
-        'content-type': 'application/json',
-        'content-length': Buffer.byteLength(body),
-      }),
-    }
+    // A token from a file or a Kubernetes secret often ends with a newline.
+    const headers = this.#token === undefined ? {} : { authorization: `Bearer ${this.#token.trimEnd()}` }
     return sendRequest(new URL(this.#prefix + url, this.url), { method, headers, ca: this.#ca, signal }, body)
   }
 

@@ -9,6 +9,7 @@ export class AdminAccessError extends GrapevineError {
 
 /** Explains why a request to `url` got no response. */
 export function connectionError(url: string, error: unknown): GrapevineError {
+  if (error instanceof AdminAccessError) return error
   const code = systemErrorCode(error)
   const fault = tlsFault(code ?? '', error)
   if (fault !== undefined) return new AdminAccessError(`${url} ${fault}`, error)
