@@ -40,7 +40,10 @@ export function reportError(error: unknown, command?: string): number {
   return 1
 }
 
+/** Errors quote arguments, and a user may pass the token in place of a file name. */
+const CLUSTER_TOKEN = /grapevine-token\.\d+\.ey[\w.-]+/g
+
 /** Prints a message on stderr; stdout is reserved for a command's result. */
 export function say(line: string): void {
-  io().stderr.write(`grapevine: ${line}\n`)
+  io().stderr.write(`grapevine: ${line.replace(CLUSTER_TOKEN, '[cluster token]')}\n`)
 }

@@ -2,7 +2,8 @@
  * The cluster token holds everything that `join` needs, including the only copies of the CA keys. Its text is one line,
  * `grapevine-token.VERSION.CONTENT.CHECKSUM`: the content is JSON in base64url, and the checksum is the content's SHA-256 in hex.
  */
-import { createHash, randomBytes } from 'node:crypto'
+import { createHash, randomBytes, X509Certificate } from 'node:crypto'
+import { decodeText } from '../../core/decode-text.ts'
 import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import { readBounded } from '../../src/config/read-bounded.ts'
 import {
@@ -48,10 +49,7 @@ export async function readToken(file: string): Promise<ClusterToken> {
   const bytes = await readBounded(file, FILE_BYTES_MAX).catch((error: unknown) => {
     throw invalid(`${file} cannot be read (${String(systemErrorCode(error))}); check its path and owner`)
   })
-  const [prefix, version = '', content = '', ...checksum] = (bytes ?? '')
-    .toString()
-    .replace(/\s/g, '')
-    .split('.')
+  const [prefix, version = '', content = '', ...checksum] = textOf(bytes).replace(/\s/g, '').split('.')
   if (prefix !== PREFIX)
     throw invalid(`${file} is not a cluster token; use the file that "grapevine init" wrote`)
   if (/^\d+$/.test(version) && version !== VERSION)
@@ -59,6 +57,24 @@ export async function readToken(file: string): Promise<ClusterToken> {
   if (version !== VERSION || checksum.join() !== checksumOf(content))
     throw invalid(`${file} is truncated or damaged; copy it again`)
   return JSON.parse(Buffer.from(content, 'base64url').toString()) as ClusterToken
+}
+
+/** Throws SETUP_FAILED if the clock is so far behind that new certificates would expire early, or at once. */
+export function checkClock({ authorities }: ClusterToken, nowMs: number): void {
+  if (nowMs < new X509Certificate(authorities.etcd.cert).validFromDate.getTime())
+    throw new GrapevineError(
+      'SETUP_FAILED',
+      `the time here, ${new Date(nowMs).toISOString()}, is over a day before the token was created; set the clock`,
+    )
+}
+
+/** Empty for an oversized or binary file. */
+function textOf(bytes: Uint8Array = new Uint8Array()): string {
+  try {
+    return decodeText(bytes)
+  } catch {
+    return ''
+  }
 }
 
 function checksumOf(content: string): string {

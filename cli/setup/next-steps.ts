@@ -4,13 +4,17 @@ import { votersOf } from '../../src/config/etcd-voters.ts'
 import { ADMIN_FILE, adminUrl, CONFIG_FILE, shellWord } from './node-files.ts'
 import { hostAndPort, VOTERS_KEY, type NodePlan, type SetupOptions } from './node-plan.ts'
 
-export function afterInit(plan: NodePlan, { tokenFile }: SetupOptions): string {
+export function afterInit(plan: NodePlan, { tokenFile, flags }: SetupOptions): string {
   const { node, coordination } = plan.config
+  const paths = Object.entries(flags)
+    .filter(([key]) => key !== 'node.id' && key !== 'node.cluster')
+    .map(([key, value]) => ` --${key} ${shellWord(String(value))}`)
+    .join('')
   const joins = votersOf(coordination.etcd)
     .filter(({ nodeId }) => nodeId !== node.id)
     .map(
       ({ nodeId, host }) =>
-        `  grapevine join ${shellWord(plan.dir)} --node.id ${nodeId} --token-file ${shellWord(basename(tokenFile))}  # on ${host}`,
+        `  grapevine join ${shellWord(plan.dir)} --node.id ${nodeId} --token-file ${shellWord(basename(tokenFile))}${paths}  # on ${host}`,
     )
   return `Created node ${node.id} in ${plan.dir}, and the cluster token ${tokenFile}.
 
@@ -19,7 +23,8 @@ ${joins.join('\n')}
 Start every node:
 ${startAndUse(plan)}
 
-The token gives full access, and you need it to add or replace a machine. Store it safely, and delete it from the nodes.`
+The token gives full access, and you need it to add or replace a machine, and for "grapevine join --renew" every two years.
+Store it safely, and delete it from the nodes.`
 }
 
 export function afterJoin(plan: NodePlan, { voters }: SetupOptions): string {

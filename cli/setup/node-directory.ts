@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { chmod, mkdir, open, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { GrapevineError } from '../../core/errors.ts'
@@ -70,6 +70,15 @@ export async function whileLocked(dir: string, work: () => Promise<void>): Promi
   if (lock === undefined)
     throw new GrapevineError('SETUP_FAILED', `another command is writing to ${dir}; wait for it`)
   await work().finally(() => lock.release())
+}
+
+/** Throws SETUP_FAILED if root is about to write private files for the owner of `path`, as under sudo. */
+export function assertOwner(path: string): void {
+  if (process.getuid?.() === 0 && existsSync(path) && statSync(path).uid !== 0)
+    throw new GrapevineError(
+      'SETUP_FAILED',
+      `run this command as the owner of ${path} (sudo -u USER), or the node could not read its files`,
+    )
 }
 
 export async function createPrivateDirectory(path: string): Promise<void> {

@@ -15,6 +15,9 @@ export const ADMIN_FILE = 'admin.env'
 export const CERTIFICATE_FOLDERS = ['etcd', 'tls'] as const
 type CertificateFolder = (typeof CERTIFICATE_FOLDERS)[number]
 
+/** macOS and iOS reject a server certificate that is valid for more than 825 days, even from a private CA. */
+const TLS_DAYS = 820
+
 const SECTION_COMMENTS: Readonly<Record<string, string>> = {
   node: 'You can edit this file; "grapevine config print" lists all keys. Keep it private, because it holds the admin token.',
   mqtt: 'The plain MQTT port is disabled. Clients verify the TLS port with tls/ca.pem.',
@@ -72,7 +75,7 @@ export function certificateRequest(
   host: string,
 ): CertificateRequest {
   if (folder === 'etcd') return voterRequest(nodeId, host)
-  return { subject: nodeId, hosts: [host, 'localhost', '127.0.0.1', '::1'], isClient: false }
+  return { subject: nodeId, hosts: [host, 'localhost', '127.0.0.1', '::1'], isClient: false, days: TLS_DAYS }
 }
 
 export function adminUrl({ host, config }: NodePlan): string {

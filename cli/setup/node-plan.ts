@@ -126,7 +126,7 @@ async function listenHost(nodeId: string, host: string): Promise<string> {
   if (!(await Promise.all(addresses.map(isLocal))).includes(true))
     throw new GrapevineError(
       'ADDRESS_UNAVAILABLE',
-      `${host}, the host of ${nodeId}, ${addresses.length === 0 ? 'cannot be resolved' : 'is not this machine'}; ` +
+      `${host}, the host of ${nodeId}, ${addresses.length === 0 ? 'cannot be resolved' : 'is not this machine (behind NAT, use the private address)'}; ` +
         'check --node.id and the token, or correct the host with --voters or --host',
     )
   const bound = bindHost({ host })

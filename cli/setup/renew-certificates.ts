@@ -1,11 +1,12 @@
 import { X509Certificate } from 'node:crypto'
-import { readFile, stat } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { GrapevineError } from '../../core/errors.ts'
 import { loadConfig } from '../../src/config/load-config.ts'
 import { issueCertificate } from '../../src/managed-etcd/certificate-authority.ts'
-import { readToken } from './cluster-token.ts'
-import { replaceFile, whileLocked } from './node-directory.ts'
+import { checkClock, readToken } from './cluster-token.ts'
+import { assertOwner, replaceFile, whileLocked } from './node-directory.ts'
 import { CERTIFICATE_FOLDERS, certificateRequest, CONFIG_FILE } from './node-files.ts'
 import { hostOf, voterHost, type SetupOptions } from './node-plan.ts'
 
@@ -17,18 +18,17 @@ export async function renewCertificates(
   { dir, tokenFile, host }: SetupOptions,
   nowMs: number,
 ): Promise<string[]> {
-  const { authorities } = await readToken(tokenFile)
+  const token = await readToken(tokenFile)
+  checkClock(token, nowMs)
+  const { authorities } = token
   const { config } = await loadConfig({ file: join(dir, CONFIG_FILE), env: {}, flags: {} })
   const renewed = new Map<string, string>()
   for (const folder of CERTIFICATE_FOLDERS) {
     const file = join(dir, folder, 'node.pem')
+    if (!existsSync(file)) continue
     const current = new X509Certificate(await readFile(file))
     if (!current.verify(new X509Certificate(authorities[folder].cert).publicKey)) continue
-    if ((await stat(file)).uid !== process.getuid?.())
-      throw new GrapevineError(
-        'SETUP_FAILED',
-        `run this command as the owner of ${file}, or the node could not read the new file`,
-      )
+    assertOwner(file)
     const formerHost = /:([^,]+)/.exec(current.subjectAltName ?? '')?.[1]
     const request = certificateRequest(
       folder,

@@ -8,8 +8,8 @@ import { checkProgram } from '../../src/managed-etcd/etcd-program.ts'
 import { MemberDirectory } from '../../src/managed-etcd/member-directory.ts'
 import { say, UsageError } from '../errors.ts'
 import { assertNoCluster, checkJoin, USE_JOIN } from './cluster-checks.ts'
-import { createToken, encodeToken, readToken, type ClusterToken } from './cluster-token.ts'
-import { createFile, createPrivateDirectory, NodeDirectory } from './node-directory.ts'
+import { checkClock, createToken, encodeToken, readToken, type ClusterToken } from './cluster-token.ts'
+import { assertOwner, createFile, createPrivateDirectory, NodeDirectory } from './node-directory.ts'
 import { configText, credentialFiles } from './node-files.ts'
 import { planNode, type NodePlan, type SetupOptions } from './node-plan.ts'
 
@@ -49,6 +49,7 @@ export async function joinCluster(options: SetupOptions, clock: Clock): Promise<
   const directory = new NodeDirectory(dir, 'join')
   await directory.assertUnused()
   const token = await readToken(tokenFile)
+  checkClock(token, clock.wallNow())
   const file = await stat(tokenFile)
   if (file.isFile() && (file.mode & 0o044) !== 0)
     say(`warning: other users can read ${tokenFile}; run chmod 600 on it`)
@@ -67,12 +68,14 @@ async function checkedPlan(token: ClusterToken, options: SetupOptions): Promise<
   const plan = await planNode(token, options)
   const { node, coordination } = plan.config
   const { program, dataDir = node.dataDir } = coordination.etcd.managed
-  for (const dir of [plan.dir, node.dataDir, dataDir])
+  for (const dir of [plan.dir, node.dataDir, dataDir]) {
+    assertOwner(dir)
     if (isWithin(dir, options.tokenFile))
       throw new GrapevineError(
         'SETUP_FAILED',
         `a node must not store the token; choose a --token-file outside ${dir}`,
       )
+  }
   if (isWithin(node.dataDir, plan.dir))
     throw new GrapevineError(
       'SETUP_FAILED',

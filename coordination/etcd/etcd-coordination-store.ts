@@ -247,7 +247,7 @@ export class EtcdCoordinationStore implements CoordinationStore {
       return new GrapevineError(
         'ETCD_UNREACHABLE',
         `the managed etcd at ${endpoints} is not available; start a majority of the voters with "grapevine start" or ` +
-          '"grapevine etcd run". A new cluster also needs "grapevine etcd init" on one voter. "grapevine etcd status" shows details',
+          '"grapevine etcd run". A new cluster also needs the voter on which you ran "grapevine init", or else "grapevine etcd init" on one voter. "grapevine etcd status" shows details',
       )
     return new GrapevineError(
       'ETCD_UNREACHABLE',

@@ -19,6 +19,8 @@ export interface CertificateRequest {
   /** The names and addresses for which it is a server certificate, if any. */
   readonly hosts: readonly string[]
   readonly isClient: boolean
+  /** The lifetime; by default ten years. */
+  readonly days?: number
   /** By default a new key. */
   readonly key?: string
 }
@@ -64,7 +66,7 @@ export function createAuthority(name: string, nowMs: number): Credentials {
 /** `authority` must come from `createAuthority`. */
 export function issueCertificate(
   authority: Credentials,
-  { subject, hosts, isClient, key = createKey() }: CertificateRequest,
+  { subject, hosts, isClient, days = NODE_DAYS, key = createKey() }: CertificateRequest,
   nowMs: number,
 ): Credentials {
   const isServer = hosts.length > 0
@@ -72,7 +74,7 @@ export function issueCertificate(
     subject,
     issuer: new X509Certificate(authority.cert).subject.replace('CN=', ''),
     publicKey: createPublicKey(key),
-    validity: validity(nowMs, NODE_DAYS),
+    validity: validity(nowMs, days),
     extensions: [
       extension(AUTHORITY_KEY_ID, der(KEY_ID, keyId(authority.key))),
       extension(EXTENDED_KEY_USAGE, ...(isServer ? [SERVER_AUTH] : []), ...(isClient ? [CLIENT_AUTH] : [])),

@@ -5,7 +5,7 @@ import type { EtcdMemberStatus, ManagedEtcdStatus } from '../../core/ports/manag
 import { isMemberOf, majorityOf, votingMembers, type Survey } from './survey.ts'
 
 export const NO_QUORUM =
-  'etcd has no quorum; start the voters that are down. For a new cluster, run "grapevine etcd init" on one voter. ' +
+  'etcd has no quorum; start the voters that are down. For a new cluster that was set up without "grapevine init", run "grapevine etcd init" on one voter. ' +
   'If a majority of the voters has permanently lost its data or changed its address, run "grapevine etcd init --force" on one surviving voter, which keeps the settings'
 
 export function statusOf(survey: Survey): ManagedEtcdStatus {

@@ -11,6 +11,7 @@ import mqtt from 'mqtt'
 import { readCa } from '../../cli/admin/admin-options.ts'
 import { sendRequest } from '../../cli/admin/http-request.ts'
 import { parseConfig, type GrapevineNode, type NodeConfigInput } from '../../src/grapevine.ts'
+import { createAuthority, issueCertificate } from '../../src/managed-etcd/certificate-authority.ts'
 import { createNode } from '../../src/node/wiring/create-node.ts'
 import { openSharedCoordination, type SharedCoordination } from '../../src/node/wiring/shared-coordination.ts'
 import { runCli } from '../cli/run-cli.ts'
@@ -77,13 +78,13 @@ describe('admin.tls, admin.enabled and mqtt.enabled', function () {
   it('serves the API, dashboard, metrics and probes over HTTPS only', async () => {
     const { adminUrl } = await start('a', { tls })
     for (const path of ['/', '/health', '/ready', '/metrics', '/api/v1/status']) {
-      const response = await sendRequest(new URL(path, adminUrl), { ca }, undefined)
+      const response = await sendRequest(new URL(path, adminUrl), { ca })
       assert.equal(response.resume().statusCode, 200, path)
       assert.equal((await fetch(adminUrl.replace('https', 'http') + path)).status, 426, path)
     }
     const reloadFrom = async (origin: string) => {
       const options = { ca, method: 'POST', headers: { origin } }
-      return (await sendRequest(new URL('/api/v1/reload', adminUrl), options, undefined)).resume().statusCode
+      return (await sendRequest(new URL('/api/v1/reload', adminUrl), options)).resume().statusCode
     }
     assert.deepEqual([await reloadFrom(adminUrl), await reloadFrom('https://other.example')], [200, 403])
     const env = { GRAPEVINE_ADMIN_CA: authority.caFile }
@@ -123,6 +124,26 @@ describe('admin.tls, admin.enabled and mqtt.enabled', function () {
     await node.reload()
     await assertExit(command(node, 'status'), 0, /https:\/\/localhost/)
     assert.equal(expiry(), new X509Certificate(renewed.cert).validToDate.getTime() / 1000)
+  })
+
+  it('warns in status during the last tenth of the lifetime of the certificate', async () => {
+    const own = { certFile: join(directory, 'cert'), keyFile: join(directory, 'key') }
+    const install = async (ageDays: number) => {
+      const request = { subject: 'a', hosts: ['127.0.0.1'], isClient: false, days: 100 }
+      const { cert, key } = issueCertificate(
+        createAuthority('ca', 0),
+        request,
+        Date.now() - ageDays * 86_400_000,
+      )
+      await Promise.all([writeFile(own.certFile, cert), writeFile(own.keyFile, key)])
+    }
+    await install(95)
+    const node = await start('a', { tls: own })
+    const status = () => runCli(['status', '--admin', node.adminUrl, '--admin-ca', own.certFile])
+    await assertExit(status(), 0, /admin.tls.certFile is valid only until/)
+    await install(85)
+    await node.reload()
+    await assertExit(status(), 0, /^(?![^]*valid only until)/)
   })
 
   it('explains a wrong scheme, CA or host name, without waiting', async () => {

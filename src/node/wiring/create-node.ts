@@ -100,7 +100,7 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
       broker,
       logger,
     })
-    const warnings = await watchWarnings(startup, broker, etcd, modeDrift, membership.isTrial)
+    const warnings = await watchWarnings(startup, broker, etcd, certificate, modeDrift, membership.isTrial)
     const adminParts = { files, users, warnings, tlsEngines, certificate }
     const adminUrl = await openAdmin(startup, storage, membership, opened, adminParts)
     return await joinCluster(startup, membership, opened, files, adminUrl)

@@ -1,6 +1,7 @@
 import type { StatusWarning } from '../../admin/routes/status-routes.ts'
 import { swapDeclaredNames } from '../data-dir.ts'
 import type { BrokerNode } from '../broker-node.ts'
+import type { AdminCertificate } from './admin-certificate.ts'
 import { ConfigDrift } from './config-drift.ts'
 import type { EtcdMonitor } from './etcd-monitor.ts'
 import type { ModeDrift } from './mode-drift.ts'
@@ -14,9 +15,10 @@ const SET_ASIDE =
 
 /** Logs the ways in which the node departs from its configuration, and returns a function that lists them for `grapevine status`. */
 export async function watchWarnings(
-  { config, components: { worker }, ports: { logger } }: Startup,
+  { config, components: { worker }, ports: { clock, logger } }: Startup,
   { features: { queues, rules }, coordinator }: BrokerNode,
   etcd: EtcdMonitor,
+  certificate: AdminCertificate,
   modeDrift: ModeDrift,
   isTrial: boolean,
 ): Promise<() => StatusWarning[]> {
@@ -39,6 +41,7 @@ export async function watchWarnings(
       .filter(({ replicasSetAside = 0 }) => replicasSetAside > 0)
       .map(({ nodeId }) => ({ name: 'replica', detail: `${nodeId} ${SET_ASIDE}` })),
     ...etcd.warnings().map(detail => ({ name: 'etcd certificate', detail })),
+    ...certificate.warnings(clock.wallNow()).map(detail => ({ name: 'admin certificate', detail })),
     ...[...drift.warnings(), ...modeDrift.warnings()].map(detail => ({ name: 'configuration', detail })),
     ...(rules?.warnings() ?? []).map(detail => ({ name: 'rules', detail })),
   ]

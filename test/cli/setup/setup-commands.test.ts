@@ -3,11 +3,11 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
-import { chmod, cp, mkdir, mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises'
+import { chmod, chown, cp, mkdir, mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
-import { readToken } from '../../../cli/setup/cluster-token.ts'
+import { createToken, encodeToken, readToken } from '../../../cli/setup/cluster-token.ts'
 import { loadConfig } from '../../../src/config/load-config.ts'
 import { MemberDirectory } from '../../../src/managed-etcd/member-directory.ts'
 import { checkVoter } from '../../../src/managed-etcd/preflight.ts'
@@ -123,6 +123,55 @@ describe('grapevine init and join', function () {
     }
     await chmod(path('token'), 0o644)
     assert.match(await succeeds(joinAs('c')), /other users can read/)
+  })
+
+  it('repeat the paths of the first node in the printed join commands', async () => {
+    const output = await succeeds(init('--node.dataDir', path('data')))
+    const script = `grapevine() { printf '%s\\n' "$@"; }; ${/grapevine join .*/.exec(output)?.[0] ?? ''}`
+    assert(String(execFileSync('sh', ['-c', script])).includes(`--node.dataDir\n${path('data')}\n`))
+  })
+
+  it('keep the certificate for MQTT and HTTPS within the 825 days that Apple devices accept', async () => {
+    await succeeds(init())
+    const days = ({ validFrom, validTo }: X509Certificate) =>
+      (Date.parse(validTo) - Date.parse(validFrom)) / 86_400_000
+    assert(days(certificate('a/tls/node.pem')) < 825)
+    assert(days(certificate('a/etcd/node.pem')) > 3650)
+  })
+
+  it('refuse to write into the directory of another user, as under sudo', async function () {
+    if (process.getuid?.() !== 0) this.skip()
+    await succeeds(init())
+    await mkdir(path('b'))
+    await chown(path('b'), 1234, 1234)
+    await refuses(() => joinAs('b'), /as the owner of/)
+    await refuses(() => joinAs('c', '--node.dataDir', path('b')), /as the owner of/)
+  })
+
+  it('issue no certificate while the clock is days behind the token', async () => {
+    await writeFile(
+      path('token'),
+      encodeToken(createToken('plant', voters.split(','), Date.now() + 2 * 86_400_000)),
+    )
+    await refuses(() => joinAs('b'), /set the clock/)
+  })
+
+  it('accept a token in UTF-16, as PowerShell writes it', async () => {
+    await succeeds(init())
+    await writeFile(path('token'), `\ufeff${read('token')}`, 'utf16le')
+    await succeeds(joinAs('b'))
+  })
+
+  it('do not print a token that is given as an argument', async () => {
+    await succeeds(init())
+    await refuses(() => joinAs('b', read('token').trim()), /\[cluster token\]/)
+  })
+
+  it('renew the etcd certificate after the operator has deleted the tls folder', async () => {
+    await succeeds(init())
+    await succeeds(joinAs('d', '--host', '127.0.0.4'))
+    await rm(path('d/tls'), { recursive: true })
+    assert.match(await succeeds(run('join', 'd', '--renew')), /renewed .*etcd.node.pem/)
   })
 
   it('refuse a token file among the files of the node', async () => {
