@@ -25,17 +25,24 @@ export async function assertNoCluster({ config }: NodePlan): Promise<void> {
     )
 }
 
-/** Returns false if no quorum responds, as before the first start. Throws CLUSTER_TOKEN_INVALID, NODE_ID_TAKEN or CLUSTER_CONFLICT. */
+/** Returns false if no quorum responds, as before the first start. Throws CLUSTER_TOKEN_INVALID, SETUP_FAILED, NODE_ID_TAKEN or CLUSTER_CONFLICT. */
 export async function checkJoin(token: ClusterToken, { config }: NodePlan, clock: Clock): Promise<boolean> {
   const voters = votersOf(config.coordination.etcd)
   const survey = await surveyWithAuthority(token.authorities.etcd, voters, clock)
   if (survey.cluster === undefined) {
-    const [url] = [...survey.faults].find(([, { name }]) => name === 'not-trusted') ?? []
-    if (url === undefined) return false
-    throw new GrapevineError(
-      'CLUSTER_TOKEN_INVALID',
-      `the voter at ${url} belongs to a different cluster than the token; use that cluster's token, or list the current voters with --voters`,
-    )
+    for (const [url, { name }] of survey.faults) {
+      if (name === 'not-trusted')
+        throw new GrapevineError(
+          'CLUSTER_TOKEN_INVALID',
+          `the voter at ${url} belongs to a different cluster than the token; use that cluster's token, or list the current voters with --voters`,
+        )
+      if (name === 'client-certificate' || name === 'certificate-outdated')
+        throw new GrapevineError(
+          'SETUP_FAILED',
+          `a certificate was rejected on the connection to ${url}; check the clocks of both machines, and that voter's certificate`,
+        )
+    }
+    return false
   }
   const running = survey.cluster.members.filter(member => isResponding(survey, member))
   const namesake = running.find(({ name }) => name === config.node.id)

@@ -11,6 +11,7 @@ import {
   ETCD_CA_NAME,
   type Credentials,
 } from '../../src/managed-etcd/certificate-authority.ts'
+import { io } from '../io.ts'
 
 export interface ClusterToken {
   readonly cluster: string
@@ -46,7 +47,9 @@ export function encodeToken(token: ClusterToken): string {
 export async function readToken(file: string): Promise<ClusterToken> {
   if (file.includes(`${PREFIX}.${VERSION}.ey`))
     throw invalid('--token-file takes the name of a file, not the token itself')
-  const bytes = await readBounded(file, FILE_BYTES_MAX).catch((error: unknown) => {
+  // Under `sudo -u`, the pipe belongs to another user and cannot be opened again by name.
+  const source = file === '/dev/stdin' ? io().stdin : file
+  const bytes = await readBounded(source, FILE_BYTES_MAX).catch((error: unknown) => {
     throw invalid(`${file} cannot be read (${String(systemErrorCode(error))}); check its path and owner`)
   })
   const [prefix, version = '', content = '', ...checksum] = textOf(bytes).replace(/\s/g, '').split('.')

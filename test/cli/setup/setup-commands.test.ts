@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { execFileSync, spawnSync } from 'node:child_process'
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
@@ -8,14 +8,17 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
 import { createToken, encodeToken, readToken } from '../../../cli/setup/cluster-token.ts'
+import { joinCluster } from '../../../cli/setup/set-up-node.ts'
 import { loadConfig } from '../../../src/config/load-config.ts'
 import { MemberDirectory } from '../../../src/managed-etcd/member-directory.ts'
 import { checkVoter } from '../../../src/managed-etcd/preflight.ts'
+import { SystemClock } from '../../../src/system/system-clock.ts'
 import { reservePorts } from '../../support/free-port-range.ts'
+import { eventually } from '../../support/polling.ts'
 import { runCli, type CliResult } from '../run-cli.ts'
 
 describe('grapevine init and join', function () {
-  this.timeout(60_000)
+  this.timeout(90_000)
   let root: string
   let port: number
   let voters: string
@@ -154,6 +157,33 @@ describe('grapevine init and join', function () {
       encodeToken(createToken('plant', voters.split(','), Date.now() + 2 * 86_400_000)),
     )
     await refuses(() => joinAs('b'), /set the clock/)
+  })
+
+  it('issue no certificate while the clock is days ahead of a running voter', async () => {
+    await succeeds(init())
+    const url = `https://127.0.0.1:${port}`
+    const flags = `--listen-client-urls ${url} --advertise-client-urls ${url} --listen-peer-urls http://127.0.0.1:${port + 1}
+      --client-cert-auth --trusted-ca-file ca.pem --cert-file node.pem --key-file node.key`
+    const etcd = spawn('etcd', flags.split(/\s+/), { cwd: path('a/etcd'), stdio: 'ignore' })
+    const exited = once(etcd, 'exit')
+    const clock = Object.assign(new SystemClock(), { wallNow: () => Date.now() + 2 * 86_400_000 })
+    const options = { dir: path('b'), tokenFile: path('token'), flags: { 'node.id': 'b' } }
+    try {
+      await eventually(async () => {
+        await rm(path('b'), { recursive: true, force: true })
+        await assert.rejects(joinCluster(options, clock), /check the clocks/)
+      })
+    } finally {
+      etcd.kill('SIGKILL')
+      await exited
+    }
+  })
+
+  it('read a piped token without reopening the pipe, which fails under sudo -u', async () => {
+    await succeeds(init())
+    await succeeds(
+      runCli(['join', path('b'), '--node.id', 'b', '--token-file', '/dev/stdin'], {}, read('token')),
+    )
   })
 
   it('accept a token in UTF-16, as PowerShell writes it', async () => {
