@@ -46,7 +46,7 @@ export class AdminCertificate {
   /** Warns during the last tenth of the lifetime, so that a short-lived certificate that is renewed in time causes no warning. */
   warnings(nowMs: number): string[] {
     if (this.#current === undefined) return []
-    const { validFromDate: from, validToDate: to } = new X509Certificate(String(this.#current.cert))
+    const { validFromDate: from, validToDate: to } = new X509Certificate(this.#current.cert)
     if (to.getTime() - nowMs > (to.getTime() - from.getTime()) / 10) return []
     return [
       `admin.tls.certFile is valid only until ${to.toISOString()}; replace it or run "grapevine join --renew", then "grapevine reload"`,
