@@ -101,7 +101,6 @@ async function describeCommands(lines: Lines): Promise<void> {
 
   const recorder = (of: string): Argv => {
     const flag = (name: string, options: Options): void => {
-      if (keys.has(name)) return
       const kind = options.type === 'boolean' ? '' : ' TEXT'
       lines.add(of, `--${name}${kind}`, options.demandOption === true)
       for (const choice of options.choices ?? []) lines.promise(`${of} --${name} ${String(choice)}`)
@@ -111,8 +110,10 @@ async function describeCommands(lines: Lines): Promise<void> {
       command: (module: CommandModule) => commands.push({ parent: of, module }),
       option: flag,
       options: (all: Readonly<Record<string, Options>>) => {
-        if ([...keys].every(key => key in all)) lines.promise(`${of} --<every configuration key>`)
-        for (const [name, options] of Object.entries(all)) flag(name, options)
+        const hasEveryKey = [...keys].every(key => key in all)
+        if (hasEveryKey) lines.promise(`${of} --<every configuration key>`)
+        for (const [name, options] of Object.entries(all))
+          if (!hasEveryKey || !keys.has(name)) flag(name, options)
       },
     }
     const proxy: unknown = new Proxy(record, {
