@@ -109,7 +109,7 @@ describe('the files in deploy/', () => {
       )) {
         count++
         assert.ok(commands.includes(`command ${command}`), `${file}: ${line}`)
-        for (const [, flag = ''] of line.matchAll(/ --([a-zA-Z.]+)/g)) {
+        for (const [, flag = ''] of line.matchAll(/ --([a-zA-Z.-]+)/g)) {
           const isKnown = commands.some(known => `${known} `.startsWith(`command ${command} --${flag} `))
           assert.ok(
             isKnown || (command === 'start' && keys.includes(flag)),
