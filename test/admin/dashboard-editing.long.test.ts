@@ -11,6 +11,7 @@ import type { ConnectorView } from '../../src/schemas/admin/connectors.ts'
 import type { RulesView } from '../../src/schemas/admin/rules.ts'
 import { until } from '../support/polling.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
+import { followLink } from './browser.ts'
 
 const OPERATOR = 'the-token-of-the-operator'
 const VIEWER = 'the-token-of-the-viewer'
@@ -252,7 +253,7 @@ describe('editing in the dashboard', function () {
     const responses: Promise<string>[] = []
     page.on('response', response => responses.push(response.text().catch(() => '')))
     await open('')
-    await page.getByRole('link', { name: 'connector lake' }).click()
+    await followLink(page, 'connector lake')
     await row('lake').locator('.bad', { hasText: 'failing' }).waitFor()
     await press('Test the connection')
     await shows('Failed from node-0')

@@ -8,6 +8,7 @@ import { releasedSoftware } from '../compat/released-software.ts'
 import { BrokerProcess, strictBarrierFlags } from '../support/broker-process.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { RawClient } from '../support/raw-client.ts'
+import { followLink } from './browser.ts'
 
 const SESSIONS = 100_000
 const CONCURRENT_CONNECTS = 200
@@ -43,7 +44,7 @@ describe('the dashboard of a fleet', function () {
     return client
   }
 
-  const open = (name: string) => page.getByRole('link', { name, exact: true }).click()
+  const open = (name: string) => followLink(page, name)
   const shows = (text: string | RegExp) => page.getByText(text).first().waitFor()
   const firstRowHas = (hasText: string | RegExp) => page.getByRole('row').nth(1).filter({ hasText }).waitFor()
 

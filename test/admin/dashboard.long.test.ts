@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
-import { accessSync, constants } from 'node:fs'
-import { delimiter, join } from 'node:path'
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { chromium, type Browser, type Page } from 'playwright-core'
 import { createLogger } from '../../src/observability/logger.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
+import { chromiumOnPath, followLink } from './browser.ts'
 
 const views = [
   { width: 1280, colorScheme: 'light' },
@@ -16,20 +16,6 @@ const views = [
 /** Optional directory for screenshots. */
 const shots = process.env['SCREENSHOTS']
 
-function chromiumOnPath(): string | undefined {
-  return (process.env['PATH'] ?? '')
-    .split(delimiter)
-    .map(directory => join(directory, 'chromium'))
-    .find(file => {
-      try {
-        accessSync(file, constants.X_OK)
-        return true
-      } catch {
-        return false
-      }
-    })
-}
-
 describe('the dashboard in Chromium', function () {
   this.timeout(120_000)
   let mesh: RealMesh
@@ -40,15 +26,9 @@ describe('the dashboard in Chromium', function () {
     if (executablePath === undefined) this.skip()
     // Launch Chromium before the nodes, because its startup could starve them of CPU.
     browser = await chromium.launch({ executablePath })
-    const logger = () =>
-      createLogger({ level: 'error', format: 'json', destination: { write: () => undefined } })
-    mesh = await RealMesh.start({ logger, config: strictBarrier })
   })
 
-  after(async () => {
-    await browser?.close()
-    await mesh?.close()
-  })
+  after(() => browser?.close())
 
   /** Polls until the node accepts the client or, if `isWanted` is false, until the node refuses it. Bans propagate with a delay. */
   async function untilAccepts(index: number, clientId: string, isWanted: boolean): Promise<void> {
@@ -82,7 +62,7 @@ describe('the dashboard in Chromium', function () {
         assert.equal(await page.getByRole('button', { name, exact: true }).isDisabled(), true)
       const client = await guarded.connect(0, 'safe')
       await client.publishAsync('vault', 'secret', { qos: 1, retain: true })
-      await page.getByRole('link', { name: 'Topics' }).click()
+      await followLink(page, 'Topics')
       await page.getByRole('button', { name: 'vault', exact: true }).click()
       await page.getByText('Payloads require an operator token.').waitFor()
       assert.doesNotMatch(await page.content(), /secret/)
@@ -100,10 +80,14 @@ describe('the dashboard in Chromium', function () {
       /** Console messages, page errors and requests to other origins. Any entry fails the test. */
       const faults: string[] = []
 
+      // Each view has its own cluster, because the history of an earlier view would satisfy its waits too early.
       before(async () => {
+        const logger = () =>
+          createLogger({ level: 'error', format: 'json', destination: { write: () => undefined } })
+        mesh = await RealMesh.start({ logger, config: strictBarrier })
         const url = mesh.node(0).adminUrl
         page = await browser.newPage({ viewport: { width, height: 900 }, colorScheme })
-        page.on('console', message => faults.push(`console: ${message.text()}`))
+        page.on('console', message => faults.push(`console: ${message.text()} ${message.location().url}`))
         page.on('pageerror', error => faults.push(`error: ${error.message}`))
         page.on('request', request => {
           if (!/^data:/.test(request.url()) && new URL(request.url()).origin !== url)
@@ -121,13 +105,16 @@ describe('the dashboard in Chromium', function () {
         await mesh.endClients()
       })
 
-      after(() => page.close())
+      after(async () => {
+        await page?.close()
+        await mesh?.close()
+      })
 
       const screenshot = async (title: string): Promise<void> => {
         const name = `${title.replace(/\W+/g, '-')}-${width}-${colorScheme}.png`
         if (shots !== undefined) await page.screenshot({ path: join(shots, name), fullPage: true })
       }
-      const goTo = (name: string): Promise<void> => page.getByRole('link', { name, exact: true }).click()
+      const goTo = (name: string): Promise<void> => followLink(page, name)
       const press = (name: string): Promise<void> => page.getByRole('button', { name, exact: true }).click()
       const row = (...texts: string[]) =>
         texts.reduce((rows, text) => rows.filter({ hasText: text }), page.getByRole('row')).first()
