@@ -1,6 +1,6 @@
 import type { NodesView } from '../../src/schemas/admin/cluster.ts'
 import { replicationColumns, replicationLines, stateText } from './replication-view.ts'
-import { duration, markedNodeId, printable, table } from './table.ts'
+import { adminUrlText, duration, markedNodeId, printable, table } from './table.ts'
 
 /** Renders the output of `grapevine nodes`; `*` marks the responding node. */
 export function renderNodes({ cluster, nodeId, nodes, gone }: NodesView, nowMs: number): string {
@@ -23,7 +23,7 @@ export function renderNodes({ cluster, nodeId, nodes, gone }: NodesView, nowMs: 
     String(node.incarnation),
     node.version,
     node.mqttAddress || '-',
-    node.adminUrl || '-',
+    adminUrlText(node),
   ])
   const warnings = [
     ...nodes.flatMap(node => (node.health === null ? [] : [`${node.nodeId}: ${printable(node.health)}`])),

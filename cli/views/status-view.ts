@@ -4,7 +4,7 @@ import { memberLimitWarning } from '../../core/member-limit.ts'
 import { counted } from '../../core/plural.ts'
 import { switchLines } from './mode-view.ts'
 import { replicationColumns, replicationLines, stateText } from './replication-view.ts'
-import { duration, indentedTable, markedNodeId, printable, table } from './table.ts'
+import { adminUrlText, duration, indentedTable, markedNodeId, printable, table } from './table.ts'
 
 const EVENTS_SHOWN = 8
 
@@ -41,7 +41,7 @@ export function renderStatus(
     duration(nowMs - member.startedAtMs),
     member.version,
     member.mqttAddress || '-',
-    member.adminUrl || '-',
+    adminUrlText(member),
   ])
   const warnings = checks
     .filter(({ ok, warns }) => !ok || warns === true)

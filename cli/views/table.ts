@@ -22,6 +22,15 @@ export function markedNodeId({ nodeId, self }: { readonly nodeId: string; readon
   return self ? `${nodeId} *` : nodeId
 }
 
+/** Returns a node's admin URL. If it listens on all interfaces and advertises one host, the URL has that host. */
+export function adminUrlText(node: {
+  readonly adminUrl: string
+  readonly adminUrls?: readonly string[] | undefined
+}): string {
+  const [advertised = node.adminUrl, ...others] = node.adminUrls ?? []
+  return (others.length === 0 ? advertised : node.adminUrl) || '-'
+}
+
 /** Escapes control and bidirectional characters, so that client-supplied text is safe to print on a terminal. */
 export function printable(text: string): string {
   return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, escaped)

@@ -16,6 +16,18 @@ describe('the output of grapevine status', () => {
     )
   })
 
+  it('replaces a wildcard admin address with the only address that the member advertises', () => {
+    const render = (adminUrls: string[]): string => {
+      const member = { nodeId: 'a', state: 'ready', startedAtMs: 0, version: '', mqttAddress: '' }
+      const members = [{ ...member, adminUrl: 'https://0.0.0.0:8080', adminUrls }]
+      const local = { connections: 0, sessions: 0, queued: 0, subscriptions: 0, filters: 0 }
+      const cluster = { nodeId: 'a', local, members, gone: [], events: [] }
+      return renderStatus({ ready: true, checks: [], cluster } as unknown as NodeStatusView, 0)
+    }
+    assert.match(render(['https://a.example:8080']), /a\.example:8080$/m)
+    assert.match(render(['https://127.0.0.1:8080', 'https://192.0.2.1:8080']), /0\.0\.0\.0:8080$/m)
+  })
+
   it('warns of more members than are supported', () => {
     const render = (length: number): string => {
       const member = { state: 'ready', startedAtMs: 0, version: '', mqttAddress: '', adminUrl: '' }
