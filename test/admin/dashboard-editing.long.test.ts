@@ -284,6 +284,19 @@ describe('editing in the dashboard', function () {
     assert.doesNotMatch((await Promise.all(responses)).join(), /hunter/)
   })
 
+  it("accepts units in a connector's sizes and durations, as a configuration file does @ci", async () => {
+    const definition = { type: 'http', url: sinkUrl, filters: ['sized/#'], maxBytes: '50G', maxAgeMs: '2h' }
+    await open('connectors')
+    await press('Add a connector')
+    await field('Name').fill('sized')
+    await field('Definition').fill(JSON.stringify(definition))
+    await isRefused('definition.maxBytes: expected a number of bytes or a size such as')
+    await replace('50G', '50GB')
+    await save()
+    const stored = await read<ConnectorView>('connectors/sized')
+    assert.partialDeepStrictEqual(stored.definition, { maxBytes: 50e9, maxAgeMs: 7_200_000 })
+  })
+
   it('notices that a connector was created, changed, deleted or recreated during an edit', async () => {
     const bridge = (filter: string) => ({
       type: 'mqtt',

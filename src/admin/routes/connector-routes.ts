@@ -2,6 +2,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { ConnectorControl, ConnectorStatus } from '../../../core/ports/connectors.ts'
 import type { ConnectorDefinition, QueueControl, QueueDeclaration } from '../../../core/ports/queues.ts'
 import { partsOf } from '../../../core/queues/queue-partitions.ts'
+import { configKeys } from '../../config/config-keys.ts'
+import { parseQuantity, quantityForms } from '../../config/quantity.ts'
 import { connectorSchema } from '../../connectors/types/connector-types.ts'
 import { totals } from '../../schemas/admin/common-schemas.ts'
 import {
@@ -94,10 +96,23 @@ export function addConnectorRoutes(api: AdminApi, { queues, connectors }: Ports)
 }
 
 function parseDefinition(name: string, given: Fields): ConnectorDefinition {
-  const { data, error } = connectorSchema.safeParse({ name, ...given })
+  const { data, error } = connectorSchema.safeParse({ name, ...withParsedUnits(given) })
   if (error !== undefined) refuseIssues(error.issues, 'definition')
   if (data.name !== name) refuse('BAD_REQUEST', 'definition.name differs from the name in the path')
   return data
+}
+
+/** Converts sizes and durations such as `50GB`, which operators copy from configuration files. */
+function withParsedUnits(given: Fields): Fields {
+  const parsed = { ...given }
+  for (const { path, unit } of configKeys().find(key => key.path === 'connectors')?.items ?? []) {
+    const text = given[path]
+    if (unit === undefined || typeof text !== 'string') continue
+    parsed[path] =
+      parseQuantity(text, unit) ??
+      refuse('BAD_REQUEST', `definition.${path}: expected ${quantityForms(unit)}`)
+  }
+  return parsed
 }
 
 function isVersion(stored: QueueDeclaration | undefined, id?: string | null, revision?: number): boolean {
