@@ -30,6 +30,11 @@ describe('grapevine mode on a live cluster', () => {
 
   after(() => mesh.close())
 
+  async function connectOnePerNode(clients: readonly (LoadPublisher | LoadSubscriber)[]): Promise<void> {
+    const codes = await Promise.all(clients.map((client, index) => client.connect(port(index))))
+    assert.deepEqual(codes, [0, 0, 0], `CONNACK codes: ${codes.join()}`)
+  }
+
   /**
    * Subscribes and unsubscribes continuously. A message published on another node right after a SUBACK with barrier
    * `all` must arrive.
@@ -62,12 +67,12 @@ describe('grapevine mode on a live cluster', () => {
       index => new LoadPublisher({ name: `pub${index}`, topic: `load/${index}`, qos: 1, version: 5 }),
     )
     const subscribers = [0, 1, 2].map(index => new LoadSubscriber('load/+', { name: `sub${index}` }))
-    await Promise.all(subscribers.map((subscriber, index) => subscriber.connect(port(index))))
+    await connectOnePerNode(subscribers)
     // Each node must know the others' subscribers before publishing starts.
     const known = (): boolean =>
       mesh.nodes.every(node => node.clusterStatus().members.every(({ filters }) => filters === 1))
     while (!known()) await new Promise(resolve => setTimeout(resolve, 10))
-    await Promise.all(publishers.map((publisher, index) => publisher.connect(port(index))))
+    await connectOnePerNode(publishers)
     let isOver = false
     const churning = Promise.all([churn('a', () => isOver), churn('b', () => isOver)])
     assert.equal((await modeOf(1)).mode, 'etcd')
