@@ -1,7 +1,11 @@
-/**
- * Loaded into each mocha process. Without this setting, fast-check generates at most 2 × `minLength` + 10 elements, however large
- * `maxLength` is.
- */
+/** Defaults of the property tests, loaded into each mocha process. */
 import fc from 'fast-check'
 
-fc.configureGlobal({ defaultSizeToMaxWhenMaxSpecified: true })
+const seed = Number(process.env['PROPERTY_SEED'] ?? 1883)
+if (!Number.isInteger(seed)) throw new Error('PROPERTY_SEED must be an integer')
+
+fc.configureGlobal({
+  seed,
+  // Otherwise fast-check generates at most 2 × `minLength` + 10 elements, however large `maxLength` is.
+  defaultSizeToMaxWhenMaxSpecified: true,
+})
