@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import { chromium, type Browser, type Page } from 'playwright-core'
 import { createLogger } from '../../src/observability/logger.ts'
+import { until } from '../support/polling.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 import { chromiumOnPath, followLink } from './browser.ts'
 
@@ -37,7 +37,7 @@ describe('the dashboard in Chromium', function () {
         () => true,
         () => false,
       )
-    while ((await isAccepted()) !== isWanted) await delay(20)
+    await until(async () => (await isAccepted()) === isWanted)
   }
 
   it('asks for a token, and shows a viewer which actions are unavailable @ci', async () => {

@@ -166,10 +166,10 @@ describe('admin.tls, admin.enabled and mqtt.enabled', function () {
 
   it('visits every node with the CA, but none over plain HTTP', async () => {
     const [a] = await Promise.all([start('a', { tls }), start('b', { tls })])
-    await command(a, 'status', '--wait', 'failover', '--nodes', '2')
+    assert.equal((await command(a, 'status', '--wait', 'failover', '--nodes', '2')).code, 0)
     await assertExit(command(a, 'backup', '--all', join(directory, 'first')), 0, /2 nodes/)
     await start('c', {})
-    await command(a, 'status', '--wait', 'failover', '--nodes', '3')
+    assert.equal((await command(a, 'status', '--wait', 'failover', '--nodes', '3')).code, 0)
     await assertExit(command(a, 'backup', '--all', join(directory, 'second')), 1, /http:\S+ is not HTTPS/)
     await assertExit(command(a, 'reload', '--all'), 0, /^c reloaded/m)
     await assertExit(command(a, 'mode', 'set', 'gossip'), 0, /already gossip/)

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import { setTimeout as delay } from 'node:timers/promises'
 import type { IConnectPacket } from 'mqtt-packet'
 import type { SessionPageView, SubscribersView } from '../../src/schemas/admin/sessions.ts'
 import type { RetainedPageView } from '../../src/schemas/admin/messages.ts'
 import { runCli } from '../cli/run-cli.ts'
+import { until } from '../support/polling.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 
@@ -155,8 +155,9 @@ describe('operator tasks on two nodes with etcd', function () {
     assert.equal(await cli('retained', 'delete', 'r/old/+'), 'deleted 1200 retained messages\n')
     assert.match(await cli('retained', 'r/#'), /^TOPIC.*\nr\/kept .*\n$/)
     assert.match(await cli('retained', 'show', 'r/kept'), /\n\non\n$/)
-    while ((await api<RetainedPageView>('GET', 'retained', { node: 1 })).messages.length !== 1)
-      await delay(20)
+    await until(
+      async () => (await api<RetainedPageView>('GET', 'retained', { node: 1 })).messages.length === 1,
+    )
   })
 
   it('refuses bad input, and changes by a viewer', async () => {

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import type { SessionPageView } from '../../src/schemas/admin/sessions.ts'
 import { api } from '../directory/support.ts'
+import { until } from '../support/polling.ts'
 import { startPrivateEtcd } from '../support/private-etcd.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { releasedSoftware } from './released-software.ts'
@@ -30,8 +30,10 @@ async function besideRelease(release: string, check: (node: BrokerProcess) => Pr
     await Promise.all([old.untilReady(), node.untilReady()])
     const client = await RawClient.open(old.mqttPort, 5)
     await client.connect({ clientId: 'pump' })
-    while ((await node.ask<SessionPageView>('/api/v1/sessions?all=true')).sessions[0]?.nodeId !== 'old')
-      await delay(100)
+    await until(
+      async () =>
+        (await node.ask<SessionPageView>('/api/v1/sessions?all=true')).sessions[0]?.nodeId === 'old',
+    )
     await check(node)
     await client.settle()
   } finally {

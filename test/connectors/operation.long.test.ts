@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import { stringify } from 'yaml'
 import type { ConnectorView } from '../../src/schemas/admin/connectors.ts'
 import { runCli, type CliResult } from '../cli/run-cli.ts'
 import { AnsweringServer } from '../support/answering-server.ts'
+import { until } from '../support/polling.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
 const TOKEN = 'Bearer the-secret-of-this-test'
@@ -57,17 +57,17 @@ describe('Operating a connector on two real nodes', function () {
     return (await fetch(mesh.node(0).adminUrl + path, { method, ...json })).text()
   }
 
-  async function until(holds: (view: ConnectorView) => boolean): Promise<void> {
-    while (!holds(JSON.parse(await call('GET', '/api/v1/connectors/lake')) as ConnectorView)) await delay(50)
+  async function untilConnector(holds: (view: ConnectorView) => boolean): Promise<void> {
+    await until(async () => holds(JSON.parse(await call('GET', '/api/v1/connectors/lake')) as ConnectorView))
   }
 
   it('creates the connector, which buffers messages while its secret file is missing', async () => {
     assert.equal((await apply({ ...lake, maxBytes: '1MiB' })).stdout, 'lake: created, revision 0\n')
-    await until(({ isRouted }) => isRouted)
+    await untilConnector(({ isRouted }) => isRouted)
     const client = await mesh.connect(0, 'sensor')
     for (let number = 0; number < 20; number++)
       await client.publishAsync(`t/${number}`, 'x'.repeat(100), { qos: 1 })
-    await until(({ messages, state }) => messages === 20 && state === 'failing')
+    await untilConnector(({ messages, state }) => messages === 20 && state === 'failing')
     const { code, stdout } = await cli('connectors', 'test', 'lake')
     assert.equal(code, 1)
     assert.match(stdout, /^lake: failed from b: cannot read the secret token/)
@@ -98,7 +98,7 @@ describe('Operating a connector on two real nodes', function () {
   it('keeps the backlog through an update, and sends it once the secret exists', async () => {
     assert.equal((await apply(lake, '--revision', '0')).stdout, 'lake: updated, revision 1\n')
     await writeFile(join(directory, 'token'), `${TOKEN}\n`)
-    await until(({ messages, state }) => messages === 0 && state === 'connected')
+    await untilConnector(({ messages, state }) => messages === 0 && state === 'connected')
     const sent = server.requests.flatMap(({ json }) => (json as { messages: { topic: string }[] }).messages)
     assert.equal(new Set(sent.map(({ topic }) => topic)).size, 20)
     const [list, show] = await Promise.all([cli('connectors'), cli('connectors', 'show', 'lake')])
@@ -109,7 +109,7 @@ describe('Operating a connector on two real nodes', function () {
 
   it('deletes the connector', async () => {
     assert.equal((await cli('connectors', 'delete', 'lake')).code, 0)
-    while (!(await call('GET', '/api/v1/connectors/lake')).includes('CONNECTOR_UNKNOWN')) await delay(50)
-    while ((await call('GET', '/metrics')).includes('grapevine_connector_up')) await delay(50)
+    await until(async () => (await call('GET', '/api/v1/connectors/lake')).includes('CONNECTOR_UNKNOWN'))
+    await until(async () => !(await call('GET', '/metrics')).includes('grapevine_connector_up'))
   })
 })

@@ -5,7 +5,6 @@ import { once } from 'node:events'
 import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import { stringify } from 'yaml'
 import { readMarker } from '../../src/node/data-dir.ts'
 import { cleanEnvironment, grapevine, spawnCli } from '../cli/run-cli.ts'
@@ -20,7 +19,7 @@ import {
   tryResume,
   writeSample,
 } from './sample-data.ts'
-import { eventually } from '../support/polling.ts'
+import { eventually, polling } from '../support/polling.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { processTree, untilGone } from '../support/process-tree.ts'
 
@@ -108,8 +107,9 @@ describe('migrate, backup and restore', function () {
         stdio: 'ignore',
       })
       const exited = once(first, 'exit')
-      while (first.exitCode === null && (await readMarker(path('a')))?.['coordination'] === 'embedded')
-        await delay(1)
+      await polling({ intervalMs: 1 }).until(
+        async () => first.exitCode !== null || (await readMarker(path('a')))?.['coordination'] !== 'embedded',
+      )
       await etcd.pause()
       first.kill('SIGKILL')
       await exited

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { setTimeout as pause } from 'node:timers/promises'
 import { change } from '../directory/support.ts'
+import { until } from '../support/polling.ts'
 import { nodeLossCluster, connected } from './node-loss-cluster.ts'
 
 const nodeIds = ['a', 'b', 'c'] as const
@@ -17,7 +17,7 @@ describe('A broker that is permanently lost with its disk', function () {
     const subscriber = connect('a', { clientId: 'keeps', clean: true })
     await connected(subscriber)
     await subscriber.subscribeAsync('t/#', { qos: 1 })
-    while ((await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) !== 1) await pause(50)
+    await until(async () => (await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) === 1)
     await subscriber.endAsync()
     const publisher = connect('b', { clientId: 'sends', clean: true })
     await connected(publisher)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { cp, readdir, rename, rm, stat, truncate, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
+import { until } from '../support/polling.ts'
 import { connected, nodeLossCluster } from './node-loss-cluster.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 
@@ -51,7 +51,7 @@ describe('A broker whose disk is behind its replica', function () {
       assert.equal((await connected(device)).sessionPresent, true)
     }
     await publish('end', id)
-    while (!received.every(payloads => payloads.includes('end'))) await pause(50)
+    await until(() => received.every(payloads => payloads.includes('end')))
     for (const payloads of received) assert.deepEqual(payloads, [...expected, 'end'])
   }
 
@@ -93,7 +93,7 @@ describe('A broker whose disk is behind its replica', function () {
       (await (await fetch(`${broker('a').adminUrl}/api/v1/status`)).text()).includes(
         'b has set aside a replica',
       )
-    while (!(await isReported())) await pause(50)
+    await until(isReported)
     assert.equal(await broker('b').metric('grapevine_replicas_set_aside'), 1)
 
     const home = dirname(dirname(dataDir('b')))
@@ -102,7 +102,7 @@ describe('A broker whose disk is behind its replica', function () {
     await rm(join(home, 'data', 'store'), { recursive: true })
     await rename(join(dataDir('b'), 'set-aside', name), join(home, 'data', 'store'))
     brokers.set('rescue', await BrokerProcess.start(home))
-    while (await isReported()) await pause(50)
+    await until(async () => !(await isReported()))
     await assertQueued(['before', 'after'], 'rescue')
   })
 })

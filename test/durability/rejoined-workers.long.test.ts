@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import type { ClusterStatus } from '../../src/schemas/admin/node-status.ts'
 import { spawnCli } from '../cli/run-cli.ts'
 import { nodeLossCluster, connected } from './node-loss-cluster.ts'
@@ -9,6 +8,8 @@ import { eventually, polling } from '../support/polling.ts'
 
 /** Long enough that a busy machine causes no failover. */
 const LEASE = { leaseTtlMs: 8000, standInAfterMs: 8000 }
+
+const { until } = polling({ intervalMs: 200 })
 
 describe('A node with workers that is replaced during its failover', function () {
   this.timeout(400_000)
@@ -18,8 +19,6 @@ describe('A node with workers that is replaced during its failover', function ()
     fetch(`${brokers.get(node)?.adminUrl}${path}`)
   const status = async (node: string, prefix = ''): Promise<ClusterStatus> =>
     ((await (await get(node, `${prefix}/api/v1/status`)).json()) as { cluster: ClusterStatus }).cluster
-
-  const { until } = polling({ intervalMs: 200 })
 
   async function run(...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await spawnCli(args)
@@ -91,7 +90,7 @@ describe('A replicated node with sessions.onStop: keep that restarts with fewer 
     await boot('a', { ...LEASE, workers: 1, onStop: 'keep' })
     const outcome = (): string | undefined =>
       /"worker\.retire[\w-]+"/.exec(brokers.get('a')?.output ?? '')?.[0]
-    while (outcome() === undefined) await pause(200)
+    await until(() => outcome() !== undefined)
     assert.equal(outcome(), '"worker.retired"')
     for (const clientId of clientIds) assert.equal(await resume(clientId), true, clientId)
   })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
+import { until } from '../support/polling.ts'
 import { nodeLossCluster, connected } from './node-loss-cluster.ts'
 
 describe('A broker that is permanently lost with its disk', function () {
@@ -17,12 +17,12 @@ describe('A broker that is permanently lost with its disk', function () {
       await client.subscribeAsync(Array.from({ length: 10 }, (_, j) => `${i}/${j}/`.padEnd(40_000, 'x')))
       await client.endAsync()
     }
-    while ((await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) !== 1) await pause(50)
+    await until(async () => (await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) === 1)
     const own = connect('b', { clientId: 'own', clean: true })
     await connected(own)
     await loseNode('a')
     const replicaHost = brokers.get('b')!
-    while (replicaHost.isRunning && !replicaHost.output.includes('do not fit in the heap')) await pause(50)
+    await until(() => !replicaHost.isRunning || replicaHost.output.includes('do not fit in the heap'))
     assert.ok(replicaHost.isRunning, replicaHost.output)
     await own.subscribeAsync('t', { qos: 1 })
     await own.publishAsync('t', 'goes on', { qos: 1 })

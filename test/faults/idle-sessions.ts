@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { setTimeout as pause } from 'node:timers/promises'
 import type { IConnackPacket } from 'mqtt-packet'
 import { PacketSocket } from '../durability/packet-socket.ts'
+import { until } from '../support/polling.ts'
 
 const AT_ONCE = 200
 
@@ -20,7 +20,7 @@ export class IdleSessions {
   /** Reconnects all clients, or `count` of them, and asserts that each finds its session. */
   resume(socketPath: string, count?: number): Promise<void> {
     return inBatches(this.#clientIds.slice(0, count), async clientId => {
-      while (!(await isResumed(clientId, socketPath))) await pause(100)
+      await until(() => isResumed(clientId, socketPath))
     })
   }
 }

@@ -3,6 +3,7 @@ import type { IClientOptions } from 'mqtt'
 import type { DrainStatusView } from '../../src/schemas/admin/drain.ts'
 import type { SessionDetailsView } from '../../src/schemas/admin/sessions.ts'
 import type { GrapevineNode } from '../../src/node/grapevine-node.ts'
+import { until } from '../support/polling.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
 const REFERENCE = 'elsewhere.example:1883'
@@ -19,11 +20,9 @@ describe('draining one of two nodes', () => {
 
   /** Resolves when the leaving node is drained. */
   const drained = async (): Promise<DrainStatusView> => {
-    for (;;) {
-      const status = await ask<DrainStatusView>(leaving, '/api/v1/drain')
-      if (status.state === 'drained') return status
-      await new Promise(resolve => setTimeout(resolve, 20))
-    }
+    const status = () => ask<DrainStatusView>(leaving, '/api/v1/drain')
+    await until(async () => (await status()).state === 'drained')
+    return status()
   }
 
   const startDrain = (): Promise<DrainStatusView> =>
@@ -38,15 +37,14 @@ describe('draining one of two nodes', () => {
     const isSpread = (node: GrapevineNode, other: GrapevineNode): boolean =>
       node.clusterStatus().members.find(({ nodeId }) => nodeId === other.nodeId)?.filters ===
       other.clusterStatus().local.filters
-    while (!isSpread(leaving, staying) || !isSpread(staying, leaving))
-      await new Promise(resolve => setTimeout(resolve, 10))
+    await until(() => isSpread(leaving, staying) && isSpread(staying, leaving))
   }
 
   /** Resolves when `node` lists the member `other` with the given `state`. */
   const seenAs = async (node: GrapevineNode, other: string, state: string): Promise<void> => {
     const isSeen = (): boolean =>
       node.clusterStatus().members.some(member => member.nodeId === other && member.state === state)
-    while (!isSeen()) await new Promise(resolve => setTimeout(resolve, 10))
+    await until(isSeen)
   }
 
   beforeEach(async () => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import type { IClientOptions, MqttClient } from 'mqtt'
+import { until } from '../support/polling.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
 const DURABLE: IClientOptions = { clean: false, properties: { sessionExpiryInterval: 600 } }
@@ -16,7 +17,7 @@ describe('forwarding in a mesh of three nodes', () => {
           .clusterStatus()
           .members.every(member => member.filters === (filters[member.nodeId] ?? member.filters)),
       )
-    while (!isSpread()) await new Promise(resolve => setTimeout(resolve, 10))
+    await until(isSpread)
   }
 
   beforeEach(async () => {
@@ -32,8 +33,7 @@ describe('forwarding in a mesh of three nodes', () => {
     await interestSpread({ 'node-2': 1 })
     const publisher = await mesh.connect(0, 'publisher')
     await mesh.node(2).stop()
-    while (mesh.node(0).clusterStatus().members.length !== 2)
-      await new Promise(resolve => setTimeout(resolve, 10))
+    await until(() => mesh.node(0).clusterStatus().members.length === 2)
     const count = 600
     await Promise.all(
       Array.from({ length: count }, (_, i) => publisher.publishAsync(`kept/${i}`, `${i}`, { qos: 1 })),
@@ -88,8 +88,7 @@ describe('forwarding in a mesh of three nodes', () => {
       fetch(`${admin}/api/v1/nodes/${nodeId}`, { method: 'DELETE' })
     assert.equal((await forget('node-2')).status, 409)
     await mesh.node(2).stop()
-    while (mesh.node(0).clusterStatus().members.length !== 2)
-      await new Promise(resolve => setTimeout(resolve, 10))
+    await until(() => mesh.node(0).clusterStatus().members.length === 2)
     const answer = await forget('node-2')
     assert.deepEqual([answer.status, await answer.json()], [200, { nodeId: 'node-0', forgotten: 'node-2' }])
     await publisher.publishAsync('kept/lost', 'lost', { qos: 1 })

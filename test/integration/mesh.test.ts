@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import type { IClientOptions, MqttClient } from 'mqtt'
+import { until } from '../support/polling.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
 const DURABLE: IClientOptions = { clean: false, properties: { sessionExpiryInterval: 600 } }
@@ -69,8 +70,7 @@ describe('a mesh of three nodes on etcd', () => {
     const [packet] = (await disconnected) as [{ reasonCode: number }]
     assert.equal(packet.reasonCode, 0x8e)
     assert.ok(second.connected)
-    while (mesh.node(0).clusterStatus().local.sessions !== 0)
-      await new Promise(resolve => setTimeout(resolve, 10))
+    await until(() => mesh.node(0).clusterStatus().local.sessions === 0)
     assert.equal(mesh.node(1).clusterStatus().local.sessions, 1)
   })
 

@@ -4,6 +4,7 @@ import { runCli } from '../cli/run-cli.ts'
 import { deliveryViolations } from '../durability/delivery-checker.ts'
 import { LoadPublisher } from '../durability/load-publisher.ts'
 import { LoadSubscriber } from '../durability/load-subscriber.ts'
+import { until } from '../support/polling.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
 /** However slow the machine is, the load continues until more than this many messages are acknowledged. */
@@ -71,7 +72,7 @@ describe('grapevine mode on a live cluster', () => {
     // Each node must know the others' subscribers before publishing starts.
     const known = (): boolean =>
       mesh.nodes.every(node => node.clusterStatus().members.every(({ filters }) => filters === 1))
-    while (!known()) await new Promise(resolve => setTimeout(resolve, 10))
+    await until(known)
     await connectOnePerNode(publishers)
     let isOver = false
     const churning = Promise.all([churn('a', () => isOver), churn('b', () => isOver)])
@@ -90,7 +91,7 @@ describe('grapevine mode on a live cluster', () => {
 
     const countSent = (): number =>
       publishers.reduce((sum, { history }) => sum + history.acknowledged.size, 0)
-    while (countSent() <= MESSAGES_MIN) await new Promise(resolve => setTimeout(resolve, 10))
+    await until(() => countSent() > MESSAGES_MIN)
     isOver = true
     await churning
     await Promise.all(publishers.map(publisher => publisher.finish()))

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import mqtt, { type MqttClient } from 'mqtt'
 import { Mosquitto } from '../support/mosquitto.ts'
+import { until } from '../support/polling.ts'
 import { freePorts } from '../support/private-etcd.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
@@ -73,7 +74,7 @@ for (const protocol of ['mqttv31', 'mqttv311', 'mqttv50']) {
           .node(1)
           .clusterStatus()
           .members.some(({ nodeId, filters }) => nodeId === 'node-0' && filters === 1)
-      while (!isKnown()) await new Promise(resolve => setTimeout(resolve, 10))
+      await until(isKnown)
     }
 
     before(async () => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { RetainedHolders } from '../../routing/retained/retained-holders.ts'
+import { until } from '../support/polling.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
 const CLUSTER = 'payloads'
@@ -49,7 +50,7 @@ describe('large retained messages in a mesh of three nodes', function () {
       (await keeping(0)) > PAYLOAD.length &&
       (await keeping(1)) > PAYLOAD.length &&
       (await keeping(2)) < PAYLOAD.length
-    while (!(await isSettled())) await new Promise(resolve => setTimeout(resolve, 20))
+    await until(isSettled)
 
     // Restart the third node to empty its cache.
     await mesh.node(2).stop()

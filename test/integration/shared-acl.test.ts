@@ -3,6 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { hashPassword } from '../../src/auth/password-hash.ts'
+import { until } from '../support/polling.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 
 describe('a shared subscription with ACLs across two nodes', function () {
@@ -41,7 +42,7 @@ describe('a shared subscription with ACLs across two nodes', function () {
       for (let number = 0; number < 20; number++)
         await publisher.publishAsync('a', `${index} ${number}`, { qos: 1 })
     }
-    while (received.length < 40) await new Promise(resolve => setTimeout(resolve, 10))
+    await until(() => received.length >= 40)
     assert.equal(new Set(received).size, 40)
   })
 })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import type { GrapevineNode } from '../../src/node/grapevine-node.ts'
+import { until } from '../support/polling.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 
 describe('two nodes on one machine and a third on another', () => {
@@ -27,7 +28,7 @@ describe('two nodes on one machine and a third on another', () => {
         }
       }
     }
-    while (received.length < expected.length) await new Promise(resolve => setTimeout(resolve, 10))
+    await until(() => received.length >= expected.length)
     assert.deepEqual(received.toSorted(), expected.toSorted())
     for (const node of mesh.nodes) assert.equal(figure(node, 'gossip_repairs'), 0)
   })

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { until } from '../support/polling.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
 const COUNT = 50_000
@@ -28,13 +29,13 @@ describe('a slow subscriber on a different node from its publisher', function ()
       })
       await subscriber.subscribeAsync('t', { qos: 1, properties: {} })
       const publisher = await mesh.connect(0, 'publisher')
-      while (
-        mesh
-          .node(0)
-          .clusterStatus()
-          .members.some(({ nodeId, filters }) => nodeId === 'node-1' && filters === 0)
+      await until(
+        () =>
+          !mesh
+            .node(0)
+            .clusterStatus()
+            .members.some(({ nodeId, filters }) => nodeId === 'node-1' && filters === 0),
       )
-        await new Promise(resolve => setTimeout(resolve, 10))
       for (let from = 0; from < COUNT; from += 1000)
         await Promise.all(
           Array.from({ length: 1000 }, (_, i) => publisher.publishAsync('t', String(from + i), { qos: 1 })),

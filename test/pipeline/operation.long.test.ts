@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import mqtt, { type IClientOptions, type IPublishPacket } from 'mqtt'
 import { parse } from 'yaml'
 import { PostgresServer } from '../../bench/peers/postgres-server.ts'
 import type { RulesView } from '../../src/schemas/admin/rules.ts'
 import { spawnCli } from '../cli/run-cli.ts'
+import { until } from '../support/polling.ts'
 import { startPrivateEtcd } from '../support/private-etcd.ts'
 import { codeBlock } from './code-block.ts'
 import { BrokerProcess, type ExtraConfig } from '../support/broker-process.ts'
@@ -79,7 +79,7 @@ describe('rules and hooks in broker processes', function () {
     await assert.rejects(oven.publishAsync('telemetry/oven', '{"celsius":"hot"}', { qos: 1 }), { code: 0x99 })
     await oven.publishAsync('telemetry/oven', '{"celsius":180}', { qos: 1 })
     const rows = () => server.query('SELECT device, celsius FROM readings')
-    while ((await rows()).length === 0) await pause(50)
+    await until(async () => (await rows()).length > 0)
     assert.deepEqual(await rows(), [{ device: 'oven', celsius: 180 }])
     const sample = ['--topic', 'telemetry/a', '--payload', '{"celsius":1}', '--admin', broker.adminUrl]
     assert.match(await cli('connectors', 'test', 'readings', ...sample), /mapped: .*"device":"a","celsius":1/)
@@ -87,7 +87,7 @@ describe('rules and hooks in broker processes', function () {
 
   it('are restored from a backup', async () => {
     const broker = await start('a', { rules })
-    while ((await rulesOf(broker)).revision === 0) await pause(50)
+    await until(async () => (await rulesOf(broker)).revision !== 0)
     const file = join(directory, 'a.backup')
     await cli('backup', file, '--admin', broker.adminUrl)
     await broker.stop()
@@ -105,7 +105,7 @@ describe('rules and hooks in broker processes', function () {
     const packets = await subscribe(broker)
     for (let at = 0; at < 20; at++)
       await (await connect(broker, { clientId: `c${at}` })).publishAsync('a', '', { qos: 1 })
-    while (packets.length < 20) await pause(50)
+    await until(() => packets.length >= 20)
     assert.equal(new Set(packets.map(({ payload }) => String(payload))).size, 2)
     assert.equal((await rulesOf(broker)).rules[0]?.applied, 20)
   })
@@ -118,7 +118,7 @@ describe('rules and hooks in broker processes', function () {
     const packets = await subscribe(survivor)
     await connect(victim, { username: 'alice', will: { topic: 'status', payload: 'x', qos: 1 } })
     await victim.kill()
-    while (packets.length === 0) await pause(50)
+    await until(() => packets.length > 0)
     assert.match(String(packets[0]?.payload), /^will /)
     assert.equal(packets[0]?.properties?.userProperties?.['user'], 'alice')
   })
@@ -137,7 +137,7 @@ describe('rules and hooks in broker processes', function () {
     await connect(victim, { clientId: 'c', username: 'alice' })
     await connect(victim, { clientId: 'next', username: 'alice' })
     await victim.kill()
-    while (packets.length === 0) await pause(50)
+    await until(() => packets.length > 0)
     assert.match(String(packets[0]?.payload), /^will /)
   })
 })

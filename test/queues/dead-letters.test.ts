@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { setTimeout as delay } from 'node:timers/promises'
 import type { IPublishPacket } from 'mqtt-packet'
 import type { QueueLookView, QueuesView, QueueView, RedriveView } from '../../src/schemas/admin/queues.ts'
 import { configSchema } from '../../src/config/schema.ts'
@@ -7,6 +6,7 @@ import type { Publication } from '../../core/publication.ts'
 import { deadLetterOf, lateMessageOf, originOf, parseTarget } from '../../src/queues/partition/dead-letter.ts'
 import { withMetadata } from '../../src/queues/partition/message-metadata.ts'
 import { encodeUserProperty } from '../../src/mqtt/wire/properties.ts'
+import { until } from '../support/polling.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
@@ -40,8 +40,8 @@ describe('dead letters of durable queues', function () {
     const { queues } = (await (await request('GET', '')).json()) as QueuesView
     return queues.find(queue => queue.name === name)?.status ?? assert.fail(`${name} has no status`)
   }
-  const until = async (name: string, holds: (status: Status) => boolean): Promise<void> => {
-    while (!holds(await statusOf(name))) await delay(20)
+  const untilQueue = async (name: string, holds: (status: Status) => boolean): Promise<void> => {
+    await until(async () => holds(await statusOf(name)))
   }
   const redrive = async (name: string): Promise<number[]> => {
     const view = (await (await request('POST', `/${name}/redrive`, {})).json()) as RedriveView
@@ -68,7 +68,7 @@ describe('dead letters of durable queues', function () {
       await consumer.publishThrough('a/x', 'm', { qos: 1, properties: { userProperties } })
       await take(consumer, reasonCode)
     }
-    await until('a-dead', ({ messages }) => messages === 2)
+    await untilQueue('a-dead', ({ messages }) => messages === 2)
     const { messages } = (await (await request('GET', '/a-dead/messages')).json()) as QueueLookView
     assert.deepEqual(messages[0]?.deadLetter, { source: 'a', reason: 'rejected' })
     const letters = await connect('$queue/a-dead')
@@ -96,9 +96,9 @@ describe('dead letters of durable queues', function () {
       await take(subscriber)
       await take(consumer, REJECT)
       for (const reasonCode of [REJECT, 0]) {
-        await until(dead, ({ messages }) => messages === 1)
+        await untilQueue(dead, ({ messages }) => messages === 1)
         assert.deepEqual(await redrive(dead), [1, 0])
-        await until(dead, ({ messages }) => messages === 0)
+        await untilQueue(dead, ({ messages }) => messages === 0)
         const message = await take(consumer, reasonCode)
         assert.deepEqual([message.topic, propertiesOf(message)], [`${base}/x`, { own: 'kept', attempt: '1' }])
       }
@@ -114,9 +114,9 @@ describe('dead letters of durable queues', function () {
     await consumer.publishThrough('$queue/d/x', 'm', { qos: 1 })
     for (const action of ['redrive', 'put-back']) {
       await take(consumer, REJECT)
-      await until('d-dead', ({ messages }) => messages === 1)
+      await untilQueue('d-dead', ({ messages }) => messages === 1)
       await request('POST', `/d-dead/${action}`, {})
-      await until('d-dead', ({ messages }) => messages === 0)
+      await untilQueue('d-dead', ({ messages }) => messages === 0)
     }
     const message = await take(consumer)
     assert.deepEqual([message.topic, propertiesOf(message)], ['x', { attempt: '1' }])
@@ -132,12 +132,12 @@ describe('dead letters of durable queues', function () {
       const consumer = await connect(`$queue/${name}`)
       await publisher.publishThrough(`$queue/${name}/x`, name.padEnd(600), { qos: 1 })
       await take(consumer, REJECT)
-      await until(name, ({ deadLetters }) => deadLetters === 1)
+      await untilQueue(name, ({ deadLetters }) => deadLetters === 1)
     }
     await request('DELETE', '/e-deleted')
     await publisher.publishThrough('$queue/e-full/x', Buffer.alloc(600), { qos: 1 })
     assert.deepEqual(await redrive('e-dead'), [1, 3])
-    await until('e-dead', ({ messages }) => messages === 3)
+    await untilQueue('e-dead', ({ messages }) => messages === 3)
     assert.equal((await statusOf('e-open')).messages, 1)
     assert.equal((await request('POST', '/e-unknown/redrive', {})).status, 404)
   })
@@ -174,12 +174,12 @@ describe('dead letters of durable queues', function () {
       assert.equal((await request('POST', '/h/resize', { partitions })).status, 200)
       const isResized = ({ partition }: Status['partitions'][number]) =>
         partition?.startsWith(`${round + 1}.`)
-      await until(
+      await untilQueue(
         'h',
         status => status.partitions.length === partitions && status.partitions.every(isResized),
       )
     }
-    await until('h', ({ done }) => done === 4)
+    await untilQueue('h', ({ done }) => done === 4)
     const { refused, dropped } = await statusOf('h')
     assert.deepEqual([refused, dropped], [2, 2])
   })

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { QueueLookView, QueuesView, QueueView, RepublishView } from '../../src/schemas/admin/queues.ts'
+import { until } from '../support/polling.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
@@ -39,8 +40,8 @@ describe('a durable queue with partitions', function () {
     const { queues } = (await (await request('GET', '/api/v1/queues')).json()) as QueuesView
     return queues.find(queue => queue.name === name)?.status ?? assert.fail(`${name} has no status`)
   }
-  const until = async (name: string, holds: (status: Status) => boolean): Promise<void> => {
-    while (!holds(await statusOf(name))) await delay(20)
+  const untilQueue = async (name: string, holds: (status: Status) => boolean): Promise<void> => {
+    await until(async () => holds(await statusOf(name)))
   }
   const come = async (node: number, clientId: string, receiveMaximum = 1000): Promise<RawClient> => {
     const client = await RawClient.open(Number(mesh.node(node).mqttAddress.split(':').at(-1)), 5)
@@ -77,7 +78,7 @@ describe('a durable queue with partitions', function () {
         }
       })().catch(() => undefined)
     }
-    await until(name, status => status.messages === 0 && status.done === 60)
+    await untilQueue(name, status => status.messages === 0 && status.done === 60)
     assert.deepEqual(got.toSorted(), numbers(60).map(number => `m${number}`).toSorted()) // prettier-ignore
     assert.equal((await statusOf(name)).consumers.length, 3)
   })
@@ -100,7 +101,7 @@ describe('a durable queue with partitions', function () {
         }
       })().catch(() => undefined)
     }
-    await until(name, ({ messages }) => messages === 0)
+    await untilQueue(name, ({ messages }) => messages === 0)
     for (const [key, order] of got) assert.deepEqual(order, numbers(5).map(number => key + 8 * number)) // prettier-ignore
     assert.equal(got.size, 8)
   })
@@ -120,14 +121,14 @@ describe('a durable queue with partitions', function () {
         if (held.length === Math.max(1, inflightMax - 2)) done(consumer, held.shift())
       }
       for (const messageId of held) done(consumer, messageId)
-      await until(name, ({ messages }) => messages === 0)
+      await untilQueue(name, ({ messages }) => messages === 0)
     })
 
   it('gives a busy partition all of a consumer’s in-flight limit except one slot per idle partition', async () => {
     const name = await make({ inflightMax: 6 })
     const consumer = await come(1, 'consumer')
     await consumer.subscribe(`$queue/${name}`, { qos: 1 })
-    await until(name, ({ partitions }) => partitions.every(({ consumers }) => consumers.length === 1))
+    await untilQueue(name, ({ partitions }) => partitions.every(({ consumers }) => consumers.length === 1))
     const publisher = await come(0, 'publisher')
     for (const number of numbers(10)) await publish(publisher, `${name}/x`, String(number), 'one key')
     // The two idle partitions reserve one of the six in-flight slots each.
@@ -178,7 +179,7 @@ describe('a durable queue with partitions', function () {
     const publisher = await come(0, 'publisher')
     for (const number of numbers(12)) await publish(publisher, `${name}/x`, String(number))
     for (let count = 0; count < 12; count++) done(consumer, (await consumer.take('publish')).messageId, 0x99)
-    await until(dead, ({ messages }) => messages === 12)
+    await untilQueue(dead, ({ messages }) => messages === 12)
     const look = (await (await request('GET', `/api/v1/queues/${dead}/messages`)).json()) as QueueLookView
     assert.deepEqual(new Set(look.messages.map(({ payload }) => Number(payload))), new Set(numbers(12)))
     const back = (await (
@@ -186,7 +187,7 @@ describe('a durable queue with partitions', function () {
     ).json()) as RepublishView
     assert.equal(back.published, 12)
     for (let count = 0; count < 12; count++) done(consumer, (await consumer.take('publish')).messageId)
-    await until(name, status => status.messages === 0 && status.done === 12)
+    await untilQueue(name, status => status.messages === 0 && status.done === 12)
   })
 
   for (const [before, after] of [
@@ -234,7 +235,7 @@ describe('a durable queue with partitions', function () {
       }
       await publishing
       await publishSome(60, 70)
-      await until(name, ({ messages, partitions }) => messages === 0 && partitions.length === after)
+      await untilQueue(name, ({ messages, partitions }) => messages === 0 && partitions.length === after)
       assert.deepEqual(overlapping, [], 'two messages of one key were in flight at once')
       assert.deepEqual([...got].sort(), numbers(keys).map(key => [String(key), numbers(70)])) // prettier-ignore
     })

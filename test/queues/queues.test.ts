@@ -7,6 +7,7 @@ import { runInNewContext } from 'node:vm'
 import type { IClientOptions } from 'mqtt'
 import type { IPublishPacket } from 'mqtt-packet'
 import type { QueueLookView, QueuesView, QueueView, RepublishView } from '../../src/schemas/admin/queues.ts'
+import { polling, until } from '../support/polling.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
@@ -62,11 +63,11 @@ describe('a durable queue', function () {
     const { queues } = (await (await request('GET', '/api/v1/queues')).json()) as QueuesView
     return queues.find(queue => queue.name === name)?.status ?? assert.fail(`${name} has no status`)
   }
-  const until = async (
+  const untilQueue = async (
     name: string,
     holds: (status: NonNullable<QueueView['status']>) => boolean,
   ): Promise<void> => {
-    while (!holds(await statusOf(name))) await delay(20)
+    await until(async () => holds(await statusOf(name)))
   }
   const done = (client: RawClient, messageId = 0, reasonCode = 0): void =>
     client.send({ cmd: 'puback', messageId, reasonCode })
@@ -87,7 +88,7 @@ describe('a durable queue', function () {
       const { messageId } = await consumer.take('publish')
       consumer.send({ cmd: 'unsubscribe', messageId: 5, unsubscriptions: [`$queue/${name}`] })
       await consumer.take('unsuback')
-      await until(name, ({ consumers }) => consumers.length === 0)
+      await untilQueue(name, ({ consumers }) => consumers.length === 0)
       return { name, consumer, messageId }
     }
 
@@ -96,7 +97,7 @@ describe('a durable queue', function () {
         const { name, consumer, messageId } = await unsubscribed(node)
         await consumer.subscribe(`$queue/${name}`, { qos: 1 })
         await (await come(0, 'publisher')).publishThrough(`${name}/x`, 'more', { qos: 1 })
-        await until(name, ({ consumers }) => consumers.length === 1)
+        await untilQueue(name, ({ consumers }) => consumers.length === 1)
         assert.deepEqual(await consumer.drainPayloads(), [])
         done(consumer, messageId)
         await consumer.take('publish')
@@ -119,7 +120,7 @@ describe('a durable queue', function () {
       const publisher = await come(0, 'publisher')
       for (const [index, qos] of ([0, 1, 2, 1] as const).entries())
         await publisher.publishThrough(`${name}/${index}`, `m${index}`, { qos, messageId: index + 1 })
-      await until(name, ({ messages }) => messages === 4)
+      await untilQueue(name, ({ messages }) => messages === 4)
       const consumer = await come(node, 'consumer')
       assert.deepEqual((await consumer.subscribe(`$queue/${name}`, { qos: 1 })).granted, [1])
       for (const index of [0, 1, 2, 3]) {
@@ -131,7 +132,7 @@ describe('a durable queue', function () {
         assert.equal(attemptOf(message), '1')
         done(consumer, message.messageId)
       }
-      await until(name, ({ messages, done: count }) => messages === 0 && count === 4)
+      await untilQueue(name, ({ messages, done: count }) => messages === 0 && count === 4)
     })
   }
 
@@ -139,7 +140,7 @@ describe('a durable queue', function () {
     const name = await make({ inflightMax: 1 })
     const [one, other] = [await come(0, 'one'), await come(1, 'other', 4)]
     for (const consumer of [one, other]) await consumer.subscribe(`$queue/${name}`, { qos: 1 })
-    await until(name, ({ consumers }) => consumers.length === 2)
+    await untilQueue(name, ({ consumers }) => consumers.length === 2)
     const publisher = await come(1, 'publisher')
     for (const index of [0, 1])
       await publisher.publishThrough(`${name}/x`, `m${index}`, { qos: 1, messageId: index + 1 })
@@ -161,7 +162,7 @@ describe('a durable queue', function () {
       assert.equal(attemptOf(message), attempt)
       done(consumer, message.messageId, 0x80)
     }
-    await until(dead, ({ messages }) => messages === 1)
+    await untilQueue(dead, ({ messages }) => messages === 1)
     assert.deepEqual((await statusOf(name)).messages, 0)
     const undertaker = await come(1, 'undertaker')
     await undertaker.subscribe(`$queue/${dead}`, { qos: 1 })
@@ -178,7 +179,7 @@ describe('a durable queue', function () {
     const consumer = await come(0, 'consumer')
     await consumer.subscribe(`$queue/${name}`, { qos: 1 })
     for (let count = 0; count < 2; count++) done(consumer, (await consumer.take('publish')).messageId, 0x99)
-    await until(dead, ({ messages }) => messages === 2)
+    await untilQueue(dead, ({ messages }) => messages === 2)
     const look = (await (await request('GET', `/api/v1/queues/${dead}/messages`)).json()) as QueueLookView
     assert.deepEqual(
       look.messages.map(({ payload, encoding, state, attempts }) => [payload, encoding, state, attempts]),
@@ -203,7 +204,7 @@ describe('a durable queue', function () {
     await consumer.subscribe(`$queue/${name}`, { qos: 1 })
     await (await come(0, 'publisher')).publishThrough(`${name}/x`, 'nonsense', { qos: 1 })
     done(consumer, (await consumer.take('publish')).messageId, 0x99)
-    await until(dead, ({ messages }) => messages === 1)
+    await untilQueue(dead, ({ messages }) => messages === 1)
   })
 
   it('delivers one message per key at a time when ordered, without blocking other keys', async () => {
@@ -235,7 +236,7 @@ describe('a durable queue', function () {
       done(consumer, messageId)
     }
     assert.deepEqual(rest, ['m4', 'm0', 'm1'])
-    await until(name, ({ messages }) => messages === 0)
+    await untilQueue(name, ({ messages }) => messages === 0)
   })
 
   describe('with consumer groups', () => {
@@ -270,7 +271,7 @@ describe('a durable queue', function () {
       assert.deepEqual([await take(a1), await take(a2)].toSorted(), both)
       const b = [await take(b1), await take(old)]
       assert.deepEqual(b.map(text => (text.startsWith(prefix) ? text : prefix + text)).toSorted(), both)
-      await until(name, ({ messages }) => messages === 2) // The base queue has no consumer, so it keeps both.
+      await untilQueue(name, ({ messages }) => messages === 2) // The base queue has no consumer, so it keeps both.
     })
 
     it('drops and counts messages of a full group without refusing the publisher', async () => {
@@ -296,12 +297,12 @@ describe('a durable queue', function () {
       ] as const) {
         // prettier-ignore
         await consumer.subscribe(`$queue/${name}`, { qos: 1, ...inGroup(group) })
-        await until(`${name}@${group}`, ({ consumers }) => consumers.length === 1)
+        await untilQueue(`${name}@${group}`, ({ consumers }) => consumers.length === 1)
         assert.deepEqual([await countOf('a'), await countOf('b')], counts)
       }
       consumer.send({ cmd: 'unsubscribe', messageId: 5, unsubscriptions: [`$queue/${name}`] })
       assert.deepEqual((await consumer.take('unsuback')).granted, [0])
-      await until(`${name}@b`, ({ consumers }) => consumers.length === 0)
+      await untilQueue(`${name}@b`, ({ consumers }) => consumers.length === 0)
     })
 
     it('republishes (put-back) the dead letters of a group to that group and no other', async () => {
@@ -314,13 +315,13 @@ describe('a durable queue', function () {
       await publisher.publishThrough(`${name}/x`, 'work', { qos: 1 })
       await take(b)
       done(a, (await a.take('publish')).messageId, 0x99)
-      await until(dead, ({ messages }) => messages === 1)
+      await untilQueue(dead, ({ messages }) => messages === 1)
       assert.equal((await request('POST', `/api/v1/queues/${dead}/put-back`, {})).status, 200)
       assert.equal(await take(a), `${name}/x work`)
       // A dead letter republished to group b would arrive before this message.
       await publisher.publishThrough(`${name}/x`, 'next', { qos: 1 })
       assert.equal(await take(b), `${name}/x next`)
-      await until(`${name}@b`, ({ messages }) => messages === 0)
+      await untilQueue(`${name}@b`, ({ messages }) => messages === 0)
       assert.equal((await statusOf(`${name}@b`)).done, 2)
     })
 
@@ -368,14 +369,14 @@ describe('a durable queue', function () {
         await consumer.settle()
         assert.equal((await statusOf(name)).underWay, 2)
         assert.equal(await say(consumer, name, 'ack', idOf(two), 2), 0)
-        await until(name, ({ messages }) => messages === 1)
+        await untilQueue(name, ({ messages }) => messages === 1)
         // m1 times out although the later m2 was acknowledged.
         const again = await consumer.take('publish')
         done(consumer, again.messageId)
         assert.deepEqual([again.payload.toString(), attemptOf(again)], ['m1', '2'])
         assert.equal(idOf(again), idOf(one))
         await say(consumer, name, 'ack', idOf(again), 0)
-        await until(name, ({ messages, done: count }) => messages === 0 && count === 2)
+        await untilQueue(name, ({ messages, done: count }) => messages === 0 && count === 2)
       })
 
     it('retries a message on $nack and dead-letters it on $reject, with ackTopics', async () => {
@@ -391,7 +392,7 @@ describe('a durable queue', function () {
       done(consumer, again.messageId)
       assert.equal(attemptOf(again), '2')
       assert.equal(await say(consumer, name, 'reject', idOf(again)), 0)
-      await until(dead, ({ messages }) => messages === 1)
+      await untilQueue(dead, ({ messages }) => messages === 1)
       assert.equal(await say(consumer, name, 'reject', idOf(again)), 0x83)
       assert.equal(await say(consumer, name, 'ack', 'nonsense'), 0x83)
       const old = await come(0, 'old', 4)
@@ -437,7 +438,7 @@ describe('a durable queue', function () {
         await early.subscribe(`$stream/${name}`, { qos: 1, ...from('earliest') })
         await late.subscribe(`$stream/${name}`, { qos: 1, ...from('latest') })
         await old.subscribe(`$stream/${name}/#`, { qos: 1 })
-        await until(name, ({ consumers }) => consumers.filter(({ isReader }) => isReader).length === 3)
+        await untilQueue(name, ({ consumers }) => consumers.filter(({ isReader }) => isReader).length === 3)
         await publish('new')
         const all = [...Array.from({ length: 30 }, (_, number) => `m${number}`), 'new']
         assert.deepEqual(await read(early, 31), all)
@@ -498,7 +499,7 @@ describe('a durable queue', function () {
     const name = await make()
     const lost = await come(1, 'lost')
     await lost.subscribe(`$queue/${name}`, { qos: 1 })
-    await until(name, ({ consumers }) => consumers.length === 1)
+    await untilQueue(name, ({ consumers }) => consumers.length === 1)
     await (await come(0, 'publisher')).publishThrough(`${name}/x`, 'work', { qos: 1 })
     await lost.take('publish')
     lost.send({ cmd: 'disconnect' })
@@ -515,12 +516,12 @@ describe('a durable queue', function () {
     await silent.subscribe(`$queue/${name}`, { qos: 1 })
     await (await come(0, 'publisher')).publishThrough(`${name}/x`, 'work', { qos: 1 })
     const first = await silent.take('publish')
-    await until(name, ({ consumers: [consumer] }) => consumer?.isSilent === true)
+    await untilQueue(name, ({ consumers: [consumer] }) => consumer?.isSilent === true)
     const other = await come(1, 'other')
     await other.subscribe(`$queue/${name}`, { qos: 1 })
     assert.equal(attemptOf(await other.take('publish')), '2')
     done(silent, first.messageId) // A late acknowledgement still completes the message.
-    await until(
+    await untilQueue(
       name,
       ({ messages, consumers }) => messages === 0 && consumers.every(({ isSilent }) => !isSilent),
     )
@@ -545,11 +546,11 @@ describe('a durable queue', function () {
     const worker = await mesh.connect(1, 'worker', options)
     await worker.subscribeAsync(`$queue/${name}`, { qos: 1 })
     for (let index = 0; index < 4; index++) {
-      while (jobs.length <= index) await delay(5)
+      await polling({ intervalMs: 5 }).until(() => jobs.length > index)
       assert.equal((await statusOf(name)).underWay, 1)
       jobs[index]?.[index === 0 ? 'reject' : 'resolve']()
     }
-    await until(name, ({ done: count, refused }) => count === 3 && refused === 1)
+    await untilQueue(name, ({ done: count, refused }) => count === 3 && refused === 1)
     // MQTT.js waits half the keep-alive for PINGRESP, but reads no packets during a job, which may take the default `answerMs` of 60 s.
     assert((options.keepalive ?? 0) / 2 >= 60)
   })
@@ -560,7 +561,7 @@ describe('a durable queue', function () {
     for (const order of ['one', 'two']) await run('mosquitto_pub', [...at, '-t', `${name}/x`, '-m', order])
     const { stdout } = await run('mosquitto_sub', [...at, '-t', `$queue/${name}`, '-C', '2', '-v'])
     assert.equal(stdout, `${name}/x one\n${name}/x two\n`)
-    await until(name, ({ messages }) => messages === 0)
+    await untilQueue(name, ({ messages }) => messages === 0)
   })
 
   it('delivers nothing before SUBACK', async () => {
@@ -634,7 +635,7 @@ describe('a durable queue', function () {
       const first = await consumer.take('publish')
       assert.deepEqual([first.topic, first.payload[0]], ['x', 1])
       done(consumer, first.messageId)
-      await until(name, status => status.messages === 2)
+      await untilQueue(name, status => status.messages === 2)
       assert.equal(await send(`$queue/${name}/x`, 2, 5), 0)
     })
 
@@ -683,7 +684,7 @@ describe('a durable queue whose owner stops or drains', function () {
     consumer.on('message', (_, payload) => payloads.push(payload.toString()))
     await consumer.subscribeAsync('$queue/jobs', { qos: 1 })
     await mesh.startAgain(owner)
-    while (payloads.length < 2) await delay(20)
+    await until(() => payloads.length >= 2)
     assert.deepEqual(payloads, ['before', 'meanwhile'])
   })
 
@@ -697,7 +698,7 @@ describe('a durable queue whose owner stops or drains', function () {
     consumer.on('message', (_, payload) => payloads.push(payload.toString()))
     await consumer.subscribeAsync('$queue/jobs', { qos: 1 })
     await publisher.publishAsync('jobs/4', '4', { qos: 1 })
-    while (payloads.length < 4) await delay(20)
+    await until(() => payloads.length >= 4)
     assert.deepEqual(payloads, ['1', '2', '3', '4'])
   })
 })

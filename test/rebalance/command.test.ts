@@ -7,11 +7,11 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { setTimeout as delay } from 'node:timers/promises'
 import mqtt, { type MqttClient } from 'mqtt'
 import type { NodesView } from '../../src/schemas/admin/cluster.ts'
 import type { RebalanceReport } from '../../cli/rebalance/rebalancer.ts'
 import { cleanEnvironment, grapevine, runCli, type CliResult } from '../cli/run-cli.ts'
+import { until } from '../support/polling.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 
@@ -51,7 +51,7 @@ describe('grapevine rebalance', function () {
           (await node.ask<NodesView>('/api/v1/nodes')).nodes.filter(
             one => one.state === 'ready' && one.linkUp,
           ).length
-        while ((await readyCount()) < 2) await delay(50)
+        await until(async () => (await readyCount()) >= 2)
       }
       await Promise.all(
         Array.from({ length: 90 }, async (_, index) => (await connect(`offline-${index}`)).endAsync()),

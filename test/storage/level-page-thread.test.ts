@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Worker } from 'node:worker_threads'
 import type { Store } from '../../core/ports/storage/store.ts'
 import { pagesOf } from '../../src/storage/pages.ts'
+import { until } from '../support/polling.ts'
 import { openLevelStore, temporaryDir } from './harnesses.ts'
 
 const ROWS = 70_000
@@ -55,7 +56,7 @@ describe('a long scan of a LevelStore', function () {
 
   it('returns all rows in order when a worker thread reads the pages, and ends the thread afterwards', async () => {
     await scanUntilThreadServes()
-    while (runningThreads > 0) await sleep(50)
+    await until(() => runningThreads <= 0)
   })
 
   it('lets the event loop turn between pages, although the thread has read ahead', async () => {

@@ -4,11 +4,11 @@ import { once } from 'node:events'
 import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { GrapevineError, type ErrorCode } from '../../core/errors.ts'
 import { LevelStore } from '../../src/storage/level-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { put } from '../contract/store-contract.ts'
+import { polling } from '../support/polling.ts'
 import { openLevelStore, temporaryDir } from './harnesses.ts'
 
 const CHILD = join(import.meta.dirname, 'level-store-child.ts')
@@ -89,7 +89,7 @@ describe('LevelStore', function () {
       const written = await sizeOfLog()
       await clock.advance(50)
       // The store is idle, so the fsync needs its own write.
-      while ((await sizeOfLog()) === written) await sleep(1)
+      await polling({ intervalMs: 1 }).until(async () => (await sizeOfLog()) !== written)
       assert.deepEqual(commits, [1])
       const keys: string[] = []
       for await (const [key] of store.range('')) keys.push(key)

@@ -4,6 +4,7 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { EtcdEndpoint } from '../../coordination/etcd/etcd-endpoints.ts'
+import { polling } from './polling.ts'
 
 /** A private etcd on free loopback ports, in a temporary directory. */
 export interface PrivateEtcd {
@@ -180,7 +181,7 @@ async function startMember(
     restartEmpty: () => rm(join(directory, 'data'), { recursive: true }).then(start),
     pause: async () => {
       server?.kill('SIGSTOP')
-      while (server !== undefined && !(await isStopped(server))) await delay(5)
+      await polling({ intervalMs: 5 }).until(async () => server === undefined || (await isStopped(server)))
     },
     resume: () => void server?.kill('SIGCONT'),
     close,

@@ -4,10 +4,10 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import { configSchema } from '../../src/config/schema.ts'
 import { createNode } from '../../src/node/wiring/create-node.ts'
 import { openSharedCoordination } from '../../src/node/wiring/shared-coordination.ts'
+import { until } from './polling.ts'
 import { silentLogger } from './silent-logger.ts'
 
 /** Returns `/metrics` of a node with a webhook, a connector and replication enabled. */
@@ -53,7 +53,7 @@ export async function served(...paths: readonly string[]): Promise<string[]> {
   )
   try {
     // A connector reports metrics only once its queue partition is open.
-    while (!(await (await fetch(`${node.adminUrl}/metrics`)).text()).includes('connector=')) await delay(20)
+    await until(async () => (await (await fetch(`${node.adminUrl}/metrics`)).text()).includes('connector='))
     return await Promise.all(paths.map(async path => (await fetch(node.adminUrl + path)).text()))
   } finally {
     await node.stop()

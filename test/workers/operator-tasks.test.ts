@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import type {
   RemovedView,
   SessionDetailsView,
@@ -11,6 +10,7 @@ import type {
 } from '../../src/schemas/admin/sessions.ts'
 import type { LogLevelView } from '../../src/schemas/admin/node-settings.ts'
 import { runCli } from '../cli/run-cli.ts'
+import { until } from '../support/polling.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 
@@ -92,7 +92,7 @@ describe('operator tasks on a node with workers', function () {
     await connectAll()
     await node.until(() => node.stderr.match(/"client\.connected"/g)?.length === 30)
     await post('log-level', { level: 'warn', seconds: 1 })
-    while ((await node.ask<LogLevelView>('/api/v1/log-level')).level !== 'error') await delay(50)
+    await until(async () => (await node.ask<LogLevelView>('/api/v1/log-level')).level === 'error')
   })
 
   it('applies reloaded limits to connected clients, and nothing from an invalid file', async () => {

@@ -12,6 +12,7 @@ import type { StatsView } from '../../src/schemas/admin/stats.ts'
 import type { NodeStatusView } from '../../src/schemas/admin/status.ts'
 import type { TopicsView } from '../../src/schemas/admin/topics.ts'
 import { runCli, spawnCli } from '../cli/run-cli.ts'
+import { until } from '../support/polling.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { BrokerProcess, strictBarrierFlags } from '../support/broker-process.ts'
 import { processTree, untilGone } from '../support/process-tree.ts'
@@ -298,7 +299,7 @@ describe('a node with workers', function () {
     await node.stop()
     node = BrokerProcess.withFlags(dataDir)
     await node.until(() => node.adminUrl !== '')
-    while (!(await node.ask<{ ready: boolean }>('/ready')).ready) await delay(10)
+    await until(async () => (await node.ask<{ ready: boolean }>('/ready')).ready)
     await Promise.all(names(10).map(name => connectClient(name, false)))
     await untilRetired(node, 1)
     assert.equal((await node.ask<{ ready: boolean }>('/ready')).ready, true)
@@ -319,7 +320,7 @@ describe('a node with workers', function () {
     await startDeep('/proc') // read-only even for root
     await Promise.all(names(10).map(name => connectClient(name)))
     // The list is complete once the workers have connected over their mesh sockets.
-    while ((await sessions()).length < 10) await delay(100)
+    await until(async () => (await sessions()).length >= 10)
     await node.stop()
     assert.deepEqual(await socketDirs(), [])
   })
@@ -407,9 +408,5 @@ async function listeningPorts(pids: readonly number[]): Promise<Set<number>> {
 async function untilRetired(node: BrokerProcess, count: number): Promise<void> {
   // Former workers start only after the node is ready, so at first the member list does not show them.
   await node.until(() => (node.stderr.match(/"event":"worker\.retired"/g) ?? []).length === count)
-  for (;;) {
-    const { cluster } = await node.ask<NodeStatusView>('/api/v1/status')
-    if (cluster.members.length === 1) return
-    await delay(100)
-  }
+  await until(async () => (await node.ask<NodeStatusView>('/api/v1/status')).cluster.members.length === 1)
 }

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm, stat, truncate } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import * as kafka from '@platformatic/kafka'
 import type { KafkaServer } from '../../../bench/peers/kafka-server.ts'
 import type { LogFields } from '../../../core/ports/logger.ts'
 import { entriesOf } from '../../../src/connectors/sinks/kafka-batches.ts'
 import { fetchFrom } from '../../../src/connectors/sinks/kafka-fetch.ts'
+import { until } from '../../support/polling.ts'
 import { silentLogger } from '../../support/silent-logger.ts'
 import { ConnectorNode } from '../connector-node.ts'
 import { startKafka } from './kafka-records.ts'
@@ -218,7 +218,7 @@ describe('Kafka source, as its topic changes or a record fails,', function () {
           (await (await fetch(`${broker.adminUrl}/api/v1/connectors/${topic}`)).json()) as {
             imported?: number
           }
-        while (((await status()).imported ?? 0) < 15_000) await pause(100)
+        await until(async () => ((await status()).imported ?? 0) >= 15_000)
         assert.partialDeepStrictEqual(await status(), { imported: 15_000, importsDropped: 0 })
       } finally {
         await broker.kill()

@@ -12,6 +12,7 @@ import type { CoordinationEvent, CoordinationOutcome } from '../../../core/ports
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { SystemRandom } from '../../../src/system/system-random.ts'
 import { coordinationStoreContract } from '../../contract/coordination-store-contract.ts'
+import { until } from '../../support/polling.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../../support/private-etcd.ts'
 import { refusingPort, type RefusingPort } from '../../support/refusing-port.ts'
 import { RecordingLogger } from '../support/recording-logger.ts'
@@ -152,9 +153,9 @@ describe('EtcdCoordinationStore on a real etcd', function () {
     const isSaid = (text: string): boolean => logger.lines.some(line => line.includes(text))
     await heard.until(() => resets.every(({ value }) => value === 1))
     await etcd.kill()
-    while (!isSaid('watch failed')) await sleep(20)
+    await until(() => isSaid('watch failed'))
     await etcd.restart()
-    while (!isSaid('watch recovered')) await sleep(20)
+    await until(() => isSaid('watch recovered'))
     assert.ok(resets.every(({ value }) => value > 1))
     assert.deepEqual(
       logger.lines.map(line => line.replace(/ \{.*/, '')).filter(line => line.includes('watch')),
