@@ -39,7 +39,7 @@ export interface PeerCertificate {
   readonly alternativeName: string | undefined
   /** SHA-256 in lower-case hexadecimal. */
   readonly fingerprint: string
-  /** The whole certificate in DER. */
+  /** The whole certificate in DER. Encode it as PEM for Node's `X509Certificate`, which would prefer PEM text embedded in a field. */
   readonly raw: Uint8Array
 }
 

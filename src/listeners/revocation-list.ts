@@ -16,11 +16,13 @@ const INTEGER = 0x02
 const UTC_TIME = 0x17
 const GENERALIZED_TIME = 0x18
 const SEQUENCE = 0x30
-/** The context-specific tag `[0]`, constructed. */
+/** The context-specific tags `[0]` and `[3]`, constructed. */
 const FIELD_0 = 0xa0
+const FIELD_3 = 0xa3
 
 /** An object identifier. This file writes each one as its DER content in hexadecimal, without tag and length. */
 const ISSUING_DISTRIBUTION_POINT = '551d1c'
+const CRL_DISTRIBUTION_POINTS = '551d1f'
 const AUTHORITY_KEY_IDENTIFIER = '551d23'
 const RSA_PSS = '2a864886f70d01010a'
 /** Digest names by object identifier, for signature algorithms (RSA, ECDSA, EdDSA) and for the hashes of RSA-PSS. */
@@ -47,9 +49,8 @@ export interface CertificateId {
   readonly subject: string
 }
 
-export function certificateId({ raw }: X509Certificate): CertificateId {
-  const [signed] = children(children({ content: raw })[0])
-  const [serial, , issuer, , subject] = children(signed).filter(({ tag }) => tag !== FIELD_0)
+export function certificateId(certificate: X509Certificate): CertificateId {
+  const [serial, , issuer, , subject] = signedFields(certificate).filter(({ tag }) => tag !== FIELD_0)
   return { issuer: nameOf(issuer), serial: hexOf(serial), subject: nameOf(subject) }
 }
 
@@ -110,12 +111,35 @@ export class RevocationList {
         return id === AUTHORITY_KEY_IDENTIFIER || fields[1]?.tag !== BOOLEAN
       return children(children(fields.at(-1))[0]).every(scope => {
         if (scope.tag === FIELD_0)
-          return children(children(scope)[0]).some(name => certificate.raw.includes(name.encoded))
+          return distributionPointsOf(certificate).some(name => pointNames(scope).includes(name))
         // [1] is onlyContainsUserCerts, [2] is onlyContainsCACerts.
         return scope.tag === (certificate.ca ? 0x82 : 0x81)
       })
     })
   }
+}
+
+function signedFields({ raw }: X509Certificate): Element[] {
+  const [signed] = children(children({ content: raw })[0])
+  return children(signed)
+}
+
+/** Returns the names of all CRL distribution points of a certificate. */
+function distributionPointsOf(certificate: X509Certificate): string[] {
+  const [extensions] = children(signedFields(certificate).find(({ tag }) => tag === FIELD_3))
+  const extension = children(extensions)
+    .map(children)
+    .find(([id]) => hexOf(id) === CRL_DISTRIBUTION_POINTS)
+  const [points] = children(extension?.at(-1))
+  return children(points)
+    .flatMap(children)
+    .filter(({ tag }) => tag === FIELD_0)
+    .flatMap(pointNames)
+}
+
+/** Returns each name of a `distributionPoint` field as DER in hexadecimal. */
+function pointNames(point: Element): string[] {
+  return children(children(point)[0]).map(({ encoded }) => encoded.toString('hex'))
 }
 
 /** Normalizes a distinguished name for comparison, ignoring ASCII case, redundant spaces and string type tags. Text is not transcoded. */

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { truncateSync } from 'node:fs'
 import { connect } from 'node:tls'
@@ -83,6 +84,35 @@ describeBothEngines('client certificates', function (engine) {
     pki.write('crls', crls)
     ;(await listener?.reload())?.()
   }
+
+  describe('with another certificate embedded as PEM text', () => {
+    const embedding = (name: string): string[] => [
+      `1.2.3.4=ASN1:FORMAT:HEX,OCTETSTRING:${Buffer.from(`\n${pki.pem(name)}`).toString('hex')}`,
+    ]
+
+    before(() => pki.issue('carrier', { by: 'root', extensions: embedding('direct') }))
+
+    it('keep their own identity', async () => {
+      await start(['root'])
+      const certificate = await present(['carrier'])
+      assert.equal(certificate?.commonName, 'carrier')
+      assert.deepEqual(certificate.raw, new X509Certificate(pki.pem('carrier')).raw)
+    })
+
+    it('are revoked by a reload', async () => {
+      await start(['root'], pki.crl('root'))
+      assert.equal(await faultOf('carrier'), 'valid')
+      await reload(pki.crl('root', { revoked: ['carrier'] }))
+      assert.match(streams[0]?.certificate?.fault ?? '', /was revoked/)
+    })
+
+    it('are revoked as intermediate CAs', async () => {
+      pki.issue('carrier-ca', { by: 'root', isCa: true, extensions: embedding('issuing') })
+      pki.issue('carried', { by: 'carrier-ca' })
+      await start(['root'], pki.crl('carrier-ca') + pki.crl('root', { revoked: ['carrier-ca'] }))
+      assert.match(await faultOf('carried', 'carrier-ca'), /was revoked/)
+    })
+  })
 
   it('are checked against every CRL in the file, in any order', async () => {
     const crls = [pki.crl('issuing', { revoked: ['retired'] }), pki.crl('root', { revoked: ['sibling'] })]
@@ -170,6 +200,18 @@ describeBothEngines('client certificates', function (engine) {
       pki.issue('pointing', { by: 'issuing', extensions: ['crlDistributionPoints=URI:http://ca.invalid/1'] })
       await start(['root', 'issuing'], pki.crl('issuing', { extensions: partition('http://ca.invalid/1') }))
       assert.equal(await faultOf('pointing'), 'valid')
+    })
+
+    it('are invalid if the distribution point of the CRL is embedded in another extension', async () => {
+      pki.issue('quoting', {
+        by: 'issuing',
+        extensions: [
+          'crlDistributionPoints=URI:http://ca.invalid/2',
+          'subjectAltName=URI:http://ca.invalid/1',
+        ],
+      })
+      await start(['root', 'issuing'], pki.crl('issuing', { extensions: partition('http://ca.invalid/1') }))
+      assert.match(await faultOf('quoting'), /no CRL/)
     })
 
     it('are valid with CRLs signed by RSA, RSA-PSS and Ed25519', async () => {

@@ -40,12 +40,18 @@ export function clientChain({
 }: HandshakeResult): ClientChain | undefined {
   if (leaf === undefined) return undefined
   return {
-    leaf: new X509Certificate(leaf),
+    leaf: fromDer(leaf),
     issuers: parsed(issuers),
     code: verifyError === 0 ? undefined : (VERIFY_CODES[verifyError] ?? 'UNSPECIFIED'),
   }
 }
 
 function* parsed(certificates: readonly Buffer[]): Generator<X509Certificate> {
-  for (const der of certificates) yield new X509Certificate(der)
+  for (const der of certificates) yield fromDer(der)
+}
+
+/** `X509Certificate` searches its input for PEM first, so given DER it would return an unverified certificate embedded in any field. */
+function fromDer(der: Buffer): X509Certificate {
+  const lines = der.toString('base64').replace(/.{1,64}/g, '$&\n')
+  return new X509Certificate(`-----BEGIN CERTIFICATE-----\n${lines}-----END CERTIFICATE-----\n`)
 }
