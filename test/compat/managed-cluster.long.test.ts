@@ -3,10 +3,12 @@ import { join } from 'node:path'
 import { grapevine } from '../cli/run-cli.ts'
 import { eachWithCluster, VOTERS, type ManagedCluster } from '../managed-etcd/managed-cluster.ts'
 import { releasedSoftware } from './released-software.ts'
-import { clusterBackups, readRelease } from './released.ts'
+import { clusterBackups, readRelease, releases } from './released.ts'
 import { assertManagedContents, fillManagedCluster, managedSettings } from './stored-managed.ts'
 
 for (const release of readdirSync(clusterBackups)) {
+  const tag = release === releases.at(-1) ? ' @ci' : ''
+
   describe(`a cluster of release ${release} with managed etcd, three replicas, users, tenants and rules`, function () {
     this.timeout(600_000)
     let cluster: ManagedCluster
@@ -15,7 +17,7 @@ for (const release of readdirSync(clusterBackups)) {
       cluster.sections = managedSettings
     })
 
-    it('is restored from its backup @ci', async () => {
+    it(`is restored from its backup${tag}`, async () => {
       await cluster.form()
       await Promise.all(VOTERS.map(id => cluster.cli(id, 'restore', join(clusterBackups, release))))
       await Promise.all(VOTERS.map(id => cluster.stop(id)))
@@ -30,7 +32,7 @@ for (const release of readdirSync(clusterBackups)) {
       cluster.program = grapevine
     }
 
-    it('starts on its data directories @ci', async () => {
+    it(`starts on its data directories${tag}`, async () => {
       await runReleaseAndCrash()
       await cluster.start(...VOTERS)
       await assertManagedContents(await cluster.ready('b'))

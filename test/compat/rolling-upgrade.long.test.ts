@@ -44,7 +44,8 @@ describe('a rolling upgrade under load', function () {
   for (const [release, version, tag] of [
     ['cd82b21', '0.1.0', ''],
     ['114a115', '0.2.0', ''],
-    ['54f231d', '0.3.0', ' @ci'],
+    ['54f231d', '0.3.0', ''],
+    ['7f2782d', '0.4.0', ' @ci'],
   ] as const) {
     it(`from ${release} loses nothing, with a failover while versions are mixed${tag}`, async () => {
       cluster = await LoadedCluster.start({ software: await softwareOf(release) }, DEFAULT_SETTINGS)
