@@ -113,11 +113,12 @@ async function runSeed(
   seed: number,
   run: (options: ChaosOptions) => Promise<ChaosResult>,
 ): Promise<SeedRun> {
-  const { nodes, workers, minutes, isRoaming, isOperated, copies, copiesMin, hasUsers } = plan
+  const { nodes, workers, minutes, isRoaming, isOperated, copies, copiesMin, hasUsers, hasDeviceStatus } =
+    plan
   const { hasQueues, hasConnectors, hasRetained, hasDevices, hasPowerCuts, hasMachineFaults, keptFaults } =
     plan
   const options = {
-    ...{ seed, nodes, workers, minutes, isRoaming, isOperated, copies, copiesMin, hasUsers },
+    ...{ seed, nodes, workers, minutes, isRoaming, isOperated, copies, copiesMin, hasUsers, hasDeviceStatus },
     ...{ hasQueues, hasConnectors, hasRetained, hasDevices, hasPowerCuts, hasMachineFaults, keptFaults },
   }
   const result = await run(options)
@@ -189,6 +190,7 @@ function failureOf(
     ...(plan.hasConnectors === true ? ['--connectors'] : []),
     ...(plan.hasRetained === true ? ['--retained'] : []),
     ...(plan.hasDevices === true ? ['--devices'] : []),
+    ...(plan.hasDeviceStatus === true ? ['--device-status'] : []),
     ...(plan.hasUsers === true ? ['--users'] : []),
     ...(plan.hasPowerCuts === true ? ['--power-cuts'] : []),
     ...(plan.hasMachineFaults === true ? ['--machine-faults'] : []),

@@ -22,8 +22,9 @@ import { QueueWorkload, simulatedQueues } from './queue-workload.ts'
 import { watchQueues } from './queue-watch.ts'
 import { retainedSettings, RetainedWorkload } from './retained-workload.ts'
 import { waitForQuiescence, SETTLE_STEP_MS } from './quiescence.ts'
+import { STATUS_FILTER, StatusWorkload } from './status-workload.ts'
 import { NAMESPACES, userQueues, UserWorkload } from './user-workload.ts'
-import { Workload } from './workload.ts'
+import { deviceAutoSubscribe, Workload } from './workload.ts'
 
 export interface ChaosOptions {
   readonly seed: number
@@ -46,6 +47,8 @@ export interface ChaosOptions {
   readonly hasRetained?: boolean | undefined
   /** Adds devices that are mostly offline, and makes starting nodes defer the verification of nearly all idle sessions. */
   readonly hasDevices?: boolean | undefined
+  /** Adds devices that report their status with a retained message and a retained will. */
+  readonly hasDeviceStatus?: boolean | undefined
   /** Adds users and tenants, whose access an operator revokes and restores. */
   readonly hasUsers?: boolean | undefined
   /** Adds power cuts, which lose a machine's latest writes. Needs replication. */
@@ -127,6 +130,8 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
       ? new ConnectorWorkload(world, work.routedMs, options.isRoaming)
       : undefined
   const retainedWork = options.hasRetained === true ? new RetainedWorkload(world) : undefined
+  const statusWork =
+    options.hasDeviceStatus === true ? new StatusWorkload(world, options.isRoaming) : undefined
   const namespaces =
     options.hasUsers === true
       ? NAMESPACES.map(tenant => new UserWorkload(world, tenant, options.isRoaming))
@@ -142,6 +147,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
   queueWork?.start()
   connectorWork?.start()
   retainedWork?.start()
+  statusWork?.start()
   for (const namespace of namespaces) namespace.start()
   const { unsettled, retained } = await withinEventBudget(async () => {
     await clock.advance(QUIET_MS)
@@ -153,18 +159,30 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     queueWork?.windDown()
     connectorWork?.windDown()
     retainedWork?.windDown()
+    statusWork?.windDown()
     for (const namespace of namespaces) namespace.windDown()
     const unsettled = await waitForQuiescence(
       world,
-      [workload, queueWork, connectorWork, retainedWork, ...namespaces],
-      [history, work?.history, retainedWork?.history, ...namespaces.map(namespace => namespace.history)],
+      [workload, queueWork, connectorWork, retainedWork, statusWork, ...namespaces],
+      [
+        history,
+        work?.history,
+        retainedWork?.history,
+        statusWork?.history,
+        ...namespaces.map(namespace => namespace.history),
+      ],
     )
+    if (unsettled.length === 0) await statusWork?.waitForWills()
     return { unsettled, retained: unsettled.length === 0 ? await readRetained(world, 'r/#') : [] }
   })
   const longLived = retainedWork && {
     history: retainedWork.history,
     lostMachines: world.machines.reduce((sum, [first]) => sum + (first?.lostMachines ?? 0), 0),
     values: unsettled.length === 0 ? await readRetained(world, 'k/#') : [],
+  }
+  const deviceStatus = statusWork && {
+    history: statusWork.history,
+    values: unsettled.length === 0 ? await readRetained(world, STATUS_FILTER) : [],
   }
   const plannedFaults = faults.map(fault => ({
     fromMs: fault.atMs,
@@ -179,6 +197,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     work,
     connectors: connectorWork?.outcome,
     longLived,
+    deviceStatus,
     namespaces,
     uncaughtErrors: world.uncaughtErrors,
     unsettled,
@@ -288,6 +307,7 @@ function makeWorld({
     ],
     users: hasUsers ? { acls: [] } : undefined,
     retained: { ...(hasRetained && retainedSettings(seed)), isIndexShared: seed % 4 < 2 },
+    autoSubscribe: hasDevices ? deviceAutoSubscribe : [],
     verificationStep: hasDevices ? 1 : undefined,
     latency: latencies[seed % latencies.length] as LatencyProfile,
     gossip: { lost: seed % 4 === 0 ? 0.3 : 0.02, doubled: 0.05, delayMs: 10 },

@@ -26,6 +26,9 @@ const DEVICES = 36
 const DEVICE_AWAKE_MS_MAX = 5000
 const DEVICE_ASLEEP_MS_MAX = 20_000
 
+/** The value of `sessions.autoSubscribe` in runs with devices. */
+export const deviceAutoSubscribe = [{ filter: 'inbox/%c', qos: 1 }] as const
+
 interface Publisher {
   readonly client: SimClient
   readonly qos: QoS
@@ -86,7 +89,10 @@ export class Workload {
    */
   addDevices(): void {
     for (let i = 0; i < DEVICES; i++) {
-      const device = this.addClient(`device-${i}`, { cleanStart: i % 9 === 0 })
+      const device = this.addClient(`device-${i}`, {
+        cleanStart: i % 9 === 0,
+        autoSubscription: { filter: `inbox/device-${i}`, qos: 1, barrier: 'settled' },
+      })
       device.subscribe({ filter: `d/${i}/command`, qos: 1, barrier: 'all' })
       device.subscribe({ filter: `d/${i}/update/#`, qos: 2, barrier: 'all' })
       if (i % 4 === 0) device.subscribe({ filter: 'd/all', qos: 1, barrier: 'all' })
@@ -99,6 +105,8 @@ export class Workload {
     }
     const client = this.addClient('commander', {})
     this.#publishers.push({ client, qos: 2, intervalMs: 400, topic, isRetainer: false })
+    const inbox = (): string => `inbox/device-${this.#random.uint32() % DEVICES}`
+    this.#publishers.push({ client, qos: 1, intervalMs: 800, topic: inbox, isRetainer: false })
   }
 
   start(): void {

@@ -5,6 +5,7 @@ import type { Checker, Outcome, Violation } from './checker.ts'
 import { comesToRest } from './comes-to-rest.ts'
 import { connectorsDeliver } from './connectors-deliver.ts'
 import { damageIsDetected } from './damage-detected.ts'
+import { deviceStatusIsCorrect } from './device-status.ts'
 import { noNeedlessDuplicates } from './duplicates.ts'
 import { exactlyOnce } from './exactly-once.ts'
 import { expires } from './expiry.ts'
@@ -38,6 +39,7 @@ const checkers: Readonly<Record<string, Checker>> = {
   'retained-survives': retainedSurvives,
   'retained-order': retainedInOrder,
   wills: willsFire,
+  'device-status': deviceStatusIsCorrect,
   'shared-groups': sharedGroupsServe,
   'flow-control': flowControlHolds,
   expiry: expires,

@@ -80,6 +80,8 @@ export interface Outcome {
   readonly namespaces?: readonly NamespaceOutcome[]
   /** The outcome of the retained workload; absent if the run has none. */
   readonly longLived?: RetainedOutcome | undefined
+  /** The outcome of the device status workload; absent if the run has none. */
+  readonly deviceStatus?: Pick<RetainedOutcome, 'history' | 'values'> | undefined
   /** Uncaught exceptions and unhandled rejections. */
   readonly uncaughtErrors: readonly string[]
   /** Everything that had not settled when the run timed out, or the event budget error; empty if the cluster became quiescent. */

@@ -1,7 +1,7 @@
 import { payloadOf } from '../clients/history.ts'
 import { type Checker, seconds, type Violation } from './checker.ts'
 
-const AHEAD_MAX_MS = 500
+export const AHEAD_MAX_MS = 500
 
 /**
  * Invariant 10: at the end, all nodes have the same retained messages, and none that was replaced or deleted after its

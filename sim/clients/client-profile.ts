@@ -15,6 +15,10 @@ export interface ClientProfile {
   readonly expirySeconds: number
   readonly willDelaySeconds: number | undefined
   readonly isWillRetained?: boolean
+  /** The topic of a retained will ("offline"), and of a retained message ("online") that follows each CONNACK. */
+  readonly statusTopic?: string
+  /** A subscription that the client expects from `sessions.autoSubscribe`, and never requests. */
+  readonly autoSubscription?: DesiredSubscription
   /** The node this client connects to, unless `SimClient.connect` names another; undefined means any node. */
   readonly home?: NodeId | undefined
   /**

@@ -73,6 +73,11 @@ export class ClientSubscriptions {
       this.#active.clear()
     }
     this.#requests.clear()
+    const { autoSubscription } = this.#profile
+    if (autoSubscription !== undefined && !this.#active.has(fullFilter(autoSubscription))) {
+      this.#desired.set(fullFilter(autoSubscription), autoSubscription)
+      this.#granted(autoSubscription)
+    }
     // End subscriptions that are no longer desired: their UNSUBSCRIBE may have been lost, or never sent if the client was offline.
     for (const [key, { filter, group, qos, barrier }] of this.#active) {
       if (this.#desired.has(key)) continue

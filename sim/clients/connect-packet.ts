@@ -8,8 +8,29 @@ export const RECEIVE_MAX = 10
 /** Keep-alive of the simulated clients. It is longer than their own timeout for a silent broker, which therefore fires first. */
 const KEEP_ALIVE_SECONDS = 30
 
+/** Returns the will of the client's connection. Its payload identifies the connection. */
+export function willOf(
+  { clientId, statusTopic, willDelaySeconds }: ClientProfile,
+  connectionNumber: number,
+): WillRecord | undefined {
+  if (willDelaySeconds === undefined) return undefined
+  return {
+    topic: statusTopic ?? `w/${clientId}`,
+    payload: `will:${clientId}:${connectionNumber}`,
+    delaySeconds: willDelaySeconds,
+  }
+}
+
 export function connectPacket(
-  { clientId, username, cleanStart, expirySeconds, version, isWillRetained = false }: ClientProfile,
+  {
+    clientId,
+    username,
+    cleanStart,
+    expirySeconds,
+    version,
+    statusTopic,
+    isWillRetained = false,
+  }: ClientProfile,
   will: WillRecord | undefined,
 ): IConnectPacket {
   const isVersion5 = version === 5
@@ -27,7 +48,7 @@ export function connectPacket(
         topic: will.topic,
         payload: Buffer.from(will.payload),
         qos: 2,
-        retain: isWillRetained,
+        retain: isWillRetained || statusTopic !== undefined,
         ...(isVersion5 && { properties: { willDelayInterval: will.delaySeconds } }),
       },
     }),

@@ -12,7 +12,7 @@ import type { QoS } from '../../core/qos.ts'
 import type { ClientSocket } from '../world/client-socket.ts'
 import type { ClientProfile, ClientWorld, DesiredSubscription, ConsumerResponse } from './client-profile.ts'
 import { ClientSubscriptions } from './client-subscriptions.ts'
-import { connectPacket, RECEIVE_MAX } from './connect-packet.ts'
+import { connectPacket, RECEIVE_MAX, willOf } from './connect-packet.ts'
 import {
   type AcknowledgementRecord,
   type ConnectionRecord,
@@ -20,7 +20,6 @@ import {
   payloadOf,
   type PublishRecord,
   unpadded,
-  type WillRecord,
 } from './history.ts'
 import { describePacket } from './packet-description.ts'
 
@@ -183,13 +182,10 @@ export class SimClient {
 
   #dial(nodeId?: NodeId): void {
     const { clock, history, nodeIds, trace } = this.#world
-    const { clientId, cleanStart, expirySeconds, version, willDelaySeconds } = this.profile
+    const { clientId, cleanStart, expirySeconds, version } = this.profile
     const chosen = nodeId ?? this.profile.home ?? nodeIds[this.#random.uint32() % nodeIds.length] ?? ''
     const number = history.connections.length + 1
-    const will: WillRecord | undefined =
-      willDelaySeconds === undefined
-        ? undefined
-        : { topic: `w/${clientId}`, payload: `will:${clientId}:${number}`, delaySeconds: willDelaySeconds }
+    const will = willOf(this.profile, number)
     const record: ConnectionRecord = {
       number,
       clientId,
@@ -312,6 +308,8 @@ export class SimClient {
       else this.#sendPublish(line, record, packetId, true)
     }
     this.#subscriptions.resume(line.record.sessionPresent)
+    const { statusTopic } = this.profile
+    if (statusTopic !== undefined) this.publish(statusTopic, 1, { retain: true })
   }
 
   #acknowledged(line: ConnectionState, packet: Packet & { cmd: 'puback' | 'pubrec' | 'pubcomp' }): void {

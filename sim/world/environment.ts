@@ -24,7 +24,7 @@ import { RequestNetwork } from './member-requests.ts'
 import { LateTails } from './late-tails.ts'
 import { MeshNetwork } from './mesh-network.ts'
 import { type LatencyProfile, NetworkConditions } from './network-conditions.ts'
-import type { RetainedSettings } from './node-options.ts'
+import type { AutoSubscribe, RetainedSettings } from './node-options.ts'
 import { SimCapacity } from './sim-capacity.ts'
 import type { StoreAvailability, StoreClientContext } from './store-client.ts'
 import { Trace } from './trace.ts'
@@ -49,6 +49,7 @@ export interface WorldOptions {
   readonly queues?: readonly QueueOptions[]
   /** Enables the directory and tenants. `acls` apply besides the roles, like an ACL file or an `authorize` hook. */
   readonly users?: { readonly acls: readonly RuleSource[] } | undefined
+  readonly autoSubscribe?: AutoSubscribe
   readonly presenceEvents?: boolean
   readonly retained?: RetainedSettings
   /** See `MqttOptions.verificationStep`. */
@@ -107,6 +108,7 @@ export abstract class Environment {
   readonly copiesMin: number
   readonly queues: readonly QueueOptions[]
   readonly users: WorldOptions['users']
+  readonly autoSubscribe: AutoSubscribe
   readonly presenceEvents: boolean
   readonly retained: RetainedSettings
   readonly verificationStep: number | undefined
@@ -134,6 +136,7 @@ export abstract class Environment {
     copiesMin = 1,
     queues = [],
     users,
+    autoSubscribe = [],
     presenceEvents = false,
     retained = {},
     verificationStep,
@@ -145,6 +148,7 @@ export abstract class Environment {
     this.copiesMin = copiesMin
     this.queues = queues
     this.users = users
+    this.autoSubscribe = autoSubscribe
     this.presenceEvents = presenceEvents
     this.retained = retained
     this.verificationStep = verificationStep

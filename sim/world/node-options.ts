@@ -15,6 +15,8 @@ export type RetainedSettings = Partial<
   Pick<BrokerOptions['mqtt'], 'retainedTombstoneTtlMs' | 'retainedBytesMax' | 'retainedMessagesMax'>
 > & { isIndexShared?: boolean }
 
+export type AutoSubscribe = NonNullable<BrokerOptions['mqtt']['autoSubscribe']>
+
 /** Removes the suffix that a member takes after a failover: `node-0.w1` for `node-0.w1.2`. */
 export function withoutSuffix(name: NodeId): NodeId {
   return name.replace(/\.\d+$/, '')
@@ -26,13 +28,14 @@ interface NodeSettings {
   readonly presenceEvents: boolean
   readonly retained: RetainedSettings
   readonly verificationStep: number | undefined
+  readonly autoSubscribe: AutoSubscribe
   readonly alwaysRelays?: boolean
 }
 
 /** Returns the options of a simulated broker. Its session queue and outbox limits are set high, so that no run loses messages to them. */
 export function nodeOptions(
   nodeId: NodeId,
-  { mode, presenceEvents, retained, verificationStep, alwaysRelays = false }: NodeSettings,
+  { mode, presenceEvents, retained, verificationStep, autoSubscribe, alwaysRelays = false }: NodeSettings,
 ): BrokerOptions {
   return {
     nodeId,
@@ -91,6 +94,7 @@ export function nodeOptions(
       sysIntervalMs: 0,
       presenceEvents,
       verificationStep,
+      autoSubscribe,
       suspendHoldMs: 30_000,
     },
   }

@@ -76,6 +76,7 @@ describe('the options of a simulated run', () => {
     json: false,
     retained: false,
     devices: false,
+    'device-status': false,
     'power-cuts': false,
     'machine-faults': false,
     users: false,

@@ -26,6 +26,8 @@ const blocks = [
     seeds: 1,
   },
   { nodes: 3, isRoaming: true, isOperated: true, hasConnectors: true, copies: 2, from: 1, seeds: 1 },
+  // Workers share a retained index if `seed % 4 < 2`.
+  { nodes: 3, workers: 2, isRoaming: true, hasRetained: true, copies: 2, from: 1, seeds: 1 },
 ]
 /** A generous real-time limit, after which a hung simulation fails its test. It allows for running at a low priority. */
 const TIMEOUT_MS = 1_490_000
@@ -42,8 +44,9 @@ describe('Chaos runs on simulated clusters', () => {
     const connectors = block.hasConnectors === true ? ', with connectors' : ''
     const retained = block.hasRetained === true ? ', with long-lived retained messages' : ''
     const devices = block.hasDevices === true ? ', with mostly offline devices' : ''
+    const workers = 'workers' in block ? ', with workers that share a retained index' : ''
     const powerCuts = block.hasPowerCuts === true ? ' and power cuts' : ''
-    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${connectors}${retained}${devices}${nodeLoss}${powerCuts}`, async function () {
+    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${connectors}${retained}${devices}${workers}${nodeLoss}${powerCuts}`, async function () {
       this.timeout(TIMEOUT_MS)
       const plan = {
         minutes: 1,

@@ -57,6 +57,11 @@ export const runOptions = {
     describe:
       'add long-lived retained messages, and shutdowns that outlast tombstones; best with --minutes 2',
   },
+  'device-status': {
+    type: 'boolean',
+    default: false,
+    describe: 'add devices with a retained "online" message and a retained "offline" will',
+  },
   devices: {
     type: 'boolean',
     default: false,
@@ -103,6 +108,7 @@ export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosO
     hasConnectors: argv.connectors,
     hasRetained: argv.retained,
     hasDevices: argv.devices,
+    hasDeviceStatus: argv['device-status'],
     hasUsers: argv.users,
     hasPowerCuts,
     hasMachineFaults: argv['machine-faults'],

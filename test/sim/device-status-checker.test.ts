@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict'
+import { check } from '../../sim/checkers/all-checkers.ts'
+import type { Outcome } from '../../sim/checkers/checker.ts'
+import { OutcomeBuilder } from './support/outcome-builder.ts'
+
+const ONLINE = 'pump-1'
+const OFFLINE = 'will:pump:2'
+const topic = 'status/pump'
+const will = { topic, payload: OFFLINE, delaySeconds: 0 }
+
+/** Returns a run in which a subscriber received `payloads` about a device. */
+function runWith(device: 'connected' | 'absent', payloads: readonly string[]): OutcomeBuilder {
+  const run = new OutcomeBuilder()
+  const watcher = run.connect('watcher', 'a', 0)
+  run.subscribe(watcher, 'status/+', 10)
+  const connection = run.connect('pump', 'b', 100, { will, closedMs: device === 'absent' ? 500 : undefined })
+  const publish = run.publish(connection, 1, 110, { topic })
+  for (const payload of payloads) run.deliver(watcher, publish, 1000, { payload })
+  return run
+}
+
+/** `retained` has each node's retained payload. */
+function violations(
+  run: OutcomeBuilder,
+  retained: readonly (string | undefined)[],
+  more: Partial<Outcome> = {},
+): string {
+  const values = retained.map(payload => new Map(payload === undefined ? [] : [[topic, payload]]))
+  return check({ ...new OutcomeBuilder().build(), deviceStatus: { history: run.history, values }, ...more })
+    .map(({ detail }) => detail)
+    .join('\n')
+}
+
+describe('The device status checker', () => {
+  it('accepts a connected device that is online, and an absent one that is offline', () => {
+    assert.equal(violations(runWith('connected', [OFFLINE, ONLINE]), [ONLINE, ONLINE]), '')
+    assert.equal(violations(runWith('absent', [ONLINE, OFFLINE]), [OFFLINE, OFFLINE]), '')
+  })
+
+  it('reports a will that reaches a subscriber after the device has returned', () => {
+    assert.match(
+      violations(runWith('connected', [ONLINE, OFFLINE]), [ONLINE]),
+      /but watcher has will:pump:2$/,
+    )
+  })
+
+  it('reports a subscriber that missed the will, or every message', () => {
+    assert.match(violations(runWith('absent', [ONLINE]), [OFFLINE]), /but watcher has pump-1$/)
+    assert.match(violations(runWith('absent', []), [OFFLINE]), /but watcher has nothing$/)
+  })
+
+  it('reports a wrong or missing retained message on a single node', () => {
+    const run = runWith('connected', [ONLINE])
+    assert.match(violations(run, [ONLINE, OFFLINE]), /but retained store 1 has will:pump:2$/)
+    assert.match(violations(run, [undefined, ONLINE]), /but retained store 0 has nothing$/)
+    assert.match(violations(runWith('absent', [OFFLINE]), [ONLINE]), /but retained store 0 has pump-1$/)
+  })
+
+  it('does not count an unanswered CONNECT as a return', () => {
+    const run = runWith('absent', [OFFLINE])
+    run.connect('pump', 'a', 2000, { will, reasonCode: undefined })
+    assert.equal(violations(run, [OFFLINE]), '')
+  })
+
+  it('still checks the subscriber after a clock jump', () => {
+    const found = violations(runWith('absent', [ONLINE]), [ONLINE], { clockAheadMs: 501 })
+    assert.match(found, /but watcher has pump-1$/)
+  })
+})
