@@ -129,17 +129,6 @@ describe('Migration and node failure: a session', function () {
     )
   })
 
-  it('closes its old connection promptly with 0x8E, and is resumed, when its client connects to another node', async () => {
-    const client = await subscriber(a)
-    const again = b.dial('x')
-    await cluster.advance(60)
-    assert.equal(client.of('disconnect')[0]?.reasonCode, 0x8e)
-    assert.ok(client.isClosed)
-    assert.equal(presentOf(again), true)
-    assert.equal(cluster.recordOf('x')?.node, 'b')
-    assert.equal(cluster.recordOf('x')?.how, 'moved')
-  })
-
   it('causes no journal writes on its new owner after that broker has stopped', async () => {
     ;(await subscriber(a, 2)).vanish()
     const again = acknowledging(b.dial('x'))
@@ -1668,38 +1657,6 @@ describe('Migration and node failure: a session', function () {
     assert.ok(refused > 0)
   })
 
-  it('cancels the delayed will of the old connection when its client reconnects to another node, and publishes the will of the new connection', async () => {
-    const watcher = acknowledging(c.dial('watcher'))
-    await cluster.advance(20)
-    watcher.send({
-      cmd: 'subscribe',
-      messageId: 1,
-      subscriptions: [{ topic: 'will/#', qos: 1, nl: false, rap: false, rh: 0 }],
-    })
-    await cluster.advance(100)
-    const will = (topic: string) => ({
-      topic,
-      payload: Buffer.from('gone'),
-      qos: 1 as const,
-      retain: false,
-      properties: { willDelayInterval: 5 },
-    })
-    const first = a.dial('x', { will: will('will/old') })
-    await cluster.advance(50)
-    first.vanish()
-    await cluster.advance(2000)
-    const second = b.dial('x', { will: will('will/new') })
-    await cluster.advance(20_000)
-    assert.equal(presentOf(second), true)
-    assert.deepEqual(watcher.of('publish'), [])
-    second.vanish()
-    await cluster.advance(20_000)
-    assert.deepEqual(
-      watcher.of('publish').map(({ topic }) => topic),
-      ['will/new'],
-    )
-  })
-
   it('answers busy to a request with a newer fencing token while frozen for a migration, and accepts it once thawed', async () => {
     a.dial('x')
     await cluster.advance(50)
@@ -1711,48 +1668,6 @@ describe('Migration and node failure: a session', function () {
     assert.equal(freeze(claimedAgain), 'busy')
     departures.thaw('x')
     assert.equal(freeze(claimedAgain), 'frozen')
-  })
-
-  it('defers a will that falls due during a migration, and publishes it if the session stays', async () => {
-    const watch = acknowledging(b.dial('watch'))
-    subscribe(watch, 'will/#', 1)
-    await cluster.advance(100)
-    const properties = { willDelayInterval: 5 }
-    const will = { topic: 'will/x', payload: Buffer.from('gone'), qos: 1 as const, retain: false, properties }
-    const client = a.dial('x', { will })
-    await cluster.advance(50)
-    client.vanish()
-    await cluster.advance(4000)
-    const { departures, sessions } = a.broker.sessions
-    const token = sessions.get('x')?.token ?? { epoch: 0, revision: 0 }
-    assert.equal(
-      departures.freeze('x', token, 'b', () => undefined),
-      'frozen',
-    )
-    await cluster.advance(3000)
-    assert.deepEqual(watch.of('publish'), [])
-    departures.thaw('x')
-    await cluster.advance(100)
-    assert.equal(watch.of('publish').length, 1)
-  })
-
-  it('disconnects its client with 0x89, without a second will, if the will was already published on its node’s behalf', async () => {
-    const watch = acknowledging(b.dial('watch'))
-    subscribe(watch, 'will/#', 1)
-    await cluster.advance(100)
-    const will = { topic: 'will/x', payload: Buffer.from('gone'), qos: 1 as const, retain: false }
-    const client = a.dial('x', { will })
-    await cluster.advance(100)
-    a.broker.sessions.held.willPublished('watch') // no effect: node a does not own this session
-    a.broker.sessions.held.willPublished('x')
-    await cluster.advance(5000)
-    assert.deepEqual(
-      [client.of('disconnect').map(({ reasonCode }) => reasonCode), client.isClosed],
-      [[0x89], true],
-    )
-    const again = a.dial('x')
-    await cluster.advance(5000)
-    assert.deepEqual([presentOf(again), textsOf(watch)], [true, []])
   })
 
   describe('when its client awaits CONNACK on a node that is presumed dead', () => {

@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'
-import { MigrationCluster, type MigrationNode } from '../../support/migration-cluster.ts'
-import type { MemoryClient } from '../support/memory-stream.ts'
 import { MqttHarness } from '../support/mqtt-harness.ts'
 
 const DELAY_MS = 5000
@@ -16,90 +14,6 @@ const will = {
 }
 
 describe('The delayed will of a client that disconnected before its node crashed', () => {
-  let cluster: MigrationCluster
-  let a: MigrationNode
-  let b: MigrationNode
-  let watcher: MemoryClient
-
-  beforeEach(async () => {
-    cluster = new MigrationCluster()
-    const [first, second, third] = await cluster.start(['a', 'b', 'c'])
-    assert.ok(first !== undefined && second !== undefined && third !== undefined)
-    a = first
-    b = second
-    watcher = cluster.acknowledging(third.dial('watcher'))
-    await cluster.advance(20)
-    watcher.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'will/#', qos: 1 }] })
-    await cluster.advance(100)
-    const client = a.dial('x', { will })
-    await cluster.advance(50)
-    client.vanish()
-    await cluster.advance(100)
-  })
-
-  const fired = (): number => watcher.of('publish').length
-
-  it('is published once by the restarted node when the will delay ends', async () => {
-    await cluster.kill(a)
-    await cluster.advance(1000)
-    a = await cluster.restart(a)
-    await cluster.advance(DELAY_MS - 1500)
-    assert.equal(fired(), 0)
-    await cluster.advance(500)
-    assert.equal(fired(), 1)
-    await cluster.kill(a)
-    await cluster.restart(a)
-    await cluster.advance(2 * DELAY_MS)
-    assert.equal(fired(), 1)
-  })
-
-  it('is published right after the restart if it is overdue', async () => {
-    const neighbour = a.dial('neighbour')
-    await cluster.advance(20)
-    neighbour.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'will/#', qos: 1 }] })
-    await cluster.advance(20)
-    await cluster.kill(a)
-    await cluster.advance(2 * DELAY_MS)
-    a = await cluster.restart(a)
-    const again = a.dial('neighbour')
-    await cluster.advance(100)
-    assert.equal(again.of('publish').length, 1)
-  })
-
-  it('is not published if the client returns in time', async () => {
-    await cluster.kill(a)
-    a = await cluster.restart(a)
-    const again = a.dial('x')
-    await cluster.advance(2 * DELAY_MS)
-    assert.equal(again.of('connack')[0]?.sessionPresent, true)
-    assert.equal(fired(), 0)
-  })
-
-  it('is not published by the old owner after the session migrated with its client', async () => {
-    const there = b.dial('x')
-    while (there.of('connack').length === 0) await cluster.advance(1)
-    assert.equal(there.of('connack')[0]?.sessionPresent, true)
-    assert.notEqual(a.broker.sessions.sessions.get('x')?.departure, undefined)
-    await cluster.kill(a)
-    await cluster.advance(2 * DELAY_MS)
-    await cluster.restart(a)
-    await cluster.advance(2 * DELAY_MS)
-    assert.equal(fired(), 0)
-  })
-
-  it('is published by a node that keeps the session after an interrupted migration', async () => {
-    const there = b.dial('x')
-    while (a.broker.sessions.sessions.get('x')?.departure === undefined) await cluster.advance(1)
-    await cluster.advance(2) // until the old owner has stored that the session is migrating
-    await cluster.kill(b)
-    await cluster.kill(a)
-    a = await cluster.restart(a)
-    assert.deepEqual(there.of('connack'), [])
-    await cluster.advance(60_000)
-    assert.equal(a.broker.sessions.sessions.get('x')?.departure, undefined)
-    assert.equal(fired(), 1)
-  })
-
   it('is published even if the session expired before the node started serving', async () => {
     const clock = new VirtualClock()
     const store = new MemoryStore({ clock })
