@@ -85,6 +85,8 @@ export function nodeOptions(
       wildcardAvailable: true,
       sharedAvailable: true,
       responseTopicPrefix: '',
+      // The checkers need the CONNACK to tell a refused CONNECT from an accepted one whose response was lost.
+      onUnavailable: 'refuse',
       retainedMessagesMax: 1_000_000,
       retainedBytesMax: 268_435_456,
       retainedTombstoneTtlMs: 86_400_000,

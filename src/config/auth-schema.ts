@@ -135,7 +135,7 @@ export const authSchema = z.strictObject({
       timeoutMs: milliseconds
         .max(9000)
         .default(2000)
-        .describe('how long a login waits for its row before it is refused with 0x89 Server busy'),
+        .describe('how long a login waits for its row before it is refused according to mqtt.onUnavailable'),
       cacheMs: integer(0, 86_400_000).default(60_000).describe('how long a row serves logins'),
       refreshMs: integer(100, 86_400_000)
         .default(300_000)
@@ -175,7 +175,7 @@ export const authSchema = z.strictObject({
         .enum(['deny', 'ignore', 'allow'])
         .default('deny')
         .describe(
-          'when the service fails: deny refuses the client with 0x89 Server busy, ignore tries the next source in auth.order, allow accepts the claimed user name',
+          'when the service fails: deny refuses the client according to mqtt.onUnavailable, ignore tries the next source in auth.order, allow accepts the claimed user name',
         ),
     })
     .prefault({}),

@@ -45,6 +45,12 @@ export const mqttSchema = z.strictObject({
   retainAvailable: z.boolean().default(true).describe('enable retained messages'),
   wildcardAvailable: z.boolean().default(true).describe('enable wildcard subscriptions'),
   sharedAvailable: z.boolean().default(true).describe('enable shared subscriptions'),
+  onUnavailable: z
+    .enum(['close', 'refuse'])
+    .default('close')
+    .describe(
+      'action when the node temporarily cannot serve a client: close ends the connection without a packet, so that clients keep retrying; refuse first sends CONNACK or DISCONNECT with a reason code',
+    ),
   responseTopicPrefix: z
     .string()
     .max(256)

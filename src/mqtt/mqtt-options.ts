@@ -20,6 +20,8 @@ export interface MqttOptions {
   /** Prefix of the Response Information for clients that request it; empty to send none. */
   readonly responseTopicPrefix: string
   readonly connectionsMax: number
+  /** Whether a client is sent the reason code for a temporary condition; see `closesSilently`. */
+  readonly onUnavailable: 'close' | 'refuse'
   /** Longest session expiry interval in seconds. */
   readonly expiryIntervalMax: number
   /** Server Reference sent to MQTT 5 clients while the node drains, and to those that a rebalance disconnects; undefined to send none. */

@@ -229,7 +229,7 @@ describe('migrate, backup and restore', function () {
       for (const id of ['a', 'b']) await cp(path(id), path(`copy-${id}`), { recursive: true })
       const [copy, other] = await startBoth('copy-')
       await eventually(async () => {
-        assert.equal((await tryResume(copy, 'sample-0')).reasonCode, 0x88)
+        await assert.rejects(tryResume(copy, 'sample-0'), /closed while waiting for connack/)
         assert.match(copy.stderr, /run: grapevine nodes fence/)
       })
       assert.match(

@@ -110,7 +110,7 @@ describe('users in PostgreSQL', () => {
     await assertRevoked(ann)
   })
 
-  it('refuses logins with 0x89 while the database hangs, and keeps connected clients', async () => {
+  it('closes new connections while the database hangs, and keeps connected clients', async () => {
     await updateAnn('superuser = true')
     const node = await startNode({ timeoutMs: 300, cacheMs: 0 })
     let ann: Awaited<ReturnType<typeof login>> | undefined
@@ -120,7 +120,7 @@ describe('users in PostgreSQL', () => {
     try {
       await locker.query('BEGIN; LOCK TABLE devices')
       const codes = await Promise.all(['ann', 'bob', 'filed'].map(name => loginCode(node, name)))
-      assert.deepEqual(codes, [0x89, 0x89, 0x89])
+      assert.deepEqual(codes, ['closed', 'closed', 'closed'])
       assert.ok(ann && (await mayPublish(ann, 'topic')))
     } finally {
       await locker.end()
@@ -153,7 +153,7 @@ describe('users in PostgreSQL', () => {
       return { auth: (await loadConfig({ file: path('node.yaml'), env: {}, flags: {} })).config.auth }
     }
     assert.equal(await loginCode(await start(configOf('plain', await load({}))), 'ann'), 0)
-    assert.equal(await loginCode(await start(configOf('tls', await load({ tls: {} }))), 'ann'), 0x89)
+    assert.equal(await loginCode(await start(configOf('tls', await load({ tls: {} }))), 'ann'), 'closed')
   })
 
   for (const query of [
@@ -257,7 +257,7 @@ describe('users in PostgreSQL', () => {
 
   it('never writes', async () => {
     const node = await startNode({ query: 'DELETE FROM devices WHERE username = ANY($1) RETURNING *' })
-    assert.equal(await loginCode(node, 'ann'), 0x89)
+    assert.equal(await loginCode(node, 'ann'), 'closed')
     assert.equal((await server.query('SELECT FROM devices')).length, 2)
   })
 

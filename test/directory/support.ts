@@ -55,12 +55,17 @@ export async function attempt(
 ) {
   const client = await RawClient.open(mqttPort, 5)
   const credentials = username === '' ? {} : { username, password: Buffer.from(PASSWORD) }
-  const { reasonCode, sessionPresent } = await client.connect({
-    clientId: username,
-    keepalive: 0,
-    ...credentials,
-    ...options,
-  })
+  const { reasonCode, sessionPresent } = await client
+    .connect({
+      clientId: username,
+      keepalive: 0,
+      ...credentials,
+      ...options,
+    })
+    .catch((error: unknown) => {
+      if (!client.isClosed) throw error
+      return { reasonCode: 'closed' as const, sessionPresent: undefined }
+    })
   return { client, reasonCode, sessionPresent }
 }
 
@@ -70,8 +75,10 @@ export async function login(...request: Parameters<typeof attempt>): Promise<Raw
   return client
 }
 
-/** Returns the reason code of the CONNACK, and disconnects. */
-export async function loginCode(...request: Parameters<typeof attempt>): Promise<number | undefined> {
+/** Returns the reason code of the CONNACK, or `closed` if there is none, and disconnects. */
+export async function loginCode(
+  ...request: Parameters<typeof attempt>
+): Promise<number | 'closed' | undefined> {
   const { client, reasonCode } = await attempt(...request)
   if (reasonCode === 0) await client.disconnect()
   return reasonCode

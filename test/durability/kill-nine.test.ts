@@ -10,6 +10,8 @@ import { BrokerProcess } from '../support/broker-process.ts'
 
 const deadlineMs = 30_000
 const config = {
+  // The clients report a refusal as a violation, but cannot tell a closed connection from a kill.
+  mqtt: { host: '127.0.0.1', port: 0, onUnavailable: 'refuse' },
   storage: { sync: 'always' },
   queues: { sessionMessagesMax: 1_000_000 },
 }

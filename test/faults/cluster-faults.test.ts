@@ -113,7 +113,7 @@ describe('a cluster of three broker processes', function () {
       () => publisher.history.acknowledged.size > before + 100,
     )
     const refused = await connect('n2', { clientId: 'new', expirySeconds: 60 }).connack
-    assert.equal(refused?.reasonCode, 0x88, 'new sessions wait for etcd')
+    assert.equal(refused, undefined, 'new sessions wait for etcd')
     await lab.startEtcd()
     for (const nodeId of nodeIds) await lab.ready(nodeId)
     await persist('n2', { clientId: 'new', expirySeconds: 60 })
@@ -160,7 +160,7 @@ describe('a cluster of three broker processes', function () {
     await persist('n0', { clientId: 'clean', will: { topic: 'will/of', payload: 'clean gone' } })
     await lab.kill('n0')
     const elsewhere = await connect('n1', { clientId: 'kept', clean: false, expirySeconds: 600 }).connack
-    assert.equal(elsewhere?.reasonCode, 0x88, 'its state is on the dead node')
+    assert.equal(elsewhere, undefined, 'its state is on the dead node')
     await persist('n2', { clientId: 'clean' })
     await see('clean', 'n2')
     await see('kept', 'n0')

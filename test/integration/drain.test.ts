@@ -119,7 +119,7 @@ describe('draining one of two nodes', () => {
     assert.ok(status.sessions >= 3 && clients.filter(client => client.connected).length >= 3)
     await leaving.stop()
     const received = mesh.connect(1, 'four', LASTING)
-    await assert.rejects(received, { code: 0x88 }, 'its session waits for its node, which is gone')
+    await assert.rejects(received, /Couldn't connect/, 'its session waits for its node, which is gone')
   })
 
   it('refuses to drain the last node that is ready', async () => {

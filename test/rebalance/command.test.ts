@@ -42,6 +42,7 @@ describe('grapevine rebalance', function () {
           ...{ 'coordination.store': 'etcd', 'coordination.etcd.endpoints': etcd.url },
           // A busy test machine must not expire a lease.
           'coordination.leaseTtlMs': '30000',
+          'mqtt.onUnavailable': 'refuse',
         })
       full = start('full', '2')
       empty = start('empty', '1')

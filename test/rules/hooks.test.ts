@@ -209,7 +209,7 @@ describe('hooks', function () {
           ?.read(),
         failures.length,
       )
-      assert.equal((await (await open()).connect({ clientId: 'slow' })).reasonCode, 0x89)
+      await assert.rejects((await open()).connect({ clientId: 'slow' }), /closed while waiting for connack/)
       if (onFailure === 'allow') return
       const legacy = await connect('legacy', {}, 4)
       legacy.publish('raw/a', 'x', { qos: 1, messageId: 1 })

@@ -79,12 +79,11 @@ export class RealMesh {
   /** Returns a connected client that never reconnects. */
   async connect(index: number, clientId: string, options: IClientOptions = {}): Promise<MqttClient> {
     const url = `mqtt://${this.node(index).mqttAddress}`
-    const client = await mqtt.connectAsync(url, {
-      protocolVersion: 5,
-      clientId,
-      reconnectPeriod: 0,
-      ...options,
-    })
+    const client = await mqtt.connectAsync(
+      url,
+      { protocolVersion: 5, clientId, reconnectPeriod: 0, ...options },
+      false,
+    )
     this.#clients.push(client)
     return client
   }

@@ -46,14 +46,11 @@ export class RowReader {
     this.#onRows = onRows
     this.#backoff = new Backoff(ports.clock, ports.random, 100, 2000)
     this.#failures = new ThrottledLog(ports.clock, (error, count) =>
-      ports.logger.error(
-        'the user query failed; logins that need PostgreSQL are refused with 0x89 Server busy',
-        {
-          event: 'auth.postgres-failed',
-          error,
-          count,
-        },
-      ),
+      ports.logger.error('the user query failed; logins that need PostgreSQL are refused until it recovers', {
+        event: 'auth.postgres-failed',
+        error,
+        count,
+      }),
     )
   }
 

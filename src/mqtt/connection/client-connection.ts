@@ -33,8 +33,9 @@ import { sources, type PublishOrigin, type PublishSource } from '../publish-orig
 import { endRefusedExchange } from '../handlers/refused-exchange.ts'
 import { reportInput } from './input-pattern.ts'
 import { ConnectionOutput } from './connection-output.ts'
-import type { ConnectionTerms, DisconnectOptions } from './connection-roles.ts'
+import type { ClosingCause, ConnectionTerms, DisconnectOptions } from './connection-roles.ts'
 import { reportEnd } from './end-report.ts'
+import { closesSilently } from './unavailability.ts'
 import { TenantSender } from '../tenants/tenant-sender.ts'
 
 /** The client has stopped sending. Closing may wait for unprocessed input and pending acknowledgements; see `#closeWhenDrained`. */
@@ -251,14 +252,15 @@ export class ClientConnection
   /**
    * Closes the connection from the broker's side. Established MQTT 5 clients get a DISCONNECT with the reason and server reference,
    * as far as their maximum packet size allows [MQTT-3.14.2-3]. If a suspended node is withholding the connection's output, the
-   * DISCONNECT is discarded with it. The will is handled as after a lost connection, unless `withWill` is false.
+   * DISCONNECT is discarded with it. The will is handled as after a lost connection, unless `withWill` is false. For temporary causes,
+   * see `closesSilently`.
    */
   disconnect(reasonCode: number, detail: string, options: DisconnectOptions = {}): void {
     if (SHUTDOWN_REASONS.includes(reasonCode)) this.#flushBacklog(true)
     if (this.state === 'closed') return
     const { withWill = true, serverReference, inLog = detail } = options
     reportEnd(this, endCauseOf(reasonCode), inLog)
-    if (this.state === 'connected' && this.version === 5) {
+    if (this.state === 'connected' && this.version === 5 && !closesSilently(this, reasonCode, options)) {
       const packet = encodeDisconnect(this.packetBytesMax, reasonCode, detail, serverReference)
       if (packet.length <= this.packetBytesMax) this.out.append(packet)
     }
@@ -293,12 +295,18 @@ export class ClientConnection
 
   /**
    * Refuses CONNECT with the encoded CONNACK, unless that is too large for the client, and closes [MQTT-3.2.2-7]. `detail` goes only to the
-   * log and to client events, and may contain information that the client must not see.
+   * log and to client events, and may contain information that the client must not see. For temporary causes, see `closesSilently`.
    */
-  refuse(connack: Uint8Array | undefined, reasonCode: number, detail: string): void {
+  refuse(
+    connack: Uint8Array | undefined,
+    reasonCode: number,
+    detail: string,
+    cause: ClosingCause = {},
+  ): void {
     if (this.state === 'closed') return
     reportEnd(this, endCauseOf(reasonCode), detail)
-    if (connack !== undefined && connack.length <= this.packetBytesMax) this.out.append(connack)
+    const fits = connack !== undefined && connack.length <= this.packetBytesMax
+    if (fits && !closesSilently(this, reasonCode, cause)) this.out.append(connack)
     this.#close(detail, false)
   }
 

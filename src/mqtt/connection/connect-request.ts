@@ -135,11 +135,16 @@ const EXPLANATIONS: Readonly<Record<ConnectRefusal, string>> = {
 export function refusalOf(
   request: ConnectRequest,
   refusal: ConnectRefusal,
-): { readonly connack: Uint8Array; readonly code: number; readonly detail: string } {
-  const isQuota =
-    (refusal === 'quota' || refusal === 'full' || refusal === 'tenant-full') && request.version === 5
+): {
+  readonly connack: Uint8Array
+  readonly code: number
+  readonly detail: string
+  readonly isTemporary: boolean
+} {
+  const isQuota = refusal === 'quota' || refusal === 'full' || refusal === 'tenant-full'
   const retryCode = isQuota ? reason.quotaExceeded : reason.serverUnavailable
   const code = refusal === 'bound' ? reason.clientIdentifierNotValid : retryCode
   const detail = EXPLANATIONS[refusal]
-  return { connack: encodeRefusal(request, code, detail), code, detail }
+  const isTemporary = refusal !== 'bound' && refusal !== 'tenant-full'
+  return { connack: encodeRefusal(request, code, detail), code, detail, isTemporary }
 }

@@ -16,9 +16,15 @@ export interface ConnectionTerms extends SendingTerms {
   readonly silenceMaxMs: number
 }
 
-export interface DisconnectOptions {
-  readonly withWill?: boolean
+/** Qualifies the reason code with which the broker ends a connection; see `closesSilently`. */
+export interface ClosingCause {
+  /** True if the cause is a temporary condition of the cluster, although the reason code has other uses too. */
+  readonly isTemporary?: boolean
   readonly serverReference?: string | undefined
+}
+
+export interface DisconnectOptions extends ClosingCause {
+  readonly withWill?: boolean
   /** Logged instead of `detail`; may contain information that the client must not see. */
   readonly inLog?: string
 }
@@ -57,7 +63,7 @@ export interface Closable {
   fail(fault: PacketFault): void
   disconnect(reasonCode: number, detail: string, options?: DisconnectOptions): void
   leave(withWill: boolean): void
-  refuse(connack: Uint8Array | undefined, reasonCode: number, detail: string): void
+  refuse(connack: Uint8Array | undefined, reasonCode: number, detail: string, cause?: ClosingCause): void
   abort(cause: EndCause, detail: string): void
 }
 

@@ -392,8 +392,8 @@ export class SessionEstablisher {
   }
 
   #refuse(request: ConnectRequest, refusal: ConnectRefusal): void {
-    const { connack, code, detail } = refusalOf(request, refusal)
+    const { connack, code, detail, isTemporary } = refusalOf(request, refusal)
     this.#services.stats.connectsRefused++
-    request.connection.refuse(connack, code, detail)
+    request.connection.refuse(connack, code, detail, { isTemporary })
   }
 }

@@ -76,7 +76,7 @@ export function handleConnect(
   const refuse = (reasonCode: number, detail: string, options: RefusalOptions = {}): SinkAction => {
     const { inLog = detail, ...properties } = options
     services.stats.connectsRefused++
-    connection.refuse(encodeRefusal(packet, reasonCode, detail, properties), reasonCode, inLog)
+    connection.refuse(encodeRefusal(packet, reasonCode, detail, properties), reasonCode, inLog, properties)
     return 'closed'
   }
   const fault = connectFault(packet, services.options)

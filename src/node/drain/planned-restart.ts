@@ -15,7 +15,7 @@ import type { BrokerControl } from '../operator/broker-control.ts'
 export interface RestartContext {
   readonly nodeId: NodeId
   readonly clock: Clock
-  readonly control: Pick<BrokerControl, 'drainWithin' | 'drainStatus'>
+  readonly control: Pick<BrokerControl, 'drainWithin' | 'drainStatus' | 'unreadyDuring'>
   readonly replication: Pick<StoreReplication, 'honorsRestartNotice'>
   readonly restartNotice: Pick<RestartNotice, 'announceStop'>
   replica(): MemberReplica | undefined
@@ -39,7 +39,10 @@ export async function prepareRestart(
   const { nodeId, clock, control, restartNotice } = context
   const endMs = clock.now() + timeoutMs
   const isDraining = (): boolean => control.drainStatus().state !== 'idle'
-  if (isDraining() || !(await awaitReplica(context, timeoutMs / 2)) || isDraining()) return false
+  if (isDraining()) return false
+  // The node's other workers may already be disconnecting their clients, and the first worker answers `/ready` for all.
+  const hasReplica = await control.unreadyDuring(awaitReplica(context, timeoutMs / 2))
+  if (!hasReplica || isDraining()) return false
   await control.drainWithin({ ratePerSecond, isForced: true, offlineSessions: 'keep' }, endMs - clock.now())
   await restartNotice.announceStop(nodeId)
   return true

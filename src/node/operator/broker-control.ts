@@ -83,6 +83,7 @@ export class BrokerControl implements NodeControl {
   readonly clients: ClientControl
   readonly rebalancing: MemberRebalancing
   readonly #drain: Drain
+  #isPreparingDrain = false
   readonly #context: ControlContext
   readonly #keys: CoordinationKeys
   readonly #listings: SessionListings
@@ -145,6 +146,7 @@ export class BrokerControl implements NodeControl {
   }
 
   readiness(): ReadinessCheck {
+    if (this.#isPreparingDrain) return { name: 'drain', ok: false, detail: 'preparing to disconnect clients' }
     const { state } = this.#drain.status()
     const detail = {
       idle: 'not draining',
@@ -152,6 +154,12 @@ export class BrokerControl implements NodeControl {
       drained: 'drained: safe to stop',
     }
     return { name: 'drain', ok: state === 'idle', detail: detail[state] }
+  }
+
+  /** Fails the readiness check `drain` until `preparation` has settled. */
+  unreadyDuring<T>(preparation: Promise<T>): Promise<T> {
+    this.#isPreparingDrain = true
+    return preparation.finally(() => (this.#isPreparingDrain = false))
   }
 
   /**

@@ -40,7 +40,7 @@ describe('a running node whose etcd permissions are revoked', function () {
     node = await createNode(
       configSchema.parse({
         node: { id: 'node-0', cluster: 'test', dataDir: join(directory, 'node-0') },
-        mqtt: { host: '127.0.0.1', port: 0 },
+        mqtt: { host: '127.0.0.1', port: 0, onUnavailable: 'refuse' },
         mesh: { host: '127.0.0.1', port: 0 },
         admin: { port: 0 },
         coordination: {

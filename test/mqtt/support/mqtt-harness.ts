@@ -165,6 +165,8 @@ export const defaultOptions: MqttOptions = {
   wildcardAvailable: true,
   sharedAvailable: true,
   responseTopicPrefix: 'reply/',
+  // Unlike the product's default, this lets tests tell the causes apart by their reason codes.
+  onUnavailable: 'refuse',
   queueDrop: 'newest',
   queueWindow: 512,
   retainedMessagesMax: 1000,

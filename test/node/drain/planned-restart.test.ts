@@ -132,6 +132,14 @@ describe('A node with an offline session (replicated, unless stated otherwise)',
       assert.equal(holders().length, 1)
     })
 
+    it('is not ready while it waits for its replica, because other workers may already disconnect clients', async () => {
+      const preparing = home.broker?.prepareRestart({ ratePerSecond: 100, timeoutMs: 1000 })
+      assert.equal(home.broker?.control.drainStatus().state, 'idle')
+      assert.equal(home.broker.readiness().find(({ name }) => name === 'drain')?.ok, false)
+      await world.clock.advance(1000)
+      assert.equal(await preparing, true)
+    })
+
     it('drains instead if its replica host has crashed', async () => {
       world.node('node-1').shouldRestart = false
       world.node('node-1').crash('killed by the test')
