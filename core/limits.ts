@@ -19,6 +19,10 @@ export const limits = {
   ordinaryConnectBytesMax: 4096,
   /** A connection that is not established this long after it opened is closed, unless its credentials are being checked. */
   connectTimeoutMs: 10_000,
+  /** Time for a TLS handshake, after which `connectTimeoutMs` starts. */
+  tlsHandshakeTimeoutMs: 60_000,
+  /** Concurrent TLS handshakes per process that may take longer than `connectTimeoutMs`. */
+  slowTlsHandshakesMax: 1024,
   /** Bytes read ahead from a paused client; `readAheadBytesMin` applies once all clients together hold `readAheadBytesTotalMax`. */
   readAheadBytesMax: 1024 * 1024,
   readAheadBytesMin: 64 * 1024,

@@ -13,8 +13,8 @@ use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, PeerMisbehaved, SignatureScheme,
 };
 
-use crate::first_flights::signature_schemes;
-use crate::openssl::{self, Certificate, TrustStore};
+use crate::first_flights::OPENSSL_HELLO;
+use crate::openssl::{Certificate, TrustStore};
 use Algorithm::{Ecdsa, Legacy, Pss, Pure};
 
 /// The CA names must fit into the 64 KiB of a CertificateRequest's extensions.
@@ -67,9 +67,7 @@ const TLS13_SCHEMES: &[(u16, Algorithm)] = &[
 ];
 
 /// The schemes that this OpenSSL and its configuration enable.
-static ENABLED: LazyLock<Vec<u16>> = LazyLock::new(|| {
-    openssl::default_client_hello().and_then(|hello| signature_schemes(&hello)).unwrap_or_default()
-});
+static ENABLED: LazyLock<Vec<u16>> = LazyLock::new(|| OPENSSL_HELLO.signature_schemes());
 
 fn schemes(is_tls13: bool) -> impl Iterator<Item = (SignatureScheme, Algorithm)> {
     let known = SCHEMES.iter().chain(if is_tls13 { TLS13_SCHEMES } else { &[] });
@@ -167,8 +165,11 @@ fn verify_signature(message: &[u8], der: &[u8], signed: &DigitallySignedStruct, 
         // In TLS 1.2 a scheme does not name the curve.
         _ => key_type != c"EC" || TLS12_CURVES.iter().any(|curve| key.is_on_curve(curve)),
     };
+    if !is_allowed || !key.is_a(key_type) {
+        return Err(Error::General("wrong signature type".into()));
+    }
     let is_pss = matches!(algorithm, Pss(..));
-    if is_allowed && key.is_a(key_type) && key.verifies(message, signed.signature(), digest, is_pss) {
+    if key.verifies(message, signed.signature(), digest, is_pss) {
         Ok(HandshakeSignatureValid::assertion())
     } else {
         Err(CertificateError::BadSignature.into())

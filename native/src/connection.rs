@@ -53,6 +53,12 @@ impl Connection {
         })
     }
 
+    /// Replaces the configuration. Call it before any input is processed.
+    pub fn configure(&mut self, config: Arc<ServerConfig>) -> Result<(), rustls::Error> {
+        self.tls = UnbufferedServerConnection::new(config)?;
+        Ok(())
+    }
+
     pub fn is_handshaking(&self) -> bool {
         self.tls.is_handshaking()
     }

@@ -1,12 +1,10 @@
 //! One connection's handshake, from its first byte to its outcome.
 
 use std::net::TcpStream;
-use std::sync::Arc;
 
-use crate::client_auth::ClientAuth;
 use crate::connection::{Connection, InputEnd};
 use crate::context::Context;
-use crate::first_flights;
+use crate::first_flights::{self, ClientHello};
 
 /// Node's code for a client that disconnects during the handshake.
 const DISCONNECTED: &str = "ECONNRESET";
@@ -23,26 +21,25 @@ pub enum Outcome {
 
 pub struct Handshake {
     pub connection: Box<Connection>,
-    client_auth: Option<Arc<ClientAuth>>,
+    context: Context,
     /// All input, until rustls has accepted the ClientHello.
     hello: Option<Vec<u8>>,
 }
 
 impl Handshake {
     pub fn new(socket: TcpStream, context: &Context, input: Vec<u8>) -> Result<Self, rustls::Error> {
-        let connection = Box::new(Connection::new(socket, context.config.clone())?);
-        Ok(Self { connection, client_auth: context.client_auth.clone(), hello: Some(input) })
+        let connection = Box::new(Connection::new(socket, context.initial_config())?);
+        Ok(Self { connection, context: context.clone(), hello: Some(input) })
     }
 
     /// Returns `None` if the handshake must wait for the socket.
     pub fn advance(&mut self, buffer: &mut [u8]) -> Option<Outcome> {
         if let Some(mut hello) = self.hello.take() {
             hello.extend_from_slice(self.connection.read_socket(buffer));
-            match first_flights::is_supported(&hello) {
-                Some(true) => return self.answer(hello),
-                Some(false) => return Some(Outcome::Unsupported(hello)),
-                None => self.hello = Some(hello),
+            if !first_flights::is_incomplete(&hello) {
+                return self.answer(hello);
             }
+            self.hello = Some(hello);
         } else {
             self.connection.receive(buffer);
         }
@@ -56,6 +53,10 @@ impl Handshake {
     }
 
     fn answer(&mut self, hello: Vec<u8>) -> Option<Outcome> {
+        let config = ClientHello::parse(&hello).and_then(|parsed| self.context.config_for(&parsed));
+        if config.is_none_or(|config| self.connection.configure(config).is_err()) {
+            return Some(Outcome::Unsupported(hello));
+        }
         // A client that gave up while it was queued must not cost a signature.
         if self.connection.input_end().is_some() || matches!(self.connection.socket.peek(&mut [0]), Ok(0)) {
             return Some(Outcome::Failed(DISCONNECTED.into()));
@@ -74,7 +75,7 @@ impl Handshake {
         if chain.is_empty() {
             return Outcome::Established { verify_error: 0 };
         }
-        match self.client_auth.as_ref().and_then(|auth| auth.store.verify_client(chain)) {
+        match self.context.client_auth.as_ref().and_then(|auth| auth.store.verify_client(chain)) {
             Some(verify_error) => Outcome::Established { verify_error },
             None => Outcome::Failed("the client sent a malformed certificate".into()),
         }

@@ -43,6 +43,7 @@ pub struct HandshakeResult {
     pub error: Option<String>,
     pub chain: Vec<Buffer>,
     pub verify_error: i32,
+    pub verify_reason: Option<String>,
 }
 
 struct Established {
@@ -94,6 +95,12 @@ impl Engine {
         Some(duplicate)
     }
 
+    #[napi]
+    pub fn abort_handshake(&self, fd: i32) {
+        // SAFETY: the call takes no pointer, and the descriptor is open until `next_handshake` returns it.
+        unsafe { libc::shutdown(fd, libc::SHUT_RDWR) };
+    }
+
     #[napi(catch_unwind)]
     pub fn poll(&mut self) -> Vec<i32> {
         let finished = self.pool.finished.as_raw_fd();
@@ -116,6 +123,7 @@ impl Engine {
             }
             Outcome::Established { verify_error } => {
                 result.verify_error = verify_error;
+                result.verify_reason = (verify_error != 0).then(|| openssl::verify_reason(verify_error));
                 result.chain = connection.peer_chain().iter().map(|der| der.to_vec().into()).collect();
                 self.established.insert(result.fd, Established { connection, is_reading: true, interest: 0 });
             }

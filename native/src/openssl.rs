@@ -62,6 +62,7 @@ unsafe extern "C" {
     fn X509_STORE_CTX_get_error(context: Ptr) -> c_int;
     fn X509_STORE_CTX_free(context: Ptr);
     fn X509_VERIFY_PARAM_set_auth_level(parameters: Ptr, level: c_int);
+    fn X509_verify_cert_error_string(code: c_long) -> Name;
     fn X509_verify_cert(context: Ptr) -> c_int;
 
     fn EVP_PKEY_new_raw_public_key_ex(lib: Ptr, kind: Name, query: Name, key: *const u8, len: usize) -> Ptr;
@@ -258,6 +259,11 @@ impl TrustStore {
             Some(X509_STORE_CTX_get_error(context.0))
         }
     }
+}
+
+/// Describes an `X509_V_ERR` code.
+pub fn verify_reason(code: i32) -> String {
+    unsafe { CStr::from_ptr(X509_verify_cert_error_string(code.into())) }.to_string_lossy().into_owned()
 }
 
 /// Returns OpenSSL's default ClientHello, which shows the algorithms that its version and configuration allow.

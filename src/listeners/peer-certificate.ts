@@ -3,10 +3,12 @@ import type { Socket } from 'node:net'
 import type { Server, TLSSocket } from 'node:tls'
 import { errorMessage } from '../../core/errors.ts'
 import type { PeerCertificate } from '../../core/ports/byte-stream.ts'
+import { verifyReasonOf } from '../system/socket-internals.ts'
 import type { ListenerComponents } from './listener.ts'
 import { remoteOf } from './remote-address.ts'
 import type { CertificateId } from './revocation-list.ts'
 import type { Revocations } from './revocations.ts'
+import { limitSlowHandshakes } from './slow-handshakes.ts'
 
 export const MISSING_CERTIFICATE = 'the client presented no certificate, which tls.clientCertificate requires'
 
@@ -17,6 +19,8 @@ export interface ClientChain {
   readonly issuers: Iterable<X509Certificate>
   /** The verification error; undefined if the chain is valid. */
   readonly code: string | undefined
+  /** OpenSSL's description of the error, which Node has no code for in many cases. */
+  readonly reason: string | undefined
 }
 
 /** The part of a client's chain that is kept while the client is connected. */
@@ -31,24 +35,29 @@ export class CertificateScreen {
   readonly isRequired: boolean
   /** The listener's current CRLs; a reload replaces them. */
   revocations: Revocations | undefined
-  readonly #components: ListenerComponents
+  readonly components: ListenerComponents
 
   constructor(isRequired: boolean, revocations: Revocations | undefined, components: ListenerComponents) {
     this.isRequired = isRequired
     this.revocations = revocations
-    this.#components = components
+    this.components = components
   }
 
   inspect(sent: ClientChain | undefined): Presented | undefined {
     if (sent === undefined) return undefined
-    const { leaf, issuers, code } = sent
-    let fault = code === undefined ? undefined : faultOf(code)
+    const { leaf, issuers, code, reason } = sent
+    let fault = code === undefined ? undefined : faultOf(code, reason)
     let chain: readonly CertificateId[] = []
     try {
-      const nowMs = this.#components.clock.wallNow()
+      const nowMs = this.components.clock.wallNow()
       const checked = fault === undefined ? this.revocations?.check(leaf, issuers, nowMs) : undefined
       chain = checked?.ids ?? []
       if (checked?.code !== undefined) fault = faultOf(checked.code)
+      // OpenSSL reports only its last error, and an untrusted CA has no CRL either.
+      if (code === 'UNABLE_TO_GET_CRL' && this.revocations?.check(leaf, issuers, nowMs).isAnchored === false)
+        fault = faultOf(
+          leaf.issuer === leaf.subject ? 'DEPTH_ZERO_SELF_SIGNED_CERT' : 'SELF_SIGNED_CERT_IN_CHAIN',
+        )
     } catch (error) {
       fault = `the client certificate cannot be checked against tls.clientCrlFile (${errorMessage(error)})`
     }
@@ -67,14 +76,20 @@ export class CertificateScreen {
   admits(found: Presented | undefined, remote: string): boolean {
     const detail = found === undefined ? MISSING_CERTIFICATE : found.certificate.fault
     if (detail === undefined || !this.isRequired) return true
-    this.#components.ended.note('tls', { remote, detail })
+    this.components.ended.note('tls', { remote, detail })
     return false
   }
 }
 
+interface Captured {
+  readonly screen: CertificateScreen
+  readonly leaf?: X509Certificate | undefined
+  readonly reason?: string | undefined
+}
+
 const presented = new WeakMap<Socket, Presented>()
-/** Certificate chains saved by `captureChain`, kept until `chainOf` reads them after the handshake. */
-const captured = new WeakMap<Socket, X509Certificate | undefined>()
+/** Saved by `captureChain`, and kept until `chainOf` reads it after the handshake. */
+const captured = new WeakMap<Socket, Captured>()
 
 /** The client's certificate, valid or not, checked against the current CRLs. Must be cheap: a reload calls it for every client. */
 export function currentCertificate({ certificate, chain, screen }: Presented): PeerCertificate {
@@ -88,9 +103,11 @@ export function certificateOf(socket: Socket): PeerCertificate | undefined {
   return found && currentCertificate(found)
 }
 
-/** Records each client's certificate before other handlers run; closes the socket if a required one is invalid. */
+/** Records each client's certificate before other handlers run; closes the socket if a required one is invalid. Also limits slow handshakes. */
 export function screenCertificates(server: Server, screen: CertificateScreen): void {
-  if (screen.revocations !== undefined) server.on('keylog', (_line, socket) => captureChain(socket))
+  limitSlowHandshakes(server, screen.components.clock)
+  if (screen.isRequired || screen.revocations !== undefined)
+    server.on('keylog', (_line, socket) => captureChain(socket, screen))
   const handlers = server.listeners('secureConnection')
   server.removeAllListeners('secureConnection')
   server.on('secureConnection', socket => {
@@ -103,18 +120,24 @@ export function screenCertificates(server: Server, screen: CertificateScreen): v
 
 /**
  * Only the first call of `getPeerX509Certificate` returns the intermediate certificates that the client sent, and some Node versions make
- * that call themselves before `secureConnection`. `keylog` is the one event that exposes every socket earlier; the keys are not used.
+ * that call themselves before `secureConnection`. Node also destroys a refused socket before it reports the failure.
+ * `keylog` is the one event that exposes every socket earlier; the keys are not used.
  */
-function captureChain(socket: TLSSocket): void {
+function captureChain(socket: TLSSocket, screen: CertificateScreen): void {
   if (captured.has(socket)) return
-  captured.set(socket, undefined)
-  socket.prependOnceListener('secure', () => captured.set(socket, socket.getPeerX509Certificate()))
+  captured.set(socket, { screen })
+  socket.prependOnceListener('secure', () =>
+    captured.set(socket, { screen, leaf: socket.getPeerX509Certificate(), reason: verifyReasonOf(socket) }),
+  )
 }
 
 function chainOf(socket: TLSSocket): ClientChain | undefined {
-  const leaf = captured.get(socket) ?? socket.getPeerX509Certificate()
+  const saved = captured.get(socket)
   captured.delete(socket)
-  return leaf && { leaf, issuers: issuersOf(leaf), code: verificationCode(socket) }
+  const leaf = saved?.leaf ?? socket.getPeerX509Certificate()
+  if (leaf === undefined) return undefined
+  const reason = saved?.reason ?? verifyReasonOf(socket)
+  return { leaf, issuers: issuersOf(leaf), code: verificationCode(socket), reason }
 }
 
 function* issuersOf(leaf: X509Certificate): Generator<X509Certificate> {
@@ -142,7 +165,8 @@ function firstAlternativeName({ subjectAltName = '' }: X509Certificate): string 
 /** Why OpenSSL rejected the client's certificate; undefined if it did not. */
 export function certificateFault(socket: TLSSocket): string | undefined {
   const code = verificationCode(socket)
-  return code === undefined ? undefined : faultOf(code)
+  if (code === undefined) return undefined
+  return captured.get(socket)?.screen.inspect(chainOf(socket))?.certificate.fault ?? faultOf(code)
 }
 
 function verificationCode(socket: TLSSocket): string | undefined {
@@ -150,11 +174,12 @@ function verificationCode(socket: TLSSocket): string | undefined {
   return (socket.authorizationError as unknown as string | null | undefined) ?? undefined
 }
 
-function faultOf(code: string): string {
-  return `the client certificate ${FAULTS[code] ?? `is not accepted (${code})`}`
+function faultOf(code: string, reason = code): string {
+  return `the client certificate ${FAULTS[code] ?? `is not accepted (${reason})`}`
 }
 
 const UNKNOWN_AUTHORITY = 'was issued by a CA that is not in tls.clientCaFile'
+const UNKNOWN_ISSUER = `${UNKNOWN_AUTHORITY}, or the client omitted an intermediate certificate`
 
 const FAULTS: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'has expired, or a CA certificate in its chain has',
@@ -164,9 +189,12 @@ const FAULTS: Readonly<Record<string, string>> = {
   CRL_NOT_YET_VALID: 'cannot be checked: the CRL is not valid yet; check the clock of this machine',
   CRL_SIGNATURE_FAILURE: 'cannot be checked: the CRL in tls.clientCrlFile is not signed by its CA',
   UNABLE_TO_GET_CRL: 'cannot be checked: tls.clientCrlFile has no CRL of the issuing CA; add one',
-  UNABLE_TO_GET_ISSUER_CERT: UNKNOWN_AUTHORITY,
-  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: UNKNOWN_AUTHORITY,
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: UNKNOWN_AUTHORITY,
+  UNABLE_TO_GET_ISSUER_CERT:
+    'has a chain that ends at an intermediate CA; add the root CA, and any CA between them, to tls.clientCaFile',
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: UNKNOWN_ISSUER,
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: UNKNOWN_ISSUER,
   SELF_SIGNED_CERT_IN_CHAIN: UNKNOWN_AUTHORITY,
-  DEPTH_ZERO_SELF_SIGNED_CERT: UNKNOWN_AUTHORITY,
+  DEPTH_ZERO_SELF_SIGNED_CERT: 'is self-signed and not in tls.clientCaFile',
+  INVALID_PURPOSE: 'is not valid for client authentication; check the key usage and CA flags in its chain',
+  CERT_CHAIN_TOO_LONG: 'has too many certificates in its chain',
 }

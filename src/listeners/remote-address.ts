@@ -31,6 +31,7 @@ export function setRemote(socket: ClientSocket, client: string): void {
   })
 }
 
-function endpointsOf(socket: Socket): string {
+/** Identifies an open TCP connection. A TLS socket and the socket below it have the same value. */
+export function endpointsOf(socket: Socket): string {
   return [socket.remoteAddress, socket.remotePort, socket.localAddress, socket.localPort].join(' ')
 }

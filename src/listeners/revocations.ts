@@ -18,6 +18,8 @@ interface ChainCertificate extends CertificateId {
 export interface ChainCheck {
   /** The client's certificate and the CAs above it. */
   readonly ids: readonly CertificateId[]
+  /** True if the chain leads to a root in the CA file. */
+  readonly isAnchored: boolean
   /** An OpenSSL verification code; undefined if the chain is acceptable. */
   readonly code: string | undefined
 }
@@ -59,9 +61,10 @@ export class Revocations {
       if (!this.coversWholeChains) code ??= this.#listFault(link, issuers, link === first, nowMs)
     }
     const isAnchored = this.#authorities.some(root => root.issuer === root.subject && chain.has(root))
-    if (!this.coversWholeChains && (!isAnchored || isTooLong)) code ??= 'UNABLE_TO_GET_ISSUER_CERT'
+    if (!this.coversWholeChains && isTooLong) code ??= 'CERT_CHAIN_TOO_LONG'
+    if (!this.coversWholeChains && !isAnchored) code ??= 'UNABLE_TO_GET_ISSUER_CERT'
     const ids = [...chain].map(({ issuer, serial, subject }) => ({ issuer, serial, subject }))
-    return { ids, code: this.revokes(ids) ? 'CERT_REVOKED' : code }
+    return { ids, isAnchored, code: this.revokes(ids) ? 'CERT_REVOKED' : code }
   }
 
   #isIssuer(candidate: ChainCertificate, { issuer, certificate }: ChainCertificate): boolean {

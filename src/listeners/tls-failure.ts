@@ -38,6 +38,10 @@ function explained(reason: string): string {
     case 'peer did not return a certificate':
     case 'peer sent no certificates':
       return MISSING_CERTIFICATE
+    case 'wrong curve':
+    case 'wrong signature type':
+    case 'unexpected error: wrong signature type':
+      return 'the client used a key type, curve or signature algorithm that is not allowed in this TLS version'
     case 'wrong version number':
       return 'the input is not TLS: for plain MQTT, connect to mqtt.port'
     default:

@@ -3,8 +3,10 @@ import { readFile, stat } from 'node:fs/promises'
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import { decodePem } from '../../core/decode-text.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { limits } from '../../core/limits.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
+import { keyExchangeGroups } from './key-exchange.ts'
 import { RevocationList } from './revocation-list.ts'
 import { Revocations } from './revocations.ts'
 
@@ -18,6 +20,7 @@ export interface LoadedTls extends SecureContextOptions {
   key: string
   ca?: string
   crl?: Buffer[]
+  handshakeTimeout?: number
   /** The CRLs of `clientCrlFile`; undefined if that is not set. */
   revocations?: Revocations
   /** SHA-256 of the certificate, CA and CRL files. */
@@ -53,7 +56,13 @@ export async function readTlsFiles(
     throw unusable(files, 'keyFile', what)
   }
   const digest = createHash('sha256').update(cert)
-  const options: Omit<LoadedTls, 'filesDigest'> = { cert, key, minVersion: 'TLSv1.2' }
+  const options: Omit<LoadedTls, 'filesDigest'> = {
+    cert,
+    key,
+    minVersion: 'TLSv1.2',
+    ecdhCurve: await keyExchangeGroups(),
+    handshakeTimeout: limits.tlsHandshakeTimeoutMs,
+  }
   if (clientCaFile !== undefined) {
     options.ca = await readPem(files, 'clientCaFile')
     parseCertificate(files, 'clientCaFile', options.ca)

@@ -10,6 +10,8 @@ export interface SocketHandle {
   reading: boolean
   readStop(): number
   close(): void
+  /** Only on the handle of a TLS socket. */
+  verifyError?(): Error | null
 }
 
 interface InternalSocket extends Socket {
@@ -46,6 +48,11 @@ export function handleOf(socket: InternalSocket): SocketHandle | undefined {
 /** Returns the TCP socket under a TLS socket; undefined for a TCP socket, and without internals. */
 export function parentOf(socket: InternalSocket): Socket | undefined {
   return socketInternals.areAvailable ? (socket._parent ?? undefined) : undefined
+}
+
+/** Returns OpenSSL's description of why it rejected the peer's certificate. Node's public code for many causes is UNSPECIFIED. */
+export function verifyReasonOf(socket: InternalSocket): string | undefined {
+  return handleOf(socket)?.verifyError?.()?.message
 }
 
 /**

@@ -146,7 +146,7 @@ describeBothEngines('client certificates', function (engine) {
         assert.match(await faultOf('retired', ...sent), /was revoked/)
         assert.match(await faultOf('cousin', ...sent), /no CRL of the issuing CA/)
         assert.match(await faultOf('direct'), /no CRL of the issuing CA/)
-        assert.match(await faultOf('impostor'), /CA that is not in/)
+        assert.match(await faultOf('impostor'), /self-signed and not in/)
       })
 
       it('are checked over TLS 1.2 too', async () => {

@@ -103,10 +103,23 @@ describeNative('clients on other TLS libraries', function () {
     })
   })
 
+  describe('wolfSSL', () => {
+    before(async function () {
+      if (!hasHeader('wolfssl/options.h')) this.skip()
+      await run('cc', ['-o', pki.path('wolfssl-tunnel'), clientSource('wolfssl-tunnel.c'), '-lwolfssl'])
+    })
+    itExchangesMessages((...args) => [pki.path('wolfssl-tunnel'), ...args], {
+      default: 'native',
+      '1.3': 'native',
+      '1.2': 'native',
+      x25519: 'native',
+      tickets: 'native',
+    })
+  })
+
   describe('Mbed TLS', () => {
     before(async function () {
-      if (spawnSync('cc', ['-fsyntax-only', '-xc', '-'], { input: '#include <mbedtls/ssl.h>' }).status !== 0)
-        this.skip()
+      if (!hasHeader('mbedtls/ssl.h')) this.skip()
       const libraries = ['-lmbedtls', '-lmbedx509', '-lmbedcrypto']
       await run('cc', ['-o', pki.path('mbed-tunnel'), clientSource('tunnel.c'), ...libraries])
     })
@@ -117,6 +130,10 @@ describeNative('clients on other TLS libraries', function () {
     })
   })
 })
+
+function hasHeader(name: string): boolean {
+  return spawnSync('cc', ['-fsyntax-only', '-xc', '-'], { input: `#include <${name}>` }).status === 0
+}
 
 async function echoMessages(client: MqttClient): Promise<void> {
   await client.subscribeAsync('device/echo', { qos: 1 })

@@ -45,6 +45,8 @@ export interface Engine {
    * below `fdLimit` is free.
    */
   adopt(context: Context, fd: number, fdLimit: number, input: Uint8Array): number | null
+  /** Disconnects a client whose handshake has no result yet. The result still follows. */
+  abortHandshake(fd: number): void
   /** Returns the connections that can read or flush, and -1 if `nextHandshake` has a result. */
   poll(): number[]
   /** `poll` reports an established connection only after its first `read`. */
@@ -71,6 +73,8 @@ export interface HandshakeResult {
   readonly chain: readonly Buffer[]
   /** OpenSSL's `X509_V_ERR` code for `chain`, or 0. */
   readonly verifyError: number
+  /** OpenSSL's description of `verifyError`. */
+  readonly verifyReason?: string
 }
 
 let loaded: Addon | string | undefined

@@ -37,12 +37,14 @@ const VERIFY_CODES: Readonly<Record<number, string>> = {
 export function clientChain({
   chain: [leaf, ...issuers],
   verifyError,
+  verifyReason,
 }: HandshakeResult): ClientChain | undefined {
   if (leaf === undefined) return undefined
   return {
     leaf: fromDer(leaf),
     issuers: parsed(issuers),
     code: verifyError === 0 ? undefined : (VERIFY_CODES[verifyError] ?? 'UNSPECIFIED'),
+    reason: verifyReason,
   }
 }
 

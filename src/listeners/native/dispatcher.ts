@@ -22,7 +22,7 @@ export class Dispatcher {
   }
 
   private constructor(addon: Addon) {
-    this.engine = new addon.Engine(limits.connectTimeoutMs, () => this.#poll())
+    this.engine = new addon.Engine(limits.tlsHandshakeTimeoutMs, () => this.#poll())
   }
 
   /** If the handshake succeeds, `onResult` must call `add` or `close`. */

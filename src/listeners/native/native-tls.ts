@@ -9,6 +9,7 @@ import { clientDescriptorsMax } from '../open-files.ts'
 import type { CertificateScreen } from '../peer-certificate.ts'
 import { ReadBuffers } from '../read-buffers.ts'
 import { remoteOf, setRemote } from '../remote-address.ts'
+import { watchHandshake } from '../slow-handshakes.ts'
 import type { TicketKeys } from '../ticket-keys.ts'
 import { handshakeFailure } from '../tls-failure.ts'
 import type { LoadedTls } from '../tls-files.ts'
@@ -115,12 +116,18 @@ export class NativeTls implements StreamOwner {
     const ticketIssuer = components.handed?.otherIssuerOf(socket)
     limit.detach(socket)
     socket.destroy()
+    let abortReason: string | undefined
+    const unwatch = watchHandshake(components.clock, reason => {
+      abortReason = reason
+      engine.abortHandshake(fd)
+    })
     this.dispatcher.awaitHandshake(fd, result => {
+      unwatch()
       const { unsupportedInput, error } = result
       // A task of its own, because the server accepts only one other worker's tickets per tick.
       if (unsupportedInput !== undefined)
         setImmediate(() => this.#returnToNode(fd, unsupportedInput, remote, ticketIssuer))
-      else if (error !== undefined) this.#fail(error, remote)
+      else if (error !== undefined) this.#fail(abortReason ?? error, remote)
       else this.#establish(result, remote)
     })
   }

@@ -4,7 +4,12 @@ import { Duplex } from 'node:stream'
 import { connect as connectTls, type ConnectionOptions, type TLSSocket } from 'node:tls'
 import type { ByteStream } from '../../../core/ports/byte-stream.ts'
 import { listen } from '../../../src/listeners/listen.ts'
-import type { ListenAddress, Listener, TlsOptions } from '../../../src/listeners/listener.ts'
+import type {
+  ListenAddress,
+  Listener,
+  ListenerComponents,
+  TlsOptions,
+} from '../../../src/listeners/listener.ts'
 import { testComponents } from '../support/components.ts'
 
 export const VERSIONS = ['TLSv1.2', 'TLSv1.3'] as const
@@ -26,13 +31,18 @@ export interface EchoListener {
 }
 
 /** Starts a TLS listener that echoes its input, and stops reading while its output is backed up. */
-export async function startEcho(tls: TlsOptions, more: Partial<ListenAddress> = {}): Promise<EchoListener> {
+export async function startEcho(
+  tls: TlsOptions,
+  more: Partial<ListenAddress> = {},
+  components: Partial<ListenerComponents> = {},
+): Promise<EchoListener> {
   const served: Served[] = []
   const failures: string[] = []
   const listener = await listen(
     { protocol: 'mqtts', host: '127.0.0.1', port: 0, tls, ...more },
     {
       ...testComponents(),
+      ...components,
       ended: { note: (cause, { detail }) => void failures.push(`${cause}: ${detail ?? ''}`) },
     },
     stream => {
@@ -76,6 +86,22 @@ export function interceptedClient(
   })
   raw.on('data', bytes => socket.push(bytes)).on('close', () => socket.destroy())
   return tlsClient({ socket, ...options })
+}
+
+/** Begins a handshake, and holds back the client's second flight until `resume` is called. */
+export async function pausedHandshake(port: number): Promise<{ raw: Socket; resume: () => TLSSocket }> {
+  const raw = tcpClient(port)
+  const resumed = Promise.withResolvers<void>()
+  const client = interceptedClient(raw, async bytes => {
+    if (raw.bytesRead > 0) await resumed.promise
+    raw.write(bytes)
+  })
+  await once(raw, 'data')
+  const resume = (): TLSSocket => {
+    resumed.resolve()
+    return client
+  }
+  return { raw, resume }
 }
 
 export async function clientHello(options: ConnectionOptions = {}): Promise<Buffer> {

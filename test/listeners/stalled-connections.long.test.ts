@@ -1,17 +1,20 @@
 import assert from 'node:assert/strict'
 import { connect } from 'node:net'
+import { setTimeout } from 'node:timers/promises'
 import { limits } from '../../core/limits.ts'
 import { listen } from '../../src/listeners/listen.ts'
 import type { ListenerOptions } from '../../src/listeners/listener.ts'
+import { echoes, pausedHandshake, startEcho } from './native/echo-listener.ts'
 import { Certificates } from './support/certificates.ts'
 import { testComponents } from './support/components.ts'
+import { describeBothEngines } from './support/tls-engines.ts'
 
 /** The start of a 512-byte TLS record that holds a ClientHello. */
 const PARTIAL_HELLO = Buffer.from('1603010200010001fc', 'hex')
 
 describe('A connection that stalls before MQTT starts', () => {
   it('is closed with one recorded cause, whether it sends nothing or one byte of a TLS handshake per second', async function () {
-    this.timeout(6 * limits.connectTimeoutMs)
+    this.timeout(2 * limits.tlsHandshakeTimeoutMs)
     const certificates = new Certificates()
     const tls = certificates.make('server')
     const address = { host: '127.0.0.1', port: 0, path: '/', messageBytesMax: 1024 }
@@ -26,6 +29,23 @@ describe('A connection that stalls before MQTT starts', () => {
         stall({ ...address, protocol: 'ws' }, 'websocket'),
       ])
     } finally {
+      certificates.remove()
+    }
+  })
+})
+
+describeBothEngines('A slow device', engine => {
+  it('may take longer for its TLS handshake than for CONNECT', async function () {
+    this.timeout(limits.tlsHandshakeTimeoutMs)
+    const certificates = new Certificates()
+    const echo = await startEcho({ ...certificates.make('server'), engine })
+    try {
+      const device = await pausedHandshake(echo.port)
+      await setTimeout(1.5 * limits.connectTimeoutMs) // both engines time handshakes on the real clock
+      assert.deepEqual(echo.failures, [])
+      assert.ok(await echoes(device.resume()))
+    } finally {
+      await echo.close()
       certificates.remove()
     }
   })
