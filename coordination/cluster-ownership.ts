@@ -5,8 +5,10 @@ import type {
   ClaimAnswer,
   ClaimRequest,
   SessionHolder,
+  SessionOwnership,
   SessionPorts,
 } from '../core/ports/session-ownership.ts'
+import type { WillRecord } from '../core/ports/storage/session-journal.ts'
 import type { ContestContext } from './claims/claim-contest.ts'
 import { OwnedSessions } from './claims/owned-sessions.ts'
 import { OwnershipCheck } from './claims/ownership-check.ts'
@@ -24,6 +26,7 @@ import { HandoffOwner } from './transfer/handoff-owner.ts'
 import type { SessionChannel } from './transfer/session-channel.ts'
 import { SessionHandoff } from './transfer/session-handoff.ts'
 import { SessionTransfer, type StagedSession } from './transfer/session-transfer.ts'
+import type { WillPublisherSource } from './wills/due-will.ts'
 
 interface OwnershipContext extends CoordinatorPorts {
   readonly keys: CoordinationKeys
@@ -34,34 +37,45 @@ interface OwnershipContext extends CoordinatorPorts {
   readonly presence: Presence
   readonly membership: Membership
   readonly fateOf: ContestContext['fateOf']
+  readonly willPublisher: WillPublisherSource
 }
 
 /** How long each startup check of stored or staged sessions is retried while the coordination store is unavailable. */
 const VERIFY_TIMEOUT_MS = 30_000
-/** How long a stopping node waits for its published wills. By default, forwards to an unresponsive member are spooled in half that time. */
-const WILLS_TIMEOUT_MS = 2000
 
-export class ClusterOwnership {
-  readonly transfer: SessionTransfer
-  readonly handoff: SessionHandoff
-  readonly claims: SessionClaims
+export class ClusterOwnership implements SessionOwnership {
   /** Returns the nodes that have not reclaimed their sessions in a replaced store; none unless `onOwnerLost` is `wait`. */
   readonly awaitedOwners: () => readonly NodeId[]
-  readonly #handoffOwner: HandoffOwner
-  readonly #check: OwnershipCheck
   readonly #context: OwnershipContext
-  readonly #owned: OwnedSessions
-  readonly #held: SessionHolder
+  readonly #options: CoordinatorOptions
+  // Set by `serve`.
+  transfer!: SessionTransfer
+  handoff!: SessionHandoff
+  claims!: SessionClaims
+  #handoffOwner!: HandoffOwner
+  #check!: OwnershipCheck
+  #held!: SessionHolder
 
-  constructor(context: OwnershipContext, options: CoordinatorOptions, sessions: SessionPorts) {
-    const { storeSize, transport, epoch, registration, peerLeases, presence, membership } = context
-    const { nodeId, leaseTtlMs, onOwnerLost, storedWillBytesMax } = options
-    const held = (this.#held = sessions.held)
+  constructor(context: OwnershipContext, options: CoordinatorOptions) {
     this.#context = context
-    const awaitedOwners = (this.awaitedOwners = () => (onOwnerLost === 'wait' ? epoch.awaited : []))
-    const owned = (this.#owned = new OwnedSessions(context, storedWillBytesMax))
+    this.#options = options
+    this.awaitedOwners = () => (options.onOwnerLost === 'wait' ? context.epoch.awaited : [])
+  }
+
+  /** Connects the session layer, which is built on this object. Call once, before any other method. */
+  serve(sessions: SessionPorts): void {
+    const context = this.#context
+    const { storeSize, transport, epoch, registration, peerLeases, presence, membership } = context
+    const { nodeId, leaseTtlMs, onOwnerLost, storedWillBytesMax } = this.#options
+    const held = (this.#held = sessions.held)
+    const { awaitedOwners } = this
+    const owned = new OwnedSessions(context, storedWillBytesMax)
     const shared = {
-      ...{ ...context, nodeId, owned, held, onOwnerLost },
+      ...context,
+      nodeId,
+      owned,
+      held,
+      onOwnerLost,
       ownIncarnation: () => registration.incarnation,
       leaseId: () => presence.activeLeaseId,
       isActive: () => presence.isActive(),
@@ -88,6 +102,7 @@ export class ClusterOwnership {
     }))
     transport.addPeerListener({ onPeerUp: () => claims.onLinked(), onPeerDown: () => undefined })
     this.#check = new OwnershipCheck({ ...shared, leaseTtlMs, claims })
+    presence.findLostBy(() => this.#check.findLost())
   }
 
   /** Implements `SessionOwnership.claim`. Also confirms a migration to the old owner, or discards staged state that was not used. */
@@ -103,6 +118,31 @@ export class ClusterOwnership {
   /** Implements `SessionOwnership.claimAtOnce`. */
   claimAtOnce(request: ClaimRequest): FencingToken | undefined {
     return this.transfer.isStaged(request.clientId) ? undefined : this.claims.claimAtOnce(request)
+  }
+
+  mayAcknowledge(): boolean {
+    return this.#context.presence.isActive()
+  }
+
+  boundUser(clientId: ClientId): string | undefined {
+    return this.claims.boundUser(clientId)
+  }
+
+  release(clientId: ClientId, token: FencingToken): void {
+    this.claims.release(clientId, token)
+  }
+
+  setWill(
+    clientId: ClientId,
+    token: FencingToken,
+    will: WillRecord | undefined,
+    dueAtMs?: number,
+  ): Promise<boolean> {
+    return this.claims.wills.set(clientId, token, will, dueAtMs)
+  }
+
+  setExpiry(clientId: ClientId, token: FencingToken, seconds: number): void {
+    this.claims.setExpiry(clientId, token, seconds)
   }
 
   /**
@@ -160,13 +200,6 @@ export class ClusterOwnership {
     this.#handoffOwner.start(this.#context.registration.incarnation)
   }
 
-  /**
-   * Returns the sessions that other nodes took or ended while this node was unregistered, or claimed first in a replaced store.
-   */
-  findLost(): Promise<readonly ClientId[]> {
-    return this.#check.findLost()
-  }
-
   /** Called when the node resumes: surrenders the `lost` sessions, and disconnects the clients whose wills the leader published. */
   resumed(lost: readonly ClientId[]): void {
     this.#check.resumed(lost)
@@ -175,13 +208,6 @@ export class ClusterOwnership {
   onMembersChanged(members: readonly Member[]): void {
     this.claims.onMembersChanged()
     this.handoff.onMembersChanged(members)
-  }
-
-  /** Waits briefly for unconfirmed wills, which the leader would publish again after this node has left. Undefined if there is no need. */
-  whenWillsConfirmed(): Promise<void> | undefined {
-    return this.#context.presence.isActive()
-      ? this.#owned.unconfirmedWills.drained(WILLS_TIMEOUT_MS)
-      : undefined
   }
 
   /** Stops migrations, record updates and the waits for owners. Resolves when pending releases have been sent or given up. */

@@ -6,7 +6,7 @@
  */
 import type { Capability } from '../core/capabilities.ts'
 import { errorMessage, type GrapevineError } from '../core/errors.ts'
-import type { ClientId, FencingToken, Incarnation, NodeId } from '../core/ids.ts'
+import type { ClientId, Incarnation, NodeId } from '../core/ids.ts'
 import type { ReplicaLedger } from '../core/ports/replication/replica-ledger.ts'
 import type { EpochMemory } from '../core/ports/storage/epoch-memory.ts'
 import {
@@ -16,20 +16,13 @@ import {
   type MemberLoad,
 } from '../core/ports/membership.ts'
 import type { HostedReplica, PromotedReplicas } from '../core/ports/replication/store-replication.ts'
-import type { WillRecord } from '../core/ports/storage/session-journal.ts'
-import type {
-  ClaimAnswer,
-  ClaimRequest,
-  SessionOwnership,
-  SessionPorts,
-} from '../core/ports/session-ownership.ts'
 import { ClusterOwnership } from './cluster-ownership.ts'
 import type { CoordinatorOptions, CoordinatorPorts } from './coordinator-options.ts'
 import { isNameOf } from './replication/node-name.ts'
 import { ReplicationCoordinator } from './replication/replication-coordinator.ts'
 import { encodeDrained } from './leader/leader-deaths.ts'
 import { LeaderDuties } from './leader/leader-duties.ts'
-import type { PublishWill } from './leader/leader-wills.ts'
+import type { PublishWill } from './wills/due-will.ts'
 import { Leadership } from './leader/leadership.ts'
 import { AwaitedOwners } from './members/awaited-owners.ts'
 import { KnownNodes } from './members/known-nodes.ts'
@@ -72,7 +65,7 @@ export interface CoordinatorListener {
 /** The default `epochMemory`. It remembers no epoch, so the node cannot detect a replaced store at startup. */
 const NO_EPOCH_MEMORY: EpochMemory = { load: () => Promise.resolve(undefined), save: () => {} }
 
-export class Coordinator implements SessionOwnership {
+export class Coordinator {
   readonly channel: SessionChannel
   readonly epoch: ClusterEpoch
   readonly peerLeases: PeerLeases
@@ -86,6 +79,7 @@ export class Coordinator implements SessionOwnership {
   readonly duties: LeaderDuties
   readonly replication: ReplicationCoordinator
   readonly leadership: Leadership
+  readonly ownership: ClusterOwnership
   readonly renewIntervalMs: number
   readonly #ports: CoordinatorPorts
   readonly #options: CoordinatorOptions
@@ -95,9 +89,8 @@ export class Coordinator implements SessionOwnership {
   readonly #registration: Registration
   readonly #load: LoadReport
   readonly #membership: Membership
-  #ownership: ClusterOwnership | undefined
   readonly #listeners: CoordinatorListener[] = []
-  #publishWill: PublishWill = () => Promise.reject(new Error('no will publisher is set yet'))
+  #publishWill: PublishWill | undefined
   #isJoined = false
   #hasLeft = false
 
@@ -160,6 +153,13 @@ export class Coordinator implements SessionOwnership {
       this.#emit(listener => listener.onKnownNodesChanged?.())
     })
 
+    const willPublisher = (): PublishWill | undefined => this.#publishWill
+    const fateOf = (id: NodeId) => this.#failureStatusOf(id)
+    this.ownership = new ClusterOwnership(
+      { ...context, epoch, registration, peerLeases, presence, membership, fateOf, willPublisher },
+      options,
+    )
+
     // Cluster-wide state and the leader's duties.
     const incarnation = (): Incarnation => registration.incarnation
     const leaseId = (): string | undefined => presence.activeLeaseId
@@ -178,7 +178,7 @@ export class Coordinator implements SessionOwnership {
       },
       failoverGraceMs: leaseTtlMs,
       pausedWithin: presence.pausedWithin,
-      publish: (will, dueAtMs) => this.#publishWill(will, dueAtMs),
+      willPublisher,
     }))
     this.leadership = new Leadership(context, {
       onChanged: term => this.#emit(listener => listener.onLeaderChanged?.(term?.leader)),
@@ -200,24 +200,6 @@ export class Coordinator implements SessionOwnership {
       onExtended: () => presence.onPeerLeasesExtended(),
       onLapsed: () => membership.dropLapsed(),
     })
-  }
-
-  /** Connects the local session layer. Call once, before `join`. */
-  serve(sessions: SessionPorts): void {
-    const context = {
-      ...{ ...this.#ports, store: this.#store, keys: this.#keys, channel: this.channel },
-      ...{ epoch: this.epoch, registration: this.#registration, peerLeases: this.peerLeases },
-      ...{ presence: this.presence, membership: this.#membership },
-      fateOf: (nodeId: NodeId) => this.#failureStatusOf(nodeId),
-    }
-    const ownership = new ClusterOwnership(context, this.#options, sessions)
-    this.#ownership = ownership
-    this.presence.findLostBy(() => ownership.findLost())
-  }
-
-  get ownership(): ClusterOwnership {
-    if (this.#ownership === undefined) throw new Error('the session layer is not connected yet')
-    return this.#ownership
   }
 
   /**
@@ -358,50 +340,13 @@ export class Coordinator implements SessionOwnership {
     this.#listeners.push(listener)
   }
 
-  /** Sets the function that publishes the wills of dead nodes' clients while this node is leader. */
-  serveWills(publish: PublishWill): void {
+  /** Sets the function that publishes the wills of dead nodes' clients. Without one, they stay in the store. */
+  serveWills(publish: PublishWill | undefined): void {
     this.#publishWill = publish
   }
 
   mayAcknowledge(): boolean {
     return this.presence.isActive()
-  }
-
-  isStoreUnreachable(): boolean {
-    return this.presence.isOnPeerLeases
-  }
-
-  claim(request: ClaimRequest): Promise<ClaimAnswer> {
-    return this.ownership.claim(request)
-  }
-
-  claimAtOnce(request: ClaimRequest): FencingToken | undefined {
-    return this.ownership.claimAtOnce(request)
-  }
-
-  boundUser(clientId: ClientId): string | undefined {
-    return this.ownership.claims.boundUser(clientId)
-  }
-
-  release(clientId: ClientId, token: FencingToken): void {
-    this.ownership.claims.release(clientId, token)
-  }
-
-  setWill(
-    clientId: ClientId,
-    token: FencingToken,
-    will: WillRecord | undefined,
-    dueAtMs?: number,
-  ): Promise<boolean> {
-    return this.ownership.claims.setWill(clientId, token, will, dueAtMs)
-  }
-
-  keepWillUntil(will: WillRecord, confirmed: Promise<unknown>, isOverwritten: boolean): void {
-    this.ownership.claims.keepWillUntil(will, confirmed, isOverwritten)
-  }
-
-  setExpiry(clientId: ClientId, token: FencingToken, seconds: number): void {
-    this.ownership.claims.setExpiry(clientId, token, seconds)
   }
 
   /**
@@ -422,7 +367,7 @@ export class Coordinator implements SessionOwnership {
     this.#load.stop()
     this.mode.close()
     this.routes.close()
-    await this.#ownership?.close()
+    await this.ownership.close()
     if (isDrained) await this.#noteDrained()
     else if (hasMoved) await this.#noteMoved()
     try {

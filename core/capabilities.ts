@@ -2,7 +2,7 @@
 import type { NodeId } from './ids.ts'
 
 /** Announced in the member record and in each link's hello. Releases up to 0.3.0 announce none, which is level 0. */
-export const PROTOCOL_LEVEL = 1
+export const PROTOCOL_LEVEL = 2
 
 /**
  * How a member announces each capability. A new one takes the next release's `protocolLevel`. Releases up to 0.3.0 use a `bit` of the
@@ -67,6 +67,10 @@ export const capabilities = {
   rowRepair: { protocolLevel: 1 },
   /** The member knows `Member.retainedRole`, and serves its retained index to workers that have none (PROTOCOL 10.11). */
   sharedRetainedIndex: { protocolLevel: 1 },
+  /** The member's Clean Start waits for a failed node's replica, which may have the only copy of the will (PROTOCOL 11.1). */
+  journalWills: { protocolLevel: 2 },
+  /** The member responds to a READ frame with cursor 0 (routing/WIRE.md). */
+  topicQueries: { protocolLevel: 2 },
 } as const
 
 type Table = typeof capabilities

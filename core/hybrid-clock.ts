@@ -98,3 +98,8 @@ export class HybridClock {
 export function wallMsOf(time: number): number {
   return Math.floor(time / STEPS_PER_MS)
 }
+
+/** Returns the first hybrid timestamp of a wall clock millisecond. */
+export function timeOfWallMs(wallMs: number): number {
+  return Math.floor(wallMs) * STEPS_PER_MS
+}

@@ -307,8 +307,10 @@ export const limits = {
   orphanedMessagesPerTurnMax: 256,
   /** Shared-subscription messages of one ended session that are redistributed before waiting for their acceptance. */
   orphanedPageMessagesMax: 64,
-  /** Ids of received wills that a session keeps for deduplication, enough for two of the leader's batches. Older wills may be repeated. */
+  /** Ids of received wills that a session keeps for deduplication. Older wills may be repeated. */
   recentWillIdsMax: 128,
+  /** Wills of a node's own clients that await confirmation. Further ones wait for their turn, unless their client returns. */
+  willsInFlightMax: 512,
   /** Concurrent session requests that go through the coordination store because the owner has no link to this node; more fail at once. */
   handoffsInFlightMax: 64,
   /** Concurrent migration offers of a draining node, and consecutive offers to the same member. */

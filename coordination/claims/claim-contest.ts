@@ -14,13 +14,14 @@ import type { BatchedOutcome, ClaimBatcher } from './claim-batcher.ts'
 import type { ClaimPolicy } from './claim-policy.ts'
 import { observationReads, toObservation, UNSEEN, type RecordObservation } from './record-observation.ts'
 import type { ClaimStats } from './claim-stats.ts'
-import { swapTransaction, type ClaimKind } from './claim-swap.ts'
-import type { PreviousWills } from './previous-will.ts'
+import { swapTransaction, type ClaimKind, type PreviousWill } from './claim-swap.ts'
+import type { PreviousWills } from '../wills/previous-will.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import type { TransferClaimant } from '../transfer/session-transfer-claimant.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
 import { newNonce } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
+import { FAILOVER_GRACE_MS } from '../replication/replica-record-watcher.ts'
 
 export interface ContestContext extends Pick<CoordinationContext, 'clock' | 'random' | 'keys' | 'nodeId'> {
   readonly batcher: ClaimBatcher
@@ -66,6 +67,8 @@ interface Gain {
   readonly isTransferred: boolean
   /** If the owner consented: the record revision that the swap replaces. */
   readonly consentedAt?: number
+  /** The will that the swap marks, and that the claim must publish. */
+  readonly dueWill?: PreviousWill | undefined
 }
 
 /**
@@ -281,7 +284,11 @@ export class ClaimContest {
     if (!this.#context.mayTakeFrom(owner.node, owner.incarnation))
       return this.#rereadAndRefuse('owner-unreachable')
     const isStateWanted = !this.#request.cleanStart && owner.expiry > 0
-    if (!isStateWanted) return this.#swap('dead')
+    if (!isStateWanted) {
+      if (!this.#awaitsReplica(owner)) return this.#swap('dead')
+      this.#awaited = owner.node
+      return 'owner-lost'
+    }
     if (!this.#observation.isOwnerKnown) return this.#rereadAndRefuse('contended', true)
     const fate = this.#context.fateOf(owner.node)
     const { deathRecord } = this.#observation
@@ -297,6 +304,12 @@ export class ClaimContest {
     return answer
   }
 
+  /** True if a Clean Start must wait for the failed node's replica, which may have the session's will. A stalled failover ends the wait. */
+  #awaitsReplica(owner: StoredOwnership): boolean {
+    if (owner.expiry === 0 || this.#context.fateOf(owner.node) !== 'goes-on') return false
+    return this.#context.policy.downForMs(owner, this.#observation.deathRecord) < FAILOVER_GRACE_MS
+  }
+
   /** `holder` is the incarnation that consented, if it is another node's. */
   async #swap(kind: ClaimKind, holder?: Incarnation): Promise<ClaimAnswer | ClaimRefusal> {
     const { random, clock, keys, nodeId, stats, previousWills } = this.#context
@@ -304,8 +317,6 @@ export class ClaimContest {
     const startedIn = this.#context.generation()
     const self = { nodeId, ...this.#context.self() }
     const nonce = newNonce(random)
-    const gain = this.#gain(kind, owner)
-    if (this.#mayBeElsewhere(kind, gain) && this.#context.isAwaitingOwners()) return 'owner-lost'
     const willDecision = previousWills.decide(
       this.#request,
       kind,
@@ -313,6 +324,9 @@ export class ClaimContest {
       this.#observation,
       this.#context.hasState(this.#request.clientId),
     )
+    const dueWill = willDecision === 'due' ? previousWills.dueWillOf(this.#observation) : undefined
+    const gain = { dueWill, ...this.#gain(kind, owner) }
+    if (this.#mayBeElsewhere(kind, gain) && this.#context.isAwaitingOwners()) return 'owner-lost'
     const recording = willDecision === 'due' ? previousWills.recordDeath(this.#observation) : undefined
     if (recording !== undefined && !(await recording)) return 'unavailable'
     const isSettling = owner !== undefined && this.#unsettled.has(owner.nonce)
@@ -327,6 +341,7 @@ export class ClaimContest {
       oldWill,
       latest,
       willDecision,
+      dueWill,
       isSettling,
       nonce,
       sinceMs,
@@ -343,6 +358,8 @@ export class ClaimContest {
     if (outcome.outcome === 'unknown') this.#unsettled = new Map([...this.#unsettled, [nonce, gain]])
     const revision = outcome.outcome === 'done' ? outcome.result.revision : await this.#readBack(nonce)
     if (revision === undefined) return 'unavailable'
+    if (gain.dueWill !== undefined)
+      await previousWills.publish(gain.dueWill, isSettling ? modRevision : revision)
     // The lease was lost or the store replaced meanwhile, so another node may own the session. Keep migrated state for a later attempt.
     if (this.#context.generation() !== startedIn) {
       this.#unsettled = new Map([...this.#unsettled, [nonce, gain]])

@@ -15,7 +15,8 @@ import {
 import { isAbsent, isAtRevision, isPresent } from '../store/store-calls.ts'
 import { decodeIncarnation } from '../records/incarnation-record.ts'
 import { encodeRecord } from '../records/json-record.ts'
-import { withoutDelay, decodeWill } from '../records/will-record.ts'
+import { marked } from '../records/will-record.ts'
+import type { FailureTimes } from '../wills/due-will.ts'
 
 /**
  * The previous owner of a claimed record: none, this node (in any incarnation), an owner that consented, or a dead
@@ -23,8 +24,14 @@ import { withoutDelay, decodeWill } from '../records/will-record.ts'
  */
 export type ClaimKind = 'unowned' | 'own' | 'consented' | 'dead'
 
-/** What a claim does with the previous owner's will (PROTOCOL 11.3). `due`: the will stays, without its delay, for the leader to publish. */
+/** What a claim does with the previous owner's will (PROTOCOL 11.3). `due`: the will is marked, and stays until it is published. */
 export type WillDecision = 'delete' | 'due'
+
+/** A dead incarnation's will that a claim makes due. */
+export interface PreviousWill {
+  readonly entry: CoordinationEntry
+  readonly times: FailureTimes
+}
 
 export interface Swap {
   readonly self: { readonly nodeId: NodeId; readonly incarnation: Incarnation; readonly epoch: number }
@@ -44,6 +51,7 @@ export interface Swap {
   /** See `RecordObservation.latest`. */
   readonly latest: CoordinationEntry | undefined
   readonly willDecision: WillDecision
+  readonly dueWill?: PreviousWill | undefined
   /** True if an unsettled swap of this node (see `UnsettledWrites`) wrote the observed record, and this swap repeats it. */
   readonly isSettling: boolean
   readonly nonce: string
@@ -76,12 +84,12 @@ export function swapTransaction(keys: CoordinationKeys, swap: Swap): Coordinatio
   if (will !== undefined && willKey !== undefined) success.push({ type: 'put', key: willKey, value: will })
   if (owner !== undefined) {
     const key = keys.will(owner.node, owner.incarnation, clientId)
-    const { oldWill, willDecision } = swap
+    const { oldWill, willDecision, dueWill } = swap
     if (willDecision === 'due') {
       // Fails if the will has not been read yet, or if the leader has published it since.
       compare.push(isAtRevision(key, oldWill?.modRevision ?? 0))
-      if (oldWill !== undefined && (decodeWill(oldWill.value)?.will?.delaySeconds ?? 0) > 0)
-        success.push({ type: 'put', key, value: withoutDelay(oldWill.value) })
+      if (dueWill !== undefined)
+        success.push({ type: 'put', key, value: marked(dueWill.entry.value, dueWill.times.deadAtMs) })
     } else if (key !== willKey) success.push({ type: 'delete', key })
   }
   return { compare, success, failure: observationReads(keys, clientId, owner) }

@@ -11,20 +11,17 @@ import type { CoordinationContext } from '../coordination-context.ts'
 import type { OwnedRecord } from './claim-owned.ts'
 import { newClaimStats, type ClaimStats } from './claim-stats.ts'
 import type { OwnedSession } from './session-readback.ts'
-import { UnconfirmedWills } from './unconfirmed-wills.ts'
-import { WillBudget } from './will-budget.ts'
+import { WillBudget } from '../wills/will-budget.ts'
 
 export class OwnedSessions {
   readonly stats: ClaimStats = newClaimStats()
-  readonly wills: WillBudget
-  readonly unconfirmedWills: UnconfirmedWills
+  readonly willBudget: WillBudget
   readonly claiming = new Set<ClientId>()
   readonly #records = new Map<ClientId, OwnedRecord>()
 
   /** `storedWillBytesMax` is the byte budget for this node's wills in the coordination store; see `WillBudget`. */
   constructor(context: Pick<CoordinationContext, 'logger' | 'clock'>, storedWillBytesMax?: number) {
-    this.wills = new WillBudget(storedWillBytesMax, context, this.stats)
-    this.unconfirmedWills = new UnconfirmedWills(context.clock)
+    this.willBudget = new WillBudget(storedWillBytesMax, context, this.stats)
   }
 
   get records(): ReadonlyMap<ClientId, OwnedRecord> {
@@ -53,7 +50,7 @@ export class OwnedSessions {
   remove(clientId: ClientId): OwnedRecord | undefined {
     const record = this.#records.get(clientId)
     this.#records.delete(clientId)
-    this.wills.refund(clientId, record?.willBytes ?? 0)
+    this.willBudget.refund(clientId, record?.willBytes ?? 0)
     return record
   }
 

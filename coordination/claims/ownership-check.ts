@@ -19,6 +19,7 @@ import type { SessionClaims } from './session-claims.ts'
 import { readBack, type OwnedSession } from './session-readback.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
+import type { TakenWill } from '../wills/stored-wills.ts'
 
 interface CheckComponents extends CoordinationContext {
   readonly leaseTtlMs: number
@@ -28,13 +29,12 @@ interface CheckComponents extends CoordinationContext {
   readonly peerLeases: PeerLeases
   readonly claims: SessionClaims
   readonly owned: OwnedSessions
-  readonly held: Pick<SessionHolder, 'renew' | 'willPublished'>
+  readonly held: Pick<SessionHolder, 'renew' | 'willTaken'>
 }
 
 export class OwnershipCheck {
   readonly #components: CheckComponents
-  /** Clients whose wills the leader published while this node was unregistered. */
-  #publishedWills: readonly ClientId[] = []
+  #takenWills: readonly TakenWill[] = []
   /** Sessions that other nodes claimed first in a replaced store. Kept until the node resumes: a repeated check would not find them. */
   readonly #notReclaimed = new Set<ClientId>()
 
@@ -85,7 +85,7 @@ export class OwnershipCheck {
     const { incarnation } = registration
     claims.start(incarnation, current)
     if (epoch.claimed === current) {
-      this.#publishedWills = await claims.findPublishedWills()
+      this.#takenWills = await claims.wills.findTaken()
       const taken = await findTakenSessions(store, keys, { nodeId, incarnation }, owned.list())
       // `findTakenSessions` covers only the sessions that this incarnation claimed, so compare the others on disk with their records.
       const superseded = new Set(await this.#readBack(claims.unclaimed()))
@@ -108,11 +108,12 @@ export class OwnershipCheck {
     return [...this.#notReclaimed]
   }
 
-  /** Called when the node resumes: surrenders the `lost` sessions, and reports the wills that the leader published meanwhile. */
+  /** Called when the node resumes: surrenders the `lost` sessions, and reports the wills that other nodes made due meanwhile. */
   resumed(lost: readonly ClientId[]): void {
-    this.#components.claims.surrender(lost, new Set(this.#publishedWills))
-    for (const clientId of this.#publishedWills) this.#components.held.willPublished(clientId)
-    this.#publishedWills = []
+    const { claims, held } = this.#components
+    claims.surrender(lost)
+    for (const { clientId, isConfirmed } of this.#takenWills) held.willTaken(clientId, isConfirmed)
+    this.#takenWills = []
     this.#notReclaimed.clear()
   }
 

@@ -1,7 +1,7 @@
 /**
  * Claims and releases session ownership by compare-and-swap on each client id's record.
  *
- * It also updates stored wills and expiry intervals. `SessionHolder` holds the sessions, and `OwnedSessions` tracks what this node owns.
+ * It also updates stored expiry intervals. `SessionHolder` holds the sessions, and `OwnedSessions` tracks what this node owns.
  */
 import {
   compareTokens,
@@ -12,7 +12,6 @@ import {
 } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { Member } from '../../core/ports/membership.ts'
-import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
 import type {
   ClaimAnswer,
   ClaimRequest,
@@ -34,9 +33,10 @@ import type { OwnedSessions } from './owned-sessions.ts'
 import type { OwnedSession } from './session-readback.ts'
 import { SessionReleases, type Release } from './session-releases.ts'
 import { newNonce } from '../store/store-calls.ts'
-import { DetachedWills } from './detached-wills.ts'
+import { StoredWills } from '../wills/stored-wills.ts'
+import type { WillPublisherSource } from '../wills/due-will.ts'
 import { OwnerWaits } from './owner-waits.ts'
-import { PreviousWills } from './previous-will.ts'
+import { PreviousWills } from '../wills/previous-will.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 interface ClaimsContext
@@ -45,18 +45,19 @@ interface ClaimsContext
   readonly held: SessionHolder
   readonly presence: Pick<Presence, 'isActive' | 'generation'>
   readonly membership: Pick<Membership, 'isLive' | 'list'>
+  readonly willPublisher: WillPublisherSource
   readonly onOwnerLost: OwnerLostPolicy
   /** How long to wait for a dead owner before its session state may be abandoned. Claims that need no state do not wait. */
   readonly ownerLostGraceMs: number
-  readonly pausedWithin?: Presence['pausedWithin']
+  readonly pausedWithin: Presence['pausedWithin']
   /** True if the store was replaced so recently that owners may not have reclaimed their sessions. */
-  readonly isSettling?: () => boolean
+  readonly isSettling: () => boolean
   /** True while waiting for nodes that may own sessions whose records were lost when the store was replaced. */
-  readonly isAwaitingOwners?: () => boolean
-  /** Status of an unregistered node: retired (`over`) or awaiting failover (`goes-on`). If omitted, no node is either. */
-  readonly fateOf?: ContestContext['fateOf']
-  /** True if the link to the node is up. If omitted, always true. */
-  readonly isLinked?: (nodeId: NodeId) => boolean
+  readonly isAwaitingOwners: () => boolean
+  /** Status of an unregistered node: retired (`over`) or awaiting failover (`goes-on`). */
+  readonly fateOf: ContestContext['fateOf']
+  /** True if the link to the node is up. */
+  readonly isLinked: (nodeId: NodeId) => boolean
 }
 
 /**
@@ -69,11 +70,11 @@ const LINK_MS = 2000
 
 export class SessionClaims {
   readonly stats: ClaimStats
+  readonly wills: StoredWills
   readonly #context: ClaimsContext
   readonly #contest: ContestContext
   readonly #releases: SessionReleases
   readonly #rewrites: ClaimRewrites
-  readonly #detachedWills: DetachedWills
   readonly #policy: ClaimPolicy
   readonly #owned: OwnedSessions
   readonly #held: SessionHolder
@@ -96,7 +97,7 @@ export class SessionClaims {
     const { stats } = this
     const batcher = new ClaimBatcher(context, memberKey, stats)
     const unlinked = (node: NodeId): Member | undefined =>
-      context.isLinked?.(node) === false ? membership.list().find(({ nodeId }) => nodeId === node) : undefined
+      context.isLinked(node) ? undefined : membership.list().find(({ nodeId }) => nodeId === node)
     this.#linkWaits = new OwnerWaits(clock, node => unlinked(node) !== undefined)
     this.#contest = {
       ...context,
@@ -104,9 +105,7 @@ export class SessionClaims {
       stats,
       self,
       policy: this.#policy,
-      previousWills: new PreviousWills(context, this.#policy),
-      isAwaitingOwners: () => context.isAwaitingOwners?.() === true,
-      fateOf: node => context.fateOf?.(node),
+      previousWills: new PreviousWills({ ...context, batcher }, this.#policy),
       isArriving: node => {
         const member = unlinked(node)
         return member?.standIn !== undefined || member?.state === 'joining'
@@ -124,7 +123,7 @@ export class SessionClaims {
       owned: clientId => this.#owned.get(clientId),
     })
     this.#releases = new SessionReleases(context, keys)
-    this.#detachedWills = new DetachedWills(this.#contest, this.#owned.wills, this.#owned.unconfirmedWills)
+    this.wills = new StoredWills({ ...context, self, rewrites: this.#rewrites })
     const contest = this.#contest
     this.#failoverWaits = new OwnerWaits(clock, node =>
       contest.liveIncarnation(node) === undefined
@@ -167,15 +166,13 @@ export class SessionClaims {
     try {
       const owned = this.#owned.get(clientId)
       if (owned !== undefined) return await this.#claimOwned(request, owned)
-      if (this.#context.isSettling?.() === true) return this.#refused('unavailable')
-      if (this.#owned.unconfirmedWills.has(clientId) && !(await this.#secureWills(clientId)))
-        return this.#refused('unavailable')
+      if (this.#context.isSettling()) return this.#refused('unavailable')
       this.stats.claims++
       isAdmitted = this.#admission.tryEnter() || (await this.#admission.wait())
       if (!isAdmitted) return this.#refused('unavailable')
       if (this.#releases.isInFlight(clientId)) await this.#releases.settled(clientId)
       const released = this.#releases.cancel(clientId)
-      const will = this.#owned.wills.take(clientId, request.will)
+      const will = this.#owned.willBudget.take(clientId, request.will)
       const contest = new ClaimContest(this.#contest, request, will, this.#unsettled.get(clientId))
       const answer = await contest.run()
       if (answer.status === 'claimed') {
@@ -205,8 +202,8 @@ export class SessionClaims {
     const { store, presence, keys, nodeId, random, clock, isSettling, isAwaitingOwners } = this.#context
     if (store.transactAtOnce === undefined || will !== undefined || expiryIntervalSeconds > 0)
       return undefined
-    if (!presence.isActive() || isSettling?.() === true) return undefined
-    if (!cleanStart && isAwaitingOwners?.() === true) return undefined
+    if (!presence.isActive() || isSettling()) return undefined
+    if (!cleanStart && isAwaitingOwners()) return undefined
     if (this.#owned.get(clientId) !== undefined || this.#owned.claiming.has(clientId)) return undefined
     if (this.#unsettled.has(clientId) || this.#releases.isPending(clientId)) return undefined
     const self = { nodeId, ...this.#self }
@@ -225,44 +222,6 @@ export class SessionClaims {
   /** Implements `SessionOwnership.boundUser`. */
   boundUser(clientId: ClientId): string | undefined {
     return this.#owned.get(clientId)?.user
-  }
-
-  /** Implements `SessionOwnership.setWill`. */
-  setWill(
-    clientId: ClientId,
-    token: FencingToken,
-    will: WillRecord | undefined,
-    dueAtMs?: number,
-  ): Promise<boolean> {
-    const owned = this.#owned.under(clientId, token)
-    if (owned === undefined) return Promise.resolve(false)
-    if (this.#owned.unconfirmedWills.has(clientId)) {
-      const written = new Promise<boolean>(resolve =>
-        this.#owned.unconfirmedWills.after(clientId, () =>
-          resolve(this.setWill(clientId, token, will, dueAtMs)),
-        ),
-      )
-      if (will === undefined) return Promise.resolve(true)
-      return this.#secureWills(clientId).then(isSecured => isSecured && written)
-    }
-    const value = this.#chargeWill(clientId, owned, will, dueAtMs)
-    if (value !== undefined) return this.#rewrites.putWill(clientId, owned, value)
-    if (owned.hasWill) this.#rewrites.deleteWill(clientId, owned)
-    return Promise.resolve(true)
-  }
-
-  /** Implements `SessionOwnership.keepWillUntil`. */
-  keepWillUntil(will: WillRecord, confirmed: Promise<unknown>, isOverwritten: boolean): void {
-    const { publisher } = will.publication
-    const dueAtMs = this.#context.clock.wallNow()
-    this.#owned.unconfirmedWills.add(publisher, confirmed, () =>
-      this.#detachedWills.store(will, dueAtMs, confirmed),
-    )
-    if (isOverwritten) void this.#secureWills(publisher, 0)
-  }
-
-  #secureWills(clientId: ClientId, waitMs?: number): Promise<boolean> {
-    return new Promise(resolve => this.#owned.unconfirmedWills.secure(clientId, resolve, waitMs))
   }
 
   /** Implements `SessionOwnership.setExpiry`. */
@@ -287,14 +246,16 @@ export class SessionClaims {
     return this.#unsettled.has(clientId)
   }
 
-  /** Drops sessions that other nodes have taken over or ended. `willsGone` are the clients whose wills are no longer in the store. */
-  surrender(clientIds: readonly ClientId[], willsGone: ReadonlySet<ClientId> = new Set()): void {
+  /** Drops sessions that other nodes have taken over or ended. */
+  surrender(clientIds: readonly ClientId[]): void {
     for (const clientId of clientIds) {
       const owned = this.#owned.remove(clientId)
-      // A will that is still stored was neither published nor cancelled, and the leader leaves it to this node now that it is back.
-      this.#held.surrender(clientId, owned?.hasWill === true && !willsGone.has(clientId))
+      this.#held.surrender(clientId)
+      if (owned?.hasWill !== true) continue
       // This node no longer owns the record, but must still delete its own will key.
-      if (owned?.hasWill === true) this.#addRelease(clientId, this.#releaseOf(clientId, owned.token, owned))
+      this.#held.whenWillSettled(clientId, () =>
+        this.#addRelease(clientId, this.#releaseOf(clientId, owned.token, owned)),
+      )
     }
   }
 
@@ -307,7 +268,7 @@ export class SessionClaims {
    */
   async reclaimAll(): Promise<ClientId[]> {
     const willOf = (clientId: ClientId, owned: OwnedRecord): Uint8Array | undefined =>
-      this.#willOf(clientId, owned)
+      this.wills.encodedOf(clientId, owned)
     const leaving = this.#held.leaving()
     const given = new Set(leaving.flatMap(({ clientId, departure }) => (departure.isGiven ? clientId : [])))
     const isGiven = (clientId: ClientId): boolean => given.has(clientId)
@@ -336,25 +297,7 @@ export class SessionClaims {
     this.#failoverWaits.close()
     this.#linkWaits.close()
     this.#rewrites.close()
-    this.#detachedWills.close()
     return this.#releases.close()
-  }
-
-  /**
-   * Returns the owned sessions whose wills are missing from the store: the leader took them while it considered this incarnation dead.
-   * Skips sessions with a pending write or claim. Call after re-registering, which stops the leader from taking further wills.
-   * Rejects with COORDINATION_UNAVAILABLE.
-   */
-  async findPublishedWills(): Promise<readonly ClientId[]> {
-    const isKept = ([clientId, { hasWill }]: [ClientId, OwnedRecord]): boolean =>
-      hasWill && !this.#rewrites.isPending(clientId) && !this.#owned.claiming.has(clientId)
-    const kept = [...this.#owned.records].filter(isKept).map(([clientId]) => clientId)
-    if (kept.length === 0) return []
-    const { store, keys, nodeId } = this.#context
-    const prefix = keys.willsOf(nodeId, this.#self.incarnation)
-    const { entries } = await store.range(prefix)
-    const stored = new Set(entries.map(({ key }) => key.slice(prefix.length)))
-    return kept.filter(clientId => !stored.has(clientId))
   }
 
   #refused(reason: ClaimRefusal): ClaimAnswer {
@@ -372,24 +315,6 @@ export class SessionClaims {
     }
   }
 
-  /** Re-encodes an owned session's stored will, if it has one, and updates the will budget. */
-  #willOf(clientId: ClientId, owned: OwnedRecord): Uint8Array | undefined {
-    const kept = owned.hasWill ? this.#held.willOf(clientId) : undefined
-    return kept && this.#chargeWill(clientId, owned, kept.will, kept.dueAtMs)
-  }
-
-  /** Encodes the will and charges it to the will budget in place of the session's previous will. */
-  #chargeWill(
-    clientId: ClientId,
-    owned: OwnedRecord,
-    will: WillRecord | undefined,
-    dueAtMs?: number,
-  ): Uint8Array | undefined {
-    const value = this.#owned.wills.take(clientId, will, dueAtMs, owned.willBytes)
-    owned.willBytes = value?.length ?? 0
-    return value
-  }
-
   #releaseOf(clientId: ClientId, token: FencingToken, owned: OwnedRecord | undefined): Release {
     const { keys, nodeId } = this.#context
     const willKey = keys.will(nodeId, this.#self.incarnation, clientId)
@@ -398,8 +323,6 @@ export class SessionClaims {
   }
 
   #addRelease(clientId: ClientId, release: Release): void {
-    if (this.#owned.unconfirmedWills.has(clientId))
-      return this.#owned.unconfirmedWills.after(clientId, () => this.#addRelease(clientId, release))
     if (this.#releases.add(clientId, release)) return
     this.#context.logger.debug(
       'too many pending releases; the session record stays until it is claimed again',
@@ -422,7 +345,7 @@ export class SessionClaims {
       if (!(await this.#rewrites.putUser(clientId, owned, user))) return this.#refused('unavailable')
     }
     const isExpiryKept = this.#changeExpiry(clientId, owned, expiryIntervalSeconds)
-    const isWillKept = await this.setWill(clientId, token, will)
+    const isWillKept = await this.wills.set(clientId, token, will)
     const isKept = (await isExpiryKept) && isWillKept
     if (!isKept || this.#owned.get(clientId) !== owned) return this.#refused('unavailable')
     // Refuse if the lease was lost meanwhile: the leader may already have published this will and deleted it from the store.
@@ -472,7 +395,7 @@ export class SessionClaims {
     unsettled: UnsettledWrites,
     released: Release | undefined,
   ): void {
-    this.#owned.wills.refund(clientId, will?.length ?? 0)
+    this.#owned.willBudget.refund(clientId, will?.length ?? 0)
     if (released !== undefined) this.#addRelease(clientId, released)
     const isRemembered = this.#unsettled.has(clientId) || this.#unsettled.size < limits.claimsWaitingMax
     if (unsettled.size > 0 && isRemembered) this.#unsettled.set(clientId, unsettled)

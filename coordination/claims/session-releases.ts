@@ -66,7 +66,8 @@ export class SessionReleases {
   /** Deletes the record now or schedules its deletion. Returns false, leaving the record in place, if too many releases are pending. */
   add(clientId: ClientId, release: Release): boolean {
     const waiting = this.#waiting.get(clientId)
-    if (waiting !== undefined && compareTokens(waiting.token, release.token) >= 0) return true
+    const order = waiting === undefined ? 1 : compareTokens(release.token, waiting.token)
+    if (order < 0 || (order === 0 && release.willKey === undefined)) return true
     if (waiting === undefined && this.#deleteAtOnce(clientId, release)) return true
     if (waiting === undefined && this.#waiting.size >= limits.releasesWaitingMax) return false
     this.#waiting.set(clientId, release)

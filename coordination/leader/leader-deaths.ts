@@ -16,6 +16,7 @@ import type { LeaderTerm } from './leader-term.ts'
 import { isAbsent, isAtRevision, isPresent } from '../store/store-calls.ts'
 import { encodeRecord, parseRecord } from '../records/json-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
+import { FAILOVER_GRACE_MS } from '../replication/replica-record-watcher.ts'
 
 export interface DeathRecord extends IncarnationRef {
   readonly key: string
@@ -56,6 +57,11 @@ export const RETURN_GRACE_MS = 3000
 /** Maximum entries in `#missed` and in `#ends`. An incarnation evicted from `#missed` is rediscovered if a session record names it. */
 const MISSED_MAX = 1024
 const FAILOVER_CHECK_INTERVAL_MS = 1000
+/** Interval for rechecking the sessions and delayed wills that wait for a failover. */
+const POSTPONEMENT_MS = 5000
+
+/** Value of the `lost/` key that tells a returning owner that the leader has ended one of its sessions. */
+export const ENDED_BY_LEADER = new TextEncoder().encode('{"by":"leader"}')
 
 export class LeaderDeaths {
   readonly #context: DeathsContext
@@ -126,6 +132,13 @@ export class LeaderDeaths {
     const startMs = sinceMs + (pausedWithin?.(timeline.now() - sinceMs) ?? 0)
     const heldMs = Math.min(startMs + failoverGraceMs, timeline.now() + FAILOVER_CHECK_INTERVAL_MS)
     return Math.max(startMs + RETURN_GRACE_MS, liveness.isAwaited(nodeId) ? heldMs : -Infinity)
+  }
+
+  /** Until when a pending failover postpones expiry and delayed wills. Like `graceEndMs`, it grows in steps. */
+  postponedUntilMs({ nodeId, sinceMs }: DeathRecord): number {
+    const { liveness, timeline } = this.#context
+    if (!liveness.isAwaited(nodeId)) return -Infinity
+    return Math.min(sinceMs + FAILOVER_GRACE_MS, timeline.now() + POSTPONEMENT_MS)
   }
 
   /** Called when an incarnation stops being a member: its key is gone, and it holds no peer lease from this node. */

@@ -11,53 +11,44 @@ import type { LeaderCensus } from '../../core/ports/operator/node-control.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { LeaderCompaction } from './leader-compaction.ts'
-import { type DeathRecord, LeaderDeaths, type Liveness } from './leader-deaths.ts'
+import { LeaderDeaths, type Liveness } from './leader-deaths.ts'
 import { LeaderHousekeeping } from './leader-housekeeping.ts'
-import { LeaderLeftovers } from './leader-leftovers.ts'
 import { LeaderSweep, type Census } from './leader-sweep.ts'
 import { LeaderTerm, TermOver } from './leader-term.ts'
-import { LeaderWills, type PublishWill } from './leader-wills.ts'
+import { LeaderWills } from './leader-wills.ts'
 import { isTransient } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
+import type { WillPublisherSource } from '../wills/due-will.ts'
 
 interface DutiesContext extends Omit<CoordinationContext, 'nodeId'> {
   readonly timeline: Pick<Timeline, 'now' | 'pastAt'>
   readonly liveness: Liveness
-  readonly publish: PublishWill
+  readonly willPublisher: WillPublisherSource
   readonly failoverGraceMs?: number
   readonly pausedWithin?: (periodMs: number) => number
 }
 
 /** Poll interval when nothing is due. */
 const IDLE_MS = 250
-/** Minimum pause before `#searchLeftovers` rereads a dead incarnation's wills. `SEARCH_PAUSE_FACTOR` extends it for slow searches. */
-const SEARCH_PAUSE_MS = 10_000
-const SEARCH_PAUSE_FACTOR = 20
 
 export class LeaderDuties {
   readonly #context: DutiesContext
   readonly #deaths: LeaderDeaths
   readonly #wills: LeaderWills
   readonly #sweep: LeaderSweep
-  readonly #leftovers: LeaderLeftovers
   readonly #housekeeping: LeaderHousekeeping
   readonly #compaction: LeaderCompaction
   #members: readonly IncarnationRef[] = []
   #term: LeaderTerm | undefined
   #tidied: Census | undefined
-  /** By death record (`key@revision`): when `#searchLeftovers` may next read that incarnation's wills, by `Timeline.now`. */
-  readonly #nextSearchMs = new Map<string, number>()
-  /** Death records (`key@revision`) for which this term has moved the sessions with wills to the front of the session scan. */
-  readonly #prioritized = new Set<string>()
 
   constructor(context: DutiesContext) {
     this.#context = context
     this.#deaths = new LeaderDeaths(context)
-    this.#wills = new LeaderWills(context)
-    const shared = { ...context, deaths: this.#deaths, wills: this.#wills }
+    const shared = { ...context, deaths: this.#deaths }
+    this.#wills = new LeaderWills(shared)
     this.#sweep = new LeaderSweep(shared)
-    this.#leftovers = new LeaderLeftovers(shared)
-    this.#housekeeping = new LeaderHousekeeping({ ...shared, leftovers: this.#leftovers })
+    this.#housekeeping = new LeaderHousekeeping(shared)
     this.#compaction = new LeaderCompaction(context)
   }
 
@@ -67,6 +58,7 @@ export class LeaderDuties {
       ...this.#wills.stats,
       ...this.#housekeeping.stats,
       ...this.#compaction.stats,
+      sessionsEnded: this.#sweep.stats.sessionsEnded + this.#wills.stats.sessionsEnded,
     }
   }
 
@@ -84,7 +76,9 @@ export class LeaderDuties {
   /** Notes which members have disappeared. Every node does so, because it may become leader. */
   onMembersChanged(members: readonly IncarnationRef[]): void {
     for (const ref of this.#members) {
-      if (!this.#context.liveness.isLive(ref.nodeId, ref.incarnation)) this.#deaths.vanished(ref)
+      if (this.#context.liveness.isLive(ref.nodeId, ref.incarnation)) continue
+      this.#deaths.vanished(ref)
+      this.#wills.reset()
     }
     this.#members = members.map(({ nodeId, incarnation }) => ({ nodeId, incarnation }))
   }
@@ -93,11 +87,9 @@ export class LeaderDuties {
     this.end()
     const term = new LeaderTerm(this.#context, number)
     this.#term = term
-    this.#wills.open()
+    this.#wills.reset()
     this.#sweep.open()
     this.#compaction.open()
-    this.#nextSearchMs.clear()
-    this.#prioritized.clear()
     this.#deaths.open(() => this.#onNotes())
     void this.#run(term)
   }
@@ -133,54 +125,17 @@ export class LeaderDuties {
     }
   }
 
-  /** Runs one round of the due duties. Returns true if a bucket of session records was scanned, so that more may be waiting. */
+  /** Runs one round of the due duties. Returns true if more wills or session records may be waiting. */
   async #step(term: LeaderTerm): Promise<boolean> {
-    await this.#wills.recover(term)
     await this.#deaths.update(term)
     await this.#compaction.step(term)
-    await this.#prioritizeWills(term)
+    if (await this.#wills.step(term)) return true
     const isBusy = await this.#sweep.step(term)
-    await this.#searchLeftovers(term)
     const { census } = this.#sweep
     if (census !== undefined && census !== this.#tidied) {
       await this.#housekeeping.run(term, census)
       this.#tidied = census
     }
     return isBusy
-  }
-
-  /** Moves the buckets of dead nodes' clients with wills to the front of the session scan, so that wills do not wait for a full pass. */
-  async #prioritizeWills(term: LeaderTerm): Promise<void> {
-    for (const [name, note] of this.#deathsPastGrace()) {
-      if (this.#prioritized.has(name)) continue
-      this.#sweep.advance(await this.#leftovers.clientsWithWills(term, note))
-      this.#prioritized.add(name)
-    }
-  }
-
-  /**
-   * Handles the wills of sessions that dead incarnations no longer own. The search is repeated while an incarnation has wills,
-   * because a client with a delayed will can connect elsewhere after a search.
-   */
-  async #searchLeftovers(term: LeaderTerm): Promise<void> {
-    const { timeline } = this.#context
-    for (const [name, note] of this.#deathsPastGrace()) {
-      if (this.#sweep.hasPriorityWork) return
-      const startMs = timeline.now()
-      // The first search follows the session scan, unless that is slow.
-      const firstMs = this.#sweep.isCaughtUp ? -Infinity : this.#deaths.graceEndMs(note) + SEARCH_PAUSE_MS
-      if (startMs < (this.#nextSearchMs.get(name) ?? firstMs)) continue
-      const remaining = await this.#leftovers.run(term, note)
-      const pauseMs = Math.max(SEARCH_PAUSE_MS, SEARCH_PAUSE_FACTOR * (timeline.now() - startMs))
-      this.#nextSearchMs.set(name, remaining === 0 ? Infinity : timeline.now() + pauseMs)
-    }
-  }
-
-  /** Returns `[key@revision, record]` for each death record past its grace period. */
-  #deathsPastGrace(): readonly (readonly [string, DeathRecord])[] {
-    const nowMs = this.#context.timeline.now()
-    return [...this.#deaths.notes]
-      .filter(note => this.#deaths.graceEndMs(note) <= nowMs)
-      .map(note => [`${note.key}@${note.modRevision}`, note] as const)
   }
 }

@@ -11,7 +11,6 @@ import { limits } from '../../core/limits.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import type { DeathRecord, LeaderDeaths, Liveness } from './leader-deaths.ts'
-import type { LeaderLeftovers } from './leader-leftovers.ts'
 import type { Census } from './leader-sweep.ts'
 import type { LeaderTerm } from './leader-term.ts'
 import { isAtRevision } from '../store/store-calls.ts'
@@ -19,7 +18,6 @@ import { isAtRevision } from '../store/store-calls.ts'
 interface HousekeepingContext extends Pick<CoordinationContext, 'store' | 'keys'> {
   readonly liveness: Liveness
   readonly deaths: LeaderDeaths
-  readonly leftovers: LeaderLeftovers
 }
 
 /** Pause after each transaction of `lost/` deletes, for at most 1,280 keys per second; also the interval for polling `mayTakeFrom`. */
@@ -49,12 +47,13 @@ export class LeaderHousekeeping {
   }
 
   async #tidy(term: LeaderTerm, note: DeathRecord, sessions: number): Promise<void> {
-    const { keys, liveness } = this.#context
+    const { store, keys, liveness } = this.#context
     const { nodeId, incarnation, isDrained } = note
     const isSucceeded = (liveness.liveIncarnation(nodeId) ?? 0) > incarnation
     if (isSucceeded) await this.#deleteAll(term, keys.lostOf(nodeId, incarnation))
     if (sessions > 0) return
-    if ((await this.#context.leftovers.run(term, note)) > 0) return
+    const wills = await term.read(store.range(keys.willsOf(nodeId, incarnation)))
+    if (wills.entries.length > 0) return
     // Without a newer incarnation, the death record is needed to find the `lost/` keys later.
     if (!isSucceeded && !isDrained) return
     if (!isDrained && !(await this.#mayTakeFrom(term, note))) return

@@ -1,6 +1,5 @@
 /**
- * Scans the session records bucket by bucket: expires dead incarnations' sessions, publishes their wills and counts all
- * sessions.
+ * Scans the session records bucket by bucket: expires dead incarnations' sessions and counts all sessions.
  *
  * Only one bucket is in memory. Each bucket's next due time is kept, so after the full pass that follows a death, a bucket is
  * reread only for counting or when work may be due. Invariant: the leader never ends a session before its owner's recorded death plus
@@ -9,23 +8,19 @@
  */
 import { NEVER_EXPIRES } from '../../core/limits.ts'
 import type { ClientId } from '../../core/ids.ts'
-import { FAILOVER_GRACE_MS } from '../replication/replica-record-watcher.ts'
-import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
+import type { CoordinationEntry, CoordinationTransaction } from '../../core/ports/coordination-store.ts'
 import type { Timeline } from '../../core/timeline.ts'
-import { SESSION_BUCKETS, sessionBucket } from '../records/keys.ts'
-import { willDueMs, type DeathRecord, type LeaderDeaths, type Liveness } from './leader-deaths.ts'
-import type { LeaderTerm } from './leader-term.ts'
-import { VERDICTS_MAX, type LeaderWills, type Verdict } from './leader-wills.ts'
+import { SESSION_BUCKETS } from '../records/keys.ts'
+import { ENDED_BY_LEADER, type DeathRecord, type LeaderDeaths, type Liveness } from './leader-deaths.ts'
+import { PAGE_SIZE, type LeaderTerm } from './leader-term.ts'
 import { decodeOwnership, type StoredOwnership } from '../records/session-record.ts'
-import { entryOf, isAbsent, isAtRevision, readOnly, resultOf } from '../store/store-calls.ts'
-import { decodeWill } from '../records/will-record.ts'
+import { isAbsent, isAtRevision } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 interface SweepContext extends Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'> {
   readonly timeline: Pick<Timeline, 'now'>
   readonly liveness: Liveness
   readonly deaths: LeaderDeaths
-  readonly wills: LeaderWills
 }
 
 /** Session counts from one pass over all buckets. */
@@ -56,15 +51,10 @@ const PAUSE_PER_RECORD_MS = 0.01
 const CENSUS_PAUSE_PER_RECORD_MS = 0.06
 /** Pause after a bucket read only for counting, while a scan is postponed for a failover: recovery needs the coordination store more. */
 const RECOVERY_PAUSE_MS = 50
-/** Pause after each transaction of up to VERDICTS_MAX verdicts: at most 3,000 expiries or wills per second. */
+/** Pause after each transaction: at most 3,000 expiries per second. */
 const WRITE_PAUSE_MS = 20
-
-/** Interval for rechecking sessions that wait for a failover. */
-const FAILOVER_RECHECK_MS = 5000
-
-/** Value of the `lost/` key that tells a returning owner that the leader has ended one of its sessions. */
-const ENDED = new TextEncoder().encode('{"by":"leader"}')
-/** Delay of the full scan after a death if the node's failover is pending at that time. Buckets with its clients' wills do not wait. */
+const RETRY_MS = 1000
+/** Delay of the full scan after a death if the node's failover is pending at that time. */
 const RECOVERY_MS = 60_000
 
 export class LeaderSweep {
@@ -72,8 +62,6 @@ export class LeaderSweep {
   readonly #context: SweepContext
   /** Per bucket: the earliest time at which work may be due, by `Timeline.now`. */
   readonly #dueAtMs = new Float64Array(SESSION_BUCKETS)
-  /** Buckets that take priority when due. */
-  #first: number[] = []
   /** No bucket is due before this time. */
   #earliestMs = Infinity
   /** Death records already seen in this term. */
@@ -103,20 +91,9 @@ export class LeaderSweep {
     this.#earliestMs = Infinity
     this.#noted.clear()
     this.#postponed.clear()
-    this.#first = []
     this.#census = undefined
     this.#toCount = 0
     this.#nextCensusAtMs = 0
-  }
-
-  /** True if nothing is due in any bucket. */
-  get isCaughtUp(): boolean {
-    return this.#nextDue() === undefined
-  }
-
-  /** True while buckets that were passed to `advance` wait to be read. */
-  get hasPriorityWork(): boolean {
-    return !this.isCaughtUp && this.#first.length > 0
   }
 
   /**
@@ -136,13 +113,6 @@ export class LeaderSweep {
       if (earlier.nodeId === note.nodeId && earlier.incarnation < note.incarnation)
         this.#postponed.delete(earlier)
     this.#postponed.set(note, atMs + RECOVERY_MS)
-  }
-
-  /** Makes the buckets of these clients due now, ahead of all others. */
-  advance(clientIds: readonly ClientId[]): void {
-    const buckets = clientIds.map(sessionBucket)
-    for (const bucket of buckets) this.#wake(bucket, 0)
-    this.#first = [...new Set([...buckets, ...this.#first])]
   }
 
   /**
@@ -197,14 +167,9 @@ export class LeaderSweep {
     return this.#nextDue() ?? (this.#toCount > 0 ? this.#cursor : undefined)
   }
 
-  /** Returns a due bucket: one in `#first`, or else the next from the census cursor, so that the census can share the read. */
+  /** Returns the next due bucket from the census cursor, so that the census can share the read. */
   #nextDue(): number | undefined {
     const nowMs = this.#context.timeline.now()
-    while (this.#first.length > 0) {
-      const bucket = this.#first[0] as number
-      if ((this.#dueAtMs[bucket] ?? Infinity) <= nowMs) return bucket
-      this.#first.shift()
-    }
     if (nowMs < this.#earliestMs) return undefined
     const times = this.#dueAtMs
     let earliestMs = Infinity
@@ -239,16 +204,15 @@ export class LeaderSweep {
     bucket: number,
     entries: readonly CoordinationEntry[],
   ): Promise<void> {
-    const cases = this.#deadSessionsOf(bucket, entries)
-    for (let at = 0; at < cases.length; at += VERDICTS_MAX) {
-      const page = cases.slice(at, at + VERDICTS_MAX)
-      const wills = await this.#readWills(term, page)
-      const verdicts = page.flatMap((found, index) => this.#judge(bucket, found, wills[index]) ?? [])
-      if (verdicts.length === 0) continue
-      const applied = await this.#context.wills.apply(term, verdicts)
-      this.stats.sessionsEnded += applied.filter(({ operations }) => operations.length > 0).length
-      // A failed comparison means that a session record, will or member key changed meanwhile, so read the bucket again.
-      if (applied.length < verdicts.length) this.#wake(bucket, this.#context.timeline.now())
+    const expiries = this.#deadSessionsOf(bucket, entries).flatMap(
+      found => this.#expiryOf(bucket, found) ?? [],
+    )
+    for (let at = 0; at < expiries.length; at += PAGE_SIZE) {
+      const page = expiries.slice(at, at + PAGE_SIZE)
+      const { applied } = await term.writeEach(page)
+      this.stats.sessionsEnded += applied.length
+      // A session record or member key has changed meanwhile, or a will has yet to be published.
+      if (applied.length < page.length) this.#wake(bucket, this.#context.timeline.now() + RETRY_MS)
       await term.pause(WRITE_PAUSE_MS)
     }
   }
@@ -273,43 +237,27 @@ export class LeaderSweep {
     return cases
   }
 
-  async #readWills(
-    term: LeaderTerm,
-    page: readonly DeadSession[],
-  ): Promise<(CoordinationEntry | undefined)[]> {
-    const { store, keys } = this.#context
-    const willKeys = page.map(({ clientId, record }) => keys.will(record.node, record.incarnation, clientId))
-    return resultOf(await term.read(store.transact(readOnly(willKeys)))).results.map(entryOf)
-  }
-
-  /** Returns the action due now, if any: ending the session, publishing its will, or both. Schedules the bucket for those due later. */
-  #judge(bucket: number, found: DeadSession, will: CoordinationEntry | undefined): Verdict | undefined {
+  /** Returns the write that ends an expired session. Otherwise schedules the bucket for the session's expiry. */
+  #expiryOf(bucket: number, found: DeadSession): Omit<CoordinationTransaction, 'failure'> | undefined {
     const { keys, timeline } = this.#context
-    const { clientId, record } = found
-    const nowMs = timeline.now()
     const endsAtMs = this.#endsAtMs(found)
-    const willAtMs = will === undefined ? Infinity : this.#willAtMs(found, will)
-    const isEnded = endsAtMs <= nowMs
-    const isWillDue = willAtMs <= nowMs
-    if (!isEnded) this.#wake(bucket, endsAtMs)
-    if (!isEnded && !isWillDue) this.#wake(bucket, willAtMs)
-    if (!isEnded && !isWillDue) return undefined
+    if (endsAtMs > timeline.now()) {
+      this.#wake(bucket, endsAtMs)
+      return undefined
+    }
+    const { clientId, record } = found
+    const { node, incarnation } = record
     const key = keys.session(clientId)
-    // An incarnation that was only cut off from the store still has the client; on its return, this key tells it that the session ended.
-    const lostKey = keys.lost(record.node, record.incarnation, clientId)
     return {
       compare: [
         isAtRevision(key, record.modRevision),
-        isAbsent(keys.member(record.node, record.incarnation)),
-        ...(will === undefined ? [] : [isAtRevision(will.key, will.modRevision)]),
+        isAbsent(keys.member(node, incarnation)),
+        isAbsent(keys.will(node, incarnation, clientId)), // a returning client finds the will through the record
       ],
-      operations: isEnded
-        ? [
-            { type: 'delete', key },
-            { type: 'put', key: lostKey, value: ENDED },
-          ]
-        : [],
-      will,
+      success: [
+        { type: 'delete', key },
+        { type: 'put', key: keys.lost(node, incarnation, clientId), value: ENDED_BY_LEADER },
+      ],
     }
   }
 
@@ -319,21 +267,7 @@ export class LeaderSweep {
     if (record.expiry === 0) return note.sinceMs
     const isBack = this.#context.liveness.liveIncarnation(record.node) !== undefined
     if (isBack || record.expiry === NEVER_EXPIRES) return Infinity
-    return Math.max(note.sinceMs + record.expiry * 1000, this.#heldUntilMs(found))
-  }
-
-  /** When the will is due: after its delay or the session expiry if shorter [MQTT-3.1.3-9]. A pending failover postpones a delayed will. */
-  #willAtMs(found: DeadSession, { value }: CoordinationEntry): number {
-    const { record, note } = found
-    const kept = decodeWill(value)
-    if (kept === undefined) return note.sinceMs
-    const dueMs = willDueMs(note, kept.dueAtMs, Math.min(kept.will?.delaySeconds ?? 0, record.expiry) * 1000)
-    return dueMs === note.sinceMs ? dueMs : Math.max(dueMs, this.#heldUntilMs(found))
-  }
-
-  #heldUntilMs({ record, note }: DeadSession): number {
-    if (!this.#context.liveness.isAwaited(record.node)) return -Infinity
-    return Math.min(note.sinceMs + FAILOVER_GRACE_MS, this.#context.timeline.now() + FAILOVER_RECHECK_MS)
+    return Math.max(note.sinceMs + record.expiry * 1000, this.#context.deaths.postponedUntilMs(note))
   }
 
   #wakeAll(atMs: number): void {

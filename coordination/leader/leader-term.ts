@@ -7,6 +7,7 @@
 import type {
   CoordinationCompare,
   CoordinationOperation,
+  CoordinationTransaction,
   CoordinationTransactionResult,
 } from '../../core/ports/coordination-store.ts'
 import { pause } from '../../core/backoff.ts'
@@ -14,6 +15,9 @@ import { isAtRevision, resultOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 type TermContext = Pick<CoordinationContext, 'store' | 'clock' | 'keys'>
+
+/** Sessions per `writeEach`: two writes for each stay below the operation limit, and their wills below 256 KiB. */
+export const PAGE_SIZE = 60
 
 /** Thrown by `LeaderTerm`'s methods once the term has ended. */
 export class TermOver extends Error {}
@@ -61,6 +65,22 @@ export class LeaderTerm {
     if (found?.type === 'get' && found.entry?.modRevision !== this.number) this.#isOver = true
     this.#check()
     return undefined
+  }
+
+  /** Like `write`, for independent writes with their own comparisons. Returns those that were applied, and their revision. */
+  async writeEach<Write extends Omit<CoordinationTransaction, 'failure'>>(
+    writes: readonly Write[],
+  ): Promise<{ readonly applied: readonly Write[]; readonly revision: number }> {
+    const nested = writes.map(({ compare, success }): CoordinationOperation => ({
+      type: 'transaction',
+      transaction: { compare, success, failure: [] },
+    }))
+    const result = writes.length === 0 ? undefined : await this.write([], nested)
+    const applied = writes.filter((_, index) => {
+      const answer = result?.results[index]
+      return answer?.type === 'transaction' && answer.result.succeeded
+    })
+    return { applied, revision: result?.revision ?? 0 }
   }
 
   /** Awaits a read, and throws TermOver if the term has ended by then. */

@@ -1,172 +1,260 @@
 /**
- * Publishes the wills of dead nodes' clients, on the leader (PROTOCOL 11).
+ * Publishes the wills of dead nodes' clients, on the leader (PROTOCOL 11.2).
  *
- * A due will is moved from `wills/` to `firing/` in a fenced transaction that finds it unchanged (see `Verdict`),
- * then published, then deleted. Invariant: a will stored in full in `firing/` is always published, by this leader or a
- * later one, under its original message id, by which every node drops duplicates. Each attempt chooses shared-subscription members
- * again, so a retry may reach a second member on another node.
+ * A due will is marked in a fenced transaction, then published, then deleted. Invariant: the will and its session record stay in the store
+ * until the publication is confirmed. The next leader, and the claim of a returning client, therefore find it and publish it again under
+ * its message id, by which every node drops duplicates.
  */
 import { errorMessage } from '../../core/errors.ts'
-import type { ClientId } from '../../core/ids.ts'
 import type {
-  CoordinationCompare,
   CoordinationEntry,
   CoordinationOperation,
+  CoordinationTransaction,
 } from '../../core/ports/coordination-store.ts'
-import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
-import type { LeaderTerm } from './leader-term.ts'
-import { isAtRevision } from '../store/store-calls.ts'
-import { decodeWill } from '../records/will-record.ts'
+import type { Timeline } from '../../core/timeline.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
-
-/**
- * Publishes a will under its message id. Resolves after the local commit and, at QoS 1 or 2, once each matching node has accepted
- * the will or the will is in the outbox for that node. It also resolves if a full outbox drops the will or a durable queue refuses it.
- * `dueAtMs` is the will's stored due time, by its owner's wall clock.
- */
-export type PublishWill = (will: WillRecord, dueAtMs?: number) => Promise<void>
+import { ownershipOf, type StoredOwnership } from '../records/session-record.ts'
+import { decodeWill, marked, markedAtMs } from '../records/will-record.ts'
+import { isAbsent, isAtRevision, readOnly, resultOf } from '../store/store-calls.ts'
+import { awaitPublication, type FailureTimes, type WillPublisherSource } from '../wills/due-will.ts'
+import {
+  ENDED_BY_LEADER,
+  RETURN_GRACE_MS,
+  willDueMs,
+  type DeathRecord,
+  type LeaderDeaths,
+} from './leader-deaths.ts'
+import { PAGE_SIZE, type LeaderTerm } from './leader-term.ts'
 
 interface WillsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'> {
-  readonly publish: PublishWill
+  readonly timeline: Pick<Timeline, 'now'>
+  readonly deaths: LeaderDeaths
+  readonly willPublisher: WillPublisherSource
 }
 
-/** A decision about one client of a dead node, applied only if its comparisons hold. */
-export interface Verdict {
-  /** Comparisons on the owner's member key, the will, and the session record if it still names that owner. */
-  readonly compare: readonly CoordinationCompare[]
-  /** Writes that end the session or discard the will, if any. */
-  readonly operations: readonly CoordinationOperation[]
-  /** The will to be published. */
-  readonly will: CoordinationEntry | undefined
+/** One pass over a dead incarnation's wills. Times are by `Timeline.now`. */
+interface Pass {
+  readonly note: DeathRecord
+  readonly size: number
+  readonly pending: CoordinationEntry[]
+  /** The revisions at which this pass and the previous one read the wills. */
+  readonly revision: number
+  readonly previousRevision: number
+  /** When the next pass is due. */
+  nextMs: number
 }
 
-/** A will in `firing/`. That key does not name the client, so `clientId` is known only to the leader that moved the will there. */
-type Firing = CoordinationEntry & { readonly clientId?: ClientId }
+interface DueWill {
+  readonly entry: CoordinationEntry
+  readonly times: FailureTimes
+  /** The record of a session that ended with its connection. It is deleted with the will. */
+  readonly record?: Pick<CoordinationEntry, 'key' | 'modRevision'>
+}
 
-/** Verdicts per transaction: well below the operation limit, and at most 256 KiB of maximum-size wills. */
-export const VERDICTS_MAX = 60
-/** How long the leader waits for nodes to accept a will; after that the will is retried later. */
+interface Decision extends Omit<CoordinationTransaction, 'failure'> {
+  readonly due?: DueWill
+}
+
+const PAGES_IN_FLIGHT = 8
+/** How long the leader waits for nodes to accept a will; after that, the next pass retries it. */
 const ACCEPTANCE_MS = 10_000
-/** Interval for retrying wills left in `firing/`. The wait is skipped in a new term, and after an error while moving wills there. */
-const RECOVER_INTERVAL_MS = 30_000
+const PASS_INTERVAL_MS = 10_000
+/** Minimum pause between two passes, which limits the load from many delayed wills. */
+const PAUSE_PER_WILL_MS = 0.5
 
 export class LeaderWills {
   readonly stats = {
     /** Wills of dead nodes' clients published by this node as leader, including retries. */
     published: 0,
-    /** Wills in `firing/` that were header-only or unreadable, and so not published. Unreadable ones in `wills/` are not counted. */
+    /** Due wills of which only the header was stored. */
     leftOut: 0,
+    sessionsEnded: 0,
   }
   readonly #context: WillsContext
-  #recoverAtMs = 0
+  /** The latest pass for each death record. */
+  #passes = new WeakMap<DeathRecord, Pass>()
+  #mayHaveFirings = true
 
   constructor(context: WillsContext) {
     this.#context = context
   }
 
-  /** Resets the state for a new term. */
-  open(): void {
-    this.#recoverAtMs = 0
+  /** Starts over, in a new term or after a further death. */
+  reset(): void {
+    this.#passes = new WeakMap()
+    this.#mayHaveFirings = true
   }
 
-  /**
-   * Applies the verdicts and publishes their wills; pass at most VERDICTS_MAX. Returns the verdicts that were applied. Throws like
-   * `LeaderTerm.write`.
-   */
-  async apply(term: LeaderTerm, verdicts: readonly Verdict[]): Promise<readonly Verdict[]> {
-    const firings = verdicts.map(({ will }) => will && this.#firing(will))
-    const success = verdicts.map(({ compare, operations, will }, index): CoordinationOperation => {
-      const firing = firings[index]
-      const fire: CoordinationOperation[] = []
-      if (will !== undefined) fire.push({ type: 'delete', key: will.key })
-      if (will !== undefined && firing !== undefined) {
-        fire.push({ type: 'put', key: firing, value: will.value })
-      }
-      const transaction = { compare, success: [...operations, ...fire], failure: [] }
-      return { type: 'transaction', transaction }
-    })
-    // If the response is lost, the next recovery finds the wills in `firing/`.
-    const recoverAtMs = this.#recoverAtMs
-    this.#recoverAtMs = 0
-    const result = await term.write([], success)
-    this.#recoverAtMs = recoverAtMs
-    if (result === undefined) return []
-    const held = verdicts.map((_, index) => {
-      const answer = result.results[index]
-      return answer?.type === 'transaction' && answer.result.succeeded
-    })
-    const due = verdicts.flatMap(({ will }, index): Firing[] => {
-      const key = firings[index]
-      if (will === undefined || held[index] !== true) return []
-      if (key === undefined) {
-        this.#context.logger.warn('dropped an unreadable will', { event: 'will.unreadable', key: will.key })
-        return []
-      }
-      const clientId = this.#context.keys.clientOfWill(will.key)
-      return [{ ...will, key, clientId, createRevision: result.revision, modRevision: result.revision }]
-    })
-    await this.#publishAll(term, due)
-    return verdicts.filter((_, index) => held[index] === true)
-  }
-
-  /** If due, publishes wills left in `firing/` by an earlier leader, a lost response or a failure. Throws like `LeaderTerm.write`. */
-  async recover(term: LeaderTerm): Promise<void> {
-    const { store, keys, clock } = this.#context
-    if (clock.now() < this.#recoverAtMs) return
-    const { entries } = await term.read(store.range(keys.firings))
-    for (let at = 0; at < entries.length; at += VERDICTS_MAX) {
-      await this.#publishAll(term, entries.slice(at, at + VERDICTS_MAX))
+  /** Handles some of the wills that may be due. Returns true if more are waiting. Throws like `LeaderTerm.write`. */
+  async step(term: LeaderTerm): Promise<boolean> {
+    const { deaths, timeline, willPublisher } = this.#context
+    if (willPublisher() === undefined) return false
+    if (this.#mayHaveFirings) await this.#publishFirings(term)
+    let hasMore = false
+    for (const note of [...deaths.notes]) {
+      // Even if the node cannot return, the retained messages from before its death must reach this node first (PROTOCOL 11.7).
+      if (timeline.now() < Math.max(deaths.graceEndMs(note), note.sinceMs + RETURN_GRACE_MS)) continue
+      const pass = await this.#passOf(term, note)
+      if (pass.pending.length > 0) await this.#continue(term, pass)
+      hasMore ||= pass.pending.length > 0
     }
-    this.#recoverAtMs = clock.now() + RECOVER_INTERVAL_MS
+    return hasMore
   }
 
-  /** Returns the will's `firing/` key, or undefined if the value is unreadable. */
-  #firing({ value }: CoordinationEntry): string | undefined {
-    const id = decodeWill(value)?.id
-    return id && this.#context.keys.firing(id.incarnation, id.number)
+  async #passOf(term: LeaderTerm, note: DeathRecord): Promise<Pass> {
+    const { store, keys, timeline } = this.#context
+    const last = this.#passes.get(note)
+    if (last !== undefined && (last.pending.length > 0 || timeline.now() < last.nextMs)) return last
+    const { entries, revision } = await term.read(store.range(keys.willsOf(note.nodeId, note.incarnation)))
+    const previousRevision = last?.revision ?? 0
+    const pass = {
+      note,
+      size: entries.length,
+      pending: [...entries],
+      revision,
+      previousRevision,
+      nextMs: Infinity,
+    }
+    this.#passes.set(note, pass)
+    return pass
   }
 
-  /** Publishes the wills, then deletes from `firing/` those that were accepted in time or can never be published. */
-  async #publishAll(term: LeaderTerm, firings: readonly Firing[]): Promise<void> {
-    if (firings.length === 0) return
-    const done = new Set<CoordinationEntry>()
-    const attempts = firings.map(async firing => {
-      if (await this.#publish(firing)) done.add(firing)
-    })
-    await this.#waitFor(attempts)
-    if (done.size === 0) return
-    await term.write(
-      [],
-      Array.from(done, ({ key, modRevision }) => ({
-        type: 'transaction',
-        transaction: {
-          compare: [isAtRevision(key, modRevision)],
-          success: [{ type: 'delete', key }],
-          failure: [],
-        },
-      })),
+  async #continue(term: LeaderTerm, pass: Pass): Promise<void> {
+    const pages = Array.from({ length: PAGES_IN_FLIGHT }, () => pass.pending.splice(-PAGE_SIZE))
+    try {
+      await Promise.all(pages.filter(page => page.length > 0).map(page => this.#handle(term, pass, page)))
+    } finally {
+      const nowMs = this.#context.timeline.now()
+      pass.nextMs = Math.max(
+        Math.min(pass.nextMs, nowMs + PASS_INTERVAL_MS),
+        nowMs + pass.size * PAUSE_PER_WILL_MS,
+      )
+    }
+  }
+
+  async #handle(term: LeaderTerm, pass: Pass, page: readonly CoordinationEntry[]): Promise<void> {
+    const { store, keys } = this.#context
+    const read = readOnly(page.map(({ key }) => keys.session(keys.clientOfWill(key))))
+    const records = resultOf(await term.read(store.transact(read))).results.map(ownershipOf)
+    const decisions = page.flatMap((entry, index) => this.#decide(pass, entry, records[index]) ?? [])
+    const { applied, revision } = await term.writeEach(decisions)
+    const wills = applied.flatMap(({ due }) => due ?? [])
+    await this.#publishAll(
+      term,
+      wills.map(due => ({ ...due, entry: { ...due.entry, modRevision: revision } })),
     )
   }
 
-  /** Publishes one will from `firing/`. Returns false if it must be retried later. Never rejects. */
-  async #publish({ key, value, clientId }: Firing): Promise<boolean> {
-    const { logger, publish } = this.#context
-    const kept = decodeWill(value)
-    if (kept?.will === undefined) {
+  /** Returns the write that marks or discards the will, or undefined if the will has to wait. */
+  #decide(pass: Pass, entry: CoordinationEntry, record: StoredOwnership | undefined): Decision | undefined {
+    const { keys, timeline, logger } = this.#context
+    const { key, value, modRevision } = entry
+    const { nodeId, incarnation, atMs } = pass.note
+    const compare = [isAtRevision(key, modRevision), isAbsent(keys.member(nodeId, incarnation))]
+    const discard: Decision = { compare, success: [{ type: 'delete', key }] }
+    const stored = decodeWill(value)
+    if (stored === undefined) {
+      logger.warn('dropped an unreadable will', { event: 'will.unreadable', key })
+      return discard
+    }
+    const delayMs = (stored.will?.delaySeconds ?? 0) * 1000
+    const mark = (deadAtMs: number): CoordinationOperation => ({
+      type: 'put',
+      key,
+      value: marked(value, deadAtMs),
+    })
+
+    if (record?.node !== nodeId || record.incarnation !== incarnation) {
+      // The claim that has marked the will gets until the next pass to publish it.
+      if (markedAtMs(value) !== undefined && modRevision > pass.previousRevision) return undefined
+      if (
+        record !== undefined &&
+        delayMs > 0 &&
+        this.#returnedBefore(pass.note, record, willDueMs(pass.note, stored.dueAtMs, delayMs))
+      )
+        return discard
+      const deadAtMs = markedAtMs(value) ?? Math.min(atMs, record?.sinceMs ?? Infinity)
+      return { compare, success: [mark(deadAtMs)], due: { entry, times: { claimedAtMs: 0, deadAtMs } } }
+    }
+
+    const dueMs = this.#dueMs(pass.note, stored.dueAtMs, Math.min(delayMs, record.expiry * 1000))
+    if (dueMs > timeline.now()) {
+      pass.nextMs = Math.min(pass.nextMs, dueMs)
+      return undefined
+    }
+    const times = { claimedAtMs: record.sinceMs, deadAtMs: Math.max(atMs, record.sinceMs) }
+    const clientId = keys.clientOfWill(key)
+    const session = { key: keys.session(clientId), modRevision: record.modRevision }
+    compare.push(isAtRevision(session.key, session.modRevision))
+    if (record.expiry > 0) return { compare, success: [mark(times.deadAtMs)], due: { entry, times } }
+    const lost = {
+      type: 'put',
+      key: keys.lost(nodeId, incarnation, clientId),
+      value: ENDED_BY_LEADER,
+    } as const
+    return { compare, success: [mark(times.deadAtMs), lost], due: { entry, times, record: session } }
+  }
+
+  /** A pending failover postpones a delayed will, because its client cannot return meanwhile. */
+  #dueMs(note: DeathRecord, dueAtMs: number | undefined, delayMs: number): number {
+    const dueMs = willDueMs(note, dueAtMs, delayMs)
+    return dueMs === note.sinceMs ? dueMs : Math.max(dueMs, this.#context.deaths.postponedUntilMs(note))
+  }
+
+  /** True if the client resumed its session in time [MQTT-3.1.3-9]. Only a claim by release 0.2.0 or earlier leaves that undecided. */
+  #returnedBefore({ atMs, sinceMs }: DeathRecord, record: StoredOwnership, dueMs: number): boolean {
+    return (
+      record.how !== 'clean' &&
+      Math.min(this.#context.timeline.now(), sinceMs + record.sinceMs - atMs) < dueMs
+    )
+  }
+
+  /** Publishes the wills that a leader of release 0.4.0 or earlier has moved to `firing/`. */
+  async #publishFirings(term: LeaderTerm): Promise<void> {
+    const { store, keys, clock, deaths } = this.#context
+    const { entries } = await term.read(store.range(keys.firings))
+    const wills = entries.slice(0, PAGE_SIZE).map(entry => {
+      const incarnation = decodeWill(entry.value)?.id.incarnation
+      const note = [...deaths.notes].find(death => death.incarnation === incarnation)
+      return { entry, times: { claimedAtMs: 0, deadAtMs: note?.atMs ?? clock.wallNow() } }
+    })
+    await this.#publishAll(term, wills)
+    this.#mayHaveFirings = entries.length > 0
+  }
+
+  /** Publishes the wills, then deletes those that were confirmed in time or can never be published. */
+  async #publishAll(term: LeaderTerm, wills: readonly DueWill[]): Promise<void> {
+    const done: DueWill[] = []
+    const attempts = wills.map(async will => {
+      if (await this.#publish(will)) done.push(will)
+    })
+    await awaitPublication(this.#context.clock, Promise.all(attempts), ACCEPTANCE_MS)
+    const records = done.flatMap(({ record }) => record ?? []).map(deletionOf)
+    const { applied } = await term.writeEach([...done.map(({ entry }) => deletionOf(entry)), ...records])
+    this.stats.sessionsEnded += records.filter(deletion => applied.includes(deletion)).length
+  }
+
+  /** Returns false if the will must be retried later. Never rejects. */
+  async #publish({ entry: { key, value }, times }: DueWill): Promise<boolean> {
+    const { logger, keys, willPublisher } = this.#context
+    const will = decodeWill(value)?.will
+    if (will === undefined) {
       this.stats.leftOut++
       logger.warn(
         'the will of a dead node’s client is lost: it exceeded the size limit or the will budget of the coordination store',
         {
           event: 'will.lost',
           key,
-          clientId,
+          clientId: key.startsWith(keys.firings) ? undefined : keys.clientOfWill(key),
         },
       )
       return true
     }
+    const publish = willPublisher()
+    if (publish === undefined) return false
     try {
       this.stats.published++
-      await publish(kept.will, kept.dueAtMs)
+      await publish(will, times)
       return true
     } catch (error) {
       logger.warn('could not publish a will; retrying later', {
@@ -177,15 +265,8 @@ export class LeaderWills {
       return false
     }
   }
+}
 
-  async #waitFor(attempts: readonly Promise<void>[]): Promise<void> {
-    const all = Promise.all(attempts)
-    await new Promise<void>(resolve => {
-      const timer = this.#context.clock.schedule(ACCEPTANCE_MS, resolve)
-      void all.then(() => {
-        timer.cancel()
-        resolve()
-      })
-    })
-  }
+function deletionOf({ key, modRevision }: Pick<CoordinationEntry, 'key' | 'modRevision'>): Decision {
+  return { compare: [isAtRevision(key, modRevision)], success: [{ type: 'delete', key }] }
 }

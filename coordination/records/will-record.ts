@@ -31,6 +31,7 @@ const IDENTITY_BYTES_MAX = 16_384
 const VERSION = 1
 const HEADER_BYTES = 34
 const DELAY_AT = 18
+const DUE_AT = 26
 const RETAIN = 4
 const PROPERTIES = 8
 const EXPIRES = 16
@@ -78,7 +79,7 @@ export function encodeWill(
   view.setFloat64(10, id.number)
   view.setUint32(DELAY_AT, delaySeconds)
   view.setUint32(22, messageExpirySeconds ?? 0)
-  view.setFloat64(26, dueAtMs ?? 0)
+  view.setFloat64(DUE_AT, dueAtMs ?? 0)
   if (isLeftOut) return bytes
   let at = HEADER_BYTES
   for (const part of parts) {
@@ -95,11 +96,26 @@ export function isLeftOut(bytes: Uint8Array): boolean {
   return ((bytes[1] ?? 0) & LEFT_OUT) !== 0
 }
 
-/** Returns a copy of a decodable will without its delay. A leader of any release publishes such a will, whoever owns the session now. */
-export function withoutDelay(bytes: Uint8Array): Uint8Array {
+/**
+ * Returns a copy of a decodable will that is marked as due: it has no delay, and its due time is a time by which its node had failed. A
+ * leader of any release publishes such a will, whoever owns the session now.
+ */
+export function marked(bytes: Uint8Array, deadAtMs: number): Uint8Array {
   const copy = new Uint8Array(bytes)
-  new DataView(copy.buffer).setUint32(DELAY_AT, 0)
+  const view = new DataView(copy.buffer)
+  view.setUint8(1, view.getUint8(1) | DUE)
+  view.setUint32(DELAY_AT, 0)
+  view.setFloat64(DUE_AT, deadAtMs)
   return copy
+}
+
+/** Returns the time with which the will was `marked`, if it was. */
+export function markedAtMs(bytes: Uint8Array): number | undefined {
+  if (bytes.length < HEADER_BYTES) return undefined
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+  return (view.getUint8(1) & DUE) !== 0 && view.getUint32(DELAY_AT) === 0
+    ? view.getFloat64(DUE_AT)
+    : undefined
 }
 
 /** Returns undefined if malformed or of another version. Payload and properties are views into `bytes`. */
@@ -111,7 +127,7 @@ export function decodeWill(bytes: Uint8Array): StoredWill | undefined {
   if (qos === undefined) return undefined
   const id = { incarnation: view.getFloat64(2), number: view.getFloat64(10) }
   if (!isPositive(id.incarnation) || !isPositive(id.number)) return undefined
-  const dueAtMs = (flags & DUE) === 0 ? undefined : view.getFloat64(26)
+  const dueAtMs = (flags & DUE) === 0 ? undefined : view.getFloat64(DUE_AT)
   if ((flags & LEFT_OUT) !== 0) return { will: undefined, id, dueAtMs }
   const parts: Uint8Array[] = []
   let at = HEADER_BYTES

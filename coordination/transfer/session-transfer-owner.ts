@@ -103,10 +103,7 @@ export class TransferOwner {
     if (isClean) return this.#surrender(clientId, token, respond)
     const move = this.#newMigration(clientId, token, from.nodeId, id, 0)
     const answer = this.#departures.freeze(clientId, token, from.nodeId, snapshot =>
-      // The claimant's swap deletes the stored will. If that is not safe yet, the freeze times out.
-      this.#owned.unconfirmedWills.secure(clientId, isSecured => {
-        if (isSecured) this.#onFrozen(move, snapshot)
-      }),
+      this.#onFrozen(move, snapshot),
     )
     if (answer === 'frozen') {
       this.#owned.release(clientId)
@@ -151,7 +148,7 @@ export class TransferOwner {
   #surrender(clientId: ClientId, token: FencingToken, respond: (answer: Consent) => void): void {
     this.#owned.release(clientId)
     this.#held.surrender(clientId, true, this.#departures.isLeaving(clientId, token))
-    this.#owned.unconfirmedWills.secure(clientId, isSecured => respond(isSecured ? 'consent' : 'retry'))
+    this.#held.whenWillSettled(clientId, () => respond('consent'))
   }
 
   /** Answers a session request. If the answer cannot be sent, the claimant's request fails as `unreachable`. */

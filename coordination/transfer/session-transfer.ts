@@ -167,8 +167,8 @@ export class SessionTransfer {
     if (typeof clientId !== 'string' || typeof cleanStart !== 'boolean') return false
     if (owner !== this.#context.ownIncarnation()) {
       this.#context.channel.send(from.nodeId, { type: 'answer', id, answer: 'retry' })
-    } else if (canConfirm === true && (this.#held.expiryOf(clientId) ?? 0) > 0) {
-      // A delayed Clean Start may have been refused meanwhile, and must not end a session that its client has resumed here.
+    } else if (cleanStart && this.#needsConfirmation(clientId, canConfirm === true)) {
+      this.#held.expectCleanStart(clientId)
       this.#context.channel.send(from.nodeId, { type: 'answer', id, answer: 'confirm' })
     } else {
       this.#context.channel.piggybacking.noteRequest(from.nodeId)
@@ -176,6 +176,13 @@ export class SessionTransfer {
       this.#owner.onRequest(from, id, clientId, { epoch, revision }, cleanStart)
     }
     return true
+  }
+
+  /** A delayed Clean Start, or its delayed confirmation, may have been refused meanwhile. It must not end a session that was resumed here. */
+  #needsConfirmation(clientId: ClientId, isFirstRequest: boolean): boolean {
+    return isFirstRequest
+      ? (this.#held.expiryOf(clientId) ?? 0) > 0
+      : this.#held.isCleanStartOutdated(clientId)
   }
 
   #onTail(from: PeerAddress, bytes: Uint8Array): boolean {

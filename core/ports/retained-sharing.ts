@@ -32,6 +32,8 @@ export interface RetainedSharing {
   readonly hasSpace: boolean | undefined
   /** Returns the size of the topic's payload in the shared index: 0 if it has none or is not used, undefined while it is looked up. */
   payloadBytesOf(topic: string): number | undefined
+  /** Asks another member for the topic's entry. Returns undefined if this member's own index is complete. */
+  findElsewhere(topic: string): Promise<RetainedEntry | undefined> | undefined
   /** A cheap check that returns false if `retryDelayMs` is 0 for every topic in this topic's namespace. */
   mayDelay(topic: string, isFromLink: boolean): boolean
   /** Returns 0 if a retained PUBLISH can be decided now. Otherwise it needs a lookup or a complete index, and must ask again that much later. */

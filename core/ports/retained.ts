@@ -202,4 +202,7 @@ export interface RetainedPayloads {
 }
 
 /** Receives stamped retained messages from other nodes before routing delivers them. */
-export type RetainedSink = Pick<RetainedReplica, 'apply'>
+export interface RetainedSink extends Pick<RetainedReplica, 'apply'> {
+  /** Returns the latest known version of the entry's topic. */
+  latestOf(entry: RetainedEntry): RetainedEntry | undefined
+}

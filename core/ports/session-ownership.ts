@@ -116,10 +116,14 @@ export interface SessionPorts {
 export interface SessionHolder {
   /**
    * Called when the session has ended, or another node takes it over without a migration from here. Synchronously disconnects the client
-   * (0x8E Session taken over) and discards the session. Unknown client ids are ignored. The delayed will of an offline client is published if
-   * `isWillDue`, and otherwise cancelled. `isFrozen`: the session is migrating under the token that its record still has.
+   * (0x8E Session taken over) and discards the session. Unknown client ids are ignored. Without `hasConsented`, the client may already be
+   * connected elsewhere, so the will counts as late. `isFrozen`: the session is migrating under the token that its record still has.
    */
-  surrender(clientId: ClientId, isWillDue?: boolean, isFrozen?: boolean): void
+  surrender(clientId: ClientId, hasConsented?: boolean, isFrozen?: boolean): void
+  /** Called when another node is asked to confirm its Clean Start. */
+  expectCleanStart(clientId: ClientId): void
+  /** Called when the confirmation arrives. True if a client has connected here since `expectCleanStart`. */
+  isCleanStartOutdated(clientId: ClientId): boolean
   /** Sets an unclaimed session's token in memory. Called if an earlier incarnation obtained a newer token but did not persist it. */
   renew(clientId: ClientId, token: FencingToken): void
   /** Returns a local session's expiry interval in seconds, or undefined if there is no such session. */
@@ -128,11 +132,12 @@ export interface SessionHolder {
   userOf?(clientId: ClientId): string | undefined
   willOf(clientId: ClientId): StoredWill | undefined
   /**
-   * Called when the leader declared this node dead and published the session's will. Subscribers now consider the
-   * client offline, so its connection is closed, without a second will. Ignores unknown clients and those without a
-   * will.
+   * Called when another node considered this one dead and made the session's will due. Subscribers consider the client offline, so its
+   * connection is closed. Unless the publication `isConfirmed`, this node publishes the will too.
    */
-  willPublished(clientId: ClientId): void
+  willTaken(clientId: ClientId, isConfirmed: boolean): void
+  /** Runs `action`, possibly at once, when the client id has no will that is due or unconfirmed (PROTOCOL 11.6). */
+  whenWillSettled(clientId: ClientId, action: () => void): void
   /** Yields the stored sessions not claimed here since start-up or since an aborted migration, except those migrating away. */
   unclaimed(): Iterable<{ readonly clientId: ClientId; readonly token: FencingToken }>
   /** True if `unclaimed` includes the session. */
@@ -241,18 +246,11 @@ export interface SessionOwnership {
    * Synchronously claims an unowned session. Returns undefined, having changed nothing, if the session has an owner or
    * the claim cannot be decided synchronously.
    */
-  claimAtOnce?(request: ClaimRequest): FencingToken | undefined
+  claimAtOnce(request: ClaimRequest): FencingToken | undefined
   /** Returns the `ClaimRequest.user` of a session that this node owns; undefined if it is not owned here or not bound. */
-  boundUser?(clientId: ClientId): string | undefined
-  /** True while this node serves without the coordination store, so that a claim that needs a write is likely to be refused. */
-  isStoreUnreachable?(): boolean
+  boundUser(clientId: ClientId): string | undefined
   /** Releases ownership lazily, unless another claim has replaced it in the meantime. */
   release(clientId: ClientId, token: FencingToken): void
-  /**
-   * Keeps a published will in the store until `confirmed` resolves, whatever happens to its session (PROTOCOL 11.6). `isOverwritten`: a claim
-   * may have replaced the stored will already, so it is written again.
-   */
-  keepWillUntil?(will: WillRecord, confirmed: Promise<unknown>, isOverwritten: boolean): void
   /**
    * Replaces or clears the stored will without a new claim, as when the client disconnects. Resolves to true once stored, false on failure
    * or timeout; clearing resolves immediately and is written lazily. `dueAtMs` (wall clock) is set if the client has disconnected: the will

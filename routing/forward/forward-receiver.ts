@@ -10,9 +10,11 @@ import type { Capacity } from '../../core/ports/capacity.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { PlainPacketReader } from '../../core/ports/plain-packet-reader.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
-import type { RetainedSink } from '../../core/ports/retained.ts'
+import type { RetainedEntry, RetainedSink } from '../../core/ports/retained.ts'
 import type { BackPressure, PendingForward, HeldPublisher } from '../../core/ports/routing.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
+import { isReserved } from '../../core/publication.ts'
+import { isOvertaken } from '../../core/retained/late-will.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import {
   decodePublish,
@@ -75,11 +77,13 @@ export class ForwardReceiver {
     unmatched: 0,
     /** Like `unmatched`, from a sender that has not confirmed this node's interest yet and so may be forwarding every topic. */
     unmatchedUnknown: 0,
+    /** Wills that were not delivered, because their client's next message had overtaken them. */
+    willsSuperseded: 0,
   }
   /** Back-pressure from local subscribers. If undefined, remote publishers are never paused. */
   backPressure: BackPressure | undefined
   /** Stores forwarded retained messages. By default they are only delivered. */
-  retained: RetainedSink = { apply: () => false }
+  retained: RetainedSink = { apply: () => false, latestOf: () => undefined }
   readonly #components: ReceiverComponents
   readonly #senders = new Map<NodeId, Source>()
   /** The senders with deliveries or refusals that are not reported yet, so that the work per commit does not grow with the cluster. */
@@ -257,6 +261,10 @@ export class ForwardReceiver {
     const { local, journal } = this.#components
     if (target !== undefined) return local.deliverToGroup(publication, target, from)
     const { id, stamp } = publication
+    if (stamp !== undefined && isReserved(id) && this.#isOvertaken({ ...publication, stamp }, from)) {
+      this.stats.willsSuperseded++
+      return journal.appended
+    }
     // Retain before delivering, so that later subscribers find the message and current ones receive it now.
     const before = journal.appended
     const isRetained = stamp !== undefined && this.retained.apply({ ...publication, stamp })
@@ -266,6 +274,11 @@ export class ForwardReceiver {
     // A duplicate waits for the journal too, because its first delivery may not be on disk yet.
     const { appended } = journal
     return isRetained || matchCount === DUPLICATE || appended > before ? appended : 0
+  }
+
+  #isOvertaken(will: RetainedEntry, { incarnation }: PeerAddress): boolean {
+    const current = this.retained.latestOf(will)
+    return current !== undefined && isOvertaken(will, current, incarnation)
   }
 
   /** Counts a forward that matched nothing, by whether the sender has confirmed that it has this node's interest. */

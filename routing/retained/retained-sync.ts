@@ -6,6 +6,7 @@
  * `RetainedReplica` decides which entry wins, and `PeerCoverage` whether an entry that one side lacks was deleted there.
  * Invariant: a pass sends through a `FramePump`, so the whole data set is never buffered.
  */
+import { evictOldest } from '../../core/collections/evict-oldest.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
@@ -66,6 +67,8 @@ export class RetainedSync {
     flooded: 0,
   }
   sharing: { readonly isShared: boolean; handle(from: NodeId, frame: SharingFrame): boolean } | undefined
+  /** By incarnation, the wall clock time in its latest digest. A member was certainly alive then. */
+  readonly lastDigestMs = new Map<number, number>()
   #isServing = false
   readonly #transport: PeerTransport
   readonly #replica: RetainedReplica
@@ -334,6 +337,8 @@ export class RetainedSync {
 
   #onDigest(nodeId: NodeId, peer: SyncPeer, digest: Digest): void {
     const { checksum, wallMs, count } = digest
+    this.lastDigestMs.set(peer.member.incarnation, wallMs)
+    evictOldest(this.lastDigestMs, limits.seenIncarnationsMax)
     // The digest spent time in transit, so the peer's clock is ahead by at least this much.
     const aheadMs = wallMs - this.#clock.wallNow()
     if (aheadMs > STAMP_AHEAD_MS_MAX) {

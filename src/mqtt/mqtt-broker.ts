@@ -50,7 +50,7 @@ export type MqttPorts = Pick<
   | 'journal'
   | 'queues'
   | 'links'
-  | 'storesWillIdentity'
+  | 'willStorage'
 > & {
   readonly retainedIndex: RetainedIndex
   readonly retainedJournal: RetainedJournal
@@ -153,7 +153,8 @@ export class MqttBroker {
    */
   async restore(whenPromoted?: () => Promise<void>): Promise<readonly MessageId[]> {
     const delivered: MessageId[] = []
-    await this.retained.restore(() => this.#assertFits())
+    const savedAtMs = this.#ports.clock.wallNow() - this.timeline.downtimeMs
+    const retainedAtMs = await this.retained.restore(() => this.#assertFits())
     // The journal does not record which messages were sent, so load at least as many as a client could have had in flight.
     const { queueWindow, inflightMax } = this.#options
     const restore = (stored: StoredSession): void => {
@@ -168,6 +169,7 @@ export class MqttBroker {
     if (whenPromoted === undefined) await this.#ports.journal.load(restore, queuedMax, true)
     else await this.#preload(restore, queuedMax, whenPromoted)
     if (this.#ports.room.isHeapAmple === false) this.#loadColdSessions()
+    this.sessions.wills.restored(Math.max(savedAtMs, retainedAtMs + 1))
     return delivered
   }
 

@@ -34,6 +34,16 @@ export interface CurrentAccess {
   policy: AccessPolicy
 }
 
+/** Decides where and how wills are stored (PROTOCOL 11.1). */
+export interface WillStorage {
+  /** False if replication is off, so that all wills of earlier incarnations were in the coordination store. */
+  readonly isReplicated: boolean
+  /** True while this node has a replica, and every member would wait for that to publish a persistent session's will. */
+  isJournalSufficient(): boolean
+  /** False while a linked member would publish a will that includes an identity without its client id. */
+  storesIdentity(): boolean
+}
+
 /** Services shared across a node's MQTT layer. Components `Pick` the ones they use. */
 export interface MqttServices {
   readonly options: MqttOptions
@@ -53,8 +63,7 @@ export interface MqttServices {
   /** Checks clients against the operator's bans; if absent, no client is banned. */
   readonly bans?: { isBanned(client: BanCandidate): boolean }
   readonly access: CurrentAccess
-  /** False while a linked member would publish a will that includes an identity without its client id. */
-  readonly storesWillIdentity?: (() => boolean) | undefined
+  readonly willStorage: WillStorage
   readonly scheduler: OutputScheduler
   readonly pool: BufferPool
   readonly connectMemory: ConnectMemory

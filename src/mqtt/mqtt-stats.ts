@@ -24,6 +24,8 @@ export interface MqttStats {
   sessionsTakenOver: number
   sessionsExpired: number
   willsPublished: number
+  /** Late wills that were not published, because their client had already replaced them. */
+  willsSuperseded: number
   /** Times that a migrated session stopped waiting for a previous owner's messages, so that order is not guaranteed. */
   tailsLate: number
   retainedRefused: number
@@ -73,6 +75,7 @@ export function newMqttStats(): MqttStats {
     sessionsTakenOver: 0,
     sessionsExpired: 0,
     willsPublished: 0,
+    willsSuperseded: 0,
     tailsLate: 0,
     retainedRefused: 0,
     retainedFromFuture: 0,

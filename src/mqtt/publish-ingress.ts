@@ -19,6 +19,7 @@ import type { MqttServices } from './mqtt-services.ts'
 import { sources, type PublishOrigin, type PublishSource } from './publish-origin.ts'
 import { refusals, type Refusal } from './publish-refusals.ts'
 import { reason } from './reason-codes.ts'
+import { stampTimeOf } from './retained/late-wills.ts'
 import { SpaceAdmission, type AdmissionServices } from './space-admission.ts'
 import { packetType } from './wire/packet-types.ts'
 import { property, walkProperties } from './wire/properties.ts'
@@ -166,18 +167,19 @@ export class PublishIngress {
     // While `refuse` is set, the router offers messages only to queues.
     const refuse = slot?.refuse
     if (slot !== undefined) slot.refuse = undefined
-    for (const copy of copies) {
-      this.#retain(copy, slot)
-      this.#route(origin, copy, slot)
-    }
+    for (const copy of copies) this.#route(origin, this.#retain(origin, copy, slot), slot)
     if (slot !== undefined) slot.refuse = refuse
   }
 
-  #retain(message: Publication, slot: AcknowledgementSlot | undefined): void {
+  /** Returns the message to route. A will that is too old to be retained loses its RETAIN flag. */
+  #retain({ late }: PublishOrigin, message: Publication, slot: AcknowledgementSlot | undefined): Publication {
     const { options, retained, journal } = this.#services
-    if (!message.retain || !options.retainAvailable) return
-    retained.publish(message, slot !== undefined && message.qos > 0) // [MQTT-3.1.2-15]
+    if (!message.retain || !options.retainAvailable) return message
+    const time = late && stampTimeOf(retained, message, late)
+    if (late !== undefined && time === undefined) return { ...message, retain: false }
+    retained.publish(message, slot !== undefined && message.qos > 0, time) // [MQTT-3.1.2-15]
     slot?.requireCommitted(journal.appended)
+    return message
   }
 
   #publishFinal(
@@ -189,9 +191,8 @@ export class PublishIngress {
     if (message.retain || message.topic.charCodeAt(0) === DOLLAR) {
       const outcome = this.#screen(origin, message, slot)
       if (outcome !== undefined) return outcome === 'handled' ? undefined : outcome
-      this.#retain(message, slot)
-    }
-    this.#route(origin, message, slot)
+      this.#route(origin, this.#retain(origin, message, slot), slot)
+    } else this.#route(origin, message, slot)
     return undefined
   }
 

@@ -1,6 +1,7 @@
 /** The sources of messages, and the checks that `PublishIngress` applies to each. */
 import type { ClientId } from '../../core/ids.ts'
 import type { ClientRights } from '../../core/ports/access-policy.ts'
+import type { LateWill } from '../../core/retained/late-will.ts'
 import type { QueueDeliveries } from './session/session-client.ts'
 import type { Subscriber } from './session/slow-subscribers.ts'
 
@@ -91,6 +92,8 @@ export interface PublishOrigin {
   readonly rights?: Pick<ClientRights, 'mayWrite'> | undefined
   /** True if the outcome does not wait for slow subscribers, because there is no publisher to slow down. */
   readonly ignoresBackpressure?: boolean
+  /** Set for a will that is published some time after its connection ended. */
+  readonly late?: LateWill | undefined
   /** The session of a connected client. */
   readonly session?: (Subscriber & { readonly queueDeliveries: QueueDeliveries | undefined }) | undefined
 }

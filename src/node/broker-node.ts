@@ -42,6 +42,7 @@ import { assembleFeatures, type Features } from './assembly/features.ts'
 import { assembleMqtt } from './assembly/mqtt-parts.ts'
 import { assembleOperator } from './assembly/operator-parts.ts'
 import { assembleRouting } from './assembly/routing-parts.ts'
+import { willPublisherOf } from './assembly/will-parts.ts'
 import type { OfflineNodes } from './offline-nodes.ts'
 import type { BrokerControl } from './operator/broker-control.ts'
 import type { BrokerAddresses, BrokerOptions, BrokerPorts } from './broker-ports.ts'
@@ -63,6 +64,8 @@ import { damageMetrics } from './metrics/damage-metrics.ts'
 
 /** Interval at which connection, session and subscription counts are passed to the coordinator. */
 const LOAD_INTERVAL_MS = 5000
+/** How long a stopping node waits for its published wills. By default, forwards to an unresponsive member are spooled in half that time. */
+const WILLS_TIMEOUT_MS = 2000
 
 export class BrokerNode implements NodeStatusSource {
   readonly coordinator: Coordinator
@@ -332,9 +335,10 @@ export class BrokerNode implements NodeStatusSource {
     this.topics.stop()
     this.#timeline.stop()
     this.#loadReports?.cancel()
+    this.coordinator.serveWills(undefined)
     this.mqtt.stop()
     if (this.mqtt.ingress.hook !== undefined) await this.mqtt.ingress.hook.whenWillsSettled()
-    const willsConfirmed = this.coordinator.ownership.whenWillsConfirmed()
+    const willsConfirmed = this.mqtt.sessions.wills.whenAllConfirmed(WILLS_TIMEOUT_MS)
     if (willsConfirmed !== undefined) await willsConfirmed
     this.#nodeEvents.leaving()
     this.interest.stop()
@@ -354,7 +358,6 @@ export class BrokerNode implements NodeStatusSource {
   #listen(): void {
     const { store, transport, logger } = this.#ports
     const { nodeId } = this.#options
-    this.coordinator.serveWills((will, dueAtMs) => this.mqtt.sessions.publishWill(will, dueAtMs))
     this.coordinator.addListener({
       onMembersChanged: members => this.#membersChanged(members),
       onKnownNodesChanged: () => {
@@ -470,6 +473,7 @@ export class BrokerNode implements NodeStatusSource {
     // A promoted replica must not change the subscriptions that the failed node reported to linked clusters.
     if (this.#options.standIn === undefined) this.#links.start(this.mqtt)
     this.forwarder.peers.startRouting()
+    this.coordinator.serveWills(willPublisherOf(this, this.#options))
     this.mqtt.serve(this.#options.version)
     for (const feature of this.#lifecycles) feature.serve?.()
     this.#nodeEvents.joined()

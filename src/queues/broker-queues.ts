@@ -166,7 +166,7 @@ export class BrokerQueues implements QueueControl, Feature {
     this.#missing = configured
     this.#owned = new OwnedQueues({
       ...{ clock, nodeId },
-      services: { ownership: coordinator, barrier },
+      services: { ownership: coordinator.ownership, barrier },
       sessions: mqtt.sessions,
       queues: this.records,
       candidates: () => this.#candidates(),

@@ -142,9 +142,9 @@ describe('Coordinator: claims', () => {
       const [a] = (await cluster.start('a')) as [SimNode]
       const { token } = await claimed(a, 'x')
       a.store.answerDelayMs = 20
-      const first = a.coordinator.setWill('x', token, willOf('first', 1))
+      const first = a.coordinator.ownership.setWill('x', token, willOf('first', 1))
       await cluster.advance(5)
-      const last = a.coordinator.setWill('x', token, willOf('last', 2))
+      const last = a.coordinator.ownership.setWill('x', token, willOf('last', 2))
       assert.deepEqual(await cluster.settled(Promise.all([first, last])), [true, true])
       assert.equal(willTopicOf(a, 'x'), 'last')
     })
@@ -405,9 +405,8 @@ describe('Coordinator: claims', () => {
     it('can be replaced or deleted without changing the fencing token of the session', async () => {
       const [a] = (await cluster.start('a')) as [SimNode]
       const { token } = await claimed(a, 'x', { ...kept, will })
-      const { setWill } = a.coordinator
       const put = (wish: WillRecord | undefined): Promise<boolean> =>
-        setWill.call(a.coordinator, 'x', token, wish)
+        a.coordinator.ownership.setWill('x', token, wish)
       assert.equal(await cluster.settled(put(willOf('will/2', 2))), true)
       assert.equal(willTopicOf(a, 'x'), 'will/2')
       assert.equal(await put(undefined), true)
@@ -420,10 +419,10 @@ describe('Coordinator: claims', () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       const { token } = await claimed(a, 'x', kept)
       a.store.setContact('cut')
-      assert.equal(await cluster.settled(a.coordinator.setWill('x', token, will)), false)
+      assert.equal(await cluster.settled(a.coordinator.ownership.setWill('x', token, will)), false)
       a.store.setContact('open')
       await claimed(b, 'x', kept)
-      assert.equal(await cluster.settled(a.coordinator.setWill('x', token, will)), false)
+      assert.equal(await cluster.settled(a.coordinator.ownership.setWill('x', token, will)), false)
       await cluster.advance(10_000)
       assert.deepEqual(cluster.keys('/wills/'), [])
     })
@@ -442,7 +441,7 @@ describe('Coordinator: claims', () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       const { token } = await claimed(a, 'x', kept)
       const before = recordOf('x')
-      a.coordinator.setExpiry('x', token, 60)
+      a.coordinator.ownership.setExpiry('x', token, 60)
       await cluster.advance(100)
       const after = recordOf('x')
       assert.equal(after?.expiry, 60)
@@ -450,7 +449,7 @@ describe('Coordinator: claims', () => {
       assert.ok(after.modRevision > token.revision)
       const moved = await claimed(b, 'x', kept)
       assert.ok(compareTokens(moved.token, token) > 0)
-      b.coordinator.setExpiry('x', moved.token, 61)
+      b.coordinator.ownership.setExpiry('x', moved.token, 61)
       await cluster.advance(100)
       b.release('x')
       await cluster.advance(1000)
@@ -461,7 +460,7 @@ describe('Coordinator: claims', () => {
       const [a] = (await cluster.start('a')) as [SimNode]
       const { token } = await claimed(a, 'x', kept)
       a.store.setContact('cut')
-      a.coordinator.setExpiry('x', token, 60)
+      a.coordinator.ownership.setExpiry('x', token, 60)
       await cluster.advance(4000)
       assert.equal(recordOf('x')?.expiry, 3600)
       a.store.setContact('open')
@@ -472,7 +471,7 @@ describe('Coordinator: claims', () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       const { token } = await claimed(a, 'x', kept)
       a.store.setContact('cut')
-      a.coordinator.setExpiry('x', token, 60)
+      a.coordinator.ownership.setExpiry('x', token, 60)
       const moved = await claimed(b, 'x', kept)
       a.store.setContact('open')
       await cluster.advance(10_000)

@@ -120,7 +120,7 @@ describe('Coordinator: session ownership', () => {
       const claim = (node: SimNode): void => {
         if (busy.has(node.nodeId)) return
         busy.add(node.nodeId)
-        void node.coordinator.claim(plainClaim('x')).then(answer => {
+        void node.coordinator.ownership.claim(plainClaim('x')).then(answer => {
           busy.delete(node.nodeId)
           if (answer.status !== 'claimed') return
           seen.claims++
@@ -491,7 +491,7 @@ describe('Coordinator: session ownership', () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       const { token } = await claimed(a, 'x')
       await claimed(b, 'x')
-      a.coordinator.release('x', token)
+      a.coordinator.ownership.release('x', token)
       await cluster.advance(1000)
       assert.equal(cluster.keys('/sessions/').length, 1)
       assert.equal((await claimed(b, 'x')).status, 'claimed')

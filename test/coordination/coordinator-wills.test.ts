@@ -45,7 +45,7 @@ describe('Coordinator: wills', () => {
   }
 
   async function claim(node: SimNode, request: ClaimRequest): Promise<{ epoch: number; revision: number }> {
-    const answer = await cluster.settled(node.coordinator.claim(request))
+    const answer = await cluster.settled(node.coordinator.ownership.claim(request))
     assert.equal(answer.status, 'claimed')
     return answer.token
   }
@@ -82,7 +82,7 @@ describe('Coordinator: wills', () => {
     const [, b] = (await start('a', 'b')) as [SimNode, SimNode]
     const token = await claim(b, claimOf(willOf(b, 0)))
     assert.equal(cluster.keys('/wills/').length, 1)
-    await b.coordinator.setWill('x', token, undefined)
+    await b.coordinator.ownership.setWill('x', token, undefined)
     await cluster.advance(1000)
     assert.deepEqual(cluster.keys('/wills/'), [])
     await b.kill()
@@ -95,7 +95,7 @@ describe('Coordinator: wills', () => {
     const will = willOf(b, 300)
     const token = await claim(b, claimOf(will))
     const dueAtMs = cluster.clock.wallNow() + 100_000
-    await cluster.settled(b.coordinator.setWill('x', token, will, dueAtMs))
+    await cluster.settled(b.coordinator.ownership.setWill('x', token, will, dueAtMs))
     await b.kill()
     await cluster.advance(dueAtMs - cluster.clock.wallNow() - 1000)
     assert.deepEqual(published, [])
@@ -189,7 +189,7 @@ describe('Coordinator: wills', () => {
 
     it('[MQTT-3.1.2-8] published after a Clean Start, although the new session ends and another one begins', async () => {
       await loseOwner(600, 3600)
-      a.coordinator.release('x', await claim(a, clean))
+      a.coordinator.ownership.release('x', await claim(a, clean))
       await cluster.advance(100)
       await claim(c, claimOf(undefined))
       await assertPublished(1)
@@ -245,8 +245,8 @@ describe('Coordinator: wills', () => {
   it('are not published after a draining node has deleted them, and the dead/ key of that node is eventually removed', async () => {
     const [, b] = (await start('a', 'b')) as [SimNode, SimNode]
     const token = await claim(b, claimOf(willOf(b, 0), 0))
-    await b.coordinator.setWill('x', token, undefined)
-    b.coordinator.release('x', token)
+    await b.coordinator.ownership.setWill('x', token, undefined)
+    b.coordinator.ownership.release('x', token)
     await cluster.advance(1000)
     await cluster.settled(b.coordinator.leave(true))
     assert.equal(cluster.keys('/dead/b/').length, 1)

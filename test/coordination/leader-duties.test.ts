@@ -33,7 +33,6 @@ describe('LeaderDuties', () => {
       await cluster.clock.advance(13 * MINUTE_MS)
       assert.equal(cluster.firings.length, 1)
       assert.deepEqual(cluster.keysWith('/wills/'), [])
-      assert.deepEqual(cluster.keysWith('/firing/'), [])
     })
 
     it('publishes the will once when the dead node was the leader and three nodes survive', async () => {
@@ -186,8 +185,8 @@ describe('LeaderDuties', () => {
       await c.killAtOnce()
       await cluster.clock.advance(20_000)
       assert.equal(cluster.firings.length, 1)
-      assert.deepEqual(cluster.keysWith('/wills/'), [])
-      assert.equal(cluster.keysWith('/firing/').length, 1)
+      assert.equal(cluster.keysWith('/wills/').length, 1)
+      assert.equal(cluster.keysWith('/sessions/').length, 1)
       await a.killAtOnce()
       await cluster.clock.advance(NOTICED_MS)
       assert.equal(b.leadership.isLeading, true)
@@ -198,7 +197,7 @@ describe('LeaderDuties', () => {
           ['b', id],
         ],
       )
-      assert.deepEqual(cluster.keysWith('/firing/'), [])
+      assert.deepEqual(cluster.keysWith('/wills/'), [])
     })
 
     it('publishes a will even if store responses are lost when it becomes due', async () => {
@@ -212,18 +211,35 @@ describe('LeaderDuties', () => {
       a.store.setContact('open')
       await cluster.clock.advance(40_000)
       assert.deepEqual(new Set(cluster.firings.map(firing => firing.id)), new Set([id]))
-      assert.deepEqual(cluster.keysWith('/firing/'), [])
+      assert.deepEqual(cluster.keysWith('/wills/'), [])
     })
 
-    it('publishes a thousand wills of one node, each once', async () => {
+    it('publishes a thousand wills of one node, each once and within a second', async () => {
       const [, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       for (let i = 0; i < 1000; i++) await cluster.own(b, `x${i}`, { delay: 0 })
       b.kill()
       await cluster.clock.advance(NOTICED_MS + 100_000)
       assert.equal(cluster.firings.length, 1000)
       assert.equal(new Set(cluster.firings.map(({ id }) => id)).size, 1000)
+      assert.ok(cluster.firings.at(-1)!.atMs - cluster.firings[0]!.atMs < 1000)
       assert.deepEqual(cluster.keysWith('/sessions/'), [])
     }).timeout(20_000)
+
+    it('publishes a will that a leader of release 0.4.0 has left in firing/', async () => {
+      const id = await cluster.own({ nodeId: 'z', incarnation: 9 }, 'x', { delay: 0 })
+      const { key, value } = cluster.service.state.get(cluster.keys.will('z', 9, 'x')) ?? assert.fail()
+      await cluster.write([
+        { type: 'delete', key },
+        { type: 'put', key: cluster.keys.firing(9, 1), value },
+      ])
+      await cluster.start('a')
+      await cluster.clock.advance(1000)
+      assert.deepEqual(
+        cluster.firings.map(firing => firing.id),
+        [id],
+      )
+      assert.deepEqual(cluster.keysWith('/firing/'), [])
+    })
 
     it('publishes wills without first scanning all session records', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
@@ -243,7 +259,7 @@ describe('LeaderDuties', () => {
       assert.deepEqual(cluster.firings, [])
       assert.equal(a.duties.stats.leftOut, 1)
       assert.match(a.logger.lines.join('\n'), /"event":"will.lost".*"clientId":"x"/)
-      assert.deepEqual(cluster.keysWith('/firing/'), [])
+      assert.deepEqual(cluster.keysWith('/wills/'), [])
     })
 
     it('publishes a delayed will before it is due if the client connects elsewhere with Clean Start long after the death', async () => {

@@ -220,9 +220,9 @@ describe('SessionClaims', () => {
     }
 
     for (const [write, start] of Object.entries({
-      'deletion of a will': (token: FencingToken): void => void a.claims.setWill('x', token, undefined),
+      'deletion of a will': (token: FencingToken): void => void a.claims.wills.set('x', token, undefined),
       'update of a will': (token: FencingToken): void =>
-        void a.claims.setWill('x', token, willRecord(1), 5000),
+        void a.claims.wills.set('x', token, willRecord(1), 5000),
       'release of a session': (token: FencingToken) => a.claims.release('x', token),
     })) {
       it(`leaves the next will of the client alone: the ${write}`, async () => {
@@ -239,9 +239,9 @@ describe('SessionClaims', () => {
     it('does not restore a will that was deleted since', async () => {
       const token = await connect(1)
       const apply = delayNextWrite()
-      void a.claims.setWill('x', token, willRecord(1), 5000)
+      void a.claims.wills.set('x', token, willRecord(1), 5000)
       await rig.advance(5000)
-      void a.claims.setWill('x', token, undefined)
+      void a.claims.wills.set('x', token, undefined)
       await rig.advance(5000)
       await apply()
       assert.equal(rig.willOf('a', 100, 'x'), undefined)
@@ -281,9 +281,9 @@ describe('SessionClaims', () => {
     it('is freed when wills are deleted or sessions are released', async () => {
       const token = await keep(a, 'c1', 1)
       const other = await keep(a, 'c2', 2)
-      await rig.settled(a.claims.setWill('c1', token, willRecord(11)))
+      await rig.settled(a.claims.wills.set('c1', token, willRecord(11)))
       assert.equal(rig.willOf('a', 100, 'c1'), 11)
-      await rig.settled(a.claims.setWill('c1', token, undefined))
+      await rig.settled(a.claims.wills.set('c1', token, undefined))
       await keep(a, 'c3', 3)
       assert.equal(rig.willOf('a', 100, 'c3'), 3)
       a.claims.release('c2', other)
@@ -302,7 +302,7 @@ describe('SessionClaims', () => {
       const token = await keep(a, acme(1), 1)
       for (const number of [2, 3, 4, 5, 6, 7]) await keep(a, acme(number), number)
       await keep(a, '$tenant/beta/1', 8)
-      await rig.settled(a.claims.setWill(acme(1), token, willRecord(11), 5000))
+      await rig.settled(a.claims.wills.set(acme(1), token, willRecord(11), 5000))
       const stored = [acme(1), acme(5), acme(6), '$tenant/beta/1'].map(id => rig.willOf('a', 100, id))
       assert.deepEqual(stored, [11, 5, 'left out', 8])
       assert.equal(a.logger.lines.filter(line => line.includes('its share')).length, 1)
@@ -379,7 +379,7 @@ describe('SessionClaims', () => {
       }
       const { token } = rig.recordOf('dropped') as StoredOwnership
       const old = rig.service.state.get(keys.will('a', 100, 'dropped'))
-      await rig.settled(a.claims.setWill('dropped', token, undefined))
+      await rig.settled(a.claims.wills.set('dropped', token, undefined))
       await rig.advance(1000)
       assert.equal(rig.willOf('a', 100, 'dropped'), undefined)
       const value = (old as { value: Uint8Array }).value

@@ -116,7 +116,13 @@ describe('PublishIngress', function () {
         delaySeconds: 0,
         messageExpirySeconds: undefined,
       }
-      await settled(broker.mqtt.sessions.publishWill({ ...will, identity: { username: 'alice' } }))
+      await settled(
+        broker.mqtt.sessions.wills.publisher.publishStored(
+          { ...will, identity: { username: 'alice' } },
+          Infinity,
+          Infinity,
+        ),
+      )
       return true
     },
     admin: async message => (await settled(broker.messages.publish(message))) === 'accepted',

@@ -93,6 +93,8 @@ describe('SessionEstablisher', () => {
     commit()
     await slow.settle()
     assert.equal(slow.broker.stats.willsPublished, 1)
+    commit()
+    await slow.settle()
     assert.equal(slow.broker.sessions.held.willOf('x'), undefined)
   })
 

@@ -38,7 +38,7 @@ describe('A takeover of a client with a will', () => {
     })
   }
 
-  it('leaves no detached copy to the leader if the old owner then stops', async () => {
+  it('leaves no will to the leader if the old owner then stops', async () => {
     await world.subscribe('observer', 'node-1', 'w/#')
     world.conditions.slow('node-1', 'node-0', 700)
     const returned = await world.connect('device', 'node-2', WITH_WILL)
@@ -57,7 +57,7 @@ describe('A takeover of a client with a will', () => {
   })
 })
 
-describe('A retained will that the leader repeats from its detached copy', () => {
+describe('A retained will that the leader repeats after its owner failed during a takeover', () => {
   for (const hasNewStatus of [true, false]) {
     it(hasNewStatus ? 'does not replace a newer status' : 'replaces an older status', async () => {
       const world = await ClusterWorld.start(1)
@@ -69,7 +69,6 @@ describe('A retained will that the leader repeats from its detached copy', () =>
       for (const peer of ['node-1', 'node-2']) world.conditions.block('node-0', peer)
       const returned = await world.connect('device', 'node-0', { willDelaySeconds: 600 })
       returned.disableReconnect()
-      await advanceUntil(world, () => returned.isConnected)
       world.node('node-0').shouldRestart = false
       world.node('node-0').crash('killed by the test')
       const publisher = await world.connect('publisher', 'node-2')

@@ -50,16 +50,16 @@ describe('A will that its owner publishes', () => {
       it(`survives the owner after a takeover ${cleanStart ? 'with' : 'without'} Clean Start on ${where} node`, async () => {
         await connect('node-0', cleanStart ? DELAYED : IMMEDIATE)
         world.conditions.block('node-0', 'node-1')
-        const returned = await connect(nodeId, { ...DELAYED, cleanStart })
+        const returned = await world.connect('device', nodeId, { ...DELAYED, cleanStart })
         await world.clock.advance(200)
-        assert.equal(returned.isConnected, true)
+        assert.equal(returned.isConnected, false, 'CONNACK overtook the will')
         await assertSurvivesOwner()
       })
     }
   }
 
   it('survives an owner that fails before the store has responded to the claim of a Clean Start', async () => {
-    await connect('node-0', DELAYED)
+    await connect('node-0', IMMEDIATE)
     world.conditions.block('node-0', 'node-1')
     world.conditions.slow(STORE, 'node-0', 400)
     const returned = await connect('node-0', { ...DELAYED, cleanStart: true })
@@ -96,7 +96,7 @@ describe('A will that its owner publishes', () => {
     const { coordinator } = brokerOf(world.node('node-0'))
     const device = await connect('node-0', IMMEDIATE)
     const session = brokerOf(world.node('node-0')).mqtt.sessions.sessions.get('device') ?? assert.fail()
-    await coordinator.setWill('device', session.token, undefined)
+    await coordinator.ownership.setWill('device', session.token, undefined)
     world.conditions.block('node-0', 'node-1')
     device.dropConnection(false)
     await world.clock.advance(200)
@@ -106,21 +106,16 @@ describe('A will that its owner publishes', () => {
     await advanceUntil(world, () => timesReceived() === 1, 500)
   })
 
-  for (const [isStuck, operations] of [
-    [false, 1],
-    [true, 3],
-  ] as const) {
-    it(`costs a takeover ${isStuck ? 'a temporary copy if its forward is stuck' : 'no additional store operation'}`, async () => {
-      await connect('node-0', IMMEDIATE)
-      const { stats } = brokerOf(world.node('node-0')).coordinator.ownership.claims
-      const before = { ...stats }
-      if (isStuck) world.conditions.block('node-0', 'node-1')
-      await connect('node-0', { ...IMMEDIATE, cleanStart: true })
-      await world.clock.advance(3000)
-      assert.equal(stats.batchedOperations - before.batchedOperations, operations)
-      assert.equal(stats.keptWillBytes, before.keptWillBytes)
-    })
-  }
+  it('delays a takeover only until its stuck forward is in the outbox', async () => {
+    await connect('node-0', IMMEDIATE)
+    const { stats } = brokerOf(world.node('node-0')).coordinator.ownership.claims
+    const { keptWillBytes } = stats
+    world.conditions.block('node-0', 'node-1')
+    const returned = await connect('node-0', { ...IMMEDIATE, cleanStart: true })
+    await world.clock.advance(1200)
+    assert.equal(returned.isConnected, true)
+    assert.equal(stats.keptWillBytes, keptWillBytes)
+  })
 
   it('is not left to the leader when the owner stops', async () => {
     await connect('node-0', { ...IMMEDIATE, expirySeconds: 0 })

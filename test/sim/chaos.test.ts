@@ -26,6 +26,7 @@ const blocks = [
     seeds: 1,
   },
   { nodes: 3, isRoaming: true, isOperated: true, hasConnectors: true, copies: 2, from: 1, seeds: 1 },
+  { nodes: 3, isRoaming: true, hasDeviceStatus: true, copies: 2, from: 4, seeds: 3 },
   // Workers share a retained index if `seed % 4 < 2`.
   { nodes: 3, workers: 2, isRoaming: true, hasRetained: true, copies: 2, from: 1, seeds: 1 },
 ]
@@ -44,9 +45,10 @@ describe('Chaos runs on simulated clusters', () => {
     const connectors = block.hasConnectors === true ? ', with connectors' : ''
     const retained = block.hasRetained === true ? ', with long-lived retained messages' : ''
     const devices = block.hasDevices === true ? ', with mostly offline devices' : ''
+    const status = block.hasDeviceStatus === true ? ', with devices that report their status' : ''
     const workers = 'workers' in block ? ', with workers that share a retained index' : ''
     const powerCuts = block.hasPowerCuts === true ? ' and power cuts' : ''
-    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${connectors}${retained}${devices}${workers}${nodeLoss}${powerCuts}`, async function () {
+    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${connectors}${retained}${devices}${status}${workers}${nodeLoss}${powerCuts}`, async function () {
       this.timeout(TIMEOUT_MS)
       const plan = {
         minutes: 1,

@@ -163,6 +163,7 @@ export class MigrationNode {
         retainedPayloads: payloadsHere,
         retainedIndex: new TopicTreeRetainedIndex(),
         access: {},
+        willStorage: { isReplicated: false, isJournalSufficient: () => false, storesIdentity: () => true },
         router: this.router,
         ownership: this.#ownership(),
         index,
@@ -219,6 +220,12 @@ export class MigrationNode {
       },
       onOwnerLost: 'wait',
       ownerLostGraceMs: 10_000,
+      pausedWithin: () => 0,
+      isSettling: () => false,
+      isAwaitingOwners: () => false,
+      fateOf: () => undefined,
+      willPublisher: () => undefined,
+      isLinked: () => true,
       mayTakeFrom: () => true,
       isNearlyFull: () => false,
       isStaged: clientId => this.transfer.isStaged(clientId),
@@ -307,8 +314,10 @@ export class MigrationNode {
   #ownership(): SessionOwnership {
     return {
       claim: request => this.#claim(request),
+      claimAtOnce: request => this.claims.claimAtOnce(request),
+      boundUser: clientId => this.claims.boundUser(clientId),
       release: (clientId, token) => this.claims.release(clientId, token),
-      setWill: (clientId, token, will, dueAtMs) => this.claims.setWill(clientId, token, will, dueAtMs),
+      setWill: (clientId, token, will, dueAtMs) => this.claims.wills.set(clientId, token, will, dueAtMs),
       setExpiry: (clientId, token, seconds) => this.claims.setExpiry(clientId, token, seconds),
       mayAcknowledge: () => this.isAlive,
     }

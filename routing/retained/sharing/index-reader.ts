@@ -116,6 +116,11 @@ export class IndexReader implements CursorSource {
     this.source.send({ type: 'lookup', request: this.#lastId, topics })
   }
 
+  /** Returns the recently routed version of the entry's topic, unless that is older than the entry. */
+  recentAtLeast(entry: RetainedEntry): RetainedEntry | undefined {
+    return this.#recent.atLeast(entry)
+  }
+
   newMarks(): TopicMarks {
     return this.late.versions.newMarks()
   }

@@ -30,6 +30,7 @@ import { IndexSource } from './index-source.ts'
 import { MemberRoles } from './member-roles.ts'
 import { SHARING_TICK_MS, type SharingContext } from './sharing-context.ts'
 import { SharingPolicy, type PolicyOptions } from './sharing-policy.ts'
+import { QUERY_CURSOR, TopicQueries } from './topic-queries.ts'
 
 interface SharingComponents extends Omit<SharingContext, 'links' | 'barrier' | 'role'>, BarrierComponents {
   readonly batches: Pick<BatchSender, 'distribute' | 'flushMatching'>
@@ -57,6 +58,7 @@ export class SharedIndex implements RetainedSharing {
   readonly #policy: SharingPolicy
   readonly #handover: Handover
   readonly #clockSteps: ClockSteps
+  readonly #queries: TopicQueries
   readonly #listeners: (() => void)[] = []
   #role: RetainedRole | undefined
   #roles: MemberRoles
@@ -83,6 +85,7 @@ export class SharedIndex implements RetainedSharing {
     this.source = new IndexSource(this.#context)
     this.#handover = new Handover(this.#context, entry => this.#reader?.late.deliveredFromOwnIndex(entry))
     this.#clockSteps = new ClockSteps(components)
+    this.#queries = new TopicQueries(this.#context)
     components.transport.addPeerListener({
       onPeerUp: () => this.update(),
       onPeerDown: ({ nodeId }) => {
@@ -226,8 +229,8 @@ export class SharedIndex implements RetainedSharing {
   }
 
   #updateSyncPartners(): void {
-    if (this.#options.worker === 'promoted') return
-    this.#context.sync.setMembers(this.#roles.syncPartners(this.#role), this.#roles.peers)
+    const partners = this.#options.worker === 'promoted' ? [] : this.#roles.syncPartners(this.#role)
+    this.#context.sync.setMembers(partners, this.#roles.peers)
   }
 
   #tick(): void {
@@ -252,6 +255,8 @@ export class SharedIndex implements RetainedSharing {
   handle(from: NodeId, frame: SharingFrame): boolean {
     const link = this.#context.links.get(from)
     if (link === undefined || !this.#isRunning) return true
+    if ((frame.type === 'read' || frame.type === 'found') && frame.cursor === QUERY_CURSOR)
+      return this.#queries.handle(link, frame)
     switch (frame.type) {
       case 'time':
         this.#context.replica.hybridClock.follow(frame.time)
@@ -318,6 +323,15 @@ export class SharedIndex implements RetainedSharing {
     if (isNew) this.source.changed(entry)
     // A reader or source may have sent the same message a moment ago, in which case it is not committed yet.
     return isNew || this.source.readerCount > 0 || this.#reader !== undefined
+  }
+
+  latestOf(entry: RetainedEntry): RetainedEntry | undefined {
+    return this.#reader?.recentAtLeast(entry) ?? this.#context.replica.entryOf(entry.topic)
+  }
+
+  findElsewhere(topic: string): Promise<RetainedEntry | undefined> | undefined {
+    const isComplete = this.hasCompleteIndex && this.#options.worker !== 'promoted'
+    return isComplete ? undefined : this.#queries.ask(topic, this.#roles.peers)
   }
 
   storedUnrouted(entry: RetainedEntry): boolean {

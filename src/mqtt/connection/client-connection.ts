@@ -25,7 +25,6 @@ import { PublishSender, type PacketOutput } from './publish-sender.ts'
 import { needsReadAhead, readAhead } from './read-ahead.ts'
 import { endCauseOf, reason } from '../reason-codes.ts'
 import type { Session } from '../session/session.ts'
-import type { Will } from '../session/will.ts'
 import { encodeDisconnect, encodeFaultConnack, pingresp } from '../wire/control-encoder.ts'
 import { PacketFramer, type PacketSink, type SinkAction } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
@@ -83,7 +82,6 @@ export class ClientConnection
   clientId: ClientId | undefined
   /** The unverified user name from CONNECT; undefined if it looks like a token, which must not be logged. */
   claimedUsername: string | undefined
-  will: Will | undefined
   /** The authenticated user name; undefined for an anonymous client. */
   username: string | undefined
   /** Undefined in the root namespace. Once it is set, `clientId` is the full id. */

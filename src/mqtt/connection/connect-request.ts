@@ -3,7 +3,7 @@ import type { ClaimRefusal } from '../../../core/ports/session-ownership.ts'
 import { localClientId } from '../../../core/directory/tenant-names.ts'
 import type { MqttOptions } from '../mqtt-options.ts'
 import { reason } from '../reason-codes.ts'
-import type { Will } from '../session/will.ts'
+import type { Will } from '../wills/will.ts'
 import { encodeConnack, encodeRefusal, encodeWithin } from '../wire/control-encoder.ts'
 import type { ProtocolVersion } from '../wire/packet-types.ts'
 import { LINK_PROPERTY } from '../wire/properties.ts'
@@ -20,7 +20,6 @@ import type { Session } from '../session/session.ts'
 
 export interface ClaimingConnection extends ClientIdentity, Responder, Closable {
   state: ConnectionState
-  will: Will | undefined
   readonly link: { readonly greeting: string } | undefined
   readonly isBridge: boolean
   readonly services: Subscriber['services']

@@ -9,6 +9,7 @@ import type { SessionJournal } from '../../../core/ports/storage/session-journal
 import type { ConnectRequest } from './connect-request.ts'
 import type { Session } from '../session/session.ts'
 import type { AutoSubscriptions } from '../subscribing/auto-subscribe.ts'
+import type { Will } from '../wills/will.ts'
 
 export interface PendingEstablishment {
   /** The journal sequence to wait for; 0 if there is none. */
@@ -16,6 +17,8 @@ export interface PendingEstablishment {
   readonly request: ConnectRequest
   readonly session: Session
   readonly sessionPresent: boolean
+  /** The delayed will that the CONNECT has cancelled. It applies again if the CONNECT is refused. */
+  readonly previousWill: Will | undefined
   readonly automatic: AutoSubscriptions | undefined
   isReadingQueue: boolean
 }

@@ -5,8 +5,10 @@
  * succeeded. Invariants: at most one claim per client id is in progress, and it serves the latest CONNECT; CONNACK for
  * a journaled session is sent only after its commit; Session Present is 1 only if the session is on this node or has migrated here
  * [MQTT-3.2.2-3].
+ *
+ * A CONNECT that makes a will on this node due takes two rounds (PROTOCOL 11.6). The first claims the session as it is, so that a refusal
+ * changes nothing, and then closes the old connection. The second begins once the will is confirmed.
  */
-import { tenantOfClientId } from '../../../core/directory/tenant-names.ts'
 import { NEVER_EXPIRES } from '../../../core/limits.ts'
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../../core/ids.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
@@ -25,7 +27,7 @@ import type { DeferredVerification } from '../session/deferred-verification.ts'
 import type { HeldSessions } from '../session/held-sessions.ts'
 import { makeSession } from '../queue-port.ts'
 import type { OrphanedMessages } from '../session/orphaned-messages.ts'
-import type { WillScheduler } from '../session/will-scheduler.ts'
+import type { Wills } from '../wills/wills.ts'
 import type { Session } from '../session/session.ts'
 import { SessionRights } from '../session/session-rights.ts'
 import { AutoSubscriptions } from '../subscribing/auto-subscribe.ts'
@@ -36,7 +38,7 @@ interface EstablisherComponents {
   readonly pending: PendingEstablishments
   readonly verification: Pick<DeferredVerification, 'verify'>
   readonly held: HeldSessions
-  readonly wills: Pick<WillScheduler, 'cancel' | 'recordOf'>
+  readonly wills: Wills
   readonly arrivals: Pick<SessionArrivals, 'isStaged' | 'activate'>
 }
 
@@ -45,17 +47,17 @@ export class SessionEstablisher {
   readonly #components: EstablisherComponents
   readonly #claims: ConnectClaims
   readonly #held: HeldSessions
+  readonly #wills: Wills
   readonly #connacks: ConnackEncoder
   /** CONNECTs that wait for a claim that is not their user's, because its outcome decides whom the session is bound to. */
   readonly #deferred = new Map<ClientId, ConnectRequest[]>()
-  /** Tokens of the sessions that `#publishReplacedWill` has ended, while their claims are in progress. */
-  readonly #endedEarly = new Map<ClientId, FencingToken>()
 
   constructor(services: ConnectionServices, components: EstablisherComponents) {
     this.#services = services
     this.#components = components
     this.#claims = components.claims
     this.#held = components.held
+    this.#wills = components.wills
     this.#connacks = new ConnackEncoder(services.options)
   }
 
@@ -74,6 +76,7 @@ export class SessionEstablisher {
       this.#refuse(request, 'suspended')
       return
     }
+    if (this.#wills.isUnsettled(clientId)) return this.#retryAfterWill(request)
     const user = this.#services.access.policy.userTag?.(connection.username ?? '')
     if (user !== undefined && !this.#checkBinding(request, user)) return
     this.#held.cancelConnect(clientId)
@@ -88,27 +91,18 @@ export class SessionEstablisher {
       this.#refuse(request, 'full')
       return
     }
-    const hasWill = request.will !== undefined || session?.will !== undefined
+    const will = this.#storedWillOf(request)
     const isChanged = request.expiryIntervalSeconds !== session?.expiryIntervalSeconds
-    const isUnbound = user !== undefined && ownership.boundUser?.(clientId) === undefined
-    if (session?.isClaimed === true) this.#publishReplacedWill(session, request)
-    // In case this node fails, a claim writes the will (space permitting) to the coordination store before CONNACK. It also writes the
-    // expiry, but may do that later.
-    if (session?.isClaimed !== true || hasWill || isChanged || isUnbound) this.#claim(request, user)
+    const isUnbound = user !== undefined && ownership.boundUser(clientId) === undefined
+    if (session?.isClaimed !== true || will !== undefined || isChanged || isUnbound)
+      this.#claim(request, user, will)
     else this.#establish(request, session.token, true)
   }
 
-  /** A claim overwrites the stored will, so a takeover that makes that will due happens before the claim (PROTOCOL 11.6). */
-  #publishReplacedWill(session: Session, { cleanStart }: ConnectRequest): void {
-    const { clientId, token, will, expiryIntervalSeconds } = session
-    const isEnding = cleanStart || expiryIntervalSeconds === 0
-    if (will === undefined || session.standing !== 'current' || (!isEnding && will.delaySeconds > 0)) return
-    // The connected client could not return, and its successor would be refused.
-    if (this.#services.ownership.isStoreUnreachable?.() === true) return
-    this.#held.replaceClient(session)
-    if (!isEnding) return this.#held.markOffline(session)
-    this.#held.end(session, expiryIntervalSeconds > 0 ? 'anew' : 'connection', true)
-    this.#endedEarly.set(clientId, token)
+  #retryAfterWill(request: ConnectRequest): void {
+    this.#wills.expedite(request.clientId, () => {
+      if (request.connection.state !== 'closed') this.connect(request)
+    })
   }
 
   /** Claims a session that has no connected client. Resolves to false if the claim fails or cannot start. */
@@ -120,6 +114,7 @@ export class SessionEstablisher {
     if (this.#held.get(clientId)?.isClaimed === true) return true
     if (this.#services.queues?.isDisowned(clientId) === true) return false
     if (this.#claims.has(clientId) || !this.#services.ownership.mayAcknowledge()) return false
+    if (this.#wills.isUnsettled(clientId)) return false
     this.#claims.set(clientId, undefined)
     const claim = {
       clientId,
@@ -148,7 +143,7 @@ export class SessionEstablisher {
   /** Returns false if the CONNECT was refused or deferred. For a session that this node does not own, the claim checks the binding. */
   #checkBinding(request: ConnectRequest, user: string): boolean {
     const { clientId, connection } = request
-    if ((this.#services.ownership.boundUser?.(clientId) ?? user) !== user) {
+    if ((this.#services.ownership.boundUser(clientId) ?? user) !== user) {
       this.#refuse(request, 'bound')
       return false
     }
@@ -171,33 +166,47 @@ export class SessionEstablisher {
   #isTenantFull(tenant: string | undefined): boolean {
     if (tenant === undefined) return false
     const quotas = this.#services.access.policy.rules?.tenants?.active.get(tenant)
-    const free = (quotas?.sessionsMax ?? Infinity) - this.#held.sessionsOf(tenant)
-    if (free > this.#endedEarly.size) return false
-    // A session that is being replaced keeps its slot.
-    return free <= [...this.#endedEarly.keys()].filter(id => tenantOfClientId(id) === tenant).length
+    return this.#held.sessionsOf(tenant) >= (quotas?.sessionsMax ?? Infinity)
   }
 
-  #claim(request: ConnectRequest, user: string | undefined): void {
+  #claim(request: ConnectRequest, user: string | undefined, will: ClaimRequest['will']): void {
     const { clientId, cleanStart, expiryIntervalSeconds } = request
-    const { ownership } = this.#services
-    const claim = { clientId, cleanStart, expiryIntervalSeconds, will: this.#willRecordOf(request), user }
-    const token = ownership.claimAtOnce?.(claim)
-    if (token !== undefined) {
-      this.#establish(request, token, false)
-      return
+    const session = this.#held.get(clientId)
+    const isFirstRound =
+      session !== undefined &&
+      session.departure === undefined &&
+      decide(request, session, true) === 'publish-will'
+    const claim = { clientId, cleanStart, expiryIntervalSeconds, will, user }
+    if (isFirstRound) {
+      claim.cleanStart = false
+      claim.expiryIntervalSeconds = session.expiryIntervalSeconds
+      claim.will = this.#wills.storedOf(session)?.will ?? will
+    } else {
+      const token = this.#services.ownership.claimAtOnce(claim)
+      if (token !== undefined) return this.#establish(request, token, false)
     }
     this.#claims.set(clientId, request)
+    const wasClaimed = session?.isClaimed === true
     void this.#verifyAndClaim(claim).then(answer => {
-      this.#onClaimed(clientId, request, answer)
+      // A session that ends during the claim releases the ownership on which the claim relies.
+      if (answer.status === 'refused' && wasClaimed && session.isEnded) this.#startOver(clientId)
+      else this.#onClaimed(clientId, request, answer, isFirstRound)
       this.#resumeDeferred(clientId)
     })
   }
 
-  #willRecordOf({ will, clientId, connection }: ConnectRequest): ClaimRequest['will'] {
-    if (will === undefined) return undefined
+  #startOver(clientId: ClientId): void {
+    const request = this.#claims.get(clientId)
+    this.#claims.delete(clientId)
+    if (request !== undefined) this.#retryAfterWill(request)
+  }
+
+  /** Returns the will if the claim has to write it to the coordination store before CONNACK. */
+  #storedWillOf({ will, clientId, connection, expiryIntervalSeconds }: ConnectRequest): ClaimRequest['will'] {
+    if (will === undefined || !this.#wills.needsStore(expiryIntervalSeconds)) return undefined
     const { username = '', grant } = connection
     const rights = SessionRights.of(clientId, this.#services.access.policy, username, grant?.rules)
-    return this.#components.wills.recordOf(will, rights)
+    return this.#wills.recordOf(will, rights)
   }
 
   /** The claim overwrites the ownership record, which is the only evidence of whether a session with `mayBeStale` is current. */
@@ -212,14 +221,19 @@ export class SessionEstablisher {
       )
   }
 
-  #onClaimed(clientId: ClientId, claimed: ConnectRequest | undefined, answer: ClaimAnswer): void {
+  #onClaimed(
+    clientId: ClientId,
+    claimed: ConnectRequest | undefined,
+    answer: ClaimAnswer,
+    isFirstRound = false,
+  ): void {
     const request = this.#claims.get(clientId)
-    const endedToken = this.#endedEarly.get(clientId)
-    this.#endedEarly.delete(clientId)
     if (answer.status === 'refused') {
-      if (endedToken !== undefined) this.#services.ownership.release(clientId, endedToken)
       this.#claims.delete(clientId)
       if (request !== undefined) this.#refuse(request, answer.reason)
+      const session = this.#held.get(clientId)
+      if (session?.disconnectedAtMs !== undefined && session.departure === undefined)
+        this.#wills.report(session, 'offline')
       this.#storeWillAndExpiry(clientId)
       return
     }
@@ -232,8 +246,9 @@ export class SessionEstablisher {
     const isIntact = session !== undefined && session.departure?.isWithdrawn !== true
     const isResumable = isIntact && expected !== undefined && compareTokens(session.token, expected) === 0
     if (request === undefined) this.#finishClaimWithoutClient(clientId, token, isResumable)
+    else if (isFirstRound) this.#publishPreviousWill(request, token, isResumable)
     else {
-      this.#establish(request, token, isResumable, endedToken !== undefined)
+      this.#establish(request, token, isResumable)
       // A claim that this CONNECT did not start has stored another will and expiry, which must be overwritten.
       if (claimed !== request) this.#storeWillAndExpiry(clientId)
     }
@@ -244,8 +259,7 @@ export class SessionEstablisher {
     const session = this.#held.get(clientId)
     if (session?.isClaimed !== true) return
     const { token, expiryIntervalSeconds } = session
-    const { will, dueAtMs } = this.#held.willOf(clientId) ?? {}
-    void this.#services.ownership.setWill(clientId, token, will, dueAtMs)
+    this.#wills.store(session)
     this.#services.ownership.setExpiry(clientId, token, expiryIntervalSeconds)
   }
 
@@ -255,13 +269,27 @@ export class SessionEstablisher {
     const session = this.#held.get(clientId)
     if (session === undefined || !isResumable) {
       if (session !== undefined) this.#held.end(session, 'anew')
-      if (queueNameOf(clientId) === undefined) this.#services.ownership.release(clientId, token)
+      if (queueNameOf(clientId) === undefined) this.#held.release(clientId, token)
       else this.#createQueueSession(clientId, token)
       return
     }
-    Object.assign(session, { token, isClaimed: true, departure: undefined })
+    session.token = token
+    session.isClaimed = true
+    session.cancelDeparture()
     this.#held.markOffline(session)
     this.#storeWillAndExpiry(clientId)
+  }
+
+  /** Ends the first round: closes the old connection and publishes its will. The session itself is left to the second round. */
+  #publishPreviousWill(request: ConnectRequest, token: FencingToken, isResumable: boolean): void {
+    const session = this.#held.get(request.clientId)
+    if (session !== undefined) {
+      if (session.standing !== 'current') session.reauthorize() // denies the former user's will
+      this.#held.replaceClient(session)
+      if (decide(request, session, isResumable) === 'publish-will') this.#wills.report(session, 'ended')
+    }
+    this.#finishClaimWithoutClient(request.clientId, token, isResumable)
+    this.#retryAfterWill(request)
   }
 
   #createQueueSession(clientId: ClientId, token: FencingToken): void {
@@ -272,39 +300,26 @@ export class SessionEstablisher {
     this.#services.journal.putSession(session.record())
   }
 
-  /** `isReplacement`: the client's previous session ended just before the claim, so its tenant gains no session. */
-  #establish(
-    request: ConnectRequest,
-    token: FencingToken,
-    isResumable: boolean,
-    isReplacement = false,
-  ): void {
-    const { clientId, connection, cleanStart } = request
-    const { journal } = this.#services
+  #establish(request: ConnectRequest, token: FencingToken, isResumable: boolean): void {
+    const { clientId, connection } = request
     this.#held.endIfOverdue(clientId)
     const held = this.#held.get(clientId)
-    const isInherited = held !== undefined && held.standing !== 'current'
-    if (isInherited) held.reauthorize() // denies the former user's will
-    // A session with expiry interval 0 ends with its old connection [MQTT-3.1.2-23].
-    const isPresent =
-      held !== undefined && isResumable && !isInherited && !cleanStart && held.expiryIntervalSeconds > 0
+    const decision = this.#wills.isUnsettled(clientId) ? 'publish-will' : decide(request, held, isResumable)
+    if (decision === 'publish-will') return this.#publishPreviousWill(request, token, isResumable)
     if (held !== undefined) this.#held.replaceClient(held)
     // Checked after the claim, which brings an existing session here.
-    else if (!isReplacement && this.#isTenantFull(connection.tenant)) this.#refuse(request, 'tenant-full')
-    // A migration suspends the will, and ending the session publishes only a pending one.
-    if (held !== undefined && isResumable && !isPresent) this.#held.resumeWill(held)
-    if (connection.state === 'closed') {
-      // The connection closed during the claim, or was refused.
-      this.#finishClaimWithoutClient(clientId, token, isPresent)
-      return
-    }
-    if (isPresent)
-      this.#components.wills.cancel(clientId) // reconnected within the will delay [MQTT-3.1.3-9]
-    else if (held !== undefined)
-      this.#held.end(held, held.expiryIntervalSeconds > 0 ? 'anew' : 'connection', true)
-    // The claim ends only now. Otherwise publishing the old session's will would delete the new one, which is stored under the same key.
-    this.#claims.delete(clientId)
-    const session = isPresent ? held : makeSession(clientId, token, true, this.#services)
+    else if (this.#isTenantFull(connection.tenant)) this.#refuse(request, 'tenant-full')
+    if (connection.state === 'closed')
+      return this.#finishClaimWithoutClient(clientId, token, decision === 'resume')
+    if (held !== undefined && decision === 'resume') return this.#attach(request, held, token, true)
+    if (held !== undefined) this.#held.end(held, held.expiryIntervalSeconds > 0 ? 'anew' : 'connection', true)
+    this.#attach(request, makeSession(clientId, token, true, this.#services), token, false)
+  }
+
+  #attach(request: ConnectRequest, session: Session, token: FencingToken, isPresent: boolean): void {
+    const { clientId, connection } = request
+    const { journal } = this.#services
+    const previousWill = session.will
     session.token = token
     session.isClaimed = true
     session.cancelDeparture()
@@ -316,7 +331,8 @@ export class SessionEstablisher {
       session.isJournaled = true
       journal.putSession(session.record())
     }
-    session.saveWill(request.will)
+    this.#wills.arm(session, request.will)
+    this.#claims.delete(clientId)
     this.#components.orphans.takeDenied(session)
     session.endDetachedRetained()
     const automatic = AutoSubscriptions.add(connection, session)
@@ -326,6 +342,7 @@ export class SessionEstablisher {
       request,
       session,
       sessionPresent: isPresent,
+      previousWill,
       automatic,
       isReadingQueue: false,
     }
@@ -344,16 +361,16 @@ export class SessionEstablisher {
     })
   }
 
-  #finish({ request, session, sessionPresent, automatic }: PendingEstablishment): void {
+  #finish({ request, session, sessionPresent, previousWill, automatic }: PendingEstablishment): void {
     const { connection, version, clientId } = request
     const { options, ownership, logger } = this.#services
     const isClosed = connection.state === 'closed'
     // The cluster leader may have declared this node failed in the meantime and published the will.
-    const isWillPublished = request.will !== undefined && session.will === undefined
+    const isWillPublished = request.will !== undefined && this.#wills.stateOf(session) !== 'armed'
     if (isClosed || isWillPublished || !ownership.mayAcknowledge()) {
       automatic?.rollBack()
       if (!isClosed) {
-        session.saveWill(undefined) // a refused CONNECT has no will
+        if (!isWillPublished) this.#wills.arm(session, previousWill)
         this.#refuse(request, 'suspended')
       }
       this.#held.markOffline(session)
@@ -361,7 +378,6 @@ export class SessionEstablisher {
       if (session.expiryIntervalSeconds === 0) this.#held.endOwned(session, 'connection')
       return
     }
-    connection.will = request.will
     connection.send(this.#connacks.of(request, sessionPresent))
     const { stream, username = connection.claimedUsername } = connection
     this.#services.events?.record({
@@ -396,4 +412,19 @@ export class SessionEstablisher {
     this.#services.stats.connectsRefused++
     request.connection.refuse(connack, code, detail, { isTemporary })
   }
+}
+
+/** Decides what a CONNECT does with the session that this node holds for its client id. */
+function decide(
+  { cleanStart }: ConnectRequest,
+  held: Session | undefined,
+  isResumable: boolean,
+): 'create' | 'resume' | 'replace' | 'publish-will' {
+  if (held === undefined) return 'create'
+  // A session with expiry interval 0 ends with its old connection [MQTT-3.1.2-23].
+  const resumes = isResumable && !cleanStart && held.expiryIntervalSeconds > 0 && held.standing === 'current'
+  const hasMigrated = held.departure !== undefined && !isResumable // and has taken its will along
+  if (held.will !== undefined && !hasMigrated && (!resumes || held.will.delaySeconds === 0))
+    return 'publish-will'
+  return resumes ? 'resume' : 'replace'
 }

@@ -14,7 +14,7 @@ import {
 import type { MqttOptions } from '../mqtt-options.ts'
 import { protocolError, reason } from '../reason-codes.ts'
 import type { ClaimingConnection, ConnectRequest } from '../connection/connect-request.ts'
-import type { Will } from '../session/will.ts'
+import type { Will } from '../wills/will.ts'
 import type { ConnectPacket } from '../wire/connect-decoder.ts'
 import { encodeRefusal } from '../wire/control-encoder.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'

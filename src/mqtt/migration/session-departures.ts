@@ -23,11 +23,11 @@ import { DedupWatermarks } from './dedup-watermarks.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { DeferredVerification } from '../session/deferred-verification.ts'
 import type { HeldSessions } from '../session/held-sessions.ts'
-import type { WillScheduler } from '../session/will-scheduler.ts'
+import type { Wills } from '../wills/wills.ts'
 import type { SessionArrivals } from './session-arrivals.ts'
 import { idKey } from './tail-merger.ts'
 import type { Session } from '../session/session.ts'
-import { willRecord } from '../session/will.ts'
+import { willRecord } from '../wills/will.ts'
 
 /**
  * Queue positions left free between the messages queued before the departure and later ones. If the session returns to a previous owner,
@@ -43,7 +43,7 @@ const ROUTED_MS = 2000
 interface DepartureComponents {
   readonly verification: Pick<DeferredVerification, 'verify'>
   readonly held: HeldSessions
-  readonly wills: Pick<WillScheduler, 'cancel'>
+  readonly wills: Pick<Wills, 'report' | 'expedite'>
   readonly arrivals: Pick<SessionArrivals, 'isStaged'>
   readonly commits: CommitWaiters
 }
@@ -92,10 +92,7 @@ export class SessionDepartures implements DepartingSessions {
     if (!isOwnedUnder(session, token)) return isClaimedAgain(session, token) ? 'busy' : 'nothing'
     if (session.departure === undefined) {
       held.stopServing(session)
-      held.publishDueWill(session)
-      // The client may reconnect to the new owner before this node is notified. The will delay resumes if the session
-      // stays.
-      wills.cancel(clientId)
+      wills.report(session, 'frozen')
       const restTo = session.queue.nextPosition + GAP
       session.departure = { to, nextPosition: snapshotEndOf(session) ?? restTo, restTo }
       session.queue.skipTo(restTo)
@@ -107,7 +104,7 @@ export class SessionDepartures implements DepartingSessions {
     const isCurrent = (): boolean => session.departure === departure && held.get(clientId) === session
     this.#whenRouted(session, () => {
       if (!isCurrent()) return
-      session.publications.whenSettled(() => {
+      this.#whenPublished(session, () => {
         if (!isCurrent()) return
         this.#whenWatermarksCached(session, () => {
           if (!isCurrent()) return
@@ -118,6 +115,11 @@ export class SessionDepartures implements DepartingSessions {
       })
     })
     return 'frozen'
+  }
+
+  /** Calls `done` when the client's messages and its due will are accepted, or are in outboxes from which they migrate too. */
+  #whenPublished(session: Session, done: () => void): void {
+    this.#components.wills.expedite(session.clientId, () => session.publications.whenSettled(done))
   }
 
   #handOver(
@@ -229,8 +231,7 @@ export class SessionDepartures implements DepartingSessions {
     session.cancelDeparture()
     session.unload()
     this.#services.journal.putSession(session.record())
-    // Schedule the will again: `freeze` cancelled its timer, and a session restored as departing never had one.
-    this.#components.held.resumeWill(session)
+    this.#components.wills.report(session, 'offline')
     this.#components.held.wentOffline(session)
   }
 
@@ -252,7 +253,6 @@ export class SessionDepartures implements DepartingSessions {
   tailKept(clientId: ClientId, position: number): void {
     const session = this.#components.held.get(clientId)
     if (session?.departure === undefined) return
-    this.#components.wills.cancel(clientId) // The new owner has the session, and with it the will.
     const [oldest] = session.queue.waitingFrom(0, 1)
     if (oldest === undefined || oldest.position >= position) return
     session.departure = { ...session.departure, nextPosition: position }
@@ -289,7 +289,6 @@ export class SessionDepartures implements DepartingSessions {
   forget(clientId: ClientId): void {
     const session = this.#components.held.get(clientId)
     if (session?.departure === undefined) return
-    this.#components.wills.cancel(clientId)
     this.#components.held.end(session)
   }
 }

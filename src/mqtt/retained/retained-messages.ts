@@ -22,7 +22,7 @@ import type {
   TopicSet,
 } from '../../../core/ports/retained.ts'
 import type { RetainedSharing, RetainedUsage } from '../../../core/ports/retained-sharing.ts'
-import type { Publication, RetainedStamp } from '../../../core/publication.ts'
+import { isReserved, type Publication, type RetainedStamp } from '../../../core/publication.ts'
 import { RETAINED_BUCKETS } from '../../../core/retained/retained-buckets.ts'
 import { publisherKeyOf, RetainedOrigins } from '../../../core/retained/retained-origin.ts'
 import {
@@ -146,8 +146,8 @@ export class RetainedMessages implements RetainedReplica {
     this.#scans.stop()
   }
 
-  /** Loads the journal. Calls `onEntry`, which may throw, before each entry. */
-  async restore(onEntry: () => void): Promise<void> {
+  /** Loads the journal. Calls `onEntry`, which may throw, before each entry. Returns the wall clock time of the newest one. */
+  async restore(onEntry: () => void): Promise<number> {
     const state: RetainedState = {
       count: () => this.entryCount,
       reserve: count => this.#index.reserve(count),
@@ -175,15 +175,16 @@ export class RetainedMessages implements RetainedReplica {
     for (const { stamp } of this.#tombstones.values()) observe(stamp.time)
     const saved = await this.#journal.loadCoverage()
     this.coverage.restore(saved ?? estimatedCoverage(this.#services, oldestMs, newestMs), newestMs)
+    return newestMs
   }
 
   /**
    * Handles a PUBLISH with RETAIN: replaces the topic's message, or deletes it if the payload is empty [MQTT-3.3.1-6],
    * and stamps the publication so that peers do the same. If a limit prevents storing it, keeps the old message, reports
    * that and returns false. The caller must wait for the journal commit before acknowledging. A large payload stays on this
-   * node until its assigned nodes have it. For `isAdmitted`, see `RetainedLimits.hasRoomFor`.
+   * node until its assigned nodes have it. For `isAdmitted`, see `RetainedLimits.hasRoomFor`. `time` backdates the stamp.
    */
-  publish(publication: Publication, isAdmitted = false): boolean {
+  publish(publication: Publication, isAdmitted = false, time?: number): boolean {
     const { topic, payload, properties, publisher } = publication
     const hasRoom = this.limits.hasRoomFor(topic, payload.length, properties?.length ?? 0, isAdmitted)
     if (!hasRoom && !this.limits.mayPassOn(topic, payload.length)) {
@@ -191,7 +192,8 @@ export class RetainedMessages implements RetainedReplica {
       return false
     }
     const origin = this.#origins.originOf(publisher, this.#incarnation)
-    const stamp = { time: this.hybridClock.next(), origin }
+    const stamp = { time: time ?? this.hybridClock.next(), origin }
+    this.hybridClock.restore(stamp.time)
     stampWith(publication, stamp)
     if (hasRoom) this.#store(entryOf(publication, stamp))
     return true
@@ -208,7 +210,8 @@ export class RetainedMessages implements RetainedReplica {
       this.#services.clock.wallNow() - this.tombstoneTtlMs,
     )
     const mayBeDeleted = stampMs <= forgottenMs && this.entryOf(entry.topic) === undefined
-    return !(mayBeDeleted && this.coverage.wasOfflineAt(stampMs)) && this.apply(entry, false)
+    // A will is cached, so that `repeatsWill` recognizes it.
+    return !(mayBeDeleted && this.coverage.wasOfflineAt(stampMs)) && this.apply(entry, isReserved(entry.id))
   }
 
   applyUnrouted(entry: RetainedEntry, isFromBatch = false): boolean {

@@ -12,10 +12,11 @@ import type { PendingEstablishments } from '../connection/pending-establishments
 import type { MqttServices } from '../mqtt-services.ts'
 import { ColdSessions } from './cold-sessions.ts'
 import type { OrphanedMessages } from './orphaned-messages.ts'
-import type { Session } from './session.ts'
+import type { OrphanedMessage, Session } from './session.ts'
 import { SessionExpiry } from './session-expiry.ts'
-import type { WillScheduler } from './will-scheduler.ts'
-import type { Will } from './will.ts'
+import type { Wills } from '../wills/wills.ts'
+import { evictOldest } from '../../../core/collections/evict-oldest.ts'
+import { limits } from '../../../core/limits.ts'
 import { TenantCounter } from '../../../core/directory/tenant-counter.ts'
 
 /** How long after a session's expiry `endIfOverdue` ends it. `endExpired` normally ends it within a second. */
@@ -23,7 +24,7 @@ const OVERDUE_MS = 2000
 
 export class HeldSessions implements SessionHolder {
   readonly #services: MqttServices
-  readonly #wills: WillScheduler
+  readonly #wills: Wills
   readonly #orphans: OrphanedMessages
   readonly #pending: PendingEstablishments
   readonly #byId = new Map<ClientId, Session>()
@@ -31,6 +32,8 @@ export class HeldSessions implements SessionHolder {
   readonly cold: ColdSessions
   /** Sessions that `Reauthorization` has yet to end because their user was deleted, or whose new identity stamp it has yet to store. */
   readonly unsettled = new Set<Session>()
+  /** For each client id whose Clean Start on another node awaits confirmation: whether a client has connected here meanwhile. */
+  readonly #cleanStarts = new Map<ClientId, boolean>()
   #isServing = false
   #isStopped = false
   queueCount = 0
@@ -40,7 +43,7 @@ export class HeldSessions implements SessionHolder {
 
   constructor(
     services: MqttServices,
-    wills: WillScheduler,
+    wills: Wills,
     orphans: OrphanedMessages,
     pending: PendingEstablishments,
   ) {
@@ -110,6 +113,18 @@ export class HeldSessions implements SessionHolder {
   put(session: Session): void {
     const { size } = this.#byId
     if (this.#byId.set(session.clientId, session).size > size) this.#count(session, 1)
+    if (this.#cleanStarts.has(session.clientId)) this.#cleanStarts.set(session.clientId, true)
+  }
+
+  expectCleanStart(clientId: ClientId): void {
+    this.#cleanStarts.set(clientId, false)
+    evictOldest(this.#cleanStarts, limits.claimsWaitingMax)
+  }
+
+  isCleanStartOutdated(clientId: ClientId): boolean {
+    const hasConnected = this.#cleanStarts.get(clientId) === true
+    this.#cleanStarts.delete(clientId)
+    return hasConnected
   }
 
   /** Returns the number of the tenant's sessions in the cluster. */
@@ -130,8 +145,9 @@ export class HeldSessions implements SessionHolder {
   serve(): void {
     this.#isServing = true
     for (const session of this.#byId.values()) {
-      if (session.departure === undefined) this.resumeWill(session) // a departing session's will migrates too
+      if (session.departure === undefined) this.#wills.report(session, 'offline') // a departing session's will migrates too
     }
+    this.#wills.serve()
   }
 
   stop(): void {
@@ -165,7 +181,7 @@ export class HeldSessions implements SessionHolder {
   markOffline(session: Session): void {
     session.disconnectedAtMs ??= this.#services.timeline.now()
     session.saveRecord()
-    this.resumeWill(session)
+    this.#wills.report(session, 'offline')
     this.wentOffline(session)
   }
 
@@ -181,21 +197,21 @@ export class HeldSessions implements SessionHolder {
     session.disconnectedAtMs ??= this.#services.timeline.now()
   }
 
-  surrender(clientId: ClientId, isWillDue = false, isFrozen = false): void {
+  surrender(clientId: ClientId, hasConsented = false, isFrozen = false): void {
     const session = this.get(clientId)
     if (session === undefined || this.#services.queues?.disown(clientId) === true) return
-    this.cancelConnect(clientId)
-    // `end` publishes only a pending will. None is pending before `serve` or during a migration.
-    const isWillSuspended = !this.#isServing || (isFrozen && session.departure?.isGiven !== true)
-    if (!isWillDue) this.#wills.cancel(clientId)
-    else if (isWillSuspended && session.will !== undefined)
-      this.#wills.connectionLost(session, session.will, true)
-    this.#dropClient(session, 'the session was taken over on another node')
+    if (!hasConsented && session.departure === undefined) {
+      // Other nodes have dealt with a will that an earlier incarnation kept in the coordination store.
+      const mayBeUnpublished = session.isClaimed || this.#services.willStorage.isReplicated
+      this.#wills.report(session, mayBeUnpublished ? 'lost' : 'cancelled')
+    }
+    this.stopServing(session)
+    if (isFrozen && session.departure?.isGiven !== true) this.#wills.report(session, 'ended')
     this.end(session, 'anew')
   }
 
   /**
-   * Removes the session from routing and the journal, and publishes a pending will. Ownership is not released. A client event is
+   * Removes the session from routing and the journal, and publishes its will. Ownership is not released. A client event is
    * recorded, except for a queue partition or without `why`, which is omitted for a session that was migrating away.
    * For `mayReturn`, see `InterestListener.removed`.
    */
@@ -203,10 +219,23 @@ export class HeldSessions implements SessionHolder {
     const orphaned = session.orphanedMessages()
     if (this.#byId.delete(session.clientId)) this.#count(session, -1)
     session.withdraw(mayReturn)
-    this.#wills.sessionEnded(session.clientId)
-    this.#orphans.add(session, orphaned)
+    this.#wills.report(session, session.departure === undefined ? 'ended' : 'cancelled')
+    this.#delete(session, orphaned)
     if (why !== undefined && session.isClient)
       this.#services.events?.record({ kind: 'session-ended', clientId: session.clientId, why })
+  }
+
+  /** A session whose will is unsettled stays in the journal as an expired one, so that a restart or failover publishes the will. */
+  #delete(session: Session, orphaned: readonly OrphanedMessage[]): void {
+    const { clientId, isJournaled, will } = session
+    if (!isJournaled || will === undefined) return this.#orphans.add(session, orphaned)
+    session.expiryIntervalSeconds = 0
+    session.departure = undefined
+    session.saveRecord()
+    this.#wills.whenSettled(clientId, () => {
+      // A session that has migrated here meanwhile has replaced the rows.
+      if (!this.has(clientId)) this.#orphans.add(session, orphaned)
+    })
   }
 
   /**
@@ -226,7 +255,12 @@ export class HeldSessions implements SessionHolder {
   /** Like `end`, and also releases this node's ownership. */
   endOwned(session: Session, why: SessionEnded['why']): void {
     this.end(session, why)
-    this.#services.ownership.release(session.clientId, session.token)
+    this.release(session.clientId, session.token)
+  }
+
+  /** Releases the ownership of an ended session. That deletes its stored will, and lets any node serve the client at once. */
+  release(clientId: ClientId, token: FencingToken): void {
+    this.#wills.whenSettled(clientId, () => this.#services.ownership.release(clientId, token))
   }
 
   renew(clientId: ClientId, token: FencingToken): void {
@@ -244,40 +278,19 @@ export class HeldSessions implements SessionHolder {
   }
 
   willOf(clientId: ClientId): StoredWill | undefined {
-    const session = this.get(clientId)
-    if (session?.will === undefined) return undefined
-    const { will, rights, disconnectedAtMs, expiryIntervalSeconds } = session
-    const delayMs = Math.min(will.delaySeconds, expiryIntervalSeconds) * 1000
-    const dueAtMs =
-      disconnectedAtMs === undefined ? undefined : this.#services.timeline.wallAt(disconnectedAtMs + delayMs)
-    return { will: this.#wills.recordOf(will, rights), dueAtMs }
+    const session = this.get(clientId) ?? this.#wills.unsettledSession(clientId)
+    return session && this.#wills.storedOf(session)
   }
 
-  willPublished(clientId: ClientId): void {
-    const session = this.get(clientId)
+  willTaken(clientId: ClientId, isConfirmed: boolean): void {
+    const session = this.get(clientId) ?? this.#wills.unsettledSession(clientId)
     if (session?.will === undefined) return
-    this.#wills.cancel(clientId)
+    this.#wills.report(session, isConfirmed ? 'published-elsewhere' : 'lost')
     session.client?.closeWithoutWill('its will was published while this node was considered dead')
-    session.saveWill(undefined)
   }
 
-  /** Publishes or schedules an offline client's will, with the delay counted from its disconnect time. Does nothing before `serve`. */
-  resumeWill(session: Session): void {
-    const will = this.#isServing ? this.#remainingWill(session) : undefined
-    if (will !== undefined) this.#wills.connectionLost(session, will)
-  }
-
-  /** Call when a session begins to migrate. A will that waits only for `serve` is published now, or the client's return would cancel it. */
-  publishDueWill(session: Session): void {
-    const will = this.#isServing ? undefined : this.#remainingWill(session)
-    if (will?.delaySeconds === 0) this.#wills.connectionLost(session, will, true)
-  }
-
-  /** Returns an offline client's will with the rest of its delay. */
-  #remainingWill({ will, disconnectedAtMs }: Session): Will | undefined {
-    if (will === undefined || disconnectedAtMs === undefined) return undefined
-    const offlineSeconds = Math.max(0, this.#services.timeline.now() - disconnectedAtMs) / 1000
-    return { ...will, delaySeconds: Math.max(0, will.delaySeconds - offlineSeconds) }
+  whenWillSettled(clientId: ClientId, action: () => void): void {
+    this.#wills.expedite(clientId, action)
   }
 
   /** A live view: a session that is claimed or begins to migrate before the iteration reaches it is skipped. */
@@ -304,12 +317,11 @@ export class HeldSessions implements SessionHolder {
   }
 
   #dropClient(session: Session, detail: string): void {
-    const { client, clientId } = session
+    const { client } = session
     session.detach()
     if (client === undefined) return
-    client.takeOver(detail)
     session.disconnectedAtMs = this.#services.timeline.now()
-    if (!this.#wills.isPending(clientId)) session.saveWill(undefined)
+    client.takeOver(detail)
   }
 }
 

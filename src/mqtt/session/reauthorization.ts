@@ -7,14 +7,14 @@ import type { MqttServices } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'
 import type { HeldSessions } from './held-sessions.ts'
 import type { Session } from './session.ts'
-import type { WillScheduler } from './will-scheduler.ts'
+import type { Wills } from '../wills/wills.ts'
 import { PublishThrottle } from '../connection/publish-throttle.ts'
 
 type Services = Pick<MqttServices, 'clock' | 'queues' | 'access'>
 
 interface Components {
   readonly held: HeldSessions
-  readonly wills: WillScheduler
+  readonly wills: Wills
   readonly connections: ReadonlySet<ClientConnection>
   /** Passes the shared-subscription messages that the session may no longer read to other members of their groups. */
   redistributeDenied(session: Session): void
@@ -151,11 +151,10 @@ export class Reauthorization implements UserListener {
 
   /** Returns false if the client was disconnected. */
   #recheck(connection: ClientConnection): boolean {
-    const { session, will } = connection
+    const { session } = connection
     if (connection.tenant !== undefined && connection.state === 'connected')
       connection.throttle = PublishThrottle.of(connection, connection.throttle)
-    if (will !== undefined && session !== undefined && this.#discardDeniedWill(session))
-      connection.will = undefined
+    if (session !== undefined) this.#discardDeniedWill(session)
     const isCurrent = session === undefined || session.standing === 'current'
     if (isCurrent && isStillAuthenticated(connection) && userFaultOf(connection) === undefined) return true
     connection.disconnect(
@@ -165,13 +164,9 @@ export class Reauthorization implements UserListener {
     return false
   }
 
-  #discardDeniedWill(session: Session): boolean {
-    if (session.will === undefined) return false
+  #discardDeniedWill(session: Session): void {
+    if (session.will === undefined) return
     const { topic, qos, retain } = session.will.publication
-    if (session.rights.mayWrite(topic, qos, retain)) return false
-    this.#components.wills.cancel(session.clientId)
-    session.saveWill(undefined)
-    this.#components.wills.discard(session)
-    return true
+    if (!session.rights.mayWrite(topic, qos, retain)) this.#components.wills.report(session, 'cancelled')
   }
 }

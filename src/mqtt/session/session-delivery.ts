@@ -50,7 +50,7 @@ export abstract class SessionDelivery {
   protected existingQueue: DeliveryQueue | undefined
   /** The queue's next position, saved when `compactQueue` frees an empty queue, so that a new queue continues from there. */
   #nextPosition = 0
-  protected isEnded = false
+  isEnded = false
   /** Set while the session is migrating away; deliveries at QoS ≥ 1 are then queued for the new owner. */
   departure: DepartureMark | undefined
   /** Undefined until `history` is first used. */

@@ -9,7 +9,7 @@ import type { BanCandidate } from '../../../core/ports/operator/bans.ts'
 import type { NewSubscription, SubscriptionOutcome } from '../../../core/ports/operator/client-control.ts'
 import type { ByteStream } from '../../../core/ports/byte-stream.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
-import type { StoredSession, WillRecord } from '../../../core/ports/storage/session-journal.ts'
+import type { StoredSession } from '../../../core/ports/storage/session-journal.ts'
 import type { SessionPorts } from '../../../core/ports/session-ownership.ts'
 import type { ConnectClaims } from '../connection/connect-request.ts'
 import { ClientConnection, type ClientServices } from '../connection/client-connection.ts'
@@ -30,7 +30,7 @@ import { DeferredVerification } from './deferred-verification.ts'
 import { HeldSessions } from './held-sessions.ts'
 import { makeSession } from '../queue-port.ts'
 import type { Session } from './session.ts'
-import { WillScheduler } from './will-scheduler.ts'
+import { Wills } from '../wills/wills.ts'
 import { Reauthorization } from './reauthorization.ts'
 import { subscribeForOperator } from '../subscribing/operator-subscribe.ts'
 
@@ -48,11 +48,11 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   /** Sessions migrating to other nodes. */
   readonly departures: SessionDepartures
   readonly verification: DeferredVerification
+  readonly wills: Wills
   readonly commits: CommitWaiters
   readonly #services: ClientServices
   readonly #connections = new Set<ClientConnection>()
   readonly #claims: ConnectClaims = new Map()
-  readonly #wills: WillScheduler
   readonly #waits: ArrivalWaits
   readonly #sweepTimer: Timer
   readonly #watch: ConnectionWatch
@@ -69,7 +69,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     const claims = this.#claims
     const pending = new PendingEstablishments(shared.journal)
     const commits = (this.commits = new CommitWaiters(shared.journal, shared.clock))
-    const wills = (this.#wills = new WillScheduler(shared, claims))
+    const wills = (this.wills = new Wills(shared, claims))
     const orphans = (this.orphans = new OrphanedMessages(shared))
     const held = (this.held = new HeldSessions(shared, wills, orphans, pending))
     const verification = (this.verification = new DeferredVerification(shared, held))
@@ -109,9 +109,9 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     return count
   }
 
-  /** True if the node may gain sessions, because claims are in progress or sessions are staged. */
+  /** True if the node may gain sessions, because claims are in progress or sessions are staged, or has wills to publish. */
   get expectsSessions(): boolean {
-    return this.#claims.size > 0 || this.arrivals.hasStaged
+    return this.#claims.size > 0 || this.arrivals.hasStaged || this.wills.hasUnsettled
   }
 
   /** True if the node holds no session state and expects none. */
@@ -251,30 +251,19 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
       remote: connection.stream.remote,
       detail,
     }))
-    const isReplaced = !connection.isAttached
-    if (connection.will !== undefined) {
-      if (withWill) this.#wills.connectionLost(session, connection.will, isReplaced)
-      else if (!isReplaced) this.#wills.discard(session)
+    // If a crash loses the disconnect time, the session expires later. With a will or presence events, others would notice.
+    const mayWait = session.isJournaled && session.will === undefined && this.#services.presence === undefined
+    const { isAttached } = connection
+    if (isAttached) {
+      session.detach()
+      session.disconnectedAtMs = timeline.now()
     }
-    if (!connection.isAttached) return
-    session.detach()
-    session.disconnectedAtMs = timeline.now()
-    if (session.expiryIntervalSeconds === 0) this.held.endOwned(session, 'connection')
-    else {
-      // If a crash loses the disconnect time, the session expires later. With a will or presence events, others would notice.
-      const mayWait =
-        session.isJournaled && session.will === undefined && this.#services.presence === undefined
-      if (mayWait) this.#services.journal.putDisconnectTime(session.record())
-      else session.saveRecord()
-      this.held.wentOffline(session)
-    }
-    // A delayed will stays in the journal until it is published or cancelled.
-    if (!this.#wills.isPending(session.clientId)) session.saveWill(undefined)
-  }
-
-  /** Publishes the will of a dead node's client; see `WillScheduler.publishFor`. */
-  publishWill(will: WillRecord, dueAtMs?: number): Promise<void> {
-    return this.#wills.publishFor(will, dueAtMs)
+    this.wills.report(session, withWill ? 'offline' : 'cancelled')
+    if (!isAttached) return
+    if (session.expiryIntervalSeconds === 0) return this.held.endOwned(session, 'connection')
+    if (mayWait) this.#services.journal.putDisconnectTime(session.record())
+    else session.saveRecord()
+    this.held.wentOffline(session)
   }
 
   /**
@@ -322,6 +311,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   /** If a suspension lasts `suspendHoldMs`, closes the connections whose input is paused. When the suspension ends, resumes delivery. */
   setSuspended(isSuspended: boolean): void {
     this.#watch.setSuspended(isSuspended)
+    this.wills.setSuspended(isSuspended)
     if (isSuspended) return
     for (const session of this.held.loaded.values()) session.pump()
     this.orphans.wake()
@@ -339,12 +329,13 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     for (const connection of [...this.#connections]) {
       connection.disconnect(reason.serverShuttingDown, 'the node is stopping')
     }
-    this.#wills.stop()
+    this.wills.stop()
     this.#waits.stop(this.held.loaded.values())
     this.orphans.stop()
   }
 
   #sweep(): void {
+    this.wills.noteServing()
     this.#watch.check()
     this.#services.ended.summarize()
     if (!this.held.mayExpire) return

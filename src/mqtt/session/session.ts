@@ -22,7 +22,7 @@ import { SessionHistory } from '../migration/session-history.ts'
 import { SessionRights } from './session-rights.ts'
 import { SessionSubscriptions } from './session-subscriptions.ts'
 import { heldFrom } from '../migration/tail-marks.ts'
-import { willRecord, type Will } from './will.ts'
+import type { Will } from '../wills/will.ts'
 import { SessionDelivery, type SessionServices } from './session-delivery.ts'
 
 /** A shared-subscription message whose session has ended or unsubscribed, to be delivered to another member of the group. */
@@ -43,7 +43,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
   #publications: ClientPublications | undefined
   /** Earlier incarnations of this node, newest first, from which the session needs no further message. Set when the node starts. */
   outlived: readonly Incarnation[] | undefined
-  /** The will of the current connection, or of the last one while its delay runs. */
+  /** The will of the current connection, or of the last one until it is published. Only `Wills` changes it. */
   will: Will | undefined
   #rights = SessionRights.unidentified
   /** The subscriptions that SUBSCRIBE would now refuse, if any. They deliver nothing until the rights allow them again. */
@@ -268,24 +268,6 @@ export class Session extends SessionDelivery implements LocalDelivery {
         this.#wasOfflineAt(atMs),
       ),
     )
-  }
-
-  /** Sets or clears the session's will, in the journal too if the session is journaled. */
-  saveWill(will: Will | undefined): void {
-    if (will === undefined && this.will === undefined) return // the journal may still need a published will
-    this.will = will
-    if (!this.isJournaled) return
-    if (will === undefined) this.services.journal.deleteWill(this.clientId)
-    else this.services.journal.putWill(this.clientId, willRecord(will))
-  }
-
-  /** Clears a published will. The journal keeps it until `confirmed` resolves, so that the next incarnation can publish it again. */
-  clearWillAfter(confirmed: Promise<unknown>): void {
-    this.will = undefined
-    void confirmed.then(() => {
-      if (this.isJournaled && !this.isEnded && this.will === undefined)
-        this.services.journal.deleteWill(this.clientId)
-    })
   }
 
   /**

@@ -15,6 +15,7 @@ import { ClientHistory } from '../operator/client-history.ts'
 import { BrokerQueues } from '../../queues/broker-queues.ts'
 import type { ClusterParts } from './cluster-parts.ts'
 import type { RoutingParts } from './routing-parts.ts'
+import { willStorageOf } from './will-parts.ts'
 
 export type MqttParts = Readonly<ReturnType<typeof assembleMqtt>>
 
@@ -61,18 +62,18 @@ export function assembleMqtt(
       access: ports.access,
       heapBytes: ports.heapBytes,
       retainedIndex: new TopicTreeRetainedIndex(secret),
-      ownership: coordinator,
+      ownership: coordinator.ownership,
       index: localIndex,
       barrier: interest,
       queues: queues.clients,
-      storesWillIdentity: () => transport.capabilities.outdated('identity').length === 0,
+      willStorage: willStorageOf(ports, coordinator, nodeId),
     },
     options.mqtt,
   )
   // These parts are built before the MQTT core, which depends on them, so their references to it are set only now.
   events.presence = mqtt.presence
   retainedPlacement.serve(mqtt.retained)
-  coordinator.serve(mqtt.sessions)
+  coordinator.ownership.serve(mqtt.sessions)
   forwarder.waitFor(mqtt.slow)
   const replication = { transport, replica: mqtt.retained, placement: retainedPlacement, clock, timeline }
   const retainedBatches = new BatchSender(

@@ -80,6 +80,11 @@ export function nodeMetrics(
     ),
     counter('mqtt_wills_published', 'Will messages published.', () => stats.willsPublished),
     counter(
+      'mqtt_wills_superseded',
+      'Retained wills that were not delivered, because their client had already published a newer message to the topic.',
+      () => stats.willsSuperseded + forwarder.receiverStats.willsSuperseded,
+    ),
+    counter(
       'mqtt_session_tails_late',
       'Sessions that migrated here and whose old owner did not complete the migration tail in time.',
       () => stats.tailsLate,

@@ -1,5 +1,5 @@
 import type { SessionWill } from '../../schemas/admin/node-control.ts'
-import type { Will } from '../../mqtt/session/will.ts'
+import type { Will } from '../../mqtt/wills/will.ts'
 import { property, uint16, walkProperties, WILL_PROPERTIES } from '../../mqtt/wire/properties.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
 

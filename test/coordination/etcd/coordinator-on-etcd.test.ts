@@ -65,7 +65,7 @@ describe('Coordinator on a real etcd', function () {
     const holding = new Set<string>()
     const setPeers = (): void =>
       transport.setMembers(coordinator.members.filter(member => member.nodeId !== nodeId))
-    coordinator.serve(plainHolder(clientId => void holding.delete(clientId)))
+    coordinator.ownership.serve(plainHolder(clientId => void holding.delete(clientId)))
     coordinator.addListener({ onMembersChanged: setPeers })
     const { peerId, addresses } = transport.self
     const incarnation = await coordinator.join({
@@ -92,7 +92,7 @@ describe('Coordinator on a real etcd', function () {
     assert.equal(a.coordinator.leadership.leader, 'a')
 
     const claim = async (node: RunningNode, clientId: string): Promise<boolean> => {
-      const { status } = await node.coordinator.claim(plainClaim(clientId))
+      const { status } = await node.coordinator.ownership.claim(plainClaim(clientId))
       if (status === 'claimed') node.holding.add(clientId)
       return status === 'claimed'
     }

@@ -37,7 +37,7 @@ class Node {
       { store: this.store, transport: this.transport, clock, timeline: new Timeline(clock), random, logger },
       { cluster: 'test', nodeId, onOwnerLost: 'wait', ...lease },
     )
-    this.coordinator.serve(plainHolder(clientId => void this.holding.delete(clientId)))
+    this.coordinator.ownership.serve(plainHolder(clientId => void this.holding.delete(clientId)))
     this.coordinator.addListener({
       onMembersChanged: () => this.#meet(),
       onSuspended: () => this.events.push('suspended'),
@@ -53,7 +53,10 @@ class Node {
   }
 
   async claim(clientId: ClientId, expiryIntervalSeconds = 0): Promise<boolean> {
-    const { status } = await this.coordinator.claim({ ...plainClaim(clientId), expiryIntervalSeconds })
+    const { status } = await this.coordinator.ownership.claim({
+      ...plainClaim(clientId),
+      expiryIntervalSeconds,
+    })
     if (status === 'claimed') this.holding.add(clientId)
     return status === 'claimed'
   }

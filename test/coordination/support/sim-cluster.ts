@@ -109,10 +109,10 @@ export class SimNode {
     const held = {
       unclaimed: () => this.unclaimed,
       expiryOf: () => 3600,
-      willPublished: (clientId: ClientId) => void this.events.push(`the will of ${clientId} was published`),
+      willTaken: (clientId: ClientId) => void this.events.push(`the will of ${clientId} was published`),
     }
     this.sessions = plainHolder(surrender, { held })
-    this.coordinator.serve(this.sessions)
+    this.coordinator.ownership.serve(this.sessions)
     this.coordinator.addListener({
       onMembersChanged: members => this.#meet(members),
       onLeaderChanged: leader => this.events.push(`leader ${leader ?? 'none'}`),
@@ -142,7 +142,7 @@ export class SimNode {
 
   /** Claims a session and, on success, records it as served. */
   async claim(clientId: ClientId, request: Partial<ClaimRequest> = {}): Promise<ClaimAnswer> {
-    const answer = await this.coordinator.claim({ ...plainClaim(clientId), ...request })
+    const answer = await this.coordinator.ownership.claim({ ...plainClaim(clientId), ...request })
     if (answer.status === 'claimed') this.holding.set(clientId, answer.token)
     return answer
   }
@@ -150,7 +150,7 @@ export class SimNode {
   release(clientId: ClientId): void {
     const token = this.holding.get(clientId)
     this.holding.delete(clientId)
-    if (token !== undefined) this.coordinator.release(clientId, token)
+    if (token !== undefined) this.coordinator.ownership.release(clientId, token)
   }
 
   /** Like `kill -9`: the node stops communicating. */

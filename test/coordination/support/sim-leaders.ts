@@ -60,7 +60,7 @@ export class SimLeader {
         mayTakeFrom: () => this.mayTake,
         isAwaited: id => this.awaited.has(id),
       },
-      publish: will => this.#publish(will),
+      willPublisher: () => will => this.#publish(will),
     })
     this.leadership = new Leadership(context, {
       onChanged: term => this.terms.push(term?.leader ?? 'none'),

@@ -19,13 +19,18 @@ describe('a session that migrates from a restarted node or promoted replica befo
       })
       await clock.advance(10)
 
-      const { broker } = await restoredFrom(new MemoryStore({ clock, entries }), clock)
+      const restored = await restoredFrom(new MemoryStore({ clock, entries }), clock)
+      const { broker } = restored
       const { token } = broker.sessions.sessions.get('c') ?? assert.fail('the session was not restored')
       assert.equal(
         broker.sessions.departures.freeze('c', token, 'other', () => undefined),
         'frozen',
       )
+      await restored.settle()
+      assert.equal(broker.stats.willsPublished, published)
       broker.serve('0.0.0')
+      await clock.advance(10)
+      await restored.settle()
       assert.equal(broker.stats.willsPublished, published)
       assert.equal(broker.sessions.sessions.get('c')?.will === undefined, published === 1)
     })

@@ -1688,7 +1688,7 @@ describe('Migration and node failure: a session', function () {
       const { held } = a.broker.sessions
       const client = a.dial('x', { will })
       while (held.get('x')?.will === undefined) await cluster.advance(0.25)
-      held.willPublished('x')
+      held.willTaken('x', true)
       await assertRefusedOnce(client)
     })
 

@@ -67,7 +67,7 @@ describe('a message whose copies for offline clients exceed limits.atomicWriteBy
     const message = { topic: 'a', payload, qos: 1, retain: false, publisher: 'gone', id } as const
     const publication = { ...message, properties: undefined, expiresAtMs: undefined }
     const will = { publication, messageExpirySeconds: undefined, delaySeconds: 0 }
-    await Promise.all([harness.broker.sessions.publishWill(will), harness.settle()])
+    await Promise.all([harness.broker.sessions.wills.publisher.publishStored(will, 0, 0), harness.settle()])
     assert.deepEqual(writtenCopies().sort(), copyKeys.toSorted())
     assert.equal(harness.broker.stats.droppedQueueFull, 0)
   })

@@ -39,9 +39,11 @@ export class SteeredOwnership implements SessionOwnership {
   readonly claimed: ClientId[] = []
   readonly #held: (() => void)[] = []
   readonly #owned = new Map<ClientId, FencingToken>()
+  readonly #users = new Map<ClientId, string | undefined>()
   #revision = 0
 
-  claim({ clientId }: ClaimRequest): Promise<ClaimAnswer> {
+  claim({ clientId, user }: ClaimRequest): Promise<ClaimAnswer> {
+    this.#users.set(clientId, user)
     this.claimed.push(clientId)
     const owned = this.#owned.get(clientId)
     const token: FencingToken = owned ?? { epoch: 1, revision: ++this.#revision }
@@ -51,6 +53,14 @@ export class SteeredOwnership implements SessionOwnership {
       ({ status: 'claimed', token, resumableToken: owned, isTransferred: false } as const)
     if (!this.isHolding) return Promise.resolve(answer)
     return new Promise(resolve => this.#held.push(() => resolve(answer)))
+  }
+
+  claimAtOnce(): undefined {
+    return undefined
+  }
+
+  boundUser(clientId: ClientId): string | undefined {
+    return this.#owned.has(clientId) ? this.#users.get(clientId) : undefined
   }
 
   /** Records a claim that an earlier incarnation made. */
@@ -222,6 +232,7 @@ export class MqttHarness {
         retainedPayloads: payloadsHere,
         retainedIndex: new TopicTreeRetainedIndex(),
         access: {},
+        willStorage: { isReplicated: false, isJournalSufficient: () => false, storesIdentity: () => true },
         router: new MeshRouter(
           new LocalRouter(local, this.journal, new StoreSeenJournal(writer), tickets),
           this.remote,

@@ -67,6 +67,38 @@ const SITUATIONS: Record<string, Situation> = {
       clock.schedule(OUTAGE_MS, () => conditions.unblock(OTHER, STORE))
     },
   },
+  'the node restarts': { returnsTo: HOME, begin: world => world.node(HOME).crash('killed') },
+  'the node is down for 20 s': {
+    returnsTo: OTHER,
+    begin: world => {
+      const node = world.node(HOME)
+      node.shouldRestart = false
+      node.crash('killed')
+      world.clock.schedule(OUTAGE_MS, () => {
+        node.shouldRestart = true
+        node.boot()
+      })
+    },
+  },
+  'the node is paused for 20 s': {
+    returnsTo: OTHER,
+    begin: world => {
+      world.node(HOME).stop()
+      world.clock.schedule(OUTAGE_MS, () => world.node(HOME).continue(false))
+    },
+  },
+  'the node is permanently lost': {
+    returnsTo: OTHER,
+    replicationFactors: [2],
+    begin: world => {
+      world.node(HOME).shouldRestart = false
+      world.node(HOME).loseMachine()
+    },
+  },
+  'all nodes restart': {
+    returnsTo: OTHER,
+    begin: ({ nodes }) => nodes.forEach(node => node.crash('killed')),
+  },
 }
 
 interface Device {

@@ -132,7 +132,7 @@ export class ModeNode {
         initialMode,
       },
     )
-    this.coordinator.serve(plainHolder(() => {}))
+    this.coordinator.ownership.serve(plainHolder(() => {}))
     this.exchange = new InterestExchange(
       {
         gossip: this.gossip,

@@ -2,7 +2,7 @@
  * Realistic bugs for the simulator to find, each planted into production objects or the simulated disks or store. The
  * tests name the checker that must report each. Modifying prototypes is safe, because the thread ends with the run.
  */
-import { PreviousWills } from '../../../coordination/claims/previous-will.ts'
+import { PreviousWills } from '../../../coordination/wills/previous-will.ts'
 import { Presence } from '../../../coordination/members/presence.ts'
 import { PeerLeaseRequester } from '../../../coordination/peer-leases/peer-lease-requester.ts'
 import { ClientConnection } from '../../../src/mqtt/connection/client-connection.ts'
@@ -13,7 +13,8 @@ import { KeyOrder } from '../../../src/queues/partition/key-order.ts'
 import { HeldSessions } from '../../../src/mqtt/session/held-sessions.ts'
 import { SessionSubscriptions } from '../../../src/mqtt/session/session-subscriptions.ts'
 import { Session } from '../../../src/mqtt/session/session.ts'
-import { WillScheduler } from '../../../src/mqtt/session/will-scheduler.ts'
+import { Wills } from '../../../src/mqtt/wills/wills.ts'
+import { WillPublisher } from '../../../src/mqtt/wills/will-publisher.ts'
 import type { QueueStatus, QueueConsumer } from '../../../core/ports/queues.ts'
 import type { BrokerNode } from '../../../src/node/broker-node.ts'
 import type { World } from '../../../sim/world/world.ts'
@@ -101,9 +102,9 @@ function keepOldConnections(broker: BrokerNode): void {
   }
 }
 
-function discardSessions({ coordinator }: BrokerNode): void {
-  const claim = coordinator.claim.bind(coordinator)
-  coordinator.claim = async request => {
+function discardSessions({ coordinator: { ownership } }: BrokerNode): void {
+  const claim = ownership.claim.bind(ownership)
+  ownership.claim = async request => {
     const answer = await claim(request)
     return answer.status === 'claimed'
       ? { ...answer, resumableToken: undefined, isTransferred: false }
@@ -240,11 +241,18 @@ function ignoreDisconnects(): void {
 /** Extra delay that `delayWills` adds to the will of a lost connection. */
 const LATE_SECONDS = 25 * 60
 
+const arm = Object.getOwnPropertyDescriptor(Wills.prototype, 'arm')?.value as Wills['arm']
+
 function delayWills(): void {
-  const lost = Object.getOwnPropertyDescriptor(WillScheduler.prototype, 'connectionLost')
-    ?.value as WillScheduler['connectionLost']
-  WillScheduler.prototype.connectionLost = function (owner, will, isReplaced) {
-    lost.call(this, owner, { ...will, delaySeconds: will.delaySeconds + LATE_SECONDS }, isReplaced)
+  Wills.prototype.arm = function (session, will) {
+    arm.call(this, session, will && { ...will, delaySeconds: will.delaySeconds + LATE_SECONDS })
+  }
+}
+
+function publishCancelledWills(): void {
+  Wills.prototype.arm = function (session, will) {
+    if (session.will !== undefined) void this.publisher.publish(session.will, session.rights, undefined)
+    arm.call(this, session, will)
   }
 }
 
@@ -355,8 +363,9 @@ export const plantedBugs = {
   'a node discards its retained messages at startup': inBrokers(({ mqtt: { retained } }) => {
     const restore = retained.restore.bind(retained)
     retained.restore = async onEntry => {
-      await restore(onEntry)
+      const newestMs = await restore(onEntry)
       for (const { topic } of retained.match('#')) retained.discard(topic)
+      return newestMs
     }
   }),
   'a returning node keeps retained messages that were deleted': () => {
@@ -372,10 +381,9 @@ export const plantedBugs = {
   'retained payloads on other nodes are not fetched': inBrokers(({ retainedPlacement }) => {
     retainedPlacement.fetch = (_entry, done) => done(undefined)
   }),
-  'wills are never published': () => (WillScheduler.prototype.connectionLost = () => undefined),
+  'wills are never published': () => (WillPublisher.prototype.publish = () => Promise.resolve()),
   'a DISCONNECT is treated as a lost connection': ignoreDisconnects,
-  'a will is published although its client reconnected': () =>
-    (WillScheduler.prototype.cancel = () => undefined),
+  'a will is published although its client reconnected': publishCancelledWills,
   'wills are published 25 minutes late': delayWills,
   'the will of a failed node is discarded although its session ended': () =>
     (PreviousWills.prototype.decide = () => 'delete'),

@@ -11,7 +11,7 @@ import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
 import { exceedsShare } from '../../core/ports/tenants.ts'
 import { TenantCounter } from '../../core/directory/tenant-counter.ts'
 import { tenantOfClientId } from '../../core/directory/tenant-names.ts'
-import type { ClaimStats } from './claim-stats.ts'
+import type { ClaimStats } from '../claims/claim-stats.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { encodeWill, isLeftOut, WILL_BYTES_MAX } from '../records/will-record.ts'
 

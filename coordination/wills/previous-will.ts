@@ -1,5 +1,5 @@
 /**
- * Decides what a claim does with the will of the session's previous owner (PROTOCOL 11.3).
+ * Cancels or publishes the stored will of a session's previous owner, as part of a claim (PROTOCOL 11.3).
  *
  * The first claim after an incarnation has ended must decide, because later claims overwrite the evidence in the session record.
  */
@@ -7,12 +7,22 @@ import type { Incarnation } from '../../core/ids.ts'
 import type { ClaimRequest } from '../../core/ports/session-ownership.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { deathWrite, logDeath } from '../leader/leader-deaths.ts'
-import { decodeWill } from '../records/will-record.ts'
-import type { ClaimPolicy } from './claim-policy.ts'
-import type { ClaimKind, WillDecision } from './claim-swap.ts'
-import type { RecordObservation } from './record-observation.ts'
+import { decodeWill, markedAtMs } from '../records/will-record.ts'
+import type { ClaimPolicy } from '../claims/claim-policy.ts'
+import type { ClaimKind, PreviousWill, WillDecision } from '../claims/claim-swap.ts'
+import type { RecordObservation } from '../claims/record-observation.ts'
+import type { ClaimBatcher } from '../claims/claim-batcher.ts'
+import { isAtRevision } from '../store/store-calls.ts'
+import { awaitPublication, type WillPublisherSource } from './due-will.ts'
 
-type WillsContext = Pick<CoordinationContext, 'store' | 'clock' | 'keys' | 'logger'>
+interface WillsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'keys' | 'logger'> {
+  readonly batcher: ClaimBatcher
+  readonly willPublisher: WillPublisherSource
+}
+
+/** A claim proceeds after this time without a confirmation. Its client's messages still follow the will, because they take the same path. */
+const CONFIRMATION_MS = 3000
+const DELETE_TIMEOUT_MS = 3000
 
 export class PreviousWills {
   readonly #context: WillsContext
@@ -48,6 +58,31 @@ export class PreviousWills {
     const delayMs = Math.min(stored.will.delaySeconds, owner.expiry) * 1000
     const isPastDueTime = this.#context.clock.wallNow() >= (stored.dueAtMs ?? Infinity)
     return isPastDueTime || this.#policy.downForMs(owner, deathRecord) >= delayMs ? 'due' : 'delete' // [MQTT-3.1.3-9]
+  }
+
+  /** Returns the observed will for a claim that makes it due; undefined if there is none or it is unreadable. */
+  dueWillOf({ owner, will, deathRecord }: RecordObservation): PreviousWill | undefined {
+    if (owner === undefined || will === undefined || decodeWill(will.value) === undefined) return undefined
+    const recordedAtMs = markedAtMs(will.value) ?? Math.max(deathRecord?.atMs ?? Infinity, owner.sinceMs)
+    const deadAtMs = Math.min(recordedAtMs, this.#context.clock.wallNow())
+    return { entry: will, times: { claimedAtMs: owner.sinceMs, deadAtMs } }
+  }
+
+  /** Publishes the will that a claim marked at `revision`, and deletes it in the background. If either fails, the leader takes over. */
+  async publish({ entry: { key, value }, times }: PreviousWill, revision: number): Promise<void> {
+    const { clock, batcher, willPublisher } = this.#context
+    const will = decodeWill(value)?.will
+    const publish = willPublisher()
+    if (will === undefined || publish === undefined) return
+    const deletion = {
+      compare: [isAtRevision(key, revision)],
+      success: [{ type: 'delete', key }],
+      failure: [],
+    } as const
+    const published = publish(will, times).then(() => {
+      void batcher.submit(key, () => deletion, clock.now() + DELETE_TIMEOUT_MS)
+    })
+    await awaitPublication(clock, published, CONFIRMATION_MS)
   }
 
   /**

@@ -1,0 +1,30 @@
+/** A dead node's will on its way from the coordination store to the MQTT layer. */
+import type { Clock } from '../../core/ports/clock.ts'
+import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
+
+/** Wall clock times between which a will's node failed. */
+export interface FailureTimes {
+  /** When the node claimed the session; 0 if that is unknown. */
+  readonly claimedAtMs: number
+  readonly deadAtMs: number
+}
+
+/**
+ * Publishes a will under its message id. Resolves after the local commit and, at QoS 1 or 2, once each matching node has accepted
+ * the will or the will is in the outbox for that node. It also resolves if the will is refused or dropped.
+ */
+export type PublishWill = (will: WillRecord, times: FailureTimes) => Promise<void>
+
+/** Returns undefined while this node cannot route messages, because it is starting or stopping. */
+export type WillPublisherSource = () => PublishWill | undefined
+
+/** Waits for a publication, but at most `timeoutMs`: a suspended node confirms none. */
+export async function awaitPublication(
+  clock: Clock,
+  published: Promise<unknown>,
+  timeoutMs: number,
+): Promise<void> {
+  const timeout = Promise.withResolvers<void>()
+  const timer = clock.schedule(timeoutMs, timeout.resolve)
+  await Promise.race([published, timeout.promise]).finally(() => timer.cancel())
+}

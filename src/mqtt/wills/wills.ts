@@ -1,0 +1,282 @@
+/**
+ * The wills of this node's sessions (PROTOCOL 11). Callers report events; only this class saves, publishes or clears a will.
+ *
+ * A will is *unsettled* from the time it is due until its publication is confirmed. Invariant: meanwhile it stays stored, and its client id
+ * is neither served, released nor handed over (`whenSettled`). It therefore survives this node, and precedes the client's later messages.
+ */
+import { timeOfWallMs } from '../../../core/hybrid-clock.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
+import type { StoredWill } from '../../../core/ports/session-ownership.ts'
+import type { WillRecord } from '../../../core/ports/storage/session-journal.ts'
+import type { EndBounds } from '../../../core/retained/late-will.ts'
+import type { MqttServices } from '../mqtt-services.ts'
+import type { SessionRights } from '../session/session-rights.ts'
+import type { Session } from '../session/session.ts'
+import { willRecord, type Will } from './will.ts'
+import { WillPublisher, type PublisherServices } from './will-publisher.ts'
+import { nextState, type WillEvent, type WillState } from './will-states.ts'
+
+type WillServices = PublisherServices & Pick<MqttServices, 'ownership' | 'journal' | 'willStorage'>
+
+interface Unsettled {
+  readonly sessions: Set<Session>
+  readonly waiting: (() => void)[]
+}
+
+/** A node can have served for this long after the last heartbeat that its replica host received. */
+const HEARTBEAT_GAP_MS = 1500
+/** Time within which a retained message reaches every member. */
+const PROPAGATION_MS = 2500
+
+export class Wills {
+  readonly publisher: WillPublisher
+  readonly #services: WillServices
+  readonly #claims: Pick<ReadonlySet<ClientId>, 'has'>
+  // Armed and suspended wills are in none of these, so that they take no additional memory.
+  readonly #delayed = new Map<Session, Timer>()
+  /** In the order of publication. */
+  readonly #due = new Map<Session, EndBounds | undefined>()
+  readonly #unconfirmed = new Set<Session>()
+  readonly #unsettled = new Map<ClientId, Unsettled>()
+  #phase: 'starting' | 'serving' | 'stopping' = 'starting'
+  #isSuspended = false
+  #isPublishingScheduled = false
+  /** When this node last served clients. A connection that it finds closed after a restart or suspension counts as lost at that time. */
+  #lastServed: EndBounds = { earliest: 0, latest: 0 }
+
+  /** `claims` lists the clients with a claim in progress. The claim then writes the will in the coordination store. */
+  constructor(services: WillServices, claims: Pick<ReadonlySet<ClientId>, 'has'>) {
+    this.#services = services
+    this.#claims = claims
+    this.publisher = new WillPublisher(services)
+  }
+
+  get hasUnsettled(): boolean {
+    return this.#unsettled.size > 0
+  }
+
+  isUnsettled(clientId: ClientId): boolean {
+    return this.#unsettled.has(clientId)
+  }
+
+  /** Returns the session whose will is unsettled. It may have ended. */
+  unsettledSession(clientId: ClientId): Session | undefined {
+    return this.#unsettled.get(clientId)?.sessions.values().next().value
+  }
+
+  stateOf(session: Session): WillState {
+    if (session.will === undefined) return 'none'
+    if (this.#unconfirmed.has(session)) return 'unconfirmed'
+    if (this.#due.has(session)) return 'due'
+    if (this.#delayed.has(session)) return 'delayed'
+    return session.disconnectedAtMs === undefined ? 'armed' : 'suspended'
+  }
+
+  /** Sets the will of a new connection, which cancels a delayed one [MQTT-3.1.3-9]. The client id must have no unsettled will. */
+  arm(session: Session, will: Will | undefined): void {
+    if (will === undefined && session.will === undefined) return
+    this.#leaveState(session)
+    this.#save(session, will)
+    this.store(session)
+    this.noteServing()
+  }
+
+  report(session: Session, event: WillEvent): void {
+    if (session.will === undefined) return
+    const { will, clientId } = session
+    const state = this.stateOf(session)
+    const leftMs = dueAtMs(session, will) - this.#services.timeline.now()
+    const next = nextState(state, event, leftMs <= 0)
+    if (next === state) return
+    const ended = this.#due.get(session)
+    this.#leaveState(session)
+    if (next === 'delayed') {
+      const onElapsed = (): void => this.report(session, this.#claims.has(clientId) ? 'claiming' : 'ended')
+      this.#delayed.set(session, this.#services.clock.schedule(leftMs, onElapsed))
+      this.store(session)
+    } else if (next === 'due') {
+      if (leftMs > 0) this.#save(session, { ...will, delaySeconds: 0 }) // so that it stays due after a crash
+      this.#enqueue(session, event)
+    } else if (next === 'unconfirmed') {
+      this.#unconfirmed.add(session)
+      void this.publisher.publish(will, session.rights, ended).then(() => this.report(session, 'confirmed'))
+    } else if (next === 'none') {
+      this.#save(session, undefined)
+      this.store(session)
+      this.#settle(session)
+    }
+  }
+
+  /** Runs `action` as soon as the client id has no unsettled will, which may be at once. Actions run in the order of the calls. */
+  whenSettled(clientId: ClientId, action: () => void): void {
+    const unsettled = this.#unsettled.get(clientId)
+    if (unsettled === undefined) action()
+    else unsettled.waiting.push(action)
+  }
+
+  /** Like `whenSettled`, for a client that is waiting. Its will is published ahead of the others, even while this node is starting. */
+  expedite(clientId: ClientId, action: () => void): void {
+    if (this.#mayAct)
+      for (const session of this.#unsettled.get(clientId)?.sessions ?? []) this.report(session, 'sent')
+    this.whenSettled(clientId, action)
+  }
+
+  /** False if the journal and its replica protect the will of a session with this expiry interval (PROTOCOL 11.1). */
+  needsStore(expiryIntervalSeconds: number): boolean {
+    return expiryIntervalSeconds === 0 || !this.#services.willStorage.isJournalSufficient()
+  }
+
+  /** Returns the will as the coordination store keeps it. */
+  recordOf(will: Will, rights: SessionRights): WillRecord {
+    const identity = rights.record()
+    const isKnown = (identity.grant ?? identity).username !== undefined
+    return isKnown && this.#services.willStorage.storesIdentity()
+      ? { ...willRecord(will), identity }
+      : willRecord(will)
+  }
+
+  /** Returns the session's will if it belongs in the coordination store. */
+  storedOf(session: Session): StoredWill | undefined {
+    const { will, rights, disconnectedAtMs, expiryIntervalSeconds } = session
+    if (will === undefined || !this.needsStore(expiryIntervalSeconds)) return undefined
+    const isCounting = disconnectedAtMs !== undefined && will.delaySeconds > 0
+    return {
+      will: this.recordOf(will, rights),
+      dueAtMs: isCounting ? this.#services.timeline.wallAt(dueAtMs(session, will)) : undefined,
+    }
+  }
+
+  /** Updates the will in the coordination store, in the background. That of an ended session is deleted with its ownership record. */
+  store(session: Session): void {
+    const { clientId, token, isEnded } = session
+    if (isEnded || this.#claims.has(clientId)) return
+    const stored = this.storedOf(session)
+    void this.#services.ownership.setWill(clientId, token, stored?.will, stored?.dueAtMs)
+  }
+
+  /** Call when the journal is loaded, with the wall clock time at which the previous incarnation was last known to be running. */
+  restored(aliveAtMs: number): void {
+    const deadAtMs = Math.max(aliveAtMs + HEARTBEAT_GAP_MS, this.#services.clock.wallNow() - PROPAGATION_MS)
+    this.#lastServed = { earliest: timeOfWallMs(aliveAtMs), latest: timeOfWallMs(deadAtMs) }
+  }
+
+  serve(): void {
+    this.#phase = 'serving'
+    this.noteServing()
+    this.#publishDue()
+  }
+
+  /** Call every second. */
+  noteServing(): void {
+    if (!this.#isServing) return
+    const time = timeOfWallMs(this.#services.clock.wallNow() + 1)
+    this.#lastServed = { earliest: time, latest: time }
+    this.#schedulePublishing()
+  }
+
+  /** A suspended node publishes no wills: their clients may be connected to other nodes by now. */
+  setSuspended(isSuspended: boolean): void {
+    this.#isSuspended = isSuspended
+    this.#schedulePublishing()
+  }
+
+  /** Publishes all due wills. Delayed ones stay stored, for the next incarnation or the leader. */
+  stop(): void {
+    for (const session of this.#delayed.keys()) this.#leaveState(session)
+    this.#publishDue(Infinity)
+    this.#phase = 'stopping'
+  }
+
+  /** Resolves when the published wills are confirmed, or after `timeoutMs`. Returns undefined if there is nothing to wait for. */
+  whenAllConfirmed(timeoutMs: number): Promise<void> | undefined {
+    let count = this.#unconfirmed.size
+    if (count === 0 || !this.#mayAct) return undefined
+    return new Promise(resolve => {
+      const timer = this.#services.clock.schedule(timeoutMs, resolve)
+      for (const { clientId } of this.#unconfirmed)
+        this.whenSettled(clientId, () => {
+          if (--count > 0) return
+          timer.cancel()
+          resolve()
+        })
+    })
+  }
+
+  get #mayAct(): boolean {
+    return !this.#isSuspended && this.#services.ownership.mayAcknowledge()
+  }
+
+  get #isServing(): boolean {
+    return this.#phase === 'serving' && this.#mayAct
+  }
+
+  #leaveState(session: Session): void {
+    this.#delayed.get(session)?.cancel()
+    this.#delayed.delete(session)
+    this.#due.delete(session)
+    this.#unconfirmed.delete(session)
+  }
+
+  #save(session: Session, will: Will | undefined): void {
+    const { journal } = this.#services
+    session.will = will
+    if (!session.isJournaled || session.isEnded) return
+    if (will === undefined) journal.deleteWill(session.clientId)
+    else journal.putWill(session.clientId, willRecord(will))
+  }
+
+  #enqueue(session: Session, event: WillEvent): void {
+    const unsettled = this.#unsettled.get(session.clientId) ?? { sessions: new Set(), waiting: [] }
+    this.#unsettled.set(session.clientId, unsettled)
+    unsettled.sessions.add(session)
+    const ended = this.#endBoundsOf(event)
+    this.#due.set(session, ended)
+    if (ended === undefined) this.report(session, 'sent')
+    else this.#schedulePublishing()
+  }
+
+  /** Returns the time that a will which becomes due now belongs to, or undefined if it can be published at once. */
+  #endBoundsOf(event: WillEvent): EndBounds | undefined {
+    const { earliest } = this.#lastServed
+    if (event === 'lost') return { earliest, latest: earliest } // the client may have connected elsewhere at any time since
+    if (!this.#isServing) return this.#lastServed
+    if (this.#due.size === 0 && this.#unconfirmed.size < limits.willsInFlightMax) return undefined
+    const now = this.#services.retained.hybridClock.next()
+    return { earliest: now, latest: now }
+  }
+
+  #settle(session: Session): void {
+    const unsettled = this.#unsettled.get(session.clientId)
+    if (unsettled?.sessions.delete(session) !== true) return
+    this.#schedulePublishing()
+    if (unsettled.sessions.size > 0) return
+    this.#unsettled.delete(session.clientId)
+    // An action can make the client's next will due.
+    for (const action of unsettled.waiting) this.whenSettled(session.clientId, action)
+  }
+
+  #schedulePublishing(): void {
+    if (this.#isPublishingScheduled || this.#due.size === 0) return
+    this.#isPublishingScheduled = true
+    this.#services.clock.defer(() => {
+      this.#isPublishingScheduled = false
+      this.#publishDue()
+    })
+  }
+
+  #publishDue(inFlightMax: number = limits.willsInFlightMax): void {
+    if (!this.#isServing) return
+    for (const session of this.#due.keys()) {
+      if (this.#unconfirmed.size >= inFlightMax) return
+      this.report(session, 'sent')
+    }
+  }
+}
+
+/** A will is due after its delay, or when the session expires if that is sooner [MQTT-3.1.2-8]. */
+function dueAtMs({ disconnectedAtMs = Infinity, expiryIntervalSeconds }: Session, will: Will): number {
+  const delayMs = Math.min(will.delaySeconds, expiryIntervalSeconds) * 1000
+  return delayMs === 0 ? 0 : disconnectedAtMs + delayMs
+}

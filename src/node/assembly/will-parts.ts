@@ -1,0 +1,43 @@
+/** Connects the MQTT core's wills to the cluster. */
+import type { Coordinator } from '../../../coordination/coordinator.ts'
+import type { PublishWill } from '../../../coordination/wills/due-will.ts'
+import { supports } from '../../../core/capabilities.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type { RetainedSync } from '../../../routing/retained/retained-sync.ts'
+import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
+import type { WillStorage } from '../../mqtt/mqtt-services.ts'
+import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
+
+/** Time from the expiry of a lease to the death record, which may need the election of a leader. */
+const RECORDING_MS = 2000
+
+export function willStorageOf(
+  { replication, transport }: BrokerPorts,
+  coordinator: Coordinator,
+  nodeId: NodeId,
+): WillStorage {
+  let isJournalSufficient = false
+  coordinator.addListener({
+    onMembersChanged: members => {
+      const hasReplica = members.some(member => member.nodeId === nodeId && member.copy?.at !== undefined)
+      isJournalSufficient = hasReplica && members.every(member => supports(member, 'journalWills'))
+    },
+  })
+  return {
+    isReplicated: replication?.isReplicated === true,
+    isJournalSufficient: () => isJournalSufficient,
+    storesIdentity: () => transport.capabilities.outdated('identity').length === 0,
+  }
+}
+
+/** A failed node was last known to be alive at its last digest. Without one, this node assumes the earliest time that the lease allows. */
+export function willPublisherOf(
+  { mqtt, retainedSync }: { readonly mqtt: MqttBroker; readonly retainedSync: RetainedSync },
+  { coordination }: BrokerOptions,
+): PublishWill {
+  return (will, { claimedAtMs, deadAtMs }) => {
+    const heardAtMs = retainedSync.lastDigestMs.get(will.publication.id?.incarnation ?? 0)
+    const aliveAtMs = Math.max(claimedAtMs, heardAtMs ?? deadAtMs - coordination.leaseTtlMs - RECORDING_MS)
+    return mqtt.sessions.wills.publisher.publishStored(will, aliveAtMs, deadAtMs)
+  }
+}
