@@ -6,6 +6,11 @@ import { served } from '../support/served-metrics.ts'
 /** The released commits, oldest first. scripts/take-baseline.ts writes the fixtures of each. */
 export const releases = ['b931cbb', 'cd82b21', '114a115', '54f231d', '7f2782d'] as const
 
+/** Returns `first` and all later releases. */
+export function releasesSince(first: (typeof releases)[number]): string[] {
+  return releases.slice(releases.indexOf(first))
+}
+
 export interface Release {
   /** The commit's full hash. */
   readonly commit: string
