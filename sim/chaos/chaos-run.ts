@@ -294,6 +294,7 @@ function makeWorld({
   hasConnectors = false,
   hasRetained = false,
   hasDevices = false,
+  hasDeviceStatus = false,
   hasUsers = false,
 }: ChaosOptions): World {
   return new World({
@@ -308,6 +309,7 @@ function makeWorld({
     users: hasUsers ? { acls: [] } : undefined,
     retained: { ...(hasRetained && retainedSettings(seed)), isIndexShared: seed % 4 < 2 },
     autoSubscribe: hasDevices ? deviceAutoSubscribe : [],
+    onUnavailable: hasDeviceStatus ? 'close' : 'refuse',
     verificationStep: hasDevices ? 1 : undefined,
     latency: latencies[seed % latencies.length] as LatencyProfile,
     gossip: { lost: seed % 4 === 0 ? 0.3 : 0.02, doubled: 0.05, delayMs: 10 },

@@ -50,6 +50,8 @@ export interface WorldOptions {
   /** Enables the directory and tenants. `acls` apply besides the roles, like an ACL file or an `authorize` hook. */
   readonly users?: { readonly acls: readonly RuleSource[] } | undefined
   readonly autoSubscribe?: AutoSubscribe
+  /** Default: `refuse`, whose CONNACK lets the checkers tell a refused CONNECT from an accepted one whose response was lost. */
+  readonly onUnavailable?: 'close' | 'refuse'
   readonly presenceEvents?: boolean
   readonly retained?: RetainedSettings
   /** See `MqttOptions.verificationStep`. */
@@ -109,6 +111,7 @@ export abstract class Environment {
   readonly queues: readonly QueueOptions[]
   readonly users: WorldOptions['users']
   readonly autoSubscribe: AutoSubscribe
+  readonly onUnavailable: 'close' | 'refuse'
   readonly presenceEvents: boolean
   readonly retained: RetainedSettings
   readonly verificationStep: number | undefined
@@ -137,6 +140,7 @@ export abstract class Environment {
     queues = [],
     users,
     autoSubscribe = [],
+    onUnavailable = 'refuse',
     presenceEvents = false,
     retained = {},
     verificationStep,
@@ -149,6 +153,7 @@ export abstract class Environment {
     this.queues = queues
     this.users = users
     this.autoSubscribe = autoSubscribe
+    this.onUnavailable = onUnavailable
     this.presenceEvents = presenceEvents
     this.retained = retained
     this.verificationStep = verificationStep

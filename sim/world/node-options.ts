@@ -29,13 +29,22 @@ interface NodeSettings {
   readonly retained: RetainedSettings
   readonly verificationStep: number | undefined
   readonly autoSubscribe: AutoSubscribe
+  readonly onUnavailable: 'close' | 'refuse'
   readonly alwaysRelays?: boolean
 }
 
 /** Returns the options of a simulated broker. Its session queue and outbox limits are set high, so that no run loses messages to them. */
 export function nodeOptions(
   nodeId: NodeId,
-  { mode, presenceEvents, retained, verificationStep, autoSubscribe, alwaysRelays = false }: NodeSettings,
+  {
+    mode,
+    presenceEvents,
+    retained,
+    verificationStep,
+    autoSubscribe,
+    onUnavailable,
+    alwaysRelays = false,
+  }: NodeSettings,
 ): BrokerOptions {
   return {
     nodeId,
@@ -85,8 +94,7 @@ export function nodeOptions(
       wildcardAvailable: true,
       sharedAvailable: true,
       responseTopicPrefix: '',
-      // The checkers need the CONNACK to tell a refused CONNECT from an accepted one whose response was lost.
-      onUnavailable: 'refuse',
+      onUnavailable,
       retainedMessagesMax: 1_000_000,
       retainedBytesMax: 268_435_456,
       retainedTombstoneTtlMs: 86_400_000,

@@ -214,7 +214,10 @@ describe('[MQTT-3.1.2-8] [MQTT-3.1.2-10] [MQTT-3.1.3-9] A will is published only
   for (const [name, situation] of Object.entries(SITUATIONS)) {
     for (const replicationFactor of situation.replicationFactors ?? [1, 2]) {
       it(`when ${name}, at replication factor ${replicationFactor}`, async () => {
-        const world = await ClusterWorld.start(replicationFactor, { users: { acls: [] } })
+        const world = await ClusterWorld.start(replicationFactor, {
+          users: { acls: [] },
+          onUnavailable: 'close',
+        })
         const devices = createDevices(world)
         await run(world, devices, situation)
 
@@ -227,7 +230,7 @@ describe('[MQTT-3.1.2-8] [MQTT-3.1.2-10] [MQTT-3.1.3-9] A will is published only
           ),
         )
         assert.deepEqual(world.uncaughtErrors, [])
-        assert(problems.length === 0, problems.join('\n'))
+        if (problems.length > 0) throw new Error(problems.join('\n'))
       })
     }
   }
