@@ -44,6 +44,7 @@ export async function runScenario(
 ): Promise<ScenarioReport> {
   const contestants = entrants
     .filter(({ role }) => takesPart(scenario, role))
+    .filter(({ peer }) => scenario.startsBrokers?.includes(peer.name) ?? true)
     .flatMap(entrant => contestantsOf(entrant, scenario, settings))
   for (let round = 1; round <= settings.repeat; round++) {
     for (const contestant of contestants) {

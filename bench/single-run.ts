@@ -5,6 +5,7 @@ import { startLoad } from './load-generator.ts'
 import { machineCpuSeconds } from './machine.ts'
 import type { BrokerPeer, RunningBroker, StartOptions, VariantSettings } from './peers/broker-peer.ts'
 import { createCertificate } from './peers/certificate.ts'
+import { ownNodes } from './peers/own-nodes.ts'
 import type { RunReport } from './report/bench-report.ts'
 import type { Scenario } from './scenarios/scenario.ts'
 import { type Placement, scoped } from './scope.ts'
@@ -26,15 +27,16 @@ export async function singleRun(options: SingleRunOptions): Promise<RunReport> {
   const { scenario, version, timing, cores, progress } = options
   const { signal, variant } = options
   const tuneFor = scenario.tuneFor ?? ('throughput' as const)
+  const peer = scenario.startsBrokers === undefined ? options.peer : ownNodes
   const start = {
     core: cores?.broker ?? null,
     signal,
     tuneFor,
-    isTls: scenario.needs?.tls === true && options.peer.hasTls === true,
+    isTls: scenario.needs?.tls === true && peer.hasTls === true,
     ...variant,
   }
-  return await withBroker(options.peer, start, (broker, certFile) =>
-    scoped({ broker, timing, cores, signal, progress }, async scope => {
+  return await withBroker(peer, start, (broker, certFile) =>
+    scoped({ broker, brokerName: options.peer.name, timing, cores, signal, progress }, async scope => {
       const load = startLoad(scope)
       const watch = watchOthers()
       const address = certFile === undefined ? { port: broker.port } : { port: broker.tlsPort ?? 0, certFile }

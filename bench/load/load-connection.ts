@@ -17,7 +17,7 @@ const responseTimeoutMs = 15_000
  * to the data. A larger buffer would need fewer reads, but not stay in the CPU cache.
  */
 export const readBuffer = Buffer.alloc(128 * 1024)
-const readView = new DataView(readBuffer.buffer, readBuffer.byteOffset, readBuffer.length)
+export const readView = new DataView(readBuffer.buffer, readBuffer.byteOffset, readBuffer.length)
 
 export interface LoadConnectionOptions extends SocketOptions, ConnectOptions {
   /** Payload size of every PUBLISH that this connection will receive. */

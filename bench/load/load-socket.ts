@@ -28,3 +28,8 @@ export function openSocket(
   contexts.set(key, secureContext)
   return connectTls({ ...options, secureContext })
 }
+
+/** Each device has its own loopback address, because a node chooses the worker of a TLS client by its address. */
+export function deviceAddress(device: number): string {
+  return `127.${1 + (device >> 16)}.${(device >> 8) & 0xff}.${device & 0xff}`
+}

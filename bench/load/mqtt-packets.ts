@@ -22,17 +22,20 @@ export interface ConnectOptions {
   cleanSession: boolean
   /** The user name, which is also sent as the password. */
   user?: string | undefined
-  will?: { topic: string; payload: string } | undefined
+  will?: { topic: string; payload: string; retain?: boolean } | undefined
+  /** Default: 0, so that idle clients need no pings. */
+  keepAliveSeconds?: number
 }
 
-/** Encodes a CONNECT with keep-alive 0, so that idle clients need no pings. */
-export function encodeConnect({ version, clientId, cleanSession, user, will }: ConnectOptions): Buffer {
-  const flags = (cleanSession ? 0x02 : 0x00) | (user === undefined ? 0x00 : 0xc0) | (will ? 0x0c : 0x00)
+export function encodeConnect(options: ConnectOptions): Buffer {
+  const { version, clientId, cleanSession, user, will, keepAliveSeconds = 0 } = options
+  const willFlags = will?.retain === true ? 0x2c : 0x0c
+  const flags = (cleanSession ? 0x02 : 0x00) | (user === undefined ? 0x00 : 0xc0) | (will ? willFlags : 0x00)
   const expiry = version === 5 && !cleanSession ? Buffer.from([5, 0x11, 0, 0, 0x0e, 0x10]) : Buffer.from([0])
   return packet(
     0x10,
     string('MQTT'),
-    Buffer.from([version, flags, 0, 0]),
+    Buffer.from([version, flags, keepAliveSeconds >> 8, keepAliveSeconds & 0xff]),
     version === 5 ? expiry : Buffer.alloc(0),
     string(clientId),
     ...(will ? [Buffer.alloc(version === 5 ? 1 : 0), string(will.topic), string(will.payload)] : []),

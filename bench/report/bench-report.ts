@@ -78,6 +78,7 @@ export interface RunReport {
   metrics: Record<string, number>
   latencyCurve?: [percentile: number, ms: number][]
   memoryCurve?: [seconds: number, mib: number][]
+  connectedCurve?: [seconds: number, devices: number][]
   fault?: string | undefined
   /** Cores used by other processes during the run. Above 0.1 the result is unreliable. */
   otherCores?: number

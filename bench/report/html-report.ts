@@ -48,7 +48,11 @@ function scenarioSection({ title, description, metrics, results }: ScenarioRepor
   const measured = results.filter(({ median }) => Object.keys(median).length > 0)
   const [compared] = metrics
   if (compared === undefined || measured.length === 0) return section
-  const charts = [barChart(compared, measured), ...latencyCharts(compared, measured)]
+  const charts = [
+    barChart(compared, measured),
+    ...latencyCharts(compared, measured),
+    ...connectedCharts(compared, measured),
+  ]
   return { ...section, tables: [medianTable(metrics, measured)], charts }
 }
 
@@ -86,6 +90,16 @@ function latencyCharts({ key, unit }: Metric, results: readonly ContestantResult
   if (unit !== 'ms' || series.length === 0) return []
   const x = { label: 'exceeded by 1 sample in N (100 is p99)', isLogarithmic: true }
   return [{ kind: 'lines', title: 'tail latency', x, y: { label: 'ms', isLogarithmic: true }, series }]
+}
+
+function connectedCharts({ key }: Metric, results: readonly ContestantResult[]): Chart[] {
+  const series = results.flatMap(result => {
+    const points = typicalRow(validRuns(result), key)?.connectedCurve
+    return points === undefined ? [] : [{ name: result.label, points }]
+  })
+  if (series.length === 0) return []
+  const x = { label: 'seconds since the connections were lost' }
+  return [{ kind: 'lines', title: 'connected devices', x, y: { label: 'devices' }, series }]
 }
 
 function validRuns({ runs }: ContestantResult): RunReport[] {

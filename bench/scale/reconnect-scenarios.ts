@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { forEachConcurrently } from '../load/connect-many.ts'
 import { cpuSecondsDuring } from '../load/cpu-meter.ts'
-import type { SocketOptions } from '../load/load-socket.ts'
+import { deviceAddress, type SocketOptions } from '../load/load-socket.ts'
 import { startMember, startSettledCluster, withoutDrain } from '../mesh/linked-nodes.ts'
 import { createCertificate } from '../peers/certificate.ts'
 import { type Scenario, withFlags } from '../scenarios/scenario.ts'
@@ -47,7 +47,7 @@ function reconnectScenario(
         for (let round = first; round < first + count; round++) {
           progress(`round ${round + 1} of ${warmupRounds + measuredRounds}`)
           const reconnect = (device: number) =>
-            visit({ ...targets[(device + round) % nodeCount]!, localAddress: addressOf(device) }, device)
+            visit({ ...targets[(device + round) % nodeCount]!, localAddress: deviceAddress(device) }, device)
           const resumed = await forEachConcurrently(sessions, reconnect, concurrent)
           ensure(round === 0 || resumed.every(Boolean), 'a session was not resumed')
           await sleep(1000)
@@ -64,11 +64,6 @@ function reconnectScenario(
       }
     },
   }))
-}
-
-/** Each device has its own loopback address, because a node chooses the worker of a TLS client by its address. */
-function addressOf(device: number): string {
-  return `127.${1 + (device >> 16)}.${(device >> 8) & 0xff}.${device & 0xff}`
 }
 
 export const reconnectScenarios: readonly Scenario[] = [

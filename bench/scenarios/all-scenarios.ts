@@ -7,6 +7,7 @@ import { forwardScenarios } from '../mesh/forward-scenarios.ts'
 import { clusterScenarios } from '../devices/cluster-scenarios.ts'
 import { productionScenario } from '../devices/production-scenario.ts'
 import { tlsScenario } from '../devices/tls-scenario.ts'
+import { liveFleetScenarios } from '../live-fleet/live-fleet-scenarios.ts'
 import { spreadScenarios } from '../mesh/spread-scenarios.ts'
 import { reconnectScenarios } from '../scale/reconnect-scenarios.ts'
 import { retainedScenarios } from '../scale/retained-scenarios.ts'
@@ -31,6 +32,7 @@ export const allScenarios: readonly Scenario[] = [
   ...deviceScenarios,
   productionScenario,
   ...clusterScenarios,
+  ...liveFleetScenarios,
   ...reconnectScenarios,
   ...retainedScenarios,
   workerShareScenario,

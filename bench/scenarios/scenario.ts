@@ -30,12 +30,16 @@ export interface Measurement {
   latencyCurve?: [percentile: number, ms: number][]
   /** The broker's memory over the measured time, where it is sampled. */
   memoryCurve?: [seconds: number, mib: number][]
+  /** Online devices over time, where they are sampled. */
+  connectedCurve?: [seconds: number, devices: number][]
   /** Why the result is invalid, such as a loss at QoS 1. The run then counts as failed. */
   fault?: string | undefined
 }
 
 export interface RunContext extends Scope {
   broker: RunningBroker
+  /** The `BrokerPeer.name` of the measured server. */
+  brokerName: string
   load: LoadGenerator
   target: LoadTarget
   timing: LoadTiming
@@ -63,7 +67,7 @@ export interface Scenario {
   budgets?: readonly Budget[]
   /** Required broker features. A broker without them is skipped, with the reason. */
   needs?: { version?: 5; qos?: 1 | 2; retained?: true; shared?: true; tls?: true }
-  /** A broker that the scenario starts itself for comparison. The scenario is skipped if that broker is not installed. */
+  /** A server that the scenario starts itself, such as a broker for comparison. The scenario is skipped if it is not installed. */
   beside?: BrokerPeer
   /** Returns installation advice if another required program is missing; the scenario is then skipped. */
   missing?: () => string | undefined
@@ -74,6 +78,8 @@ export interface Scenario {
    * `etcd`: only an etcd. `own`: nothing, because the scenario starts its own processes.
    */
   against: 'brokers' | 'bare' | 'both' | 'etcd' | 'own'
+  /** Names the brokers that take part, if `measure` starts them itself. `RunContext.broker` is then a placeholder. */
+  startsBrokers?: readonly string[]
   /** Overrides the label of the result row, which defaults to the name of the server that the bench started. */
   contestant?: string
   /** Tunes Mosquitto for latency; no other broker has such a setting here. Default: for throughput. */

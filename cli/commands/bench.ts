@@ -16,7 +16,7 @@ const SIZE_RANGES = [
   ['nodes', 2, 20],
   ['workers', 1, 16],
   ['sessions', 100, 10_000_000],
-  ['devices', 10, 20_000],
+  ['devices', 10, 1_000_000],
   ['rate', 1, 1_000_000],
   ['topics', 100, 50_000_000],
 ] as const

@@ -1,0 +1,66 @@
+import { startSettledCluster, withoutDrain } from '../mesh/linked-nodes.ts'
+import type { RunningBroker } from '../peers/broker-peer.ts'
+import { createCertificate } from '../peers/certificate.ts'
+import { etcd } from '../peers/etcd.ts'
+import { grapevine } from '../peers/grapevine.ts'
+import { mosquitto } from '../peers/mosquitto.ts'
+import { type RunContext, type Scenario, withFlags } from '../scenarios/scenario.ts'
+import { placeOn } from '../scope.ts'
+import { type LiveFleetWorkload, measureLiveFleet } from './measure-live-fleet.ts'
+
+type Variant = Partial<Omit<LiveFleetWorkload, 'devices'>> & { isTls?: true }
+
+function liveFleetScenario(
+  id: string,
+  title: string,
+  { event = 'storm', cleanSession = false, isTls }: Variant,
+): Scenario {
+  return withFlags({ nodes: 3, devices: 36_000 }, ({ nodes, devices }) => ({
+    id,
+    title,
+    group: 'live-fleets',
+    description:
+      `${devices} devices with ${cleanSession ? 'clean' : 'persistent'} sessions and retained wills on ${nodes} nodes, ` +
+      `over ${isTls ? 'TLS' : 'TCP'}; ${event === 'kill' ? 'one node is killed' : 'all connections drop at once'}; ` +
+      'Grapevine is a cluster with default settings, the Mosquittos are independent; nothing is pinned',
+    metrics: [
+      { key: 'seconds', title: 'all back', unit: 's', better: 'lower' },
+      { key: 'firstPercentSeconds', title: '1 % back', unit: 's', better: 'lower' },
+      { key: 'disconnectedAgain', title: 'disconnected again', unit: '', better: 'lower' },
+      { key: 'cpuMs', title: 'CPU per device', unit: 'ms', better: 'lower' },
+      { key: 'attempts', title: 'attempts', unit: '', better: 'lower' },
+      { key: 'p99Ms', title: 'established p99', unit: 'ms', better: 'lower' },
+      { key: 'storedOnline', title: 'stored online', unit: '' },
+      { key: 'rampSeconds', title: 'ramp-up', unit: 's', better: 'lower' },
+    ],
+    against: 'brokers',
+    startsBrokers: [grapevine.name, mosquitto.name],
+    beside: etcd,
+    needs: { qos: 1, retained: true, ...(isTls && { tls: true }) },
+    openFiles: Math.ceil(devices / (event === 'kill' ? nodes - 1 : nodes)) + 1000,
+    measure: context => measure(context, nodes, isTls === true, { devices, event, cleanSession }),
+  }))
+}
+
+async function measure(context: RunContext, nodes: number, isTls: boolean, workload: LiveFleetWorkload) {
+  const certificate = isTls ? createCertificate(context.directory) : undefined
+  const options = { ...placeOn(context, 'unpinned'), tuneFor: 'latency', certificate } as const
+  const isCluster = context.brokerName === grapevine.name
+  const brokers: RunningBroker[] = []
+  context.progress(`starting ${nodes} nodes`)
+  if (isCluster) {
+    const broker = context.own(await etcd.start(options))
+    brokers.push(...(await startSettledCluster({ ...context, broker }, nodes, withoutDrain, { certificate })))
+  } else {
+    while (brokers.length < nodes) brokers.push(context.own(await mosquitto.start(options)))
+  }
+  return measureLiveFleet(context, workload, { brokers, isCluster, certFile: certificate?.certFile })
+}
+
+/** Fleets of devices that time out and retry. */
+export const liveFleetScenarios: readonly Scenario[] = [
+  liveFleetScenario('live-fleet', 'A fleet reconnects at once', {}),
+  liveFleetScenario('live-fleet-clean', 'A fleet reconnects at once, clean sessions', { cleanSession: true }),
+  liveFleetScenario('live-fleet-tls', 'A fleet reconnects at once, TLS', { isTls: true }),
+  liveFleetScenario('live-fleet-kill', 'A fleet loses a node', { event: 'kill' }),
+]
