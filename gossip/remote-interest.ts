@@ -16,6 +16,7 @@ import type { Logger } from '../core/ports/logger.ts'
 import type { PeerAddress } from '../core/ports/peer-transport.ts'
 import type { RemoteIndex, RemoteInterestStatus, RemoteNodeInterest } from '../core/ports/routing.ts'
 import { filterOfOffline } from '../core/shared-members.ts'
+import { steppedTimeout } from '../core/stepped-timeout.ts'
 import { applyExactChanges } from './wire/delta-codec.ts'
 import type { InterestDelta } from './wire/delta-codec.ts'
 import type { FeedState } from './feeds/feed-image.ts'
@@ -28,8 +29,6 @@ import type { Segment } from './wire/segment-codec.ts'
 
 /** Time to wait for a missing delta before requesting a repair, unless a digest or a buffer overflow triggers one sooner. */
 const GAP_WAIT_MS = 250
-/** A pull without progress for this long may be sent again, normally when the next digest arrives. */
-const PULL_TIMEOUT_MS = 5_000
 /** Backoff limit: after repeated checksum mismatches, the next pull waits for at most this many further digests. */
 const REPAIR_BACKOFF_DIGESTS_MAX = 64
 
@@ -76,12 +75,15 @@ export class RemoteInterest {
   /** Number of patterns that are not subscriptions: offline member counts and wildcard summaries. */
   #markers = 0
   #patternChecksum = 0
+  #dueTimer: Timer | undefined
   #gapTimer: Timer | undefined
   #incoming: Incoming | undefined
-  #pullProgressMs: number | undefined
+  /** True from a pull until its repair ends or the link is lost. A link loses no frame, so a pull is never repeated on it. */
+  #isPulling = false
   /** Set if `markStale` is called while a pull is outstanding, so that another pull follows the response. */
   #isAnswerStale = false
-  #previousDigestSequence = 0
+  /** The changes up to this sequence were announced by a digest, and have had time to arrive. */
+  #dueSequence = 0
   #appliedAtDigest = 0
   #isFirstDigest = true
   /** True if an acknowledgement is still to be sent. */
@@ -156,7 +158,7 @@ export class RemoteInterest {
 
   onLinkDown(): void {
     this.#incoming = undefined // segments already written stay, so the next pull resumes the repair
-    this.#pullProgressMs = undefined
+    this.#isPulling = false
     this.#isAnswerStale = false
   }
 
@@ -164,7 +166,7 @@ export class RemoteInterest {
   markStale(): void {
     this.#discardInherited()
     this.#setKnown(false)
-    if (this.#pullProgressMs === undefined) this.#pull()
+    if (!this.#isPulling) this.#pull()
     else this.#isAnswerStale = true
   }
 
@@ -172,6 +174,7 @@ export class RemoteInterest {
   dispose(): void {
     this.#discardInherited()
     this.#isDisposed = true
+    this.#dueTimer?.cancel()
     this.#gapTimer?.cancel()
     this.#components.index.clear(this.peer.nodeId)
   }
@@ -195,10 +198,10 @@ export class RemoteInterest {
 
   onDigest(digest: InterestSummary): string | undefined {
     if (digest.incarnation !== this.peer.incarnation) return 'a digest of another incarnation'
-    // A digest may overtake a delta, so a missing change is overdue only if the previous digest covered it, or this is the link's first.
-    const due = this.#isFirstDigest ? digest.sequence : this.#previousDigestSequence
+    // A digest may overtake a delta, so a missing change is overdue only if an earlier digest covered it, or this is the link's first.
+    const due = this.#isFirstDigest ? digest.sequence : this.#dueSequence
     this.#isFirstDigest = false
-    this.#previousDigestSequence = digest.sequence
+    this.#expect(digest.sequence)
     // A delta may overtake a digest, so this digest need only include the changes applied here before the previous digest arrived.
     const isAhead = digest.sequence < this.#appliedAtDigest
     this.#appliedAtDigest = this.#sequence
@@ -216,6 +219,16 @@ export class RemoteInterest {
       if (this.#isAppliedPending) this.#sendAppliedSoon()
     }
     return undefined
+  }
+
+  /** An overloaded node may read several digests at once, before it has verified the gossip that they announce. */
+  #expect(sequence: number): void {
+    this.#dueSequence = Math.min(this.#dueSequence, sequence)
+    if (sequence <= this.#sequence || this.#dueTimer !== undefined) return
+    this.#dueTimer = steppedTimeout(this.#components.clock, GAP_WAIT_MS, () => {
+      this.#dueTimer = undefined
+      this.#dueSequence = sequence
+    })
   }
 
   /** Counts the digest in `stats` by comparison result. Missing changes that are not overdue yet are ignored. */
@@ -243,12 +256,11 @@ export class RemoteInterest {
   }
 
   #onRepairBegin(repair: RepairBegin): string | undefined {
-    if (this.#pullProgressMs === undefined) return 'an unsolicited repair'
+    if (!this.#isPulling) return 'an unsolicited repair'
     if (repair.incarnation !== this.peer.incarnation) return 'a repair of another incarnation'
     if (repair.patternCount > limits.interestPatternsMax) return 'more patterns than the per-node limit'
     const isSameFilter = repair.generation === this.#generation
     if (isSameFilter && !this.#hasSizeOf(repair)) return 'a Bloom filter of the wrong size'
-    this.#pullProgressMs = this.#components.clock.now()
     this.#incoming = { announced: repair, segments: 0, lastSegment: -1 }
     if (!isSameFilter) {
       this.#generation = repair.generation
@@ -273,7 +285,6 @@ export class RemoteInterest {
       this.#node.writeSegment(index, words)
       this.#components.stats.segmentsReceived++
     }
-    this.#pullProgressMs = this.#components.clock.now()
     return undefined
   }
 
@@ -281,7 +292,6 @@ export class RemoteInterest {
     if (this.#incoming?.announced.hasPatterns !== true) return 'unexpected patterns'
     for (const pattern of patterns) this.#setPattern(pattern)
     if (this.#patternCount > this.#incoming.announced.patternCount) return 'a repair longer than announced'
-    this.#pullProgressMs = this.#components.clock.now()
     return undefined
   }
 
@@ -298,7 +308,7 @@ export class RemoteInterest {
     this.#sequence = announced.sequence
     this.#appliedAtDigest = 0
     this.#incoming = undefined
-    this.#pullProgressMs = undefined
+    this.#isPulling = false
     this.#components.stats.repairsReceived++
     if (this.#isAnswerStale) {
       this.#isAnswerStale = false
@@ -364,7 +374,7 @@ export class RemoteInterest {
   #awaitMissing(): void {
     if (this.#gapTimer !== undefined || !this.#isKnown) return
     this.#components.stats.gaps++
-    this.#gapTimer = this.#components.clock.schedule(GAP_WAIT_MS, () => {
+    this.#gapTimer = steppedTimeout(this.#components.clock, GAP_WAIT_MS, () => {
       this.#gapTimer = undefined
       if (this.#isKnown && !this.#held.isEmpty) this.#repair('a delta is missing')
     })
@@ -395,18 +405,15 @@ export class RemoteInterest {
   }
 
   #pull(): void {
-    const nowMs = this.#components.clock.now()
-    if (this.#pullProgressMs !== undefined && nowMs - this.#pullProgressMs < PULL_TIMEOUT_MS) return
+    if (this.#isPulling) return
     this.#hasPreviousFilter = false
-    this.#incoming = undefined // segments already written stay, so this pull resumes the repair
-    const isSent = this.#components.sendPull({
+    // If the pull cannot be sent, the next digest triggers a retry.
+    this.#isPulling = this.#components.sendPull({
       generation: this.#generation,
       patternCount: this.#patternCount,
       patternChecksum: this.#patternChecksum,
       checksums: this.#generation === 0 ? new Uint32Array(0) : this.#node.checksums,
     })
-    // If the pull was not sent, the next digest triggers a retry.
-    this.#pullProgressMs = isSent ? nowMs : undefined
   }
 
   /** Schedules one acknowledgement for any number of deltas. A failed send is retried after the next delta, repair or matching digest. */

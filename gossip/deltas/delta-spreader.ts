@@ -1,6 +1,6 @@
 /**
  * Sends this node's deltas to its peers: by gossip while changes are rare, and over each peer's link when the cluster
- * sends many deltas or this node has sustained churn. Siblings (see `areSiblings`) always receive them over the link.
+ * sends many deltas or is congested, or this node has sustained churn. Siblings (see `areSiblings`) always receive them over the link.
  *
  * Sending over the links is called streaming. While the cluster sends too many deltas for gossip, the batch interval is at least
  * `streamIntervalMs`, and a large cluster uses its relays instead. Only relayed deltas are retransmitted; digests detect any other loss.
@@ -14,6 +14,7 @@ import { encodeStreamedDelta } from '../wire/interest-frame-codec.ts'
 import type { InterestStats } from '../interest-stats.ts'
 import type { MemberInterest } from '../member-interest.ts'
 import { RELAY_RETRY_MS, type MachineRelay } from '../relay/machine-relay.ts'
+import { CongestionDetector } from './congestion-detector.ts'
 
 /** Minimum batch interval per peer while the cluster sends too many deltas for gossip. It limits a node's frames per second. */
 const STREAM_MS_PER_PEER = 0.5
@@ -35,6 +36,9 @@ const COUNTED_CHANGES_MAX = 200
 const CHURN_RATE_PER_MS = { quietCluster: 20, busyCluster: 5 }
 const CHURN_MS_PER_PEER = 5
 const CHURN_INTERVAL_MS_MAX = 100
+/** Minimum batch interval during congestion, when SUBACK is late anyway. Each batch costs every peer a read and a write. */
+const CONGESTED_MS_PER_PEER = 10
+const CONGESTED_INTERVAL_MS_MAX = 200
 /** A larger delta is streamed, which keeps a relay's links below `limits.interestBytesPerSecondMax`. */
 const RELAYED_BYTES_MAX = 8 * 1024
 
@@ -73,6 +77,7 @@ function idOf({ remote }: MemberInterest): NodeId {
 
 export class DeltaSender {
   readonly #components: DeltaSpreaderComponents
+  readonly #congestion: CongestionDetector
   /** Exponentially decaying count of the deltas that this node sent or received. */
   #recentDeltas = 0
   /** Exponentially decaying count of this node's changes, at most `COUNTED_CHANGES_MAX` per batch. */
@@ -81,6 +86,7 @@ export class DeltaSender {
 
   constructor(components: DeltaSpreaderComponents) {
     this.#components = components
+    this.#congestion = new CongestionDetector(components.clock)
     this.#recentAsOfMs = components.clock.now()
   }
 
@@ -101,10 +107,12 @@ export class DeltaSender {
     return this.#recentDeltas >= limits.gossipMessagesPerSecondMax
   }
 
-  /** Returns the ms that this node's rate of subscription changes adds to a batch interval of `usualMs`. */
+  /** Returns the ms that congestion, or this node's rate of subscription changes, adds to a batch interval of `usualMs`. */
   churnDelayMs(usualMs: number): number {
     const { isClusterBusy } = this
     const peers = this.#components.members().size
+    if (this.#congestion.isCongested)
+      return Math.max(0, Math.min(peers * CONGESTED_MS_PER_PEER, CONGESTED_INTERVAL_MS_MAX) - usualMs)
     return churnIntervalMs(usualMs, peers, this.#recentChanges, isClusterBusy) - usualMs
   }
 
@@ -120,7 +128,11 @@ export class DeltaSender {
     const siblings = all.filter(({ isSibling }) => isSibling)
     this.#age()
     this.#recentChanges += Math.min(changes, COUNTED_CHANGES_MAX)
-    const isStreamed = siblings.length === all.length || this.#recentChanges >= CHURN_CHANGES_PER_SECOND
+    const isStreamed =
+      siblings.length === all.length ||
+      this.#recentChanges >= CHURN_CHANGES_PER_SECOND ||
+      this.#congestion.isCongested
+    this.#congestion.sent(lastSequence, all)
     for (const message of messages) {
       const isGossiped = !isStreamed && !this.isClusterBusy
       this.#recentDeltas++

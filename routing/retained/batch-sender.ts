@@ -39,6 +39,7 @@ class Batch {
   readonly messages = new Map<string, Deferred>()
   readonly onAcknowledged: (() => void)[] = []
   byteCount = 0
+  sentAtMs = 0
 }
 
 interface Stream {
@@ -51,6 +52,8 @@ interface Stream {
   sentAtMs: number
   /** When the last message was published that this member only stores. */
   usedAtMs: number
+  /** The time that the member took for its last acknowledgement. */
+  roundTripMs: number
 }
 
 export const BATCH_INTERVAL_MS = 2000
@@ -60,6 +63,8 @@ const EARLY_MS_MAX = 20
 const BATCH_BYTES = 64 * 1024
 /** A stream without messages for this long is closed. */
 const IDLE_MS = 3000
+/** Reopening a stream takes a round trip without batching, so a stream stays open for this many round trips, if that is longer. */
+const IDLE_ROUND_TRIPS = 10
 /** A batch with more messages is assumed to match a member's interest, because sending it costs less than matching it repeatedly. */
 const MATCHED_MESSAGES_MAX = 64
 /** A stamp may be this far ahead of the clock that a member derives from the last batch. */
@@ -88,7 +93,7 @@ export class BatchSender {
       onPeerUp: peer => {
         if (!transport.capabilities.supports(peer.nodeId, 'retainedBatches')) return
         const pump = new FramePump(transport, peer.nodeId, 'retained')
-        const unused = { sentTime: 0, sentAtMs: 0, usedAtMs: -Infinity, unacknowledged: [] }
+        const unused = { sentTime: 0, sentAtMs: 0, usedAtMs: -Infinity, roundTripMs: 0, unacknowledged: [] }
         this.#streams.set(peer.nodeId, { pump, state: 'closed', pending: new Batch(), ...unused })
       },
       // Anti-entropy repairs the loss of the stream's batches.
@@ -122,7 +127,7 @@ export class BatchSender {
     const { placement, clock } = this.#components
     const holders = placement.isLarge(entry) ? placement.holdersOf(entry.topic) : NO_NODES
     const backup =
-      holders.find(this.#isBackup) ?? interested.find(this.#isBackup) ?? this.#backups.find(this.#isBackup)
+      holders.find(this.#isBackup) ?? interested.find(this.#isBackup) ?? this.#bestOf(this.#backups)
     const lastBackup = backup === undefined ? undefined : this.#lastBackup(backup)
     // Members read the broker's own topics, such as the interest summaries of cluster links, without subscribing.
     const isForAll = lastBackup === undefined || entry.topic.startsWith('$')
@@ -156,8 +161,10 @@ export class BatchSender {
 
   /** Handles BATCH_ACK. Returns false if no batch was outstanding. */
   acknowledged(nodeId: NodeId, time: number): boolean {
-    const batch = this.#streams.get(nodeId)?.unacknowledged.shift()
-    if (batch === undefined) return false
+    const stream = this.#streams.get(nodeId)
+    const batch = stream?.unacknowledged.shift()
+    if (stream === undefined || batch === undefined) return false
+    stream.roundTripMs = this.#components.clock.now() - batch.sentAtMs
     this.#components.replica.hybridClock.follow(time)
     for (const listener of batch.onAcknowledged) listener()
     return true
@@ -168,7 +175,14 @@ export class BatchSender {
     if (this.#secondBackups === undefined) return first
     if (!this.#secondBackups.has(first))
       this.#secondBackups.set(first, secondBackupCandidates(this.#nodeId, first, this.#members))
-    return this.#secondBackups.get(first)?.find(this.#components.isResponsive)
+    return this.#bestOf(this.#secondBackups.get(first) ?? NO_NODES)
+  }
+
+  /** If all candidates are lagging, one is enough: PUBACK would wait for none of them, and each would cost a write to its outbox. */
+  #bestOf(candidates: readonly NodeId[]): NodeId | undefined {
+    return (
+      candidates.find(this.#components.isResponsive) ?? candidates.find(nodeId => this.#streams.has(nodeId))
+    )
   }
 
   readonly #isBackup = (nodeId: NodeId): boolean =>
@@ -222,7 +236,7 @@ export class BatchSender {
     const streams = [...this.#streams.values()].filter(({ state }) => state !== 'closed')
     for (const stream of streams) {
       if (stream.state === 'opening' || isFull(stream)) continue
-      if (nowMs - stream.usedAtMs >= IDLE_MS) this.#close(stream)
+      if (isIdle(stream, nowMs)) this.#close(stream)
       else this.#send(stream)
     }
     this.#timer = streams.length > 0 ? this.#scheduleInterval() : undefined
@@ -247,14 +261,19 @@ export class BatchSender {
       entry.expiresAtMs === undefined ? encoded : encodeEntry(this.#components, entry),
     )
     stream.unacknowledged.push(stream.pending)
+    stream.sentAtMs = stream.pending.sentAtMs = clock.now()
     stream.pending = new Batch()
-    stream.sentAtMs = clock.now()
     stream.sentTime = replica.hybridClock.next()
     const isLast = stream.state === 'closed'
     stream.pump.add([encodeRetainedFrame({ type: 'batch', time: stream.sentTime, isLast, entries })])
     this.stats.batches++
     this.stats.messages += entries.length
   }
+}
+
+function isIdle({ usedAtMs, roundTripMs, unacknowledged: [oldest] }: Stream, nowMs: number): boolean {
+  const slowestMs = Math.max(roundTripMs, nowMs - (oldest?.sentAtMs ?? nowMs))
+  return nowMs - usedAtMs >= Math.max(IDLE_MS, IDLE_ROUND_TRIPS * slowestMs)
 }
 
 function isFull({ unacknowledged }: Stream): boolean {

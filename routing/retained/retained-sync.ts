@@ -16,6 +16,7 @@ import type { RetainedEntry, RetainedReplica } from '../../core/ports/retained.t
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import { STAMP_AHEAD_MS_MAX } from '../../core/hybrid-clock.ts'
 import { limits } from '../../core/limits.ts'
+import { RateLimit } from '../../core/rate-limit.ts'
 import { isTombstone } from '../../core/retained/retained-entry.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import { FramePump } from '../wire/frame-pump.ts'
@@ -45,20 +46,16 @@ const PASS_STALLED_MS = 3000
 const PASS_TIMEOUT_MS = 10_000
 /** A peer's report that this node's clock is ahead expires after this many digest intervals. */
 const COMPLAINT_DIGESTS = 3
-/** The frames that show a pass to be making progress. */
-const RESPONSES = new Set<RetainedFrame['type'] | undefined>([
-  'checksums',
-  'have',
-  'rest',
-  'page',
-  'entry',
-  'large',
-])
+/** Messages in transit can hide a loss, so a node runs one pass per interval without `LossEvidence`. */
+const UNEXPLAINED_PASS_INTERVAL_S = 60
+const UNEXPLAINED_PASS_BURST = 3
 
 export class RetainedSync {
   readonly stats = {
     /** Anti-entropy passes that this node requested because checksums differed. */
     passes: 0,
+    /** Digests that differed but started no pass, because messages in transit could explain them. */
+    postponed: 0,
     /** Newer entries and missing payloads stored through anti-entropy. */
     repaired: 0,
     /** Malformed or unexpected frames. */
@@ -81,11 +78,13 @@ export class RetainedSync {
   readonly #timeline: Pick<Timeline, 'now' | 'downtimeMs'>
   readonly #logger: Logger
   readonly #digestIntervalMs: number
+  readonly #unexplainedPasses: RateLimit
   readonly #peers = new Map<NodeId, SyncPeer>()
   readonly #links = new Map<NodeId, { readonly incarnation: number }>()
   readonly #listeners: (() => void)[] = []
   /** The incarnations of all other members, including those that are not in `#peers`. */
   #incarnations = new Map<NodeId, number>()
+  #bypassCount = 0
   #timer: Timer | undefined
 
   constructor(
@@ -109,6 +108,7 @@ export class RetainedSync {
     this.#timeline = components.timeline
     this.#logger = components.logger
     this.#digestIntervalMs = options.digestIntervalMs
+    this.#unexplainedPasses = new RateLimit(clock, 1 / UNEXPLAINED_PASS_INTERVAL_S, UNEXPLAINED_PASS_BURST)
     this.#batches = components.batches
     this.#watermarks = new BatchWatermarks(
       replica.coverage,
@@ -137,6 +137,7 @@ export class RetainedSync {
 
   start(): void {
     this.#timer = this.#clock.repeat(this.#digestIntervalMs, () => {
+      this.#bypassMissingLinks()
       this.#watermarks.update()
       this.#keepRecentChanges()
       this.#replica.coverage.current()
@@ -232,11 +233,19 @@ export class RetainedSync {
   #onPeerDown({ nodeId, incarnation }: PeerAddress): void {
     if (this.#links.get(nodeId)?.incarnation === incarnation) this.#links.delete(nodeId)
     this.#watermarks.linkDown(nodeId)
+    for (const { loss } of this.#peers.values()) loss.failed(this.#clock.wallNow())
     const peer = this.#peers.get(nodeId)
     if (peer?.member.incarnation !== incarnation) return
     peer.reset()
     this.#beginPasses()
     this.#changed()
+  }
+
+  /** The messages of an unlinked member still reach its other peers, so it is enough to compare with those in turn. */
+  #bypassMissingLinks(): void {
+    if ([...this.#incarnations.keys()].every(nodeId => this.#links.has(nodeId))) return
+    const linked = [...this.#peers.values()].filter(isServing)
+    linked[this.#bypassCount++ % linked.length]?.loss.failed(this.#clock.wallNow())
   }
 
   /** Keeps the changes that settled checksums may have to exclude until the next call. A single node keeps none. */
@@ -270,7 +279,7 @@ export class RetainedSync {
     const peer = this.#peers.get(from.nodeId)
     if (this.#incarnations.get(from.nodeId) !== from.incarnation) return
     const frame = decodeRetainedFrame(bytes)
-    if (peer?.pass !== undefined && RESPONSES.has(frame?.type)) peer.pass.respondedAtMs = this.#clock.now()
+    if (frame !== undefined) peer?.received(frame)
     if ((frame?.type === 'buckets' || frame?.type === 'compare') && peer?.passes.take(1) === false) {
       this.#flooded(from.nodeId, 'peer exceeded the rate limit for retained message comparisons')
     } else if (frame === undefined || !this.#handle(from.nodeId, peer, frame, bytes.length)) {
@@ -356,6 +365,8 @@ export class RetainedSync {
       peer.agreedUntilMs = isEqual ? Math.min(wallMs, this.#clock.wallNow()) : second * 1000
       this.#setCompared(peer, isEqual ? wallMs : second * 1000)
     } else if (!this.#replica.isShort || !peer.isCompared) {
+      if (second === 0 || digest.settled === undefined) peer.loss.differed(this.#replica.checksum, checksum)
+      else peer.loss.differed(this.#replica.checksums.before(second), digest.settled.checksum)
       // A joining peer fetches what it lacks from one member. Passes by the others would send it the same entries.
       const isCatchingUp = this.#isServing && peer.member.state === 'joining' && peer.isLarge
       if (!isCatchingUp && !peer.hasRunningPass(PASS_TIMEOUT_MS)) peer.differing = digest
@@ -386,7 +397,9 @@ export class RetainedSync {
       peer.differing = undefined
       const second = this.#settledSecond(peer, digest)
       // A pass with another peer may have removed the difference.
-      if (!this.#agreesBefore(second, digest)) this.#beginPass(peer, second)
+      if (this.#agreesBefore(second, digest)) continue
+      if (peer.needsPass || this.#unexplainedPasses.take(1)) this.#beginPass(peer, second)
+      else this.stats.postponed++
     }
   }
 
@@ -472,6 +485,7 @@ export class RetainedSync {
 
   #setCompared(peer: SyncPeer, untilMs: number): void {
     this.#watermarks.compared(peer.member.nodeId, untilMs)
+    peer.loss.compared(untilMs)
     const own = this.#replica.coverage.current()
     for (const { coverage } of this.#peers.values()) coverage.compare(own)
     if (peer.isCompared) return

@@ -4,6 +4,7 @@ import { RateLimit } from '../../core/rate-limit.ts'
 import type { FramePump } from '../wire/frame-pump.ts'
 import { encodeRetainedFrame, markStep, type RetainedFrame } from '../wire/retained-frame-codec.ts'
 import { entryFrames } from './entry-frames.ts'
+import { LossEvidence } from './loss-evidence.ts'
 import { PeerCoverage } from './peer-coverage.ts'
 import { isInDoubt, type PassContext, type PassPeer, type SyncPass } from './sync-pass.ts'
 import { SyncResponder } from './sync-responder.ts'
@@ -13,12 +14,15 @@ type Request = Extract<RetainedFrame, { type: 'buckets' | 'compare' | 'list' | '
 
 /** With more entries than this, a node runs one pass at a time, because several would transfer the same entries. */
 const CONCURRENT_ENTRIES_MAX = 10_000
+/** The frames that show a pass to be making progress. */
+const RESPONSES = new Set<RetainedFrame['type']>(['checksums', 'have', 'rest', 'page', 'entry', 'large'])
 
 /** The state of anti-entropy with one incarnation of a member, and the responses to its requests. */
 export class SyncPeer implements PassPeer {
   member: Member
   readonly pump: FramePump
   readonly coverage: PeerCoverage
+  readonly loss = new LossEvidence()
   entryCount = 0
   discarded = 0
   /** Rate limit on the anti-entropy passes that the peer requests. */
@@ -56,6 +60,17 @@ export class SyncPeer implements PassPeer {
   /** True if either node has too many entries for concurrent passes. */
   get isLarge(): boolean {
     return Math.max(this.entryCount, this.#context.replica.entryCount) > CONCURRENT_ENTRIES_MAX
+  }
+
+  /** False if messages in transit can explain why the peer's digest differs. */
+  get needsPass(): boolean {
+    return !this.isCompared || this.coverage.knowsBetter || this.loss.exists
+  }
+
+  /** Records the progress of the running pass, if the frame is a response to it. */
+  received(frame: RetainedFrame): void {
+    if (this.pass !== undefined && RESPONSES.has(frame.type))
+      this.pass.respondedAtMs = this.#context.clock.now()
   }
 
   /** True if a pass has made progress within `timeoutMs`. */

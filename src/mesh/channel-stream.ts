@@ -22,6 +22,8 @@ export const nullListener: ChannelStreamListener = {
 /** Sends and receives frames on one channel. Closing is always abrupt: unsent frames are lost. */
 export class ChannelStream {
   readonly writer: FrameWriter
+  /** Includes the bytes of a frame that is still incomplete. */
+  receivedBytes = 0
   readonly #carrier: ChannelCarrier
   readonly #reader: FrameReader
   #listener: ChannelStreamListener
@@ -65,6 +67,7 @@ export class ChannelStream {
 
   #read(chunk: Uint8Array): void {
     if (this.#closed !== undefined) return
+    this.receivedBytes += chunk.length
     const fault = this.#reader.read(chunk)
     if (fault !== undefined) this.close(fault)
   }

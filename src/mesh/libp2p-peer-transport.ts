@@ -10,6 +10,7 @@ import type {
   PeerTransport,
 } from '../../core/ports/peer-transport.ts'
 import type { Random } from '../../core/ports/random.ts'
+import { steppedTimeout } from '../../core/stepped-timeout.ts'
 import { streamCarrier } from './channel-carrier.ts'
 import { ChannelStream, nullListener } from './channel-stream.ts'
 import { channelProtocol, decodeHello, optionalChannel, peerChannels } from './hello-codec.ts'
@@ -36,8 +37,6 @@ export interface Libp2pPeerTransportOptions {
 }
 
 const HEARTBEAT_MS = 1000
-/** A link is closed after this many heartbeat intervals of silence, independently of the peer's lease. */
-const SILENT_BEATS_MAX = 5
 
 type FrameListener = (from: PeerAddress, frame: Uint8Array) => void
 
@@ -68,7 +67,7 @@ export class Libp2pPeerTransport implements PeerTransport {
     this.#components = components
     this.#options = options
     this.#heartbeat = components.clock.repeat(HEARTBEAT_MS, () => {
-      for (const { link } of [...this.#connectors.values()]) link?.beat(SILENT_BEATS_MAX)
+      for (const { link } of [...this.#connectors.values()]) link?.beat()
     })
     this.#linkListener = {
       onUp: link => this.#onUp(link),
@@ -246,7 +245,7 @@ export class Libp2pPeerTransport implements PeerTransport {
 
   /** Handles an inbound stream. Its hello identifies the link that it belongs to. */
   #onStream(channel: PeerChannel, stream: ChannelStream, peerId: string): void {
-    const timeout = this.#components.clock.schedule(HANDSHAKE_TIMEOUT_MS, () =>
+    const timeout = steppedTimeout(this.#components.clock, HANDSHAKE_TIMEOUT_MS, () =>
       stream.close('timed out waiting for the peer’s hello'),
     )
     stream.setListener({

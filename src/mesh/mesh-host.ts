@@ -45,6 +45,11 @@ export interface MeshHostOptions<Pubsub> {
 
 /** Raises libp2p's connection limits, whose defaults drop connections when many members start together. */
 const CONNECTIONS_MAX = 4096
+/**
+ * Time allowed for libp2p's exchanges with an authenticated member, which may be overloaded. Identify is not retried, and gossipsub
+ * depends on it. `PeerConnector` and the link's heartbeat detect a dead connection sooner.
+ */
+const EXCHANGE_TIMEOUT_MS = 60_000
 
 /**
  * A libp2p host, on TCP or a Unix socket, that accepts and dials only cluster members. It does no discovery and persists no state.
@@ -178,10 +183,12 @@ export async function createMeshHost<Pubsub>(options: MeshHostOptions<Pubsub>): 
         maxIncomingPendingConnections: CONNECTIONS_MAX,
         inboundConnectionThreshold: CONNECTIONS_MAX,
         maxParallelDials: CONNECTIONS_MAX,
+        inboundStreamProtocolNegotiationTimeout: EXCHANGE_TIMEOUT_MS,
+        outboundStreamProtocolNegotiationTimeout: EXCHANGE_TIMEOUT_MS,
       },
       // Links have their own heartbeat, and libp2p's monitor throws from its timer on a half-closed connection.
       connectionMonitor: { enabled: false },
-      services: { identify: identify(), pubsub: options.pubsub },
+      services: { identify: identify({ timeout: EXCHANGE_TIMEOUT_MS }), pubsub: options.pubsub },
       logger: silentLogger,
     })
     return new MeshHost(libp2p, gater)

@@ -6,6 +6,7 @@ import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { PeerAddress, PeerChannel } from '../../core/ports/peer-transport.ts'
 import type { Random } from '../../core/ports/random.ts'
+import { steppedTimeout } from '../../core/stepped-timeout.ts'
 import type { ChannelStream } from './channel-stream.ts'
 import { encodeHello, optionalChannel, LINK_WIRE_VERSION, peerChannels, toHex } from './hello-codec.ts'
 import type { Hello } from './hello-codec.ts'
@@ -122,7 +123,7 @@ export class PeerConnector {
     this.#context.stats.dials++
     const attempt: Attempt = {
       controller: new AbortController(),
-      timeout: this.#context.clock.schedule(HANDSHAKE_TIMEOUT_MS, () =>
+      timeout: steppedTimeout(this.#context.clock, HANDSHAKE_TIMEOUT_MS, () =>
         this.#fail(attempt, 'the handshake timed out'),
       ),
     }
@@ -171,7 +172,7 @@ export class PeerConnector {
     })
     this.#link = link
     old?.close('the peer opened a new link')
-    clock.schedule(HANDSHAKE_TIMEOUT_MS, () => {
+    steppedTimeout(clock, HANDSHAKE_TIMEOUT_MS, () => {
       if (!link.isUp) link.close('the handshake timed out')
     })
     return link
@@ -262,7 +263,7 @@ export class PeerConnector {
       if (route.isConnected(this.peer.peerId) || this.#attempt !== undefined) return
       const attempt: Attempt = {
         controller: new AbortController(),
-        timeout: clock.schedule(HANDSHAKE_TIMEOUT_MS, () => this.#endAttempt()),
+        timeout: steppedTimeout(clock, HANDSHAKE_TIMEOUT_MS, () => this.#endAttempt()),
       }
       this.#attempt = attempt
       stats.dials++

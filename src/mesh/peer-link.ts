@@ -30,6 +30,13 @@ export interface PeerLinkOptions {
 const HEARTBEAT = new Uint8Array(0)
 /** Heartbeats use a channel that normally has little traffic. */
 const HEARTBEAT_CHANNEL = 'session'
+/** A link is closed after this many heartbeat intervals of silence, independently of the peer's lease. */
+const SILENT_BEATS_MAX = 5
+/** A peer that resumes after `STALL_BEATS` of silence counts as slow for `SLOW_BEATS`. */
+const STALL_BEATS = 2
+const SLOW_BEATS = 60
+/** Replaces `SILENT_BEATS_MAX` for a slow peer. It closes the link within `limits.retainedUnconfirmedMs`. */
+const SLOW_SILENT_BEATS_MAX = 9
 
 /**
  * One link to a peer: a bidirectional stream per channel, all opened by the same end. The opener sends a hello on every
@@ -47,8 +54,10 @@ export class PeerLink {
   #state: 'handshaking' | 'up' | 'closed' = 'handshaking'
   readonly #options: PeerLinkOptions
   readonly #streams = new Map<PeerChannel, ChannelStream>()
-  #hasReceived = true
+  /** The bytes that all streams had received at the last `beat`. */
+  #receivedBytes = 0
   #silentBeats = 0
+  #slowBeatsLeft = 0
   /** True if `flush` was called since the last `beat`. That indicates traffic, so no heartbeat is needed. */
   #hasSent = false
   #forward: ChannelStream | undefined // cached from the map to avoid a lookup per frame
@@ -125,14 +134,13 @@ export class PeerLink {
   }
 
   /**
-   * Call at a fixed interval. Sends a heartbeat if needed, and closes the link after `silentBeatsMax` calls without a
-   * frame. It counts calls, not time, so that a process resuming from a pause first reads what arrived meanwhile.
+   * Call at a fixed interval. Sends a heartbeat if needed, and closes the link after too many calls without any
+   * input. It counts calls, not time, so that a process resuming from a pause first reads what arrived meanwhile.
    */
-  beat(silentBeatsMax: number): void {
+  beat(): void {
     if (this.#state !== 'up') return
-    this.#silentBeats = this.#hasReceived ? 0 : this.#silentBeats + 1
-    this.#hasReceived = false
-    if (this.#silentBeats >= silentBeatsMax) {
+    this.#countSilence()
+    if (this.#silentBeats >= (this.#slowBeatsLeft > 0 ? SLOW_SILENT_BEATS_MAX : SILENT_BEATS_MAX)) {
       this.close('heartbeat timeout')
       return
     }
@@ -149,8 +157,19 @@ export class PeerLink {
     this.#options.listener.onDown(this, reason, wasUp)
   }
 
+  #countSilence(): void {
+    let receivedBytes = 0
+    for (const stream of this.#streams.values()) receivedBytes += stream.receivedBytes
+    if (receivedBytes === this.#receivedBytes) {
+      this.#silentBeats++
+      return
+    }
+    this.#slowBeatsLeft = this.#silentBeats >= STALL_BEATS ? SLOW_BEATS : Math.max(0, this.#slowBeatsLeft - 1)
+    this.#receivedBytes = receivedBytes
+    this.#silentBeats = 0
+  }
+
   #onFrame(channel: PeerChannel, frame: Uint8Array): void {
-    this.#hasReceived = true
     if (frame.length === 0) return // a heartbeat
     if (this.#state === 'up') this.#options.listener.onFrame(this, channel, frame)
     else this.close('the peer sent a frame before the link was up')

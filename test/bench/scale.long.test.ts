@@ -29,6 +29,9 @@ describe('cluster scenarios of the bench @soak', function () {
     'worker-share',
     'worker-soak',
     'reconnect-tls',
+    'live-fleet-clean',
+    'live-fleet-tls',
+    'live-fleet-kill',
   ])
     it(`${id} passes its checks and reports every metric`, () => measureTiny(id))
 

@@ -5,6 +5,7 @@ import { SimGossipBus } from '../support/simulated/sim-gossip.ts'
 import type { MeshTransport } from '../support/simulated/fault-free-mesh.ts'
 import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
+import { ProcessClock } from '../../sim/world/process-clock.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { TopicHasher } from '../../core/interest-hash.ts'
 import type { Gossip, GossipListener } from '../../core/ports/gossip.ts'
@@ -161,11 +162,16 @@ export class InterestNode {
   /** This node's shared subscriptions, keyed by `$share/<group>/<filter>`. */
   readonly groups = new Map<string, LocalGroup>()
   readonly exchange: InterestExchange
+  /** Runs the exchange's timers. */
+  readonly clock: ProcessClock
   readonly #bus: SimGossip
   readonly #world: InterestWorld
 
   constructor(world: InterestWorld, nodeId: NodeId, incarnation: Incarnation, filters: readonly string[]) {
     this.#world = world
+    this.clock = new ProcessClock(world.clock, 0, error => {
+      throw error
+    })
     this.transport = world.network.transport(nodeId)
     this.address = { nodeId, incarnation, ...this.transport.self }
     this.#bus = world.bus.member(this.address.peerId)
@@ -176,7 +182,7 @@ export class InterestNode {
         transport: this.transport,
         local: { filters: () => [...this.filters] },
         remote: this.index,
-        clock: world.clock,
+        clock: this.clock,
         logger: this.logger,
       },
       {

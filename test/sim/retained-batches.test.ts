@@ -226,6 +226,24 @@ describe('batches of retained messages', function () {
     assert.deepEqual([await stage.valueOn(2, 't'), stage.broker(0).retainedBatches.stats.batches], ['new', 0])
   })
 
+  it('continue while every member is lagging, also after a pause in publishing', async () => {
+    await startWithPending({ nodes: 4 })
+    const { forwarder, retainedBatches } = stage.broker(0)
+    const peers = ['node-1', 'node-2', 'node-3']
+    for (const peer of peers) stage.world.conditions.slow(peer, 'node-0', 2500)
+    // Every member gets these at once, and is late in accepting them.
+    stage.world.clock.repeat(200, () =>
+      stage.broker(0).mqtt.publications.publish(brokerMessage('$all', 'x', 1, true)),
+    )
+    await stage.pass(8000)
+    assert(!peers.some(peer => forwarder.peers.isResponsive(peer)))
+    const before = retainedBatches.stats.messages
+    await stage.publish(0, 't', 'newer')
+    await stage.pass(3000)
+    assert.equal(retainedBatches.stats.messages - before, 2)
+    for (const node of [1, 2, 3]) assert.equal(await stage.valueOn(node, 't'), 'newer')
+  })
+
   it('do not delay publishers for a paused member, and take bounded memory', async () => {
     await startWithPending()
     stage.world.node('node-2').stop()

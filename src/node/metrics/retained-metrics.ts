@@ -70,6 +70,11 @@ export function retainedMetrics({
       () => compared.passes,
     ),
     counter(
+      'comparisons_postponed',
+      'Differing checksums that started no comparison, because messages in transit could explain them.',
+      () => compared.postponed,
+    ),
+    counter(
       'repaired',
       'Retained messages updated on this node by a comparison with another node.',
       () => compared.repaired,

@@ -7,6 +7,8 @@ import { featuresWithout } from '../../support/peer-features.ts'
 import { FaultFreeMesh } from '../../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { limits } from '../../../core/limits.ts'
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import { SETTLED_MS } from '../../../routing/retained/retained-sync.ts'
 import { until } from '../../contract/harness.ts'
 import { defaultOptions } from '../../mqtt/support/mqtt-harness.ts'
 import { DIGEST_MS, meet, NOW_MS, RetainedNode as Node } from '../support/retained-node.ts'
@@ -43,6 +45,69 @@ describe('retained message synchronization', () => {
     for (const node of nodes) {
       assert.deepEqual(node.contents, { x: 'second', 'only/b': 'b', 'only/c': 'c' })
     }
+  })
+
+  describe('while every node publishes', () => {
+    const passes = (): number => nodes.reduce((sum, { sync }) => sum + sync.stats.passes, 0)
+    let transitMs: number
+
+    beforeEach(async () => {
+      start(4)
+      transitMs = 6000
+      clock.repeat(1000, () => {
+        for (const node of nodes) {
+          const topic = `${node.nodeId}/${clock.now()}`
+          node.publish(topic, 'x')
+          node.messages.complete(topic, entry =>
+            clock.schedule(transitMs, () => {
+              for (const other of nodes) if (other !== node) other.messages.apply(entry as RetainedEntry)
+            }),
+          )
+        }
+      })
+      await advance(20_500)
+    })
+
+    it('compares once a minute if messages are merely delayed, which still repairs a hidden loss', async () => {
+      const [a, b, c, d] = nodes as [Node, Node, Node, Node]
+      const before = passes()
+      a.publish('lost', 'x', undefined, [b, c])
+      await advance(60_000)
+      assert.equal(passes() - before, nodes.length)
+      assert(a.sync.stats.postponed > 0)
+      assert(d.holds('lost'))
+    })
+
+    it('repairs a loss within ten seconds of a crash, and then backs off again', async () => {
+      const [a, b, c, d] = nodes as [Node, Node, Node, Node]
+      d.publish('lost', 'x', undefined, [a])
+      nodes.pop()?.kill()
+      meet(nodes)
+      await advance(10_000)
+      assert(b.holds('lost') && c.holds('lost'))
+      const before = passes()
+      await advance(20_000)
+      assert.equal(passes(), before)
+    })
+
+    it('fetches the messages of an unlinked member from its other peers', async () => {
+      const [a, b, c, d] = nodes as [Node, Node, Node, Node]
+      a.transport.setMembers(
+        [b, c].map(({ nodeId, incarnation, transport }) => ({ nodeId, incarnation, ...transport.self })),
+      )
+      await advance(10_000)
+      d.publish('lost', 'x', undefined, [b, c])
+      await advance(10_000)
+      assert(a.holds('lost'))
+    })
+
+    it('repairs a loss that two digests in a row show', async () => {
+      transitMs = 0
+      await advance(10_000)
+      nodes[0]?.publish('lost', 'x')
+      await advance(SETTLED_MS + 2 * DIGEST_MS)
+      assert(nodes.every(node => node.holds('lost')))
+    })
   })
 
   it('propagates an erasure without offering it to subscribers', async () => {

@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict'
+import { InterestWorld, type InterestNode } from './interest-harness.ts'
+
+describe('InterestExchange with slow nodes', () => {
+  let world: InterestWorld
+  let a: InterestNode, b: InterestNode, c: InterestNode
+
+  beforeEach(async () => {
+    world = new InterestWorld()
+    a = world.join('node-a', 1, ['old'])
+    b = world.join('node-b', 2)
+    c = world.join('node-c', 3)
+    await world.advance(100)
+  })
+
+  /** Delays the frames that the node sends, until the returned function is called. */
+  function delayOutput({ transport }: InterestNode, delayMs: number): () => void {
+    const send = transport.send.bind(transport)
+    transport.send = (to, channel, frame) => {
+      const copy = Uint8Array.from(frame)
+      world.clock.schedule(delayMs, () => send(to, channel, copy))
+      return true
+    }
+    return () => void (transport.send = send)
+  }
+
+  async function subscribeOften(): Promise<void> {
+    for (let count = 0; count < 20; count++) {
+      a.subscribe(`t/${world.clock.now()}`)
+      await world.advance(50)
+    }
+  }
+
+  it('pulls once, and keeps the link, if the response takes long', async () => {
+    delayOutput(b, 8000)
+    const { repairsSent } = a.exchange.stats
+    b.exchange.markStale()
+    a.subscribe('new')
+    await world.advance(20_000)
+    assert.deepEqual([a.exchange.stats.repairsSent - repairsSent, b.exchange.stats.rejected], [1, 0])
+    assert.deepEqual(b.seen('node-a'), a.wanted)
+  })
+
+  it('does not repair while its own long event loop turns delay a gossiped delta', async () => {
+    b.gossip.loses = (message, from) => {
+      b.gossip.loses = () => false
+      const copy = message.slice()
+      world.clock.schedule(3500, () => b.gossip.forge(copy, from))
+      return true
+    }
+    for (let turn = 0; turn < 5; turn++) {
+      b.clock.stop()
+      a.subscribe(`t/${turn}`)
+      await world.advance(1000)
+      b.clock.continue()
+      await world.advance(1)
+    }
+    await world.advance(2000)
+    assert.deepEqual([b.seen('node-a'), b.logger.lines], [a.wanted, []])
+  })
+
+  it('streams deltas while most peers acknowledge slowly, and gossips again afterwards', async () => {
+    const { stats } = a.exchange
+    const restoreB = delayOutput(b, 500)
+    await subscribeOften()
+    assert.equal(stats.deltasStreamed, 0)
+    const restoreC = delayOutput(c, 500)
+    await subscribeOften()
+    const { deltasSent } = stats
+    await subscribeOften()
+    assert.deepEqual([stats.deltasSent, c.seen('node-a')], [deltasSent, a.wanted])
+    restoreB()
+    restoreC()
+    await world.advance(11_000)
+    await subscribeOften()
+    assert.equal(stats.deltasSent, deltasSent + 20)
+  })
+})
