@@ -6,9 +6,4 @@ export interface LoadShedding {
   backgroundTurn(): Promise<void>
   /** Briefly slows background work, even without overload, because a client is waiting for foreground work. */
   noteUrgentWork(): void
-  /**
-   * Returns false if the CONNECT must wait. The caller must then retry when `continueReading` is called. `isPipelined` is true if further
-   * packets arrived with the CONNECT.
-   */
-  admitsConnect(client: { continueReading(): void }, isPipelined?: boolean): boolean
 }

@@ -14,6 +14,7 @@ import type { ByteStream } from '../../core/ports/byte-stream.ts'
 import { AcceptBatch } from './accept-batch.ts'
 import { afterProxyHeader } from './behind-proxy.ts'
 import { ConnectionLimit } from './connection-limit.ts'
+import { afterAdmission } from './handshake-admission.ts'
 import { NativeTls } from './native/native-tls.ts'
 import { withDescriptorReserve } from './open-files.ts'
 import { CertificateScreen, screenCertificates } from './peer-certificate.ts'
@@ -40,6 +41,9 @@ const PORT_KEYS = {
   ws: 'mqtt.ws.port',
   wss: 'mqtt.wss.port',
 } as const
+
+/** Keeps the native engine's threads busy. Further handshakes wait in admission control, which can serve the newest first. */
+const NATIVE_QUEUE_LENGTH = 128
 
 /**
  * Servers that have been closed. `server.listening` cannot tell: a server whose connections are handed over never
@@ -118,10 +122,11 @@ async function bind(
   options: ListenerOptions,
   components: ListenerComponents,
   limit = new ConnectionLimit(options.connectionsMax, components),
+  isEngineBusy?: () => boolean,
 ): Promise<Listener> {
-  const { protocol, proxies = [] } = options
+  const { protocol } = options
   const { clock, logger } = components
-  screenConnections(server, proxies, limit, components)
+  screenConnections(server, options, limit, components, isEngineBusy)
   const address = await open(server, options, components)
   const url = `${protocol}://${address}`
   if (!socketInternals.areAvailable)
@@ -171,22 +176,25 @@ async function open(
   return `${host.includes(':') ? `[${host}]` : host}:${port}`
 }
 
-/** Enforces the limit and the descriptor reserve, and reads any PROXY header, before the server's own handlers run. */
+/** Enforces the limit and the descriptor reserve, reads any PROXY header and awaits admission, before the server's own handlers run. */
 function screenConnections(
   server: Server,
-  proxies: readonly string[],
+  { protocol, proxies = [] }: ListenerOptions,
   limit: ConnectionLimit,
   components: ListenerComponents,
+  isEngineBusy: (() => boolean) | undefined,
 ): void {
   const listeners = server.listeners('connection')
   const serve = (socket: Socket): void => {
     if (closedServers.has(server)) socket.destroy()
     else for (const listener of listeners) listener.call(server, socket)
   }
-  const screen = withDescriptorReserve(components, afterProxyHeader(proxies, components, serve))
+  const admit = protocol === 'mqtt' ? serve : afterAdmission(components, serve, isEngineBusy)
+  const screen = withDescriptorReserve(components, afterProxyHeader(proxies, components, admit))
   server.removeAllListeners('connection')
   server.on('connection', socket => {
     components.clock.coalescing?.onAccepted()
+    components.admission?.noteAccepted(components.handed?.hasMore === true)
     if (limit.admit(socket)) screen(socket)
   })
 }
@@ -219,7 +227,8 @@ async function bindTls(
     acceptNative && NativeTls.attach({ server, components, limit, screen, ticketKeys, accept: acceptNative })
   const native = typeof attached === 'string' ? undefined : attached
   native?.configure(loaded)
-  const listener = await bind(server, options, components, limit)
+  const isEngineBusy = native && (() => native.dispatcher.engine.queuedHandshakes() >= NATIVE_QUEUE_LENGTH)
+  const listener = await bind(server, options, components, limit, isEngineBusy)
   // Prepended, so that an HTTPS server does not try to send an HTTP response first.
   server.prependListener('tlsClientError', (error, socket) => {
     const { cause, connection } = tlsFailure(error, socket)

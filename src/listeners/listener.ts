@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net'
 import type { ConnectionEndLog } from '../../core/logging/connection-end-log.ts'
+import type { Admission } from '../../core/ports/admission.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { WorkerTickets } from './ticket-keys.ts'
@@ -55,6 +56,8 @@ export interface ListenerComponents {
   readonly logger: Logger
   /** Records connections that end before they reach the MQTT layer. */
   readonly ended: Pick<ConnectionEndLog, 'note'>
+  /** Without it, every handshake begins at once. */
+  readonly admission?: Admission | undefined
   /** The connections that the primary process hands over; set only in a worker. */
   readonly handed?: HandedSockets | undefined
 }
@@ -80,6 +83,8 @@ export interface Listener {
 
 /** Connections that the primary process accepted and hands over to this worker. */
 export interface HandedSockets extends WorkerTickets {
+  /** True if further connections were waiting in the primary process when it sent the latest one. */
+  readonly hasMore: boolean
   /** `listener` is a `listenerKey`. Bytes that the primary process has read are back in the socket's read buffer. */
   onSocket(listener: string, take: (socket: Socket) => void): void
 }

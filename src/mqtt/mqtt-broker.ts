@@ -38,7 +38,7 @@ export type MqttPorts = Pick<
   | 'random'
   | 'logger'
   | 'room'
-  | 'shedding'
+  | 'admission'
   | 'router'
   | 'ownership'
   | 'index'

@@ -4,7 +4,7 @@ import type { BanCandidate } from '../../core/ports/operator/bans.ts'
 import type { ClientEvents } from '../../core/ports/operator/client-events.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
-import type { LoadShedding } from '../../core/ports/load-shedding.ts'
+import type { Admission } from '../../core/ports/admission.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { ClientId } from '../../core/ids.ts'
 import type { Random } from '../../core/ports/random.ts'
@@ -52,7 +52,7 @@ export interface MqttServices {
   readonly random: Random
   readonly logger: Logger
   readonly room: Capacity
-  readonly shedding?: Pick<LoadShedding, 'admitsConnect'> | undefined
+  readonly admission?: Pick<Admission, 'admitsConnect' | 'paceClose'> | undefined
   readonly ownership: SessionOwnership
   readonly journal: SessionJournal
   readonly index: LocalIndex

@@ -11,6 +11,7 @@ import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
 import type { Gossip } from '../../core/ports/gossip.ts'
 import type { LeaseStandby } from '../../core/ports/lease-standby.ts'
+import type { Admission } from '../../core/ports/admission.ts'
 import type { LoadShedding } from '../../core/ports/load-shedding.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
@@ -41,6 +42,7 @@ export interface BrokerPorts {
   /** Returns the workers beyond `node.workers` that have data and have not started yet, so that their sessions cannot be resumed. */
   readonly awaitedWorkers?: (() => readonly NodeId[]) | undefined
   readonly shedding?: LoadShedding | undefined
+  readonly admission?: Admission | undefined
   readonly store: Store
   readonly integrity: StoreIntegrity
   readonly journal: SessionJournal

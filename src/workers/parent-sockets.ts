@@ -8,6 +8,7 @@ export class ParentSockets implements HandedSockets {
   readonly workerIndex: number
   /** Private to this worker until the primary process sends the shared secret, which precedes the first socket. */
   secret: Uint8Array = randomBytes(32)
+  hasMore = false
   readonly #notifyParent: (message: FromNodeProcess) => void
   readonly #handlers = new Map<string, (socket: Socket) => void>()
   readonly #secretListeners: (() => void)[] = []
@@ -44,7 +45,8 @@ export class ParentSockets implements HandedSockets {
     for (const listener of this.#secretListeners) listener()
   }
 
-  #receive({ listener, read, ticketIssuer = this.workerIndex }: HandedClient, socket: Socket): void {
+  #receive({ listener, read, hasMore, ticketIssuer = this.workerIndex }: HandedClient, socket: Socket): void {
+    this.hasMore = hasMore
     if (read.length > 0) socket.unshift(read)
     if (ticketIssuer !== this.workerIndex) this.#otherIssuers.set(socket, ticketIssuer)
     const take = this.#handlers.get(listener)

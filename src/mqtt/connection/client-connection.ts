@@ -193,11 +193,11 @@ export class ClientConnection
   }
 
   onEnd(): void {
-    this.#endInput(undefined, true)
+    this.#paceEndOfInput(undefined, true)
   }
 
   onClose(error: string | undefined): void {
-    if (this.state !== 'closed') this.#endInput(error, false)
+    if (this.state !== 'closed') this.#paceEndOfInput(error, false)
   }
 
   /** Applies the negotiated terms. Called after CONNACK has been queued. */
@@ -320,6 +320,7 @@ export class ClientConnection
   /** Closes a connection that was not established within the CONNECT timeout. */
   abandon(): void {
     if (this.state === 'claiming') this.abort('unavailable', 'timed out claiming the session')
+    else if (!this.#isReading) this.abort('unavailable', 'the CONNECT timed out waiting for admission')
     else if (this.#hasReceived) this.abort('bad-packet', 'no complete CONNECT in time')
     else this.abort('silent', 'no CONNECT in time')
   }
@@ -392,6 +393,13 @@ export class ClientConnection
     this.throttle.stop()
     if (mayPublish) this.continueReading()
     if (backlog.hasNormalDisconnect && this.state !== 'closed') this.leave(false)
+  }
+
+  #paceEndOfInput(error: string | undefined, isWritable: boolean): void {
+    const { admission } = this.services
+    // A client that is still connecting is closed at once, so that no further work is spent on it.
+    if (admission === undefined || this.state !== 'connected') this.#endInput(error, isWritable)
+    else admission.paceClose(() => this.#endInput(error, isWritable))
   }
 
   #endInput(error: string | undefined, isWritable: boolean): void {

@@ -31,6 +31,7 @@ export type ConnectingConnection = ClaimingConnection &
     readonly openedAtMs: number
     readonly services: Pick<
       ConnectionServices,
+      | 'admission'
       | 'bans'
       | 'connectLimits'
       | 'connectMemory'
@@ -39,7 +40,6 @@ export type ConnectingConnection = ClaimingConnection &
       | 'refused'
       | 'router'
       | 'sessions'
-      | 'shedding'
       | 'stats'
     >
   }
@@ -60,7 +60,7 @@ type Request = ConnectRequest & { readonly connection: ConnectingConnection }
 export function handleConnect(
   connection: ConnectingConnection,
   packet: ConnectPacket,
-  isPipelined: boolean,
+  isFollowedByPublish: boolean,
 ): SinkAction {
   connection.version = packet.version
   connection.isBridge = packet.isBridge
@@ -71,7 +71,9 @@ export function handleConnect(
     connection.awaitWake()
     return 'retry'
   }
-  if (services.shedding?.admitsConnect(connection, isPipelined) === false) return 'retry'
+  // A device may publish and close without awaiting CONNACK, and a close discards a waiting CONNECT.
+  const mayWait = !isFollowedByPublish && connection.stream.isInProcess !== true
+  if (services.admission?.admitsConnect(connection, packet.clientId, mayWait) === false) return 'retry'
   services.stats.connectsReceived++
   const refuse = (reasonCode: number, detail: string, options: RefusalOptions = {}): SinkAction => {
     const { inLog = detail, ...properties } = options

@@ -1,5 +1,5 @@
 import { malformed, protocolError, reason } from '../reason-codes.ts'
-import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
+import { containsPublish, isPadded, type SinkAction } from '../wire/packet-framer.ts'
 import { decodeConnect, versionOfConnect } from '../wire/connect-decoder.ts'
 import { decodeControl } from '../wire/control-decoder.ts'
 import { pingresp } from '../wire/control-encoder.ts'
@@ -123,7 +123,9 @@ function receiveConnect(
   const { connectMemory } = connection.services
   const fault =
     headerFault(bytes, start, bodyStart, packet.version) ?? connectMemory.hold(connection, end - start)
-  return fault === undefined ? handleConnect(connection, packet, end < bytes.length) : fail(connection, fault)
+  return fault === undefined
+    ? handleConnect(connection, packet, containsPublish(bytes, end))
+    : fail(connection, fault)
 }
 
 /** A 3.1.1 CONNACK with return code 1, "unacceptable protocol version". */

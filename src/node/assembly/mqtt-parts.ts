@@ -56,7 +56,7 @@ export function assembleMqtt(
     {
       ...{ events, clock, timeline, random, logger, room, journal, router, forwarder, bans, links },
       interest: links.tap(interest),
-      shedding: ports.shedding,
+      admission: ports.admission,
       retainedJournal: ports.retainedJournal,
       retainedPayloads: retainedPlacement,
       access: ports.access,

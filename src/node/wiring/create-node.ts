@@ -118,9 +118,9 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
 
 async function openListeners(
   { config, components, ports: { clock, logger }, closers }: Startup,
-  { broker, listeners }: OpenBroker,
+  { broker, listeners, admission }: OpenBroker,
 ): Promise<TlsEngines> {
-  const ports = { clock, logger, ended: broker.mqtt.ended, handed: components.worker?.sockets }
+  const ports = { clock, logger, admission, ended: broker.mqtt.ended, handed: components.worker?.sockets }
   const workers = components.worker?.workers ?? [config.node.id]
   const tlsEngines = new TlsEngines(workers[0] === config.node.id ? logger : undefined, workers.length)
   for (const options of listenerOptions(config)) {

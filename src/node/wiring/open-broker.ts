@@ -15,6 +15,7 @@ import { meshMetrics } from '../../mesh/mesh-metrics.ts'
 import type { OtlpSpanExporter } from '../../observability/otlp-span-exporter.ts'
 import { compileRules } from '../../rules/pipeline/rule-set.ts'
 import { Webhooks } from '../../webhooks/webhooks.ts'
+import { AdmissionControl } from '../admission/admission-control.ts'
 import { BrokerNode } from '../broker-node.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
 import { webhookLossFile } from '../data-dir.ts'
@@ -31,6 +32,7 @@ import type { UserStores } from './user-stores.ts'
 
 export interface OpenBroker {
   readonly broker: BrokerNode
+  readonly admission: AdmissionControl
   readonly directory: BrokerDirectory
   readonly mesh: Mesh
   readonly replication: NodeReplication | undefined
@@ -60,7 +62,8 @@ export async function openBroker(
 
   const { worker } = components
   const options = { ...brokerOptions(config), ...identity, ...(worker && { workers: worker.workers }) }
-  const shedding = new LoadShedder({ clock, logger })
+  const admission = new AdmissionControl(ports)
+  const shedding = new LoadShedder(clock, admission)
   closers.add(() => shedding.stop())
   const shared = { ...ports, room, integrity, shedding, ...coordination }
   let replication: NodeReplication | undefined
@@ -89,7 +92,7 @@ export async function openBroker(
   const listeners: Listener[] = []
   const broker: BrokerNode = new BrokerNode(
     {
-      ...{ ...shared, ...journals, restartNotice, leaseStandby, events, access, users },
+      ...{ ...shared, ...journals, restartNotice, leaseStandby, events, access, users, admission },
       ...{ replication: replication?.storeReplication, promotedReplicas: replication?.promotedReplicas },
       ...{ transport: mesh.transport, gossip: mesh.gossip, requests: mesh.questions },
       ...(spanExporter && { spanExporter }),
@@ -121,6 +124,7 @@ export async function openBroker(
   closers.add(() => messaging.close())
   return {
     broker,
+    admission,
     directory: broker.features.directory as BrokerDirectory,
     mesh,
     replication,

@@ -115,7 +115,7 @@ async function run(
   )
   await room.start()
   closers.add(() => room.stop())
-  const shedding = new LoadShedder({ clock, logger })
+  const shedding = new LoadShedder(clock)
   closers.add(() => shedding.stop())
   const etcd = await connectEtcd(config, ports)
   closers.add(() => etcd.close())

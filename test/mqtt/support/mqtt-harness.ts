@@ -1,5 +1,5 @@
 import type { IConnectPacket } from 'mqtt-packet'
-import type { LoadShedding } from '../../../core/ports/load-shedding.ts'
+import type { Admission } from '../../../core/ports/admission.ts'
 import type { LogFields } from '../../../core/ports/logger.ts'
 import type { ClientId, FencingToken } from '../../../core/ids.ts'
 import type { Acceptance, AppliedLevel, Forwarder, RouteBarrier } from '../../../core/ports/routing.ts'
@@ -203,7 +203,7 @@ export class MqttHarness {
   readonly events: ClientEvent[] = []
   /** The node's free capacity, which the test controls. */
   readonly room = { ...unlimitedCapacity }
-  shedding: LoadShedding | undefined
+  admission: Admission | undefined
   readonly journal: StoreSessionJournal
   readonly broker: MqttBroker
 
@@ -225,7 +225,10 @@ export class MqttHarness {
           info: (message, fields) => void this.infos.push({ message, fields }),
         },
         room: this.room,
-        shedding: { admitsConnect: client => this.shedding?.admitsConnect(client) ?? true },
+        admission: {
+          admitsConnect: (...request) => this.admission?.admitsConnect(...request) ?? true,
+          paceClose: close => (this.admission === undefined ? close() : this.admission.paceClose(close)),
+        },
         events: { record: event => void this.events.push(event) },
         journal: this.journal,
         retainedJournal: new StoreRetainedJournal(writer),

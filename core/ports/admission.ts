@@ -1,0 +1,35 @@
+/** A handshake or a CONNECT that waits for admission. At most one of `start` and `reject` is called, and neither once `hasLeft` is true. */
+export interface Applicant {
+  hasLeft(): boolean
+  /** True while other threads, which would do the work, are fully loaded. */
+  isBlocked?(): boolean
+  start(): void
+  /** Closes the connection, because it has waited too long or too many are waiting. */
+  reject(detail: string): void
+}
+
+export interface ConnectingClient {
+  readonly state: string
+  readonly stream: { readonly localPort?: number | undefined }
+  continueReading(): void
+  abort(cause: 'unavailable', detail: string): void
+}
+
+/**
+ * Limits the work that arriving and departing clients cause in one event loop turn.
+ *
+ * Ordering: closes keep their order, and so do CONNECTs with the same client id. Loss: a handshake or CONNECT may be rejected; a close is
+ * only delayed.
+ */
+export interface Admission {
+  /** Call for each accepted connection. `hasMore` is true if the primary process holds further connections for this worker. */
+  noteAccepted(hasMore: boolean): void
+  /** Returns false if the handshake must go through `enqueue`. */
+  admitsHandshake(): boolean
+  /** Applicants with the same `queueKey` share a queue. Queues are served round-robin. */
+  enqueue(queueKey: unknown, applicant: Applicant): void
+  /** Returns false if the CONNECT must wait, and be retried when `continueReading` is called. Always true unless `mayWait`. */
+  admitsConnect(client: ConnectingClient, clientId: string, mayWait: boolean): boolean
+  /** Runs `close`, which handles the loss of an established connection, now or in a later turn. */
+  paceClose(close: () => void): void
+}

@@ -1,0 +1,219 @@
+/**
+ * Admission control for handshakes, CONNECTs and closes; see "Admission control" in docs/design/DECISIONS.md.
+ *
+ * It limits the work that starts in each event loop turn, not the work in progress, so a client that waits for the network or for another
+ * service delays no other client.
+ */
+import type { Admission, Applicant, ConnectingClient } from '../../../core/ports/admission.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { Logger } from '../../../core/ports/logger.ts'
+import { AcceptBacklog } from './accept-backlog.ts'
+import { AdmissionQueues, DELAYED_WAIT_MS, OVERLOAD_WAIT_MS } from './admission-queues.ts'
+
+const STARTS_PER_TURN_MIN = 4
+const STARTS_PER_TURN_MAX = 128
+/** A longer turn halves the starts per turn. Most of a client's cost, such as its subscriptions, arises in the turns after its start. */
+const LONG_TURN_MS = 100
+/** The time in each turn for starting queued work. */
+const SLICE_MS = 10
+/** An older accept backlog is moved into the queues, where departures are noticed and the newest clients can be reached. */
+const BACKLOG_AGE_MS_MAX = 250
+/** The time between slices that is reserved for emptying such a backlog, which needs short turns. */
+const ACCEPT_MS = 20
+const CLOSES_PER_TURN = 128
+const AFTER_STALL_MS = 500
+/** Applies while progress depends on another thread or process. */
+const POLL_INTERVAL_MS = 1
+const WARNING_INTERVAL_MS = 60_000
+
+export interface AdmissionPorts {
+  readonly clock: Pick<Clock, 'now' | 'defer' | 'schedule'>
+  readonly logger: Logger
+}
+
+export class AdmissionControl implements Admission {
+  readonly #clock: AdmissionPorts['clock']
+  readonly #logger: Logger
+  readonly #backlog = new AcceptBacklog()
+  readonly #queues = new AdmissionQueues(applicant => this.#forget(applicant))
+  /** This turn's applicants. They start after the next poll for I/O at the earliest, which reveals a close that follows their input. */
+  readonly #arrivals: { readonly queueKey: unknown; readonly applicant: Applicant }[] = []
+  readonly #connectsById = new Map<string, WaitingConnect>()
+  readonly #closes: (() => void)[] = []
+  /** The client whose CONNECT is being retried. */
+  #resuming: ConnectingClient | undefined
+  #startsPerTurn = STARTS_PER_TURN_MAX
+  #startsInTurn = 0
+  #closesInTurn = 0
+  /** Undefined unless `#endTurn` is scheduled. */
+  #turnStartMs: number | undefined
+  #sliceStartMs: number | undefined
+  #sliceEndMs = -Infinity
+  #stalledAtMs = -Infinity
+  #warnedAtMs = -Infinity
+  /** True if all new work is queued. */
+  #isCongested = false
+  #isOverloaded = false
+
+  constructor({ clock, logger }: AdmissionPorts) {
+    this.#clock = clock
+    this.#logger = logger
+  }
+
+  get isOverloaded(): boolean {
+    return this.#isOverloaded
+  }
+
+  get delayedCount(): number {
+    return this.#queues.delayedCount
+  }
+
+  /** Reports that the event loop was blocked for so long that clients may have given up. */
+  noteStall(): void {
+    this.#stalledAtMs = this.#clock.now()
+  }
+
+  noteAccepted(hasMore: boolean): void {
+    this.#backlog.noteAccepted(this.#clock.now(), hasMore)
+    this.#watchTurn()
+  }
+
+  admitsHandshake(): boolean {
+    return this.#tryStart()
+  }
+
+  enqueue(queueKey: unknown, applicant: Applicant): void {
+    this.#arrivals.push({ queueKey, applicant })
+    this.#watchTurn()
+  }
+
+  admitsConnect(client: ConnectingClient, clientId: string, mayWait: boolean): boolean {
+    if (client === this.#resuming) return true
+    const earlier = this.#connectsById.get(clientId)
+    if (earlier?.client === client) return false
+    // If the earlier CONNECT started second, it would take over the client's newer connection.
+    if (earlier?.hasLeft() === false) earlier.start()
+    if (this.#tryStart() || !mayWait) return true
+    const waiting = new WaitingConnect(client, clientId, this.#resume)
+    if (clientId !== '') this.#connectsById.set(clientId, waiting)
+    this.enqueue(client.stream.localPort, waiting)
+    return false
+  }
+
+  paceClose(close: () => void): void {
+    this.#watchTurn()
+    if (this.#closes.length === 0 && this.#closesInTurn++ < CLOSES_PER_TURN) close()
+    else this.#closes.push(close)
+  }
+
+  #tryStart(): boolean {
+    if (this.#isCongested || this.#startsInTurn >= this.#startsPerTurn) return false
+    if (this.#clock.now() - this.#stalledAtMs < AFTER_STALL_MS) return false
+    this.#startsInTurn++
+    this.#watchTurn()
+    return true
+  }
+
+  readonly #resume = (client: ConnectingClient): void => {
+    this.#resuming = client
+    client.continueReading()
+    this.#resuming = undefined
+  }
+
+  #forget(applicant: Applicant): void {
+    if (applicant instanceof WaitingConnect && this.#connectsById.get(applicant.clientId) === applicant)
+      this.#connectsById.delete(applicant.clientId)
+  }
+
+  #watchTurn(): void {
+    if (this.#turnStartMs !== undefined) return
+    this.#turnStartMs = this.#clock.now()
+    this.#clock.defer(this.#endTurn)
+  }
+
+  readonly #endTurn = (): void => {
+    const nowMs = this.#clock.now()
+    this.#adaptStartsPerTurn(nowMs - (this.#turnStartMs ?? nowMs))
+    if (this.#sliceStartMs !== undefined) this.#sliceEndMs = nowMs
+    this.#sliceStartMs = undefined
+    this.#turnStartMs = nowMs
+    this.#startsInTurn = this.#closesInTurn = 0
+    for (const close of this.#closes.splice(0, CLOSES_PER_TURN)) close()
+    this.#queues.prune(nowMs)
+    for (const { queueKey, applicant } of this.#arrivals.splice(0))
+      this.#queues.add(queueKey, applicant, nowMs)
+    const hasAccepted = this.#backlog.endTurn(nowMs)
+    this.#assessLoad(nowMs)
+    const hasSlice = this.#scheduleSlice(nowMs)
+    if (hasSlice || hasAccepted || this.#closes.length > 0) this.#clock.defer(this.#endTurn)
+    else if (this.#queues.size === 0 && this.#backlog.isEmpty) this.#turnStartMs = undefined
+    else this.#clock.schedule(POLL_INTERVAL_MS, this.#endTurn)
+  }
+
+  #adaptStartsPerTurn(turnMs: number): void {
+    if (turnMs > LONG_TURN_MS)
+      this.#startsPerTurn = Math.max(STARTS_PER_TURN_MIN, Math.floor(this.#startsPerTurn / 2))
+    else if (this.#startsInTurn >= this.#startsPerTurn)
+      this.#startsPerTurn = Math.min(STARTS_PER_TURN_MAX, this.#startsPerTurn + 1)
+  }
+
+  #assessLoad(nowMs: number): void {
+    const waitMs = this.#queues.longestWaitMs(nowMs)
+    const backlogMs = this.#backlog.ageMs(nowMs)
+    this.#isCongested = waitMs >= DELAYED_WAIT_MS || backlogMs >= BACKLOG_AGE_MS_MAX
+    this.#isOverloaded = Math.max(waitMs, backlogMs) >= OVERLOAD_WAIT_MS
+    if (!this.#isOverloaded || nowMs - this.#warnedAtMs < WARNING_INTERVAL_MS) return
+    this.#warnedAtMs = nowMs
+    this.#logger.warn('the node is overloaded and delays new connections; give it more CPU, or add nodes', {
+      event: 'node.overloaded',
+      waiting: this.#queues.size,
+    })
+  }
+
+  /** Returns false if the next turn starts no queued work. */
+  #scheduleSlice(nowMs: number): boolean {
+    if (this.#queues.size === 0 || !this.#queues.hasStartable) return false
+    if (this.#backlog.ageMs(nowMs) >= BACKLOG_AGE_MS_MAX && nowMs - this.#sliceEndMs < ACCEPT_MS) return false
+    // One task each, because Node's TLS processes a ClientHello only after the task that passed it on.
+    for (let left = Math.min(this.#startsPerTurn, this.#queues.size); left > 0; left--)
+      this.#clock.defer(this.#startNext)
+    return true
+  }
+
+  readonly #startNext = (): void => {
+    const nowMs = this.#clock.now()
+    this.#sliceStartMs ??= nowMs
+    if (nowMs - this.#sliceStartMs >= SLICE_MS) return
+    const applicant = this.#queues.take(nowMs)
+    if (applicant === undefined) return
+    this.#startsInTurn++
+    applicant.start()
+  }
+}
+
+class WaitingConnect implements Applicant {
+  /** Undefined once the CONNECT has started. */
+  client: ConnectingClient | undefined
+  readonly clientId: string
+  readonly #resume: (client: ConnectingClient) => void
+
+  constructor(client: ConnectingClient, clientId: string, resume: (client: ConnectingClient) => void) {
+    this.client = client
+    this.clientId = clientId
+    this.#resume = resume
+  }
+
+  hasLeft(): boolean {
+    return this.client === undefined || this.client.state === 'closed'
+  }
+
+  start(): void {
+    const { client } = this
+    this.client = undefined
+    if (client !== undefined) this.#resume(client)
+  }
+
+  reject(detail: string): void {
+    this.client?.abort('unavailable', detail)
+  }
+}

@@ -1,0 +1,198 @@
+import assert from 'node:assert/strict'
+import { generate, type Packet } from 'mqtt-packet'
+import type { Applicant } from '../../core/ports/admission.ts'
+import { AdmissionControl } from '../../src/node/admission/admission-control.ts'
+import type { MemoryClient } from '../mqtt/support/memory-stream.ts'
+import { MqttHarness } from '../mqtt/support/mqtt-harness.ts'
+import { silentLogger } from '../support/silent-logger.ts'
+
+const range = (count: number): number[] => Array.from({ length: count }, (_, index) => index)
+
+describe('Admission control', () => {
+  let admission: AdmissionControl
+  let nowMs: number
+  let tasks: (() => void)[]
+  let warnings: unknown[]
+  let started: unknown[]
+  let rejected: unknown[]
+
+  beforeEach(() => {
+    nowMs = 0
+    ;[tasks, warnings, started, rejected] = [[], [], [], []]
+    const defer = (task: () => void): void => void tasks.push(task)
+    const schedule = (_delayMs: number, task: () => void) => {
+      defer(task)
+      return { cancel: () => undefined }
+    }
+    admission = new AdmissionControl({
+      clock: { now: () => nowMs, defer, schedule },
+      logger: { ...silentLogger, warn: (_message, { event }) => void warnings.push(event) },
+    })
+  })
+
+  /** Runs an event loop turn whose I/O takes `ioMs`. Returns the number of applicants that it started. */
+  function turn(ioMs = 0): number {
+    const before = started.length
+    nowMs += ioMs
+    for (const task of tasks.splice(0)) task()
+    return started.length - before
+  }
+
+  function applicant(name: unknown, costMs = 0): Applicant {
+    const start = (): void => {
+      started.push(name)
+      nowMs += costMs
+    }
+    return { hasLeft: () => false, start, reject: () => void rejected.push(name) }
+  }
+
+  function enqueueMany(count: number, more: Partial<Applicant> = {}): void {
+    for (const index of range(count)) admission.enqueue('a', { ...applicant(index), ...more })
+    turn()
+  }
+
+  it('delays nothing on an idle node, however many admitted clients never finish', () => {
+    for (let index = 0; index < 1000; index++) {
+      admission.noteAccepted(false)
+      assert.ok(admission.admitsHandshake())
+      turn(1)
+      turn(1)
+      assert.equal(tasks.length, 0)
+    }
+  })
+
+  it('starts fewer clients after long turns, but never none, and more again after short ones', () => {
+    enqueueMany(1000)
+    assert.deepEqual(
+      range(7).map(() => turn(150)),
+      [128, 64, 32, 16, 8, 4, 4],
+    )
+    assert.deepEqual(
+      range(3).map(() => turn(1)),
+      [4, 5, 6],
+    )
+  })
+
+  it('serves the newest first and reports an overload only while clients wait for long', () => {
+    for (const index of range(4)) admission.enqueue('a', applicant(index, 10))
+    turn()
+    turn()
+    turn(1000)
+    assert.deepEqual([admission.isOverloaded, admission.admitsHandshake()], [true, false])
+    turn()
+    turn()
+    assert.deepEqual([started, warnings, admission.delayedCount], [[0, 3, 2, 1], ['node.overloaded'], 3])
+    assert.deepEqual([admission.isOverloaded, admission.admitsHandshake()], [false, true])
+  })
+
+  it('serves a listener beside one that is flooded and one whose threads are busy', () => {
+    admission.enqueue('busy', { ...applicant('busy'), isBlocked: () => true })
+    for (const index of range(500)) admission.enqueue('flooded', applicant(index))
+    admission.enqueue('quiet', applicant('quiet'))
+    turn()
+    turn()
+    assert.deepEqual(started.slice(0, 3), [0, 'quiet', 1])
+  })
+
+  it('rejects the oldest clients of a full queue, and all that wait for too long', () => {
+    enqueueMany(32_770, { isBlocked: () => true })
+    turn()
+    assert.deepEqual(rejected, [0, 1])
+    nowMs += 30_000
+    while (tasks.length > 0) turn()
+    assert.deepEqual([rejected.length, started.length], [32_770, 0])
+  })
+
+  for (const [source, turnsPerAccept] of [
+    ['the kernel', 1],
+    ['the primary process', 3],
+  ] as const)
+    it(`keeps completing handshakes when clients arrive from ${source} at five times its capacity`, () => {
+      const [costMs, arrivalIntervalMs, timeoutMs, durationMs] = [10, 2, 5000, 30_000]
+      let inTime = 0
+      for (let accepted = 0, turns = 0; nowMs < durationMs; turns++) {
+        const arrivedAtMs = accepted * arrivalIntervalMs
+        if (arrivedAtMs <= nowMs && turns % turnsPerAccept === 0) {
+          accepted++
+          const hasLeft = (): boolean => nowMs > arrivedAtMs + timeoutMs
+          const start = (): void => {
+            nowMs += costMs
+            if (!hasLeft()) inTime++
+          }
+          admission.noteAccepted(turnsPerAccept > 1 && arrivedAtMs + arrivalIntervalMs <= nowMs)
+          if (admission.admitsHandshake()) start()
+          else admission.enqueue('a', { ...applicant(accepted), hasLeft, start })
+        }
+        turn(0.05)
+      }
+      assert.ok(inTime > (0.8 * durationMs) / costMs, `${inTime} handshakes`)
+    })
+
+  describe('of MQTT clients', () => {
+    let harness: MqttHarness
+    const isConnected = (client: MemoryClient): boolean => client.of('connack').length > 0
+
+    beforeEach(() => {
+      harness = new MqttHarness()
+      harness.admission = admission
+    })
+
+    async function turns(...durationsMs: number[]): Promise<void> {
+      for (const ioMs of durationsMs) turn(ioMs)
+      await harness.settle()
+    }
+
+    it('spreads bursts of CONNECTs and of closes over turns, in order and without reporting an overload', async () => {
+      const clients: MemoryClient[] = []
+      for (const index of range(300)) clients.push(await harness.connect(`client-${index}`))
+      turn()
+      for (const admitted of [128, 256, 300]) {
+        assert.deepEqual(
+          clients.map(isConnected),
+          range(300).map(index => index < admitted),
+        )
+        await turns(0)
+      }
+      for (const client of clients) client.vanish()
+      for (const closed of [128, 256, 300]) {
+        assert.equal(harness.broker.stats.connectionsClosed, closed)
+        await turns(0)
+      }
+      assert.deepEqual([admission.delayedCount, warnings], [0, []])
+    })
+
+    it('does not process the CONNECT of a client whose close is read in the next turn', async () => {
+      admission.noteStall()
+      const impatient = await harness.connect('impatient')
+      const patient = await harness.connect('patient')
+      await turns(0)
+      impatient.vanish()
+      await turns(0)
+      assert.deepEqual([isConnected(patient), harness.broker.stats.connectsReceived], [true, 1])
+    })
+
+    it('does not let an older CONNECT take over a newer connection', async () => {
+      admission.noteStall()
+      const older = await harness.connect('device')
+      const newer = await harness.connect('device')
+      await turns(0, 2000)
+      assert.deepEqual([older.isClosed, newer.isClosed, isConnected(newer)], [true, false, true])
+    })
+
+    it('serves a sensor that publishes and closes without awaiting CONNACK, while other CONNECTs wait', async () => {
+      const backend = await harness.connect('backend')
+      admission.noteStall()
+      await harness.subscribe(backend, 't')
+      const subscribe: Packet = { cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'c', qos: 0 }] }
+      const publish: Packet = { cmd: 'publish', topic: 't', payload: 'x', qos: 0, dup: false, retain: false }
+      for (const [index, rest] of [[publish], [subscribe, publish], [subscribe]].entries()) {
+        const sensor = harness.open(4)
+        const packets: Packet[] = [{ cmd: 'connect', clientId: `sensor-${index}` }, ...rest]
+        sensor.sendBytes(Buffer.concat(packets.map(packet => generate(packet))))
+        sensor.vanish()
+      }
+      await turns(0, 0)
+      assert.deepEqual([backend.of('publish').length, harness.broker.stats.connectsReceived], [2, 3])
+    })
+  })
+})
