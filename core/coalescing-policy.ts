@@ -7,25 +7,42 @@ const WRITING_TURN_MS = 2.25
 const WINDOW_MS = 200
 /** At a lower rate, most sleeps would collect nothing. */
 const PER_SECOND_MIN = 250
+/** The share of time that the event loop is busy near saturation. Coalescing itself lowers it, so it ends at a lower share than it begins. */
+const UTILIZATION_TO_BEGIN = 0.9
+const UTILIZATION_TO_CONTINUE = 0.75
 /** Node.js accepts one connection per turn, and the primary hands a worker one per round trip. Sleeping would limit both. */
 const AFTER_ACCEPT_MS = 2
 
 /** Returns the minimum duration of a turn at a steady rate of isolated client packets and of delayed writes. */
-export function turnMsAt(inputsPerSecond: number, writesPerSecond: number): number {
+export function turnMsAt(
+  inputsPerSecond: number,
+  writesPerSecond: number,
+  isNearSaturation: boolean,
+): number {
   if (inputsPerSecond < PER_SECOND_MIN) return 0
-  return writesPerSecond < PER_SECOND_MIN ? TURN_MS : WRITING_TURN_MS
+  if (writesPerSecond >= PER_SECOND_MIN) return WRITING_TURN_MS
+  return isNearSaturation ? TURN_MS : 0
 }
 
-/** Decides when the event loop may sleep: while many clients send now and then, and no client's throughput depends on the round trip. */
+interface LoopClock extends Pick<Clock, 'now'> {
+  /** The total time that the event loop has waited for events or slept. */
+  idleMs(): number
+}
+
+/**
+ * Decides when the event loop may sleep: near saturation or with many replicated writes, provided that many clients send now and then, and
+ * no client's throughput depends on the round trip.
+ */
 export class CoalescingPolicy implements InputCoalescing {
   turnMs = 0
-  readonly #clock: Pick<Clock, 'now'>
+  readonly #clock: LoopClock
   #windowStartMs = -Infinity
   #inputs = 0
   #writes = 0
   #acceptedAtMs = -Infinity
+  #lastSample = { nowMs: 0, idleMs: 0 }
 
-  constructor(clock: Pick<Clock, 'now'>) {
+  constructor(clock: LoopClock) {
     this.#clock = clock
   }
 
@@ -58,8 +75,22 @@ export class CoalescingPolicy implements InputCoalescing {
   #advance(nowMs: number): void {
     const elapsedMs = nowMs - this.#windowStartMs
     if (elapsedMs < WINDOW_MS) return
-    this.turnMs = turnMsAt((1000 * this.#inputs) / elapsedMs, (1000 * this.#writes) / elapsedMs)
+    const isNearSaturation =
+      this.#sampleUtilization(nowMs) >= (this.turnMs > 0 ? UTILIZATION_TO_CONTINUE : UTILIZATION_TO_BEGIN)
+    this.turnMs = turnMsAt(
+      (1000 * this.#inputs) / elapsedMs,
+      (1000 * this.#writes) / elapsedMs,
+      isNearSaturation,
+    )
     this.#startWindow(nowMs)
+  }
+
+  /** Returns the event loop's utilization since the previous call. */
+  #sampleUtilization(nowMs: number): number {
+    const previous = this.#lastSample
+    const idleMs = this.#clock.idleMs()
+    this.#lastSample = { nowMs, idleMs }
+    return 1 - (idleMs - previous.idleMs) / (nowMs - previous.nowMs)
   }
 
   #startWindow(nowMs: number): void {

@@ -56,5 +56,6 @@ export function clientInputs({
 /** Returns the minimum duration of an event loop turn, or 0 if the member is too quiet to coalesce its input. */
 export function turnMsOf(rates: MemberRates): number {
   const { acknowledgedShare, persistentShare } = rates.workload
-  return turnMsAt(clientInputs(rates), rates.deliveries * acknowledgedShare * persistentShare)
+  // Capacity is decided near saturation. A member with CPU to spare coalesces less, and uses somewhat more than this predicts.
+  return turnMsAt(clientInputs(rates), rates.deliveries * acknowledgedShare * persistentShare, true)
 }

@@ -41,7 +41,9 @@ export const mqttSchema = z.strictObject({
   coalesceInput: z
     .boolean()
     .default(true)
-    .describe('under load, delay input by up to 2.3 ms to save CPU; not in embedded nodes'),
+    .describe(
+      'near saturation or with many replicated writes, delay input by up to 2.3 ms to save CPU; not in embedded nodes',
+    ),
   retainAvailable: z.boolean().default(true).describe('enable retained messages'),
   wildcardAvailable: z.boolean().default(true).describe('enable wildcard subscriptions'),
   sharedAvailable: z.boolean().default(true).describe('enable shared subscriptions'),

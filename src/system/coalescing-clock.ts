@@ -41,6 +41,11 @@ export class CoalescingClock extends SystemClock {
   #isTurnEndDue = false
   /** Empty unless `#isTurnEndDue`. */
   #timers: PolledTimer[] = []
+  #sleptMs = 0
+
+  idleMs(): number {
+    return performance.nodeTiming.idleTime + this.#sleptMs
+  }
 
   override schedule(delayMs: number, task: () => void, kind?: 'flush'): Timer {
     if (kind === undefined || !this.#requestTurnEnd()) return super.schedule(delayMs, task)
@@ -79,9 +84,12 @@ export class CoalescingClock extends SystemClock {
   readonly #endTurn = (): void => {
     if (this.#pendingTasks > 0) return
     const { idleTime } = performance.nodeTiming
-    const sleepMs = this.coalescing.sleepMsAfter(this.now() - idleTime - this.#activeMs)
+    const endMs = this.now()
+    const sleepMs = this.coalescing.sleepMsAfter(endMs - idleTime - this.#activeMs)
     if (sleepMs > 0) Atomics.wait(NEVER_NOTIFIED, 0, 0, sleepMs)
-    this.#activeMs = this.now() - idleTime
+    const wokenMs = this.now()
+    this.#sleptMs += wokenMs - endMs
+    this.#activeMs = wokenMs - idleTime
     this.#isTurnEndDue = false
     if (this.#timers.length === 0) return
     // Without a sleep, polling would spin.

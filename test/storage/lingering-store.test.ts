@@ -36,7 +36,7 @@ describe('LingeringStore', () => {
 
   it('holds a write for two turns while the node coalesces its input', async () => {
     const clock = new VirtualClock()
-    const coalescing = new CoalescingPolicy(clock)
+    const coalescing = new CoalescingPolicy({ now: () => clock.now(), idleMs: () => 0 })
     const { underlying, store } = await open(Object.assign(clock, { coalescing }))
     coalescing.turnMs = 2.25
     store.append([putNew('a')])

@@ -9,11 +9,15 @@ const PUBACK = Uint8Array.of(0x40)
 
 describe('Input coalescing', () => {
   let nowMs: number
+  let idleMs: number
+  let utilization: number
   let policy: CoalescingPolicy
 
   beforeEach(() => {
     nowMs = 1000
-    policy = new CoalescingPolicy({ now: () => nowMs })
+    idleMs = 0
+    utilization = 0.95
+    policy = new CoalescingPolicy({ now: () => nowMs, idleMs: () => idleMs })
   })
 
   function client(packet: Uint8Array, isCaughtUp = true): () => void {
@@ -30,6 +34,7 @@ describe('Input coalescing', () => {
     for (const endMs = nowMs + 1000; nowMs < endMs; nowMs += intervalMs) {
       client(PUBLISH)()
       also?.()
+      idleMs += intervalMs * (1 - utilization)
     }
   }
 
@@ -37,6 +42,31 @@ describe('Input coalescing', () => {
     runDevices(1)
     assert.equal(policy.sleepMsAfter(0.5), 1)
     assert.equal(policy.sleepMsAfter(2), 0)
+  })
+
+  it('sleeps only near saturation, and does not stop merely because that saves CPU time', () => {
+    const sleepsMs = [0.3, 0.85, 0.95, 0.85, 0.6].map(share => {
+      utilization = share
+      runDevices(1)
+      return policy.sleepMsAfter(0)
+    })
+    assert.deepEqual(sleepsMs, [0, 0, 1.5, 1.5, 0])
+  })
+
+  it('sleeps with CPU to spare while many writes are delayed', () => {
+    utilization = 0.3
+    runDevices(1, () => policy.onDelayedWrite())
+    assert.equal(policy.sleepMsAfter(0), 2.25)
+  })
+
+  it('counts its sleep as idle time', async () => {
+    const clock = new CoalescingClock()
+    const beforeMs = clock.idleMs()
+    clock.coalescing.turnMs = 1
+    clock.coalescing.sleepMsAfter = () => 20
+    clock.defer(() => undefined)
+    await new Promise(resolve => setImmediate(resolve))
+    assert.ok(clock.idleMs() - beforeMs >= 19)
   })
 
   it('lengthens turns only while many writes are delayed', () => {
