@@ -1,4 +1,4 @@
-import type { Clock, InputCoalescing } from './ports/clock.ts'
+import type { InputCoalescing, LoopClock } from './ports/clock.ts'
 
 /** A turn and the sleep after it take this long together, so a saturated node never sleeps. */
 const TURN_MS = 1.5
@@ -10,7 +10,7 @@ const PER_SECOND_MIN = 250
 /** The share of time that the event loop is busy near saturation. Coalescing itself lowers it, so it ends at a lower share than it begins. */
 const UTILIZATION_TO_BEGIN = 0.9
 const UTILIZATION_TO_CONTINUE = 0.75
-/** Node.js accepts one connection per turn, and the primary hands a worker one per round trip. Sleeping would limit both. */
+/** Node.js accepts few connections per turn, and the primary hands a worker one per round trip. Sleeping would limit both. */
 const AFTER_ACCEPT_MS = 2
 
 /** Returns the minimum duration of a turn at a steady rate of isolated client packets and of delayed writes. */
@@ -22,11 +22,6 @@ export function turnMsAt(
   if (inputsPerSecond < PER_SECOND_MIN) return 0
   if (writesPerSecond >= PER_SECOND_MIN) return WRITING_TURN_MS
   return isNearSaturation ? TURN_MS : 0
-}
-
-interface LoopClock extends Pick<Clock, 'now'> {
-  /** The total time that the event loop has waited for events or slept. */
-  idleMs(): number
 }
 
 /**

@@ -1,3 +1,6 @@
+/** A queue whose oldest connection has waited this long is served newest first: the oldest would time out before they are established. */
+export const OVERLOAD_WAIT_MS = 1000
+
 /** A handshake or a CONNECT that waits for admission. At most one of `start` and `reject` is called, and neither once `hasLeft` is true. */
 export interface Applicant {
   hasLeft(): boolean
@@ -22,8 +25,10 @@ export interface ConnectingClient {
  * only delayed.
  */
 export interface Admission {
-  /** Call for each accepted connection. `hasMore` is true if the primary process holds further connections for this worker. */
-  noteAccepted(hasMore: boolean): void
+  /** Call for each connection that is accepted on a port with `socketCount` listening sockets. */
+  noteAccepted(socketCount: number): void
+  /** Call for each connection from the primary process, with the longest wait in its queue for this worker. */
+  noteHandedOver(backlogMs: number): void
   /** Returns false if the handshake must go through `enqueue`. */
   admitsHandshake(): boolean
   /** Applicants with the same `queueKey` share a queue. Queues are served round-robin. */

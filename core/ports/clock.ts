@@ -34,6 +34,12 @@ export interface Clock {
   readonly coalescing?: InputCoalescing
 }
 
+/** The clock of a real event loop. */
+export interface LoopClock extends Pick<Clock, 'now'> {
+  /** The total time that the event loop has waited for events or slept. */
+  idleMs(): number
+}
+
 /** The traffic from which a clock decides whether to sleep. */
 export interface InputCoalescing {
   /** The current minimum duration of a turn; 0 if the clock does not sleep. */

@@ -10,8 +10,8 @@ interface Accepted {
 /**
  * Starts reading from new connections together, as soon as an event loop turn accepts no further connection.
  *
- * Node accepts one connection per turn. In a connection storm every turn would run the whole CONNECT path for a single client, on cold CPU
- * caches.
+ * Node accepts one connection per listening socket and turn. In a connection storm every turn would run the whole CONNECT path for a few
+ * clients, on cold CPU caches.
  */
 export class AcceptBatch {
   readonly #clock: Pick<Clock, 'now' | 'defer'>

@@ -1,4 +1,3 @@
-import { once } from 'node:events'
 import type { Server as HttpServer } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
@@ -15,6 +14,7 @@ import { AcceptBatch } from './accept-batch.ts'
 import { afterProxyHeader } from './behind-proxy.ts'
 import { ConnectionLimit } from './connection-limit.ts'
 import { afterAdmission } from './handshake-admission.ts'
+import { openListeningSockets } from './listening-sockets.ts'
 import { NativeTls } from './native/native-tls.ts'
 import { withDescriptorReserve } from './open-files.ts'
 import { CertificateScreen, screenCertificates } from './peer-certificate.ts'
@@ -45,10 +45,7 @@ const PORT_KEYS = {
 /** Keeps the native engine's threads busy. Further handshakes wait in admission control, which can serve the newest first. */
 const NATIVE_QUEUE_LENGTH = 128
 
-/**
- * Servers that have been closed. `server.listening` cannot tell: a server whose connections are handed over never
- * listens.
- */
+/** Servers that have been closed. `server.listening` cannot tell, because they get their connections from other sockets or processes. */
 const closedServers = new WeakSet<Server>()
 
 async function tlsOptions(
@@ -56,7 +53,6 @@ async function tlsOptions(
   components: ListenerComponents,
 ): Promise<TlsServerOptions & LoadedTls> {
   return {
-    noDelay: true,
     handshakeTimeout: limits.connectTimeoutMs,
     requestCert: tls.clientCaFile !== undefined,
     // If the certificate is optional, an invalid one passes the handshake, and the client is refused at CONNECT.
@@ -87,7 +83,7 @@ export async function listen(
     case 'mqtt': {
       const buffers = new ReadBuffers()
       const batch = new AcceptBatch(components.clock)
-      const server = createServer({ pauseOnConnect: true }, socket => {
+      const server = createServer(socket => {
         const stream = new SocketStream(socket, buffers)
         onConnection(server, stream)
         batch.add(stream)
@@ -127,7 +123,9 @@ async function bind(
   const { protocol } = options
   const { clock, logger } = components
   screenConnections(server, options, limit, components, isEngineBusy)
-  const address = await open(server, options, components)
+  const sockets = await open(server, options, components)
+  server.emit('listening') // starts the request timeouts of an HTTP server
+  const address = addressOf(sockets[0], options)
   const url = `${protocol}://${address}`
   if (!socketInternals.areAvailable)
     logger.warn(
@@ -142,38 +140,48 @@ async function bind(
       count,
     })
   })
-  server.on('error', error => failures.note(systemErrorCode(error) ?? error.message))
+  for (const each of [server, ...sockets])
+    each.on('error', error => failures.note(systemErrorCode(error) ?? error.message))
   return {
     address,
     url,
     reload: () => Promise.resolve(() => undefined),
     close: () => {
       closedServers.add(server)
-      server.close() // not awaited: the callback waits for the last client, but the port is free at once
+      // Not awaited: the callback waits for the last client, but the port is free at once.
+      for (const each of [server, ...sockets]) each.close()
       return Promise.resolve()
     },
   }
 }
 
-/** Binds the port, or takes its connections from the primary process. Returns `host:port`. */
+/** Binds the port, or takes its connections from the primary process. Returns the listening sockets, if any. */
 async function open(
   server: Server,
   options: ListenerOptions,
-  { handed }: ListenerComponents,
-): Promise<string> {
-  const { host, port } = options
+  { handed, admission }: ListenerComponents,
+): Promise<Server[]> {
+  const { protocol, host, port } = options
   if (handed === undefined || !isHandedOver(options)) {
+    const isPlain = protocol === 'mqtt'
+    const accepted = { pauseOnConnect: isPlain, noDelay: !isPlain, allowHalfOpen: protocol === 'ws' }
     try {
-      server.listen({ host, port, backlog: limits.listenBacklog, reusePort: handed !== undefined })
-      await once(server, 'listening')
-      return addressOf(server)
+      return await openListeningSockets(
+        { host, port, accepted, isShared: handed !== undefined },
+        (socket, socketCount) => {
+          admission?.noteAccepted(socketCount)
+          server.emit('connection', socket)
+        },
+      )
     } catch (error) {
       if (handed === undefined || systemErrorCode(error) !== 'ENOTSUP') throw listenError(error, options)
     }
   }
-  handed.onSocket(listenerKey(options), socket => server.emit('connection', socket))
-  server.emit('listening') // starts the request timeouts of an HTTP server
-  return `${host.includes(':') ? `[${host}]` : host}:${port}`
+  handed.onSocket(listenerKey(options), (socket, backlogMs) => {
+    admission?.noteHandedOver(backlogMs)
+    server.emit('connection', socket)
+  })
+  return []
 }
 
 /** Enforces the limit and the descriptor reserve, reads any PROXY header and awaits admission, before the server's own handlers run. */
@@ -194,7 +202,6 @@ function screenConnections(
   server.removeAllListeners('connection')
   server.on('connection', socket => {
     components.clock.coalescing?.onAccepted()
-    components.admission?.noteAccepted(components.handed?.hasMore === true)
     if (limit.admit(socket)) screen(socket)
   })
 }
@@ -293,9 +300,10 @@ function bindHttp(server: HttpServer, listener: Listener, path: string): Listene
   }
 }
 
-function addressOf(server: Server): string {
-  const { address, family, port } = server.address() as AddressInfo
-  return family === 'IPv6' ? `[${address}]:${port}` : `${address}:${port}`
+/** Returns `host:port`. */
+function addressOf(socket: Server | undefined, options: ListenerOptions): string {
+  const { address = options.host, port = options.port } = (socket?.address() ?? {}) as Partial<AddressInfo>
+  return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`
 }
 
 /** Converts a known listen error into a `GrapevineError` that names the configuration key. */

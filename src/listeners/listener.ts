@@ -83,10 +83,8 @@ export interface Listener {
 
 /** Connections that the primary process accepted and hands over to this worker. */
 export interface HandedSockets extends WorkerTickets {
-  /** True if further connections were waiting in the primary process when it sent the latest one. */
-  readonly hasMore: boolean
   /** `listener` is a `listenerKey`. Bytes that the primary process has read are back in the socket's read buffer. */
-  onSocket(listener: string, take: (socket: Socket) => void): void
+  onSocket(listener: string, take: (socket: Socket, backlogMs: number) => void): void
 }
 
 /** Returns a key that is unique among a node's listeners, as names in `mqtt.listeners` cannot start with a colon. */

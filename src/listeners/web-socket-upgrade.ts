@@ -17,7 +17,6 @@ const SUBPROTOCOLS = ['mqtt', 'mqttv3.1'] as const
 
 /** HTTP(S) server options. The timeouts drop a peer that does not complete its upgrade request in time. */
 export const upgradeServerOptions = {
-  noDelay: true,
   headersTimeout: limits.connectTimeoutMs,
   requestTimeout: limits.connectTimeoutMs,
   connectionsCheckingInterval: 1000,

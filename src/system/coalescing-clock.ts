@@ -43,8 +43,8 @@ export class CoalescingClock extends SystemClock {
   #timers: PolledTimer[] = []
   #sleptMs = 0
 
-  idleMs(): number {
-    return performance.nodeTiming.idleTime + this.#sleptMs
+  override idleMs(): number {
+    return super.idleMs() + this.#sleptMs
   }
 
   override schedule(delayMs: number, task: () => void, kind?: 'flush'): Timer {

@@ -1,6 +1,6 @@
 import { uptime } from 'node:os'
 import { performance } from 'node:perf_hooks' // the global is an accessor, which is slower
-import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Clock, LoopClock, Timer } from '../../core/ports/clock.ts'
 
 /** Longest delay that `setTimeout` supports; a longer one fires immediately. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1
@@ -24,7 +24,7 @@ interface PeriodicTask {
 }
 
 /** The real system clocks. Timers do not keep the process alive. */
-export class SystemClock implements Clock {
+export class SystemClock implements Clock, LoopClock {
   readonly #periodic = new Set<PeriodicTask>()
   #ticker: Timer | undefined
   #tickAtMs = Infinity
@@ -33,6 +33,10 @@ export class SystemClock implements Clock {
 
   now(): number {
     return performance.now()
+  }
+
+  idleMs(): number {
+    return performance.nodeTiming.idleTime
   }
 
   wallNow(): number {

@@ -1,4 +1,5 @@
 import { addressOf } from '../../core/address-of.ts'
+import { containsPublish } from '../../core/contains-publish.ts'
 import { type ListenerOptions, isHandedOver } from '../listeners/listener.ts'
 import { parseProxyHeader } from '../listeners/proxy-header.ts'
 import { issuerOf } from '../listeners/ticket-keys.ts'
@@ -16,6 +17,8 @@ export interface Affinity {
   readonly address?: string
   /** Index of the worker that issued the client's TLS session ticket. */
   readonly ticketIssuer?: number | undefined
+  /** True if a PUBLISH follows the CONNECT. Such a client may have closed already, and will not retry. */
+  readonly hasPublished?: true
 }
 
 /** Takes the first bytes of a connection, and a function that returns its `address:port`. Returns undefined if more bytes are needed. */
@@ -43,7 +46,8 @@ function protocolReader(options: ListenerOptions): AffinityReader {
 
 function readConnect(bytes: Buffer): Affinity | undefined {
   const clientId = findClientId(bytes)
-  return clientId === undefined ? undefined : { clientId: clientId || undefined }
+  if (clientId === undefined) return undefined
+  return { clientId: clientId || undefined, ...(containsPublish(bytes, 0) && { hasPublished: true }) }
 }
 
 function readClientHello(bytes: Buffer, remote: () => string): Affinity | undefined {

@@ -26,8 +26,8 @@ export interface HandedClient {
   readonly read: Uint8Array
   /** Index of the worker that issued the TLS session ticket in `read`. */
   readonly ticketIssuer: number | undefined
-  /** True if further connections are waiting for this worker. */
-  readonly hasMore: boolean
+  /** The longest time that a connection, including this one, has waited for this worker. */
+  readonly backlogMs: number
 }
 
 /** The IPC message that gives a worker the secret from which it derives its TLS session ticket keys. */

@@ -8,9 +8,8 @@ export class ParentSockets implements HandedSockets {
   readonly workerIndex: number
   /** Private to this worker until the primary process sends the shared secret, which precedes the first socket. */
   secret: Uint8Array = randomBytes(32)
-  hasMore = false
   readonly #notifyParent: (message: FromNodeProcess) => void
-  readonly #handlers = new Map<string, (socket: Socket) => void>()
+  readonly #handlers = new Map<string, (socket: Socket, backlogMs: number) => void>()
   readonly #secretListeners: (() => void)[] = []
   readonly #otherIssuers = new WeakMap<Socket, number>()
 
@@ -23,7 +22,7 @@ export class ParentSockets implements HandedSockets {
     })
   }
 
-  onSocket(listener: string, take: (socket: Socket) => void): void {
+  onSocket(listener: string, take: (socket: Socket, backlogMs: number) => void): void {
     this.#handlers.set(listener, take)
   }
 
@@ -45,12 +44,14 @@ export class ParentSockets implements HandedSockets {
     for (const listener of this.#secretListeners) listener()
   }
 
-  #receive({ listener, read, hasMore, ticketIssuer = this.workerIndex }: HandedClient, socket: Socket): void {
-    this.hasMore = hasMore
+  #receive(
+    { listener, read, backlogMs, ticketIssuer = this.workerIndex }: HandedClient,
+    socket: Socket,
+  ): void {
     if (read.length > 0) socket.unshift(read)
     if (ticketIssuer !== this.workerIndex) this.#otherIssuers.set(socket, ticketIssuer)
     const take = this.#handlers.get(listener)
     if (take === undefined) socket.destroy()
-    else take(socket)
+    else take(socket, backlogMs)
   }
 }

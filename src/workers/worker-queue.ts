@@ -3,6 +3,7 @@
  * is leaked.
  */
 import type { ChildProcess } from 'node:child_process'
+import { OVERLOAD_WAIT_MS } from '../../core/ports/admission.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import { handleOf, type SocketHandle, socketInternals } from '../system/socket-internals.ts'
 import type { AcceptedConnection } from './acceptor.ts'
@@ -13,10 +14,18 @@ const WAITING_MAX = 10_000
 /** A queued connection is closed after waiting this long. */
 const WAITING_MS_MAX = 15_000
 
+interface Waiting {
+  readonly arrival: AcceptedConnection
+  readonly sinceMs: number
+  readonly deadline: Timer
+}
+
 export class WorkerQueue {
   readonly #clock: Clock
   #worker: ChildProcess | undefined
-  readonly #waiting: { readonly arrival: AcceptedConnection; readonly deadline: Timer }[] = []
+  readonly #waiting: Waiting[] = []
+  /** Connections with `hasPublished`. They are sent first, and always in order of arrival. */
+  readonly #publishers: Waiting[] = []
   /** Handles sent but possibly not yet received. Node leaves them open if the worker dies. */
   #inTransit: Pick<SocketHandle, 'close'>[] = []
   /** True until Node has written the latest handle. Node's own queue has no deadline, and is copied whole for each handle that it sends. */
@@ -36,8 +45,13 @@ export class WorkerQueue {
     this.#sendWaiting()
   }
 
-  /** Called when the worker has exited. Closes the connections in transit. */
+  /** Called when the worker has exited. Closes the connections in transit and their backlog, so that their clients retry at once. */
   close(): void {
+    if (!this.isOpen) return
+    for (const { arrival, deadline } of [...this.#waiting.splice(0), ...this.#publishers.splice(0)]) {
+      deadline.cancel()
+      arrival.socket.destroy()
+    }
     this.#worker = undefined
     this.#isSending = false
     for (const handle of this.#inTransit) handle.close()
@@ -45,28 +59,35 @@ export class WorkerQueue {
   }
 
   push(arrival: AcceptedConnection): void {
-    if (this.#worker?.connected === true && !this.#isSending) this.#send(this.#worker, arrival)
+    if (this.#worker?.connected === true && !this.#isSending) this.#send(this.#worker, arrival, 0)
     else this.#wait(arrival)
   }
 
   #sendWaiting(): void {
     while (this.#worker?.connected === true && !this.#isSending) {
-      const next = this.#waiting.shift()
+      const nowMs = this.#clock.now()
+      const backlogMs = nowMs - (this.#waiting[0]?.sinceMs ?? nowMs)
+      const next =
+        this.#publishers.shift() ??
+        (backlogMs < OVERLOAD_WAIT_MS ? this.#waiting.shift() : this.#waiting.pop())
       if (next === undefined) return
       next.deadline.cancel()
-      this.#send(this.#worker, next.arrival)
+      this.#send(this.#worker, next.arrival, backlogMs)
     }
   }
 
-  #send(worker: ChildProcess, { socket, listener, read, affinity }: AcceptedConnection): void {
+  #send(
+    worker: ChildProcess,
+    { socket, listener, read, affinity }: AcceptedConnection,
+    backlogMs: number,
+  ): void {
     if (socket.destroyed) return
     // Without access to the handle, the socket must stay open here so that it can be closed if the worker dies.
     const keepOpen = !socketInternals.areAvailable
     const handle = handleOf(socket) ?? { close: () => socket.destroy() }
     this.#inTransit.push(handle)
     this.#isSending = true
-    const hasMore = this.#waiting.length > 0
-    const message: HandedClient = { listener, read, ticketIssuer: affinity.ticketIssuer, hasMore }
+    const message: HandedClient = { listener, read, ticketIssuer: affinity.ticketIssuer, backlogMs }
     worker.send(message, socket, { keepOpen }, () => {
       if (keepOpen) socket.destroy()
       // Node has closed the earlier handles: it sends one only after the previous one was acknowledged or could not be delivered.
@@ -78,17 +99,19 @@ export class WorkerQueue {
   }
 
   #wait(arrival: AcceptedConnection): void {
-    if (!this.isOpen && this.#waiting.length >= WAITING_MAX) {
+    if (!this.isOpen && this.#waiting.length + this.#publishers.length >= WAITING_MAX) {
       arrival.socket.destroy()
       return
     }
+    const queue = arrival.affinity.hasPublished === true ? this.#publishers : this.#waiting
     const waiting = {
       arrival,
+      sinceMs: this.#clock.now(),
       deadline: this.#clock.schedule(WAITING_MS_MAX, () => {
-        this.#waiting.splice(this.#waiting.indexOf(waiting), 1)
+        queue.splice(queue.indexOf(waiting), 1)
         arrival.socket.destroy()
       }),
     }
-    this.#waiting.push(waiting)
+    queue.push(waiting)
   }
 }

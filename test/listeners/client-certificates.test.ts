@@ -117,7 +117,6 @@ describeBothEngines('Client certificates', engine => {
   it('cannot be avoided by resuming a session from before they were required', async () => {
     // Real workers never share ticket keys across policies. `connectionsMax` makes this one bind its own port.
     const handed = {
-      hasMore: false,
       workerIndex: 0,
       secret: Buffer.alloc(32),
       onSocket: () => {},

@@ -11,13 +11,14 @@ const range = (count: number): number[] => Array.from({ length: count }, (_, ind
 describe('Admission control', () => {
   let admission: AdmissionControl
   let nowMs: number
+  let idleMs: number
   let tasks: (() => void)[]
   let warnings: unknown[]
   let started: unknown[]
   let rejected: unknown[]
 
   beforeEach(() => {
-    nowMs = 0
+    nowMs = idleMs = 0
     ;[tasks, warnings, started, rejected] = [[], [], [], []]
     const defer = (task: () => void): void => void tasks.push(task)
     const schedule = (_delayMs: number, task: () => void) => {
@@ -25,7 +26,7 @@ describe('Admission control', () => {
       return { cancel: () => undefined }
     }
     admission = new AdmissionControl({
-      clock: { now: () => nowMs, defer, schedule },
+      clock: { now: () => nowMs, idleMs: () => idleMs, defer, schedule },
       logger: { ...silentLogger, warn: (_message, { event }) => void warnings.push(event) },
     })
   })
@@ -53,7 +54,7 @@ describe('Admission control', () => {
 
   it('delays nothing on an idle node, however many admitted clients never finish', () => {
     for (let index = 0; index < 1000; index++) {
-      admission.noteAccepted(false)
+      admission.noteAccepted(64)
       assert.ok(admission.admitsHandshake())
       turn(1)
       turn(1)
@@ -103,30 +104,54 @@ describe('Admission control', () => {
     assert.deepEqual([rejected.length, started.length], [32_770, 0])
   })
 
-  for (const [source, turnsPerAccept] of [
-    ['the kernel', 1],
-    ['the primary process', 3],
-  ] as const)
-    it(`keeps completing handshakes when clients arrive from ${source} at five times its capacity`, () => {
-      const [costMs, arrivalIntervalMs, timeoutMs, durationMs] = [10, 2, 5000, 30_000]
-      let inTime = 0
-      for (let accepted = 0, turns = 0; nowMs < durationMs; turns++) {
-        const arrivedAtMs = accepted * arrivalIntervalMs
-        if (arrivedAtMs <= nowMs && turns % turnsPerAccept === 0) {
-          accepted++
-          const hasLeft = (): boolean => nowMs > arrivedAtMs + timeoutMs
-          const start = (): void => {
-            nowMs += costMs
-            if (!hasLeft()) inTime++
-          }
-          admission.noteAccepted(turnsPerAccept > 1 && arrivedAtMs + arrivalIntervalMs <= nowMs)
-          if (admission.admitsHandshake()) start()
-          else admission.enqueue('a', { ...applicant(accepted), hasLeft, start })
+  it('keeps completing handshakes when clients arrive at five times its capacity', () => {
+    const [costMs, arrivalIntervalMs, timeoutMs, durationMs] = [10, 2, 5000, 30_000]
+    let inTime = 0
+    for (let arrivalMs = 0; nowMs < durationMs; turn(0.5))
+      for (const polledAtMs = nowMs; arrivalMs <= polledAtMs; arrivalMs += arrivalIntervalMs) {
+        const deadlineMs = arrivalMs + timeoutMs
+        const hasLeft = (): boolean => nowMs > deadlineMs
+        const start = (): void => {
+          nowMs += costMs
+          if (!hasLeft()) inTime++
         }
-        turn(0.05)
+        admission.noteAccepted(64)
+        if (admission.admitsHandshake()) start()
+        else admission.enqueue('a', { ...applicant(arrivalMs), hasLeft, start })
       }
-      assert.ok(inTime > (0.8 * durationMs) / costMs, `${inTime} handshakes`)
-    })
+    assert.ok(inTime > (0.9 * durationMs) / costMs, `${inTime} handshakes`)
+  })
+
+  it('queues new work while the kernel or the primary process has an old backlog', () => {
+    const state = (): boolean[] => [admission.isOverloaded, admission.admitsHandshake()]
+    for (const acceptsPerTurn of [10, 64, 0]) {
+      for (let turns = 0; turns < 30; turns++) {
+        range(acceptsPerTurn).forEach(() => admission.noteAccepted(64))
+        turn(50)
+      }
+      assert.deepEqual(state(), [acceptsPerTurn === 64, acceptsPerTurn < 64])
+    }
+    admission.noteHandedOver(1000)
+    assert.deepEqual(state(), [true, false])
+  })
+
+  it('limits the CONNECTs in progress, but not those that merely wait', () => {
+    const clients = range(1000).map(index => ({
+      state: 'claiming',
+      stream: {},
+      continueReading: () => void started.push(index),
+      abort: () => undefined,
+    }))
+    assert.equal(clients.filter(client => admission.admitsConnect(client, '', true)).length, 128)
+    const startsIn = (count: number, ioMs = 0): number => range(count).reduce(sum => sum + turn(ioMs), 0)
+    assert.equal(startsIn(3, 50), 0)
+    for (const [index, state] of ['connected', 'closed', 'authenticating'].entries())
+      clients[index]!.state = state
+    assert.equal(startsIn(3), 3)
+    idleMs += 20
+    assert.equal(startsIn(3), 128)
+    assert.equal(startsIn(45, 50), 128)
+  })
 
   describe('of MQTT clients', () => {
     let harness: MqttHarness
@@ -151,7 +176,7 @@ describe('Admission control', () => {
           clients.map(isConnected),
           range(300).map(index => index < admitted),
         )
-        await turns(0)
+        await turns(0, 0)
       }
       for (const client of clients) client.vanish()
       for (const closed of [128, 256, 300]) {
@@ -183,7 +208,11 @@ describe('Admission control', () => {
       const backend = await harness.connect('backend')
       admission.noteStall()
       await harness.subscribe(backend, 't')
-      const subscribe: Packet = { cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'c', qos: 0 }] }
+      const subscribe: Packet = {
+        cmd: 'subscribe',
+        messageId: 1,
+        subscriptions: [{ topic: 'c'.repeat(200), qos: 0 }],
+      }
       const publish: Packet = { cmd: 'publish', topic: 't', payload: 'x', qos: 0, dup: false, retain: false }
       for (const [index, rest] of [[publish], [subscribe, publish], [subscribe]].entries()) {
         const sensor = harness.open(4)

@@ -1,5 +1,6 @@
+import { containsPublish } from '../../../core/contains-publish.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
-import { containsPublish, isPadded, type SinkAction } from '../wire/packet-framer.ts'
+import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
 import { decodeConnect, versionOfConnect } from '../wire/connect-decoder.ts'
 import { decodeControl } from '../wire/control-decoder.ts'
 import { pingresp } from '../wire/control-encoder.ts'

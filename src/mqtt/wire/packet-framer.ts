@@ -6,7 +6,7 @@
  * unless the sink returns `retry`.
  */
 import { malformed, reason } from '../reason-codes.ts'
-import { packetType, type PacketFault } from './packet-types.ts'
+import type { PacketFault } from './packet-types.ts'
 
 /**
  * `continue`: deliver the next packet. `pause`: this packet is handled; buffer the rest until `resume`. `retry`: buffer
@@ -214,17 +214,6 @@ export class PacketFramer {
 }
 
 const NOTHING = new Uint8Array(0)
-
-/** True if the packets from `start` on include a PUBLISH, even an incomplete one. */
-export function containsPublish(bytes: Uint8Array, start: number): boolean {
-  if (start === bytes.length) return false
-  const isPublish = (firstByte = 0): boolean => firstByte >> 4 === packetType.publish
-  const framer = new PacketFramer(Infinity)
-  framer.feed(bytes.subarray(start), {
-    onPacket: (input, at) => (isPublish(input[at]) ? 'retry' : 'continue'),
-  })
-  return isPublish(framer.incomplete[0])
-}
 
 /**
  * True if the Remaining Length of the packet at `start` is not minimally encoded. MQTT 5 forbids that [MQTT-1.5.5-1],

@@ -1,14 +1,15 @@
-/**
- * Admission control for handshakes, CONNECTs and closes; see "Admission control" in docs/design/DECISIONS.md.
- *
- * It limits the work that starts in each event loop turn, not the work in progress, so a client that waits for the network or for another
- * service delays no other client.
- */
-import type { Admission, Applicant, ConnectingClient } from '../../../core/ports/admission.ts'
-import type { Clock } from '../../../core/ports/clock.ts'
+/** Admission control for handshakes, CONNECTs and closes; see "Admission control" in docs/design/DECISIONS.md. */
+import {
+  OVERLOAD_WAIT_MS,
+  type Admission,
+  type Applicant,
+  type ConnectingClient,
+} from '../../../core/ports/admission.ts'
+import type { Clock, LoopClock } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import { AcceptBacklog } from './accept-backlog.ts'
-import { AdmissionQueues, DELAYED_WAIT_MS, OVERLOAD_WAIT_MS } from './admission-queues.ts'
+import { AdmissionQueues, DELAYED_WAIT_MS } from './admission-queues.ts'
+import { ConnectWindow } from './connect-window.ts'
 
 const STARTS_PER_TURN_MIN = 4
 const STARTS_PER_TURN_MAX = 128
@@ -16,24 +17,22 @@ const STARTS_PER_TURN_MAX = 128
 const LONG_TURN_MS = 100
 /** The time in each turn for starting queued work. */
 const SLICE_MS = 10
-/** An older accept backlog is moved into the queues, where departures are noticed and the newest clients can be reached. */
-const BACKLOG_AGE_MS_MAX = 250
-/** The time between slices that is reserved for emptying such a backlog, which needs short turns. */
-const ACCEPT_MS = 20
 const CLOSES_PER_TURN = 128
-const AFTER_STALL_MS = 500
+/** For this long after a stall or an old backlog, all new work is queued, because its clients may have left. */
+const RECOVERY_MS = 500
 /** Applies while progress depends on another thread or process. */
 const POLL_INTERVAL_MS = 1
 const WARNING_INTERVAL_MS = 60_000
 
-export interface AdmissionPorts {
-  readonly clock: Pick<Clock, 'now' | 'defer' | 'schedule'>
+interface AdmissionPorts {
+  readonly clock: LoopClock & Pick<Clock, 'defer' | 'schedule'>
   readonly logger: Logger
 }
 
 export class AdmissionControl implements Admission {
   readonly #clock: AdmissionPorts['clock']
   readonly #logger: Logger
+  readonly #window: ConnectWindow
   readonly #backlog = new AcceptBacklog()
   readonly #queues = new AdmissionQueues(applicant => this.#forget(applicant))
   /** This turn's applicants. They start after the next poll for I/O at the earliest, which reveals a close that follows their input. */
@@ -48,20 +47,21 @@ export class AdmissionControl implements Admission {
   /** Undefined unless `#endTurn` is scheduled. */
   #turnStartMs: number | undefined
   #sliceStartMs: number | undefined
-  #sliceEndMs = -Infinity
+  /** When connections were last seen to wait for `OVERLOAD_WAIT_MS` in the kernel or in the primary process. */
+  #backloggedAtMs = -Infinity
   #stalledAtMs = -Infinity
   #warnedAtMs = -Infinity
-  /** True if all new work is queued. */
-  #isCongested = false
-  #isOverloaded = false
+  /** The longest wait in the queues, as of the latest turn's end. */
+  #waitMs = 0
 
   constructor({ clock, logger }: AdmissionPorts) {
     this.#clock = clock
     this.#logger = logger
+    this.#window = new ConnectWindow(clock)
   }
 
   get isOverloaded(): boolean {
-    return this.#isOverloaded
+    return this.#waitMs >= OVERLOAD_WAIT_MS || this.#clock.now() - this.#backloggedAtMs < RECOVERY_MS
   }
 
   get delayedCount(): number {
@@ -73,9 +73,13 @@ export class AdmissionControl implements Admission {
     this.#stalledAtMs = this.#clock.now()
   }
 
-  noteAccepted(hasMore: boolean): void {
-    this.#backlog.noteAccepted(this.#clock.now(), hasMore)
+  noteAccepted(socketCount: number): void {
+    this.#backlog.noteAccepted(socketCount)
     this.#watchTurn()
+  }
+
+  noteHandedOver(backlogMs: number): void {
+    if (backlogMs >= OVERLOAD_WAIT_MS) this.#backloggedAtMs = this.#clock.now()
   }
 
   admitsHandshake(): boolean {
@@ -93,7 +97,11 @@ export class AdmissionControl implements Admission {
     if (earlier?.client === client) return false
     // If the earlier CONNECT started second, it would take over the client's newer connection.
     if (earlier?.hasLeft() === false) earlier.start()
-    if (this.#tryStart() || !mayWait) return true
+    if (this.#tryStart() || !mayWait) {
+      this.#window.add(client)
+      this.#watchTurn()
+      return true
+    }
     const waiting = new WaitingConnect(client, clientId, this.#resume)
     if (clientId !== '') this.#connectsById.set(clientId, waiting)
     this.enqueue(client.stream.localPort, waiting)
@@ -107,14 +115,16 @@ export class AdmissionControl implements Admission {
   }
 
   #tryStart(): boolean {
-    if (this.#isCongested || this.#startsInTurn >= this.#startsPerTurn) return false
-    if (this.#clock.now() - this.#stalledAtMs < AFTER_STALL_MS) return false
+    if (this.#waitMs >= DELAYED_WAIT_MS) return false
+    if (this.#window.isFull || this.#startsInTurn >= this.#startsPerTurn) return false
+    if (this.#clock.now() - Math.max(this.#stalledAtMs, this.#backloggedAtMs) < RECOVERY_MS) return false
     this.#startsInTurn++
     this.#watchTurn()
     return true
   }
 
   readonly #resume = (client: ConnectingClient): void => {
+    this.#window.add(client)
     this.#resuming = client
     client.continueReading()
     this.#resuming = undefined
@@ -134,19 +144,20 @@ export class AdmissionControl implements Admission {
   readonly #endTurn = (): void => {
     const nowMs = this.#clock.now()
     this.#adaptStartsPerTurn(nowMs - (this.#turnStartMs ?? nowMs))
-    if (this.#sliceStartMs !== undefined) this.#sliceEndMs = nowMs
     this.#sliceStartMs = undefined
     this.#turnStartMs = nowMs
     this.#startsInTurn = this.#closesInTurn = 0
     for (const close of this.#closes.splice(0, CLOSES_PER_TURN)) close()
+    this.#window.prune(nowMs)
     this.#queues.prune(nowMs)
     for (const { queueKey, applicant } of this.#arrivals.splice(0))
       this.#queues.add(queueKey, applicant, nowMs)
     const hasAccepted = this.#backlog.endTurn(nowMs)
     this.#assessLoad(nowMs)
-    const hasSlice = this.#scheduleSlice(nowMs)
+    const hasSlice = this.#scheduleSlice()
+    // The turn after an accept is measured too, because it reads the connection's first input.
     if (hasSlice || hasAccepted || this.#closes.length > 0) this.#clock.defer(this.#endTurn)
-    else if (this.#queues.size === 0 && this.#backlog.isEmpty) this.#turnStartMs = undefined
+    else if (this.#queues.size === 0) this.#turnStartMs = undefined
     else this.#clock.schedule(POLL_INTERVAL_MS, this.#endTurn)
   }
 
@@ -158,11 +169,9 @@ export class AdmissionControl implements Admission {
   }
 
   #assessLoad(nowMs: number): void {
-    const waitMs = this.#queues.longestWaitMs(nowMs)
-    const backlogMs = this.#backlog.ageMs(nowMs)
-    this.#isCongested = waitMs >= DELAYED_WAIT_MS || backlogMs >= BACKLOG_AGE_MS_MAX
-    this.#isOverloaded = Math.max(waitMs, backlogMs) >= OVERLOAD_WAIT_MS
-    if (!this.#isOverloaded || nowMs - this.#warnedAtMs < WARNING_INTERVAL_MS) return
+    this.#waitMs = this.#queues.longestWaitMs(nowMs)
+    if (this.#backlog.ageMs >= OVERLOAD_WAIT_MS) this.#backloggedAtMs = nowMs
+    if (!this.isOverloaded || nowMs - this.#warnedAtMs < WARNING_INTERVAL_MS) return
     this.#warnedAtMs = nowMs
     this.#logger.warn('the node is overloaded and delays new connections; give it more CPU, or add nodes', {
       event: 'node.overloaded',
@@ -171,9 +180,8 @@ export class AdmissionControl implements Admission {
   }
 
   /** Returns false if the next turn starts no queued work. */
-  #scheduleSlice(nowMs: number): boolean {
-    if (this.#queues.size === 0 || !this.#queues.hasStartable) return false
-    if (this.#backlog.ageMs(nowMs) >= BACKLOG_AGE_MS_MAX && nowMs - this.#sliceEndMs < ACCEPT_MS) return false
+  #scheduleSlice(): boolean {
+    if (this.#queues.size === 0 || this.#window.isFull || !this.#queues.hasStartable) return false
     // One task each, because Node's TLS processes a ClientHello only after the task that passed it on.
     for (let left = Math.min(this.#startsPerTurn, this.#queues.size); left > 0; left--)
       this.#clock.defer(this.#startNext)
@@ -183,7 +191,7 @@ export class AdmissionControl implements Admission {
   readonly #startNext = (): void => {
     const nowMs = this.#clock.now()
     this.#sliceStartMs ??= nowMs
-    if (nowMs - this.#sliceStartMs >= SLICE_MS) return
+    if (nowMs - this.#sliceStartMs >= SLICE_MS || this.#window.isFull) return
     const applicant = this.#queues.take(nowMs)
     if (applicant === undefined) return
     this.#startsInTurn++

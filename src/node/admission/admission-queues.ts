@@ -1,7 +1,5 @@
-import type { Applicant } from '../../../core/ports/admission.ts'
+import { OVERLOAD_WAIT_MS, type Applicant } from '../../../core/ports/admission.ts'
 
-/** A queue whose oldest applicant has waited this long is served newest first: the oldest would time out before they are connected. */
-export const OVERLOAD_WAIT_MS = 1000
 /** A shorter wait is ordinary pacing of a burst. */
 export const DELAYED_WAIT_MS = 100
 const WAIT_MS_MAX = 30_000

@@ -2,6 +2,7 @@ import type { AccessHooks } from '../../auth/access-hooks.ts'
 import type { ConfigOrigin } from '../../config/config-reload.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { NodeId } from '../../../core/ids.ts'
+import type { LoopClock } from '../../../core/ports/clock.ts'
 import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import type { ApplicationLogger } from '../../../core/ports/logger.ts'
 import type { Hooks } from '../../embedding/hooks-api.ts'
@@ -15,7 +16,7 @@ import type { NodeHooks } from './node-hooks.ts'
 export interface Startup {
   readonly config: NodeConfig
   readonly components: NodeComponents
-  readonly ports: BasePorts
+  readonly ports: BasePorts & { readonly clock: LoopClock }
   readonly closers: Closers
   readonly hooks: NodeHooks
 }
