@@ -61,6 +61,17 @@ describe('mqtt.onUnavailable: close', () => {
     assert.equal(connected.of('disconnect')[0]?.reasonCode, 0x9c)
   })
 
+  it('sends 0x8E Session taken over, except for a session that the node lost while it was suspended', async () => {
+    const [lost, taken] = [await harness.connect('lost'), await harness.connect('taken')]
+    const { sessions } = harness.broker
+    sessions.setSuspended(true)
+    sessions.held.surrender('lost')
+    sessions.setSuspended(false)
+    sessions.held.surrender('taken')
+    assert.deepEqual([lost.of('disconnect'), lost.isClosed], [[], true])
+    assert.equal(taken.of('disconnect')[0]?.reasonCode, 0x8e)
+  })
+
   it('still sends CONNACK for a client id that belongs to another user', async () => {
     harness.ownership.answer = () => ({ status: 'refused', reason: 'bound' })
     assert.equal((await harness.connect('device')).of('connack')[0]?.reasonCode, 0x85)

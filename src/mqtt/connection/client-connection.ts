@@ -74,6 +74,8 @@ export class ClientConnection
   /** Set if the connection is an inbound link from another cluster. */
   link: LinkReceiver | undefined
   silenceMaxMs = 0
+  /** True from the node's suspension until it has resumed and dropped the sessions that it lost meanwhile. */
+  isSuspended = false
   hasCopied = false
   lastReceivedAtMs: number
   /** See input-pattern.ts. */
@@ -275,7 +277,8 @@ export class ClientConnection
   takeOver(detail: string): void {
     this.#flushBacklog(this.throttle?.mayFlush === true)
     if (this.state !== 'closed') this.services.stats.sessionsTakenOver++
-    this.disconnect(reason.sessionTakenOver, detail)
+    // A suspended node also loses sessions to the leader's cleanup, in which case no other connection replaces this one.
+    this.disconnect(reason.sessionTakenOver, detail, { isTemporary: this.isSuspended })
   }
 
   closeWithoutWill(detail: string): void {

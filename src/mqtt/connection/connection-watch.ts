@@ -33,6 +33,7 @@ export class ConnectionWatch {
   /** If a suspension lasts `suspendHoldMs`, disconnects the clients whose input is paused. */
   setSuspended(isSuspended: boolean): void {
     this.stop()
+    for (const connection of this.#connections) connection.isSuspended = isSuspended
     if (!isSuspended) return
     const { clock, options } = this.#services
     this.#suspensionTimer = clock.schedule(options.suspendHoldMs, () => {
