@@ -113,7 +113,9 @@ export class LiveDevices {
       },
     })
     socket.on('error', ({ code }: NodeJS.ErrnoException) => {
-      if (code === 'ECONNREFUSED') device.broker = brokers[Math.floor(Math.random() * brokers.length)]!
+      if (code !== 'ECONNREFUSED') return
+      const others = brokers.filter(broker => broker !== device.broker)
+      device.broker = others[Math.floor(Math.random() * others.length)]!
     })
     socket.on('close', () => {
       clearTimeout(timer)

@@ -23,6 +23,7 @@ function setupSection({ date, machine, settings, brokers }: BenchReport): Sectio
     `${date.slice(0, 16).replace('T', ' ')} UTC`,
     `${machine.cpu}, ${machine.cores} cores, ${machine.memoryGib} GiB, ${machine.system}, Node ${machine.node}`,
     `MQTT ${settings.mqttVersion}; ${settings.repeat} runs of ${settings.seconds} s after ${settings.warmupSeconds} s, medians; ${pinning}`,
+    'These settings apply unless the description of a scenario says otherwise.',
   ]
   const columns = ['broker', 'version', 'settings'].map(heading => ({ heading }))
   const rows = brokers.map(broker => [broker.name, broker.version ?? '', broker.missing ?? broker.settings])
