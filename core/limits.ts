@@ -311,6 +311,9 @@ export const limits = {
   recentWillIdsMax: 128,
   /** Wills of a node's own clients that await confirmation. Further ones wait for their turn, unless their client returns. */
   willsInFlightMax: 512,
+  /** Number and size of the delivered wills that a node keeps, to repeat one after an older status of its client. */
+  deliveredWillsMax: 16_384,
+  deliveredWillBytesMax: 1024,
   /** Concurrent session requests that go through the coordination store because the owner has no link to this node; more fail at once. */
   handoffsInFlightMax: 64,
   /** Concurrent migration offers of a draining node, and consecutive offers to the same member. */

@@ -23,6 +23,7 @@ import { eligibility, type Eligibility } from '../core/shared-members.ts'
 import { topicMatches } from '../core/topic.ts'
 import { everyGroup, isEveryGroup, isExcluded } from './index/every-group.ts'
 import { isSame, SharedDispatchLog } from './forward/shared-dispatch-log.ts'
+import { DeliveredWills } from './forward/delivered-wills.ts'
 import { SeenMessages } from './forward/seen-messages.ts'
 import type { SharedTickets } from './index/shared-tickets.ts'
 import { TracePoint } from './trace/trace-point.ts'
@@ -63,6 +64,7 @@ export class LocalRouter {
   }
   /** The hook through which publications are traced and sampled. */
   readonly point = new TracePoint()
+  readonly wills = new DeliveredWills()
   /** Shared-subscription members whose sessions are migrating to another node. */
   readonly #leaving = new Set<LocalSubscription & SharedTarget>()
   readonly #index: Pick<LocalIndex, 'match' | 'matchShared'>
@@ -169,6 +171,8 @@ export class LocalRouter {
       matchCount = this.#deliverFirst(publication, sender, wasRelayed)
       if (this.journal.appended > before) this.#seenJournal.remember({ ...id, isRelayed: wasRelayed })
     })
+    if (matchCount > 0 && isReserved(id) && publication.stamp !== undefined)
+      this.wills.add(publication, publication.stamp)
     return matchCount
   }
 

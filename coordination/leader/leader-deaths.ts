@@ -56,6 +56,9 @@ interface DeathsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'l
 export const RETURN_GRACE_MS = 3000
 /** Maximum entries in `#missed` and in `#ends`. An incarnation evicted from `#missed` is rediscovered if a session record names it. */
 const MISSED_MAX = 1024
+const FENCE_POLL_MS = 50
+const FENCE_POLLS_MAX = 10
+const FENCE_WAIT_INTERVAL_MS = 3000
 const FAILOVER_CHECK_INTERVAL_MS = 1000
 /** Interval for rechecking the sessions and delayed wills that wait for a failover. */
 const POSTPONEMENT_MS = 5000
@@ -76,6 +79,7 @@ export class LeaderDeaths {
   readonly #ends = new Map<string, { readonly sinceMs: number; readonly modRevision: number }>()
   #watch: CoordinationWatch | undefined
   #isKnown = false
+  #nextFenceWaitMs = 0
 
   constructor(context: DeathsContext) {
     this.#context = context
@@ -160,7 +164,7 @@ export class LeaderDeaths {
     for (const [key, ref] of [...this.#missed]) {
       const { nodeId, incarnation } = ref
       const isSettled = this.#notes.has(key) || this.#context.liveness.isLive(nodeId, incarnation)
-      if (!isSettled && !this.#context.liveness.mayTakeFrom(nodeId, incarnation)) continue
+      if (!isSettled && !(await this.#isFenced(term, ref))) continue
       if (!isSettled) await this.#note(term, ref)
       this.#missed.delete(key)
     }
@@ -169,6 +173,20 @@ export class LeaderDeaths {
       const isBack = !note.isDrained && this.#context.liveness.isLive(note.nodeId, note.incarnation)
       if (isBack) await this.#takeBack(term, note)
     }
+  }
+
+  /**
+   * `mayTakeFrom` turns true asynchronously and only briefly. With a slow store, the other duties could make the leader miss it every time,
+   * so it occasionally waits for the result.
+   */
+  async #isFenced(term: LeaderTerm, { nodeId, incarnation }: IncarnationRef): Promise<boolean> {
+    const { liveness, clock } = this.#context
+    for (let polls = 0; !liveness.mayTakeFrom(nodeId, incarnation); polls++) {
+      if (polls === FENCE_POLLS_MAX) this.#nextFenceWaitMs = clock.now() + FENCE_WAIT_INTERVAL_MS
+      if (clock.now() < this.#nextFenceWaitMs) return false
+      await term.pause(FENCE_POLL_MS)
+    }
+    return true
   }
 
   /** Writes a death record, unless the incarnation is registered after all or already has one. */

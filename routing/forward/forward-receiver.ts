@@ -13,8 +13,8 @@ import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport
 import type { RetainedEntry, RetainedSink } from '../../core/ports/retained.ts'
 import type { BackPressure, PendingForward, HeldPublisher } from '../../core/ports/routing.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
-import { isReserved } from '../../core/publication.ts'
-import { isOvertaken } from '../../core/retained/late-will.ts'
+import { isReserved, type RetainedStamp } from '../../core/publication.ts'
+import { isOvertaken, repeatsWill } from '../../core/retained/late-will.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import {
   decodePublish,
@@ -259,21 +259,31 @@ export class ForwardReceiver {
   /** Returns the journal sequence to await, or undefined if the target group or durable queue cannot take the publication here. */
   #deliver(from: PeerAddress, { publication, target }: ForwardedPublish): number | undefined {
     const { local, journal } = this.#components
-    if (target !== undefined) return local.deliverToGroup(publication, target, from)
     const { id, stamp } = publication
     if (stamp !== undefined && isReserved(id) && this.#isOvertaken({ ...publication, stamp }, from)) {
       this.stats.willsSuperseded++
       return journal.appended
     }
+    if (target !== undefined) return local.deliverToGroup(publication, target, from)
     // Retain before delivering, so that later subscribers find the message and current ones receive it now.
     const before = journal.appended
     const isRetained = stamp !== undefined && this.retained.apply({ ...publication, stamp })
     const matchCount =
       id === undefined ? local.deliverOrdinary(publication, from) : local.deliverOnce(publication, id, from)
     if (matchCount === 0 && stamp === undefined) this.#countUnmatched(from.nodeId)
+    if (matchCount > 0 && stamp !== undefined && !isReserved(id)) this.#repeatWill(publication.topic, stamp)
     // A duplicate waits for the journal too, because its first delivery may not be on disk yet.
     const { appended } = journal
     return isRetained || matchCount === DUPLICATE || appended > before ? appended : 0
+  }
+
+  #repeatWill(topic: string, after: RetainedStamp): void {
+    const { local } = this.#components
+    const will = local.wills.following(topic, after)
+    if (will === undefined) return
+    const latest = this.retained.latestOf(will) ?? will
+    // A will that two nodes have published has two stamps.
+    if (latest.stamp.time <= will.stamp.time || repeatsWill(latest, will)) local.deliverOrdinary(will)
   }
 
   #isOvertaken(will: RetainedEntry, { incarnation }: PeerAddress): boolean {

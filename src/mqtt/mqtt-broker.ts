@@ -169,7 +169,8 @@ export class MqttBroker {
     if (whenPromoted === undefined) await this.#ports.journal.load(restore, queuedMax, true)
     else await this.#preload(restore, queuedMax, whenPromoted)
     if (this.#ports.room.isHeapAmple === false) this.#loadColdSessions()
-    this.sessions.wills.restored(Math.max(savedAtMs, retainedAtMs + 1))
+    // A node saves its timeline even while it is cut off, so the newest retained message is the better evidence. A replica has none.
+    this.sessions.wills.restored(retainedAtMs > 0 ? retainedAtMs + 1 : savedAtMs)
     return delivered
   }
 

@@ -72,7 +72,7 @@ export class RetainedMessages implements RetainedReplica {
   readonly checksums = new RetainedChecksums()
   readonly #origins = new RetainedOrigins()
   readonly #tombstones = new RetainedTombstones()
-  #incarnation: Incarnation = 1
+  incarnation: Incarnation = 1
   /** True if a peer's message was rejected because the heap or disk was nearly full. `isShort` resets it once there is space again. */
   #hasRejectedEntries = false
   #isStopped = false
@@ -137,7 +137,7 @@ export class RetainedMessages implements RetainedReplica {
 
   /** Called once the node has joined. Later changes are stamped with this incarnation. */
   start(incarnation: Incarnation, reception: Reception): void {
-    this.#incarnation = incarnation
+    this.incarnation = incarnation
     this.coverage.start(reception)
   }
 
@@ -191,7 +191,7 @@ export class RetainedMessages implements RetainedReplica {
       this.limits.report(topic)
       return false
     }
-    const origin = this.#origins.originOf(publisher, this.#incarnation)
+    const origin = this.#origins.originOf(publisher, this.incarnation)
     const stamp = { time: time ?? this.hybridClock.next(), origin }
     this.hybridClock.restore(stamp.time)
     stampWith(publication, stamp)

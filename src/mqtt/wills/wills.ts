@@ -22,13 +22,17 @@ type WillServices = PublisherServices & Pick<MqttServices, 'ownership' | 'journa
 
 interface Unsettled {
   readonly sessions: Set<Session>
-  readonly waiting: (() => void)[]
+  readonly cleanups: (() => void)[]
+  /** They follow the cleanups, which could otherwise release or delete the client's next session. */
+  readonly clients: (() => void)[]
 }
 
 /** A node can have served for this long after the last heartbeat that its replica host received. */
 const HEARTBEAT_GAP_MS = 1500
 /** Time within which a retained message reaches every member. */
 const PROPAGATION_MS = 2500
+/** Time within which a replica is normally promoted. */
+const FAILOVER_MS = 15_000
 
 export class Wills {
   readonly publisher: WillPublisher
@@ -45,6 +49,8 @@ export class Wills {
   #isPublishingScheduled = false
   /** When this node last served clients. A connection that it finds closed after a restart or suspension counts as lost at that time. */
   #lastServed: EndBounds = { earliest: 0, latest: 0 }
+  /** When the previous incarnation was last known to be alive. */
+  #previousAlive = 0
 
   /** `claims` lists the clients with a claim in progress. The claim then writes the will in the coordination store. */
   constructor(services: WillServices, claims: Pick<ReadonlySet<ClientId>, 'has'>) {
@@ -113,14 +119,15 @@ export class Wills {
   whenSettled(clientId: ClientId, action: () => void): void {
     const unsettled = this.#unsettled.get(clientId)
     if (unsettled === undefined) action()
-    else unsettled.waiting.push(action)
+    else unsettled.cleanups.push(action)
   }
 
   /** Like `whenSettled`, for a client that is waiting. Its will is published ahead of the others, even while this node is starting. */
   expedite(clientId: ClientId, action: () => void): void {
-    if (this.#mayAct)
-      for (const session of this.#unsettled.get(clientId)?.sessions ?? []) this.report(session, 'sent')
-    this.whenSettled(clientId, action)
+    const unsettled = this.#unsettled.get(clientId)
+    if (unsettled === undefined) return action()
+    unsettled.clients.push(action)
+    if (this.#mayAct) for (const session of unsettled.sessions) this.report(session, 'sent')
   }
 
   /** False if the journal and its replica protect the will of a session with this expiry interval (PROTOCOL 11.1). */
@@ -159,7 +166,8 @@ export class Wills {
   /** Call when the journal is loaded, with the wall clock time at which the previous incarnation was last known to be running. */
   restored(aliveAtMs: number): void {
     const deadAtMs = Math.max(aliveAtMs + HEARTBEAT_GAP_MS, this.#services.clock.wallNow() - PROPAGATION_MS)
-    this.#lastServed = { earliest: timeOfWallMs(aliveAtMs), latest: timeOfWallMs(deadAtMs) }
+    this.#previousAlive = timeOfWallMs(aliveAtMs)
+    this.#lastServed = { earliest: this.#previousAlive, latest: timeOfWallMs(deadAtMs) }
   }
 
   serve(): void {
@@ -228,23 +236,37 @@ export class Wills {
   }
 
   #enqueue(session: Session, event: WillEvent): void {
-    const unsettled = this.#unsettled.get(session.clientId) ?? { sessions: new Set(), waiting: [] }
+    const unsettled = this.#unsettled.get(session.clientId) ?? {
+      sessions: new Set(),
+      cleanups: [],
+      clients: [],
+    }
     this.#unsettled.set(session.clientId, unsettled)
     unsettled.sessions.add(session)
-    const ended = this.#endBoundsOf(event)
+    const ended = this.#endBoundsOf(session, event)
     this.#due.set(session, ended)
     if (ended === undefined) this.report(session, 'sent')
     else this.#schedulePublishing()
   }
 
   /** Returns the time that a will which becomes due now belongs to, or undefined if it can be published at once. */
-  #endBoundsOf(event: WillEvent): EndBounds | undefined {
+  #endBoundsOf(session: Session, event: WillEvent): EndBounds | undefined {
     const { earliest } = this.#lastServed
     if (event === 'lost') return { earliest, latest: earliest } // the client may have connected elsewhere at any time since
     if (!this.#isServing) return this.#lastServed
+    const { hybridClock, incarnation } = this.#services.retained
+    if ((session.will?.publication.id?.incarnation ?? incarnation) !== incarnation)
+      return { earliest: this.#earliestEndOf(session), latest: hybridClock.next() }
     if (this.#due.size === 0 && this.#unconfirmed.size < limits.willsInFlightMax) return undefined
-    const now = this.#services.retained.hybridClock.next()
+    const now = hybridClock.next()
     return { earliest: now, latest: now }
+  }
+
+  /** For a delayed will whose connection was on another incarnation. After a failure, its disconnect time is that of the recovery. */
+  #earliestEndOf({ isClaimed, disconnectedAtMs = 0 }: Session): number {
+    return isClaimed
+      ? timeOfWallMs(this.#services.timeline.wallAt(disconnectedAtMs) - FAILOVER_MS)
+      : this.#previousAlive
   }
 
   #settle(session: Session): void {
@@ -253,8 +275,9 @@ export class Wills {
     this.#schedulePublishing()
     if (unsettled.sessions.size > 0) return
     this.#unsettled.delete(session.clientId)
-    // An action can make the client's next will due.
-    for (const action of unsettled.waiting) this.whenSettled(session.clientId, action)
+    for (const cleanup of unsettled.cleanups) cleanup()
+    // One CONNECT can make the will of the one before it due.
+    for (const action of unsettled.clients) this.expedite(session.clientId, action)
   }
 
   #schedulePublishing(): void {

@@ -1,0 +1,160 @@
+import assert from 'node:assert/strict'
+import { statusOf } from '../../../sim/checkers/device-status.ts'
+import { STORE } from '../../../sim/world/network-conditions.ts'
+import { ClusterWorld } from '../../node/support/cluster-world.ts'
+
+const PERSISTENT = { willDelaySeconds: 0, statusTopic: 'status' }
+const CLEAN = { ...PERSISTENT, cleanStart: true, expirySeconds: 0 }
+
+describe('Will races:', () => {
+  let world: ClusterWorld
+
+  async function start(replicationFactor: number, filter = 'status'): Promise<void> {
+    world = await ClusterWorld.start(replicationFactor)
+    await world.subscribe('watcher', 'node-0', filter)
+  }
+
+  function assertLastSeen(status: string, clientId = 'watcher'): void {
+    const seen = world.receivedBy(clientId)
+    assert.equal(statusOf(seen.at(-1)), status, `${clientId} received ${seen.join(', ')}`)
+  }
+
+  async function assertRetained(status: string, nodeId = 'node-0'): Promise<void> {
+    await world.subscribe('reader', nodeId, 'status')
+    assertLastSeen(status, 'reader')
+  }
+
+  function kill(nodeId: string): void {
+    world.node(nodeId).shouldRestart = false
+    world.node(nodeId).crash('killed')
+  }
+
+  function setIsolated(nodeId: string, isIsolated: boolean): void {
+    const action = isIsolated ? 'block' : 'unblock'
+    for (const other of [STORE, ...world.nodes.map(node => node.nodeId)]) {
+      if (other === nodeId) continue
+      world.conditions[action](nodeId, other)
+      world.conditions[action](other, nodeId)
+    }
+  }
+
+  it('a takeover on the same node succeeds if the expiry sweep runs before the will is confirmed', async () => {
+    await start(1)
+    const old = await world.connect('device', 'node-1', CLEAN)
+    old.disableReconnect()
+    world.conditions.block('node-1', 'node-0')
+    const device = await world.connect('device', 'node-1', CLEAN)
+    device.disableReconnect()
+    await world.clock.advance(5000)
+    assert.equal(world.history.connections.at(-1)?.reasonCode, 0)
+  })
+
+  it('a status from a failed node’s outbox does not follow its own will', async () => {
+    await start(1)
+    kill('node-0')
+    await world.clock.advance(100)
+    const device = await world.connect('device', 'node-1', CLEAN)
+    await world.clock.advance(2000)
+    device.disableReconnect()
+    kill('node-1')
+    world.node('node-0').boot()
+    await world.clock.advance(30_000)
+    world.node('node-1').boot()
+    await world.clock.advance(15_000)
+    assertLastSeen('offline')
+  })
+
+  it('an overtaken will is not dropped when the status before it was delivered', async () => {
+    await start(1)
+    world.conditions.block('node-1', 'node-0')
+    for (const nodeId of ['node-1', 'node-2']) {
+      const device = await world.connect('device', nodeId, CLEAN)
+      await world.clock.advance(1500)
+      device.dropConnection(false)
+      await world.clock.advance(1500)
+    }
+    world.conditions.unblock('node-1', 'node-0')
+    await world.clock.advance(8000)
+    assertLastSeen('offline')
+  })
+
+  it('a shared subscription does not receive a will after its client’s newer status', async () => {
+    await start(1, '$share/backend/status')
+    const device = await world.connect('device', 'node-1', CLEAN)
+    world.conditions.block('node-1', 'node-0')
+    device.dropConnection(false)
+    await world.clock.advance(2000)
+    await world.connect('device', 'node-2', CLEAN)
+    world.conditions.unblock('node-1', 'node-0')
+    await world.clock.advance(5000)
+    assertLastSeen('online')
+  })
+
+  it('a node that restarts after a long isolation does not replace the status of a new client id', async () => {
+    await start(1)
+    const old = await world.connect('old', 'node-1', PERSISTENT)
+    old.disableReconnect()
+    setIsolated('node-1', true)
+    await world.clock.advance(25_000)
+    await world.connect('new', 'node-2', PERSISTENT)
+    await world.clock.advance(40_000)
+    kill('node-1')
+    setIsolated('node-1', false)
+    world.node('node-1').boot()
+    await world.clock.advance(15_000)
+    await assertRetained('online')
+  })
+
+  it('a failed node’s delayed will does not replace the status of a new client id', async () => {
+    await start(1)
+    const old = await world.connect('old', 'node-1', { ...PERSISTENT, willDelaySeconds: 5 })
+    old.disableReconnect()
+    kill('node-1')
+    await world.clock.advance(25_000)
+    assertLastSeen('offline')
+    await world.connect('new', 'node-2', PERSISTENT)
+    world.node('node-1').boot()
+    await world.clock.advance(15_000)
+    await assertRetained('online')
+  })
+
+  it('a promoted replica’s delayed will does not replace the status of a new client id', async () => {
+    await start(2)
+    const old = await world.connect('old', 'node-1', { ...PERSISTENT, willDelaySeconds: 5 })
+    old.disableReconnect()
+    kill('node-1')
+    await world.clock.advance(7000)
+    await world.connect('new', 'node-2', PERSISTENT)
+    await world.clock.advance(25_000)
+    await assertRetained('online')
+  })
+
+  it('a node that restarts after a long isolation without failover does not mark a connected client offline', async () => {
+    world = await ClusterWorld.start(2)
+    const host = world.node('node-1').broker?.copy?.at ?? assert.fail()
+    const other = host === 'node-0' ? 'node-2' : 'node-0'
+    const device = await world.connect('device', 'node-1', PERSISTENT)
+    device.disableReconnect()
+    kill(host)
+    setIsolated('node-1', true)
+    const returned = await world.connect('device', other, CLEAN)
+    await world.clock.advance(130_000)
+    assert(returned.isConnected)
+    kill('node-1')
+    setIsolated('node-1', false)
+    world.node('node-1').boot()
+    world.node(host).boot()
+    await world.clock.advance(30_000)
+    await assertRetained('online', other)
+  })
+
+  it('a failed node’s will is published while etcd is slow', async () => {
+    await start(1)
+    const device = await world.connect('device', 'node-1', CLEAN)
+    device.disableReconnect()
+    for (const { nodeId } of world.nodes) world.conditions.slow(STORE, nodeId, 300)
+    kill('node-1')
+    await world.clock.advance(90_000)
+    assertLastSeen('offline')
+  })
+})
