@@ -18,7 +18,7 @@ describe('Load shedding', () => {
       return { cancel: () => undefined }
     }
     stalls = 0
-    admission = { isOverloaded: false, delayedCount: 0, noteStall: () => void stalls++ }
+    admission = { isOverloaded: false, delayedCount: 0, noteStall: () => stalls++ }
     intervalMs = () => next.intervalMs
     shedder = new LoadShedder({ now: () => nowMs, repeat }, admission)
     sample = async (count, delayMs) => {
