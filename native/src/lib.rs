@@ -33,7 +33,7 @@ use handshake_pool::HandshakePool;
 
 /// Raise it, here and in `addon.ts`, with every change to the interface.
 #[napi]
-pub const INTERFACE_VERSION: u32 = 1;
+pub const INTERFACE_VERSION: u32 = 2;
 
 #[napi(object, object_from_js = false)]
 #[derive(Default)]

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { errorMessage } from '../../../core/errors.ts'
 
-const INTERFACE_VERSION = 1
+const INTERFACE_VERSION = 2
 
 export const ADDON_PATH = fileURLToPath(
   new URL(`../../../native/grapevine-tls.${process.platform}-${process.arch}.node`, import.meta.url),
