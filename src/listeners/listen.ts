@@ -8,7 +8,6 @@ import {
 } from 'node:tls'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
-import { limits } from '../../core/limits.ts'
 import type { ByteStream } from '../../core/ports/byte-stream.ts'
 import { AcceptBatch } from './accept-batch.ts'
 import { afterProxyHeader } from './behind-proxy.ts'
@@ -30,6 +29,7 @@ import {
 } from './listener.ts'
 import { ReadBuffers } from './read-buffers.ts'
 import { socketInternals } from '../system/socket-internals.ts'
+import { limitSlowHandshakes } from './slow-handshakes.ts'
 import { SocketStream } from './socket-stream.ts'
 import { TicketKeys } from './ticket-keys.ts'
 import { tlsFailure } from './tls-failure.ts'
@@ -53,7 +53,6 @@ async function tlsOptions(
   components: ListenerComponents,
 ): Promise<TlsServerOptions & LoadedTls> {
   return {
-    handshakeTimeout: limits.connectTimeoutMs,
     requestCert: tls.clientCaFile !== undefined,
     // If the certificate is optional, an invalid one passes the handshake, and the client is refused at CONNECT.
     rejectUnauthorized: tls.requiresCertificate === true,
@@ -221,6 +220,7 @@ async function bindTls(
     loaded.revocations,
     components,
   )
+  limitSlowHandshakes(server, components.clock)
   screenCertificates(server, screen)
   const ticketKeys =
     components.handed &&

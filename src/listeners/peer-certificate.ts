@@ -8,7 +8,6 @@ import type { ListenerComponents } from './listener.ts'
 import { remoteOf } from './remote-address.ts'
 import type { CertificateId } from './revocation-list.ts'
 import type { Revocations } from './revocations.ts'
-import { limitSlowHandshakes } from './slow-handshakes.ts'
 
 export const MISSING_CERTIFICATE = 'the client presented no certificate, which tls.clientCertificate requires'
 
@@ -103,9 +102,8 @@ export function certificateOf(socket: Socket): PeerCertificate | undefined {
   return found && currentCertificate(found)
 }
 
-/** Records each client's certificate before other handlers run; closes the socket if a required one is invalid. Also limits slow handshakes. */
+/** Records each client's certificate before other handlers run; closes the socket if a required one is invalid. */
 export function screenCertificates(server: Server, screen: CertificateScreen): void {
-  limitSlowHandshakes(server, screen.components.clock)
   if (screen.isRequired || screen.revocations !== undefined)
     server.on('keylog', (_line, socket) => captureChain(socket, screen))
   const handlers = server.listeners('secureConnection')
