@@ -1,6 +1,6 @@
 import { Duplex } from 'node:stream'
 import { connect } from 'node:tls'
-import { nodeTlsSetting } from '../system/tls-policy.ts'
+import { nodeTlsSetting } from './tls-policy.ts'
 
 const SESSION_ID_OFFSET = 43
 const SUPPORTED_GROUPS = 10

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import tls from 'node:tls'
 import { TlsEngines } from '../../src/node/wiring/tls-engines.ts'
-import { nodeTlsSetting, tlsFlags } from '../../src/system/tls-policy.ts'
+import { nodeTlsSetting, tlsFlags } from '../../src/listeners/tls-policy.ts'
 import { MemoryLogger, type LogLine } from '../listeners/support/components.ts'
 
 describe("settings that select Node's TLS", () => {

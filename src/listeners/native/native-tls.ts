@@ -19,8 +19,6 @@ import { createContext } from './context.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { NativeStream, type StreamOwner } from './native-stream.ts'
 
-/** Connections beyond this are closed: most clients would time out before their turn. */
-const QUEUED_HANDSHAKES_MAX = 32_768
 const NO_INPUT = Buffer.alloc(0)
 
 /** The parts of a listener that both engines share. */
@@ -99,12 +97,6 @@ export class NativeTls implements StreamOwner {
     const handle = handleOf(socket)
     if (this.#context === undefined || handle === undefined) return this.#serveWithNode(socket)
     const remote = remoteOf(socket)
-    if (engine.queuedHandshakes() >= QUEUED_HANDSHAKES_MAX) {
-      const detail = `${QUEUED_HANDSHAKES_MAX} connections are waiting for a TLS handshake`
-      components.ended.note('unavailable', { remote, detail })
-      socket.destroy()
-      return
-    }
     const input = socket.readableLength > 0 ? (socket.read(socket.readableLength) as Buffer) : NO_INPUT
     const fd = engine.adopt(this.#context, handle.fd, this.#descriptorsMax, input)
     if (fd === null) {

@@ -4,7 +4,7 @@ import type { Logger } from '../../../core/ports/logger.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { Listener, ListenerOptions, TlsStatus } from '../../listeners/listener.ts'
 import { loadAddon } from '../../listeners/native/addon.ts'
-import { nodeTlsSetting } from '../../system/tls-policy.ts'
+import { nodeTlsSetting } from '../../listeners/tls-policy.ts'
 
 const HINT_CLIENTS_MIN = 5000
 /** The difference between the engines in docs/measure/PERFORMANCE.md, rounded down. */
