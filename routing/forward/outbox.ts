@@ -129,7 +129,7 @@ export class Outbox {
     const [first] = positions
     const last = [...positions].at(-1)
     if (first === undefined || last === undefined) return
-    for await (const record of this.#journal.read(this.#nodeId, first)) {
+    for await (const record of this.#journal.read(this.#nodeId, first, last)) {
       if (positions.has(record.position)) yield record // The peer may have accepted a record during the read.
       if (record.position >= last) return
     }

@@ -38,9 +38,8 @@ export class StoreOutboxJournal implements OutboxJournal {
     return this.#writer.delete(keyOf(nodeId, position))
   }
 
-  async *read(nodeId: NodeId, position: number): AsyncIterable<OutboxRecord> {
-    // `0` is the character after `/`, so this is above every key of the node.
-    const range = { from: keyOf(nodeId, position), to: `${OUTBOX_PREFIX}${nodeId}0` }
+  async *read(nodeId: NodeId, first: number, last = Number.MAX_SAFE_INTEGER): AsyncIterable<OutboxRecord> {
+    const range = { from: keyOf(nodeId, first), to: keyOf(nodeId, last + 1) }
     for await (const page of pagesIn(this.#writer.reader, range))
       for (const [key, value] of page) yield decode(key, value).record
   }

@@ -52,6 +52,24 @@ describe('the outbox of a peer', () => {
     network = new FaultFreeMesh(clock)
   })
 
+  it('reads one row for a publisher with one record, however long the outbox is', async () => {
+    const store = new HeldStore(clock)
+    const page = store.page.bind(store)
+    let rowsRead = 0
+    store.page = async (...range) => {
+      const rows = await page(...range)
+      rowsRead += rows.length
+      return rows
+    }
+    const outbox = new Outbox('b', new StoreOutboxJournal(new JournalWriter(store)))
+    for (const publisher of numbers(1, 1000)) outbox.add(new Uint8Array(32), undefined, publisher)
+    await clock.advance(1)
+
+    const publishers: string[] = []
+    for await (const { publisher } of outbox.readOf('7')) publishers.push(publisher)
+    assert.deepEqual({ publishers, rowsRead }, { publishers: ['7'], rowsRead: 1 })
+  })
+
   it('does not take a record for lost because only earlier ones are committed', async () => {
     const store = new HeldStore(clock)
     const outbox = new Outbox(

@@ -23,8 +23,8 @@ export interface OutboxJournal {
   put(nodeId: NodeId, record: OutboxRecord): number
   /** Deletes a record, if it exists. */
   delete(nodeId: NodeId, position: number): number
-  /** Yields committed records from `position` on, in order. Records committed during the read may be skipped. */
-  read(nodeId: NodeId, position: number): AsyncIterable<OutboxRecord>
+  /** Yields committed records from `first` to `last` or the end, in order. Records committed during the read may be skipped. */
+  read(nodeId: NodeId, first: number, last?: number): AsyncIterable<OutboxRecord>
   /** Restores a committed record that `read` did not yield. Resolves with false if it is lost. */
   recover(nodeId: NodeId, position: number): Promise<boolean>
   /** Yields every committed record, in order per node. Throws `GrapevineError` STORE_CORRUPT naming the key. */
