@@ -254,7 +254,6 @@ function profileSection({ loads, plan }: CapacityResult): Section {
           rate('session migrations', ({ coordination }) => coordination.movesPerSecond),
           rate('claims', ({ coordination }) => coordination.claimsPerSecond),
           rate('releases', ({ coordination }) => coordination.releasesPerSecond),
-          rate('will writes', ({ coordination }) => coordination.willWritesPerSecond),
           row('etcd history per hour', ({ coordination }) => bytesText(coordination.historyBytesPerHour)),
           row('… peak size, compacted every 5 minutes', ({ coordination }) =>
             bytesText(coordination.historyBytes),

@@ -29,7 +29,7 @@ export interface CoordinationLoad {
   readonly claimsPerSecond: number
   /** Ownership records deleted for sessions that end with their connection. */
   readonly releasesPerSecond: number
-  /** Wills that are stored or deleted in a transaction of their own. */
+  /** Always 0, because a will in etcd is written with a claim or release. Kept for readers of the JSON report. */
   readonly willWritesPerSecond: number
   /** Hourly growth of etcd's revision history. */
   readonly historyBytesPerHour: number
@@ -71,10 +71,10 @@ export function coordinationLoad(
   const clean = connectsPerSecond * (1 - persistentShare)
   const claimsPerSecond = movesPerSecond * persistentShare + clean
   const releasesPerSecond = clean
-  // A will is stored at each connect and deleted at each disconnect, together with the claim or release if there is one.
-  const willWritesPerSecond = willShare * (2 * connectsPerSecond - claimsPerSecond - releasesPerSecond)
-  const revisions = claimsPerSecond + releasesPerSecond + 2 * willShare * connectsPerSecond
-  const records = clients * (1 + willShare)
+  // A persistent session keeps its will in its replicated journal.
+  const storedWillShare = willShare * (1 - persistentShare)
+  const revisions = claimsPerSecond + releasesPerSecond + 2 * storedWillShare * connectsPerSecond
+  const records = clients * (1 + storedWillShare)
   const revisionBytes = values['etcd.bytesPerRecordOnDisk'].value
   const historyBytesPerSecond = revisions * revisionBytes
   const keptSeconds = (KEPT_HISTORY_MS + COMPACTION_INTERVAL_MS) / 1000 + records / COMPACTED_PER_SECOND
@@ -91,13 +91,13 @@ export function coordinationLoad(
     movesPerSecond,
     claimsPerSecond,
     releasesPerSecond,
-    willWritesPerSecond,
+    willWritesPerSecond: 0,
     historyBytesPerHour: historyBytesPerSecond * 3600,
     historyBytes,
     databaseBytes: records * revisionBytes + historyBytes,
     memoryBytes: records * values['etcd.bytesPerRecordInMemory'].value,
     cores:
-      ((claimsPerSecond + releasesPerSecond + willWritesPerSecond) * values['etcd.cpuUsPerClaim'].value +
+      ((claimsPerSecond + releasesPerSecond) * values['etcd.cpuUsPerClaim'].value +
         nodes * values['etcd.cpuUsPerMemberSecond'].value) /
       1e6,
   }

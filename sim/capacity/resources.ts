@@ -195,9 +195,9 @@ function resourcesOf(plan: CapacityPlan, constants: Constants, load: Omit<Load, 
   const quota = limits.etcdQuotaGb * 1e9 * IN_USE_MAX
   const claimsMax = claimsLimit(plan, constants)
   for (const { profile, coordination } of profiles) {
-    const { databaseBytes, claimsPerSecond, releasesPerSecond, willWritesPerSecond } = coordination
-    const writes = claimsPerSecond + releasesPerSecond + willWritesPerSecond
-    add(`etcd claims (${profile})`, 'etcd', 'per second', writes, claimsMax, 'claims, releases and wills')
+    const { databaseBytes, claimsPerSecond, releasesPerSecond } = coordination
+    const writes = claimsPerSecond + releasesPerSecond
+    add(`etcd claims (${profile})`, 'etcd', 'per second', writes, claimsMax, 'claims and releases')
     add(
       `etcd size (${profile})`,
       'etcd',

@@ -65,8 +65,10 @@ describe('the capacity model of a device fleet', () => {
     assert.deepEqual(mainThread, sticky().mainThread)
   })
 
-  it('charges etcd two writes per reconnect with a will', () => {
-    assert.equal(Math.round(sticky({ 'worker-miss-share': '0' }).coordination.willWritesPerSecond), 5556)
+  it('charges etcd for the wills of clean sessions only', () => {
+    const bytes = (flags: Record<string, string>) => sticky(flags).coordination.memoryBytes
+    assert.equal(bytes({}), bytes({ 'will-share': '0' }))
+    assert.equal(bytes({ 'persistent-share': '0' }), 2 * bytes({}))
   })
 
   it('adds one retained status per reconnect in the return profile', () => {
