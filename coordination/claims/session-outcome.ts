@@ -10,6 +10,7 @@ import {
   ownershipOf,
 } from '../records/session-record.ts'
 import { isAtRevision, newNonce, readOnly, resultOf } from '../store/store-calls.ts'
+import { Admission } from './admission.ts'
 
 /**
  * Outcome of an outgoing migration. `kept`: the ownership record names this node, and a claimant's compare-and-swap that is still in flight
@@ -21,6 +22,10 @@ export type MigrationOutcome =
 
 /** Values of `how` that `tokenOfStaged` accepts: `moved`, or `reconnect` in case this node claimed the migrated session again. */
 const RESUMED_ORIGINS: ReadonlySet<OwnershipOrigin> = new Set(['moved', 'reconnect'])
+
+/** Thousands of migrations can time out together, and their store requests must not delay lease renewals. */
+export const LOOKUPS_IN_FLIGHT_MAX = 32
+const LOOKUPS_WAITING_MAX = 1024
 
 interface OutcomePorts {
   readonly store: CoordinationStore
@@ -42,6 +47,7 @@ export class SessionOutcomes {
   readonly #ports: OutcomePorts
   readonly #keys: CoordinationKeys
   readonly #nodeId: NodeId
+  readonly #admission = new Admission(LOOKUPS_IN_FLIGHT_MAX, LOOKUPS_WAITING_MAX)
 
   constructor(ports: OutcomePorts, keys: CoordinationKeys, nodeId: NodeId) {
     this.#ports = ports
@@ -88,7 +94,9 @@ export class SessionOutcomes {
   }
 
   async #read(clientId: ClientId): Promise<StoredOwnership | undefined | 'unknown'> {
+    if (!this.#admission.tryEnter() && !(await this.#admission.wait())) return 'unknown'
     const outcome = await this.#ports.store.transact(readOnly([this.#keys.session(clientId)]))
+    this.#admission.leave()
     if (outcome.outcome !== 'done' || this.#ports.isSettling?.() === true) return 'unknown'
     const isAwaiting = (this.#ports.awaitedOwners?.().length ?? 0) > 0
     return ownershipOf(outcome.result.results[0]) ?? (isAwaiting ? 'unknown' : undefined)

@@ -26,10 +26,20 @@ export type ConsentAnswer = 'consent' | 'retry' | 'unreachable'
 
 export const SNAPSHOT_BYTE = 1
 
+/** Unanswered requests per owner. An owner that freezes thousands of sessions at once finishes none of them in time. */
+export const REQUESTS_IN_FLIGHT_MAX = 128
+
+/** The ids of the pending requests to one owner. */
+interface RequestWindow {
+  readonly sent: Set<number>
+  readonly queued: Set<number>
+}
+
 interface PendingRequest {
   readonly nodeId: NodeId
   readonly clientId: ClientId
   readonly token: FencingToken
+  readonly cleanStart: boolean
   readonly frame: SessionFrame
   readonly silenceMaxMs: number
   readonly endMs: number
@@ -44,6 +54,7 @@ export class TransferClaimant {
   readonly #timeline: Pick<Timeline, 'now'>
   readonly #arrivals: ArrivingSessions
   readonly #requests = new Map<number, PendingRequest>()
+  readonly #windows = new Map<NodeId, RequestWindow>()
   /** Fully staged sessions, each with its old owner. */
   readonly #staged = new Map<ClientId, { readonly nodeId: NodeId; readonly token: FencingToken }>()
   #lastId = 0
@@ -60,7 +71,7 @@ export class TransferClaimant {
     this.#channel.onBytes(SNAPSHOT_BYTE, (from, bytes) => this.#onSnapshot(from, bytes))
   }
 
-  /** Requests the session owned under `token`. `silenceMaxMs` is the inactivity timeout. Never rejects. */
+  /** Requests the session owned under `token`. `silenceMaxMs` is the inactivity timeout, also in the queue. Never rejects. */
   ask(
     { nodeId, incarnation }: IncarnationRef,
     request: { readonly clientId: ClientId; readonly cleanStart: boolean },
@@ -72,9 +83,6 @@ export class TransferClaimant {
     this.discard(clientId)
     const { epoch, revision } = token
     const frame = { type: 'request', id, owner: incarnation, clientId, epoch, revision, cleanStart }
-    if (!this.#channel.send(nodeId, cleanStart ? { ...frame, canConfirm: true } : frame))
-      return Promise.resolve('unreachable')
-    this.#channel.piggybacking.noteRequest(nodeId)
     return new Promise(settle => {
       const timer = this.#clock.schedule(silenceMaxMs, () => this.#settle(id, 'unreachable'))
       const endMs = this.#clock.now() + limits.transferMs
@@ -82,6 +90,7 @@ export class TransferClaimant {
         nodeId,
         clientId,
         token,
+        cleanStart,
         frame,
         silenceMaxMs,
         endMs,
@@ -89,7 +98,31 @@ export class TransferClaimant {
         timer,
         nextFrame: 0,
       })
+      const window = this.#windows.get(nodeId) ?? { sent: new Set(), queued: new Set() }
+      this.#windows.set(nodeId, window)
+      window.queued.add(id)
+      this.#sendQueued(nodeId)
     })
+  }
+
+  /** Sends queued requests in order while the owner's window has room. */
+  #sendQueued(nodeId: NodeId): void {
+    const window = this.#windows.get(nodeId)
+    if (window === undefined) return
+    for (const id of window.queued) {
+      const pending = this.#requests.get(id)
+      if (pending === undefined || window.sent.size >= REQUESTS_IN_FLIGHT_MAX) return
+      const { frame, cleanStart } = pending
+      window.queued.delete(id)
+      if (this.#channel.send(nodeId, cleanStart ? { ...frame, canConfirm: true } : frame)) {
+        window.sent.add(id)
+        this.#channel.piggybacking.noteRequest(nodeId)
+        this.#extendTimeout(id, pending)
+      } else {
+        this.#settle(id, 'unreachable')
+      }
+    }
+    if (window.sent.size === 0) this.#windows.delete(nodeId)
   }
 
   /** True if the session's complete state has arrived from its old owner and is stored here, but not yet activated. */
@@ -115,6 +148,8 @@ export class TransferClaimant {
 
   /** Fails the pending requests to `nodeId`, whose link is down, or all pending requests if it is undefined. */
   settleAll(nodeId: NodeId | undefined): void {
+    if (nodeId === undefined) this.#windows.clear()
+    else this.#windows.delete(nodeId)
     for (const [id, pending] of [...this.#requests]) {
       if (nodeId === undefined || pending.nodeId === nodeId) this.#settle(id, 'unreachable')
     }
@@ -189,5 +224,8 @@ export class TransferClaimant {
     const isBegun = pending.nextFrame > 0
     if (isBegun && answer !== 'consent') this.#arrivals.discard(pending.clientId)
     pending.settle(answer)
+    const window = this.#windows.get(pending.nodeId)
+    window?.queued.delete(id)
+    if (window?.sent.delete(id) === true) this.#sendQueued(pending.nodeId)
   }
 }
