@@ -1,7 +1,7 @@
 /** Orders a will that is published some time after its connection ended against the topic's retained message (PROTOCOL 11.7). */
 import type { Incarnation } from '../ids.ts'
 import type { RetainedEntry } from '../ports/retained.ts'
-import type { Publication } from '../publication.ts'
+import type { Publication, RetainedStamp } from '../publication.ts'
 import { wholeOf } from './retained-entry.ts'
 import { mayBeFrom, publisherKeyOf } from './retained-origin.ts'
 
@@ -43,13 +43,17 @@ export function repeatsWill(entry: RetainedEntry, { payload }: Publication): boo
   return known !== undefined && Buffer.compare(known, payload) === 0
 }
 
+export function isReplacedByOwnClient(will: RetainedStamp, other: RetainedStamp): boolean {
+  return other.time > will.time && publisherKeyOf(other.origin) === publisherKeyOf(will.origin)
+}
+
 /**
  * True if a forwarded will must not be delivered, because its client has replaced it with `current` and that message took another path.
  * `sender` forwarded the will.
  */
 export function isOvertaken(will: RetainedEntry, current: RetainedEntry, sender: Incarnation): boolean {
-  const { time, origin } = current.stamp
-  if (time <= will.stamp.time || publisherKeyOf(origin) !== publisherKeyOf(will.stamp.origin)) return false
+  if (!isReplacedByOwnClient(will.stamp, current.stamp)) return false
+  const { origin } = current.stamp
   // Anti-entropy can be ahead of the sender's outbox, from which the newer message then follows in order.
   const followsInOrder = current.qos > 0 && (origin === will.stamp.origin || mayBeFrom(origin, sender))
   return !followsInOrder && !repeatsWill(current, will)

@@ -9,7 +9,8 @@
  * Invariant: waiting messages of a tail are sent in the tail's order, unless delivery has passed their positions, as after a timeout.
  */
 import type { QueuedRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
-import type { MessageId } from '../../../core/publication.ts'
+import { isReserved, type MessageId } from '../../../core/publication.ts'
+import { isReplacedByOwnClient } from '../../../core/retained/late-will.ts'
 import type { Session } from '../session/session.ts'
 import { gapFor } from './tail-marks.ts'
 
@@ -22,6 +23,8 @@ export class TailMerger {
   readonly #gap: number
   /** Waiting messages from position `#from` on, by id. Built when the first duplicate arrives. */
   #waiting: Map<string, QueuedRecord> | undefined
+  /** The wills that `#waiting` had when it was built. */
+  #willsByTopic = new Map<string, QueuedRecord[]>()
 
   /**
    * `mark` describes the previous owner's tail, if there is one; `mark.position` is the position of the tail's next message. An instance is
@@ -64,7 +67,18 @@ export class TailMerger {
       if (copy === undefined) return
       // Move a message only once: a restarted owner may have it twice in its tail.
       waiting.delete(key)
+      this.#dropWillsOvertakenBy(copy)
       session.advance(copy, position, this.#gap)
+    }
+  }
+
+  /** A previous owner withholds an overtaken will (PROTOCOL 11.7), so its direct copy would stay behind the message that replaced it. */
+  #dropWillsOvertakenBy({ publication: newer }: QueuedRecord): void {
+    if (newer.stamp === undefined) return
+    for (const will of this.#willsByTopic.get(newer.topic) ?? []) {
+      const { id, stamp } = will.publication
+      const isOvertaken = stamp !== undefined && isReplacedByOwnClient(stamp, newer.stamp)
+      if (isOvertaken && this.#waitingById().delete(idKey(id))) this.#session.removeWaiting(will)
     }
   }
 
@@ -74,6 +88,8 @@ export class TailMerger {
     for (const { publication, ...message } of this.#session.queue.waitingFrom(this.#from)) {
       if (publication?.id !== undefined) this.#waiting.set(idKey(publication.id), { ...message, publication })
     }
+    const wills = [...this.#waiting.values()].filter(({ publication }) => isReserved(publication.id))
+    this.#willsByTopic = Map.groupBy(wills, ({ publication }) => publication.topic)
     return this.#waiting
   }
 }

@@ -414,9 +414,13 @@ export abstract class SessionDelivery {
   advance(waiting: QueuedRecord, position: number, gap: number): void {
     const place = this.#placeFor(position, gap)
     if (place === undefined || place >= waiting.position) return
-    this.queue.take(waiting.position)
-    if (this.isJournaled) this.services.journal.dequeue(this.clientId, waiting.position)
+    this.removeWaiting(waiting)
     this.insert({ ...waiting, position: place })
+  }
+
+  removeWaiting({ position }: QueuedRecord): void {
+    this.queue.take(position)
+    if (this.isJournaled) this.services.journal.dequeue(this.clientId, position)
   }
 
   /**

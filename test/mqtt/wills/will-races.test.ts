@@ -78,6 +78,24 @@ describe('Will races:', () => {
     assertLastSeen('offline')
   })
 
+  for (const willFirst of [false, true])
+    it(`a subscriber that migrates ${willFirst ? 'after' : 'before'} a delayed forward of a will ends with the newer status`, async () => {
+      world = await ClusterWorld.start(1)
+      const watcher = await world.subscribe('watcher', 'node-0', 'status')
+      const device = await world.connect('device', 'node-1', CLEAN)
+      world.conditions.block('node-1', 'node-0')
+      watcher.dropConnection(false)
+      if (willFirst) device.dropConnection(false)
+      await world.clock.advance(100)
+      await world.connect('watcher', 'node-2')
+      if (!willFirst) device.dropConnection(false)
+      await world.clock.advance(1200)
+      await world.connect('device', 'node-2', CLEAN)
+      world.conditions.unblock('node-1', 'node-0')
+      await world.clock.advance(8000)
+      assertLastSeen('online')
+    })
+
   it('a shared subscription does not receive a will after its client’s newer status', async () => {
     await start(1, '$share/backend/status')
     const device = await world.connect('device', 'node-1', CLEAN)
