@@ -163,11 +163,12 @@ describe('hooks', function () {
     const will = { topic: 'raw/status', payload: 'offline', qos: 1, retain: true } as const
     await (await connect('c', { will })).drop()
     const finishWill = await nextCall()
-    const client = await connect('c', { will })
-    client.publish('raw/status', 'online')
+    const returning = connect('c', { will })
+    void returning.then(client => client.publish('raw/status', 'online'))
     void nextCall().then(finish => finish())
-    await client.settle()
+    await (await connect('bystander')).settle()
     finishWill()
+    const client = await returning
     assert.deepEqual(await next(2), ['raw/status offline', 'raw/status online'])
     const stopped = node.stop()
     const finishLast = await nextCall()
