@@ -205,4 +205,6 @@ export interface RetainedPayloads {
 export interface RetainedSink extends Pick<RetainedReplica, 'apply'> {
   /** Returns the latest known version of the entry's topic. */
   latestOf(entry: RetainedEntry): RetainedEntry | undefined
+  /** True if the entry may only seem to be the newer one, because a clock is or was ahead. */
+  mayBeAhead(entry: RetainedEntry): boolean
 }

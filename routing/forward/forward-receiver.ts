@@ -83,7 +83,7 @@ export class ForwardReceiver {
   /** Back-pressure from local subscribers. If undefined, remote publishers are never paused. */
   backPressure: BackPressure | undefined
   /** Stores forwarded retained messages. By default they are only delivered. */
-  retained: RetainedSink = { apply: () => false, latestOf: () => undefined }
+  retained: RetainedSink = { apply: () => false, latestOf: () => undefined, mayBeAhead: () => false }
   readonly #components: ReceiverComponents
   readonly #senders = new Map<NodeId, Source>()
   /** The senders with deliveries or refusals that are not reported yet, so that the work per commit does not grow with the cluster. */
@@ -280,7 +280,7 @@ export class ForwardReceiver {
   #repeatWill(topic: string, after: RetainedStamp): void {
     const { local } = this.#components
     const will = local.wills.following(topic, after)
-    if (will === undefined) return
+    if (will === undefined || this.retained.mayBeAhead(will)) return
     const latest = this.retained.latestOf(will) ?? will
     // A will that two nodes have published has two stamps.
     if (latest.stamp.time <= will.stamp.time || repeatsWill(latest, will)) local.deliverOrdinary(will)
@@ -288,7 +288,9 @@ export class ForwardReceiver {
 
   #isOvertaken(will: RetainedEntry, { incarnation }: PeerAddress): boolean {
     const current = this.retained.latestOf(will)
-    return current !== undefined && isOvertaken(will, current, incarnation)
+    return (
+      current !== undefined && isOvertaken(will, current, incarnation) && !this.retained.mayBeAhead(current)
+    )
   }
 
   /** Counts a forward that matched nothing, by whether the sender has confirmed that it has this node's interest. */

@@ -34,7 +34,7 @@ import { QUERY_CURSOR, TopicQueries } from './topic-queries.ts'
 
 interface SharingComponents extends Omit<SharingContext, 'links' | 'barrier' | 'role'>, BarrierComponents {
   readonly batches: Pick<BatchSender, 'distribute' | 'flushMatching'>
-  readonly sync: Pick<RetainedSync, 'setMembers' | 'agreedUntilMs' | 'isSynchronized'>
+  readonly sync: Pick<RetainedSync, 'setMembers' | 'agreedUntilMs' | 'isSynchronized' | 'clockComplaints'>
   /** Publishes the role in the member record. */
   readonly announce: (role: RetainedRole | undefined) => void
 }
@@ -327,6 +327,11 @@ export class SharedIndex implements RetainedSharing {
 
   latestOf(entry: RetainedEntry): RetainedEntry | undefined {
     return this.#reader?.recentAtLeast(entry) ?? this.#context.replica.entryOf(entry.topic)
+  }
+
+  mayBeAhead({ stamp }: RetainedEntry): boolean {
+    const { replica, sync } = this.#context
+    return replica.hybridClock.isAhead(stamp.time) || sync.clockComplaints.length > 0
   }
 
   findElsewhere(topic: string): Promise<RetainedEntry | undefined> | undefined {

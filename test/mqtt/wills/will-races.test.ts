@@ -96,6 +96,32 @@ describe('Will races:', () => {
       assertLastSeen('online')
     })
 
+  for (const isCorrected of [false, true])
+    it(`a will from a clock that ${isCorrected ? 'was' : 'is'} an hour ahead is not repeated after the next status`, async () => {
+      await start(1)
+      const device = await world.connect('device', 'node-0', CLEAN)
+      world.jumpWallClock('node-0', 3_600_000)
+      await world.clock.advance(30_000)
+      device.dropConnection(false)
+      await world.clock.advance(1000)
+      if (isCorrected) world.jumpWallClock('node-0', -3_600_000)
+      await world.clock.advance(60_000)
+      await world.connect('device', 'node-1', CLEAN)
+      assertLastSeen('online')
+    })
+
+  it('a will is delivered although the last status came from a clock that is an hour ahead', async () => {
+    await start(1)
+    world.jumpWallClock('node-0', 3_600_000)
+    await world.clock.advance(30_000)
+    const first = await world.connect('device', 'node-0', { statusTopic: 'status' })
+    first.disableReconnect()
+    const device = await world.connect('device', 'node-1', CLEAN)
+    device.dropConnection(false)
+    await world.clock.advance(200)
+    assertLastSeen('offline')
+  })
+
   it('a shared subscription does not receive a will after its client’s newer status', async () => {
     await start(1, '$share/backend/status')
     const device = await world.connect('device', 'node-1', CLEAN)
