@@ -346,7 +346,7 @@ export class Coordinator {
   }
 
   mayAcknowledge(): boolean {
-    return this.presence.isActive()
+    return this.ownership.mayAcknowledge()
   }
 
   /**

@@ -157,8 +157,8 @@ export class SimBroker {
 
 /** Records each time that the broker passes the check that precedes its guarded actions. */
 function logActions({ coordinator }: BrokerNode, leaseLog: LeaseLog): void {
-  const mayAcknowledge = coordinator.mayAcknowledge.bind(coordinator)
-  coordinator.mayAcknowledge = () => {
+  const mayAcknowledge = coordinator.ownership.mayAcknowledge.bind(coordinator.ownership)
+  coordinator.ownership.mayAcknowledge = () => {
     const isActive = mayAcknowledge()
     if (isActive) leaseLog.acted()
     return isActive

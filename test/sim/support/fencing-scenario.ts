@@ -40,7 +40,7 @@ export async function runFencingScenario(isFenced: boolean, outage: Outage): Pro
   const world = new World({ seed: 1, nodes: 2, latency, gossip, isDetailed: false })
   if (!isFenced) {
     world.onProcess = broker => {
-      broker.coordinator.mayAcknowledge = () => true
+      broker.coordinator.ownership.mayAcknowledge = () => true
     }
   }
   const history = new History()

@@ -195,8 +195,8 @@ function trustEndedPeerLeases(): void {
 function fenceOnlyPublishers(world: World): void {
   const isActive = new WeakMap<object, () => boolean>()
   world.onProcess = ({ coordinator }) => {
-    isActive.set(coordinator, coordinator.mayAcknowledge.bind(coordinator))
-    coordinator.mayAcknowledge = () => true
+    isActive.set(coordinator.ownership, coordinator.ownership.mayAcknowledge.bind(coordinator.ownership))
+    coordinator.ownership.mayAcknowledge = () => true
   }
   Object.defineProperty(ClientConnection.prototype, 'mayAcknowledge', {
     get(this: ClientConnection) {
@@ -207,10 +207,10 @@ function fenceOnlyPublishers(world: World): void {
 
 /** Never resumes acknowledging after the node has fenced itself once. */
 function staySuspended({ coordinator }: BrokerNode): void {
-  const mayAcknowledge = coordinator.mayAcknowledge.bind(coordinator)
+  const mayAcknowledge = coordinator.ownership.mayAcknowledge.bind(coordinator.ownership)
   let wasActive = false
   let isSuspended = false
-  coordinator.mayAcknowledge = () => {
+  coordinator.ownership.mayAcknowledge = () => {
     const isActive = mayAcknowledge()
     isSuspended ||= wasActive && !isActive
     wasActive ||= isActive
@@ -396,7 +396,7 @@ export const plantedBugs = {
   'a lost lease goes unnoticed': believeInLease,
   'a replicated node trusts its lease for 10 s': overstateLease,
   'a promoted replica never fences itself': inPromotedReplicas(({ coordinator }) => {
-    coordinator.mayAcknowledge = () => true
+    coordinator.ownership.mayAcknowledge = () => true
   }),
   'a partitioned node acknowledges after its peer leases end': trustEndedPeerLeases,
   'a suspended node sends SUBACK and QoS 1 deliveries': fenceOnlyPublishers,
