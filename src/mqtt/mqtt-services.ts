@@ -36,8 +36,8 @@ export interface CurrentAccess {
 
 /** Decides where and how wills are stored (PROTOCOL 11.1). */
 export interface WillStorage {
-  /** False if replication is off, so that all wills of earlier incarnations were in the coordination store. */
-  readonly isReplicated: boolean
+  /** True if other nodes may have been unable to publish or cancel the wills of earlier incarnations. */
+  mayBeOnlyHere(): boolean
   /** True while this node has a replica, and every member would wait for that to publish a persistent session's will. */
   isJournalSufficient(): boolean
   /** False while a linked member would publish a will that includes an identity without its client id. */

@@ -163,7 +163,11 @@ export class MigrationNode {
         retainedPayloads: payloadsHere,
         retainedIndex: new TopicTreeRetainedIndex(),
         access: {},
-        willStorage: { isReplicated: false, isJournalSufficient: () => false, storesIdentity: () => true },
+        willStorage: {
+          mayBeOnlyHere: () => false,
+          isJournalSufficient: () => false,
+          storesIdentity: () => true,
+        },
         router: this.router,
         ownership: this.#ownership(),
         index,

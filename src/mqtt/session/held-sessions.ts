@@ -201,8 +201,7 @@ export class HeldSessions implements SessionHolder {
     const session = this.get(clientId)
     if (session === undefined || this.#services.queues?.disown(clientId) === true) return
     if (!hasConsented && session.departure === undefined) {
-      // Other nodes have dealt with a will that an earlier incarnation kept in the coordination store.
-      const mayBeUnpublished = session.isClaimed || this.#services.willStorage.isReplicated
+      const mayBeUnpublished = session.isClaimed || this.#services.willStorage.mayBeOnlyHere()
       this.#wills.report(session, mayBeUnpublished ? 'lost' : 'cancelled')
     }
     this.stopServing(session)

@@ -24,7 +24,8 @@ export function willStorageOf(
     },
   })
   return {
-    isReplicated: replication?.isReplicated === true,
+    // A replaced store may have lost the record of a failover, in which the replica dealt with the wills.
+    mayBeOnlyHere: () => replication?.isReplicated === true && coordinator.epoch.replacedMs === -Infinity,
     isJournalSufficient: () => isJournalSufficient,
     storesIdentity: () => transport.capabilities.outdated('identity').length === 0,
   }

@@ -235,7 +235,11 @@ export class MqttHarness {
         retainedPayloads: payloadsHere,
         retainedIndex: new TopicTreeRetainedIndex(),
         access: {},
-        willStorage: { isReplicated: false, isJournalSufficient: () => false, storesIdentity: () => true },
+        willStorage: {
+          mayBeOnlyHere: () => false,
+          isJournalSufficient: () => false,
+          storesIdentity: () => true,
+        },
         router: new MeshRouter(
           new LocalRouter(local, this.journal, new StoreSeenJournal(writer), tickets),
           this.remote,
