@@ -134,11 +134,14 @@ export class Flow {
     const { ratePerSecond, publishers } = this.#spec
     const intervalMs = ratePerSecond === null ? 0 : (1000 * publishers) / ratePerSecond
     await this.#turns(now => {
+      let isBehind = false
       for (const [index, publisher] of this.#publishers.entries()) {
         if (ratePerSecond === null) publisher.pumpClosedLoop(now)
-        else publisher.pumpFixedRate(now, start + (index * intervalMs) / publishers, intervalMs, end)
+        else if (publisher.pumpFixedRate(now, start + (index * intervalMs) / publishers, intervalMs, end))
+          isBehind = true
       }
-      return now >= until || this.#isStopped
+      // The messages that are overdue at the end have the highest latencies, so they must not be omitted.
+      return (now >= until && !(isBehind && now >= end)) || this.#isStopped
     })
   }
 

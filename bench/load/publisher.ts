@@ -54,14 +54,18 @@ export class Publisher implements LoadReceiver {
     this.#send(Math.min(free, batch.capacity), now, 0)
   }
 
-  /** Sends up to one batch of due messages. Message n is due at `start + n * intervalMs`, if that is before `end`. */
-  pumpFixedRate(now: number, start: number, intervalMs: number, end: number): void {
-    if (this.#init.connection.blocked) return
+  /**
+   * Sends up to one batch of due messages, and returns true if it left some for the next call. Message n is due at
+   * `start + n * intervalMs`, if that is before `end`. A blocked connection sends nothing and returns false.
+   */
+  pumpFixedRate(now: number, start: number, intervalMs: number, end: number): boolean {
+    if (this.#init.connection.blocked) return false
     // The epsilon keeps a rounding error from making one extra message due at the end.
     const due = Math.ceil((Math.min(now, end) - start) / intervalMs - 1e-6) - this.#sent
-    if (due <= 0) return
+    if (due <= 0) return false
     const intended = start + this.#sent * intervalMs
     this.#send(Math.min(due, this.#init.batch.capacity), intended, intervalMs)
+    return due > this.#init.batch.capacity
   }
 
   /** Writes off outstanding QoS 0 deliveries as lost, so that the loop can continue. */
