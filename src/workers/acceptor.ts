@@ -12,13 +12,15 @@ import { remoteOf } from '../listeners/remote-address.ts'
 import { stopReading, socketInternals } from '../system/socket-internals.ts'
 import type { Affinity, AffinityReader } from './affinity.ts'
 
-/** An accepted connection that is no longer being read and is ready for handover. */
+/** An accepted connection that is ready for handover. It is still read while it waits, so call `stopReading` before sending it. */
 export interface AcceptedConnection {
   readonly socket: Socket
   /** The `listenerKey` of the listener that accepted the connection. */
   readonly listener: string
-  readonly affinity: Affinity
-  readonly read: Buffer
+  affinity: Affinity
+  read: Buffer
+  /** Called if further input sets `affinity.hasPublished`. */
+  onPublished?: () => void
 }
 
 export type AcceptorPorts = Pick<ListenerComponents, 'clock' | 'ended'>
@@ -88,8 +90,9 @@ export class Acceptor {
     const handOver = (affinity: Affinity = {}): void => {
       timeout.cancel()
       socket.removeAllListeners('data').removeAllListeners('end').removeAllListeners('close')
-      stopReading(socket)
-      this.#onArrival({ socket, listener: this.#options.listener, affinity, read })
+      const arrival = { socket, listener: this.#options.listener, affinity, read }
+      this.#readWhileQueued(arrival)
+      this.#onArrival(arrival)
     }
     const timeout = this.#clock.schedule(READ_TIMEOUT_MS, () => handOver())
     socket.on('data', (chunk: Buffer) => {
@@ -99,5 +102,21 @@ export class Acceptor {
     })
     socket.on('end', () => socket.destroy())
     socket.on('close', () => timeout.cancel())
+  }
+
+  /** Reveals a client that leaves or publishes. Reading stops at a PUBLISH, which a connection reset would otherwise discard. */
+  #readWhileQueued(arrival: AcceptedConnection): void {
+    const { socket } = arrival
+    const hasReadEnough = (): boolean =>
+      arrival.affinity.hasPublished === true || arrival.read.length > limits.ordinaryConnectBytesMax
+    if (hasReadEnough()) return stopReading(socket)
+    socket.on('data', (chunk: Buffer) => {
+      arrival.read = Buffer.concat([arrival.read, chunk])
+      if (this.#options.readAffinity(arrival.read, () => remoteOf(socket))?.hasPublished === true) {
+        arrival.affinity = { ...arrival.affinity, hasPublished: true }
+        arrival.onPublished?.()
+      }
+      if (hasReadEnough()) stopReading(socket)
+    })
   }
 }

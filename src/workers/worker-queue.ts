@@ -5,7 +5,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { OVERLOAD_WAIT_MS } from '../../core/ports/admission.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
-import { handleOf, type SocketHandle, socketInternals } from '../system/socket-internals.ts'
+import { handleOf, type SocketHandle, socketInternals, stopReading } from '../system/socket-internals.ts'
 import type { AcceptedConnection } from './acceptor.ts'
 import type { HandedClient } from './node-protocol.ts'
 
@@ -24,8 +24,9 @@ export class WorkerQueue {
   readonly #clock: Clock
   #worker: ChildProcess | undefined
   readonly #waiting: Waiting[] = []
-  /** Connections with `hasPublished`. They are sent first, and always in order of arrival. */
-  readonly #publishers: Waiting[] = []
+  /** Connections with `hasPublished`, or whose client has connected again. They are sent first, and never newest first. */
+  readonly #urgent: Waiting[] = []
+  readonly #latestById = new Map<string, Waiting>()
   /** Handles sent but possibly not yet received. Node leaves them open if the worker dies. */
   #inTransit: Pick<SocketHandle, 'close'>[] = []
   /** True until Node has written the latest handle. Node's own queue has no deadline, and is copied whole for each handle that it sends. */
@@ -48,9 +49,9 @@ export class WorkerQueue {
   /** Called when the worker has exited. Closes the connections in transit and their backlog, so that their clients retry at once. */
   close(): void {
     if (!this.isOpen) return
-    for (const { arrival, deadline } of [...this.#waiting.splice(0), ...this.#publishers.splice(0)]) {
-      deadline.cancel()
-      arrival.socket.destroy()
+    for (const waiting of [...this.#waiting.splice(0), ...this.#urgent.splice(0)]) {
+      this.#forget(waiting)
+      waiting.arrival.socket.destroy()
     }
     this.#worker = undefined
     this.#isSending = false
@@ -68,11 +69,13 @@ export class WorkerQueue {
       const nowMs = this.#clock.now()
       const backlogMs = nowMs - (this.#waiting[0]?.sinceMs ?? nowMs)
       const next =
-        this.#publishers.shift() ??
-        (backlogMs < OVERLOAD_WAIT_MS ? this.#waiting.shift() : this.#waiting.pop())
+        this.#urgent.shift() ?? (backlogMs < OVERLOAD_WAIT_MS ? this.#waiting.shift() : this.#waiting.pop())
       if (next === undefined) return
-      next.deadline.cancel()
-      this.#send(this.#worker, next.arrival, backlogMs)
+      this.#forget(next)
+      // After a short wait, a client that has half-closed may still expect a response.
+      const hasLeft = next.arrival.socket.readableEnded && nowMs - next.sinceMs >= OVERLOAD_WAIT_MS
+      if (hasLeft) next.arrival.socket.destroy()
+      else this.#send(this.#worker, next.arrival, backlogMs)
     }
   }
 
@@ -82,6 +85,7 @@ export class WorkerQueue {
     backlogMs: number,
   ): void {
     if (socket.destroyed) return
+    stopReading(socket)
     // Without access to the handle, the socket must stay open here so that it can be closed if the worker dies.
     const keepOpen = !socketInternals.areAvailable
     const handle = handleOf(socket) ?? { close: () => socket.destroy() }
@@ -99,19 +103,50 @@ export class WorkerQueue {
   }
 
   #wait(arrival: AcceptedConnection): void {
-    if (!this.isOpen && this.#waiting.length + this.#publishers.length >= WAITING_MAX) {
+    if (!this.isOpen && this.#waiting.length + this.#urgent.length >= WAITING_MAX) {
       arrival.socket.destroy()
       return
     }
-    const queue = arrival.affinity.hasPublished === true ? this.#publishers : this.#waiting
-    const waiting = {
+    const waiting: Waiting = {
       arrival,
       sinceMs: this.#clock.now(),
-      deadline: this.#clock.schedule(WAITING_MS_MAX, () => {
-        queue.splice(queue.indexOf(waiting), 1)
-        arrival.socket.destroy()
-      }),
+      deadline: this.#clock.schedule(WAITING_MS_MAX, () => this.#expire(waiting)),
     }
-    queue.push(waiting)
+    const { clientId, hasPublished } = arrival.affinity
+    if (clientId !== undefined) {
+      const earlier = this.#latestById.get(clientId)
+      // If the earlier connection were sent second, it would take over the newer one.
+      if (earlier !== undefined) this.#prioritize(earlier)
+      this.#latestById.set(clientId, waiting)
+    }
+    arrival.onPublished = () => this.#prioritize(waiting)
+    if (hasPublished === true) this.#urgent.push(waiting)
+    else this.#waiting.push(waiting)
   }
+
+  #prioritize(waiting: Waiting): void {
+    if (remove(this.#waiting, waiting)) this.#urgent.push(waiting)
+  }
+
+  #expire(waiting: Waiting): void {
+    const { affinity, socket } = waiting.arrival
+    // A client that has published may not retry, so it waits for as long as the worker runs.
+    if (affinity.hasPublished === true && this.isOpen && this.#urgent.length <= WAITING_MAX) return
+    if (!remove(this.#waiting, waiting)) remove(this.#urgent, waiting)
+    this.#forget(waiting)
+    socket.destroy()
+  }
+
+  #forget(waiting: Waiting): void {
+    const { clientId = '' } = waiting.arrival.affinity
+    waiting.deadline.cancel()
+    if (this.#latestById.get(clientId) === waiting) this.#latestById.delete(clientId)
+  }
+}
+
+/** Returns false if `waiting` is not in the queue. */
+function remove(queue: Waiting[], waiting: Waiting): boolean {
+  const index = queue.indexOf(waiting)
+  if (index >= 0) queue.splice(index, 1)
+  return index >= 0
 }

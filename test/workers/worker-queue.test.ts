@@ -1,11 +1,14 @@
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
-import { Socket } from 'node:net'
+import { connect as connectTcp, Socket } from 'node:net'
 import { generate } from 'mqtt-packet'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
+import { Acceptor, type AcceptedConnection } from '../../src/workers/acceptor.ts'
 import { affinityReader } from '../../src/workers/affinity.ts'
 import type { HandedClient } from '../../src/workers/node-protocol.ts'
 import { WorkerQueue } from '../../src/workers/worker-queue.ts'
+import { testComponents } from '../listeners/support/components.ts'
+import { until } from '../support/polling.ts'
 
 const PUBLISH = generate({ cmd: 'publish', topic: 't', payload: 'x', qos: 0, dup: false, retain: false })
 
@@ -27,5 +30,79 @@ describe('The queue of a slow worker', () => {
     }
     await clock.advance(2000)
     assert.deepEqual(sent, ['a 0', 'sensor 400', 'b 800', 'd 1200', 'c 1600'])
+  })
+})
+
+describe('Connections that wait for a blocked worker', () => {
+  let clock: VirtualClock
+  let acceptor: Acceptor
+  let arrivals: AcceptedConnection[]
+  let sent: Socket[]
+  let onReceived: (() => void)[]
+
+  beforeEach(async () => {
+    clock = new VirtualClock()
+    ;[arrivals, sent, onReceived] = [[], [], []]
+    const queue = new WorkerQueue(clock)
+    const send = (_message: HandedClient, socket: Socket, _options: object, done: () => void): void => {
+      sent.push(socket)
+      onReceived.push(done)
+    }
+    queue.open({ connected: true, send } as unknown as ChildProcess)
+    const address = { host: '127.0.0.1', port: 0 }
+    const options = {
+      ...address,
+      listener: '',
+      readAffinity: affinityReader({ protocol: 'mqtt', ...address }),
+    }
+    acceptor = await Acceptor.open(options, { ...testComponents(), clock }, arrival => {
+      arrivals.push(arrival)
+      queue.push(arrival)
+    })
+    await connect('in-transit')
+  })
+
+  afterEach(() => {
+    acceptor.close()
+    for (const { socket } of arrivals) socket.destroy()
+  })
+
+  async function connect(clientId: string): Promise<Socket> {
+    const count = arrivals.length
+    const client = connectTcp(acceptor.address.port, '127.0.0.1').on('error', () => undefined)
+    client.write(generate({ cmd: 'connect', clientId }))
+    await until(() => arrivals.length > count)
+    return client
+  }
+
+  /** Returns the connections that the worker receives, numbered in order of arrival. */
+  async function unblockAfter(delayMs: number): Promise<number[]> {
+    await clock.advance(delayMs)
+    for (const done of onReceived) done()
+    return sent.map(socket => arrivals.findIndex(arrival => arrival.socket === socket))
+  }
+
+  it('keep their order if they have the same client id', async () => {
+    for (const clientId of ['device', 'device', 'other']) await connect(clientId)
+    assert.deepEqual(await unblockAfter(2000), [0, 1, 3, 2])
+  })
+
+  for (const [waitMs, expected] of [
+    [100, [0, 1]],
+    [2000, [0]],
+  ] as const)
+    it(`are ${expected.length > 1 ? 'served' : 'closed'} after ${waitMs} ms if the client has half-closed`, async () => {
+      const client = await connect('device')
+      client.end(generate({ cmd: 'disconnect' }))
+      await until(() => arrivals[1]!.socket.readableEnded)
+      assert.deepEqual(await unblockAfter(waitMs), expected)
+    })
+
+  it('do not time out once they have published', async () => {
+    const sensor = await connect('sensor')
+    await connect('other')
+    sensor.end(PUBLISH)
+    await until(() => arrivals[1]!.read.includes(PUBLISH))
+    assert.deepEqual(await unblockAfter(20_000), [0, 1])
   })
 })

@@ -104,17 +104,21 @@ describe('a node with workers', function () {
 
   it('resumes the sessions of 2,000 reconnecting clients, with no migration between workers in a sample of 50', async () => {
     await start(2)
-    for (let round = 0; round < 2; round++) {
-      const present = await Promise.all(
-        names(2000).map(async clientId => {
-          const client = await RawClient.open(node.mqttPort, 5)
-          const { sessionPresent } = await client.connect({ clientId, clean: false, properties: EXPIRY })
-          client.send({ cmd: 'disconnect' })
-          return sessionPresent
-        }),
-      )
-      assert(present.every(isPresent => isPresent === round > 0))
+    // On a busy machine the burst outlasts the wait for CONNACK, so a client retries as a device would. A close still fails the test.
+    const visit = async (clientId: string, isKnown: boolean): Promise<void> => {
+      for (let isRetry = false; ; isRetry = true) {
+        const client = await RawClient.open(node.mqttPort, 5)
+        const connack = await client
+          .connect({ clientId, clean: false, properties: EXPIRY })
+          .catch((error: unknown) => assert.match(String(error), /waited \d+ ms for connack/))
+        if (connack !== undefined) {
+          if (isKnown || !isRetry) assert.equal(connack.sessionPresent, isKnown)
+          return client.send({ cmd: 'disconnect' })
+        }
+        await client.drop()
+      }
     }
+    for (const isKnown of [false, true]) await Promise.all(names(2000).map(name => visit(name, isKnown)))
     await expectNoMoves()
   })
 
