@@ -35,6 +35,6 @@ export interface Admission {
   enqueue(queueKey: unknown, applicant: Applicant): void
   /** Returns false if the CONNECT must wait, and be retried when `continueReading` is called. Always true unless `mayWait`. */
   admitsConnect(client: ConnectingClient, clientId: string, mayWait: boolean): boolean
-  /** Runs `close`, which handles the loss of an established connection, now or in a later turn. */
+  /** Runs `close`, which handles a lost or timed-out connection, now or in a later turn. */
   paceClose(close: () => void): void
 }

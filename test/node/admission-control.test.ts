@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { generate, type Packet } from 'mqtt-packet'
+import type { Credentials } from '../../core/ports/access-policy.ts'
 import type { Applicant } from '../../core/ports/admission.ts'
 import { AdmissionControl } from '../../src/node/admission/admission-control.ts'
 import type { MemoryClient } from '../mqtt/support/memory-stream.ts'
@@ -137,9 +138,12 @@ describe('Admission control', () => {
 
   it('limits the CONNECTs in progress, but not those that merely wait', () => {
     const clients = range(1000).map(index => ({
-      state: 'claiming',
+      state: index < 128 ? 'claiming' : 'new',
       stream: {},
-      continueReading: () => void started.push(index),
+      continueReading() {
+        this.state = 'claiming'
+        started.push(index)
+      },
       abort: () => undefined,
     }))
     assert.equal(clients.filter(client => admission.admitsConnect(client, '', true)).length, 128)
@@ -184,6 +188,50 @@ describe('Admission control', () => {
         await turns(0)
       }
       assert.deepEqual([admission.delayedCount, warnings], [0, []])
+    })
+
+    it('spreads a wave of keep-alive timeouts over turns, and spares a client that is heard meanwhile', async () => {
+      const clients: MemoryClient[] = []
+      for (const index of range(300)) {
+        clients.push(await harness.connect(`client-${index}`, { keepalive: 10 }))
+        turn()
+      }
+      for (const client of clients) client.send({ cmd: 'pingreq' })
+      while (harness.broker.stats.connectionsClosed === 0) await harness.clock.advance(100)
+      clients.at(-1)!.send({ cmd: 'pingreq' })
+      for (const closed of [128, 256, 299]) {
+        assert.equal(harness.broker.stats.connectionsClosed, closed)
+        await turns(0)
+      }
+    })
+
+    it('abandons the queued password check of a client that gives up, unless it has published', async () => {
+      const checks: Credentials[] = []
+      harness.broker.setAccess({ credentials: { check: credentials => void checks.push(credentials) } })
+      const subscribe: Packet = { cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'c', qos: 0 }] }
+      const publish: Packet = { cmd: 'publish', topic: 't', payload: 'x', qos: 0, dup: false, retain: false }
+      for (const [packet, waitMs] of [
+        [subscribe, 5000],
+        [subscribe, 0],
+        [publish, 5000],
+      ] as const) {
+        const client = harness.open(4)
+        client.sendBytes(Buffer.concat([generate({ cmd: 'connect', clientId: 'device' }), generate(packet)]))
+        await harness.clock.advance(waitMs)
+        client.vanish()
+      }
+      assert.deepEqual(
+        checks.map(check => check.isAbandoned),
+        [true, false, false],
+      )
+    })
+
+    it('reads only a bounded amount behind a waiting CONNECT', async () => {
+      admission.noteStall()
+      const client = await harness.connect('device')
+      assert.equal(client.isPaused, false)
+      range(2048).forEach(() => client.send({ cmd: 'pingreq' }))
+      assert.equal(client.isPaused, true)
     })
 
     it('does not process the CONNECT of a client whose close is read in the next turn', async () => {

@@ -5,10 +5,12 @@
  * required → `claiming` → `connected` → `closed`). Output is in `ConnectionOutput`, and state that outlives the connection in `Session`.
  * Invariant: CONNECT is the first packet processed.
  */
+import { containsPublish } from '../../../core/contains-publish.ts'
 import type { EndCause } from '../../../core/logging/connection-end-log.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Grant } from '../../../core/ports/access-policy.ts'
+import { OVERLOAD_WAIT_MS } from '../../../core/ports/admission.ts'
 import type { ByteStream, ByteStreamListener } from '../../../core/ports/byte-stream.ts'
 import type { HookVerdict } from '../../../core/ports/publish-hook.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
@@ -179,7 +181,10 @@ export class ClientConnection
       this.hasCopied = false
       this.backlog.push(chunk)
     }
-    if (!this.#isReading) this.#readAhead()
+    if (this.#isReading) return
+    // A CONNECT stops waiting for admission once a PUBLISH follows it.
+    if (this.state === 'new' && this.#hasBufferedPublish()) this.continueReading()
+    else this.#readAhead()
   }
 
   onPacket(bytes: Uint8Array, start: number, bodyStart: number, end: number): SinkAction {
@@ -357,12 +362,31 @@ export class ClientConnection
   /** Called while packet processing is paused. */
   #readAhead(): void {
     if (this.state === 'closed') return
+    if (this.state !== 'connected') return this.#readAheadBeforeConnack()
     if (this.backlog === undefined) {
       if (!needsReadAhead(this)) return
       this.backlog = new InputBacklog(this.services.connectLimits.backlogTotal, () => this.send(pingresp))
       if (this.#framer !== undefined) this.backlog.scan(this.#framer.incomplete)
     }
     readAhead(this, this.backlog)
+  }
+
+  /** A stream reports its end only after its input, so a client that waits for admission or authentication is read a little further. */
+  #readAheadBeforeConnack(): void {
+    const isWaiting = this.state !== 'claiming' && this.services.sessions.takesConnects
+    const hasSpace = (this.#framer?.incomplete.length ?? 0) < limits.ordinaryConnectBytesMax
+    if (isWaiting && hasSpace) this.stream.resume()
+    else this.stream.pause()
+  }
+
+  #hasBufferedPublish(): boolean {
+    return this.#framer !== undefined && containsPublish(this.#framer.incomplete, 0)
+  }
+
+  /** True if the end of input means that the client has stopped waiting for CONNACK. Its CONNECT could take over its next connection. */
+  #hasGivenUp(): boolean {
+    if (this.state !== 'authenticating') return this.state === 'new'
+    return this.#now() - this.openedAtMs >= OVERLOAD_WAIT_MS && !this.#hasBufferedPublish()
   }
 
   #drainBacklog(backlog: InputBacklog): void {
@@ -414,8 +438,7 @@ export class ClientConnection
   #closeWhenDrained(end: InputEnd): void {
     if (this.state === 'closed') return
     const hasInput = (this.#framer?.incomplete.length ?? 0) > 0 || this.backlog?.isEmpty === false
-    // Wait for unprocessed input, except a CONNECT: it could take over the client's next connection.
-    if (!this.#isReading && hasInput && this.state !== 'new') return
+    if (!this.#isReading && hasInput && !this.#hasGivenUp()) return
     if (end.isWritable && this.acknowledgements?.isEmpty === false) {
       end.deadline ??= this.services.clock.schedule(HALF_CLOSE_TIMEOUT_MS, () => {
         end.isWritable = false

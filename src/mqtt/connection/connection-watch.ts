@@ -6,15 +6,19 @@ import type { ClientConnection } from './client-connection.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'
 
+type Timeout = 'connect' | 'keep-alive' | 'authentication'
+
 export class ConnectionWatch {
-  readonly #services: Pick<MqttServices, 'clock' | 'options'>
+  readonly #services: Pick<MqttServices, 'admission' | 'clock' | 'options'>
   readonly #connections: ReadonlySet<ClientConnection>
   readonly #pauses: PauseDetector
+  /** Timed-out connections whose close is being paced. */
+  readonly #closing = new Set<ClientConnection>()
   #suspensionTimer: Timer | undefined
 
   /** The owner calls `check` every `intervalMs`. */
   constructor(
-    services: Pick<MqttServices, 'clock' | 'options'>,
+    services: Pick<MqttServices, 'admission' | 'clock' | 'options'>,
     connections: ReadonlySet<ClientConnection>,
     intervalMs: number,
   ) {
@@ -27,7 +31,8 @@ export class ConnectionWatch {
     const { clock } = this.#services
     this.#pauses.tick()
     const [nowMs, wallMs] = [clock.now(), clock.wallNow()]
-    for (const connection of this.#connections) this.#check(connection, nowMs, wallMs)
+    for (const connection of this.#connections)
+      if (this.#timeoutOf(connection, nowMs, wallMs) !== undefined) this.#paceClose(connection)
   }
 
   /** If a suspension lasts `suspendHoldMs`, disconnects the clients whose input is paused. */
@@ -48,21 +53,35 @@ export class ConnectionWatch {
     this.#suspensionTimer = undefined
   }
 
-  #check(connection: ClientConnection, nowMs: number, wallMs: number): void {
-    if (connection.state === 'connected') {
-      const { silenceMaxMs } = connection
-      const silentMs = nowMs - connection.lastReceivedAtMs
-      if (silenceMaxMs > 0 && connection.isReading && this.#pauses.isTimedOut(silentMs, silenceMaxMs)) {
-        connection.disconnect(reason.keepAliveTimeout, 'keep alive timeout')
-      } else if ((connection.grant?.expiresAtMs ?? Infinity) <= wallMs) {
-        connection.disconnect(reason.maximumConnectTime, 'the authentication has expired')
-      }
-    } else if (
-      this.#pauses.isTimedOut(nowMs - connection.openedAtMs, limits.connectTimeoutMs) &&
-      !isBeingChecked(connection)
-    ) {
-      connection.abandon()
+  #timeoutOf(connection: ClientConnection, nowMs: number, wallMs: number): Timeout | undefined {
+    if (connection.state !== 'connected') {
+      const isLate = this.#pauses.isTimedOut(nowMs - connection.openedAtMs, limits.connectTimeoutMs)
+      return isLate && !isBeingChecked(connection) ? 'connect' : undefined
     }
+    const { silenceMaxMs } = connection
+    const silentMs = nowMs - connection.lastReceivedAtMs
+    if (silenceMaxMs > 0 && connection.isReading && this.#pauses.isTimedOut(silentMs, silenceMaxMs))
+      return 'keep-alive'
+    return (connection.grant?.expiresAtMs ?? Infinity) <= wallMs ? 'authentication' : undefined
+  }
+
+  /** Checks again, because the client may have been heard while its close was paced. */
+  #closeIfTimedOut(connection: ClientConnection): void {
+    const { clock } = this.#services
+    this.#closing.delete(connection)
+    const timeout = this.#timeoutOf(connection, clock.now(), clock.wallNow())
+    if (timeout === 'connect') connection.abandon()
+    else if (timeout === 'keep-alive') connection.disconnect(reason.keepAliveTimeout, 'keep alive timeout')
+    else if (timeout === 'authentication')
+      connection.disconnect(reason.maximumConnectTime, 'the authentication has expired')
+  }
+
+  #paceClose(connection: ClientConnection): void {
+    const { admission } = this.#services
+    if (admission === undefined) return this.#closeIfTimedOut(connection)
+    if (this.#closing.has(connection)) return
+    this.#closing.add(connection)
+    admission.paceClose(() => this.#closeIfTimedOut(connection))
   }
 }
 

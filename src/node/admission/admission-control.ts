@@ -94,7 +94,10 @@ export class AdmissionControl implements Admission {
   admitsConnect(client: ConnectingClient, clientId: string, mayWait: boolean): boolean {
     if (client === this.#resuming) return true
     const earlier = this.#connectsById.get(clientId)
-    if (earlier?.client === client) return false
+    if (earlier?.client === client) {
+      if (mayWait) return false
+      earlier.client = undefined
+    }
     // If the earlier CONNECT started second, it would take over the client's newer connection.
     if (earlier?.hasLeft() === false) earlier.start()
     if (this.#tryStart() || !mayWait) {
@@ -211,8 +214,9 @@ class WaitingConnect implements Applicant {
     this.#resume = resume
   }
 
+  /** Also true if the CONNECT has started out of turn. */
   hasLeft(): boolean {
-    return this.client === undefined || this.client.state === 'closed'
+    return this.client?.state !== 'new'
   }
 
   start(): void {
