@@ -161,6 +161,10 @@ export class ClientConnection
     return this.throttle?.isExceeded === true
   }
 
+  get hasBufferedPublish(): boolean {
+    return this.#framer !== undefined && containsPublish(this.#framer.incomplete, 0)
+  }
+
   onData(chunk: Uint8Array): void {
     if (this.state === 'closed') return
     const foreign = this.state === 'new' && !this.#hasReceived ? foreignProtocolOf(chunk) : undefined
@@ -183,7 +187,7 @@ export class ClientConnection
     }
     if (this.#isReading) return
     // A CONNECT stops waiting for admission once a PUBLISH follows it.
-    if (this.state === 'new' && this.#hasBufferedPublish()) this.continueReading()
+    if (this.state === 'new' && this.hasBufferedPublish) this.continueReading()
     else this.#readAhead()
   }
 
@@ -379,14 +383,10 @@ export class ClientConnection
     else this.stream.pause()
   }
 
-  #hasBufferedPublish(): boolean {
-    return this.#framer !== undefined && containsPublish(this.#framer.incomplete, 0)
-  }
-
   /** True if the end of input means that the client has stopped waiting for CONNACK. Its CONNECT could take over its next connection. */
   #hasGivenUp(): boolean {
     if (this.state !== 'authenticating') return this.state === 'new'
-    return this.#now() - this.openedAtMs >= OVERLOAD_WAIT_MS && !this.#hasBufferedPublish()
+    return this.#now() - this.openedAtMs >= OVERLOAD_WAIT_MS && !this.hasBufferedPublish
   }
 
   #drainBacklog(backlog: InputBacklog): void {

@@ -22,6 +22,8 @@ export interface ClaimingConnection extends ClientIdentity, Responder, Closable 
   state: ConnectionState
   readonly link: { readonly greeting: string } | undefined
   readonly isBridge: boolean
+  /** True if the unprocessed input includes a PUBLISH. */
+  readonly hasBufferedPublish: boolean
   readonly services: Subscriber['services']
   retainedDelivery(session: Session): RetainedDelivery
   established(session: Session, terms: ConnectionTerms): void

@@ -38,6 +38,10 @@ export class PendingEstablishments {
     return true
   }
 
+  requestOf(clientId: ClientId): ConnectRequest | undefined {
+    return this.#pending.get(clientId)?.request
+  }
+
   takeReady(): readonly PendingEstablishment[] {
     return this.#pending.size === 0
       ? []

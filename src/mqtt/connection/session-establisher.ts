@@ -49,7 +49,10 @@ export class SessionEstablisher {
   readonly #held: HeldSessions
   readonly #wills: Wills
   readonly #connacks: ConnackEncoder
-  /** CONNECTs that wait for a claim that is not their user's, because its outcome decides whom the session is bound to. */
+  /**
+   * CONNECTs that wait for a claim that is not their user's, because its outcome decides whom the session is bound to, or for a CONNECT
+   * with a PUBLISH behind it, which a takeover would discard.
+   */
   readonly #deferred = new Map<ClientId, ConnectRequest[]>()
 
   constructor(services: ConnectionServices, components: EstablisherComponents) {
@@ -79,6 +82,8 @@ export class SessionEstablisher {
     if (this.#wills.isUnsettled(clientId)) return this.#retryAfterWill(request)
     const user = this.#services.access.policy.userTag?.(connection.username ?? '')
     if (user !== undefined && !this.#checkBinding(request, user)) return
+    const earlier = (this.#claims.get(clientId) ?? this.#components.pending.requestOf(clientId))?.connection
+    if (earlier?.state === 'claiming' && earlier.hasBufferedPublish) return this.#defer(request)
     this.#held.cancelConnect(clientId)
     if (this.#claims.has(clientId)) {
       const rival = this.#claims.get(clientId)
@@ -131,7 +136,17 @@ export class SessionEstablisher {
   }
 
   onCommitted(): void {
-    for (const ready of this.#components.pending.takeReady()) this.#finish(ready)
+    for (const ready of this.#components.pending.takeReady()) this.#finishPending(ready)
+  }
+
+  /** Call when a connection closes before its CONNACK, because other CONNECTs may be waiting for it. */
+  onAborted(clientId: ClientId): void {
+    if (this.#deferred.has(clientId)) this.#services.clock.defer(() => this.#resumeDeferred(clientId))
+  }
+
+  #finishPending(establishment: PendingEstablishment): void {
+    this.#finish(establishment)
+    this.#resumeDeferred(establishment.request.clientId)
   }
 
   /** True if the node has no capacity for a new session. A persistent one needs disk and memory, others only memory. */
@@ -150,10 +165,14 @@ export class SessionEstablisher {
     if (!this.#claims.has(clientId)) return true
     const rival = this.#claims.get(clientId)
     if (rival !== undefined && rival.connection.username === connection.username) return true
-    const deferred = this.#deferred.get(clientId)
-    if (deferred === undefined) this.#deferred.set(clientId, [request])
-    else deferred.push(request)
+    this.#defer(request)
     return false
+  }
+
+  #defer(request: ConnectRequest): void {
+    const deferred = this.#deferred.get(request.clientId)
+    if (deferred === undefined) this.#deferred.set(request.clientId, [request])
+    else deferred.push(request)
   }
 
   #resumeDeferred(clientId: ClientId): void {
@@ -347,7 +366,7 @@ export class SessionEstablisher {
       isReadingQueue: false,
     }
     automatic?.awaitRoutes(() => {
-      if (this.#components.pending.takeIfReady(establishment)) this.#finish(establishment)
+      if (this.#components.pending.takeIfReady(establishment)) this.#finishPending(establishment)
     })
     if (session.queuedCount > 0) this.#readQueue(establishment)
     if (!this.#components.pending.add(establishment)) this.#finish(establishment)

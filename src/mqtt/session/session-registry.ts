@@ -237,6 +237,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     stats.connectionsClosed++
     const { session } = connection
     if (session === undefined) {
+      if (connection.clientId !== undefined) this.establisher.onAborted(connection.clientId)
       logger.debug('connection closed before CONNECT was answered', () => ({
         event: 'client.closed-before-connack',
         remote: connection.stream.remote,
