@@ -1,4 +1,5 @@
 import { existsSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
 import type { ProtocolVersion } from './load/mqtt-packets.ts'
 import { aedes } from './peers/aedes.ts'
 import type { BrokerPeer } from './peers/broker-peer.ts'
@@ -76,12 +77,17 @@ export function planBench(args: BenchArguments): BenchPlan | { mistake: string }
   }
   const version = args.mqtt === '3.1.1' ? 4 : args.mqtt === '5.0' ? 5 : undefined
   if (version === undefined) return { mistake: '--mqtt must be 3.1.1 or 5.0' }
+  if (version === 5 && scenarios.every(({ group }) => group === 'live-fleets'))
+    return { mistake: 'the live-fleet scenarios support only MQTT 3.1.1' }
   const { mload } = args.flags
   if (mload !== undefined && version === 5) return { mistake: '--mload supports only MQTT 3.1.1' }
   if (mload !== undefined && !existsSync(mload))
     return { mistake: `--mload ${mload}: no such file; compile bench/devices/mload.c first` }
   const peers = knownPeers.filter(({ name }) => names.includes(name))
   const { json, html, command } = args
+  for (const [flag, file] of Object.entries({ json, html }))
+    if (file !== undefined && !existsSync(dirname(file)))
+      return { mistake: `--${flag} ${file}: no such directory` }
   return { scenarios, peers, seconds, repeat, version, json, html, command }
 }
 

@@ -20,7 +20,7 @@ function liveFleetScenario(
     title,
     group: 'live-fleets',
     description:
-      `${devices} devices with ${cleanSession ? 'clean' : 'persistent'} sessions and retained wills on ${nodes} nodes, ` +
+      `${devices} MQTT 3.1.1 devices with ${cleanSession ? 'clean' : 'persistent'} sessions and retained wills on ${nodes} nodes, ` +
       `over ${isTls ? 'TLS' : 'TCP'}; ${event === 'kill' ? 'one node is killed' : 'all connections drop at once'}; ` +
       'Grapevine is a cluster with default settings, the Mosquittos are independent; nothing is pinned',
     metrics: [

@@ -37,6 +37,17 @@ describe('planBench', () => {
     assert.equal(plan.version, 5)
   })
 
+  it('refuses a report in a missing directory before anything runs', () => {
+    assert.match(mistakeOf({ html: 'missing/report.html' }), /--html .* no such directory/)
+    assert.match(mistakeOf({ json: 'missing/report.json' }), /--json .* no such directory/)
+    assert.equal(mistakeOf({ json: '-', html: 'report.html' }), '')
+  })
+
+  it('refuses MQTT 5 if only live fleets are selected', () => {
+    assert.match(mistakeOf({ scenarios: ['live-fleet-tls'], mqtt: '5.0' }), /only MQTT 3\.1\.1/)
+    assert.equal(mistakeOf({ mqtt: '5.0' }), '')
+  })
+
   it('includes NATS when requested', () => {
     const plan = planBench({ ...given, against: 'mosquitto,nats' })
     assert(!('mistake' in plan))
