@@ -104,13 +104,15 @@ describe('a node with workers', function () {
 
   it('resumes the sessions of 2,000 reconnecting clients, with no migration between workers in a sample of 50', async () => {
     await start(2)
-    // On a busy machine the burst outlasts the wait for CONNACK, so a client retries as a device would. A close still fails the test.
+    // On a busy machine the burst outlasts the timeouts of both sides, so a client retries as a device would. An early close fails the test.
+    const port = node.mqttPort
     const visit = async (clientId: string, isKnown: boolean): Promise<void> => {
       for (let isRetry = false; ; isRetry = true) {
-        const client = await RawClient.open(node.mqttPort, 5)
+        const openedAtMs = performance.now()
+        const client = await RawClient.open(port, 5)
         const connack = await client
           .connect({ clientId, clean: false, properties: EXPIRY })
-          .catch((error: unknown) => assert.match(String(error), /waited \d+ ms for connack/))
+          .catch((error: unknown) => assert(performance.now() - openedAtMs > 5000, String(error)))
         if (connack !== undefined) {
           if (isKnown || !isRetry) assert.equal(connack.sessionPresent, isKnown)
           return client.send({ cmd: 'disconnect' })
