@@ -5,14 +5,14 @@
 import type { Random } from '../../core/ports/random.ts'
 import type { ClientProfile, DesiredSubscription } from '../clients/client-profile.ts'
 import { History } from '../clients/history.ts'
-import { SimClient } from '../clients/sim-client.ts'
+import type { SimClient } from '../clients/sim-client.ts'
 import type { RetainedSettings } from '../world/node-options.ts'
 import type { World } from '../world/world.ts'
+import { workloadClient } from './workload-client.ts'
 
 /** Topics per writer: several times what a subscriber may have in flight, so that retained messages have to wait. */
 const TOPICS = 40
 const WRITE_INTERVAL_MS = 500
-const LONG_SECONDS = 40 * 86_400
 const ALL: DesiredSubscription = { filter: 'k/#', qos: 1, barrier: 'all' }
 
 /** Tombstones outlast ordinary faults, but not the long ones. Every third seed reaches `retained.bytesMax`. */
@@ -85,22 +85,8 @@ export class RetainedWorkload {
   }
 
   #client(clientId: string, connectAfterMs: number, profile: Partial<ClientProfile>): SimClient {
-    const { clock, trace } = this.#world
-    const client = new SimClient(
-      {
-        ...{ clock, trace, history: this.history, nodeIds: this.#world.workersFor(clientId) },
-        dial: (nodeId, listener) => this.#world.node(nodeId).dial(listener),
-      },
-      {
-        clientId,
-        version: 5,
-        cleanStart: false,
-        expirySeconds: LONG_SECONDS,
-        willDelaySeconds: undefined,
-        ...profile,
-      },
-      this.#world.random(`client ${clientId}`),
-    )
+    const { clock } = this.#world
+    const client = workloadClient(this.#world, this.history, clientId, profile)
     clock.schedule(connectAfterMs, () => client.connect())
     this.lasting.push(client)
     return client

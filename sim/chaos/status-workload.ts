@@ -6,13 +6,12 @@ import type { Random } from '../../core/ports/random.ts'
 import { lastConnections } from '../checkers/device-status.ts'
 import type { ClientProfile } from '../clients/client-profile.ts'
 import { History } from '../clients/history.ts'
-import { SimClient } from '../clients/sim-client.ts'
+import type { SimClient } from '../clients/sim-client.ts'
 import type { World } from '../world/world.ts'
 import { SETTLE_STEP_MS } from './quiescence.ts'
+import { workloadClient } from './workload-client.ts'
 
 export const STATUS_FILTER = 'status/+'
-/** A session expiry interval longer than any run. */
-const LONG_SECONDS = 40 * 86_400
 /** Longest wait for outstanding wills in a settled cluster. It covers a keep-alive timeout and a retry by the leader. */
 const WILL_WAIT_MS = 90_000
 /** Shorter than a client's reconnect delay. */
@@ -110,28 +109,10 @@ export class StatusWorkload {
   }
 
   #connect(clientId: string, profile: Partial<ClientProfile>): SimClient {
-    const { clock, trace } = this.#world
+    const { clock } = this.#world
     const nodeIds = this.#world.workersFor(clientId)
     const home = this.#isRoaming ? undefined : nodeIds[this.#random.uint32() % nodeIds.length]
-    const client = new SimClient(
-      {
-        clock,
-        trace,
-        history: this.history,
-        nodeIds,
-        dial: (nodeId, listener) => this.#world.node(nodeId).dial(listener),
-      },
-      {
-        clientId,
-        version: 5,
-        cleanStart: false,
-        expirySeconds: LONG_SECONDS,
-        willDelaySeconds: undefined,
-        home,
-        ...profile,
-      },
-      this.#world.random(`client ${clientId}`),
-    )
+    const client = workloadClient(this.#world, this.history, clientId, { home, ...profile })
     clock.schedule(this.#random.fraction() * 3000, () => client.connect())
     return client
   }
