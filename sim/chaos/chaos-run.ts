@@ -205,6 +205,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     retained,
     ownerships,
     storeReplacedMs: world.storeReplacedMs,
+    erasedWills: world.erasedWills,
     plannedFaults,
     faultPeriods: [
       ...plannedFaults,

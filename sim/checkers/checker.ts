@@ -94,6 +94,8 @@ export interface Outcome {
   readonly ownerships: readonly OwnershipChange[]
   /** Times at which the coordination store was emptied or restored from a backup. */
   readonly storeReplacedMs: readonly number[]
+  /** See `World.erasedWills`. */
+  readonly erasedWills?: ReadonlyMap<string, number>
   /** Every start of a process or promoted replica, in order; see `World.starts`. */
   readonly starts: readonly ProcessStart[]
   /** Times at which a node lost its disk or power, or was failed over. From then on, `sessionsOf` treats that node as a different one. */

@@ -1,20 +1,31 @@
 import type { ConnectionRecord, History } from '../clients/history.ts'
-import { type Checker, seconds, type Violation } from './checker.ts'
+import { type Checker, type Outcome, seconds, type Violation } from './checker.ts'
 import { AHEAD_MAX_MS } from './retained-converges.ts'
+
+/** The documented time within which a failed node's wills are published. */
+const PUBLICATION_MS = 15_000
 
 /**
  * Invariant 26: once faults have ended, a connected device is online and an absent one is offline, in the retained store of every node
  * and in the last message of every persistent subscriber. As in invariant 10, the retained store is exempt after a clock jump of more
- * than 500 ms.
+ * than 500 ms. A device is exempt if `isWillDestroyed` holds.
  */
-export const deviceStatusIsCorrect: Checker = ({ deviceStatus, unsettled, clockAheadMs, endMs }) => {
+export const deviceStatusIsCorrect: Checker = ({
+  deviceStatus,
+  unsettled,
+  clockAheadMs,
+  erasedWills,
+  endMs,
+}) => {
   if (deviceStatus === undefined || unsettled.length > 0) return []
   const { history, values } = deviceStatus
   const views = subscriberViews(history)
   if (clockAheadMs <= AHEAD_MAX_MS)
     for (const [index, retained] of values.entries()) views.set(`retained store ${index}`, retained)
   const violations: Violation[] = []
-  for (const [topic, { clientId, number, nodeId, connackMs, closedMs }] of lastConnections(history)) {
+  for (const [topic, connection] of lastConnections(history)) {
+    if (isWillDestroyed(connection, history, erasedWills)) continue
+    const { clientId, number, nodeId, connackMs, closedMs } = connection
     const expected = closedMs === undefined ? 'online' : 'offline'
     const wrong = [...views]
       .filter(([, view]) => statusOf(view.get(topic)) !== expected)
@@ -26,6 +37,17 @@ export const deviceStatusIsCorrect: Checker = ({ deviceStatus, unsettled, clockA
     violations.push({ invariant: 26, atMs: endMs, detail })
   }
   return violations
+}
+
+/** True if a clean session's will lost first its node and then its only store, before it had to be published (PROTOCOL 11.1). */
+function isWillDestroyed(
+  { will, expirySeconds, closedMs }: ConnectionRecord,
+  { deliveries }: History,
+  erasedWills: Outcome['erasedWills'],
+): boolean {
+  if (will === undefined || expirySeconds > 0 || closedMs === undefined) return false
+  const erasedMs = erasedWills?.get(will.payload) ?? Infinity
+  return erasedMs <= closedMs + PUBLICATION_MS && !deliveries.some(({ payload }) => payload === will.payload)
 }
 
 /** By status topic, the device's last accepted connection. */

@@ -1,4 +1,6 @@
 import { KeyValueState } from '../../coordination/embedded/key-value-state.ts'
+import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { decodeWill } from '../../coordination/records/will-record.ts'
 import { workerId, type NodeId } from '../../core/ids.ts'
 import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 import { preferredWorker } from '../../core/preferred-worker.ts'
@@ -12,6 +14,8 @@ export class World extends Environment {
   readonly machines: readonly (readonly SimNode[])[]
   /** The workers of all machines. */
   readonly nodes: readonly SimNode[]
+  /** By payload, when a replacement of the store erased the will of a process that had already ended. */
+  readonly erasedWills = new Map<string, number>()
   #backup: { readonly entries: readonly CoordinationEntry[]; readonly revision: number } | undefined
 
   constructor(options: WorldOptions) {
@@ -63,9 +67,21 @@ export class World extends Environment {
   /** Empties the coordination store or restores its backup, and breaks the nodes' connections to it. Promoted replicas keep theirs. */
   replaceStore(by: 'empty' | 'backup'): void {
     const { entries, revision } = (by === 'backup' ? this.#backup : undefined) ?? { entries: [], revision: 1 }
+    this.#noteErasedWills(entries)
     this.service.replace(new KeyValueState(entries, revision))
     this.storeReplacedMs.push(this.clock.now())
     this.onStoreReplaced()
     for (const node of this.nodes) node.breakStoreConnection()
+  }
+
+  #noteErasedWills(restored: readonly CoordinationEntry[]): void {
+    const { wills } = new CoordinationKeys(this.cluster)
+    const running = this.nodes.map(({ broker }) => broker?.coordinator.incarnation)
+    for (const { key, value } of this.service.state.range(wills)) {
+      const stored = decodeWill(value)
+      if (stored?.will === undefined || running.includes(stored.id.incarnation)) continue
+      if (restored.some(entry => entry.key === key)) continue
+      this.erasedWills.set(Buffer.from(stored.will.publication.payload).toString(), this.clock.now())
+    }
   }
 }

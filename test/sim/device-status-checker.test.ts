@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { check } from '../../sim/checkers/all-checkers.ts'
 import type { Outcome } from '../../sim/checkers/checker.ts'
+import { ClusterWorld } from '../node/support/cluster-world.ts'
 import { OutcomeBuilder } from './support/outcome-builder.ts'
 
 const ONLINE = 'pump-1'
@@ -9,11 +10,19 @@ const topic = 'status/pump'
 const will = { topic, payload: OFFLINE, delaySeconds: 0 }
 
 /** Returns a run in which a subscriber received `payloads` about a device. */
-function runWith(device: 'connected' | 'absent', payloads: readonly string[]): OutcomeBuilder {
+function runWith(
+  device: 'connected' | 'absent',
+  payloads: readonly string[],
+  expirySeconds = 0,
+): OutcomeBuilder {
   const run = new OutcomeBuilder()
   const watcher = run.connect('watcher', 'a', 0)
   run.subscribe(watcher, 'status/+', 10)
-  const connection = run.connect('pump', 'b', 100, { will, closedMs: device === 'absent' ? 500 : undefined })
+  const connection = run.connect('pump', 'b', 100, {
+    will,
+    expirySeconds,
+    closedMs: device === 'absent' ? 500 : undefined,
+  })
   const publish = run.publish(connection, 1, 110, { topic })
   for (const payload of payloads) run.deliver(watcher, publish, 1000, { payload })
   return run
@@ -60,6 +69,29 @@ describe('The device status checker', () => {
     const run = runWith('absent', [OFFLINE])
     run.connect('pump', 'a', 2000, { will, reasonCode: undefined })
     assert.equal(violations(run, [OFFLINE]), '')
+  })
+
+  it('exempts an erased will only if its session was clean, and it was neither delivered nor overdue', () => {
+    const erasedAt = (atMs: number) => ({ erasedWills: new Map([[OFFLINE, atMs]]) })
+    assert.equal(violations(runWith('absent', [ONLINE]), [ONLINE], erasedAt(15_500)), '')
+    assert.notEqual(violations(runWith('absent', [ONLINE]), [ONLINE], erasedAt(15_501)), '')
+    assert.notEqual(violations(runWith('absent', [ONLINE], 60), [ONLINE], erasedAt(4000)), '')
+    assert.notEqual(violations(runWith('absent', [OFFLINE]), [ONLINE], erasedAt(4000)), '')
+    assert.notEqual(violations(runWith('connected', [ONLINE]), [OFFLINE], erasedAt(4000)), '')
+    assert.notEqual(violations(runWith('absent', [ONLINE]), [ONLINE], { storeReplacedMs: [4000] }), '')
+  })
+
+  it('counts a will as erased only if neither a process nor the restored store has it', async () => {
+    const world = await ClusterWorld.start(1)
+    const clean = { cleanStart: true, expirySeconds: 0, willDelaySeconds: 0 }
+    await world.connect('restored', 'node-1', clean)
+    world.backUpStore()
+    await world.connect('erased', 'node-1', clean)
+    await world.connect('paused', 'node-2', clean)
+    world.node('node-1').crash('killed')
+    world.node('node-2').stop()
+    world.replaceStore('backup')
+    assert.deepEqual([...world.erasedWills.keys()], ['will:erased:2'])
   })
 
   it('still checks the subscriber after a clock jump', () => {
