@@ -32,6 +32,14 @@ export function isReserved(id: MessageId | undefined): id is MessageId {
   return id !== undefined && id.number >= RESERVED_FROM
 }
 
+/** Exceeds the number of wills that one incarnation can accept. */
+const WILL_COPY_STRIDE = 2 ** 40
+
+/** Returns the id for a rule's copy of a will. Every node that publishes the will derives the same one, so that repeats are dropped. */
+export function willCopyId({ incarnation, number }: MessageId, copyIndex: number): MessageId {
+  return { incarnation, number: number + (copyIndex + 1) * WILL_COPY_STRIDE }
+}
+
 /**
  * Orders a topic's retained messages across the cluster: the higher `time` wins, then the higher `origin`. `time` is a
  * hybrid timestamp (hybrid-clock.ts).

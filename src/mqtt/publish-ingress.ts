@@ -9,7 +9,7 @@ import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
 import type { PublishHook } from '../../core/ports/publish-hook.ts'
 import type { CompiledRules, RuleOutput } from '../../core/ports/rules.ts'
-import type { Publication, RetainedStamp } from '../../core/publication.ts'
+import { isReserved, willCopyId, type Publication, type RetainedStamp } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 import { isQueueFilter, topicAckOf } from '../../core/queues/queue-names.ts'
 import { isReservedTopic, isTooLong, topicNameFault } from '../../core/topic.ts'
@@ -19,7 +19,7 @@ import type { MqttServices } from './mqtt-services.ts'
 import { sources, type PublishOrigin, type PublishSource } from './publish-origin.ts'
 import { refusals, type Refusal } from './publish-refusals.ts'
 import { reason } from './reason-codes.ts'
-import { stampTimeOf } from './retained/late-wills.ts'
+import { isObsolete, stampTimeOf } from './retained/late-wills.ts'
 import { SpaceAdmission, type AdmissionServices } from './space-admission.ts'
 import { packetType } from './wire/packet-types.ts'
 import { property, walkProperties } from './wire/properties.ts'
@@ -152,7 +152,11 @@ export class PublishIngress {
     if (slot !== undefined && copies.some(copy => this.#space.refuses(origin, copy))) return refusals.noSpace
     const refusal = message && this.#publishFinal(origin, message, slot)
     if (refusal !== undefined || (slot?.reasonCode ?? 0) !== 0) return refusal
-    this.#publishCopies(origin, copies, slot)
+    const { id } = original
+    const identified = isReserved(id)
+      ? copies.map((copy, index) => ({ ...copy, id: willCopyId(id, index) }))
+      : copies
+    this.#publishCopies(origin, identified, slot)
     // The caller records the id in the QoS 2 receipt. Without one, a retransmission would not repeat the copies of a dropped message.
     if (original.qos === 2)
       Object.assign(original, { id: (message ?? copies.find(({ qos }) => qos > 0))?.id })
@@ -167,8 +171,16 @@ export class PublishIngress {
     // While `refuse` is set, the router offers messages only to queues.
     const refuse = slot?.refuse
     if (slot !== undefined) slot.refuse = undefined
-    for (const copy of copies) this.#route(origin, this.#retain(origin, copy, slot), slot)
+    for (const copy of copies) this.#retainAndRoute(origin, copy, slot)
     if (slot !== undefined) slot.refuse = refuse
+  }
+
+  #retainAndRoute(origin: PublishOrigin, message: Publication, slot: AcknowledgementSlot | undefined): void {
+    const { retained, stats } = this.#services
+    // `WillPublisher` has checked only the will's own topic, not one that a rule has given it or its copy.
+    if (origin.late !== undefined && message.retain && isObsolete(retained, message, origin.late))
+      stats.willsSuperseded++
+    else this.#route(origin, this.#retain(origin, message, slot), slot)
   }
 
   /** Returns the message to route. A will that is too old to be retained loses its RETAIN flag. */
@@ -191,7 +203,7 @@ export class PublishIngress {
     if (message.retain || message.topic.charCodeAt(0) === DOLLAR) {
       const outcome = this.#screen(origin, message, slot)
       if (outcome !== undefined) return outcome === 'handled' ? undefined : outcome
-      this.#route(origin, this.#retain(origin, message, slot), slot)
+      this.#retainAndRoute(origin, message, slot)
     } else this.#route(origin, message, slot)
     return undefined
   }
