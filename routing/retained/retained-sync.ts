@@ -14,7 +14,7 @@ import type { Member } from '../../core/ports/membership.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedEntry, RetainedReplica } from '../../core/ports/retained.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
-import { STAMP_AHEAD_MS_MAX } from '../../core/hybrid-clock.ts'
+import { STAMP_AHEAD_MS_MAX, timeOfWallMs } from '../../core/hybrid-clock.ts'
 import { limits } from '../../core/limits.ts'
 import { RateLimit } from '../../core/rate-limit.ts'
 import { isTombstone } from '../../core/retained/retained-entry.ts'
@@ -354,6 +354,7 @@ export class RetainedSync {
       this.#transport.send(nodeId, 'retained', encodeRetainedFrame({ type: 'clock', aheadMs }))
     } else if (aheadMs > -STAMP_AHEAD_MS_MAX) {
       this.#replica.clockConfirmed()
+      this.#replica.hybridClock.follow(timeOfWallMs(wallMs))
     }
     this.#assumeCoverage(nodeId, peer)
     peer.entryCount = count

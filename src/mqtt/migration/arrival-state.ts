@@ -9,7 +9,13 @@ import type { Incarnation, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { KnownRecord } from '../../../core/ports/storage/session-journal.ts'
-import type { MessageId, Publication } from '../../../core/publication.ts'
+import {
+  isReserved,
+  type MessageId,
+  type Publication,
+  type RetainedStamp,
+} from '../../../core/publication.ts'
+import { isReplacedByOwnClient } from '../../../core/retained/late-will.ts'
 import type { DedupWatermarks } from './dedup-watermarks.ts'
 import type { IngressGaps } from './ingress-gaps.ts'
 
@@ -35,6 +41,8 @@ export class SessionArrival {
   readonly #budget: IdBudget
   readonly #ids = new Map<Incarnation, Set<number>>()
   #count = 0
+  /** By topic, a retained will that is the last message to have arrived directly, and that no tail has brought. */
+  #directWills: Map<string, { readonly id: MessageId; readonly stamp: RetainedStamp }> | undefined
   readonly #timers: Timer[] = []
 
   constructor(budget: IdBudget, onHeld: () => void) {
@@ -48,6 +56,28 @@ export class SessionArrival {
     if (this.#ids.get(id.incarnation)?.has(id.number) === true) return true
     this.#remember(id)
     return false
+  }
+
+  /** Call after `isRepeated`, with a new message that did not arrive in a tail. */
+  noteDirect({ topic, id, stamp }: Publication): void {
+    if (stamp === undefined) return
+    // Only remembered ids count, so that their limits also apply here.
+    if (isReserved(id) && this.#ids.get(id.incarnation)?.has(id.number) === true)
+      (this.#directWills ??= new Map()).set(topic, { id, stamp })
+    else this.forgetDirectWill(topic)
+  }
+
+  forgetDirectWill(topic: string): void {
+    this.#directWills?.delete(topic)
+  }
+
+  /** Returns the id of the directly received will that this status of the same client replaces, and forgets that will. */
+  takeWillReplacedBy({ topic, id, stamp }: Publication): MessageId | undefined {
+    const will = this.#directWills?.get(topic)
+    if (will === undefined || stamp === undefined || isReserved(id)) return undefined
+    if (!isReplacedByOwnClient(will.stamp, stamp)) return undefined
+    this.forgetDirectWill(topic)
+    return will.id
   }
 
   *known(): Iterable<KnownRecord> {

@@ -32,6 +32,7 @@ interface HistoryOwner {
   readonly queue: DeliveryQueue
   readonly departure: DepartureMark | undefined
   saveRecord(): void
+  dropOvertakenWill(will: { readonly position: number }): void
 }
 
 export class SessionHistory {
@@ -145,11 +146,29 @@ export class SessionHistory {
   takes(publication: Publication, match: LocalMatch, from: NodeId | undefined, mayLack = false): boolean {
     // Checked first, so that a republished will does not mark its original, which may still be in a tail, as received.
     if (isReserved(publication.id) && match.group === undefined && this.#hasWill(publication.id)) return false
-    if (this.#isDuplicate(publication, match, mayLack)) return false
+    if (this.#isDuplicate(publication, match, mayLack)) return this.#correctWillOrder(publication, match)
+    if (match.group === undefined) this.arrival?.noteDirect(publication)
     // Order across a migration is not guaranteed for shared subscriptions and QoS 0, so those messages start no wait.
     if (this.tails.length === 0 || match.group !== undefined || publication.qos === 0) return true
     this.awaitPendingForwards(from ?? this.#services.router.self)
     return true
+  }
+
+  /**
+   * A tail has no stamps, so only the direct duplicate of a status shows that the tail put it ahead of an older will (PROTOCOL 11.7).
+   * Drops that will if it is still waiting. Otherwise returns true to deliver the status again, except at QoS 2.
+   */
+  #correctWillOrder(duplicate: Publication, { group, qos }: LocalMatch): boolean {
+    const will = group === undefined ? this.arrival?.takeWillReplacedBy(duplicate) : undefined
+    if (will === undefined) return false
+    for (const waiting of this.#session.queue.waitingFrom(0)) {
+      const id = waiting.publication?.id
+      if (id?.number !== will.number || id.incarnation !== will.incarnation || waiting.target !== undefined)
+        continue
+      this.#session.dropOvertakenWill(waiting)
+      return false
+    }
+    return Math.min(qos, duplicate.qos) < 2
   }
 
   /** Records a will. Returns false if the session has already received it. */

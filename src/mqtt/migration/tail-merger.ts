@@ -50,6 +50,7 @@ export class TailMerger {
       return
     }
     const isRepeated = session.arrival?.isRepeated(publication) === true
+    if (isReserved(publication.id)) session.arrival?.forgetDirectWill(publication.topic)
     // Mark the message as received; otherwise a publisher's retransmission could be delivered again.
     if (publication.id !== undefined && wanted === 'ordinary') session.history.fillGap(publication.id)
     if (!isRepeated) {
@@ -78,7 +79,7 @@ export class TailMerger {
     for (const will of this.#willsByTopic.get(newer.topic) ?? []) {
       const { id, stamp } = will.publication
       const isOvertaken = stamp !== undefined && isReplacedByOwnClient(stamp, newer.stamp)
-      if (isOvertaken && this.#waitingById().delete(idKey(id))) this.#session.removeWaiting(will)
+      if (isOvertaken && this.#waitingById().delete(idKey(id))) this.#session.dropOvertakenWill(will)
     }
   }
 

@@ -414,11 +414,17 @@ export abstract class SessionDelivery {
   advance(waiting: QueuedRecord, position: number, gap: number): void {
     const place = this.#placeFor(position, gap)
     if (place === undefined || place >= waiting.position) return
-    this.removeWaiting(waiting)
+    this.#removeWaiting(waiting)
     this.insert({ ...waiting, position: place })
   }
 
-  removeWaiting({ position }: QueuedRecord): void {
+  /** Drops a waiting will that would follow its client's newer status. */
+  dropOvertakenWill(will: Pick<QueuedRecord, 'position'>): void {
+    this.#removeWaiting(will)
+    this.services.stats.willsSuperseded++
+  }
+
+  #removeWaiting({ position }: Pick<QueuedRecord, 'position'>): void {
     this.queue.take(position)
     if (this.isJournaled) this.services.journal.dequeue(this.clientId, position)
   }

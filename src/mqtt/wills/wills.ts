@@ -27,6 +27,17 @@ interface Unsettled {
   readonly clients: (() => void)[]
 }
 
+/** A gap in this node's service. The node reads the connections that ended meanwhile only afterwards. */
+interface Pause {
+  /** The latest time at which the pause can have begun. */
+  readonly began: EndBounds
+  /** By `Clock.now`. */
+  readonly endedMs: number
+  readonly connectedSince: WeakSet<Session>
+}
+
+/** The interval at which `noteServing` is called. */
+const TICK_MS = 1000
 /** A node can have served for this long after the last heartbeat that its replica host received. */
 const HEARTBEAT_GAP_MS = 1500
 /** Time within which a retained message reaches every member. */
@@ -51,6 +62,10 @@ export class Wills {
   #lastServed: EndBounds = { earliest: 0, latest: 0 }
   /** When the previous incarnation was last known to be alive. */
   #previousAlive = 0
+  /** `Clock.now` at `#lastServed`. */
+  #lastServedMs = Infinity
+  /** Set for one tick after a pause. */
+  #pause: Pause | undefined
 
   /** `claims` lists the clients with a claim in progress. The claim then writes the will in the coordination store. */
   constructor(services: WillServices, claims: Pick<ReadonlySet<ClientId>, 'has'>) {
@@ -87,6 +102,7 @@ export class Wills {
     this.#save(session, will)
     this.store(session)
     this.noteServing()
+    this.#pause?.connectedSince.add(session)
   }
 
   report(session: Session, event: WillEvent): void {
@@ -179,8 +195,16 @@ export class Wills {
   /** Call every second. */
   noteServing(): void {
     if (!this.#isServing) return
-    const time = timeOfWallMs(this.#services.clock.wallNow() + 1)
+    const { clock } = this.#services
+    const nowMs = clock.now()
+    if (nowMs - this.#lastServedMs > 2 * TICK_MS) {
+      const missedTick = this.#lastServed.latest + timeOfWallMs(TICK_MS)
+      const began = { earliest: missedTick, latest: missedTick }
+      this.#pause = { began, endedMs: nowMs, connectedSince: new WeakSet() }
+    } else if (this.#pause !== undefined && nowMs - this.#pause.endedMs > TICK_MS) this.#pause = undefined
+    const time = timeOfWallMs(clock.wallNow() + 1)
     this.#lastServed = { earliest: time, latest: time }
+    this.#lastServedMs = nowMs
     this.#schedulePublishing()
   }
 
@@ -257,6 +281,8 @@ export class Wills {
     const { hybridClock, incarnation } = this.#services.retained
     if ((session.will?.publication.id?.incarnation ?? incarnation) !== incarnation)
       return { earliest: this.#earliestEndOf(session), latest: hybridClock.next() }
+    this.noteServing() // after a pause, sockets may be read before timers run
+    if (this.#pause?.connectedSince.has(session) === false) return this.#pause.began
     if (this.#due.size === 0 && this.#unconfirmed.size < limits.willsInFlightMax) return undefined
     const now = hybridClock.next()
     return { earliest: now, latest: now }

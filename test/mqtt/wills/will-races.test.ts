@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { generate } from 'mqtt-packet'
 import { statusOf } from '../../../sim/checkers/device-status.ts'
 import { STORE } from '../../../sim/world/network-conditions.ts'
 import { ClusterWorld } from '../../node/support/cluster-world.ts'
@@ -22,6 +23,17 @@ describe('Will races:', () => {
   async function assertRetained(status: string, nodeId = 'node-0'): Promise<void> {
     await world.subscribe('reader', nodeId, 'status')
     assertLastSeen(status, 'reader')
+  }
+
+  /** Connects an MQTT 3.1.1 device whose retained will and status have QoS 0. */
+  async function connectDevice(nodeId: string) {
+    const socket = world.node(nodeId).dial({ onData() {}, onClose() {} }) ?? assert.fail()
+    const message = { topic: 'status', retain: true, qos: 0 } as const
+    const will = { ...message, payload: Buffer.from('will:') }
+    socket.send(generate({ cmd: 'connect', clientId: 'device', keepalive: 0, will }))
+    socket.send(generate({ cmd: 'publish', ...message, payload: 'online', dup: false }))
+    await world.clock.advance(200)
+    return socket
   }
 
   function kill(nodeId: string): void {
@@ -94,6 +106,30 @@ describe('Will races:', () => {
       world.conditions.unblock('node-1', 'node-0')
       await world.clock.advance(8000)
       assertLastSeen('online')
+    })
+
+  for (const isWillSent of [false, true])
+    it(`a migrating subscriber ends with a newer status from its tail if the will ${isWillSent ? 'was sent' : 'is waiting'}`, async () => {
+      world = await ClusterWorld.start(1, { nodes: 4 })
+      const watcher = await world.subscribe('watcher', 'node-0', 'status')
+      const device = await world.connect('device', 'node-1', CLEAN)
+      world.conditions.block('node-1', 'node-0')
+      watcher.dropConnection(false)
+      await world.clock.advance(100)
+      const moved = await world.connect('watcher', 'node-2')
+      if (!isWillSent) moved.dropConnection(false)
+      device.dropConnection(false)
+      await world.clock.advance(1200)
+      world.conditions.block('node-3', 'node-2')
+      await world.connect('device', 'node-3', CLEAN)
+      world.conditions.unblock('node-1', 'node-0')
+      await world.clock.advance(3000)
+      world.conditions.unblock('node-3', 'node-2')
+      await world.clock.advance(8000)
+      moved.connect()
+      await world.clock.advance(200)
+      assertLastSeen('online')
+      assert.equal(world.node('node-2').broker?.mqtt.stats.willsSuperseded, isWillSent ? 0 : 1)
     })
 
   for (const isCorrected of [false, true])
@@ -190,6 +226,55 @@ describe('Will races:', () => {
     world.node(host).boot()
     await world.clock.advance(30_000)
     await assertRetained('online', other)
+  })
+
+  it('a QoS 0 will from a clock that is ahead does not replace the status of the next connection', async () => {
+    await start(1)
+    world.jumpWallClock('node-1', 300)
+    await world.clock.advance(6000)
+    const socket = await connectDevice('node-1')
+    world.conditions.slow('node-1', 'node-2', 400)
+    socket.reset()
+    await world.clock.advance(100)
+    await connectDevice('node-2')
+    await world.clock.advance(6000)
+    await assertRetained('online')
+  })
+
+  it('a node that was paused within its lease does not replace the status of a new client id', async () => {
+    await start(1)
+    const old = await world.connect('old', 'node-1', CLEAN)
+    world.node('node-1').stop()
+    await world.clock.advance(3000)
+    old.dropConnection(false)
+    await world.connect('new', 'node-2', CLEAN)
+    world.node('node-1').continue(false)
+    await world.clock.advance(5000)
+    await assertRetained('online')
+  })
+
+  it('a will replaces another client’s message from just before a pause', async () => {
+    await start(1)
+    const device = await world.connect('device', 'node-1', CLEAN)
+    await world.connect('other', 'node-2', CLEAN)
+    world.node('node-1').stop()
+    await world.clock.advance(3000)
+    device.dropConnection(false)
+    world.node('node-1').continue(false)
+    await world.clock.advance(5000)
+    await assertRetained('offline')
+  })
+
+  it('the will of a connection that began after a pause is not backdated', async () => {
+    await start(1)
+    world.node('node-1').stop()
+    await world.clock.advance(3000)
+    world.node('node-1').continue(false)
+    const device = await world.connect('device', 'node-1', CLEAN)
+    await world.connect('other', 'node-2', CLEAN)
+    device.dropConnection(false)
+    await world.clock.advance(5000)
+    await assertRetained('offline')
   })
 
   it('a failed node’s will is published while etcd is slow', async () => {
