@@ -16,7 +16,7 @@ import { ChannelStream, nullListener } from './channel-stream.ts'
 import { channelProtocol, decodeHello, optionalChannel, peerChannels } from './hello-codec.ts'
 import type { MeshHost } from './mesh-host.ts'
 import { MeshTraffic, type MeshStats } from '../../core/mesh-stats.ts'
-import { HANDSHAKE_TIMEOUT_MS, PeerConnector } from './peer-connector.ts'
+import { HANDSHAKE_TIMEOUT_MS_MAX, PeerConnector } from './peer-connector.ts'
 import type { HelloFault } from './peer-connector.ts'
 import type { PeerLink, PeerLinkListener } from './peer-link.ts'
 import type { SiblingSockets } from './sibling-sockets.ts'
@@ -245,7 +245,7 @@ export class Libp2pPeerTransport implements PeerTransport {
 
   /** Handles an inbound stream. Its hello identifies the link that it belongs to. */
   #onStream(channel: PeerChannel, stream: ChannelStream, peerId: string): void {
-    const timeout = steppedTimeout(this.#components.clock, HANDSHAKE_TIMEOUT_MS, () =>
+    const timeout = steppedTimeout(this.#components.clock, HANDSHAKE_TIMEOUT_MS_MAX, () =>
       stream.close('timed out waiting for the peer’s hello'),
     )
     stream.setListener({

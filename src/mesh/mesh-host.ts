@@ -46,10 +46,12 @@ export interface MeshHostOptions<Pubsub> {
 /** Raises libp2p's connection limits, whose defaults drop connections when many members start together. */
 const CONNECTIONS_MAX = 4096
 /**
- * Time allowed for libp2p's exchanges with an authenticated member, which may be overloaded. Identify is not retried, and gossipsub
+ * Time allowed for libp2p's exchanges with a member, which may be overloaded. Identify is not retried, and gossipsub
  * depends on it. `PeerConnector` and the link's heartbeat detect a dead connection sooner.
  */
 const EXCHANGE_TIMEOUT_MS = 60_000
+/** Passed to `net.connect`. The kernel accepts connections for an overloaded member too, so after this timeout the next address is tried. */
+const DIAL_OPTIONS = { noDelay: true, timeout: 6000 }
 
 /**
  * A libp2p host, on TCP or a Unix socket, that accepts and dials only cluster members. It does no discovery and persists no state.
@@ -171,7 +173,7 @@ export async function createMeshHost<Pubsub>(options: MeshHostOptions<Pubsub>): 
         listen: [listenAddress],
         announce: (options.announceAddresses ?? []).map(announcedMultiaddr),
       },
-      transports: [tcp({ backlog: limits.listenBacklog })],
+      transports: [tcp({ backlog: limits.listenBacklog, dialOpts: DIAL_OPTIONS })],
       connectionEncrypters: [
         tlsEncrypter(peerId => gater.denyInboundEncryptedConnection(peerId)),
         lazyNoise(),
@@ -183,6 +185,8 @@ export async function createMeshHost<Pubsub>(options: MeshHostOptions<Pubsub>): 
         maxIncomingPendingConnections: CONNECTIONS_MAX,
         inboundConnectionThreshold: CONNECTIONS_MAX,
         maxParallelDials: CONNECTIONS_MAX,
+        addressDialTimeout: EXCHANGE_TIMEOUT_MS,
+        inboundUpgradeTimeout: EXCHANGE_TIMEOUT_MS,
         inboundStreamProtocolNegotiationTimeout: EXCHANGE_TIMEOUT_MS,
         outboundStreamProtocolNegotiationTimeout: EXCHANGE_TIMEOUT_MS,
       },

@@ -16,7 +16,9 @@ import type { PeerLinkListener } from './peer-link.ts'
 import type { PeerRoute } from './peer-route.ts'
 
 /** Time allowed for a dial, and then again for the link's handshake. Linking twenty nodes in one process takes about half of it. */
-export const HANDSHAKE_TIMEOUT_MS = 10_000
+const HANDSHAKE_TIMEOUT_MS = 10_000
+/** The timeout grows with each failure up to this, because starting over only adds to the work of an overloaded peer. */
+export const HANDSHAKE_TIMEOUT_MS_MAX = 40_000
 /** Minimum time that the node with the higher id waits for its peer to connect before it dials the peer itself, unless `dialsEagerly`. */
 const DIAL_DELAY_MS = 3_000
 /** Replaces `DIAL_DELAY_MS` for a node whose own port is probably firewalled. */
@@ -118,12 +120,16 @@ export class PeerConnector {
     return undefined
   }
 
+  get #timeoutMs(): number {
+    return Math.min(HANDSHAKE_TIMEOUT_MS * 2 ** this.#failures, HANDSHAKE_TIMEOUT_MS_MAX)
+  }
+
   #open(): void {
     this.#retry?.cancel()
     this.#context.stats.dials++
     const attempt: Attempt = {
       controller: new AbortController(),
-      timeout: steppedTimeout(this.#context.clock, HANDSHAKE_TIMEOUT_MS, () =>
+      timeout: steppedTimeout(this.#context.clock, this.#timeoutMs, () =>
         this.#fail(attempt, 'the handshake timed out'),
       ),
     }
@@ -172,7 +178,7 @@ export class PeerConnector {
     })
     this.#link = link
     old?.close('the peer opened a new link')
-    steppedTimeout(clock, HANDSHAKE_TIMEOUT_MS, () => {
+    steppedTimeout(clock, this.#timeoutMs, () => {
       if (!link.isUp) link.close('the handshake timed out')
     })
     return link
@@ -263,7 +269,7 @@ export class PeerConnector {
       if (route.isConnected(this.peer.peerId) || this.#attempt !== undefined) return
       const attempt: Attempt = {
         controller: new AbortController(),
-        timeout: steppedTimeout(clock, HANDSHAKE_TIMEOUT_MS, () => this.#endAttempt()),
+        timeout: steppedTimeout(clock, HANDSHAKE_TIMEOUT_MS_MAX, () => this.#endAttempt()),
       }
       this.#attempt = attempt
       stats.dials++
