@@ -12,7 +12,13 @@ import { decodeTxnResponse } from './txn-response.ts'
 type CallOptions = NonNullable<Parameters<Etcd3['kv']['txn']>[1]>
 
 interface PoolInternals {
-  readonly hosts: readonly { readonly channelCredentials: CredentialsInternals }[]
+  readonly hosts: readonly HostInternals[]
+}
+
+interface HostInternals {
+  readonly channelCredentials: CredentialsInternals
+  /** Closes the connection. */
+  resetAllServices(): void
 }
 
 interface CredentialsInternals {
@@ -32,6 +38,8 @@ const EMPTY = Buffer.alloc(0)
  * `status`, because etcd3 does not decode all its fields.
  */
 export class EtcdClient extends Etcd3 {
+  /** etcd3 replaces its connection after any failed call, which ends every watch. It keeps the connection while this returns true. */
+  isResponsive = (): boolean => false
   readonly #callOptions: CallOptions
 
   /** `callOptions` apply to every call. */
@@ -42,8 +50,18 @@ export class EtcdClient extends Etcd3 {
   ) {
     super({ ...options, defaultCallOptions: callOptions })
     this.#callOptions = callOptions
-    for (const host of (this.pool as unknown as PoolInternals).hosts)
+    for (const host of (this.pool as unknown as PoolInternals).hosts) {
       adaptConnectors(host.channelCredentials, access)
+      const reset = host.resetAllServices.bind(host)
+      host.resetAllServices = () => {
+        if (!this.isResponsive()) reset()
+      }
+    }
+  }
+
+  override close(): void {
+    this.isResponsive = () => false
+    super.close()
   }
 
   /** Sends a transaction encoded by `encodeTxnRequest`. Rejects with etcd3's error types. */

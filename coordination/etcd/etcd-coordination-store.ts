@@ -106,7 +106,7 @@ export class EtcdCoordinationStore implements CoordinationStore {
     this.#options = options
     this.#timeoutMs = options.timeoutMs ?? 3000
     this.#probeKey = Buffer.from(options.probeKey ?? '/grapevine/')
-    this.#endpoints = new EtcdEndpoints(options.endpoints, options.access)
+    this.#endpoints = new EtcdEndpoints(options.endpoints, options.access, options.clock)
     this.#cluster = new OneCluster(this.#endpoints, this.#probeKey, options.isManaged)
     this.#broken = new BrokenWatches(options.logger)
     this.#calls = new EtcdCalls(this.#endpoints, this.#cluster, this.#timeoutMs, options)

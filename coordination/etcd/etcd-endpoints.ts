@@ -1,4 +1,5 @@
 import type { Etcd3, IOptions } from 'etcd3'
+import type { Clock } from '../../core/ports/clock.ts'
 import type { EtcdAccess } from './etcd-access.ts'
 import { EtcdClient } from './etcd-client.ts'
 import type { EtcdTarget } from './etcd-request.ts'
@@ -17,9 +18,10 @@ const noPolicy: Policy = {
 }
 
 const grpcOptions = {
-  // Detects a dead peer within 13 s. etcd rejects pings that are less than 5 s apart.
-  'grpc.keepalive_time_ms': 10_000,
-  'grpc.keepalive_timeout_ms': 3000,
+  // Detects a dead peer within 13 s. etcd rejects pings that are less than 5 s apart. The timeout also runs while this node's event
+  // loop is stalled, and a dropped connection makes every watch list its keys again.
+  'grpc.keepalive_time_ms': 6000,
+  'grpc.keepalive_timeout_ms': 7000,
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.min_reconnect_backoff_ms': 100,
   // A restarted container can have a new address. By default, its name is resolved at most every 30 s.
@@ -28,6 +30,9 @@ const grpcOptions = {
   'grpc.max_receive_message_length': 64 * 1024 * 1024,
   'grpc.enable_http_proxy': 0,
 }
+
+/** If a call times out within this time after any response, etcd or this node is slow, and a new connection would only add work. */
+const RESPONSIVE_MS = 5000
 
 /** Error texts of etcd releases for an invalid token, such as an expired one or a JWT issued before users or roles changed. */
 const TOKEN_EXPIRED_TEXTS = [
@@ -48,8 +53,10 @@ export class EtcdEndpoint {
   readonly #access: EtcdAccess
   #token: string | undefined
   #asking: Promise<void> | undefined
+  #respondedAtMs = -Infinity
 
-  constructor(url: string, access: EtcdAccess) {
+  /** Without a clock, every failed call replaces the connection. */
+  constructor(url: string, access: EtcdAccess, clock?: Pick<Clock, 'now'>) {
     const { tls } = access
     this.url = url
     this.#access = access
@@ -60,9 +67,11 @@ export class EtcdEndpoint {
         grpcOptions,
         faultHandling: { global: noPolicy, host: () => noPolicy },
       },
-      { interceptors: [this.#addHeaders()] },
+      { interceptors: [this.#interceptor(clock)] },
       access,
     )
+    if (clock !== undefined)
+      this.client.isResponsive = () => clock.now() - this.#respondedAtMs < RESPONSIVE_MS
   }
 
   get target(): EtcdTarget {
@@ -80,7 +89,7 @@ export class EtcdEndpoint {
     return this.#asking
   }
 
-  #addHeaders(): Interceptor {
+  #interceptor(clock: Pick<Clock, 'now'> | undefined): Interceptor {
     return (options, nextCall) => {
       const call = nextCall(options)
       const start = call.start.bind(call)
@@ -91,7 +100,11 @@ export class EtcdEndpoint {
         metadata.set('hasleader', 'true')
         start(metadata, {
           onReceiveMetadata: received => listener?.onReceiveMetadata?.(received),
-          onReceiveMessage: message => listener?.onReceiveMessage?.(message),
+          onReceiveMessage: message => {
+            // A failed call receives null.
+            if (clock !== undefined && message !== null) this.#respondedAtMs = clock.now()
+            listener?.onReceiveMessage?.(message)
+          },
           onReceiveStatus: status => {
             const isOver = TOKEN_EXPIRED_TEXTS.some(text => status.details.includes(text))
             // Another call may have obtained a new token meanwhile.
@@ -112,9 +125,9 @@ export class EtcdEndpoints {
   #current = 0
   readonly #movedListeners = new Set<() => void>()
 
-  constructor(urls: readonly string[], access: EtcdAccess = {}) {
+  constructor(urls: readonly string[], access: EtcdAccess = {}, clock?: Pick<Clock, 'now'>) {
     if (urls.length === 0) throw new Error('an etcd store needs at least one endpoint')
-    this.all = urls.map(url => new EtcdEndpoint(url, access))
+    this.all = urls.map(url => new EtcdEndpoint(url, access, clock))
   }
 
   get current(): EtcdEndpoint {

@@ -1,9 +1,10 @@
+import type { ClientHttp2Session } from 'node:http2'
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads'
 import { errorMessage } from '../../core/errors.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { LeaseCover, LeaseRenewal, LeaseStandby } from '../../core/ports/lease-standby.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import { etcdRequest, type EtcdTarget } from './etcd-request.ts'
+import { etcdCall, etcdConnect, type EtcdTarget } from './etcd-request.ts'
 import { ProtobufReader } from './protobuf-reader.ts'
 import { encodeLeaseRequest } from './txn-request.ts'
 
@@ -28,7 +29,10 @@ interface LeaseThreadContext {
 /** Protobuf field number of the TTL in a LeaseKeepAliveResponse. The field is absent if the lease has expired. */
 const TTL_FIELD = 3
 
-/** Renews the lease from a worker thread while the event loop is stalled. The thread starts on first use and connects only to renew. */
+/**
+ * Renews the lease from a worker thread while the event loop is stalled. CPU time is scarce then, so the thread starts before the lease is
+ * granted, and consecutive renewals share a connection.
+ */
 export class LeaseThread implements LeaseStandby {
   readonly #context: LeaseThreadContext
   #thread: { readonly worker: Worker; readonly port: MessagePort } | undefined
@@ -43,7 +47,6 @@ export class LeaseThread implements LeaseStandby {
   cover(cover: LeaseCover | undefined): void {
     const target = (this.#target = this.#context.target() ?? this.#target)
     if (cover === undefined || target === undefined) return this.#thread?.port.postMessage(undefined)
-    if (this.#thread === undefined && !this.#isClosed) this.#start()
     // Copy the bytes, because a view would be sent to the thread with its whole buffer.
     const request = Uint8Array.from(encodeLeaseRequest(cover.leaseId))
     this.#thread?.port.postMessage({ ...cover, atMs: sharedNow(), target, request } satisfies Order)
@@ -51,6 +54,7 @@ export class LeaseThread implements LeaseStandby {
 
   onRenewed(listener: (renewal: LeaseRenewal) => void): void {
     this.#listener = listener
+    if (this.#thread === undefined && !this.#isClosed) this.#start()
   }
 
   poll(): void {
@@ -67,7 +71,8 @@ export class LeaseThread implements LeaseStandby {
     const { port1: port, port2: workerData } = new MessageChannel()
     try {
       // The thread runs from source text, because loading a TypeScript module would double the thread's memory.
-      const source = `(${String(renewWhenDue)})(require('node:worker_threads').workerData, ${String(etcdRequest)}, ${String(sharedNow)})`
+      const functions = [etcdConnect, etcdCall, sharedNow].map(String).join(', ')
+      const source = `(${String(renewWhenDue)})(require('node:worker_threads').workerData, ${functions})`
       const worker = new Worker(source, {
         ...{ eval: true, execArgv: [], env: {}, workerData, transferList: [workerData] },
         resourceLimits: { maxYoungGenerationSizeMb: 1 },
@@ -111,15 +116,37 @@ function sharedNow(): number {
 }
 
 /** The thread's program. It is evaluated from its source, so it must not refer to anything else in this module. */
-function renewWhenDue(port: MessagePort, call: typeof etcdRequest, now: () => number): void {
+function renewWhenDue(
+  port: MessagePort,
+  connect: typeof etcdConnect,
+  call: typeof etcdCall,
+  now: () => number,
+): void {
+  /** A firewall may silently drop a connection that is idle for long. */
+  const IDLE_MS_MAX = 10_000
+  process.getBuiltinModule('node:http2') // loads it ahead of the first stall
   let timer: NodeJS.Timeout | undefined
+  let current: { readonly url: string; readonly session: ClientHttp2Session } | undefined
+  const sessionTo = (target: EtcdTarget): ClientHttp2Session => {
+    if (current?.url === target.url && !current.session.closed && !current.session.destroyed)
+      return current.session
+    const session = connect(target)
+    session.setTimeout(IDLE_MS_MAX, () => session.destroy())
+    current = { url: target.url, session }
+    return session
+  }
   const renew = ({ leaseId, target, request, atMs, forMs, intervalMs }: Order, again: () => void): void => {
     const sent = { sentMs: now(), sentWallMs: Date.now() }
     if (sent.sentMs > atMs + forMs) return
     timer = setTimeout(again, intervalMs)
-    call(target, 'Lease/LeaseKeepAlive', request, 4 * intervalMs).then(
+    const session = sessionTo(target)
+    call(session, target, {
+      method: 'Lease/LeaseKeepAlive',
+      message: request,
+      timeoutMs: 4 * intervalMs,
+    }).then(
       response => port.postMessage({ leaseId, ...sent, response } satisfies Report),
-      () => undefined,
+      () => session.destroy(),
     )
   }
   port.on('message', (order: Order | undefined) => {

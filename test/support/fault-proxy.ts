@@ -9,6 +9,7 @@ const MARKER_LENGTH_MAX = 64
 /** A loopback TCP proxy that disturbs the connections on which a client sends a marker, whatever the protocol. */
 export class FaultProxy {
   targetPort = 0
+  acceptedCount = 0
   /** By marker. `lose-response` applies once. */
   readonly faults = new Map<string, Fault>()
   readonly #server = createServer(client => this.#relay(client))
@@ -38,6 +39,7 @@ export class FaultProxy {
   }
 
   #relay(client: Socket): void {
+    this.acceptedCount++
     if (this.#isDown) return void client.destroy()
     const server = connect({ host: '127.0.0.1', port: this.targetPort, noDelay: true })
     this.#clients.add(client.setNoDelay(true))

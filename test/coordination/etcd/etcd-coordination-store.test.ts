@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -12,6 +13,7 @@ import type { CoordinationEvent, CoordinationOutcome } from '../../../core/ports
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { SystemRandom } from '../../../src/system/system-random.ts'
 import { coordinationStoreContract } from '../../contract/coordination-store-contract.ts'
+import { FaultProxy } from '../../support/fault-proxy.ts'
 import { until } from '../../support/polling.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../../support/private-etcd.ts'
 import { refusingPort, type RefusingPort } from '../../support/refusing-port.ts'
@@ -176,6 +178,29 @@ describe('EtcdCoordinationStore on a real etcd', function () {
     const { entry } = await store.get('/paused')
     assert.ok(entry !== undefined)
     await store.close()
+  })
+
+  it('replaces its connection after a timeout only if etcd has not responded for a while', async () => {
+    const proxy = await FaultProxy.start(Number(new URL(etcd.url).port))
+    let nowMs = 0
+    const endpoints = new EtcdEndpoints([`http://127.0.0.1:${proxy.port}`], {}, { now: () => nowMs })
+    const read = async (key: string, timeoutMs: number): Promise<void> => {
+      await delay(20) // gRPC would reuse a connection that was closed in the same turn
+      await endpoints.current.client.kv.range({ key: Buffer.from(key) }, { deadline: Date.now() + timeoutMs })
+    }
+    try {
+      await read('/answered', 30_000)
+      proxy.faults.set('/unanswered', 'hang')
+      for (let count = 0; count < 3; count++) await assert.rejects(read('/unanswered', 300))
+      assert.equal(proxy.acceptedCount, 1)
+      nowMs += 5000
+      await assert.rejects(read('/unanswered', 300))
+      await read('/answered', 30_000)
+      assert.equal(proxy.acceptedCount, 2)
+    } finally {
+      endpoints.close()
+      await proxy.close()
+    }
   })
 
   it('lists the keys again when the revision to watch from was compacted', async () => {

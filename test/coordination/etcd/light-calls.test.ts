@@ -3,6 +3,7 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { EtcdCoordinationStore } from '../../../coordination/etcd/etcd-coordination-store.ts'
+import { LeaseThread } from '../../../coordination/etcd/lease-thread.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { postponesFailover, RestartNotice } from '../../../coordination/replication/restart-notice.ts'
 import { configSchema } from '../../../src/config/schema.ts'
@@ -10,6 +11,7 @@ import type { LeaseRenewal } from '../../../core/ports/lease-standby.ts'
 import { writeEarlyRestartNotice } from '../../../src/node/wiring/early-restart-notice.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { SystemRandom } from '../../../src/system/system-random.ts'
+import { FaultProxy } from '../../support/fault-proxy.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../../support/private-etcd.ts'
 import { silentLogger as logger } from '../../support/silent-logger.ts'
 
@@ -58,6 +60,29 @@ describe('Calls to a real etcd that bypass the etcd3 client library', function (
       store.leaseStandby.poll()
       const late = renewals.filter(renewal => renewal.leaseId === other.leaseId && renewal.sentMs > endMs)
       assert.deepEqual(late, [])
+    })
+
+    it('renews over one connection, and replaces it when it breaks', async () => {
+      const proxy = await FaultProxy.start(Number(new URL(etcd.url).port))
+      const target = { url: `http://127.0.0.1:${proxy.port}`, tls: undefined }
+      const thread = new LeaseThread({ clock, logger, target: () => target })
+      const { leaseId } = await store.grantLease(600_000)
+      const renew = (intervalMs: number): Promise<LeaseRenewal> =>
+        new Promise(resolve => {
+          thread.onRenewed(resolve)
+          thread.cover({ leaseId, firstInMs: 0, intervalMs, forMs: 60_000 })
+        })
+      try {
+        for (let count = 0; count < 3; count++) await renew(60_000)
+        assert.equal(proxy.acceptedCount, 1)
+        proxy.setDown(true)
+        proxy.setDown(false)
+        await renew(200)
+        assert.ok(proxy.acceptedCount > 1)
+      } finally {
+        await thread.close()
+        await proxy.close()
+      }
     })
 
     it('does not report an expired lease as renewed', async () => {
