@@ -33,6 +33,22 @@ describe('A replica host', () => {
     assert.equal(await suspects([owner], 600, false), true)
   })
 
+  it('suspects a linked node only once its own overload has ended', async () => {
+    const clock = new VirtualClock()
+    const now = clock.now.bind(clock)
+    const held = [{ nodeId: 'a', name: 'replica', disk: 'disk', heardMs: now() }]
+    let suspicions = 0
+    watchSilentOwners(
+      { nodeId: 'b', clock, held: () => held, members: () => [owner], isLinked: () => true },
+      () => suspicions++,
+    )
+    clock.now = () => now() + 1000 // the event loop has stalled
+    await clock.advance(20_000)
+    assert.equal(suspicions, 0)
+    await clock.advance(15_000)
+    assert.ok(suspicions > 0)
+  })
+
   it('does not suspect a node that has stopped, is starting, or replicates elsewhere', async () => {
     assert.equal(await suspects([], 5000), false)
     assert.equal(await suspects([{ ...owner, state: 'joining' }], 5000), false)
