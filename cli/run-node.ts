@@ -1,4 +1,3 @@
-import { flushCompileCache } from 'node:module'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { NodeConfig } from '../src/config/schema.ts'
 import { GrapevineError } from '../core/errors.ts'
@@ -53,8 +52,6 @@ export async function runNode(
     return first.fault === undefined ? 0 : 1
   }
   const node = (running = first)
-  // Node.js otherwise saves the compile cache only at exit, so a killed process would never save it.
-  flushCompileCache()
   events.onListening(node)
   const ready = node.whenReady().then(
     () => {

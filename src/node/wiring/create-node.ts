@@ -2,6 +2,7 @@
  * The composition root: with the rest of `wiring/`, it connects the cores to real adapters. It opens a node's resources in order, passes
  * them to `BrokerNode`, and closes them in reverse order, also when startup fails halfway.
  */
+import { flushCompileCache } from 'node:module'
 import { fenceEarlierIncarnations } from '../../../coordination/peer-leases/operator-fence.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { createAdminServer } from '../../admin/admin-server.ts'
@@ -201,6 +202,9 @@ async function joinCluster(
   const { id: nodeId, dataDir } = config.node
   const mqttAddress = listeners[0]?.address ?? ''
   const urls = listeners.map(({ url }) => url)
+  // Node.js otherwise saves its compile cache only at exit, which a killed process never reaches. The first save blocks the event loop,
+  // for longer than a lease if CPU time is scarce, so it precedes the registration.
+  flushCompileCache()
   await broker.start({ mqttAddress, adminUrl })
   if (identity.isRenamed) await saveJoinedName(dataDir, nodeId, identity.nodeId)
   await setDiscardsReplica(dataDir, false)
