@@ -157,6 +157,23 @@ describe('Admission control', () => {
     assert.equal(startsIn(45, 50), 128)
   })
 
+  it('allows fewer CONNECTs in progress after long turns', () => {
+    enqueueMany(1, { isBlocked: () => true })
+    range(5).forEach(() => turn(150))
+    for (const index of range(100)) {
+      const continueReading = (): void => void started.push(index)
+      admission.admitsConnect({ state: 'claiming', stream: {}, continueReading, abort() {} }, '', true)
+    }
+    range(10).forEach(() => turn(150))
+    assert.equal(started.length, 16)
+  })
+
+  it('queues the rest of a burst once its turn has become long', () => {
+    let admitted = 0
+    for (; admission.admitsHandshake(); admitted++) nowMs += 30
+    assert.equal(admitted, 4)
+  })
+
   describe('of MQTT clients', () => {
     let harness: MqttHarness
     const isConnected = (client: MemoryClient): boolean => client.of('connack').length > 0

@@ -120,7 +120,9 @@ export class AdmissionControl implements Admission {
   #tryStart(): boolean {
     if (this.#waitMs >= DELAYED_WAIT_MS) return false
     if (this.#window.isFull || this.#startsInTurn >= this.#startsPerTurn) return false
-    if (this.#clock.now() - Math.max(this.#stalledAtMs, this.#backloggedAtMs) < RECOVERY_MS) return false
+    const nowMs = this.#clock.now()
+    if (nowMs - (this.#turnStartMs ?? nowMs) > LONG_TURN_MS) return false
+    if (nowMs - Math.max(this.#stalledAtMs, this.#backloggedAtMs) < RECOVERY_MS) return false
     this.#startsInTurn++
     this.#watchTurn()
     return true
@@ -169,6 +171,7 @@ export class AdmissionControl implements Admission {
       this.#startsPerTurn = Math.max(STARTS_PER_TURN_MIN, Math.floor(this.#startsPerTurn / 2))
     else if (this.#startsInTurn >= this.#startsPerTurn)
       this.#startsPerTurn = Math.min(STARTS_PER_TURN_MAX, this.#startsPerTurn + 1)
+    this.#window.resize(this.#startsPerTurn)
   }
 
   #assessLoad(nowMs: number): void {

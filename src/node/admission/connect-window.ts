@@ -2,6 +2,8 @@ import type { ConnectingClient } from '../../../core/ports/admission.ts'
 import type { LoopClock } from '../../../core/ports/clock.ts'
 
 const CONNECTS_MAX = 128
+/** The CONNECTs in progress may all finish in one turn, so a slow node allows only as many as it starts in this many turns. */
+const TURNS_MAX = 4
 /** A CONNECT that outlasts this much idle time is not waiting for this node's CPU. */
 const IDLE_MS_MAX = 20
 /** Keeps stuck CONNECTs from filling the window of a node that is never idle. */
@@ -17,13 +19,18 @@ interface Entry {
 export class ConnectWindow {
   readonly #clock: LoopClock
   #entries: Entry[] = []
+  #capacity = CONNECTS_MAX
 
   constructor(clock: LoopClock) {
     this.#clock = clock
   }
 
   get isFull(): boolean {
-    return this.#entries.length >= CONNECTS_MAX
+    return this.#entries.length >= this.#capacity
+  }
+
+  resize(startsPerTurn: number): void {
+    this.#capacity = Math.min(CONNECTS_MAX, TURNS_MAX * startsPerTurn)
   }
 
   add(client: ConnectingClient): void {
