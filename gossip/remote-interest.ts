@@ -157,6 +157,7 @@ export class RemoteInterest {
   }
 
   onLinkDown(): void {
+    if (this.#isKnown && this.#isPulling) this.#repair('its Bloom filter was rebuilt')
     this.#incoming = undefined // segments already written stay, so the next pull resumes the repair
     this.#isPulling = false
     this.#isAnswerStale = false
@@ -209,9 +210,9 @@ export class RemoteInterest {
     // A restarted or promoted node has mostly the same filters as before, so the first pull need only fetch the segments that differ.
     if (this.#hasPreviousFilter && this.#hasSizeOf(digest)) this.#generation = digest.generation
     if (this.#digestsToSkip > 0) this.#digestsToSkip--
-    else if (!this.#isKnown) this.#pull()
+    // A rebuilt Bloom filter is no loss. The old one stays in use until the repair begins, as it would while a delta is in transit.
+    else if (!this.#isKnown || digest.generation !== this.#generation) this.#pull()
     else if (isAhead) this.#repair('the applied sequence is ahead of its digest')
-    else if (digest.generation !== this.#generation) this.#repair('its Bloom filter was rebuilt')
     else if (this.#sequence < due) this.#repair('changes were lost')
     else if (this.#sequence === digest.sequence && !this.#agreesWith(digest)) this.#onChecksumMismatch()
     else if (this.#sequence >= digest.sequence) {
@@ -261,6 +262,7 @@ export class RemoteInterest {
     if (repair.patternCount > limits.interestPatternsMax) return 'more patterns than the per-node limit'
     const isSameFilter = repair.generation === this.#generation
     if (isSameFilter && !this.#hasSizeOf(repair)) return 'a Bloom filter of the wrong size'
+    if (this.#isKnown) this.#repair('its Bloom filter was rebuilt')
     this.#incoming = { announced: repair, segments: 0, lastSegment: -1 }
     if (!isSameFilter) {
       this.#generation = repair.generation
@@ -376,7 +378,7 @@ export class RemoteInterest {
     this.#components.stats.gaps++
     this.#gapTimer = steppedTimeout(this.#components.clock, GAP_WAIT_MS, () => {
       this.#gapTimer = undefined
-      if (this.#isKnown && !this.#held.isEmpty) this.#repair('a delta is missing')
+      if (this.#isKnown && !this.#isPulling && !this.#held.isEmpty) this.#repair('a delta is missing')
     })
   }
 

@@ -41,6 +41,17 @@ describe('InterestExchange with slow nodes', () => {
     assert.deepEqual(b.seen('node-a'), a.wanted)
   })
 
+  it('keeps routing by the old Bloom filter of a peer until the rebuilt one arrives', async () => {
+    delayOutput(b, 5000)
+    const { repairsReceived } = b.exchange.stats
+    for (let count = 0; count < 5000; count++) a.subscribe(`many/${count}`)
+    await subscribeOften()
+    await world.advance(2000)
+    assert.deepEqual([b.exchange.stats.repairs, b.logger.lines], [0, []])
+    await world.advance(10_000)
+    assert.deepEqual([b.exchange.stats.repairsReceived - repairsReceived, b.seen('node-a')], [1, a.wanted])
+  })
+
   it('does not repair while its own long event loop turns delay a gossiped delta', async () => {
     b.gossip.loses = (message, from) => {
       b.gossip.loses = () => false
