@@ -84,11 +84,9 @@ const NO_GAIN: Gain = { resumableToken: undefined, isTransferred: false }
 const CONTEST_MS = 3000
 /** Timeout for the owner's response; snapshot frames restart it, up to `limits.transferMs`. Consent after `CONTEST_MS` is still used. */
 const CONSENT_MS = 4000
-/** Interval for rereading the record while its owner has no link. Polling faster would slow the owner's restart or failover. */
-const UNLINKED_REREAD_MS = 1000
+/** Interval for rereading the record while its owner is unreachable. All its clients poll, which slows its restart or failover. */
+const REREAD_INTERVAL_MS = 1000
 const RACES_LOST_MAX = 8
-/** Attempts that wait for `mayTakeFrom` without rereading the record. Usually its result has only expired, and is being renewed. */
-const FENCE_WAITS_MAX = 3
 /** Records are released lazily, so one that names another user is read again after this time, in case its session has just ended. */
 const RELEASE_WAIT_MS = 200
 
@@ -102,7 +100,7 @@ export class ClaimContest {
   readonly #epoch: number
   #observation: RecordObservation = UNSEEN
   #racesLost = 0
-  #fenceWaits = 0
+  #rereadAtMs: number
   #skipsBackoff = false
   /** When a remote owner was first asked, by `Clock.now`. */
   #askedAtMs: number | undefined
@@ -121,6 +119,7 @@ export class ClaimContest {
     this.#request = request
     this.#will = will
     this.#endMs = context.clock.now() + CONTEST_MS
+    this.#rereadAtMs = context.clock.now()
     this.#epoch = context.self().epoch
   }
 
@@ -235,10 +234,16 @@ export class ClaimContest {
    * Claims a record that names this node. An earlier incarnation on another data directory may still be serving under
    * peer leases; once `mayTakeFrom` is true it is fenced permanently, as it cannot register alongside this one.
    */
-  #takeOwn({ node, incarnation }: StoredOwnership): Promise<ClaimAnswer | ClaimRefusal> {
+  #takeOwn({ node, incarnation }: StoredOwnership): ClaimRefusal | Promise<ClaimAnswer | ClaimRefusal> {
     const isSelf = incarnation === this.#context.self().incarnation
     if (isSelf || this.#context.mayTakeFrom(node, incarnation)) return this.#swap('own')
-    return this.#rereadAndRefuse('owner-unreachable')
+    return this.#onUnfenced()
+  }
+
+  /** Ends an attempt for which `mayTakeFrom` was false. That check needs the store too, so frequent reads would delay it. */
+  #onUnfenced(): ClaimRefusal | Promise<ClaimRefusal> {
+    const isDue = this.#context.clock.now() - this.#rereadAtMs >= REREAD_INTERVAL_MS
+    return isDue ? this.#rereadAndRefuse('owner-unreachable') : 'owner-unreachable'
   }
 
   async #takeFromLiveOwner(
@@ -247,10 +252,7 @@ export class ClaimContest {
   ): Promise<ClaimAnswer | ClaimRefusal> {
     // A later incarnation may consent for an earlier one only once that one is fenced.
     const isEarlier = owner.incarnation !== holder.incarnation
-    if (isEarlier && !this.#context.mayTakeFrom(owner.node, owner.incarnation)) {
-      if (this.#fenceWaits++ < FENCE_WAITS_MAX) return 'owner-unreachable'
-      return this.#rereadAndRefuse('owner-unreachable')
-    }
+    if (isEarlier && !this.#context.mayTakeFrom(owner.node, owner.incarnation)) return this.#onUnfenced()
     if (this.#isStillStaged()) return this.#swap('consented', holder.incarnation)
     this.#askedAtMs ??= this.#context.clock.now()
     if (this.#request.offeredBy === undefined) this.#context.batcher.noteTakeover()
@@ -266,7 +268,7 @@ export class ClaimContest {
       return 'owner-unreachable'
     }
     const leftMs = Math.max(0, this.#endMs - this.#context.clock.now())
-    await this.#context.awaitLink(nodeId, Math.min(leftMs, UNLINKED_REREAD_MS))
+    await this.#context.awaitLink(nodeId, Math.min(leftMs, REREAD_INTERVAL_MS))
     return this.#rereadAndRefuse('owner-unreachable')
   }
 
@@ -281,9 +283,14 @@ export class ClaimContest {
   }
 
   async #takeFromDead(owner: StoredOwnership): Promise<ClaimAnswer | ClaimRefusal> {
-    if (!this.#context.mayTakeFrom(owner.node, owner.incarnation))
-      return this.#rereadAndRefuse('owner-unreachable')
     const isStateWanted = !this.#request.cleanStart && owner.expiry > 0
+    if (!this.#context.mayTakeFrom(owner.node, owner.incarnation)) {
+      const { isOwnerKnown, deathRecord } = this.#observation
+      if (!isOwnerKnown) return this.#rereadAndRefuse('owner-unreachable')
+      if (deathRecord?.drained === true || !this.#awaitsReplica(owner)) return this.#onUnfenced()
+      this.#awaited = owner.node
+      return 'owner-lost'
+    }
     if (!isStateWanted) {
       if (!this.#awaitsReplica(owner)) return this.#swap('dead')
       this.#awaited = owner.node
@@ -304,7 +311,7 @@ export class ClaimContest {
     return answer
   }
 
-  /** True if a Clean Start must wait for the failed node's replica, which may have the session's will. A stalled failover ends the wait. */
+  /** True if even a Clean Start must wait for the failed node's replica, which may have the will. A stalled failover ends the wait. */
   #awaitsReplica(owner: StoredOwnership): boolean {
     if (owner.expiry === 0 || this.#context.fateOf(owner.node) !== 'goes-on') return false
     return this.#context.policy.downForMs(owner, this.#observation.deathRecord) < FAILOVER_GRACE_MS
@@ -430,6 +437,7 @@ export class ClaimContest {
     if (outcome.outcome === 'suspended') return 'suspended'
     if (outcome.outcome !== 'done') return 'unavailable'
     this.#observation = toObservation(asked, outcome.result)
+    this.#rereadAtMs = this.#context.clock.now()
     return 'done'
   }
 

@@ -19,6 +19,8 @@ interface AbsentIncarnationsContext extends Pick<CoordinationContext, 'store' | 
   self(): IncarnationRef
   /** True if that incarnation can no longer be running. */
   isProvenDead(absent: IncarnationRef): boolean
+  /** True if a later incarnation of that node is a member. */
+  isSuperseded(absent: IncarnationRef): boolean
   /** Asks `nodeId` to refuse peer leases to `absent`. `witness` is the current or an earlier incarnation of `nodeId`. */
   send(nodeId: NodeId, witness: IncarnationRef, absent: IncarnationRef, revision: number): void
 }
@@ -35,6 +37,8 @@ interface Observation {
 
 /** How long a read that found an incarnation unregistered is trusted: too short for a new store lease of that incarnation to expire. */
 const OBSERVATION_TTL_MS = 500
+/** Replaces it for a fenced incarnation with a successor, which cannot register again. A busy store may need over 500 ms per read. */
+const SUPERSEDED_TTL_MS = 10_000
 const OBSERVATIONS_MAX = 1024
 
 export class AbsentIncarnations {
@@ -61,6 +65,11 @@ export class AbsentIncarnations {
     const isDue = leftMs <= (mayTake && !observation.isFromPeer ? OBSERVATION_TTL_MS / 2 : 0)
     if (isDue && !this.#checking.has(key)) void this.#check(absent)
     return mayTake
+  }
+
+  /** Call when the store was replaced, because any incarnation may register in the new one. */
+  reset(): void {
+    this.#observations.clear()
   }
 
   /** Called when a witness has refused peer leases to `absent`. Ignored unless `revision` is the current observation's. */
@@ -101,6 +110,7 @@ export class AbsentIncarnations {
     const key = incarnationName(absent)
     this.#checking.add(key)
     const seenMs = clock.now()
+    const isSuperseded = this.#context.isSuperseded(absent)
     const witnessesKey = keys.relies(absent.nodeId, absent.incarnation)
     const member = keys.member(absent.nodeId, absent.incarnation)
     const outcome = await store.transact(readOnly([member, witnessesKey]))
@@ -113,11 +123,11 @@ export class AbsentIncarnations {
     if (registered !== undefined) return
     // An unreadable list (another version's format) may name any witnesses, so nothing may be taken from the incarnation.
     const witnesses = witnessEntry === undefined ? [] : decodeWitnesses(witnessEntry.value)
-    const observation = { untilMs: seenMs + OBSERVATION_TTL_MS, revision, mayTake: witnesses?.length === 0 }
-    this.#remember(key, observation)
-    if (observation.mayTake || witnesses === undefined) return
-    observation.mayTake = witnesses.some(witness => this.refuse(witness, absent, revision))
-    if (observation.mayTake) return
+    const mayTake =
+      witnesses?.length === 0 || witnesses?.some(witness => this.refuse(witness, absent, revision)) === true
+    const ttlMs = mayTake && isSuperseded ? SUPERSEDED_TTL_MS : OBSERVATION_TTL_MS
+    this.#remember(key, { untilMs: seenMs + ttlMs, revision, mayTake })
+    if (mayTake || witnesses === undefined) return
     this.#warnIfUnfenced(absent, previous)
     for (const witness of witnesses) this.#context.send(witness.nodeId, witness, absent, revision)
   }

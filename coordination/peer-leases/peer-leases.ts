@@ -74,6 +74,7 @@ export class PeerLeases {
   readonly #absent: AbsentIncarnations
   #listener: PeerLeasesListener = { onExtended() {}, onLapsed() {} }
   #incarnation: Incarnation = 0
+  #members: readonly Member[] = []
 
   constructor(context: PeerLeasesContext, options: PeerLeasesOptions) {
     const { clock, channel } = context
@@ -96,6 +97,8 @@ export class PeerLeases {
       self: () => ({ nodeId: context.nodeId, incarnation: this.#incarnation }),
       isProvenDead: holder =>
         context.registration.isProvenDead(holder) || context.isOver(holder.nodeId, holder.incarnation),
+      isSuperseded: ({ nodeId, incarnation }) =>
+        this.#members.some(member => member.nodeId === nodeId && member.incarnation > incarnation),
       send: (nodeId, witness, holder, revision) =>
         channel.send(nodeId, {
           type: 'promise-refuse',
@@ -135,6 +138,7 @@ export class PeerLeases {
 
   /** Makes the other members this node's witnesses, whose peer leases it needs. Must be called on every membership change. */
   onMembersChanged(members: readonly Member[]): void {
+    this.#members = members
     this.#witnessList.want(members.filter(({ nodeId }) => nodeId !== this.#context.nodeId))
   }
 
@@ -145,6 +149,7 @@ export class PeerLeases {
   /** Rewrites the witness list after the coordination store was restored or emptied. */
   reset(): void {
     this.#witnessList.reset()
+    this.#absent.reset()
   }
 
   /** True if there are witnesses and all their peer leases are valid. Must be cheap: it may run before every acknowledgement. */

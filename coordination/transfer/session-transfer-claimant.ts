@@ -28,6 +28,9 @@ export const SNAPSHOT_BYTE = 1
 
 /** Unanswered requests per owner. An owner that freezes thousands of sessions at once finishes none of them in time. */
 export const REQUESTS_IN_FLIGHT_MAX = 128
+/** A failed node's clients reconnect to all members at once, so those share this many requests. An owner paces its offers itself. */
+const CLUSTER_REQUESTS_MAX = 256
+const REQUESTS_IN_FLIGHT_MIN = 8
 
 /** The ids of the pending requests to one owner. */
 interface RequestWindow {
@@ -40,6 +43,7 @@ interface PendingRequest {
   readonly clientId: ClientId
   readonly token: FencingToken
   readonly cleanStart: boolean
+  readonly isOffered: boolean
   readonly frame: SessionFrame
   readonly silenceMaxMs: number
   readonly endMs: number
@@ -49,6 +53,8 @@ interface PendingRequest {
 }
 
 export class TransferClaimant {
+  /** The number of members that this node has a link to. */
+  linkCount = 0
   readonly #channel: SessionChannel
   readonly #clock: Clock
   readonly #timeline: Pick<Timeline, 'now'>
@@ -74,7 +80,11 @@ export class TransferClaimant {
   /** Requests the session owned under `token`. `silenceMaxMs` is the inactivity timeout, also in the queue. Never rejects. */
   ask(
     { nodeId, incarnation }: IncarnationRef,
-    request: { readonly clientId: ClientId; readonly cleanStart: boolean },
+    request: {
+      readonly clientId: ClientId
+      readonly cleanStart: boolean
+      readonly offeredBy?: NodeId | undefined
+    },
     token: FencingToken,
     silenceMaxMs: number,
   ): Promise<ConsentAnswer> {
@@ -91,6 +101,7 @@ export class TransferClaimant {
         clientId,
         token,
         cleanStart,
+        isOffered: request.offeredBy !== undefined,
         frame,
         silenceMaxMs,
         endMs,
@@ -111,7 +122,7 @@ export class TransferClaimant {
     if (window === undefined) return
     for (const id of window.queued) {
       const pending = this.#requests.get(id)
-      if (pending === undefined || window.sent.size >= REQUESTS_IN_FLIGHT_MAX) return
+      if (pending === undefined || window.sent.size >= this.#windowSizeFor(pending)) return
       const { frame, cleanStart } = pending
       window.queued.delete(id)
       if (this.#channel.send(nodeId, cleanStart ? { ...frame, canConfirm: true } : frame)) {
@@ -123,6 +134,11 @@ export class TransferClaimant {
       }
     }
     if (window.sent.size === 0) this.#windows.delete(nodeId)
+  }
+
+  #windowSizeFor({ isOffered }: PendingRequest): number {
+    const share = Math.max(REQUESTS_IN_FLIGHT_MIN, CLUSTER_REQUESTS_MAX / this.linkCount)
+    return isOffered ? REQUESTS_IN_FLIGHT_MAX : Math.min(share, REQUESTS_IN_FLIGHT_MAX)
   }
 
   /** True if the session's complete state has arrived from its old owner and is stored here, but not yet activated. */

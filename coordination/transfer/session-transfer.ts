@@ -90,8 +90,9 @@ export class SessionTransfer {
     })
     channel.onBytes(TAIL_BYTE, (from, bytes) => this.#onTail(from, bytes))
     transport.addPeerListener({
-      onPeerUp: () => undefined,
+      onPeerUp: () => this.#claimant.linkCount++,
       onPeerDown: ({ nodeId }) => {
+        this.#claimant.linkCount--
         this.#claimant.settleAll(nodeId)
         this.#owner.onPeerDown(nodeId)
         this.#settleOffers(nodeId)

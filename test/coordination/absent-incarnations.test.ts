@@ -4,18 +4,38 @@ import type { PeerLeaseGrantor } from '../../coordination/peer-leases/peer-lease
 import { Claimant, keys, Rig } from './support/claims-rig.ts'
 
 describe('AbsentIncarnations', () => {
-  it('allows takeovers from an unregistered incarnation without interruption, until it registers again', async () => {
-    const rig = new Rig()
+  let rig: Rig
+  let absent: AbsentIncarnations
+  let isSuperseded: boolean
+  const mayTake = (): boolean => absent.mayTakeFrom({ nodeId: 'a', incarnation: 100 })
+
+  beforeEach(() => {
+    rig = new Rig()
+    isSuperseded = false
     const { clock } = rig
     const { store, logger } = new Claimant(rig, 'b')
-    const absent = new AbsentIncarnations({
+    absent = new AbsentIncarnations({
       ...{ clock, store, keys, logger, peerLeaseMs: 1000 },
       grantor: { isGranted: () => false } as unknown as PeerLeaseGrantor,
       self: () => ({ nodeId: 'b', incarnation: 101 }),
       isProvenDead: () => false,
+      isSuperseded: () => isSuperseded,
       send: () => assert.fail('the incarnation has no witnesses'),
     })
-    const mayTake = (): boolean => absent.mayTakeFrom({ nodeId: 'a', incarnation: 100 })
+  })
+
+  it('trusts an old read only if the incarnation had a successor, and not after the store was replaced', async () => {
+    for (isSuperseded of [false, true]) {
+      mayTake()
+      await rig.advance(2000)
+      assert.equal(mayTake(), isSuperseded)
+      await rig.advance(1000)
+    }
+    absent.reset()
+    assert.equal(mayTake(), false)
+  })
+
+  it('allows takeovers from an unregistered incarnation without interruption, until it registers again', async () => {
     assert.equal(mayTake(), false)
     for (let i = 0; i < 20; i++) {
       await rig.advance(100)

@@ -34,6 +34,16 @@ describe('many sessions that leave one node at once', () => {
     assert.deepEqual(new Set(answers.map(({ status }) => status)), new Set(['claimed']))
   })
 
+  it('are requested in smaller windows in a larger cluster', async () => {
+    await cluster.settled(Promise.all(['c', 'd', 'e'].map(nodeId => cluster.create(nodeId).join())))
+    await cluster.advance(1000)
+    let unanswered = 0
+    owner.sessions.held.whenWillSettled = () => void unanswered++
+    for (const clientId of CLIENTS) void claimant.claim(clientId)
+    await cluster.advance(1000)
+    assert.equal(unanswered, 64)
+  })
+
   it('are looked up in the coordination store a few at a time', async () => {
     await cluster.settled(Promise.all(CLIENTS.map(clientId => claimant.claim(clientId))))
     const transact = owner.store.transact.bind(owner.store)

@@ -33,6 +33,34 @@ describe('SessionClaims', () => {
     assert.equal((await rig.claim(b, 'x', 0, true)).status, 'claimed')
   })
 
+  it('reads the record of an owner that is not fenced yet only once per second', async () => {
+    await rig.token(a, 'x')
+    await rig.die('a')
+    b.mayTake = false
+    assert.equal((await rig.claim(b, 'x')).status, 'refused')
+    assert.ok(b.claims.stats.batchedOperations <= 5)
+  })
+
+  it('waits for a pending failover without polling the store, even before the owner is fenced', async () => {
+    await rig.token(a, 'x')
+    await rig.die('a')
+    b.mayTake = false
+    b.isFailoverPending = true
+    const claim = b.claims.claim({
+      clientId: 'x',
+      cleanStart: false,
+      expiryIntervalSeconds: 60,
+      will: undefined,
+    })
+    await rig.advance(10_000)
+    assert.equal(b.claims.stats.batchedOperations, 2)
+    await rig.enter(new Claimant(rig, 'a'), 'a', 102)
+    b.mayTake = true
+    b.answer = 'consent'
+    b.claims.onMembersChanged()
+    assert.equal((await rig.settled(claim)).status, 'claimed')
+  })
+
   it('does not take a stored session without asking a successor that its watch has not reported yet', async () => {
     await rig.token(a, 'x')
     await rig.die('a')

@@ -38,6 +38,7 @@ export class Claimant {
   mayTakeNow: (() => boolean) | undefined
   isNearlyFull = false
   isLinked = true
+  isFailoverPending = false
   /** Sessions on its disk that this incarnation has not claimed. */
   readonly unclaimed: { readonly clientId: ClientId; readonly token: FencingToken }[] = []
   /** Sessions migrating to another node. */
@@ -84,7 +85,7 @@ export class Claimant {
       pausedWithin: () => 0,
       isSettling: () => false,
       isAwaitingOwners: () => false,
-      fateOf: () => undefined,
+      fateOf: () => (this.isFailoverPending ? 'goes-on' : undefined),
       willPublisher: () => undefined,
       mayTakeFrom: () => this.mayTakeNow?.() ?? this.mayTake,
       isNearlyFull: () => this.isNearlyFull,
