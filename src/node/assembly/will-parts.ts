@@ -24,8 +24,11 @@ export function willStorageOf(
     },
   })
   return {
-    // A replaced store may have lost the record of a failover, in which the replica dealt with the wills.
-    mayBeOnlyHere: () => replication?.isReplicated === true && coordinator.epoch.replacedMs === -Infinity,
+    mayBeOnlyHere: () => {
+      const wasStoreReplaced = coordinator.epoch.replacedMs !== -Infinity
+      // A replaced store may have lost an unreplicated node's wills, or the record of a failover in which a replica dealt with them.
+      return replication?.isReplicated === true ? !wasStoreReplaced : wasStoreReplaced
+    },
     isJournalSufficient: () => isJournalSufficient,
     storesIdentity: () => transport.capabilities.outdated('identity').length === 0,
   }

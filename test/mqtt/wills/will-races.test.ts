@@ -277,6 +277,23 @@ describe('Will races:', () => {
     await assertRetained('offline')
   })
 
+  for (const isPublished of [false, true])
+    it(`an unreplicated node’s will arrives once if etcd is restored ${isPublished ? 'after' : 'before'} its publication and the session is replaced`, async () => {
+      await start(1)
+      world.backUpStore()
+      const device = await world.connect('device', 'node-1', PERSISTENT)
+      device.disableReconnect()
+      await world.connect('other', 'node-2') // a node detects a restore only if it has seen a later revision
+      kill('node-1')
+      await world.clock.advance(isPublished ? 20_000 : 1000)
+      world.replaceStore('backup')
+      await world.clock.advance(15_000)
+      await world.connect('device', 'node-2', { cleanStart: true })
+      world.node('node-1').boot()
+      await world.clock.advance(20_000)
+      assert.deepEqual(world.receivedBy('watcher').map(statusOf), ['online', 'offline'])
+    })
+
   it('a failed node’s will is published while etcd is slow', async () => {
     await start(1)
     const device = await world.connect('device', 'node-1', CLEAN)
