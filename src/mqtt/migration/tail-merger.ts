@@ -6,7 +6,8 @@
  * behind the tail, because its sender had already dropped the old route. This assumes that every node had that route, which the previous
  * owner awaits, with a timeout, before the handover (session-departures.ts).
  *
- * Invariant: waiting messages of a tail are sent in the tail's order, unless delivery has passed their positions, as after a timeout.
+ * Invariant: waiting messages of a tail are sent in the tail's order, unless delivery has passed their positions, as after a timeout. Only a
+ * retained will can be sent earlier.
  */
 import type { QueuedRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import { isReserved, type MessageId } from '../../../core/publication.ts'
@@ -21,6 +22,10 @@ export class TailMerger {
   readonly #from: number
   readonly #restTo: number
   readonly #gap: number
+  /** True if the session has returned, and this node merges its own tail. No later frame then depends on the tail's positions. */
+  readonly #isOwnTail: boolean
+  /** The number of wills inserted into the tail. Its later messages move back by as many positions. */
+  #shift = 0
   /** Waiting messages from position `#from` on, by id. Built when the first duplicate arrives. */
   #waiting: Map<string, QueuedRecord> | undefined
   /** The wills that `#waiting` had when it was built. */
@@ -35,6 +40,7 @@ export class TailMerger {
     this.#from = mark?.position ?? Infinity
     this.#restTo = mark?.restTo ?? 0
     this.#gap = gapFor(session.tails, mark)
+    this.#isOwnTail = mark !== undefined && !session.tails.includes(mark)
   }
 
   /**
@@ -57,7 +63,8 @@ export class TailMerger {
       if (entry.target !== undefined && !session.mayRead(publication.topic, entry.target.group))
         this.left.push(entry)
       // A will that was queued before the migration is already among the session's recorded wills.
-      else if (wanted !== 'ordinary' || session.recordWill(publication)) session.addTail(entry, this.#gap)
+      else if (wanted !== 'ordinary' || session.recordWill(publication))
+        session.addTail({ ...entry, position: position + this.#shift }, this.#gap)
       // A message with RETAIN needs no record: the index has it by the time that retained messages are sent.
       if (wanted === 'ordinary' && !publication.retain)
         session.client?.pendingRetained?.afterLive(publication)
@@ -69,7 +76,8 @@ export class TailMerger {
       // Move a message only once: a restarted owner may have it twice in its tail.
       waiting.delete(key)
       this.#dropWillsOvertakenBy(copy)
-      session.advance(copy, position, this.#gap)
+      if (this.#isOwnTail) this.#advanceWillsBefore(copy, position)
+      session.advance(copy, position + this.#shift, this.#gap)
     }
   }
 
@@ -80,6 +88,23 @@ export class TailMerger {
       const { id, stamp } = will.publication
       const isOvertaken = stamp !== undefined && isReplacedByOwnClient(stamp, newer.stamp)
       if (isOvertaken && this.#waitingById().delete(idKey(id))) this.#session.dropOvertakenWill(will)
+    }
+  }
+
+  /**
+   * A snapshot has no stamps, so it does not show whether a retained message replaces a will that is queued before it. Such a will stays
+   * ahead of the message. If both are from one incarnation, they took the same path, and the tail already has them in order.
+   */
+  #advanceWillsBefore(copy: QueuedRecord, position: number): void {
+    const { topic, retain, id } = copy.publication
+    if (!retain || isReserved(copy.publication.id)) return
+    for (const queued of this.#willsByTopic.get(topic) ?? []) {
+      const will = queued.publication
+      if (!will.retain || queued.position > copy.position || will.id?.incarnation === id?.incarnation)
+        continue
+      if (!this.#waitingById().delete(idKey(will.id))) continue
+      this.#session.advance(queued, position + this.#shift, this.#gap)
+      this.#shift++
     }
   }
 

@@ -132,6 +132,31 @@ describe('Will races:', () => {
       assert.equal(world.node('node-2').broker?.mqtt.stats.willsSuperseded, isWillSent ? 0 : 1)
     })
 
+  for (const aheadMs of [0, 3_600_000])
+    it(`a subscriber that returns with a waiting will ends with the newer status, from a clock ${aheadMs} ms ahead`, async () => {
+      world = await ClusterWorld.start(1)
+      const watcher = await world.subscribe('watcher', 'node-0', 'status')
+      const device = await world.connect('device', 'node-1', CLEAN)
+      world.jumpWallClock('node-0', aheadMs)
+      world.conditions.block('node-1', 'node-0')
+      watcher.dropConnection(false)
+      await world.clock.advance(100)
+      const moved = await world.connect('watcher', 'node-2')
+      moved.dropConnection(false)
+      device.dropConnection(false)
+      await world.clock.advance(1200)
+      // The status must stay in the tail of node-0 until the session is back.
+      const { tails } = world.node('node-2').broker?.mqtt.sessions ?? assert.fail()
+      tails.take = () => 'later'
+      const returned = await world.connect('device', 'node-0', CLEAN)
+      returned.publish('status', 1, { retain: true })
+      await world.clock.advance(100)
+      await world.connect('watcher', 'node-0')
+      world.conditions.unblock('node-1', 'node-0')
+      await world.clock.advance(8000)
+      assert.deepEqual(world.receivedBy('watcher'), ['device-1', 'will:device:2', 'device-1', 'device-2'])
+    })
+
   for (const isCorrected of [false, true])
     it(`a will from a clock that ${isCorrected ? 'was' : 'is'} an hour ahead is not repeated after the next status`, async () => {
       await start(1)
