@@ -25,6 +25,8 @@ export interface ConnectingClient {
  * only delayed.
  */
 export interface Admission {
+  /** True while new connections wait for `OVERLOAD_WAIT_MS` or more. */
+  readonly isOverloaded: boolean
   /** Call for each connection that is accepted on a port with `socketCount` listening sockets. */
   noteAccepted(socketCount: number): void
   /** Call for each connection from the primary process, with the longest wait in its queue for this worker. */

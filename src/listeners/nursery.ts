@@ -12,7 +12,7 @@ const GROWTH_PERCENT_MIN = 20
  * several major collections per second under load.
  */
 const GROWTH_BYTES_MIN = 32 * 1024 * 1024
-/** The same two minimums while sessions load, when a major collection frees almost nothing. */
+/** The same two minimums while sessions load, when a major collection frees almost nothing, and while the node is overloaded. */
 const LOADING_GROWTH_PERCENT_MIN = 50
 const LOADING_GROWTH_BYTES_MIN = 96 * 1024 * 1024
 
@@ -27,6 +27,7 @@ const UNTUNED: Nursery = { isHeapMarked: false, empty: () => undefined }
 
 let isTuningAllowed = false
 let isLoading = false
+let isOverloaded = (): boolean => false
 let instance: Nursery | undefined
 
 /** Exposes `gc` and allows `nursery` to set V8 flags. Both affect the whole process, so an embedded node never calls this. */
@@ -50,6 +51,11 @@ export async function withLoadingHeap<T>(load: () => Promise<T>): Promise<T> {
   }
 }
 
+/** In a reconnect storm, each attempt's socket lives long enough to be promoted, so major collections follow each other closely. */
+export function relaxHeapGrowthWhile(condition: () => boolean): void {
+  if (isTuningAllowed) isOverloaded = condition
+}
+
 /** Returns the young generation. Tuning begins at the first call, and modules that are loaded later may miss the compile cache. */
 export function nursery(): Nursery {
   return isTuningAllowed ? (instance ??= openNursery()) : UNTUNED
@@ -64,7 +70,7 @@ function openNursery(): Nursery {
       else if (kind === constants.NODE_PERFORMANCE_GC_MAJOR) {
         isHeapMarked = false
         tuneHeapGrowth()
-      } else if (isLoading) tuneHeapGrowth()
+      } else if (isLoading || isOverloaded()) tuneHeapGrowth()
     }
   }).observe({ entryTypes: ['gc'] })
   tuneHeapGrowth()
@@ -81,8 +87,9 @@ function openNursery(): Nursery {
 /** Sets the heap growth factor. It applies after the next major collection: V8 has already set the current limit. */
 function tuneHeapGrowth(): void {
   const usedBytes = getHeapStatistics().used_heap_size
-  const percent = isLoading
-    ? Math.max(LOADING_GROWTH_PERCENT_MIN, (100 * LOADING_GROWTH_BYTES_MIN) / usedBytes)
-    : Math.min(100, Math.max(GROWTH_PERCENT_MIN, (100 * GROWTH_BYTES_MIN) / usedBytes))
+  const percent =
+    isLoading || isOverloaded()
+      ? Math.max(LOADING_GROWTH_PERCENT_MIN, (100 * LOADING_GROWTH_BYTES_MIN) / usedBytes)
+      : Math.min(100, Math.max(GROWTH_PERCENT_MIN, (100 * GROWTH_BYTES_MIN) / usedBytes))
   setFlagsFromString(`--heap-growing-percent=${Math.round(percent)}`)
 }

@@ -52,7 +52,7 @@ export interface MqttServices {
   readonly random: Random
   readonly logger: Logger
   readonly room: Capacity
-  readonly admission?: Pick<Admission, 'admitsConnect' | 'paceClose'> | undefined
+  readonly admission?: Pick<Admission, 'admitsConnect' | 'paceClose' | 'isOverloaded'> | undefined
   readonly ownership: SessionOwnership
   readonly journal: SessionJournal
   readonly index: LocalIndex

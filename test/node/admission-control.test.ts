@@ -251,6 +251,24 @@ describe('Admission control', () => {
       assert.equal(client.isPaused, true)
     })
 
+    it('publishes a wave of wills in small portions during an overload, but all of them', async () => {
+      const will = { topic: 'status', payload: Buffer.from('offline'), qos: 1, retain: false } as const
+      const clients: MemoryClient[] = []
+      for (const index of range(100)) clients.push(await harness.connect(`client-${index}`, { will }))
+      const { wills } = harness.broker.sessions
+      const unconfirmed: (() => void)[] = []
+      wills.publisher.publish = () => new Promise(confirm => unconfirmed.push(confirm))
+      wills.setSuspended(true) // makes the wills wait
+      for (const client of clients) client.vanish()
+      admission.noteHandedOver(1000)
+      wills.setSuspended(false)
+      for (const portion of [16, 16, 16, 16, 16, 16, 4]) {
+        await harness.settle()
+        assert.equal(unconfirmed.length, portion)
+        for (const confirm of unconfirmed.splice(0)) confirm()
+      }
+    })
+
     it('does not process the CONNECT of a client whose close is read in the next turn', async () => {
       admission.noteStall()
       const impatient = await harness.connect('impatient')

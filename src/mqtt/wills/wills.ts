@@ -18,7 +18,8 @@ import { willRecord, type Will } from './will.ts'
 import { WillPublisher, type PublisherServices } from './will-publisher.ts'
 import { nextState, type WillEvent, type WillState } from './will-states.ts'
 
-type WillServices = PublisherServices & Pick<MqttServices, 'ownership' | 'journal' | 'willStorage'>
+type WillServices = PublisherServices &
+  Pick<MqttServices, 'ownership' | 'journal' | 'willStorage' | 'admission'>
 
 interface Unsettled {
   readonly sessions: Set<Session>
@@ -36,6 +37,8 @@ interface Pause {
   readonly connectedSince: WeakSet<Session>
 }
 
+/** Limits `#paced` during an overload. Returning clients then come first, because each of them keeps retrying until it is served. */
+const OVERLOAD_PACED_MAX = 16
 /** The interval at which `noteServing` is called. */
 const TICK_MS = 1000
 /** A node can have served for this long after the last heartbeat that its replica host received. */
@@ -60,6 +63,8 @@ export class Wills {
   #isPublishingScheduled = false
   /** When this node last served clients. A connection that it finds closed after a restart or suspension counts as lost at that time. */
   #lastServed: EndBounds = { earliest: 0, latest: 0 }
+  /** The unconfirmed wills that waited for their turn. */
+  readonly #paced = new Set<Session>()
   /** When the previous incarnation was last known to be alive. */
   #previousAlive = 0
   /** `Clock.now` at `#lastServed`. */
@@ -217,7 +222,7 @@ export class Wills {
   /** Publishes all due wills. Delayed ones stay stored, for the next incarnation or the leader. */
   stop(): void {
     for (const session of this.#delayed.keys()) this.#leaveState(session)
-    this.#publishDue(Infinity)
+    if (this.#isServing) for (const session of this.#due.keys()) this.report(session, 'sent')
     this.#phase = 'stopping'
   }
 
@@ -248,6 +253,7 @@ export class Wills {
     this.#delayed.get(session)?.cancel()
     this.#delayed.delete(session)
     this.#due.delete(session)
+    this.#paced.delete(session)
     this.#unconfirmed.delete(session)
   }
 
@@ -315,11 +321,13 @@ export class Wills {
     })
   }
 
-  #publishDue(inFlightMax: number = limits.willsInFlightMax): void {
+  #publishDue(): void {
     if (!this.#isServing) return
+    const pacedMax = this.#services.admission?.isOverloaded === true ? OVERLOAD_PACED_MAX : Infinity
     for (const session of this.#due.keys()) {
-      if (this.#unconfirmed.size >= inFlightMax) return
+      if (this.#unconfirmed.size >= limits.willsInFlightMax || this.#paced.size >= pacedMax) return
       this.report(session, 'sent')
+      this.#paced.add(session)
     }
   }
 }

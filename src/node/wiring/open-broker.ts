@@ -15,6 +15,7 @@ import { meshMetrics } from '../../mesh/mesh-metrics.ts'
 import type { OtlpSpanExporter } from '../../observability/otlp-span-exporter.ts'
 import { compileRules } from '../../rules/pipeline/rule-set.ts'
 import { Webhooks } from '../../webhooks/webhooks.ts'
+import { relaxHeapGrowthWhile } from '../../listeners/nursery.ts'
 import { AdmissionControl } from '../admission/admission-control.ts'
 import { BrokerNode } from '../broker-node.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
@@ -63,6 +64,7 @@ export async function openBroker(
   const { worker } = components
   const options = { ...brokerOptions(config), ...identity, ...(worker && { workers: worker.workers }) }
   const admission = new AdmissionControl(ports)
+  relaxHeapGrowthWhile(() => admission.isOverloaded)
   const shedding = new LoadShedder(clock, admission)
   closers.add(() => shedding.stop())
   const shared = { ...ports, room, integrity, shedding, ...coordination }
