@@ -161,8 +161,12 @@ describe('Admission control', () => {
     enqueueMany(1, { isBlocked: () => true })
     range(5).forEach(() => turn(150))
     for (const index of range(100)) {
-      const continueReading = (): void => void started.push(index)
-      admission.admitsConnect({ state: 'claiming', stream: {}, continueReading, abort() {} }, '', true)
+      const continueReading = (): void => {
+        client.state = 'claiming'
+        started.push(index)
+      }
+      const client = { state: 'new', stream: {}, continueReading, abort() {} }
+      admission.admitsConnect(client, '', true)
     }
     range(10).forEach(() => turn(150))
     assert.equal(started.length, 16)

@@ -213,6 +213,7 @@ export class MqttHarness {
     const tickets = new SharedTickets('round-robin', new SeededRandom(2))
     const writer = new JournalWriter(store ?? new MemoryStore({ clock: this.clock }))
     this.journal = new StoreSessionJournal(writer)
+    const isOverloaded = (): boolean => this.admission?.isOverloaded === true
     this.broker = new MqttBroker(
       {
         clock: this.clock,
@@ -226,6 +227,9 @@ export class MqttHarness {
         },
         room: this.room,
         admission: {
+          get isOverloaded() {
+            return isOverloaded()
+          },
           admitsConnect: (...request) => this.admission?.admitsConnect(...request) ?? true,
           paceClose: close => (this.admission === undefined ? close() : this.admission.paceClose(close)),
         },
