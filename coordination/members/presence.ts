@@ -50,6 +50,7 @@ type Phase = 'outside' | 'active' | 'recovering' | 'failed' | 'left'
 const PEER_LEASE_CHECK_MS = 250
 /** How long each step of joining (allocating the incarnation, registering) retries an unresponsive coordination store. */
 const JOIN_TIMEOUT_MS = 10_000
+const NOT_RENEWED = 'the lease could not be renewed in time, and not all other members granted a peer lease'
 
 export class Presence {
   readonly #context: PresenceContext
@@ -64,6 +65,8 @@ export class Presence {
   #pauses: PauseDetector | undefined
   #phase: Phase = 'outside'
   #isSuspended = false
+  /** True if `isActive` has returned false, and the listener has not been told of a suspension yet. */
+  #hasUnreportedLapse = false
   #suspendedAtMs = 0
   #returnedAtMs = -Infinity
   #mayHaveLost = false
@@ -130,7 +133,10 @@ export class Presence {
     if (this.#phase !== 'active' && this.#phase !== 'recovering') return false
     if (this.#isReliable()) return true
     // Expiry was noticed before the timer fired, or by the wall clock alone. Notify listeners outside this call.
-    if (!this.#isSuspended) this.#context.clock.defer(() => this.#checkDeadline())
+    if (!this.#isSuspended) {
+      this.#hasUnreportedLapse = true
+      this.#context.clock.defer(() => this.#checkDeadline())
+    }
     return false
   }
 
@@ -236,8 +242,12 @@ export class Presence {
 
   #checkDeadline(): void {
     if (this.#phase !== 'active' && this.#phase !== 'recovering') return
-    if (this.#isReliable()) return
-    this.#suspend('the lease could not be renewed in time, and not all other members granted a peer lease')
+    if (!this.#isReliable()) return this.#suspend(NOT_RENEWED)
+    if (!this.#hasUnreportedLapse) return
+    // A renewal has arrived since, but the work that was paused meanwhile waits for the end of a suspension.
+    this.#hasUnreportedLapse = false
+    this.#listener.onSuspended(NOT_RENEWED)
+    this.#listener.onResumed([], false)
   }
 
   /**
@@ -259,6 +269,7 @@ export class Presence {
   #suspend(reason: string): void {
     if (this.#isSuspended) return
     this.#isSuspended = true
+    this.#hasUnreportedLapse = false
     this.#suspendedAtMs = this.#context.clock.now()
     this.#peerLeases.drop()
     this.#listener.onSuspended(reason)
