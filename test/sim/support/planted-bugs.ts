@@ -2,9 +2,9 @@
  * Realistic bugs for the simulator to find, each planted into production objects or the simulated disks or store. The
  * tests name the checker that must report each. Modifying prototypes is safe, because the thread ends with the run.
  */
-import { PreviousWills } from '../../../coordination/wills/previous-will.ts'
 import { Presence } from '../../../coordination/members/presence.ts'
 import { PeerLeaseRequester } from '../../../coordination/peer-leases/peer-lease-requester.ts'
+import { Failover } from '../../../coordination/replication/failover.ts'
 import { ClientConnection } from '../../../src/mqtt/connection/client-connection.ts'
 import { MissedDeletions } from '../../../core/retained/retained-coverage.ts'
 import { RetainedDelivery } from '../../../src/mqtt/retained/retained-delivery.ts'
@@ -41,7 +41,9 @@ function forgetCommitted({ nodes }: World): void {
   }
 }
 
+/** Also disables failover, which would hide the bug whenever it is faster than the node's restart. */
 function skipDiskCheck({ nodes }: World): void {
+  Failover.prototype.start = () => undefined
   for (const node of nodes)
     Object.defineProperty(node, 'nextStart', { get: () => ({ discardsReplica: true }), set: () => undefined })
 }
@@ -385,8 +387,9 @@ export const plantedBugs = {
   'a DISCONNECT is treated as a lost connection': ignoreDisconnects,
   'a will is published although its client reconnected': publishCancelledWills,
   'wills are published 25 minutes late': delayWills,
-  'the will of a failed node is discarded although its session ended': () =>
-    (PreviousWills.prototype.decide = () => 'delete'),
+  'the will of a failed node is discarded although its session ended': inPromotedReplicas(({ mqtt }) => {
+    mqtt.sessions.wills.publisher.publish = () => Promise.resolve()
+  }),
   'shared groups receive nothing': inBrokers(passGroupsBy),
   'two members of a group receive one message': inBrokers(serveTwoMembers),
   'offline group members are treated as connected': inBrokers(treatOfflineAsConnected),
