@@ -38,7 +38,7 @@ describe('many sessions that leave one node at once', () => {
     await cluster.settled(Promise.all(['c', 'd', 'e'].map(nodeId => cluster.create(nodeId).join())))
     await cluster.advance(1000)
     let unanswered = 0
-    owner.sessions.held.whenWillSettled = () => void unanswered++
+    owner.sessions.held.whenWillSettled = () => unanswered++
     for (const clientId of CLIENTS) void claimant.claim(clientId)
     await cluster.advance(1000)
     assert.equal(unanswered, 64)
