@@ -185,6 +185,8 @@ export async function createMeshHost<Pubsub>(options: MeshHostOptions<Pubsub>): 
         maxIncomingPendingConnections: CONNECTIONS_MAX,
         inboundConnectionThreshold: CONNECTIONS_MAX,
         maxParallelDials: CONNECTIONS_MAX,
+        // `PeerConnector` chooses the order.
+        addressSorter: () => 0,
         addressDialTimeout: EXCHANGE_TIMEOUT_MS,
         inboundUpgradeTimeout: EXCHANGE_TIMEOUT_MS,
         inboundStreamProtocolNegotiationTimeout: EXCHANGE_TIMEOUT_MS,

@@ -70,6 +70,8 @@ export class PeerConnector {
   #attempt: Attempt | undefined
   #retry: Timer | undefined
   #failures = 0
+  /** Dials that have timed out since the link was last up. */
+  #dialTimeouts = 0
   readonly #backoff: Backoff
   #upSinceMs = 0
   #stopped = false
@@ -124,14 +126,22 @@ export class PeerConnector {
     return Math.min(HANDSHAKE_TIMEOUT_MS * 2 ** this.#failures, HANDSHAKE_TIMEOUT_MS_MAX)
   }
 
+  /** The peer with its addresses in dialling order. An address that accepts but never responds uses up an attempt, so they take turns. */
+  get #target(): PeerAddress {
+    const { addresses } = this.peer
+    const first = this.#dialTimeouts % addresses.length
+    return { ...this.peer, addresses: [...addresses.slice(first), ...addresses.slice(0, first)] }
+  }
+
   #open(): void {
     this.#retry?.cancel()
     this.#context.stats.dials++
     const attempt: Attempt = {
       controller: new AbortController(),
-      timeout: steppedTimeout(this.#context.clock, this.#timeoutMs, () =>
-        this.#fail(attempt, 'the handshake timed out'),
-      ),
+      timeout: steppedTimeout(this.#context.clock, this.#timeoutMs, () => {
+        this.#dialTimeouts++
+        this.#fail(attempt, 'the handshake timed out')
+      }),
     }
     this.#attempt = attempt
     this.#openStreams(attempt).catch((error: unknown) => this.#fail(attempt, errorMessage(error)))
@@ -139,7 +149,7 @@ export class PeerConnector {
 
   async #openStreams(attempt: Attempt): Promise<void> {
     const { signal } = attempt.controller
-    const streams = await this.#context.route.openChannels(this.peer, signal)
+    const streams = await this.#context.route.openChannels(this.#target, signal)
     if (this.#attempt !== attempt) {
       for (const stream of streams) stream.close('the attempt was abandoned')
       return
@@ -206,6 +216,7 @@ export class PeerConnector {
 
   #onUp(link: PeerLink): void {
     this.#upSinceMs = this.#context.clock.now()
+    this.#dialTimeouts = 0
     this.#context.logger.info('link up', { event: 'link.up', peer: this.peer.nodeId })
     this.#context.listener.onUp(link)
   }
@@ -269,7 +280,10 @@ export class PeerConnector {
       if (route.isConnected(this.peer.peerId) || this.#attempt !== undefined) return
       const attempt: Attempt = {
         controller: new AbortController(),
-        timeout: steppedTimeout(clock, HANDSHAKE_TIMEOUT_MS_MAX, () => this.#endAttempt()),
+        timeout: steppedTimeout(clock, HANDSHAKE_TIMEOUT_MS_MAX, () => {
+          this.#dialTimeouts++
+          this.#endAttempt()
+        }),
       }
       this.#attempt = attempt
       stats.dials++
@@ -277,7 +291,7 @@ export class PeerConnector {
       const done = (): void => {
         if (this.#attempt === attempt) this.#endAttempt()
       }
-      route.connect(this.peer, attempt.controller.signal).then(done, () => {
+      route.connect(this.#target, attempt.controller.signal).then(done, () => {
         if (!this.#stopped) stats.dialsFailed++
         done()
       })
