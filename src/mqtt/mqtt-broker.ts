@@ -254,6 +254,11 @@ export class MqttBroker {
     this.#scheduler.wake()
   }
 
+  setPublishersPaused(isPaused: boolean): void {
+    this.ingress.isPaused = isPaused
+    if (!isPaused) this.wake()
+  }
+
   /** Disconnects all clients and stops the timers. */
   stop(): void {
     this.#sys?.stop()

@@ -43,6 +43,8 @@ export class PublishIngress {
   /** Undefined while there are no rules. */
   rules: CompiledRules | undefined
   hook: PublishHook | undefined
+  /** True while clients' QoS 1 and 2 messages must stay unread. */
+  isPaused = false
   readonly #services: IngressServices
   readonly #space: SpaceAdmission
   readonly #encoder = new PublishEncoder()

@@ -60,6 +60,7 @@ import { prepareRestart, type RestartOptions } from './drain/planned-restart.ts'
 import type { RoutingInspector } from './operator/routing-inspector.ts'
 import type { TopicSampler } from './operator/topic-sampler.ts'
 import { loadJournals } from './load-journals.ts'
+import { RouteRecovery } from './route-recovery.ts'
 import { damageMetrics } from './metrics/damage-metrics.ts'
 
 /** Interval at which connection, session and subscription counts are passed to the coordinator. */
@@ -101,6 +102,7 @@ export class BrokerNode implements NodeStatusSource {
   readonly #onFailed: ((error: Error) => void)[] = []
   readonly #replicaManager: ReplicaManager | undefined
   readonly #journalUpgrade: JournalUpgrade
+  readonly #routeRecovery: RouteRecovery
   #phase: Phase = 'new'
   #storeError: string | undefined
   #loadReports: Timer | undefined
@@ -133,6 +135,7 @@ export class BrokerNode implements NodeStatusSource {
     this.sharedIndex = mqtt.sharedIndex
     this.#links = mqtt.links
     this.history = mqtt.history
+    this.#routeRecovery = new RouteRecovery({ ...ports, interest: this.interest, mqtt: this.mqtt })
     this.#replicaManager = assembleReplication(ports, options, cluster)
     this.#journalUpgrade = new JournalUpgrade(
       ports,
@@ -341,6 +344,7 @@ export class BrokerNode implements NodeStatusSource {
     const willsConfirmed = this.mqtt.sessions.wills.whenAllConfirmed(WILLS_TIMEOUT_MS)
     if (willsConfirmed !== undefined) await willsConfirmed
     this.#nodeEvents.leaving()
+    this.#routeRecovery.stop()
     this.interest.stop()
     this.retainedBatches.stop()
     this.sharedIndex.stop()
@@ -376,8 +380,7 @@ export class BrokerNode implements NodeStatusSource {
         this.mqtt.sessions.setSuspended(true)
       },
       onResumed: (lost, wasAway) => {
-        // Peers may have confirmed subscriptions without this node, so mark their interest stale before routing resumes.
-        if (wasAway) this.interest.markStale()
+        if (wasAway) this.#routeRecovery.begin()
         this.#events.add(
           'resumed',
           nodeId,

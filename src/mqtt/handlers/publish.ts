@@ -210,7 +210,7 @@ function holdOf(connection: PublishingConnection): SinkAction | PacketFault | un
   const { services, session } = connection
   const { decoder, options } = services
   if (session === undefined) return 'closed'
-  if (!connection.mayAcknowledge) {
+  if (!connection.mayAcknowledge || services.ingress.isPaused) {
     connection.awaitWake()
     return 'retry'
   }
