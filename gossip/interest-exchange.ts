@@ -217,7 +217,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       digests.stop()
       this.#sender.cancel(nodeId)
       this.#tracker.memberLeft(nodeId)
-      if (!isCurrent) remote.markStale()
+      if (!isCurrent || remote.isBehind) remote.markStale()
       const { summary } = remote
       remote.dispose()
       if (summary !== undefined && !wanted.has(nodeId)) this.gone.left(nodeId, summary, heardInRegistration)

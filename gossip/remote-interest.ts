@@ -5,7 +5,7 @@
  * the interest is unknown, the peer matches every topic (but see `inheritsRoutes`) and deltas are buffered. Losses are detected by a gap
  * or a digest; a repair then fetches the Bloom filter segments that differ, and all patterns if any differs. `onDigest` and `onRepair`
  * return the protocol violation, if any. Invariant: while the interest is known, the index holds what an honest peer announced up to
- * `sequence`.
+ * `sequence`, plus the filters that buffered deltas add while a rebuilt Bloom filter is awaited.
  */
 import { shapeOfSummary } from '../core/filter-shape.ts'
 import { limits } from '../core/limits.ts'
@@ -84,6 +84,8 @@ export class RemoteInterest {
   #isAnswerStale = false
   /** The changes up to this sequence were announced by a digest, and have had time to arrive. */
   #dueSequence = 0
+  /** The sequence in the latest digest. */
+  #announcedSequence = 0
   #appliedAtDigest = 0
   #isFirstDigest = true
   /** True if an acknowledgement is still to be sent. */
@@ -117,15 +119,20 @@ export class RemoteInterest {
     return this.#isKnown
   }
 
+  /** True if a digest or a buffered delta shows changes that the index lacks. */
+  get isBehind(): boolean {
+    return this.#isPulling || this.#sequence < this.#announcedSequence || !this.#held.isEmpty
+  }
+
   get status(): RemoteInterestStatus {
     const { nodeId, incarnation } = this.peer
     const filters = this.#exactCount + this.#patternCount - this.#markers
     return { nodeId, incarnation, sequence: this.#sequence, filters, known: this.#isKnown }
   }
 
-  /** Counts and checksums of the peer's interest in the index; undefined while it is unknown. */
+  /** Counts and checksums of the peer's interest in the index; undefined while it is unknown or being pulled. */
   get state(): FeedState | undefined {
-    if (!this.#isKnown) return undefined
+    if (!this.#isKnown || this.#isPulling) return undefined
     return {
       sequence: this.#sequence,
       generation: this.#generation,
@@ -185,7 +192,7 @@ export class RemoteInterest {
       if (via === 'link') this.#sendAppliedSoon() // the peer repeats a delta whose acknowledgement it lacks
       return
     }
-    if (this.#isKnown && this.#follows(delta)) {
+    if (this.#isKnown && !this.#isPulling && this.#follows(delta)) {
       this.#apply(delta, via === 'relay')
       if (!this.#held.isEmpty) this.#applyHeld()
       return
@@ -194,14 +201,17 @@ export class RemoteInterest {
       if (this.#isKnown) this.#repair('too many deltas are buffered after a gap')
       this.#held.put(delta)
     }
-    if (this.#isKnown) this.#awaitMissing()
+    if (this.#isPulling) this.#addToOldFilter(delta)
+    else this.#awaitMissing()
   }
 
   onDigest(digest: InterestSummary): string | undefined {
     if (digest.incarnation !== this.peer.incarnation) return 'a digest of another incarnation'
     // A digest may overtake a delta, so a missing change is overdue only if an earlier digest covered it, or this is the link's first.
     const due = this.#isFirstDigest ? digest.sequence : this.#dueSequence
+    const isBehindOnNewLink = this.#isFirstDigest && this.#sequence < due
     this.#isFirstDigest = false
+    this.#announcedSequence = digest.sequence
     this.#expect(digest.sequence)
     // A delta may overtake a digest, so this digest need only include the changes applied here before the previous digest arrived.
     const isAhead = digest.sequence < this.#appliedAtDigest
@@ -210,8 +220,8 @@ export class RemoteInterest {
     // A restarted or promoted node has mostly the same filters as before, so the first pull need only fetch the segments that differ.
     if (this.#hasPreviousFilter && this.#hasSizeOf(digest)) this.#generation = digest.generation
     if (this.#digestsToSkip > 0) this.#digestsToSkip--
-    // A rebuilt Bloom filter is no loss. The old one stays in use until the repair begins, as it would while a delta is in transit.
-    else if (!this.#isKnown || digest.generation !== this.#generation) this.#pull()
+    // A rebuilt Bloom filter is no loss. The old one stays in use until the repair begins.
+    else if (!this.#isKnown || (digest.generation !== this.#generation && !isBehindOnNewLink)) this.#pull()
     else if (isAhead) this.#repair('the applied sequence is ahead of its digest')
     else if (this.#sequence < due) this.#repair('changes were lost')
     else if (this.#sequence === digest.sequence && !this.#agreesWith(digest)) this.#onChecksumMismatch()
@@ -350,6 +360,14 @@ export class RemoteInterest {
     }
   }
 
+  /** Routes new subscriptions while a rebuilt Bloom filter is awaited. Hashes fit a filter of any size, and the repair replaces this one. */
+  #addToOldFilter({ exact, patterns }: InterestDelta): void {
+    if (!this.#isKnown) return
+    // The patterns must stay as the pull described them.
+    if (patterns.some(({ members }) => members > 0)) return this.#repair('its Bloom filter was rebuilt')
+    applyExactChanges(exact, { addExact: (low, high) => this.#node.addExact(low, high), removeExact() {} })
+  }
+
   #setPattern(pattern: Pattern): void {
     const { group, filter, members } = pattern
     const before = this.#node.setPattern(group, filter, members)
@@ -416,6 +434,7 @@ export class RemoteInterest {
       patternChecksum: this.#patternChecksum,
       checksums: this.#generation === 0 ? new Uint32Array(0) : this.#node.checksums,
     })
+    if (this.#isPulling) for (const delta of this.#held.all) this.#addToOldFilter(delta)
   }
 
   /** Schedules one acknowledgement for any number of deltas. A failed send is retried after the next delta, repair or matching digest. */

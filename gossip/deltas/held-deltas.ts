@@ -10,6 +10,10 @@ export class HeldDeltas {
     return this.#deltas.length === 0
   }
 
+  get all(): readonly InterestDelta[] {
+    return this.#deltas
+  }
+
   get first(): InterestDelta | undefined {
     return this.#deltas[0]
   }

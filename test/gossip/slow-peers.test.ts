@@ -52,6 +52,49 @@ describe('InterestExchange with slow nodes', () => {
     assert.deepEqual([b.exchange.stats.repairsReceived - repairsReceived, b.seen('node-a')], [1, a.wanted])
   })
 
+  describe('while a rebuilt Bloom filter is awaited', () => {
+    beforeEach(async () => {
+      delayOutput(b, 5000)
+      for (let count = 0; count < 5000; count++) a.subscribe(`many/${count}`)
+      await world.advance(1000)
+    })
+
+    const topics = Array.from({ length: 20 }, (_, index) => `new/${index}`)
+    for (const [kind, filters] of Object.entries({ exact: topics, wildcard: ['new/#'] })) {
+      it(`routes to a new ${kind} subscription`, async () => {
+        for (const filter of filters) a.subscribe(filter)
+        await world.advance(100)
+        for (const topic of topics) assert.deepEqual(b.index.match(topic), ['node-a'])
+        await world.advance(10_000)
+        assert.deepEqual([b.seen('node-a'), b.exchange.stats.rejected], [a.wanted, 0])
+      })
+    }
+  })
+
+  for (const [missing, count] of Object.entries({ 'a delta': 1, 'a rebuilt Bloom filter': 5000 })) {
+    it(`keeps no routes of a peer that goes offline while ${missing} is missing`, async () => {
+      delayOutput(b, 5000)
+      b.gossip.loses = () => true
+      for (let index = 0; index < count; index++) a.subscribe(`many/${index}`)
+      await world.advance(1000)
+      assert.notEqual(b.seen('node-a'), undefined)
+      b.index.clear = () => {} // as `KeptInterest` does for an offline node
+      world.leave(a)
+      assert.deepEqual(b.index.unknownNodes, ['node-a'])
+    })
+  }
+
+  it('stops routing by the old Bloom filter if a new link shows that changes were lost', async () => {
+    b.gossip.loses = () => true
+    b.transport.setMembers([c.address])
+    for (let count = 0; count < 5000; count++) a.subscribe(`many/${count}`)
+    await world.advance(1000)
+    delayOutput(b, 60_000)
+    b.transport.setMembers([a.address, c.address])
+    await world.advance(5000)
+    assert.deepEqual(b.index.match('many/1'), ['node-a'])
+  })
+
   it('does not repair while its own long event loop turns delay a gossiped delta', async () => {
     b.gossip.loses = (message, from) => {
       b.gossip.loses = () => false
