@@ -34,9 +34,9 @@ describe('an etcd watch', function () {
     }
     try {
       await startsUntilExpiry('/first', 2000)
-      // A timeout makes etcd3 replace its connection. The first watch stays on the old one until the next keepalive ping.
+      // The second timeout makes etcd3 replace its connection. The first watch stays on the old one until the next keepalive ping.
       await etcd.pause()
-      await assert.rejects(store.get('/key'))
+      for (let count = 0; count < 2; count++) await assert.rejects(store.get('/key'))
       etcd.resume()
       assert.equal(await startsUntilExpiry('/second', 25_000), 1)
     } finally {
