@@ -20,7 +20,11 @@ const missing: BrokerPeer = {
   start: async () => Promise.reject(new Error('must not be started')),
 }
 
-async function run(scenarios: readonly Scenario[], peers: readonly BrokerPeer[] = []): Promise<BenchReport> {
+async function run(
+  scenarios: readonly Scenario[],
+  peers: readonly BrokerPeer[] = [],
+  seconds = 0.2,
+): Promise<BenchReport> {
   return await runBench({
     ...{
       scenarios,
@@ -28,7 +32,7 @@ async function run(scenarios: readonly Scenario[], peers: readonly BrokerPeer[] 
       subject: aedes,
       reference: relay,
       coordination: missing,
-      seconds: 0.2,
+      seconds,
       repeat: 1,
       version: 4,
     },
@@ -42,19 +46,28 @@ async function run(scenarios: readonly Scenario[], peers: readonly BrokerPeer[] 
 describe('runBench', function () {
   this.timeout(60_000)
 
-  it('measures flows through a real broker without loss, and renders the text and HTML reports', async () => {
-    const report = await run(
-      [
-        flowScenario({ id: 'tiny-qos1', title: 'Tiny', description: 'closed loop', spec }),
-        flowScenario({
-          id: 'tiny-rate',
-          title: 'Rate',
-          description: 'fixed',
-          spec: { ...spec, qos: 2, ratePerSecond: 500 },
-        }),
-      ],
-      [missing],
-    )
+  it('measures flows through a real broker without loss, and renders the text and HTML reports', async function () {
+    this.timeout(180_000)
+    const flows = [
+      flowScenario({ id: 'tiny-qos1', title: 'Tiny', description: 'closed loop', spec }),
+      flowScenario({
+        id: 'tiny-rate',
+        title: 'Rate',
+        description: 'fixed',
+        spec: { ...spec, qos: 2, ratePerSecond: 500 },
+      }),
+    ]
+    let seconds = 0.2
+    let report = await run(flows, [missing], seconds)
+    // A busy machine may stall for the whole measurement. The second one outlasts the 10 s after which a stalled flow fails.
+    if (
+      report.scenarios.some(({ results }) =>
+        results.some(({ median }) => median['deliveredPerSecond'] === 0 || median['p50Ms'] === 0),
+      )
+    ) {
+      seconds = 11
+      report = await run(flows, [missing], seconds)
+    }
     for (const { results } of report.scenarios) {
       assert.deepEqual(
         results.map(({ label, status, reason }) => [label, status, reason]),
@@ -64,13 +77,12 @@ describe('runBench', function () {
       assert.equal(metrics['lost'], 0)
       assert.equal(metrics['duplicated'], 0)
       assert.equal(metrics['delivered'], metrics['published'])
-      // On a busy machine, the 0.2 s of measurement may see no delivery.
-      assert((metrics['deliveredPerSecond'] ?? -1) >= 0)
+      assert((metrics['deliveredPerSecond'] ?? 0) > 0)
+      assert((metrics['p50Ms'] ?? 0) > 0)
       assert((metrics['maxMs'] ?? 0) >= (metrics['p99Ms'] ?? Number.POSITIVE_INFINITY))
     }
-    // 1 s of warm-up and 0.2 s of measurement at 500 messages/s. The count is exact, because the rate is fixed.
-    assert.equal(report.scenarios[1]?.results[0]?.runs[0]?.metrics['published'], 600)
-    assert((report.scenarios[1].results[0].median['p50Ms'] ?? 0) > 0)
+    // 1 s of warm-up and the measurement, at 500 messages/s. The count is exact, because the rate is fixed.
+    assert.equal(report.scenarios[1]?.results[0]?.runs[0]?.metrics['published'], 500 * (1 + seconds))
     assert.match(
       scenarioText(report.scenarios[0] ?? assert.fail()),
       /^tiny-qos1 – Tiny\n.*\n.*delivered.*\n +aedes +[\d,]+/,

@@ -5,6 +5,7 @@ import { createConnection } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { limits } from '../../core/limits.ts'
 import type { SessionDetailsView, SessionPageView } from '../../src/schemas/admin/sessions.ts'
 import type { ModeEstimateView } from '../../src/schemas/admin/mode.ts'
 import type { SortedSessionsView } from '../../src/schemas/admin/sorted-sessions.ts'
@@ -104,7 +105,8 @@ describe('a node with workers', function () {
 
   it('resumes the sessions of 2,000 reconnecting clients, with no migration between workers in a sample of 50', async () => {
     await start(2)
-    // On a busy machine the burst outlasts the timeouts of both sides, so a client retries as a device would. An early close fails the test.
+    // On a busy machine the burst outlasts the timeouts of both sides, so a client retries as a device would. The broker's timeout
+    // starts after `openedAtMs`, so no delay can make a correct close look early.
     const port = node.mqttPort
     const visit = async (clientId: string, isKnown: boolean): Promise<void> => {
       for (let isRetry = false; ; isRetry = true) {
@@ -112,8 +114,15 @@ describe('a node with workers', function () {
         const client = await RawClient.open(port, 5)
         const connack = await client
           .connect({ clientId, clean: false, properties: EXPIRY })
-          .catch((error: unknown) => assert(performance.now() - openedAtMs > 5000, String(error)))
+          .catch((error: unknown) => {
+            const mayBeClosed = performance.now() - openedAtMs >= limits.connectTimeoutMs
+            assert.match(
+              String(error),
+              mayBeClosed ? /(waited \d+ ms|closed while waiting) for connack/ : /waited \d+ ms for connack/,
+            )
+          })
         if (connack !== undefined) {
+          assert.equal(connack.reasonCode, 0)
           if (isKnown || !isRetry) assert.equal(connack.sessionPresent, isKnown)
           return client.send({ cmd: 'disconnect' })
         }
