@@ -2,7 +2,7 @@
  * A disk that survives a process crash and guarantees only what was committed.
  *
  * Appended batches are volatile until they commit. A crash keeps all committed batches and a random prefix of the rest;
- * a batch is kept whole or not at all. The disk can be slow, a committed bit can flip, and the disk can be
+ * a batch is kept whole or not at all. The disk can be slow or hang, a committed bit can flip, and the disk can be
  * full, which fails the store permanently, as with a real store. A power cut also loses recently committed batches.
  */
 import { GrapevineError } from '../../core/errors.ts'
@@ -18,6 +18,7 @@ import type {
 import { CommitProgress } from '../../src/storage/commit-progress.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 import { DAMAGE_PREFIX, isSealed } from '../../src/storage/integrity/row-kinds.ts'
+import { Volume } from './volume.ts'
 
 /** Time until a committed batch would survive a power cut, as with `storage.sync: batch`. */
 const SYNC_MS = 100
@@ -31,6 +32,7 @@ export function openingIds(): () => string {
 export class CrashDisk {
   readonly entries = new Map<string, Uint8Array>()
   readonly nextOpening: () => string
+  readonly volume: Volume
   readonly #random: Random
   #store: CrashDiskStore | undefined
   /** Scale of the random write latency, in ms. The minimum is a quarter of this, and the mean is 1.25 times this. */
@@ -39,7 +41,8 @@ export class CrashDisk {
   /** The id (`openings.current`) of the store instance that last wrote to this disk. The next one reports it as `openings.previous`. */
   lastOpening: string | undefined
 
-  constructor(random: Random, nextOpening = openingIds()) {
+  constructor(random: Random, nextOpening = openingIds(), volume = new Volume()) {
+    this.volume = volume
     this.nextOpening = nextOpening
     this.#random = random
   }
@@ -51,7 +54,7 @@ export class CrashDisk {
   }
 
   clone(): CrashDisk {
-    const clone = new CrashDisk(this.#random, this.nextOpening)
+    const clone = new CrashDisk(this.#random, this.nextOpening, this.volume)
     for (const [key, value] of this.entries) clone.entries.set(key, value)
     return clone
   }
@@ -198,6 +201,7 @@ export class CrashDiskStore implements Store {
 
   async get(key: string): Promise<Uint8Array | undefined> {
     this.#progress.assertOpen()
+    if (this.#disk.volume.blocksReads) await this.#disk.volume.resumed(this.#clock)
     return this.#reader.get(key)
   }
 
@@ -212,6 +216,7 @@ export class CrashDiskStore implements Store {
 
   async *range(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]> {
     this.#progress.assertOpen()
+    if (this.#disk.volume.blocksReads) await this.#disk.volume.resumed(this.#clock)
     for await (const entry of this.#reader.range(prefix)) {
       this.#progress.assertOpen()
       yield entry
@@ -220,6 +225,7 @@ export class CrashDiskStore implements Store {
 
   async page(from: string, to: string, max: number): Promise<StorePage> {
     this.#progress.assertOpen()
+    if (this.#disk.volume.blocksReads) await this.#disk.volume.resumed(this.#clock)
     return this.#reader.page(from, to, max)
   }
 
@@ -260,7 +266,8 @@ export class CrashDiskStore implements Store {
     if (this.#writing !== undefined || this.#pending.length === 0 || this.#progress.hasFailed) return
     const count = this.#pending.length
     const upTo = this.#progress.appended
-    this.#writing = this.#clock.schedule(this.#disk.nextWriteMs(), () => {
+    const complete = (): void => {
+      if (this.#disk.volume.isHung) return this.#disk.volume.whenResumed(this.#clock, complete)
       this.#writing = undefined
       if (this.#disk.isFull) {
         this.#progress.fail(new GrapevineError('STORE_FAILED', 'no space left on the simulated disk'))
@@ -270,6 +277,7 @@ export class CrashDiskStore implements Store {
       for (const batch of this.#pending.splice(0, count)) this.#apply(batch)
       this.#progress.commit(upTo)
       this.#write()
-    })
+    }
+    this.#writing = this.#clock.schedule(this.#disk.nextWriteMs(), complete)
   }
 }

@@ -4,11 +4,13 @@ import type { ReplicaArchive, ReplicaStores } from '../../core/ports/replication
 import type { Random } from '../../core/ports/random.ts'
 import type { Store } from '../../core/ports/storage/store.ts'
 import { CrashDisk, openingIds } from './crash-disk.ts'
+import { Volume } from './volume.ts'
 
 /** The disks of the replicas that a machine hosts, one per replica. Like the machine's own disk, they survive process restarts. */
 export class ReplicaDisks {
   readonly #random: Random
   readonly #nextOpening: () => string
+  readonly #volume: Volume
   readonly #disks = new Map<NodeId, CrashDisk>()
   #isFull = false
   /** The nodes whose replica's log is reported, once, to end in an incomplete write. */
@@ -23,7 +25,8 @@ export class ReplicaDisks {
     },
   }
 
-  constructor(random: Random, nextOpening = openingIds()) {
+  constructor(random: Random, nextOpening = openingIds(), volume = new Volume()) {
+    this.#volume = volume
     this.#random = random
     this.#nextOpening = nextOpening
   }
@@ -33,13 +36,14 @@ export class ReplicaDisks {
     return {
       list: () => Promise.resolve([...this.#disks.keys()].sort()),
       hasTornLog: nodeId => Promise.resolve(this.tornLogs.delete(nodeId)),
-      open: nodeId =>
-        this.#isFull
-          ? Promise.reject(new Error('no space left on the simulated disk'))
-          : Promise.resolve(this.#open(nodeId, clock)),
-      delete: nodeId => {
+      open: async nodeId => {
+        if (this.#volume.isHung) await this.#volume.resumed(clock)
+        if (this.#isFull) throw new Error('no space left on the simulated disk')
+        return this.#open(nodeId, clock)
+      },
+      delete: async nodeId => {
+        if (this.#volume.isHung) await this.#volume.resumed(clock)
         this.#disks.delete(nodeId)
-        return Promise.resolve()
       },
     }
   }
@@ -63,7 +67,7 @@ export class ReplicaDisks {
   }
 
   #open(nodeId: NodeId, clock: Clock): Store {
-    const disk = this.#disks.get(nodeId) ?? new CrashDisk(this.#random, this.#nextOpening)
+    const disk = this.#disks.get(nodeId) ?? new CrashDisk(this.#random, this.#nextOpening, this.#volume)
     this.#disks.set(nodeId, disk)
     return disk.open(clock)
   }

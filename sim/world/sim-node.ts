@@ -79,7 +79,11 @@ export class SimNode {
     this.workerIds = workerIds
     this.nodeId = this.#name = this.#lastName = nodeId
     this.#disk = new CrashDisk(world.random(`disk of ${nodeId}`), world.nextOpening)
-    this.#replicaDisks = new ReplicaDisks(world.random(`copies at ${nodeId}`), world.nextOpening)
+    this.#replicaDisks = new ReplicaDisks(
+      world.random(`copies at ${nodeId}`),
+      world.nextOpening,
+      this.#disk.volume,
+    )
   }
 
   /** The node's current member name. */
@@ -120,6 +124,8 @@ export class SimNode {
     if (this.#process !== undefined || this.#settling !== undefined) return
     // The checkers would report a discarded record as a loss, so the node stays down until `disk-rot` restores it.
     if (this.#disk.awaitsRestore) return this.#bootLater()
+    // A process cannot open its data directory on a hung volume.
+    if (this.#disk.volume.isHung) return this.#bootLater()
     const { clock: world, trace } = this.#world
     const processNumber = ++this.#processCount
     trace.note(this.nodeId, `process ${processNumber} starts`)
@@ -330,6 +336,7 @@ export class SimNode {
     this.#replicaDisks = new ReplicaDisks(
       this.#world.random(`copies ${this.#lostMachines} at ${this.nodeId}`),
       this.#world.nextOpening,
+      this.#disk.volume,
     )
   }
 

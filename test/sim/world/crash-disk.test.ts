@@ -53,6 +53,20 @@ describe('CrashDisk', () => {
     assert.deepEqual([...disk.entries.keys()].sort(), ['k', 'synced'])
   })
 
+  it('completes no write or read while its volume hangs, and all of them afterwards', async () => {
+    const store = disk.open(clock)
+    store.append([{ type: 'del', key: 'k' }])
+    disk.volume.hang('reads and writes')
+    store.append([{ type: 'put', key: 'later', value: value('1') }])
+    let isRead = false
+    void store.get('k').then(() => (isRead = true))
+    await clock.advance(600_000)
+    assert.deepEqual([store.committed, isRead, [...disk.entries.keys()]], [0, false, ['k']])
+    disk.volume.resume()
+    await clock.advance(100)
+    assert.deepEqual([store.committed, isRead, [...disk.entries.keys()]], [2, true, ['later']])
+  })
+
   it('does not make the trace of a replicated cluster depend on earlier runs in the thread', async () => {
     const traceHash = async (): Promise<string> => {
       const { world } = new Stage(2)

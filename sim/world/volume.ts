@@ -1,0 +1,34 @@
+import type { Clock } from '../../core/ports/clock.ts'
+
+/** The block device under a node's store and its hosted replicas. While it hangs, operations neither complete nor fail. */
+export class Volume {
+  #hung: 'writes' | 'reads and writes' | undefined
+  readonly #blocked: (() => void)[] = []
+
+  get isHung(): boolean {
+    return this.#hung !== undefined
+  }
+
+  get blocksReads(): boolean {
+    return this.#hung === 'reads and writes'
+  }
+
+  /** With `writes`, reads still succeed, as from a cache. Synchronous reads always do. */
+  hang(operations: 'writes' | 'reads and writes' = 'writes'): void {
+    this.#hung = operations
+  }
+
+  resume(): void {
+    this.#hung = undefined
+    for (const operation of this.#blocked.splice(0)) operation()
+  }
+
+  /** Call while the volume hangs. `operation` runs on the caller's clock, so that it ends with the caller's process. */
+  whenResumed(clock: Clock, operation: () => void): void {
+    this.#blocked.push(() => clock.schedule(0, operation))
+  }
+
+  resumed(clock: Clock): Promise<void> {
+    return new Promise(resolve => this.whenResumed(clock, resolve))
+  }
+}
