@@ -120,6 +120,7 @@ async function runSeed(
   const options = {
     ...{ seed, nodes, workers, minutes, isRoaming, isOperated, copies, copiesMin, hasUsers, hasDeviceStatus },
     ...{ hasQueues, hasConnectors, hasRetained, hasDevices, hasPowerCuts, hasMachineFaults, keptFaults },
+    diskFaults: plan.diskFaults,
   }
   const result = await run(options)
   if (result.violations.length === 0) return { result, failure: undefined }
@@ -194,6 +195,7 @@ function failureOf(
     ...(plan.hasUsers === true ? ['--users'] : []),
     ...(plan.hasPowerCuts === true ? ['--power-cuts'] : []),
     ...(plan.hasMachineFaults === true ? ['--machine-faults'] : []),
+    ...(plan.diskFaults === undefined ? [] : [`--disk-faults ${plan.diskFaults}`]),
     ...(kept === undefined ? [] : [`--faults ${kept.join(',') || 'none'}`]),
   ]
   return {

@@ -15,9 +15,11 @@ import type { LatencyProfile } from '../world/network-conditions.ts'
 import type { SimNode } from '../world/sim-node.ts'
 import { World } from '../world/world.ts'
 import { ConnectorWorkload, simulatedConnectors } from './connector-workload.ts'
+import { type DiskFaultMode, planDiskFaults, recoveryShownAtMs, smallOutboxOf } from './disk-fault-plan.ts'
 import { FaultInjector } from './fault-injector.ts'
 import { type Fault, planFaults } from './fault-plan.ts'
 import { commonPause } from './machine-faults/common-pause.ts'
+import { ProbeWorkload } from './probe-workload.ts'
 import { QueueWorkload, simulatedQueues } from './queue-workload.ts'
 import { watchQueues } from './queue-watch.ts'
 import { retainedSettings, RetainedWorkload } from './retained-workload.ts'
@@ -55,6 +57,8 @@ export interface ChaosOptions {
   readonly hasPowerCuts?: boolean | undefined
   /** Adds the faults in `machine-faults/`. */
   readonly hasMachineFaults?: boolean | undefined
+  /** Adds full and hung disks, and checks availability. The run continues until the cluster must have recovered from the last one. */
+  readonly diskFaults?: DiskFaultMode | undefined
   /** Indices of the seed's faults to inject; undefined means all. */
   readonly keptFaults?: readonly number[] | undefined
   readonly isDetailed?: boolean | undefined
@@ -136,6 +140,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     options.hasUsers === true
       ? NAMESPACES.map(tenant => new UserWorkload(world, tenant, options.isRoaming))
       : []
+  const probes = options.diskFaults && new ProbeWorkload(world)
   const faults = script === undefined ? randomFaults(world, options) : []
   const injector = new FaultInjector(world, faults)
   const inject = (fault: Fault): void => {
@@ -148,11 +153,13 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
   connectorWork?.start()
   retainedWork?.start()
   statusWork?.start()
+  probes?.start()
   for (const namespace of namespaces) namespace.start()
   const { unsettled, retained } = await withinEventBudget(async () => {
     await clock.advance(QUIET_MS)
     world.backUpStore()
-    await (script?.({ world, history, workload, inject }) ?? clock.advance(options.minutes * 60_000))
+    const durationMs = Math.max(options.minutes * 60_000, recoveryShownAtMs(faults) - QUIET_MS)
+    await (script?.({ world, history, workload, inject }) ?? clock.advance(durationMs))
     trace.note('RUN', 'all faults end')
     injector.heal()
     workload.windDown()
@@ -160,15 +167,17 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     connectorWork?.windDown()
     retainedWork?.windDown()
     statusWork?.windDown()
+    probes?.windDown()
     for (const namespace of namespaces) namespace.windDown()
     const unsettled = await waitForQuiescence(
       world,
-      [workload, queueWork, connectorWork, retainedWork, statusWork, ...namespaces],
+      [workload, queueWork, connectorWork, retainedWork, statusWork, probes, ...namespaces],
       [
         history,
         work?.history,
         retainedWork?.history,
         statusWork?.history,
+        probes?.history,
         ...namespaces.map(namespace => namespace.history),
       ],
     )
@@ -198,6 +207,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     connectors: connectorWork?.outcome,
     longLived,
     deviceStatus,
+    availability: probes && { ...probes.outcome(faults), warnings: [] },
     namespaces,
     uncaughtErrors: world.uncaughtErrors,
     unsettled,
@@ -258,10 +268,10 @@ export async function afterWillDeadlines(
 
 function randomFaults(world: World, options: ChaosOptions): Fault[] {
   const random = world.random('faults')
-  const planned = planFaults(random, {
+  const span = { fromMs: QUIET_MS, toMs: QUIET_MS + options.minutes * 60_000 }
+  const usual = planFaults(random, {
     machines: world.machines.map(workers => workers.map(({ nodeId }) => nodeId)),
-    fromMs: QUIET_MS,
-    toMs: QUIET_MS + options.minutes * 60_000,
+    ...span,
     meanGapMs: MEAN_GAPS_MS[random.uint32() % MEAN_GAPS_MS.length] as number,
     isOperated: options.isOperated,
     hasPowerCuts: options.hasPowerCuts,
@@ -270,6 +280,10 @@ function randomFaults(world: World, options: ChaosOptions): Fault[] {
     hasNodeLoss: world.copies > 1,
     hasDoubleLoss: world.copies > 2,
   })
+  const planned = [
+    ...(options.diskFaults === 'only' ? [] : usual),
+    ...(options.diskFaults === undefined ? [] : planDiskFaults(world, span)),
+  ].sort((a, b) => a.atMs - b.atMs)
   return planned.filter((_, index) => options.keptFaults?.includes(index) ?? true)
 }
 
@@ -297,7 +311,10 @@ function makeWorld({
   hasDevices = false,
   hasDeviceStatus = false,
   hasUsers = false,
+  diskFaults,
 }: ChaosOptions): World {
+  // The last disk fault and the recovery from it can last two minutes beyond `minutes`.
+  const minutesMax = minutes + (diskFaults === undefined ? 0 : 2)
   return new World({
     seed,
     nodes,
@@ -317,7 +334,8 @@ function makeWorld({
     isDetailed,
     copies,
     copiesMin,
-    eventsMax: nodes * workers * (minutes + 1) * EVENTS_PER_NODE_MINUTE_MAX,
+    outboxMessagesMax: smallOutboxOf(seed, diskFaults),
+    eventsMax: nodes * workers * (minutesMax + 1) * EVENTS_PER_NODE_MINUTE_MAX,
   })
 }
 

@@ -1,5 +1,6 @@
 import { revocationHolds, tenantsAreIsolated } from './access.ts'
 import { acknowledgedMeansKept } from './acknowledged-means-kept.ts'
+import { staysAvailable } from './availability.ts'
 import { backToBaseline } from './back-to-baseline.ts'
 import type { Checker, Outcome, Violation } from './checker.ts'
 import { comesToRest } from './comes-to-rest.ts'
@@ -51,6 +52,7 @@ const checkers: Readonly<Record<string, Checker>> = {
   'revocation-holds': revocationHolds,
   'tenants-isolated': tenantsAreIsolated,
   'damage-detected': damageIsDetected,
+  availability: staysAvailable,
   'back-to-baseline': backToBaseline,
   'comes-to-rest': comesToRest,
 }

@@ -71,6 +71,37 @@ export interface QueueOutcome {
   }[]
 }
 
+/** A client operation whose duration the availability checker limits. */
+export interface Probe {
+  readonly description: string
+  /** The machines to which the probe's clients are bound. */
+  readonly machines: readonly string[]
+  /** True if the subscriber reconnects to any ready node, so that its session may be on a faulty machine. */
+  readonly isRoaming: boolean
+  readonly startMs: number
+  /** Infinity if the operation never succeeded. */
+  readonly completedMs: number
+}
+
+export interface DiskFaultPeriod extends Span {
+  readonly machine: string
+  /** How long the machine's sessions may be unavailable. */
+  readonly sessionOutageMs: number
+  /** How long other machines may wait for their replicas, because of `sessions.inSyncReplicasMin`. */
+  readonly peerOutageMs: number
+}
+
+/** The data recorded with `--disk-faults`. */
+export interface AvailabilityOutcome {
+  readonly history: History
+  readonly probes: readonly Probe[]
+  readonly faults: readonly DiskFaultPeriod[]
+  /** When the first fault of another kind began. Later deadlines are not checked. */
+  readonly firstOtherFaultMs: number
+  /** The health warnings that remained after the cluster had settled. */
+  readonly warnings: readonly string[]
+}
+
 /** The client history and broker-side observations of a finished run. */
 export interface Outcome {
   readonly history: History
@@ -82,6 +113,7 @@ export interface Outcome {
   readonly longLived?: RetainedOutcome | undefined
   /** The outcome of the device status workload; absent if the run has none. */
   readonly deviceStatus?: Pick<RetainedOutcome, 'history' | 'values'> | undefined
+  readonly availability?: AvailabilityOutcome | undefined
   /** Uncaught exceptions and unhandled rejections. */
   readonly uncaughtErrors: readonly string[]
   /** Everything that had not settled when the run timed out, or the event budget error; empty if the cluster became quiescent. */

@@ -56,6 +56,8 @@ export interface WorldOptions {
   readonly retained?: RetainedSettings
   /** See `MqttOptions.verificationStep`. */
   readonly verificationStep?: number | undefined
+  /** Default: more than any run needs. */
+  readonly outboxMessagesMax?: number | undefined
   /** Maximum number of events; see `VirtualClock`. Ignored if `clock` is given. Default: unlimited. */
   readonly eventsMax?: number
   /** The cluster's name. Simulations with several clusters give each its own name and the same `clock`. */
@@ -115,6 +117,7 @@ export abstract class Environment {
   readonly presenceEvents: boolean
   readonly retained: RetainedSettings
   readonly verificationStep: number | undefined
+  readonly outboxMessagesMax: number | undefined
   /** True for even seeds with workers. Few runs are large and busy enough to relay by themselves (PROTOCOL 8.8). */
   readonly alwaysRelays: boolean
   readonly #capacities = new Map<NodeId, SimCapacity>()
@@ -144,6 +147,7 @@ export abstract class Environment {
     presenceEvents = false,
     retained = {},
     verificationStep,
+    outboxMessagesMax,
     cluster = 'sim',
     clock = new VirtualClock(microtaskDrainer(), eventsMax),
   }: WorldOptions) {
@@ -157,6 +161,7 @@ export abstract class Environment {
     this.presenceEvents = presenceEvents
     this.retained = retained
     this.verificationStep = verificationStep
+    this.outboxMessagesMax = outboxMessagesMax
     this.mode = mode ?? 'gossip'
     this.alwaysRelays = workers > 1 && seed % 2 === 0
     this.#seed = seed

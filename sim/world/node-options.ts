@@ -31,6 +31,7 @@ interface NodeSettings {
   readonly autoSubscribe: AutoSubscribe
   readonly onUnavailable: 'close' | 'refuse'
   readonly alwaysRelays?: boolean
+  readonly outboxMessagesMax?: number | undefined
 }
 
 /** Returns the options of a simulated broker. Its session queue and outbox limits are set high, so that no run loses messages to them. */
@@ -44,6 +45,7 @@ export function nodeOptions(
     autoSubscribe,
     onUnavailable,
     alwaysRelays = false,
+    outboxMessagesMax = 1_000_000,
   }: NodeSettings,
 ): BrokerOptions {
   return {
@@ -73,7 +75,7 @@ export function nodeOptions(
       inlineBytesMax: 1024,
       sharedIndexMessagesMin: retained.isIndexShared === false ? undefined : 0,
     },
-    forwarding: { acceptTimeoutMs: 1000, outboxMessagesMax: 1_000_000, outboxBytesMax: 268_435_456 },
+    forwarding: { acceptTimeoutMs: 1000, outboxMessagesMax, outboxBytesMax: 268_435_456 },
     mqtt: {
       keepAliveMax: 0,
       packetBytesMax: 1_048_576,

@@ -79,6 +79,7 @@ describe('the options of a simulated run', () => {
     'device-status': false,
     'power-cuts': false,
     'machine-faults': false,
+    'disk-faults': undefined,
     users: false,
     'replication-factor': undefined,
     'in-sync-replicas-min': undefined,
@@ -97,6 +98,11 @@ describe('the options of a simulated run', () => {
     assert.equal(runOf({ ...given, hours: '2' }).minutes, 120)
     assert.equal(runOf({ ...given, minutes: '7' }).minutes, 7)
     assert.equal(runOf(given).minutes, 1)
+  })
+
+  it('refuse other faults together with --disk-faults only', () => {
+    assert.throws(() => runOf({ ...given, 'disk-faults': 'only', operator: true }), /--disk-faults mixed/)
+    assert.equal(runOf({ ...given, 'disk-faults': 'mixed', operator: true }).diskFaults, 'mixed')
   })
 
   it('refuse more than a day, and --hours together with --minutes', () => {

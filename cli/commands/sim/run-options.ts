@@ -82,6 +82,13 @@ export const runOptions = {
     default: false,
     describe: 'add damaged, outdated and full disks, cloned machines and pauses of the whole cluster',
   },
+  'disk-faults': {
+    type: 'string',
+    choices: ['only', 'mixed'],
+    requiresArg: true,
+    describe:
+      'inject full and hung disks, instead of the other faults or mixed with them, and check availability',
+  },
   json: JSON_OPTION,
 } as const
 
@@ -93,6 +100,10 @@ export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosO
     throw new UsageError('--minutes and --hours are mutually exclusive')
   if (hasPowerCuts && copies === '1')
     throw new UsageError('--power-cuts needs --replication-factor 2: only a replica restores the lost writes')
+  if (argv['disk-faults'] === 'only' && (hasPowerCuts || argv.operator || argv['machine-faults']))
+    throw new UsageError(
+      '--operator, --power-cuts and --machine-faults add other faults: use --disk-faults mixed',
+    )
   return {
     nodes: wholeNumber('nodes', nodes, 2, 20),
     workers: wholeNumber('node-workers', argv['node-workers'], 1, 16),
@@ -112,5 +123,6 @@ export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosO
     hasUsers: argv.users,
     hasPowerCuts,
     hasMachineFaults: argv['machine-faults'],
+    diskFaults: argv['disk-faults'],
   }
 }

@@ -1,6 +1,7 @@
 import { clone } from './clone.ts'
 import { commonPause } from './common-pause.ts'
 import { damagedRow } from './damaged-row.ts'
+import { diskFaults } from './disk-faults.ts'
 import { lowSpace } from './low-space.ts'
 import type { MachineFault } from './machine-fault.ts'
 import { lostLogTail, olderDisk } from './outdated-disk.ts'
@@ -16,7 +17,7 @@ export const machineFaults: readonly MachineFault[] = [
 ]
 
 export function machineFaultNamed(name: string): MachineFault {
-  const fault = machineFaults.find(candidate => candidate.name === name)
+  const fault = [...machineFaults, ...diskFaults].find(candidate => candidate.name === name)
   if (fault === undefined) throw new Error(`unknown machine fault: ${name}`)
   return fault
 }

@@ -15,7 +15,7 @@ export interface MachineFaultContext {
   readonly expectFailover: () => void
 }
 
-/** A kind of fault that `--machine-faults` adds. */
+/** A kind of fault that `--machine-faults` or `--disk-faults` adds. */
 export interface MachineFault {
   readonly name: string
   /** Printed after the name in the fault plan and the timeline. */
