@@ -2,7 +2,7 @@
 const cores = ['src/mqtt', 'src/storage', 'src/mesh', 'src/listeners', 'gossip', 'coordination', 'routing']
 
 const otherFolders =
-  'admin|auth|backup|config|data-tools|embedding|listeners|managed-etcd|mesh|mqtt|node|observability|postgres|schemas|storage|system|webhooks|workers'
+  'admin|auth|backup|config|data-tools|embedding|health|listeners|managed-etcd|mesh|mqtt|node|observability|postgres|schemas|storage|system|webhooks|workers'
 
 /** Every remaining folder of src is a feature above the MQTT core. Like the cores, features run in the simulator, except for their adapters. */
 const features = `^src/(?!(?:${otherFolders})/)[^/]+/`
@@ -44,6 +44,7 @@ const layers = {
   backup: 'node|workers|data-tools',
   connectors: 'config',
   webhooks: 'config',
+  health: '(?!health/|schemas/)[^/]+',
   schemas: '(?!schemas/)[^/]+',
 }
 
@@ -103,7 +104,7 @@ module.exports = {
       comment:
         'Cores and features also run in the simulator, so they must use ports instead of node: modules.',
       from: {
-        path: ['^(src/mqtt|routing|gossip|coordination)/', features],
+        path: ['^(src/mqtt|src/health|routing|gossip|coordination)/', features],
         pathNot: adapters,
       },
       // `buffer` is allowed because it does no I/O; src/mqtt uses `Buffer` and `isUtf8`.

@@ -1,6 +1,7 @@
 import type { ConnectorsView, ConnectorView } from '../../src/schemas/admin/connectors.ts'
 import { counted } from '../../core/plural.ts'
-import { dateTime, duration, indentedTable, table } from './table.ts'
+import { dateTime, duration } from '../../core/time-text.ts'
+import { indentedTable, table } from './table.ts'
 
 const HEADER = ['CONNECTOR', 'TYPE', 'STATE', 'BACKLOG', 'OLDEST', 'SENT', 'DROPPED', 'ERROR']
 
@@ -12,22 +13,6 @@ export function renderConnectors({ connectors }: ConnectorsView): string {
     ...[String(sent), String(dropped), state === 'failing' ? (lastError?.text ?? '') : ''],
   ])
   return table([HEADER, ...rows]).join('\n')
-}
-
-/** Describes a failing or unavailable connector for `grapevine status`. */
-export function connectorWarning({
-  state,
-  messages,
-  oldestMs,
-  partitions,
-}: ConnectorView): string | undefined {
-  if (state !== 'failing' && state !== 'unavailable') return undefined
-  const error = partitions.find(partition => partition.state === 'failing')?.lastError?.text
-  return (
-    `${state === 'unavailable' ? 'unavailable (an owner is unreachable)' : state}, ` +
-    `backlog ${counted(messages, 'message')}${oldestMs === null ? '' : `, oldest ${duration(oldestMs)}`}` +
-    (error === undefined ? '' : `: ${error}`)
-  )
 }
 
 export function renderConnector(view: ConnectorView): string {

@@ -1,5 +1,6 @@
 import type { ExplanationView } from '../../src/schemas/admin/routing.ts'
-import { duration, indentedTable, printable, printableName } from './table.ts'
+import { duration } from '../../core/time-text.ts'
+import { indentedTable, printable, printableName } from './table.ts'
 
 type NodeView = ExplanationView['nodes']['list'][number]
 type ReasonView = NodeView['reasons'][number]

@@ -1,6 +1,7 @@
 import type { LeaderView } from '../../src/schemas/admin/cluster.ts'
 import { counted } from '../../core/plural.ts'
-import { dateTime, duration, indentedTable, mebibytes } from './table.ts'
+import { dateTime, duration } from '../../core/time-text.ts'
+import { indentedTable, mebibytes } from './table.ts'
 
 type Census = NonNullable<LeaderView['census']>
 

@@ -1,5 +1,6 @@
 import type { ModeStatusView } from '../../src/schemas/admin/mode.ts'
-import { dateTime, printable } from './table.ts'
+import { dateTime } from '../../core/time-text.ts'
+import { printable } from './table.ts'
 
 export function renderModeProgress({ switch: current }: ModeStatusView): string {
   if (current === null) return 'the switch to begin'

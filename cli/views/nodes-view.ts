@@ -1,9 +1,15 @@
 import type { NodesView } from '../../src/schemas/admin/cluster.ts'
-import { replicationColumns, replicationLines, stateText } from './replication-view.ts'
-import { adminUrlText, duration, markedNodeId, printable, table } from './table.ts'
+import type { HealthWarning } from '../../src/schemas/admin/health.ts'
+import { warningLines } from './health-view.ts'
+import { replicationColumns, stateText } from './replication-view.ts'
+import { duration } from '../../core/time-text.ts'
+import { adminUrlText, markedNodeId, table } from './table.ts'
 
 /** Renders the output of `grapevine nodes`; `*` marks the responding node. */
-export function renderNodes({ cluster, nodeId, nodes, gone }: NodesView, nowMs: number): string {
+export function renderNodes(
+  { cluster, nodeId, nodes, warnings }: NodesView & { warnings: readonly HealthWarning[] },
+  nowMs: number,
+): string {
   const [copyHeader, copies] = replicationColumns(nodes, nowMs)
   const header = [
     ...['NODE', 'STATE', 'LEADER', 'LINK', 'INTEREST', 'FILTERS', 'CLIENTS', 'SESSIONS', ...copyHeader],
@@ -25,14 +31,10 @@ export function renderNodes({ cluster, nodeId, nodes, gone }: NodesView, nowMs: 
     node.mqttAddress || '-',
     adminUrlText(node),
   ])
-  const warnings = [
-    ...nodes.flatMap(node => (node.health === null ? [] : [`${node.nodeId}: ${printable(node.health)}`])),
-    ...replicationLines(nodes, gone),
-  ]
   return [
     `cluster ${cluster}, as seen by ${nodeId}`,
     '',
     ...table([header, ...rows]),
-    ...(warnings.length === 0 ? [] : ['', ...warnings]),
+    ...warningLines(warnings),
   ].join('\n')
 }

@@ -2,7 +2,8 @@ import { stringify } from 'yaml'
 import { counted } from '../../core/plural.ts'
 import type { DryRun, ResultingMessage } from '../../core/ports/rules.ts'
 import type { RulesView } from '../../src/schemas/admin/rules.ts'
-import { dateTime, printable, printableName, table } from './table.ts'
+import { dateTime } from '../../core/time-text.ts'
+import { printable, printableName, table } from './table.ts'
 
 const HEADER = ['RULE', 'ACTION', 'FILTERS', 'MATCHED', 'APPLIED', 'ERRORS', 'LAST ERROR']
 

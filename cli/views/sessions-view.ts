@@ -9,7 +9,8 @@ import type {
 } from '../../src/schemas/admin/sessions.ts'
 import type { SubscribedView } from '../../src/schemas/admin/subscriptions.ts'
 import { listingNotes } from '../admin/listing.ts'
-import { dateTime, duration, indentedTable, printableName, table } from './table.ts'
+import { dateTime, duration } from '../../core/time-text.ts'
+import { indentedTable, printableName, table } from './table.ts'
 
 const PAYLOAD_CHARACTERS = 60
 const HEADER = ['CLIENT ID', 'CONNECTED', 'SUBSCRIPTIONS', 'QUEUED', 'INFLIGHT', 'EXPIRY', 'REMOTE']

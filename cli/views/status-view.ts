@@ -1,10 +1,12 @@
 import type { ModeStatusView } from '../../src/schemas/admin/mode.ts'
 import type { NodeStatusView } from '../../src/schemas/admin/status.ts'
-import { memberLimitWarning } from '../../core/member-limit.ts'
+import type { HealthWarning } from '../../src/schemas/admin/health.ts'
 import { counted } from '../../core/plural.ts'
+import { warningLines } from './health-view.ts'
 import { switchLines } from './mode-view.ts'
-import { replicationColumns, replicationLines, stateText } from './replication-view.ts'
-import { adminUrlText, duration, indentedTable, markedNodeId, printable, table } from './table.ts'
+import { replicationColumns, stateText } from './replication-view.ts'
+import { duration } from '../../core/time-text.ts'
+import { adminUrlText, indentedTable, markedNodeId, printable, table } from './table.ts'
 
 const EVENTS_SHOWN = 8
 
@@ -12,10 +14,16 @@ const EVENTS_SHOWN = 8
  * Renders the output of `grapevine status`: the cluster, its nodes, the responding node's clients and recent events.
  */
 export function renderStatus(
-  { ready, checks, cluster, tlsListeners = [], mode }: NodeStatusView & { mode?: ModeStatusView },
+  {
+    ready,
+    cluster,
+    tlsListeners = [],
+    mode,
+    warnings = [],
+  }: NodeStatusView & { mode?: ModeStatusView; warnings?: readonly HealthWarning[] },
   nowMs: number,
 ): string {
-  const { local, members, gone, silent } = cluster
+  const { local, members, silent } = cluster
   const [copyHeader, copies] = replicationColumns(members, nowMs)
   const header = [
     'NODE',
@@ -43,33 +51,19 @@ export function renderStatus(
     member.mqttAddress || '-',
     adminUrlText(member),
   ])
-  const warnings = checks
-    .filter(({ ok, warns }) => !ok || warns === true)
-    .map(({ name, detail }) => printable(`  ${name}: ${detail}`))
-  const sizeWarning = memberLimitWarning(members)
-  const differing = members.filter(({ accessDiffers }) => accessDiffers)
   const events = cluster.events
     .slice(-EVENTS_SHOWN)
     .map(event => [clock(event.atMs), event.event, event.nodeId, event.detail])
   return [
     `cluster ${cluster.cluster}, coordination ${cluster.coordination}, leader ${cluster.leader ?? 'none'}, ` +
       `as seen by ${cluster.nodeId}: ${ready ? 'ready' : 'not ready'}${cluster.suspended ? ', SUSPENDED' : ''}`,
-    ...warnings,
     ...(mode === undefined ? [] : [`subscription mode ${mode.mode}`, ...switchLines(mode)]),
     '',
     ...table([header, ...rows]),
     ...members.flatMap(({ nodeId, progress }) =>
       progress === undefined ? [] : [`${nodeId} is ${printable(progress)}`],
     ),
-    ...members.flatMap(({ nodeId, damage }) =>
-      damage === undefined ? [] : [`${nodeId} has found ${printable(damage)}; check its disk`],
-    ),
-    ...differing.map(
-      ({ nodeId }) =>
-        `${nodeId} has different users or ACLs than ${cluster.nodeId}: give both the same files, then run grapevine reload --all`,
-    ),
-    ...replicationLines(members, gone),
-    ...(sizeWarning === undefined ? [] : [sizeWarning]),
+    ...warningLines(warnings),
     '',
     `${cluster.nodeId}: ${counted(local.connections, 'client')} connected, ${counted(local.sessions, 'session')} with ${counted(local.queued, 'message')}, ` +
       `${counted(local.subscriptions, 'subscription')}, ${counted(local.filters, 'filter')}`,

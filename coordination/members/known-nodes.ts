@@ -26,6 +26,7 @@ interface Retirement {
   readonly overUpTo: Incarnation
   readonly epoch: number
   readonly revision: number
+  readonly isForgotten?: boolean
 }
 
 export class KnownNodes {
@@ -56,6 +57,10 @@ export class KnownNodes {
 
   get retired(): ReadonlySet<NodeId> {
     return this.#retired
+  }
+
+  retirementOf(nodeId: NodeId): Pick<Retirement, 'revision' | 'isForgotten'> | undefined {
+    return this.#marks.get(nodeId)
   }
 
   /** Returns the node's latest incarnation, live or dead; undefined if its key is missing or malformed. */
@@ -122,7 +127,7 @@ export class KnownNodes {
   /**
    * Marks a node as retired in the store. Writes nothing and returns `member` if the node is registered or a concurrent write
    * conflicts, or `over` if an incarnation later than `last` has started. Rejects with COORDINATION_UNAVAILABLE; the write may then
-   * have been applied, and is safe to retry.
+   * have been applied, and is safe to retry. Without `last`, it also marks the node as forgotten by an operator.
    */
   async retire(nodeId: NodeId, last: Incarnation = Infinity): Promise<'retired' | 'member' | 'over'> {
     const { store, keys, random } = this.#context
@@ -135,14 +140,15 @@ export class KnownNodes {
     if (incarnation > last) return 'over'
     if ((await store.range(keys.membersOf(nodeId))).entries.length > 0) return 'member'
     const hasEnded = last !== Infinity
-    const isForgotten = hasEnded && incarnation < last
+    const isKeyOutdated = hasEnded && incarnation < last
     const value = encodeIncarnation({
       nonce: newNonce(random),
-      ...(isForgotten ? { incarnation: last } : { incarnation, dataDirId, sameDirSince }),
+      ...(isKeyOutdated ? { incarnation: last } : { incarnation, dataDirId, sameDirSince }),
       overUpTo: hasEnded ? last : overUpTo,
       isRetired: true,
+      ...((!hasEnded || before?.isForgotten === true) && { isForgotten: true }),
     })
-    const title = isForgotten ? await this.#invalidateDisks(nodeId) : { compare: [], operations: [] }
+    const title = isKeyOutdated ? await this.#invalidateDisks(nodeId) : { compare: [], operations: [] }
     const { succeeded } = resultOf(
       await store.transact({
         compare: [
@@ -205,12 +211,13 @@ export class KnownNodes {
     else this.#incarnations.set(nodeId, record.incarnation)
     this.#overUpTo.set(nodeId, record?.overUpTo ?? 0)
     if (record?.isRetired === true) {
-      const { incarnation, overUpTo } = record
+      const { incarnation, overUpTo, isForgotten } = record
       this.#marks.set(nodeId, {
         incarnation,
         overUpTo,
         epoch: this.#context.epoch(),
         revision: entry.modRevision,
+        isForgotten,
       })
     } else this.#marks.delete(nodeId)
   }

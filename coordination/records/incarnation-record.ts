@@ -21,6 +21,8 @@ export interface IncarnationRecord {
   readonly overUpTo?: Incarnation | undefined
   /** True if the node was retired: other nodes keep no messages for it until it rejoins. See `known-nodes.ts`. */
   readonly isRetired?: boolean | undefined
+  /** True if an operator ran `grapevine nodes forget`, so that the node is no longer reported as down. */
+  readonly isForgotten?: boolean | undefined
   /** True if the node left with all its sessions migrated but was not retired, for example because its outboxes still held messages. */
   readonly hasMoved?: boolean | undefined
 }
@@ -53,6 +55,7 @@ export function decodeIncarnation(
       sameDirSince: Incarnation
       overUpTo: Incarnation
       isRetired: boolean
+      isForgotten: boolean
       hasMoved: boolean
       /** False if written by a release without replication: any replicas still listed for the node are then stale. */
       mindsCopies: boolean
@@ -75,6 +78,7 @@ export function decodeIncarnation(
     sameDirSince: sameDirSince as Incarnation,
     overUpTo: Number(overUpTo),
     isRetired: fields['isRetired'] === true,
+    isForgotten: fields['isForgotten'] === true,
     hasMoved: fields['hasMoved'] === true,
     mindsCopies: fields['mindsCopies'] === true,
   }

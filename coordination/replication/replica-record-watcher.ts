@@ -70,6 +70,11 @@ export class ReplicaRecordWatcher {
       .map(([id]) => id)
   }
 
+  /** True from the promotion of that node's replica until a node joins under the same id. */
+  isPromoted(nodeId: NodeId): boolean {
+    return this.#records.get(nodeId)?.standIn !== undefined
+  }
+
   wasFailedOver(nodeId: NodeId): boolean {
     return (this.#records.get(nodeId)?.generation ?? 1) > 1
   }

@@ -28,6 +28,7 @@ FROM node:24-slim
 COPY --from=etcd /etcd/etcd /usr/local/bin/etcd
 COPY --from=build /build/package.json /opt/grapevine/
 COPY --from=build /build/bin /opt/grapevine/bin
+COPY --from=build /build/docs/operate/RUNBOOK.md /opt/grapevine/docs/operate/
 COPY --from=build /build/dist /opt/grapevine/dist
 COPY --from=native /build/dist/native /opt/grapevine/dist/native
 COPY --from=build /build/node_modules /opt/grapevine/node_modules

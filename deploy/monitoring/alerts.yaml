@@ -94,6 +94,61 @@ groups:
         annotations:
           summary: 'failover in progress: {{ $labels.instance }} has promoted the replicas of {{ $value }} failed members; keep it running'
           runbook: A node is permanently lost and fails over
+      - alert: GrapevineNodeFailedOver
+        expr: max without (instance, worker) (grapevine_health_warnings{kind="node-failed-over"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} nodes have failed over and have not returned; grapevine status names them'
+          runbook: A node is permanently lost and fails over
+      - alert: GrapevineNodeNotReady
+        expr: max without (worker) (grapevine_health_warnings{kind="not-ready"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is still joining, draining or missing a worker'
+          runbook: A node is not ready
+      - alert: GrapevineDiskStalled
+        expr: grapevine_health_warnings{kind="disk-stalled"} > 0
+        labels: { severity: critical }
+        annotations:
+          summary: 'the disk of {{ $labels.instance }} does not complete writes'
+          runbook: A disk is full or fails
+      - alert: GrapevineOverloaded
+        expr: grapevine_overload_stage == 2
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is overloaded; new connections wait for a second or more'
+          runbook: A node is overloaded
+      - alert: GrapevineClockAhead
+        expr: grapevine_health_warnings{kind="clock-ahead"} > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'the clock of {{ $labels.instance }} is ahead, so other nodes refuse its retained messages'
+          runbook: A clock jumps
+      - alert: GrapevineSettingsDiffer
+        expr: max without (instance, worker) (grapevine_health_warnings{kind="settings-differ"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'settings that should agree differ between nodes; grapevine status names them'
+          runbook: Settings differ between nodes
+      - alert: GrapevineConfiguration
+        expr: grapevine_health_warnings{kind="configuration"} > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'the configuration of {{ $labels.instance }} needs attention; grapevine status gives the reason'
+          runbook: The configuration needs attention
+      - alert: GrapevineCertificateRenewalDue
+        expr: grapevine_health_warnings{kind="certificate"} > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'a certificate, CA or CRL of {{ $labels.instance }} is about to expire; grapevine status names it'
+          runbook: A TLS certificate expires
       - alert: GrapevineNoRoom
         expr: grapevine_storage_full > 0
         labels: { severity: critical }
@@ -108,11 +163,13 @@ groups:
           summary: a TLS certificate of {{ $labels.instance }} expires within a week
           runbook: A TLS certificate expires
       - alert: GrapevineEtcdCertificateExpires
-        expr: grapevine_etcd_certificate_expires_seconds > 0 and grapevine_etcd_certificate_expires_seconds - time() < 14 * 86400
+        expr: >-
+          grapevine_etcd_certificate_expires_seconds > 0 and grapevine_etcd_certificate_expires_seconds - time() < 14 * 86400
+          or ignoring (kind) grapevine_health_warnings{kind="etcd-certificate"} > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: the etcd certificate of {{ $labels.instance }} or its CA expires within two weeks
+          summary: the etcd certificate of {{ $labels.instance }} or its CA expires within two weeks, or cannot be used
           runbook: An etcd certificate expires
       - alert: GrapevineEtcdMemberDown
         expr: max without (instance, worker) (grapevine_etcd_members_unhealthy) > 0

@@ -55,6 +55,7 @@ export class AdminApi {
   readonly #source: NodeStatusSource
   readonly #send: SendToMember
   readonly #workers: readonly string[]
+  #nodeId: string | undefined
 
   /** `workers` is empty unless this member is the first worker of a node. */
   constructor(
@@ -70,7 +71,8 @@ export class AdminApi {
   }
 
   get nodeId(): string {
-    return this.#source.clusterStatus().nodeId
+    // Cached, because the status describes every member, and a request to all members reads the id for each of them.
+    return (this.#nodeId ??= this.#source.clusterStatus().nodeId)
   }
 
   /** Serves each operation with the handler of the same name. */

@@ -8,6 +8,8 @@ import { Callers, type AdminTokens } from './callers.ts'
 import { addDashboard } from './dashboard-files.ts'
 import { addErrorResponses, clientErrorHandler, errorHandler } from './error-responses.ts'
 import { auditRequests } from './audit-log.ts'
+import { StatsHistory } from '../observability/stats-history.ts'
+import { HistoryBackups, type ChartedMember } from './history-backups.ts'
 import { addMemberProxy } from './member-proxy.ts'
 import { serveBothNames } from './renamed-api.ts'
 import { schemaErrorFormatter } from './route-schemas.ts'
@@ -23,7 +25,7 @@ import { ROUTES, type RoutePorts } from './routes.ts'
  * If any token is configured, every request needs one, except for the dashboard's files, `/health` and the status code
  * of `/ready`.
  */
-export interface AdminServerOptions extends AdminTokens, RoutePorts {
+export interface AdminServerOptions extends AdminTokens, Omit<RoutePorts, 'stats' | 'historyBackups'> {
   /** If false, no port is opened, and only the requests that other members forward are served. */
   readonly enabled?: boolean
   readonly certificate?: {
@@ -36,6 +38,7 @@ export interface AdminServerOptions extends AdminTokens, RoutePorts {
   /** 0 picks a free port. */
   readonly port: number
   readonly others: MemberRequests
+  readonly members: () => readonly ChartedMember[]
   readonly parseProxyHeader: ProxyHeaderParser
   /**
    * The ids of the node's workers; absent without workers. Only the first worker in this list listens. For node-wide
@@ -80,6 +83,12 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
   const callers = new Callers(options, options.users?.tenants)
   const isFirstWorker = workers.length === 0 || workers[0] === source.clusterStatus().nodeId
   const close = (): Promise<void> => app.close()
+  const stats = new StatsHistory(source.metrics())
+  const historyBackups = new HistoryBackups(stats, options.others, options.members)
+  app.addHook('onClose', async () => {
+    historyBackups.close()
+    stats.close()
+  })
   try {
     screenConnections(app, options.parseProxyHeader, REQUEST_TIMEOUT_MS)
     guard(app, callers)
@@ -87,10 +96,11 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     auditRequests(app, options.logger)
     addTenantGateway(app, callers)
     serveBothNames(app)
-    const nodeId = (): string => source.clusterStatus().nodeId
-    const send = addMemberProxy(app, nodeId, options.others, callers, options.memberIdOf)
+    const nodeId = (): string => api.nodeId
+    const send = addMemberProxy(app, nodeId, historyBackups.requests, callers, options.memberIdOf)
     const api = new AdminApi(app, source, send, isFirstWorker ? workers : [])
-    for (const addRoutes of ROUTES) addRoutes(api, options)
+    for (const addRoutes of ROUTES) addRoutes(api, { ...options, stats, historyBackups })
+    if (isFirstWorker) historyBackups.start(api.nodeId)
     addDashboard(app)
     await app.ready()
     return { url: enabled && isFirstWorker ? await listen(app, options) : '', close }

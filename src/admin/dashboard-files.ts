@@ -2,6 +2,8 @@ import { readFile } from 'node:fs/promises'
 import { dirname, extname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { FastifyInstance } from 'fastify'
+import { packageDirectory } from '../config/package-version.ts'
+import { RUNBOOK_PATH } from '../health/warning-kinds.ts'
 import { refuse } from './admin-error.ts'
 
 const DASHBOARD_DIR = join(import.meta.dirname, 'dashboard')
@@ -20,6 +22,8 @@ const POLICY =
 /** Serves the dashboard's static files. Its scripts use the ordinary admin API. */
 export function addDashboard(app: FastifyInstance): void {
   const serve = async (file: string): Promise<Buffer | undefined> => {
+    if (file === 'RUNBOOK.md')
+      return await readFile(join(packageDirectory(), RUNBOOK_PATH)).catch(() => undefined)
     if (!/^[\w-]+(\.\w+)+$/.test(file) || TYPES[extname(file)] === undefined) return undefined
     const folder = file.startsWith('uPlot.') ? UPLOT_DIR : DASHBOARD_DIR
     return await readFile(join(folder, file)).catch(() => undefined)
@@ -37,7 +41,7 @@ export function addDashboard(app: FastifyInstance): void {
         .header('x-content-type-options', 'nosniff')
         .header('referrer-policy', 'no-referrer')
         .header('cache-control', 'no-cache')
-        .type(TYPES[extname(file)] ?? 'text/plain')
+        .type(TYPES[extname(file)] ?? 'text/plain; charset=utf-8')
         .send(content)
     })
   }

@@ -2,6 +2,7 @@ import { addBanRoutes } from './routes/ban-routes.ts'
 import { addClusterRoutes } from './routes/cluster-routes.ts'
 import { addConnectorRoutes } from './routes/connector-routes.ts'
 import { addDirectoryRoutes } from './routes/directory-routes.ts'
+import { addHealthRoutes } from './routes/health-routes.ts'
 import { addHistoryRoutes } from './routes/history-routes.ts'
 import { addMessageRoutes } from './routes/message-routes.ts'
 import { addModeRoutes } from './routes/mode-routes.ts'
@@ -12,6 +13,7 @@ import { addRoutingRoutes } from './routes/routing-routes.ts'
 import { addRuleRoutes } from './routes/rule-routes.ts'
 import { addSessionRoutes } from './routes/session-routes.ts'
 import { addSortedSessionRoutes } from './routes/sorted-session-routes.ts'
+import { addStatsRoutes } from './routes/stats-routes.ts'
 import { addStatusRoutes } from './routes/status-routes.ts'
 import { addSubscriptionRoutes } from './routes/subscription-routes.ts'
 import { addTopicRoutes } from './routes/topic-routes.ts'
@@ -20,6 +22,8 @@ import { addTraceRoutes } from './routes/trace-routes.ts'
 /** Each function serves a group of operations, and declares the ports that it needs. */
 export const ROUTES = [
   addStatusRoutes,
+  addHealthRoutes,
+  addStatsRoutes,
   addNodeSettingRoutes,
   addClusterRoutes,
   addModeRoutes,

@@ -243,6 +243,7 @@ async function bindTls(
     socket.destroy() // Node reports a handshake timeout but leaves the socket open
   })
   let endsMs = certificateExpiryMs(loaded)
+  let { validities } = loaded
   return {
     ...listener,
     get certificateEndsMs() {
@@ -253,6 +254,7 @@ async function bindTls(
       return {
         engine: native !== undefined && fallbackReason === undefined ? 'native' : 'node',
         fallbackReason,
+        validities,
         connections: { native: native?.streamCount ?? 0, node: nodeCount() },
       }
     },
@@ -262,6 +264,7 @@ async function bindTls(
         server.setSecureContext(context)
         ticketKeys?.renew(context.filesDigest)
         endsMs = certificateExpiryMs(context)
+        validities = context.validities
         screen.revocations = context.revocations
         native?.configure(context)
       }

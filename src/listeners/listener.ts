@@ -5,6 +5,7 @@ import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { WorkerTickets } from './ticket-keys.ts'
 import type { TlsFiles } from './tls-files.ts'
+import type { Validity } from './validity.ts'
 
 export interface ListenAddress {
   /** The listener's name; set only for an entry of `mqtt.listeners`. */
@@ -27,6 +28,8 @@ export interface TlsOptions extends TlsFiles {
 }
 
 export interface TlsStatus {
+  /** Of the certificates, client CAs and CRLs in use. */
+  readonly validities: readonly Validity[]
   /** The engine that new connections try first. A reload can change it. */
   readonly engine: 'native' | 'node'
   /** Why the native engine is not in use although it was requested. */

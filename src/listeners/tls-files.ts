@@ -9,6 +9,7 @@ import type { Logger } from '../../core/ports/logger.ts'
 import { keyExchangeGroups } from './key-exchange.ts'
 import { RevocationList } from './revocation-list.ts'
 import { Revocations } from './revocations.ts'
+import { certificateValidities, crlValidities, type Validity } from './validity.ts'
 
 const MIB = 1024 * 1024
 const PEM_BYTES_MAX = 4 * MIB
@@ -25,6 +26,7 @@ export interface LoadedTls extends SecureContextOptions {
   revocations?: Revocations
   /** SHA-256 of the certificate, CA and CRL files. */
   readonly filesDigest: string
+  readonly validities: readonly Validity[]
 }
 
 /** Paths of PEM files: the server certificate with its chain, and its unencrypted private key. */
@@ -47,7 +49,7 @@ export async function readTlsFiles(
   files: TlsFiles,
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
 ): Promise<LoadedTls> {
-  const { certFile, clientCaFile, clientCrlFile } = files
+  const { section = 'mqtt.tls', certFile, clientCaFile, clientCrlFile } = files
   const cert = await readPem(files, 'certFile')
   const key = await readPem(files, 'keyFile')
   const certificate = parseCertificate(files, 'certFile', cert)
@@ -56,7 +58,8 @@ export async function readTlsFiles(
     throw unusable(files, 'keyFile', what)
   }
   const digest = createHash('sha256').update(cert)
-  const options: Omit<LoadedTls, 'filesDigest'> = {
+  const validities = certificateValidities(`${section}.certFile`, certificatesOf(cert))
+  const options: Omit<LoadedTls, 'filesDigest' | 'validities'> = {
     cert,
     key,
     minVersion: 'TLSv1.2',
@@ -67,6 +70,7 @@ export async function readTlsFiles(
     options.ca = await readPem(files, 'clientCaFile')
     parseCertificate(files, 'clientCaFile', options.ca)
     digest.update(options.ca)
+    validities.push(...certificateValidities(`${section}.clientCaFile`, certificatesOf(options.ca)))
   }
   try {
     createSecureContext(options)
@@ -81,13 +85,14 @@ export async function readTlsFiles(
   if (clientCrlFile !== undefined) {
     const { crl, lists } = parseCrls(files, await readPem(files, 'clientCrlFile'))
     for (const list of crl) digest.update(list)
+    validities.push(...crlValidities(`${section}.clientCrlFile`, lists))
     options.revocations = new Revocations(lists, certificatesOf(options.ca ?? ''))
     if (options.revocations.coversWholeChains) options.crl = crl
     // Disable Node's TLS resumption: its resumed session lacks the client's intermediate certificates, which `Revocations.check` needs.
     else options.secureOptions = constants.SSL_OP_NO_TICKET
   }
   warnIfOutOfDate(certificate, certFile, clock.wallNow(), logger)
-  return { ...options, filesDigest: digest.digest('hex') }
+  return { ...options, validities, filesDigest: digest.digest('hex') }
 }
 
 /** Returns the server certificate's expiry time, in ms since the epoch. */

@@ -32,6 +32,9 @@ import {
 } from '../../core/ports/membership.ts'
 import type { Metric, ReadinessCheck } from '../../core/ports/operator/node-status.ts'
 import type { ClusterStatus, NodeStatusSource } from '../schemas/admin/node-status.ts'
+import type { HealthReport } from '../schemas/admin/health.ts'
+import { reportOf } from '../health/health-report.ts'
+import { brokerFindings } from './operator/broker-findings.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import { counted } from '../../core/plural.ts'
 import type { InboundLinks } from '../mqtt/bridges/inbound-links.ts'
@@ -312,6 +315,10 @@ export class BrokerNode implements NodeStatusSource {
   clusterStatus(): ClusterStatus {
     const { transport } = this.#ports
     return describeCluster({ broker: this, transport, events: this.#events, options: this.#options })
+  }
+
+  healthReport(): HealthReport {
+    return reportOf(this.clusterStatus(), this.readiness(), brokerFindings(this.#ports, this.coordinator))
   }
 
   metrics(): readonly Metric[] {

@@ -12,7 +12,7 @@ export interface NodeDrainOptions {
 }
 
 /** A running broker, as returned by `createNode`. */
-export interface GrapevineNode extends NodeStatusSource, Messaging, NodeEventSource {
+export interface GrapevineNode extends Omit<NodeStatusSource, 'healthReport'>, Messaging, NodeEventSource {
   readonly nodeId: NodeId
   /** `host:port` of the first of `listeners`, with the actual port if port 0 was configured; empty if there is none. */
   readonly mqttAddress: string

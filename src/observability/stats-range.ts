@@ -1,4 +1,4 @@
-const POINTS_MAX = 300
+export const POINTS_MAX = 300
 const AVERAGED = ['received', 'sent', 'dropped', 'connections'] as const
 
 /** Rates are per second. */

@@ -97,6 +97,8 @@ describe('createAdminServer', () => {
       '/api/v1/etcd',
       '/api/v1/explain',
       '/api/v1/fence',
+      '/api/v1/health',
+      '/api/v1/health/here',
       '/api/v1/history',
       '/api/v1/history/here',
       '/api/v1/kick',

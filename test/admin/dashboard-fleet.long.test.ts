@@ -137,5 +137,7 @@ describe('the dashboard of a fleet', function () {
     await open('Cluster')
     await shows(`${nodes.length - 1} of ${nodes.length}`)
     await page.getByRole('row', { name: 'b down' }).waitFor()
+    await page.locator('.health', { hasText: 'b is down' }).getByRole('link', { name: 'Runbook' }).click()
+    await page.getByRole('heading', { name: /^A node is/ }).waitFor()
   })
 })

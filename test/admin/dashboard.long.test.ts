@@ -348,9 +348,7 @@ describe('the dashboard in Chromium', function () {
         await (await mesh.connect(1, 'sensor')).publishAsync('lake/1', 'x', { qos: 1 })
         await goTo('Cluster')
         const warnings = page.getByRole('region', { name: 'Warnings' })
-        await warnings
-          .getByText(/lake is failing, with a backlog of 1 message.*cannot read the secret key/)
-          .waitFor()
+        await warnings.getByText(/lake: failing, backlog 1 message.*cannot read the secret key/).waitFor()
         await screenshot('failing connector on the first page')
         await goTo('Queues')
         await row('lake', 'connector backlog').getByRole('button').click()

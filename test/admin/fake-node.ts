@@ -42,6 +42,8 @@ import type {
 import type { FinishedSpan, TraceControl, TracePage, TraceRequest } from '../../core/ports/tracing.ts'
 import { topicFilterFault, topicNameFault } from '../../core/topic.ts'
 import type { ReadinessCheck } from '../../core/ports/operator/node-status.ts'
+import { reportOf } from '../../src/health/health-report.ts'
+import type { HealthReport } from '../../src/schemas/admin/health.ts'
 import type { ClusterStatus, NodeStatusSource } from '../../src/schemas/admin/node-status.ts'
 import { parseProxyHeader } from '../../src/listeners/proxy-header.ts'
 import { silentLogger } from '../support/silent-logger.ts'
@@ -56,6 +58,10 @@ export class FakeNode implements NodeStatusSource {
 
   readiness(): readonly ReadinessCheck[] {
     return this.checks
+  }
+
+  healthReport(): HealthReport {
+    return reportOf(this.clusterStatus(), this.readiness())
   }
 
   clusterStatus(): ClusterStatus {
@@ -544,6 +550,7 @@ export function adminOptions(given: Partial<AdminServerOptions> = {}): AdminServ
     topics: { live: () => noTopics, retained: () => noTopics },
     messages: new FakeMessages(),
     stories: { historyOf: () => [], refusals: () => [] },
+    members: () => [],
     others: new FakeMembers().of('node-0'),
     reload: () => Promise.resolve({ disconnected: 0 }),
     recovery: { backup: () => Promise.reject(new Error('no store')), fence: () => Promise.resolve([]) },

@@ -126,7 +126,7 @@ describe('admin.tls, admin.enabled and mqtt.enabled', function () {
     assert.equal(expiry(), new X509Certificate(renewed.cert).validToDate.getTime() / 1000)
   })
 
-  it('warns in status during the last tenth of the lifetime of the certificate', async () => {
+  it('warns in status during the last seventh of the lifetime of the certificate', async () => {
     const own = { certFile: join(directory, 'cert'), keyFile: join(directory, 'key') }
     const install = async (ageDays: number) => {
       const request = { subject: 'a', hosts: ['127.0.0.1'], isClient: false, days: 100 }
@@ -140,10 +140,10 @@ describe('admin.tls, admin.enabled and mqtt.enabled', function () {
     await install(95)
     const node = await start('a', { tls: own })
     const status = () => runCli(['status', '--admin', node.adminUrl, '--admin-ca', own.certFile])
-    await assertExit(status(), 0, /admin.tls.certFile is valid only until/)
+    await assertExit(status(), 0, /admin.tls.certFile expires at/)
     await install(85)
     await node.reload()
-    await assertExit(status(), 0, /^(?![^]*valid only until)/)
+    await assertExit(status(), 0, /^(?![^]*expires at)/)
   })
 
   it('explains a wrong scheme, CA or host name, without waiting', async () => {

@@ -71,7 +71,10 @@ describe('grapevine status and nodes with replication', function () {
     assert.equal((await drain('POST')).status, 202)
     await a.kill()
     await rm(join(directory, 'a'), { recursive: true })
-    await shown('status', /^failover of a in progress: its replica was promoted on b, 20 sessions left/m)
+    await shown(
+      'status',
+      /^WARNING +failover of a in progress: its replica was promoted on b, 20 sessions left/m,
+    )
     await shown('nodes', /^a +failover /m)
     const forgetting = await runCli(['nodes', 'forget', 'a', '--admin', b.adminUrl])
     assert.equal(forgetting.code, 1)
@@ -83,6 +86,9 @@ describe('grapevine status and nodes with replication', function () {
 
     await drain('DELETE')
     await shown('status', /^b: 0 clients connected, 20 sessions/m)
+    await shown('status', /^WARNING +a is down, and its sessions have failed over/m)
+    assert.equal((await runCli(['status', '--wait', 'healthy', '--admin', b.adminUrl])).code, 0)
+    assert.equal((await runCli(['nodes', 'forget', 'a', '--admin', b.adminUrl])).code, 0)
     // A single node shows no replication warning.
     await shown('nodes', /\nNODE .*\nb \* .* none .*\s*$/)
   })

@@ -172,11 +172,11 @@ describe('operator commands', () => {
     await fault(2, /expected "nodes" or "nodes forget NODE"/, 'nodes', 'forget')
   })
 
-  it('nodes: shows every member, with its load if that is known', async () => {
+  it('nodes: shows every member, with its current load if that is known', async () => {
     const text = await run('nodes')
-    assert.match(text, /^node-0 \* +ready +- +known +3 +11 +22 /m)
+    assert.match(text, /^node-0 \* +ready +- +known +3 +1 +2 /m)
     assert.match(text, /^node-1 +ready +leader +up +known +3 +\? +\? /m)
-    assert.match(text, /^node-1: its disk is nearly full$/m)
+    assert.match(text, /^CRITICAL +node-1: its disk is nearly full$/m)
     const { nodes } = (await json('nodes')) as { nodes: MemberStatus[] }
     assert.deepEqual(
       nodes.map(({ nodeId, incarnation }) => [nodeId, incarnation]),
@@ -193,7 +193,10 @@ describe('operator commands', () => {
       { name: 'mesh', ok: true, detail: 'linked with every member' },
     ]
     const said = await run('status')
-    assert.match(said, /as seen by node-0: ready\n  coordination: no lease\n/)
+    assert.match(
+      said,
+      /as seen by node-0: ready\n[^]*^CRITICAL +node-0: no lease\n +see docs\S+#etcd-is-unreachable$/m,
+    )
     assert.doesNotMatch(said, /linked/)
   })
 
@@ -202,7 +205,10 @@ describe('operator commands', () => {
       first.copies = { 'node-0': { zone: 'east', copy: { at: 'node-1', behindSinceMs: 0, isAwaited: true } } }
       const said = await run(command)
       assert.match(said, /^NODE .* ZONE +REPLICA .*\nnode-0 \* .* east +node-1, lagging /m)
-      assert.match(said, /^acknowledgements of node-0 wait until its replica on node-1 has caught up/m)
+      assert.match(
+        said,
+        /^CRITICAL +acknowledgements of node-0 wait until its replica on node-1 has caught up/m,
+      )
     })
 
     it(`${command}: shows both replicas with a replication factor of 3, and warns if one is out of sync`, async () => {
@@ -240,18 +246,18 @@ describe('operator commands', () => {
       assert.match(ill, / node-1, lagging \d/)
       assert.match(
         ill,
-        /^node-0 has had no in-sync replica since 2026-01-01 00:00:00 UTC, .* on node-1 is catching up/m,
+        /^WARNING +node-0 has had no in-sync replica since 2026-01-01 00:00:00 UTC, .* on node-1 is catching up/m,
       )
       assert.match(
         ill,
-        /^failover of node-1 in progress: its replica was promoted on node-0, 12 sessions left /m,
+        /^WARNING +failover of node-1 in progress: its replica was promoted on node-0, 12 sessions left /m,
       )
       assert.match(ill, /^node-1 +failover /m)
-      assert.match(ill, /^node-2 is down: failover to its in-sync replica on node-0 begins /m)
-      assert.match(ill, /^node-3 is down, and so is its replica host node-4: start one of them$/m)
+      assert.match(ill, /^CRITICAL +node-2 is down: failover to its in-sync replica on node-0 begins /m)
+      assert.match(ill, /^CRITICAL +node-3 is down, and so is its replica host node-4: start one of them$/m)
       assert.match(
         ill,
-        /^node-5 is down and has no in-sync replica: .* lost, run grapevine nodes forget node-5$/m,
+        /^CRITICAL +node-5 is down and has no in-sync replica: .* lost, run grapevine nodes forget node-5$/m,
       )
     })
   }

@@ -42,7 +42,7 @@ describe('what the overview commands show', () => {
     ])
     assert.match(
       status,
-      /: ready\n {2}connector lake: failing, backlog 1 message, oldest .*: cannot read the secret key.*\nsubscription mode gossip\n\n/,
+      /: ready\n[^]*\nWARNING +connector lake: failing, backlog 1 message, oldest .*: cannot read the secret key/,
     )
     assert.equal((await fetch(`${node.adminUrl}/ready`)).status, 200)
     assert.match(explanation, /clients of a: 1\n {2}device .*\n\n/)

@@ -27,16 +27,4 @@ describe('the output of grapevine status', () => {
     assert.match(render(['https://a.example:8080']), /a\.example:8080$/m)
     assert.match(render(['https://127.0.0.1:8080', 'https://192.0.2.1:8080']), /0\.0\.0\.0:8080$/m)
   })
-
-  it('warns of more members than are supported', () => {
-    const render = (length: number): string => {
-      const member = { state: 'ready', startedAtMs: 0, version: '', mqttAddress: '', adminUrl: '' }
-      const members = Array.from({ length }, (_, i) => ({ ...member, nodeId: `n${i}` }))
-      const local = { connections: 0, sessions: 0, queued: 0, subscriptions: 0, filters: 0 }
-      const cluster = { nodeId: 'n0', local, members, gone: [], events: [] }
-      return renderStatus({ ready: true, checks: [], cluster } as unknown as NodeStatusView, 0)
-    }
-    assert.doesNotMatch(render(320), /supported/)
-    assert.match(render(321), /^the cluster has 321 members, but at most 320 are supported/m)
-  })
 })

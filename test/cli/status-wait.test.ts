@@ -38,6 +38,9 @@ describe('grapevine status --wait', function () {
     for (const nodeId of ['a', 'b']) {
       const source = new FakeNode()
       const base = source.clusterStatus()
+      const report = source.healthReport()
+      // Only status requests count as polls.
+      source.healthReport = () => ({ ...report, nodeId })
       source.readiness = () => {
         if (nodeId === 'a' && faultyPolls-- === 0) fault = {}
         return [{ name: 'mesh', ok: fault.notReady !== nodeId, detail: 'no links' }]

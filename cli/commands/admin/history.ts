@@ -1,7 +1,8 @@
 import { historyOps, type ClientHistoryView } from '../../../src/schemas/admin/history.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { UsageError } from '../../errors.ts'
-import { dateTime, printableName, table } from '../../views/table.ts'
+import { dateTime } from '../../../core/time-text.ts'
+import { printableName, table } from '../../views/table.ts'
 import { printResult } from '../../print-result.ts'
 import { defineCommand } from '../../define-command.ts'
 

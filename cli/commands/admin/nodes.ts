@@ -1,4 +1,5 @@
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
+import { fetchHealth } from '../../admin/fetch-health.ts'
 import { UsageError } from '../../errors.ts'
 import { renderNodes } from '../../views/nodes-view.ts'
 import { printResult } from '../../print-result.ts'
@@ -26,13 +27,17 @@ export const nodesCommand = defineCommand({
     const client = adminClient(argv)
     const { action, node, force } = argv
     if (action === undefined) {
-      const nodes = await client.call(clusterOps.nodes)
-      printResult(argv, nodes, renderNodes)
+      const [view, health] = await Promise.all([client.call(clusterOps.nodes), fetchHealth(client)])
+      const loads = new Map(health.nodes.map(({ nodeId, ...load }) => [nodeId, load]))
+      const nodes = view.nodes.map(member =>
+        member.standIn === undefined ? { ...member, load: loads.get(member.nodeId) ?? member.load } : member,
+      )
+      printResult(argv, { ...view, nodes, warnings: health.warnings }, renderNodes)
     } else if (action === 'forget' && node !== undefined) {
       const answer = await client.call(clusterOps.forgetNode, { nodeId: node, force: force || undefined })
       printResult(argv, answer, () =>
         answer.hadNothing === true
-          ? `nothing is kept for ${answer.forgotten}: its sessions have migrated to other nodes, or it was already forgotten`
+          ? `nothing is kept for ${answer.forgotten}: its sessions have migrated to other nodes, or it was already forgotten. It is no longer reported as down`
           : `${answer.forgotten} is forgotten: messages are no longer kept for it, and those not yet delivered to its sessions are lost`,
       )
     } else if (action === 'fence' && node === undefined) {

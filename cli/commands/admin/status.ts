@@ -8,17 +8,15 @@ import { addAdminOptions, adminClient, quantity, wholeNumber } from '../../admin
 import { WAIT_CONDITIONS, waitForStatus, type WaitGoal } from '../../admin/wait-for-status.ts'
 import { TEXT } from '../../common-options.ts'
 import { UsageError } from '../../errors.ts'
-import { connectorWarning } from '../../views/connectors-view.ts'
+import { fetchHealth } from '../../admin/fetch-health.ts'
 import { renderSequences } from '../../views/directory-view.ts'
 import { renderEtcd } from '../../views/etcd-view.ts'
 import { renderStatus } from '../../views/status-view.ts'
 import { printResult } from '../../print-result.ts'
 import { defineCommand } from '../../define-command.ts'
 import { clusterOps } from '../../../src/schemas/admin/cluster.ts'
-import { connectorOps } from '../../../src/schemas/admin/connectors.ts'
+import type { HealthWarning } from '../../../src/schemas/admin/health.ts'
 
-/** Shorter than for `grapevine connectors`, so that a node which hangs does not hold up the overview. */
-const CONNECTORS_TIMEOUT_MS = 5000
 const WAIT_SECONDS_MAX = 86_400
 const WAIT_NODES_MAX = 10_000
 
@@ -44,10 +42,10 @@ export const statusCommand = defineCommand({
     const client = adminClient(argv)
     const goal = waitGoal(argv)
     if (goal !== undefined) await waitForStatus(client, goal)
-    const [status, mode, warnings, etcd, directory] = await Promise.all([
+    const [status, mode, { warnings }, etcd, directory] = await Promise.all([
       client.call(statusOps.show),
       client.call(modeOps.show).catch(() => undefined),
-      fetchConnectorWarnings(client),
+      fetchHealth(client),
       fetchEtcd(client),
       fetchDirectory(client),
     ])
@@ -55,7 +53,8 @@ export const statusCommand = defineCommand({
       argv,
       {
         ...status,
-        checks: [...status.checks, ...warnings],
+        checks: [...status.checks, ...warnings.flatMap(connectorChecks)],
+        warnings,
         ...(mode && { mode }),
         ...(etcd && { etcd }),
         ...(directory && { directory }),
@@ -89,20 +88,11 @@ function waitGoal({
   }
 }
 
-/** A separate request, because it involves every node, whereas `/api/v1/status` must respond promptly while others hang. Never rejects. */
-async function fetchConnectorWarnings(client: AdminClient): Promise<NodeStatusView['checks']> {
-  const warning = (name: string, detail: string) => ({ name, ok: true, warns: true, detail })
-  try {
-    const { connectors } = await client.call({ ...connectorOps.list, timeoutMs: CONNECTORS_TIMEOUT_MS })
-    return connectors.flatMap(connector => {
-      const detail = connectorWarning(connector)
-      return detail === undefined ? [] : [warning(`connector ${connector.name}`, detail)]
-    })
-  } catch (error) {
-    return error instanceof UnknownRouteError
-      ? []
-      : [warning('connectors', `their state is unknown: ${errorMessage(error)}`)]
-  }
+/** The JSON output also lists failing connectors among `checks`, where scripts for earlier releases read them. */
+function connectorChecks({ connector, message }: HealthWarning): NodeStatusView['checks'] {
+  if (connector === undefined) return []
+  const name = `connector ${connector}`
+  return [{ name, ok: true, warns: true, detail: message.replace(`${name}: `, '') }]
 }
 
 /** Returns undefined unless the cluster uses the directory. Never rejects. */

@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { ConnectorsView, ConnectorView } from '../../schemas/admin/connectors.ts' */
+/** @import { HealthView, HealthWarning } from '../../schemas/admin/health.ts' */
 /** @import { ModeStatusView } from '../../schemas/admin/mode.ts' */
 /** @import { StatsView } from '../../schemas/admin/stats.ts' */
 /** @import { NodeStatusView } from '../../schemas/admin/status.ts' */
@@ -10,7 +10,6 @@ import {
   amount,
   choices,
   connectorLink,
-  counted,
   duration,
   element,
   missingData,
@@ -20,8 +19,23 @@ import {
   size,
   table,
 } from './dom.js'
+import { runbookLink } from './runbook-page.js'
 
 const LOOP_DELAY_WARNING_MS = 250
+
+/** The kinds of warning that replace a node's state in the table. @type {Record<string, { text: string, isReady: boolean }>} */
+const NODE_STATES = {
+  'node-unresponsive': { text: 'not responding', isReady: false },
+  'node-suspended': { text: 'suspended', isReady: false },
+  'etcd-refusing': { text: 'refused by etcd', isReady: false },
+  'disk-stalled': { text: 'disk stalled', isReady: false },
+  'clock-ahead': { text: 'clock ahead', isReady: false },
+  'not-ready': { text: 'not ready', isReady: false },
+  'etcd-unreachable': { text: 'without etcd', isReady: true },
+  shortage: { text: 'low on disk or memory', isReady: true },
+  overload: { text: 'overloaded', isReady: true },
+  'data-damaged': { text: 'damaged data', isReady: true },
+}
 
 /** @param {HTMLElement} main @returns {Page} */
 export function clusterPage(main) {
@@ -53,19 +67,12 @@ export function clusterPage(main) {
     async update(status) {
       latest = status
       const requestedRange = range.value
-      /** @type {[Promise<StatsView>, Promise<ConnectorsView>, Promise<ModeStatusView>]} */
-      const requests = [
-        ask(`api/v1/stats?range=${requestedRange}`),
-        ask('api/v1/connectors?redact=true'),
-        ask('api/v1/mode'),
-      ]
-      const [stats, { connectors }, mode] = await Promise.all(requests)
+      /** @type {[Promise<StatsView>, Promise<HealthView>, Promise<ModeStatusView>]} */
+      const requests = [ask(`api/v1/stats?range=${requestedRange}`), ask('api/v1/health'), ask('api/v1/mode')]
+      const [stats, health, mode] = await Promise.all(requests)
       if (range.value !== requestedRange) return
-      warnings.replaceChildren(
-        ...(status.cluster.gone ?? []).map(offlineNodeText),
-        ...checkWarnings(status),
-        ...connectors.flatMap(connectorWarning),
-      )
+      warnings.replaceChildren(...health.warnings.map(warningText))
+      const cluster = withCurrentCounts(status, health)
       const { intervalMs, history } = stats
       missing.replaceChildren(
         missingData(stats, 'Message rates and resource use there are missing.'),
@@ -77,8 +84,8 @@ export function clusterPage(main) {
       messages.show(intervalMs, [history.received, history.sent, history.dropped], marks)
       connections.show(intervalMs, [history.connections ?? []], marks)
       spread.show(intervalMs, [history.propagationMs], marks)
-      tiles.replaceChildren(...summary(status, stats, mode))
-      nodes.replaceChildren(nodeTable(status, stats))
+      tiles.replaceChildren(...summary(cluster, health.warnings, stats, mode))
+      nodes.replaceChildren(nodeTable(cluster, health.warnings, stats))
       events.replaceChildren(eventTable(status))
     },
     close() {
@@ -98,40 +105,40 @@ function switchMarks({ cluster: { events } }) {
   })
 }
 
-/** Renders the checks of the serving node that fail or warn. @param {NodeStatusView} status */
-function checkWarnings({ checks, cluster }) {
-  return checks
-    .filter(({ ok, warns }) => !ok || warns === true)
-    .map(({ ok, name, detail }) =>
-      element(
-        'p',
-        { class: ok ? 'missing' : 'missing failing' },
-        untrustedText(`${cluster.nodeId}, ${name}: ${detail}`),
-      ),
-    )
+/** @param {HealthWarning} warning */
+function warningText({ severity, message, connector, runbook }) {
+  const isCritical = severity === 'critical'
+  const text =
+    connector === undefined
+      ? [untrustedText(message)]
+      : [connectorLink(connector), untrustedText(message.replace(`connector ${connector}`, ''))]
+  return element(
+    'p',
+    { class: isCritical ? 'missing failing health' : 'missing health' },
+    element('strong', { class: isCritical ? 'bad' : 'warn' }, isCritical ? 'Critical' : 'Warning'),
+    element('span', {}, text),
+    runbookLink(runbook.replace(/^.*#/, ''), 'Runbook'),
+  )
 }
 
-/** @param {ConnectorView} connector */
-function connectorWarning({ name, state, messages, oldestMs, partitions }) {
-  if (state !== 'failing' && state !== 'unavailable') return []
-  const error = partitions.find(partition => partition.state === 'failing')?.lastError?.text
-  const text = [
-    ` is ${state === 'unavailable' ? 'unavailable (an owner is unreachable)' : state}, with a backlog of ${counted(messages, 'message')}`,
-    oldestMs === null ? '' : ` (oldest ${duration(oldestMs)})`,
-    ...(error === undefined ? ['.'] : [': ', untrustedText(error)]),
-  ]
-  return [element('p', { class: 'missing failing' }, 'The ', connectorLink(name), text)]
+/** Replaces the approximate counts of the member records with current ones. @param {NodeStatusView} status @param {HealthView} health */
+function withCurrentCounts({ cluster }, { nodes }) {
+  const loads = new Map(nodes.map(load => [load.nodeId, load]))
+  const members = cluster.members.map(member =>
+    member.standIn === undefined ? { ...member, load: loads.get(member.nodeId) ?? member.load } : member,
+  )
+  return { ...cluster, members }
 }
 
-/** @param {NodeStatusView} status @param {StatsView} stats @param {ModeStatusView} mode */
-function summary({ cluster }, { history, nodes }, { mode, switch: current }) {
+/** @param {NodeStatusView['cluster']} cluster @param {HealthWarning[]} warnings @param {StatsView} stats @param {ModeStatusView} mode */
+function summary(cluster, warnings, { history, nodes }, { mode, switch: current }) {
   const { members } = cluster
   const spreadMs = history.propagationMs.findLast(ms => ms !== null) ?? NaN
   const total = (/** @type {'connections' | 'sessions'} */ what) =>
     members.reduce((sum, { load }) => sum + (load?.[what] ?? 0), 0)
   const rate = (/** @type {'received' | 'sent'} */ what) => nodes.reduce((sum, node) => sum + node[what], 0)
   return [
-    ['nodes ready', readyNodes(cluster)],
+    ['nodes ready', readyNodes(cluster, warnings)],
     ['clients connected', amount(total('connections'))],
     ['sessions', amount(total('sessions'))],
     ['messages in/s', amount(rate('received'))],
@@ -141,21 +148,24 @@ function summary({ cluster }, { history, nodes }, { mode, switch: current }) {
   ].map(([name, value]) => element('div', {}, element('dt', {}, name), element('dd', {}, value)))
 }
 
-/** Counts each node once, whether it is running, down or failing over. @param {NodeStatusView['cluster']} cluster */
-function readyNodes({ members, gone = [] }) {
+/** Counts each node once, whether it is running, down or failing over. @param {NodeStatusView['cluster']} cluster @param {HealthWarning[]} warnings */
+function readyNodes({ members, gone = [], failedOver = [] }, warnings) {
+  const unready = new Set(
+    warnings.flatMap(({ kind, nodes }) => (NODE_STATES[kind]?.isReady === false ? nodes : [])),
+  )
   const running = members.filter(({ standIn }) => standIn === undefined)
   const ready = running.filter(
-    ({ state, linkUp, suspended }) => state === 'ready' && linkUp && !suspended,
+    ({ nodeId, state, linkUp }) => state === 'ready' && linkUp && !unready.has(nodeId),
   ).length
-  const nodeIds = new Set(running.map(({ nodeId }) => nodeId))
+  const nodeIds = new Set([...running.map(({ nodeId }) => nodeId), ...failedOver])
   // A failed member may be named NODE.wN for a worker, with a further .N after an earlier failover.
   for (const { nodeId } of [...gone, ...members.filter(({ standIn }) => standIn !== undefined)])
     if (!nodeIds.has(nodeId.replace(/\.\d+$/, ''))) nodeIds.add(nodeId.replace(/\.w\d+(\.\d+)?$/, ''))
   return element('span', { class: ready < nodeIds.size && 'bad' }, `${ready} of ${nodeIds.size}`)
 }
 
-/** @param {NodeStatusView} status @param {StatsView} stats */
-function nodeTable({ cluster: { members, gone = [] } }, stats) {
+/** @param {NodeStatusView['cluster']} cluster @param {HealthWarning[]} warnings @param {StatsView} stats */
+function nodeTable({ members, gone = [], failedOver = [] }, warnings, stats) {
   const hasZones = members.some(({ zone }) => zone !== undefined)
   const hasCopies = members.some(({ copy }) => copy !== undefined)
   const headings = [
@@ -179,7 +189,7 @@ function nodeTable({ cluster: { members, gone = [] } }, stats) {
       member.standIn === undefined ? stats.nodes.find(({ nodeId }) => nodeId === member.nodeId) : undefined
     return [
       element('span', {}, untrusted(member.nodeId), member.leader ? ' (leader)' : ''),
-      condition(member),
+      condition(member, warnings),
       member.standIn === undefined ? untrusted(member.mqttAddress) : '–',
       member.load === null ? '–' : amount(member.load.connections),
       member.load === null ? '–' : amount(member.load.sessions),
@@ -205,9 +215,9 @@ function nodeTable({ cluster: { members, gone = [] } }, stats) {
       ),
     ]
   })
-  const downRows = Array.from(new Set(gone.map(({ nodeId }) => nodeId)), nodeId => [
+  const downRows = Array.from(new Set([...gone.map(({ nodeId }) => nodeId), ...failedOver]), nodeId => [
     untrusted(nodeId),
-    element('span', { class: 'bad' }, 'down'),
+    element('span', { class: 'bad' }, failedOver.includes(nodeId) ? 'down, failed over' : 'down'),
     ...headings.slice(2).map(() => ''),
   ])
   return table('Nodes', headings, [...downRows, ...rows])
@@ -230,32 +240,8 @@ function replicaLag({ copy }) {
   return element('span', { class: 'warn' }, lag)
 }
 
-/** @param {NonNullable<NodeStatusView['cluster']['gone']>[number]} gone */
-function offlineNodeText({ nodeId, copyAt: replicaHost, isCopyAtHand }) {
-  if (replicaHost === null)
-    return element(
-      'p',
-      { class: 'missing failing' },
-      untrusted(nodeId),
-      ' is down and has no in-sync replica: messages for its sessions are kept until it returns',
-    )
-  return element(
-    'p',
-    { class: isCopyAtHand ? 'missing' : 'missing failing' },
-    untrusted(nodeId),
-    ' is down',
-    ...(isCopyAtHand
-      ? [
-          ': failover to its in-sync replica on ',
-          untrusted(replicaHost),
-          ' begins unless it returns promptly',
-        ]
-      : [', and so is its replica host ', untrusted(replicaHost), ': start one of them']),
-  )
-}
-
-/** @param {NodeStatusView['cluster']['members'][number]} member */
-function condition({ state, linkUp, interestKnown, suspended, health, damage, standIn }) {
+/** @param {NodeStatusView['cluster']['members'][number]} member @param {HealthWarning[]} warnings */
+function condition({ nodeId, state, interestKnown, standIn }, warnings) {
   if (standIn !== undefined)
     return element(
       'span',
@@ -263,10 +249,13 @@ function condition({ state, linkUp, interestKnown, suspended, health, damage, st
       'failover in progress: replica promoted on ',
       untrusted(standIn),
     )
-  if (suspended) return element('span', { class: 'bad' }, 'suspended: it cannot renew its lease')
-  if (!linkUp) return element('span', { class: 'bad' }, 'link down')
-  if (health !== null) return element('span', { class: 'warn' }, untrusted(health))
-  if (damage !== undefined) return element('span', { class: 'warn' }, untrusted(damage))
+  const worst = warnings.find(({ kind, nodes }) => kind in NODE_STATES && nodes.includes(nodeId))
+  if (worst !== undefined && (state === 'ready' || worst.severity === 'critical'))
+    return element(
+      'span',
+      { class: worst.severity === 'critical' ? 'bad' : 'warn' },
+      NODE_STATES[worst.kind]?.text,
+    )
   if (!interestKnown)
     return element('span', { class: 'warn' }, 'lagging: its subscriptions are not fully known')
   return element('span', { class: state === 'ready' ? 'good' : 'warn' }, state)

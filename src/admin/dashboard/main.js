@@ -12,6 +12,7 @@ import { messagesPage } from './messages-page.js'
 import { operationsPage } from './operations-page.js'
 import { queuesPage } from './queues-page.js'
 import { routingPage } from './routing-page.js'
+import { runbookPage } from './runbook-page.js'
 import { topicsPage } from './topics-page.js'
 import { usersPage } from './users-page.js'
 
@@ -29,6 +30,7 @@ const pages = {
   connectors: connectorsPage,
   rules: rulesPage,
   operations: operationsPage,
+  runbook: runbookPage,
 }
 
 const main = /** @type {HTMLElement} */ (document.getElementById('main'))

@@ -35,19 +35,25 @@ interface Ports {
   readonly connectors: ConnectorControl
 }
 
+/** Returns the state of every connector, collected from all nodes. */
+export async function surveyConnectors(queues: QueueControl, ask: AskMembers): Promise<ConnectorView[]> {
+  if (!queues.declared().some(isConnector)) return []
+  const partitions = (await ask(connectorOps.here, {})).views.flatMap(view => view.partitions)
+  return queues
+    .declared()
+    .filter(isConnector)
+    .map(declaration => connectorViewOf(declaration, partitions))
+}
+
 export function addConnectorRoutes(api: AdminApi, { queues, connectors }: Ports): void {
   const declared = (): ConnectorDeclaration[] => queues.declared().filter(isConnector)
   const find = (name: string): ConnectorDeclaration | undefined => declared().find(one => one.name === name)
-  const survey = async (ask: AskMembers): Promise<ConnectorView[]> => {
-    if (declared().length === 0) return []
-    const partitions = (await ask(connectorOps.here, {})).views.flatMap(view => view.partitions)
-    return declared().map(declaration => connectorViewOf(declaration, partitions))
-  }
-  const viewOf = async (name: string, ask: AskMembers) => (await survey(ask)).find(view => view.name === name)
+  const viewOf = async (name: string, ask: AskMembers) =>
+    (await surveyConnectors(queues, ask)).find(view => view.name === name)
 
   api.serve(connectorOps, {
     async list({ redact }, { ask }) {
-      const views = await survey(ask)
+      const views = await surveyConnectors(queues, ask)
       return { connectors: redact === true ? views.map(redactedView) : views }
     },
     here: () => ({ partitions: connectors.here().map(partitionViewOf) }),

@@ -1,7 +1,9 @@
+import { clusterWarnings } from '../../health/cluster-warnings.ts'
+import { healthMetrics } from '../../health/health-metrics.ts'
+import { checkFindings } from '../../health/health-report.ts'
+import type { HealthReport } from '../../schemas/admin/health.ts'
 import { createMetricsRegistry } from '../../observability/metrics-registry.ts'
-import { StatsHistory } from '../../observability/stats-history.ts'
 import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
-import { mergeHistories, statsOps } from '../../schemas/admin/stats.ts'
 import { statusOps, type NodeStatusView } from '../../schemas/admin/status.ts'
 import type { AdminApi } from '../admin-api.ts'
 import { anyToken, type AdminTokens } from '../callers.ts'
@@ -13,20 +15,30 @@ export interface StatusWarning {
   readonly detail: string
 }
 
-interface Ports extends AdminTokens {
+export interface StatusPorts extends AdminTokens {
   readonly source: NodeStatusSource
   readonly warnings?: () => readonly StatusWarning[]
   readonly tlsListeners?: () => NodeStatusView['tlsListeners']
 }
 
-export function addStatusRoutes(api: AdminApi, ports: Ports): void {
-  const { source, warnings = () => [] } = ports
-  const metrics = createMetricsRegistry(source)
-  const stats = new StatsHistory(source.metrics())
-  api.server.addHook('onClose', async () => {
-    metrics.close()
-    stats.close()
+function warningChecks({ warnings }: StatusPorts): NodeStatusView['checks'] {
+  return (warnings?.() ?? []).map(warning => ({ ...warning, ok: true, warns: true }))
+}
+
+/** Returns the broker's health report, with the warnings about this member's files and configuration. */
+export function ownReport(ports: StatusPorts): HealthReport {
+  const report = ports.source.healthReport()
+  return { ...report, findings: [...report.findings, ...checkFindings(warningChecks(ports))] }
+}
+
+export function addStatusRoutes(api: AdminApi, ports: StatusPorts): void {
+  const { source } = ports
+  const knownWarnings = () =>
+    clusterWarnings({ cluster: source.clusterStatus(), reports: [ownReport(ports)] })
+  const metrics = createMetricsRegistry({
+    metrics: () => [...source.metrics(), ...healthMetrics(knownWarnings())],
   })
+  api.server.addHook('onClose', async () => metrics.close())
   api.serve(statusOps, {
     health: () => ({ status: 'ok' }),
     ready(_, { caller, reply }) {
@@ -41,7 +53,7 @@ export function addStatusRoutes(api: AdminApi, ports: Ports): void {
       return metrics.text()
     },
     show() {
-      const checks = [...source.readiness(), ...warnings().map(one => ({ ...one, ok: true, warns: true }))]
+      const checks = [...source.readiness(), ...warningChecks(ports)]
       return {
         ready: checks.every(({ ok }) => ok),
         checks,
@@ -51,23 +63,5 @@ export function addStatusRoutes(api: AdminApi, ports: Ports): void {
     },
     whoami: (_, { caller }) => caller!,
     openApi: () => openApiDocument(api.operations, anyToken(ports) !== undefined),
-  })
-  api.serve(statsOps, {
-    here({ range }) {
-      const { received, sent } = stats.ranges['10m'].series()
-      const rates = { received: received.at(-1) ?? 0, sent: sent.at(-1) ?? 0 }
-      const nodes = [{ nodeId: api.nodeId, ...stats.process, ...rates }]
-      const { intervalMs } = stats.ranges[range]
-      return { nodes, intervalMs, history: stats.ranges[range].series(), silent: [], outdated: [] }
-    },
-    async show({ range }, { ask }) {
-      const { views, silent, outdated } = await ask(statsOps.here, { range })
-      const { intervalMs } = stats.ranges[range]
-      // Releases before 0.4.0 ignore the range.
-      const usable = views.filter(view => view.intervalMs === intervalMs)
-      outdated.push(...views.filter(view => !usable.includes(view)).map(({ nodeId }) => nodeId))
-      const nodes = usable.flatMap(view => view.nodes)
-      return { nodes, intervalMs, history: mergeHistories(usable), silent, outdated }
-    },
   })
 }

@@ -44,6 +44,7 @@ import type { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
 import { Drain, type DrainPorts, type ForwardBacklog } from '../drain/drain.ts'
 import {
   nodeOfMember,
+  failedOverNodes,
   replacedNamesOf,
   spooledNamesOf,
   withoutFailoverSuffix,
@@ -229,6 +230,9 @@ export class BrokerControl implements NodeControl {
     if (!isRunning && members.some(isPromoted)) return 'goes-on'
     const names = isRunning ? replacedNamesOf(nodeId, cluster) : spooledNamesOf(nodeId, cluster)
     if (isRunning && names.length === 0) return 'member'
+    const failedOver = failedOverNodes(cluster).get(nodeId)
+    if (failedOver !== undefined)
+      return (await coordinator.knownNodes.retire(failedOver)) === 'member' ? 'member' : 'over'
     if (names.length === 0) return coordinator.knownNodes.retired.has(nodeId) ? 'over' : 'unknown'
     const hasCopy = names.some(name => coordinator.replication.records.replicaHostsOf(name).length > 0)
     if (!isForced && hasCopy) return 'goes-on'

@@ -12,7 +12,12 @@ import type { RoutingParts } from '../assembly/routing-parts.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
 import type { ClusterEventLog } from '../events/cluster-event-log.ts'
 import { adminUrlsOf } from './admin-urls.ts'
-import { nodeOfMember, offlineNodeStatus, withoutFailoverSuffix } from './offline-node-status.ts'
+import {
+  failedOverNodes,
+  nodeOfMember,
+  offlineNodeStatus,
+  withoutFailoverSuffix,
+} from './offline-node-status.ts'
 
 interface ClusterView {
   readonly broker: Pick<
@@ -68,6 +73,7 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
     }
   }
   const gone = offlineNodeStatus({ coordinator, peers: forwarder.peers })
+  const failedOver = [...failedOverNodes({ coordinator, peers: forwarder.peers }).keys()].sort()
 
   return {
     cluster: options.cluster,
@@ -77,6 +83,7 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
     leader: coordinator.members.filter(({ nodeId }) => nodeId === leader).map(machineOf)[0] ?? leader,
     members: nodesOf(coordinator.members.map(member => [machineOf(member), describeMember(member)])),
     ...(gone.length === 0 ? {} : { gone }),
+    ...(failedOver.length === 0 ? {} : { failedOver }),
     local: {
       connections,
       sessions,

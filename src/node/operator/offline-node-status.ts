@@ -7,9 +7,12 @@ import type { OfflineNodeStatus } from '../../schemas/admin/node-status.ts'
 
 interface Cluster {
   readonly coordinator: Pick<Coordinator, 'absentNodes' | 'members' | 'hasReplicaOnMember'> & {
-    readonly knownNodes: Pick<Coordinator['knownNodes'], 'retired' | 'incarnationOf'>
+    readonly knownNodes: Pick<Coordinator['knownNodes'], 'retired' | 'incarnationOf' | 'retirementOf'>
     readonly replication: {
-      readonly records: Pick<Coordinator['replication']['records'], 'replicaHostsOf' | 'wasFailedOver'>
+      readonly records: Pick<
+        Coordinator['replication']['records'],
+        'replicaHostsOf' | 'wasFailedOver' | 'isPromoted'
+      >
     }
   }
   readonly peers: Pick<ForwardPeers, 'awayNodes'>
@@ -44,6 +47,24 @@ export function offlineNodeStatus(cluster: Cluster): readonly OfflineNodeStatus[
     }
   })
   return [...new Map(gone.map(status => [Object.values(status).join(), status])).values()]
+}
+
+/**
+ * Returns the nodes whose failover is complete and that have neither returned nor been forgotten, each with its member id that was
+ * retired last. That id decides, because a node may have returned under another id and then been drained.
+ */
+export function failedOverNodes(cluster: Cluster): ReadonlyMap<NodeId, NodeId> {
+  const { knownNodes, members, replication } = cluster.coordinator
+  const isFailedOver = (name: NodeId): boolean =>
+    replication.records.isPromoted(name) && knownNodes.retirementOf(name)?.isForgotten !== true
+  const retired = [...knownNodes.retired]
+  if (!retired.some(isFailedOver)) return new Map()
+  const revisionOf = (name: NodeId): number => knownNodes.retirementOf(name)?.revision ?? 0
+  retired.sort((a, b) => revisionOf(a) - revisionOf(b))
+  const lastRetired = new Map(retired.map(name => [nodeOfWorker(name, cluster), name]))
+  for (const name of [...members.map(({ nodeId }) => nodeId), ...spooledNames(cluster)])
+    lastRetired.delete(nodeOfWorker(name, cluster))
+  return new Map([...lastRetired].filter(([, name]) => isFailedOver(name)))
 }
 
 function isOnline(nodeId: NodeId, { coordinator }: Pick<Cluster, 'coordinator'>): boolean {

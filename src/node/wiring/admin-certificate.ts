@@ -1,4 +1,3 @@
-import { X509Certificate } from 'node:crypto'
 import type { Server } from 'node:tls'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
@@ -41,16 +40,6 @@ export class AdminCertificate {
   /** Undefined without `admin.tls`. */
   get current(): LoadedTls | undefined {
     return this.#current
-  }
-
-  /** Warns during the last tenth of the lifetime, so that a short-lived certificate that is renewed in time causes no warning. */
-  warnings(nowMs: number): string[] {
-    if (this.#current === undefined) return []
-    const { validFromDate: from, validToDate: to } = new X509Certificate(this.#current.cert)
-    if (to.getTime() - nowMs > (to.getTime() - from.getTime()) / 10) return []
-    return [
-      `admin.tls.certFile is valid only until ${to.toISOString()}; replace it or run "grapevine join --renew", then "grapevine reload"`,
-    ]
   }
 
   attach(server: Server): void {

@@ -25,6 +25,7 @@ import { FileReload } from '../file-reload.ts'
 import type { GrapevineNode } from '../grapevine-node.ts'
 import { RunningNode } from '../running-node.ts'
 import { AdminCertificate } from './admin-certificate.ts'
+import { CertificateMonitor } from './certificate-monitor.ts'
 import { Closers } from './closers.ts'
 import { countFailedStart } from './failed-start.ts'
 import { EtcdMonitor } from './etcd-monitor.ts'
@@ -91,17 +92,22 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const { broker, listeners, webhooks } = opened
     const modeDrift = new ModeDrift(config.routing.mode, broker.coordinator.mode, logger)
     const configFile = await openConfigReload(startup, broker, modeDrift)
+    const expiry = new CertificateMonitor(startup, {
+      listeners,
+      admin: certificate,
+      queues: broker.features.queues,
+    })
     const files = new FileReload({
       configFile,
       loadAccess: readAccess,
-      listeners: [...listeners, certificate],
+      listeners: [...listeners, certificate, expiry],
       tlsEngines,
       webhooks,
       etcd,
       broker,
       logger,
     })
-    const warnings = await watchWarnings(startup, broker, etcd, certificate, modeDrift, membership.isTrial)
+    const warnings = await watchWarnings(startup, broker, etcd, expiry, modeDrift, membership.isTrial)
     const adminParts = { files, users, warnings, tlsEngines, certificate }
     const adminUrl = await openAdmin(startup, storage, membership, opened, adminParts)
     return await joinCluster(startup, membership, opened, files, adminUrl)
@@ -183,6 +189,7 @@ async function openAdmin(
     messages: broker.messages,
     stories: broker.history,
     others: directory.requests.admin,
+    members: () => broker.coordinator.members,
     logger,
     parseProxyHeader,
     workers: worker?.workers,

@@ -1,7 +1,7 @@
 import type { StatusWarning } from '../../admin/routes/status-routes.ts'
 import { swapDeclaredNames } from '../data-dir.ts'
 import type { BrokerNode } from '../broker-node.ts'
-import type { AdminCertificate } from './admin-certificate.ts'
+import type { CertificateMonitor } from './certificate-monitor.ts'
 import { ConfigDrift } from './config-drift.ts'
 import type { EtcdMonitor } from './etcd-monitor.ts'
 import type { ModeDrift } from './mode-drift.ts'
@@ -11,14 +11,14 @@ const TRIAL =
   'this cluster was restored with --trial, so its connectors and webhooks are stopped; to run them, restore the backup again without --trial'
 
 const SET_ASIDE =
-  'has set aside a replica that was newer than the disk its node started from, so acknowledged messages may be missing; see "A replica was set aside" in the runbook'
+  'has set aside a replica that was newer than the disk its node started from, so acknowledged messages may be missing'
 
 /** Logs the ways in which the node departs from its configuration, and returns a function that lists them for `grapevine status`. */
 export async function watchWarnings(
-  { config, components: { worker }, ports: { clock, logger } }: Startup,
+  { config, components: { worker }, ports: { logger } }: Startup,
   { features: { queues, rules }, coordinator }: BrokerNode,
   etcd: EtcdMonitor,
-  certificate: AdminCertificate,
+  certificates: CertificateMonitor,
   modeDrift: ModeDrift,
   isTrial: boolean,
 ): Promise<() => StatusWarning[]> {
@@ -35,13 +35,14 @@ export async function watchWarnings(
     logger,
   )
   queues.onKnown(() => drift.check())
+  await certificates.start()
   return () => [
     ...trial,
     ...coordinator.members
       .filter(({ replicasSetAside = 0 }) => replicasSetAside > 0)
       .map(({ nodeId }) => ({ name: 'replica', detail: `${nodeId} ${SET_ASIDE}` })),
     ...etcd.warnings().map(detail => ({ name: 'etcd certificate', detail })),
-    ...certificate.warnings(clock.wallNow()).map(detail => ({ name: 'admin certificate', detail })),
+    ...certificates.warnings(),
     ...[...drift.warnings(), ...modeDrift.warnings()].map(detail => ({ name: 'configuration', detail })),
     ...(rules?.warnings() ?? []).map(detail => ({ name: 'rules', detail })),
   ]

@@ -1,5 +1,6 @@
 import type { NodeId } from '../../../core/ids.ts'
 import type { Metric, ReadinessCheck } from '../../../core/ports/operator/node-status.ts'
+import type { HealthReport } from './health.ts'
 import type { ClusterStatusView } from './status.ts'
 
 /** Read-only, and without the `| undefined` that zod adds to optional fields, which the public `ClusterStatus` does not have. */
@@ -29,6 +30,7 @@ export interface ClusterStatus extends Exact<Omit<ClusterStatusView, 'leader' | 
 export interface NodeStatusSource {
   readiness(): readonly ReadinessCheck[]
   clusterStatus(): ClusterStatus
+  healthReport(): HealthReport
   /** Returns the current metrics. Call it for each scrape: connector metrics change as partitions move. */
   metrics(): readonly Metric[]
 }

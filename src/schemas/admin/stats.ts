@@ -36,10 +36,25 @@ const statsSchema = z
   })
   .describe('Resource use, and the history of message rates and connections.')
 
+const backupSchema = z.object({
+  process: z.string().describe('Member id and incarnation.'),
+  history: statsSchema.shape.history,
+})
+
+const nodeStatsSchema = statsSchema
+  .extend({
+    backups: z
+      .array(backupSchema)
+      .optional()
+      .describe('The histories that this node keeps for stopped or unreachable members.'),
+  })
+  .describe('The resource use and history of one node.')
+
 const querySchema = z.object({
   range: z.enum(['10m', '1h', '24h']).default('10m').describe('The length of the history.'),
 })
 
+export type HistoryBackup = z.output<typeof backupSchema>
 export type StatsView = z.output<typeof statsSchema>
 
 export const statsOps = {
@@ -48,7 +63,7 @@ export const statsOps = {
     scope: 'node',
     merge: mergeStats,
     query: querySchema,
-    response: statsSchema,
+    response: nodeStatsSchema,
   }),
   show: operation('GET /api/v1/stats', {
     summary: 'Show the resource use and recent message rates of all nodes',
@@ -73,7 +88,7 @@ function mergeStats(views: WorkerViews<StatsView>): StatsView {
 }
 
 /** Merges the histories, aligned at their newest value so that the nodes' clocks and uptimes do not matter. */
-export function mergeHistories(views: readonly StatsView[]): StatsView['history'] {
+export function mergeHistories(views: readonly Pick<StatsView, 'history'>[]): StatsView['history'] {
   const length = Math.max(0, ...views.map(({ history }) => history.received.length))
   const columns = (name: keyof StatsView['history']): number[][] =>
     Array.from({ length }, (_, index) =>

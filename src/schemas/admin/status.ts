@@ -132,6 +132,10 @@ const clusterStatusSchema = z
     leader: z.string().nullable(),
     members: z.array(memberSchema),
     gone: goneNodesSchema,
+    failedOver: z
+      .array(z.string())
+      .optional()
+      .describe('Nodes that have failed over, and have neither returned nor been forgotten.'),
     local: z
       .object({
         connections: z.number(),

@@ -24,9 +24,17 @@ function clusterOf(
         ...{ version: '', mqttAddress: '', adminUrl: '', startedAtMs: 0 },
       })),
       hasReplicaOnMember: () => false,
-      knownNodes: { retired: new Set(), incarnationOf: nodeId => (known.has(nodeId) ? 1 : undefined) },
+      knownNodes: {
+        retired: new Set(),
+        retirementOf: () => undefined,
+        incarnationOf: nodeId => (known.has(nodeId) ? 1 : undefined),
+      },
       replication: {
-        records: { replicaHostsOf: () => [], wasFailedOver: nodeId => failedOver.includes(nodeId) },
+        records: {
+          isPromoted: () => false,
+          replicaHostsOf: () => [],
+          wasFailedOver: nodeId => failedOver.includes(nodeId),
+        },
       },
     },
     peers: { awayNodes: absentNodes },

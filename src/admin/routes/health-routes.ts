@@ -1,0 +1,55 @@
+import type { ManagedEtcdStatus } from '../../../core/ports/managed-etcd.ts'
+import type { QueueControl } from '../../../core/ports/queues.ts'
+import { clusterWarnings } from '../../health/cluster-warnings.ts'
+import { reportOf } from '../../health/health-report.ts'
+import { healthOps, type HealthReport } from '../../schemas/admin/health.ts'
+import { statusOps } from '../../schemas/admin/status.ts'
+import type { AdminApi } from '../admin-api.ts'
+import type { AskMembers } from '../ask-members.ts'
+import { redactedView } from './connector-redaction.ts'
+import { surveyConnectors } from './connector-routes.ts'
+import { ownReport, type StatusPorts } from './status-routes.ts'
+
+interface Ports extends StatusPorts {
+  readonly queues: QueueControl
+  readonly etcdStatus?: () => Promise<ManagedEtcdStatus>
+}
+
+export function addHealthRoutes(api: AdminApi, ports: Ports): void {
+  api.serve(healthOps, {
+    here: () => ownReport(ports),
+    async show(_, { ask }) {
+      const [{ reports, silent }, connectors, etcd] = await Promise.all([
+        collectReports(ask),
+        surveyConnectors(ports.queues, ask),
+        // This fails only for unusable certificate files, which the node's report names.
+        ports.etcdStatus?.().catch(() => undefined),
+      ])
+      const cluster = ports.source.clusterStatus()
+      return {
+        warnings: clusterWarnings({
+          cluster,
+          reports,
+          silent,
+          etcd,
+          connectors: connectors.map(redactedView),
+        }),
+        nodes: reports.filter(report => report.silent === undefined),
+      }
+    },
+  })
+}
+
+/** Asks every node over the mesh, which does not need etcd. For releases up to 0.4.0, it derives the report from their status. */
+async function collectReports(ask: AskMembers): Promise<{ reports: HealthReport[]; silent: string[] }> {
+  const current = await ask(healthOps.here, {})
+  const older = await ask(statusOps.show, {}, current.outdated)
+  const derived = older.views.map(({ cluster, checks }) => ({
+    ...reportOf(cluster, checks),
+    silent: cluster.silent,
+  }))
+  return {
+    reports: [...current.views, ...derived],
+    silent: [...current.silent, ...older.silent, ...derived.flatMap(({ silent = [] }) => silent)],
+  }
+}

@@ -1,0 +1,103 @@
+/** Computes the health list that `grapevine status`, the API and the dashboard show. It does no I/O, so the simulator uses it too. */
+import { counted } from '../../core/plural.ts'
+import type { ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
+import { duration } from '../../core/time-text.ts'
+import type { ConnectorView } from '../schemas/admin/connectors.ts'
+import type { HealthReport, HealthWarning } from '../schemas/admin/health.ts'
+import type { ClusterView } from './health-report.ts'
+import { replicationWarnings } from './replication-warnings.ts'
+import { nodeList, WARNING_KINDS, warningOf, type WarningKind } from './warning-kinds.ts'
+
+interface Observations {
+  readonly cluster: ClusterView
+  /** The reports of the nodes that responded. For the others, only their member records in `cluster` are known. */
+  readonly reports: readonly HealthReport[]
+  /** The nodes and workers that were asked for a report and did not respond. */
+  readonly silent?: readonly string[]
+  readonly etcd?: ManagedEtcdStatus | undefined
+  readonly connectors?: readonly ConnectorView[]
+}
+
+const KIND_ORDER = Object.keys(WARNING_KINDS)
+
+/** Returns the warnings, critical ones first. An empty list means that the cluster is healthy. */
+export function clusterWarnings(observations: Observations): HealthWarning[] {
+  const { cluster, etcd, connectors = [] } = observations
+  const isCritical = ({ severity }: HealthWarning): number => Number(severity === 'critical')
+  return [
+    ...nodeWarnings(observations),
+    ...replicationWarnings(cluster),
+    ...settingWarnings(observations),
+    ...(etcd === undefined ? [] : managedEtcdWarnings(etcd)),
+    ...connectors.flatMap(connectorWarnings),
+  ].sort((a, b) => isCritical(b) - isCritical(a) || KIND_ORDER.indexOf(a.kind) - KIND_ORDER.indexOf(b.kind))
+}
+
+/** Combines equal findings of several nodes into one warning. */
+function nodeWarnings({ cluster, reports, silent = [] }: Observations): HealthWarning[] {
+  const groups = new Map<string, { kind: WarningKind; detail: string; nodes: Set<string> }>()
+  const add = (nodeId: string, kind: WarningKind, detail: string): void => {
+    const key = `${kind} ${detail}`
+    const group = groups.get(key) ?? { kind, detail, nodes: new Set() }
+    group.nodes.add(nodeId)
+    groups.set(key, group)
+  }
+  for (const { nodeId, findings } of reports)
+    for (const { kind, detail } of findings) {
+      if (kind === 'replica-set-aside') {
+        // Every node reports this for all replica hosts, beginning with the host's id.
+        const [host = nodeId] = detail.split(' ', 1)
+        add(host, kind, detail.slice(host.length + 1))
+      } else add(nodeId, knownKind(kind), detail)
+    }
+  const reporting = new Set(reports.map(({ nodeId }) => nodeId))
+  for (const { nodeId, health, damage, standIn } of cluster.members) {
+    // A promoted replica shares the shortage of its host.
+    if (health !== null && standIn === undefined && !reporting.has(nodeId)) add(nodeId, 'shortage', health)
+    if (damage !== undefined) add(nodeId, 'data-damaged', `found ${damage}; check the disk`)
+  }
+  for (const nodeId of silent) {
+    if (cluster.members.some(member => member.nodeId === nodeId && member.state === 'joining'))
+      add(nodeId, 'not-ready', 'not ready (joining)')
+    else add(nodeId, 'node-unresponsive', 'not responding (crashed, paused, overloaded or unreachable)')
+  }
+  return Array.from(groups.values(), ({ kind, detail, nodes }) => {
+    const sorted = [...nodes].sort()
+    return warningOf(kind, sorted, `${nodeList(sorted)}: ${detail}`)
+  })
+}
+
+/** During an upgrade, a newer node may report a kind that this version lacks. Its text must still be shown. */
+function knownKind(kind: string): WarningKind {
+  return Object.hasOwn(WARNING_KINDS, kind) ? (kind as WarningKind) : 'configuration'
+}
+
+/** Compares the settings that should agree on all nodes. */
+function settingWarnings({ cluster }: Observations): HealthWarning[] {
+  const nodes = cluster.members.filter(({ accessDiffers }) => accessDiffers).map(({ nodeId }) => nodeId)
+  if (nodes.length === 0) return []
+  const message = `${nodeList(nodes)} ${nodes.length === 1 ? 'has' : 'have'} different users or ACLs than ${cluster.nodeId}: give all nodes the same files, then run "grapevine reload --all"`
+  return [warningOf('settings-differ', nodes, message)]
+}
+
+function managedEtcdWarnings({ members, warnings }: ManagedEtcdStatus): HealthWarning[] {
+  const unhealthy = members.filter(({ state }) => state !== 'leader' && state !== 'follower')
+  if (unhealthy.length === 0) return []
+  const nodes = unhealthy.map(({ nodeId }) => nodeId)
+  const states = unhealthy.map(({ nodeId, state }) => `${nodeId}: ${state}`).join(', ')
+  if (unhealthy.length === members.length)
+    return [
+      warningOf('etcd-no-quorum', nodes, `etcd has no quorum (${states}); start the voters that are down`),
+    ]
+  return [warningOf('etcd-member-down', nodes, `etcd is degraded: ${warnings.join('. ') || states}`)]
+}
+
+function connectorWarnings({ name, state, messages, oldestMs, partitions }: ConnectorView): HealthWarning[] {
+  if (state !== 'failing' && state !== 'unavailable') return []
+  const error = partitions.find(partition => partition.state === 'failing')?.lastError?.text
+  const message =
+    `connector ${name}: ${state === 'unavailable' ? 'unavailable (an owner is unreachable)' : state}, ` +
+    `backlog ${counted(messages, 'message')}${oldestMs === null ? '' : `, oldest ${duration(oldestMs)}`}` +
+    (error === undefined ? '' : `: ${error}`)
+  return [{ ...warningOf('connector-failing', [], message), connector: name }]
+}

@@ -1,0 +1,71 @@
+/** Derives a node's health report from its status, which releases without a health report also provide. */
+import type { HealthReport } from '../schemas/admin/health.ts'
+import type { ClusterStatus } from '../schemas/admin/node-status.ts'
+import type { ClusterStatusView, NodeStatusView } from '../schemas/admin/status.ts'
+import { nodeList, type WarningKind } from './warning-kinds.ts'
+
+/** The cluster as one node sees it, taken from its broker or from its API. */
+export type ClusterView = ClusterStatus | ClusterStatusView
+
+/** A problem that a node observes. `detail` omits the node's id, so that equal findings of many nodes become one warning. */
+export interface Finding {
+  readonly kind: WarningKind
+  readonly detail: string
+}
+
+type Check = NodeStatusView['checks'][number]
+
+export function reportOf(
+  cluster: ClusterView,
+  checks: readonly Check[],
+  others: readonly Finding[] = [],
+): HealthReport {
+  const { connections, sessions } = cluster.local
+  const findings = [...checkFindings(checks), ...linkFindings(cluster), ...others]
+  return { nodeId: cluster.nodeId, connections, sessions, findings }
+}
+
+export function checkFindings(checks: readonly Check[]): Finding[] {
+  const findings: Finding[] = []
+  const obstacles: string[] = []
+  for (const check of checks.filter(({ ok, warns }) => !ok || warns === true)) {
+    const kind = kindOf(check)
+    if (kind === 'not-ready') obstacles.push(check.detail)
+    else findings.push({ kind, detail: check.detail })
+  }
+  if (obstacles.length > 0)
+    findings.push({ kind: 'not-ready', detail: `not ready (${obstacles.join('; ')})` })
+  return findings
+}
+
+function kindOf({ name, ok, detail }: Check): WarningKind {
+  switch (name) {
+    case 'coordination':
+      if (ok) return 'etcd-unreachable'
+      return detail.includes('rejects requests') ? 'etcd-refusing' : 'node-suspended'
+    case 'storage':
+      return ok ? 'shortage' : 'disk-stalled'
+    case 'clock':
+      return 'clock-ahead'
+    case 'replica':
+      return 'replica-set-aside'
+    case 'certificate':
+    case 'admin certificate':
+      return 'certificate'
+    case 'etcd certificate':
+      return 'etcd-certificate'
+    default:
+      return ok ? 'configuration' : 'not-ready'
+  }
+}
+
+/** Joining members and promoted replicas are still opening their links. */
+function linkFindings({ members }: ClusterView): Finding[] {
+  const unlinked = members
+    .filter(
+      ({ linkUp, self, state, standIn }) => !linkUp && !self && state !== 'joining' && standIn === undefined,
+    )
+    .map(({ nodeId }) => nodeId)
+  if (unlinked.length === 0 || members.some(({ self, state }) => self && state === 'joining')) return []
+  return [{ kind: 'link-down', detail: `no mesh link to ${nodeList(unlinked)}` }]
+}

@@ -1,0 +1,91 @@
+import { counted } from '../../core/plural.ts'
+import { dateTime } from '../../core/time-text.ts'
+import type { HealthWarning } from '../schemas/admin/health.ts'
+import type { OfflineNodeStatus } from '../schemas/admin/node-status.ts'
+import type { ClusterView } from './health-report.ts'
+import { warningOf } from './warning-kinds.ts'
+
+type Member = ClusterView['members'][number]
+
+/** Returns the warnings about nodes that are down, failovers and replicas. */
+export function replicationWarnings(cluster: ClusterView): HealthWarning[] {
+  const { members, gone = [], failedOver = [] } = cluster
+  return [
+    ...gone.map(node => warningOf('node-down', [node.nodeId], offlineMessage(node, members))),
+    ...failedOver.map(nodeId =>
+      warningOf(
+        'node-failed-over',
+        [nodeId],
+        `${nodeId} is down, and its sessions have failed over: start or replace it, or run grapevine nodes forget ${nodeId}`,
+      ),
+    ),
+    ...members.flatMap(member =>
+      member.standIn === undefined ? replicaWarnings(member, cluster) : failoverWarning(member),
+    ),
+  ]
+}
+
+function offlineMessage(
+  { nodeId, copyAt, isCopyAtHand }: OfflineNodeStatus,
+  members: readonly Member[],
+): string {
+  if (members.some(member => member.nodeId === nodeId && member.standIn === undefined))
+    return copyAt !== null && isCopyAtHand
+      ? `${nodeId} has rejoined empty: failover of its earlier sessions to ${copyAt} is pending`
+      : `${nodeId} has rejoined empty, and its earlier sessions are unavailable: ${copyAt === null ? 'if they are' : `start ${copyAt}, or if that is`} permanently lost, run grapevine nodes forget ${nodeId} --force`
+  if (copyAt === null)
+    return `${nodeId} is down and has no in-sync replica: messages for its sessions are kept until it returns; if it is permanently lost, run grapevine nodes forget ${nodeId}`
+  return isCopyAtHand
+    ? `${nodeId} is down: failover to its in-sync replica on ${copyAt} begins unless it returns promptly`
+    : `${nodeId} is down, and so is its replica host ${copyAt}: start one of them`
+}
+
+function failoverWarning({ nodeId, standIn, load }: Member): HealthWarning {
+  const left = load === null ? '' : `, ${counted(load.sessions, 'session')} left to migrate`
+  return warningOf(
+    'failover',
+    [nodeId],
+    `failover of ${nodeId} in progress: its replica was promoted on ${standIn}${left}`,
+  )
+}
+
+function replicaWarnings(
+  { nodeId, copy }: Member,
+  { members, gone = [], failedOver = [] }: ClusterView,
+): HealthWarning[] {
+  if (copy === undefined) return []
+  const { at, behindSinceMs, isAwaited } = copy
+  if (behindSinceMs === null) return underReplicatedWarnings(nodeId, copy)
+  if (isAwaited === true) {
+    const until =
+      at === null ? 'a node on another machine hosts its replica' : `its replica on ${at} has caught up`
+    const message = `acknowledgements of ${nodeId} wait until ${until} (sessions.inSyncReplicasMin)`
+    return [{ ...warningOf('replica-lagging', [nodeId], message), severity: 'critical' }]
+  }
+  // A cluster of one node cannot have a replica.
+  if (members.length + gone.length + failedOver.length === 1) return []
+  const message = `${nodeId} has had no in-sync replica since ${dateTime(behindSinceMs)} UTC, so its sessions are stored only on its own disk: ${lagCause(at, members)}`
+  return [warningOf('replica-lagging', [nodeId], message)]
+}
+
+function lagCause(host: string | null, members: readonly Member[]): string {
+  if (host === null) return 'no node on another machine can host one'
+  return members.some(({ nodeId }) => nodeId === host)
+    ? `the replica on ${host} is catching up`
+    : `its replica host ${host} is offline, and another is chosen after a minute`
+}
+
+function underReplicatedWarnings(
+  nodeId: string,
+  { replicas = [] }: NonNullable<Member['copy']>,
+): HealthWarning[] {
+  return replicas.flatMap(({ at, behindSinceMs }) => {
+    if (behindSinceMs === null) return []
+    const reason =
+      at === null
+        ? 'the second needs a third machine, and every member on 0.3.0 or later'
+        : `the replica on ${at} is lagging`
+    const message = `${nodeId} has had only one in-sync replica since ${dateTime(behindSinceMs)} UTC: ${reason}`
+    return warningOf('under-replicated', [nodeId], message)
+  })
+}
