@@ -10,6 +10,8 @@ import type {
   WriteTrailer,
 } from '../../core/ports/storage/store.ts'
 import { SequencedStore } from './commit-progress.ts'
+import { LevelCompaction } from './compaction/level-compaction.ts'
+import { SpaceReclaimer, type ReclaimOptions } from './compaction/space-reclaimer.ts'
 import { isCorruption, lastOpening, levelReadError, readPage, type LevelDatabase } from './level-database.ts'
 import { SalvagingLevel, type SalvageOptions } from './salvage/salvaging-level.ts'
 import { WriteCoalescer } from './write-coalescer.ts'
@@ -29,6 +31,8 @@ export interface LevelStoreOptions extends SalvageOptions {
   readonly sync: SyncMode
   /** Mode `batch` only: maximum ms (> 0) from a write until its fsync is due. A write in progress or a snapshot delays the fsync. */
   readonly syncIntervalMs: number
+  /** If set, the store releases the disk space of deleted rows in the background. */
+  readonly reclaim?: ReclaimOptions | undefined
 }
 
 /** All rows of a store at one moment. */
@@ -94,6 +98,8 @@ export class LevelStore extends SequencedStore implements Store {
   /** Mode `batch`: set while written data waits for its fsync. */
   #syncTimer: Timer | undefined
   #isSyncDue = false
+  readonly #openSnapshots = new Set<object>()
+  #reclaimer: SpaceReclaimer | undefined
   #closed: Promise<void> | undefined
 
   private constructor(
@@ -116,7 +122,31 @@ export class LevelStore extends SequencedStore implements Store {
     const previous = await lastOpening(dir)
     const files = await SalvagingLevel.open(dir, options)
     const current = (await lastOpening(dir)) ?? randomUUID()
-    return new LevelStore(files, { previous: files.isAltered ? undefined : previous, current }, options)
+    const store = new LevelStore(
+      files,
+      { previous: files.isAltered ? undefined : previous, current },
+      options,
+    )
+    if (options.reclaim !== undefined) store.#startReclaiming(options.reclaim)
+    return store
+  }
+
+  #startReclaiming({ logger, ...options }: ReclaimOptions): void {
+    this.#reclaimer = new SpaceReclaimer({
+      clock: this.#clock,
+      logger: logger.child({ dir: this.#dir }),
+      ...options,
+      store: new LevelCompaction(this.#dir, this.files, keys => this.#writeMarkers(keys)),
+      version: () => this.committed,
+      isBlocked: () => this.#openSnapshots.size > 0 || this.progress.hasFailed,
+    })
+  }
+
+  /** Deletes keys that do not exist. No row changes, so the write has no sequence and no trailer. */
+  async #writeMarkers(keys: readonly string[]): Promise<void> {
+    this.progress.assertOpen()
+    const operations = keys.map((key): StoreOperation => ({ type: 'del', key }))
+    await this.#write(operations, true).catch((error: unknown) => this.#retryOrFail(error, operations, true))
   }
 
   get #database(): LevelDatabase {
@@ -311,6 +341,7 @@ export class LevelStore extends SequencedStore implements Store {
     await this.#lastWrite?.catch(() => undefined)
     await this.files.reopened
     const iterator = this.#database.iterator({ highWaterMarkBytes: READ_AHEAD_BYTES, fillCache: false })
+    this.#openSnapshots.add(iterator)
     const nextPage = (): Promise<StorePage> =>
       iterator.nextv(SNAPSHOT_PAGE_ROWS).catch((error: unknown) => {
         throw levelReadError(this.#dir, error)
@@ -322,6 +353,7 @@ export class LevelStore extends SequencedStore implements Store {
       },
       close: () => {
         resumeWrites()
+        this.#openSnapshots.delete(iterator)
         return iterator.close()
       },
     }
@@ -335,6 +367,7 @@ export class LevelStore extends SequencedStore implements Store {
 
   async #close(): Promise<void> {
     this.progress.close()
+    this.#reclaimer?.stop()
     if (this.#pauses.size > 0) {
       this.#pauses.clear()
       void this.#writeGroups()

@@ -48,7 +48,7 @@ export interface OpenBroker {
 export async function openBroker(
   startup: Startup,
   access: AccessPolicy,
-  { room, integrity, replicated, journals }: NodeStorage,
+  { room, reclaim, integrity, replicated, journals }: NodeStorage,
   { isStandalone, isTrial, coordination, leaseStandby, restartNotice, identity }: NodeMembership,
   users: UserStores,
   otherMetrics: readonly Metric[],
@@ -78,6 +78,7 @@ export async function openBroker(
       mesh,
       {
         ...shared,
+        reclaim,
         store: replicated,
         damage: integrity.report,
         hooks: startup.hooks,

@@ -19,6 +19,7 @@ import { PromotedBroker, type PromotionPorts } from './promoted-broker.ts'
 import { PromotionProcesses } from './promotion-processes.ts'
 import { deleteClones, openReplicaArchive, openReplicaStores } from './replica-preload.ts'
 import { replicationOptions } from './replication-options.ts'
+import type { ReclaimOptions } from '../../storage/compaction/space-reclaimer.ts'
 import type { OwnerIntegrity } from '../../storage/integrity/owner-integrity.ts'
 
 const LOCKED_RETRY_MS = 1000
@@ -45,13 +46,18 @@ export async function openReplication(
   {
     store,
     integrity,
+    reclaim,
     ...ports
-  }: PromotionPorts & { readonly integrity: OwnerIntegrity; readonly store: ReplicatedStore | undefined },
+  }: PromotionPorts & {
+    readonly integrity: OwnerIntegrity
+    readonly reclaim: ReclaimOptions
+    readonly store: ReplicatedStore | undefined
+  },
   promotionCommand?: readonly string[],
 ): Promise<NodeReplication> {
   const { clock } = ports
   await deleteClones(config)
-  const places = new GuardedReplicaStores(openReplicaStores(config, clock))
+  const places = new GuardedReplicaStores(openReplicaStores(config, clock, reclaim))
   let isClosed = false
   const hosted: ReplicaStores = {
     list: async () => (await places.list()).filter(nodeId => !promotedReplicas.nodes.includes(nodeId)),

@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { limits } from '../../../core/limits.ts'
+import type { ReclaimOptions } from '../../storage/compaction/space-reclaimer.ts'
 import { hasTornLog } from '../../storage/level-log-check.ts'
 import { LevelStore } from '../../storage/level-store.ts'
 import { LingeringStore } from '../../storage/lingering-store.ts'
@@ -20,6 +21,7 @@ import { sparesSettings } from '../../storage/integrity/row-kinds.ts'
 export interface NodeStorage {
   readonly room: ResourceMonitor
   readonly disk: LevelStore
+  readonly reclaim: ReclaimOptions
   readonly integrity: OwnerIntegrity
   /** Wraps `disk`; undefined without replication. */
   readonly replicated: ReplicatedStore | undefined
@@ -43,11 +45,15 @@ export async function openStorage({ config, components, ports, closers }: Startu
   const isTorn = isReplicated && (await hasTornLog(join(dataDir, 'store')))
   const isStandalone = components.coordinationStore === undefined && config.coordination.store === 'embedded'
   const mayLose = isStandalone ? sparesSettings : () => true
+  const workers = components.worker?.workers ?? [node]
+  const worker = { index: Math.max(0, workers.indexOf(node)), count: workers.length }
+  const reclaim = { logger, worker, freeBytesMin: config.storage.freeBytesMin }
   const disk = await LevelStore.open({
     dir: join(dataDir, 'store'),
     ...config.storage,
     clock,
     mayLose,
+    reclaim,
     writeBufferBytes: writeBufferBytesFor(config.retained.messagesMax),
   })
   const integrity = new OwnerIntegrity(disk, {
@@ -74,5 +80,5 @@ export async function openStorage({ config, components, ports, closers }: Startu
   )
   closers.add(() => store.close())
   const journals = storeJournals(store, logger, { disk, integrity, secret: ports.random.uint32() })
-  return { room, disk, integrity, replicated, journals, boot }
+  return { room, disk, reclaim, integrity, replicated, journals, boot }
 }

@@ -6,6 +6,7 @@ import type { NodeId } from '../../../core/ids.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
 import type { Store } from '../../../core/ports/storage/store.ts'
+import type { ReclaimOptions } from '../../storage/compaction/space-reclaimer.ts'
 import { LocalReplicaArchive } from '../../storage/replication/local-replica-archive.ts'
 import { LocalReplicaStores } from '../../storage/replication/local-replica-stores.ts'
 import { openPreloadStore } from '../../storage/replication/open-preload.ts'
@@ -21,8 +22,13 @@ export interface PromotionStore {
   readonly whenPromoted?: (() => Promise<void>) | undefined
 }
 
-export function openReplicaStores({ node, storage }: NodeConfig, clock: Clock): LocalReplicaStores {
-  return new LocalReplicaStores(join(node.dataDir, REPLICAS_DIR), { ...storage, clock })
+/** Only a long-running host passes `reclaim`: a promoted replica is deleted as a whole once it has drained. */
+export function openReplicaStores(
+  { node, storage }: NodeConfig,
+  clock: Clock,
+  reclaim?: ReclaimOptions,
+): LocalReplicaStores {
+  return new LocalReplicaStores(join(node.dataDir, REPLICAS_DIR), { ...storage, clock, reclaim })
 }
 
 export function openReplicaArchive({ node: { dataDir } }: NodeConfig): LocalReplicaArchive {

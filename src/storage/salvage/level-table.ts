@@ -5,9 +5,10 @@
 import { decompress, fixed32, LevelReader, parses, varints } from './level-bytes.ts'
 import { checksumOf, correctBit, findChecksum } from './level-checksum.ts'
 
-const TRAILER_BYTES = 5
+export const TRAILER_BYTES = 5
 const HANDLES_BYTES = 40
 const MAGIC = Buffer.from('57fb808b247547db', 'hex')
+export const FOOTER_BYTES = HANDLES_BYTES + MAGIC.length
 const SNAPPY = 1
 export const KEY_SUFFIX_BYTES = 8
 
@@ -35,6 +36,11 @@ export class Table {
     return this.#footer()?.every(block => isIntact(block) && this.#listedIn(block).every(isIntact)) === true
   }
 
+  /** Undefined if the footer is damaged. */
+  get indexBlock(): BlockHandle | undefined {
+    return this.#footer()?.[1]
+  }
+
   isBlockIntact(block: BlockHandle): boolean {
     return this.#check(block, (data, checksum) => checksumOf(data) === checksum)
   }
@@ -46,7 +52,7 @@ export class Table {
 
   /** Returns the data blocks; undefined if the footer or the index is damaged beyond correction. */
   indexedBlocks(): BlockHandle[] | undefined {
-    const index = this.#footer()?.[1]
+    const index = this.indexBlock
     return index !== undefined && this.correct(index) ? this.#listedIn(index) : undefined
   }
 
@@ -88,7 +94,7 @@ export class Table {
 
   #footer(): BlockHandle[] | undefined {
     if (!this.#bytes.subarray(-MAGIC.length).equals(MAGIC)) return undefined
-    const reader = new LevelReader(this.#bytes.subarray(-HANDLES_BYTES - MAGIC.length))
+    const reader = new LevelReader(this.#bytes.subarray(-FOOTER_BYTES))
     const handles: BlockHandle[] = []
     return parses(() => handles.push(readHandle(reader), readHandle(reader))) ? handles : undefined
   }
@@ -98,7 +104,7 @@ export class Table {
   }
 }
 
-function readHandle(reader: LevelReader): BlockHandle {
+export function readHandle(reader: LevelReader): BlockHandle {
   return { offset: reader.varint(), size: reader.varint() }
 }
 

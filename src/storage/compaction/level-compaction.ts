@@ -1,0 +1,94 @@
+/** The LevelDB operations behind `SpaceReclaimer`. */
+import { readdir, readFile, stat, statfs } from 'node:fs/promises'
+import { join } from 'node:path'
+import { ALL_KEYS } from '../integrity/key-ranges.ts'
+import type { LevelDatabase } from '../level-database.ts'
+import { Table } from '../salvage/level-table.ts'
+import type { SalvagingLevel } from '../salvage/salvaging-level.ts'
+import { overlapping, type CompactableStore, type Slice, type TableInfo } from './space-reclaimer.ts'
+import { estimateGarbage, ignoreMissing } from './table-garbage.ts'
+
+/** The types of `level` omit the methods that only its Node.js implementation has. */
+type NativeDatabase = LevelDatabase & {
+  compactRange(from: string, to: string): Promise<void>
+  getProperty(name: string): string
+}
+
+/** A line of the property `leveldb.sstables`: file number, size, smallest and largest key. */
+const TABLE_LINE = /^ (\d+):(\d+)\['(.*)' @ \d+ : \d \.\. '(.*)' @ \d+ : \d\]$/gm
+/** No row's key ends with this. */
+const MARKER_SUFFIX = '\0compaction'
+
+/** A manual compaction occupies a libuv thread, which writes need too, so the stores of a process take turns. */
+let lastCompaction: Promise<unknown> = Promise.resolve()
+
+export class LevelCompaction implements CompactableStore {
+  readonly #dir: string
+  readonly #files: SalvagingLevel
+  readonly #writeMarkers: (keys: readonly string[]) => Promise<void>
+
+  /** `writeMarkers` deletes keys that do not exist. */
+  constructor(dir: string, files: SalvagingLevel, writeMarkers: (keys: readonly string[]) => Promise<void>) {
+    this.#dir = dir
+    this.#files = files
+    this.#writeMarkers = writeMarkers
+  }
+
+  get #database(): NativeDatabase {
+    return this.#files.database as NativeDatabase
+  }
+
+  tables(): TableInfo[] {
+    const lines = this.#database.getProperty('leveldb.sstables').matchAll(TABLE_LINE)
+    return Array.from(lines, ([, number = '', size, smallest = '', largest = '']) => ({
+      file: `${number.padStart(6, '0')}.ldb`,
+      size: Number(size),
+      smallest: unescapeKey(smallest),
+      largest: unescapeKey(largest),
+    }))
+  }
+
+  garbageIn({ file, size }: TableInfo): Promise<number> {
+    return estimateGarbage(this.#database, join(this.#dir, file), size)
+  }
+
+  async freeBytes(): Promise<number> {
+    const { bavail, bsize } = await statfs(this.#dir)
+    return bavail * bsize
+  }
+
+  async logBytes(): Promise<number> {
+    let bytes = 0
+    for (const file of await readdir(this.#dir))
+      if (file.endsWith('.log')) bytes += (await stat(join(this.#dir, file)).catch(ignoreMissing))?.size ?? 0
+    return bytes
+  }
+
+  flushLog(): Promise<void> {
+    return this.#compactRange('\0', '\0')
+  }
+
+  async compact(slice: Slice): Promise<void> {
+    // A compaction would give damaged blocks valid checksums.
+    for (const { file, size } of overlapping(this.tables(), slice)) {
+      const bytes = await readFile(join(this.#dir, file)).catch(ignoreMissing)
+      if (bytes !== undefined && !new Table(bytes.subarray(0, size)).isIntact)
+        await this.#files.verify(ALL_KEYS)
+    }
+    // LevelDB rewrites a table of its deepest level only if a newer entry falls into that table's range.
+    await this.#writeMarkers(slice.tables.map(({ smallest }) => smallest.toString() + MARKER_SUFFIX))
+    await this.#compactRange(slice.from.toString(), slice.to.toString() + MARKER_SUFFIX)
+  }
+
+  #compactRange(from: string, to: string): Promise<void> {
+    const compaction = lastCompaction.then(() => this.#database.compactRange(from, to))
+    lastCompaction = compaction.catch(() => undefined)
+    return compaction
+  }
+}
+
+/** LevelDB does not escape a backslash, so a key can be misread. That only shifts the range of a compaction. */
+function unescapeKey(text: string): Buffer {
+  const toByte = (_: string, hex: string): string => String.fromCharCode(Number.parseInt(hex, 16))
+  return Buffer.from(text.replace(/\\x([0-9a-f]{2})/g, toByte), 'latin1')
+}
