@@ -277,6 +277,8 @@ export const limits = {
   snapshotMessagesMax: 256,
   /** Like `snapshotMessagesMax`, in bytes. */
   snapshotBytesMax: 256 * 1024,
+  /** New messages that a depleted node stores for a migrated session until its new owner takes them. Further forwards are deferred. */
+  departureBacklogBytes: 4 * 1024 * 1024,
   /** Timeout for a migrating session to arrive. */
   transferMs: 20_000,
   /** Previous owners from which a migrated session still accepts queued messages; beyond it the oldest is dropped. */

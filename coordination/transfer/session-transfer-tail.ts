@@ -90,6 +90,8 @@ export class TransferTail implements WaitingTail {
   /** True while the tail is idle until its next poll, with no frame in flight. */
   #isPolling = false
   #pollMs = POLL_FIRST_MS
+  /** True while the new owner keeps answering `later`. That can last as long as a shortage, so retries carry only one message. */
+  #isDeferred = false
   #unanswered = 0
   #isClosed = false
   #framesInTurn = 0
@@ -124,7 +126,7 @@ export class TransferTail implements WaitingTail {
       return
     }
     const { turns } = this.#ports
-    const waiting = this.#departures.tail(clientId, this.#position, MESSAGES_PER_FRAME)
+    const waiting = this.#departures.tail(clientId, this.#position, this.#isDeferred ? 1 : MESSAGES_PER_FRAME)
     if (waiting.isHeld === true) {
       this.#poll()
       return
@@ -187,6 +189,7 @@ export class TransferTail implements WaitingTail {
     if (!isCount(epoch) || !isCount(revision) || !isJoin(lastJoin)) return false
     if (from.nodeId !== this.#to || compareTokens({ epoch, revision }, this.#subject.token) !== 0) return true
     this.#unanswered = 0
+    this.#isDeferred = state === 'later' && this.#pollMs === POLL_LAST_MS
     if (state === 'gone') {
       this.#endTurn()
       this.#lookUp(true)

@@ -2,8 +2,14 @@
 export interface Capacity {
   /** True if the heap or disk is nearly full. Read it for each item to be stored, so that a burst is detected as it arrives. */
   readonly isFull: boolean
-  /** True if a full node has also used the part of its reserve that is meant for messages from other nodes. */
+  /** True if the node is full or close to it, so that it should not take over another node's backlog. */
+  readonly lacksHeadroom: boolean
+  /** True if a full node keeps losing space, and should hand its sessions over. */
   readonly isCritical: boolean
+  /** True if a critical shortage has also used the part of the reserve that is meant for messages from other nodes. */
+  readonly isDepleted: boolean
+  /** Like `isDepleted`, for the disk alone. */
+  readonly isDiskDepleted: boolean
   /** Call for each item that is stored without reading `isFull`, so that a large fan-out is detected too. */
   noteStored?(): void
   /** True if there is not even enough memory to accept another client or to load data from disk. */
@@ -26,7 +32,10 @@ export interface Resources {
 
 export const unlimitedCapacity: Capacity = {
   isFull: false,
+  lacksHeadroom: false,
   isCritical: false,
+  isDepleted: false,
+  isDiskDepleted: false,
   isExhausted: false,
   shortage: undefined,
 }

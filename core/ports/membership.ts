@@ -62,6 +62,12 @@ export interface MemberDescription {
   readonly load?: MemberLoad
   /** Describes the node's shortage of memory or disk, for operators; absent if there is none. */
   readonly health?: string | undefined
+  /** `Capacity.lacksHeadroom`. Releases up to 0.4.0 report neither this nor the next two fields. */
+  readonly lacksHeadroom?: boolean
+  /** `Capacity.isDiskDepleted`. */
+  readonly isDiskDepleted?: boolean
+  /** True if the member is `draining` because of a critical shortage, and will become `ready` again by itself (PROTOCOL 1.9). */
+  readonly isHandingOver?: boolean
   /** Describes how far a joining node has caught up on retained messages, for operators. */
   readonly progress?: string | undefined
   /** `DamageReport.summary` of the member's process. */

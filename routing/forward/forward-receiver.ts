@@ -37,7 +37,7 @@ export interface ReceiverComponents {
   readonly local: LocalRouter
   readonly packets: PlainPacketReader
   readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
-  readonly room: Pick<Capacity, 'isCritical'>
+  readonly room: Pick<Capacity, 'isDepleted'>
   readonly clock: Clock
   readonly timeline: Pick<Timeline, 'now'>
 }
@@ -148,7 +148,7 @@ export class ForwardReceiver {
 
   #lacksSpace({ publication, target }: ForwardedPublish, nowMs: number): boolean {
     const { room, local } = this.#components
-    if (!room.isCritical || (publication.expiresAtMs ?? Infinity) <= nowMs) return false
+    if (!room.isDepleted || (publication.expiresAtMs ?? Infinity) <= nowMs) return false
     return local.addsToBacklog(publication, target)
   }
 

@@ -2,7 +2,8 @@
  * Decides which members get a retained message at once, and sends it to the others in batches (PROTOCOL 10.7).
  *
  * Batches to a member form a *stream*, which is open while this node's clients publish retained messages frequently. Invariant: a message
- * is deferred only while the member knows that the stream is open, and its stamp is later than the time in the stream's last batch.
+ * is deferred only while the member knows that the stream is open, and its stamp is later than the time in the stream's last batch. The
+ * exception is a member that is both full and lagging, which a forward would reach even later.
  */
 import { wallMsOf } from '../../core/hybrid-clock.ts'
 import type { NodeId } from '../../core/ids.ts'
@@ -134,8 +135,15 @@ export class BatchSender {
     const nowMs = clock.now()
     const immediate = [...interested]
     let deferred: Deferred | undefined
-    for (const { nodeId, standIn } of this.#peers) {
+    for (const { nodeId, standIn, health } of this.#peers) {
       if (interested.includes(nodeId)) continue
+      const bypass = health === undefined ? undefined : this.#bypassOf(nodeId)
+      if (bypass !== undefined) {
+        this.#use(bypass, nowMs)
+        this.#add(bypass, (deferred ??= this.#deferred(entry)))
+        if (bypass.state === 'closed') this.#send(bypass)
+        continue
+      }
       const isBackup = nodeId === backup || nodeId === lastBackup
       const isNeeded = isForAll || isBackup || holders.includes(nodeId) || standIn !== undefined
       const stream = isNeeded ? undefined : this.#streams.get(nodeId)
@@ -168,6 +176,14 @@ export class BatchSender {
     this.#components.replica.hybridClock.follow(time)
     for (const listener of batch.onAcknowledged) listener()
     return true
+  }
+
+  /** Returns the stream to a full member whose forwards are held up. Through its outbox, publishers would eventually wait for it. */
+  #bypassOf(nodeId: NodeId): Stream | undefined {
+    const stream = this.#streams.get(nodeId)
+    return stream === undefined || isFull(stream) || this.#components.isResponsive(nodeId)
+      ? undefined
+      : stream
   }
 
   /** Returns the second backup, or `first` if one is enough; undefined if a second one is needed and none is available. */

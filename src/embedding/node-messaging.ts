@@ -38,7 +38,7 @@ export class NodeMessaging implements Messaging {
     this.#ports = {
       ...ports,
       accept: stream => sessions.accept(stream),
-      isDraining: () => sessions.isDraining,
+      isDraining: () => sessions.drainsInProcess,
       releasePublishers: clientId => {
         const session = sessions.sessions.get(clientId)
         if (session !== undefined) slow.timeOut(session)

@@ -98,9 +98,9 @@ export class MqttBroker {
       ...shared,
       ingress,
       phase: () => {
-        const { takesConnects, isDraining, connectionCount } = this.sessions
+        const { takesConnects, drainsInProcess, connectionCount } = this.sessions
         if (!takesConnects) return 'starting'
-        return isDraining && connectionCount === 0 ? 'drained' : 'serving'
+        return drainsInProcess && connectionCount === 0 ? 'drained' : 'serving'
       },
     })
     if (options.presenceEvents === true)

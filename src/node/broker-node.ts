@@ -163,6 +163,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#metrics = [
       ...nodeMetrics(parts, () => this.unlinked.length),
       ...copyMetrics,
+      this.control.handover.metric,
       ...damageMetrics(ports.integrity.report),
       ...ports.portMetrics,
     ]
@@ -433,7 +434,7 @@ export class BrokerNode implements NodeStatusSource {
     // The transport is told last: routing must know a new peer, and treat its interest as unknown, before a link to that peer comes up.
     this.forwarder.setMembers(peers)
     this.mqtt.sessions.tails.setMembers(
-      peers.map(({ nodeId }) => nodeId),
+      peers,
       members.map(({ incarnation }) => incarnation),
     )
     this.retainedBatches.setMembers(this.coordinator.members)
@@ -479,6 +480,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#phase = 'serving'
     this.retainedSync.serve()
     void this.#ports.restartNotice?.withdraw()
+    if (this.#options.standIn === undefined) this.control.handover.start()
     if (this.#options.standIn === undefined) this.coordinator.presence.describe({ state: 'ready' })
     // A promoted replica must not change the subscriptions that the failed node reported to linked clusters.
     if (this.#options.standIn === undefined) this.#links.start(this.mqtt)

@@ -21,17 +21,31 @@ export const QUERIES_PER_CHECK = 64
 const HEAP_FULL = 0.85
 const HEAP_RECOVERED = 0.75
 const HEAP_CRITICAL = 0.9
+const HEAP_DEPLETED = 0.925
 const HEAP_EXHAUSTED = 0.95
+/** The heap lacks headroom for this long after it was above `HEAP_RECOVERED`, so that each collection does not change the member record. */
+const HEAP_TIGHT_MS = 30_000
+/** A full heap is collected after this long, and then periodically: a node that has stopped taking work allocates too little to cause that. */
+const COLLECT_AFTER_MS = 1000
+const COLLECT_INTERVAL_MS = 10_000
+/** The periodic collections take at most this share of the time. */
+const COLLECT_TIME_SHARE = 0.02
 /** At or above this fraction of the heap, `canLoadReplica` forces a garbage collection to measure the live size. */
 const HEAP_PROMOTION_CHECK = 0.8
 /** While the heap is exhausted, growth by this fraction of the limit since the last forced collection justifies another one. */
 const HEAP_COLLECTIBLE = 0.02
 const HEAP_RESERVE_BYTES = 32 * 1024 * 1024
-/** The disk stops counting as full when this multiple of `freeBytesMin` is free. */
+/** The disk stops counting as full when this multiple of `freeBytesMin` is free. With less, it lacks headroom. */
 const DISK_RECOVERED = 1.25
-/** A shortage is critical below this fraction of the space that was free when it began. The rest is for draining and compaction. */
+/** It also stops counting as full once `freeBytesMin` has been free for this long, because a small disk may never have more. */
+const DISK_RECOVERED_MS = 20_000
+/** The disk has headroom again when this multiple of `freeBytesMin` is free. */
+const DISK_HEADROOM_REGAINED = 1.375
+/** A shortage is critical below this fraction of the space that was free when it began. */
 const DISK_CRITICAL = 0.75
-/** A shortage is always critical below this much free space, or half of `freeBytesMin` if that is less. */
+/** The reserve is depleted below this fraction, until the shortage is no longer critical. The rest is for draining and compaction. */
+const DISK_DEPLETED = 0.5
+/** A shortage is always critical, and the reserve depleted, below this much free space, or half of `freeBytesMin` if that is less. */
 const DISK_CRITICAL_BYTES = 32 * 1024 * 1024
 /** The disk is not checked again before it could be full at this write rate, for up to `DISK_PAUSE_MS_MAX`. */
 const DISK_BYTES_PER_MS = 4 * 1024 * 1024
@@ -51,14 +65,22 @@ export class ResourceMonitor implements Capacity {
   #queries = 0
   #isHeapFull = false
   #isHeapCritical = false
+  #isHeapDepleted = false
   #isExhausted = false
+  #heapTightUntilMs = -Infinity
+  /** When a heap that is still full is collected next. */
+  #collectAtMs = 0
   /** Fraction of the heap in use after the last collection that `#checkHeap` forced; 0 while the heap is not exhausted. */
   #collectedShare = 0
   /** A promoted replica did not fit. The data it loaded is garbage and must not make the heap count as full. */
   #hasReplicaGarbage = false
   #isDiskFull = false
-  /** The free space below which the current disk shortage is critical. */
-  #criticalBytes = 0
+  #isDiskTight = false
+  #isDiskCritical = false
+  #isDiskDepleted = false
+  /** The free space at the start of the current disk shortage. */
+  #reserveBytes = 0
+  #belowMinimumAtMs = -Infinity
   #diskCheckAtMs = 0
   #freeBytes: number | undefined
 
@@ -73,6 +95,7 @@ export class ResourceMonitor implements Capacity {
     this.#checkHeap()
     await this.#checkDisk()
     this.#timer = this.#components.clock.repeat(INTERVAL_MS, () => {
+      if (this.#isHeapFull && this.#components.clock.now() >= this.#collectAtMs) this.#collectGarbage()
       this.#checkHeap()
       if (this.#components.clock.now() >= this.#diskCheckAtMs) void this.#checkDisk()
     })
@@ -88,7 +111,19 @@ export class ResourceMonitor implements Capacity {
   }
 
   get isCritical(): boolean {
-    return this.#isHeapCritical || (this.#isDiskFull && (this.#freeBytes ?? 0) < this.#criticalBytes)
+    return this.#isHeapCritical || this.#isDiskCritical
+  }
+
+  get isDepleted(): boolean {
+    return this.#isHeapDepleted || this.#isDiskDepleted
+  }
+
+  get isDiskDepleted(): boolean {
+    return this.#isDiskDepleted
+  }
+
+  get lacksHeadroom(): boolean {
+    return this.#isDiskTight || this.#components.clock.now() < this.#heapTightUntilMs
   }
 
   noteStored(): void {
@@ -144,17 +179,28 @@ export class ResourceMonitor implements Capacity {
     const isWorthIt = share >= HEAP_EXHAUSTED && share >= this.#collectedShare + HEAP_COLLECTIBLE
     if (isWorthIt || (this.#hasReplicaGarbage && share >= HEAP_FULL)) {
       this.#hasReplicaGarbage = false
-      this.#components.resources.collectGarbage()
+      this.#collectGarbage()
       share = this.#collectedShare = this.#heapShare()
     }
+    const nowMs = this.#components.clock.now()
+    if (share >= HEAP_RECOVERED) this.#heapTightUntilMs = nowMs + HEAP_TIGHT_MS
     this.#isHeapCritical = share >= HEAP_CRITICAL
+    this.#isHeapDepleted = share >= HEAP_DEPLETED
     this.#isExhausted = share >= HEAP_EXHAUSTED
     if (!this.#isExhausted) this.#collectedShare = 0
     const isFull = share >= (this.#isHeapFull ? HEAP_RECOVERED : HEAP_FULL)
     if (isFull !== this.#isHeapFull) {
       this.#isHeapFull = isFull
+      this.#collectAtMs = Math.max(this.#collectAtMs, nowMs + COLLECT_AFTER_MS)
       this.#logChange()
     }
+  }
+
+  #collectGarbage(): void {
+    const { clock, resources } = this.#components
+    const startMs = clock.now()
+    resources.collectGarbage()
+    this.#collectAtMs = startMs + Math.max(COLLECT_INTERVAL_MS, (clock.now() - startMs) / COLLECT_TIME_SHARE)
   }
 
   #heapShare(): number {
@@ -163,16 +209,27 @@ export class ResourceMonitor implements Capacity {
   }
 
   async #checkDisk(): Promise<void> {
-    this.#freeBytes = await this.#components.resources.freeDiskBytes()
-    if (this.#freeBytes === undefined) return
-    const pauseMs = Math.min(DISK_PAUSE_MS_MAX, (this.#freeBytes - this.#freeBytesMin) / DISK_BYTES_PER_MS)
-    this.#diskCheckAtMs = this.#components.clock.now() + pauseMs
-    const isFull = this.#freeBytes < this.#freeBytesMin * (this.#isDiskFull ? DISK_RECOVERED : 1)
-    if (isFull === this.#isDiskFull) return
-    this.#isDiskFull = isFull
-    const floorBytes = Math.min(DISK_CRITICAL_BYTES, this.#freeBytesMin / 2)
-    this.#criticalBytes = Math.max(floorBytes, this.#freeBytes * DISK_CRITICAL)
-    this.#logChange()
+    this.#diskCheckAtMs = Infinity // on a hung disk, each further call would block another thread
+    const freeBytes = await this.#components.resources.freeDiskBytes()
+    this.#diskCheckAtMs = 0
+    if (freeBytes === undefined) return
+    this.#freeBytes = freeBytes
+    const nowMs = this.#components.clock.now()
+    const bytesMin = this.#freeBytesMin
+    const recoveredBytes = bytesMin * DISK_RECOVERED
+    this.#diskCheckAtMs =
+      nowMs + Math.min(DISK_PAUSE_MS_MAX, (freeBytes - recoveredBytes) / DISK_BYTES_PER_MS)
+    this.#isDiskTight = freeBytes < (this.#isDiskTight ? bytesMin * DISK_HEADROOM_REGAINED : recoveredBytes)
+    if (freeBytes < bytesMin) this.#belowMinimumAtMs = nowMs
+    else if (freeBytes >= recoveredBytes) this.#belowMinimumAtMs = -Infinity
+    const wasFull = this.#isDiskFull
+    this.#isDiskFull = nowMs - this.#belowMinimumAtMs < DISK_RECOVERED_MS
+    if (!wasFull) this.#reserveBytes = freeBytes
+    const floorBytes = Math.min(DISK_CRITICAL_BYTES, bytesMin / 2)
+    const isBelow = (share: number): boolean => freeBytes < Math.max(floorBytes, this.#reserveBytes * share)
+    this.#isDiskCritical = isBelow(DISK_CRITICAL)
+    this.#isDiskDepleted = isBelow(this.#isDiskDepleted ? DISK_CRITICAL : DISK_DEPLETED)
+    if (this.#isDiskFull !== wasFull) this.#logChange()
   }
 
   #logChange(): void {

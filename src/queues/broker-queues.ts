@@ -216,6 +216,8 @@ export class BrokerQueues implements QueueControl, Feature {
       mqtt,
     )
     const balancer = new PartitionBalancer({
+      hasHeadroom: id =>
+        coordinator.members.some(member => member.nodeId === id && member.lacksHeadroom !== true),
       ...{ nodeId, clock, ...this.#ports.growth },
       queues: () => this.records.all(),
       candidates: () => this.#candidates(),

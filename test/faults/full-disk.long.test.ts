@@ -100,10 +100,10 @@ describe('three nodes with workers under load', function () {
     await untilCounted('mqtt_publishes_no_space')
     await progress(others)
     let free = await lab.fillDisk(FULL, 12 * MIB)
-    await untilCounted('forward_deferred')
+    await lab.until('the handover', () => lab.output.includes('storage.handover-started'), WAIT_MS)
     await progress(others)
     const draining = offline[0]!
-    await connect(draining, FULL)
+    await connect(draining, others[0]!)
     await lab.until('a backlog drains', () => draining.deliveries.length > 1000, WAIT_MS)
     draining.drop()
     await free()

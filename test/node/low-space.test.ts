@@ -11,13 +11,14 @@ const QUEUE = { maxBytes: 2 ** 30, inflightMax: 10, answerMs: 4000, attemptsMax:
 /** Longer than `routing.acceptTimeoutMs`, and than the interval at which a node reports a shortage. */
 const SETTLE_MS = 6000
 
-describe('a cluster with a node that is low on space', function () {
+describe('a cluster with a node that is low on space and cannot hand its sessions over', function () {
   this.timeout(120_000)
   let world: ClusterWorld
   let publisher: SimClient
 
   async function start(options: Partial<WorldOptions> = {}, copies = 1): Promise<void> {
     world = await ClusterWorld.start(copies, options)
+    for (const { nodeId } of world.nodes) world.capacityOf(nodeId).level = 'tight'
     publisher = await world.connect('p', 'node-0')
   }
 
@@ -62,10 +63,10 @@ describe('a cluster with a node that is low on space', function () {
     it(`leaves forwards for ${filter} in the outbox of the sender until there is space`, async () => {
       await start()
       const device = await offline('node-1', filter)
-      world.capacityOf('node-1').level = 'critical'
+      world.capacityOf('node-1').level = 'depleted'
       await publishTwo()
       assert.deepEqual([outcomes(), queuedOn('node-1')], [['ok', 'ok'], 0])
-      world.capacityOf('node-1').level = 'ample'
+      world.capacityOf('node-1').level = 'tight'
       await publishTwo()
       assert.equal(queuedOn('node-1'), 4)
       device.connect()
@@ -99,7 +100,7 @@ describe('a cluster with a node that is low on space', function () {
     it(`delivers the waiting forwards during the shortage once their subscriber connects to ${nodeId}`, async () => {
       await start()
       const device = await offline('node-1')
-      world.capacityOf('node-1').level = 'critical'
+      world.capacityOf('node-1').level = 'depleted'
       await publishTwo()
       device.connect(nodeId)
       await settle()
@@ -110,12 +111,12 @@ describe('a cluster with a node that is low on space', function () {
     it(`keeps the waiting forwards when ${nodeId} crashes`, async () => {
       await start()
       const device = await offline('node-1')
-      world.capacityOf('node-1').level = 'critical'
+      world.capacityOf('node-1').level = 'depleted'
       await publishTwo()
       world.node(nodeId).crash('killed')
       world.node(nodeId).boot()
       await settle()
-      world.capacityOf('node-1').level = 'ample'
+      world.capacityOf('node-1').level = 'tight'
       device.connect()
       await settle()
       assert.deepEqual(received(), [1, 2])
@@ -124,7 +125,7 @@ describe('a cluster with a node that is low on space', function () {
   it('counts the wait towards the expiry of a message', async () => {
     await start()
     const device = await offline('node-1')
-    world.capacityOf('node-1').level = 'critical'
+    world.capacityOf('node-1').level = 'depleted'
     for (const expirySeconds of [3, 60]) publisher.publish('a', 1, { expirySeconds })
     await settle()
     device.connect()
@@ -136,7 +137,7 @@ describe('a cluster with a node that is low on space', function () {
     await start()
     await offline('node-0', '$share/group/a')
     await offline('node-1', '$share/group/a', 'other')
-    world.capacityOf('node-0').level = 'critical'
+    world.capacityOf('node-0').level = 'depleted'
     await publishTwo()
     assert.deepEqual([outcomes(), queuedOn('node-1')], [['ok', 'ok'], 2])
   })
@@ -153,12 +154,12 @@ describe('a cluster with a node that is low on space', function () {
       const other = nodeIds.find(nodeId => nodeId !== owner)!
       const local = await world.connect('local', owner)
       const remote = await world.connect('remote', other)
-      world.capacityOf(owner).level = 'critical'
+      world.capacityOf(owner).level = 'depleted'
       for (const client of [local, remote]) client.publish(topic, 1)
       await world.subscribe('worker', other, `$queue/${name}/#`)
       await settle()
       assert.deepEqual([outcomes(), received('worker').length], [['ok', 'ok', 'refused', 'ok'], 2])
-      world.capacityOf(owner).level = 'ample'
+      world.capacityOf(owner).level = 'tight'
       await settle()
       assert.match(world.receivedBy('worker').slice(2).join(), /^remote\D1$/)
     })
@@ -168,18 +169,18 @@ describe('a cluster with a node that is low on space', function () {
     const device = await offline('node-1')
     await offline('node-1', 'b', 'blocker')
     // The messages for the device wait behind those for the blocker, so they reach node-1 after the session has left.
-    world.capacityOf('node-1').level = 'critical'
+    world.capacityOf('node-1').level = 'depleted'
     await publishTwo('b')
     await publishTwo()
     device.connect('node-2')
     await world.clock.advance(500)
     device.disconnect()
     await world.clock.advance(100)
-    world.capacityOf('node-2').level = 'critical'
-    world.capacityOf('node-1').level = 'ample'
+    world.capacityOf('node-2').level = 'depleted'
+    world.capacityOf('node-1').level = 'tight'
     await settle()
     assert.equal(queuedOn('node-2'), 0)
-    world.capacityOf('node-2').level = 'ample'
+    world.capacityOf('node-2').level = 'tight'
     await settle()
     assert.equal(queuedOn('node-2'), 2)
     device.connect('node-2')
@@ -194,7 +195,7 @@ describe('a cluster with a node that is low on space', function () {
     assert.notEqual(host, 'node-0')
     world.node('node-1').shouldRestart = false
     world.node('node-1').crash('killed')
-    world.capacityOf(host).level = 'critical'
+    world.capacityOf(host).level = 'depleted'
     await publishTwo()
     await world.clock.advance(40_000)
     device.connect('node-0')
@@ -211,6 +212,38 @@ describe('a cluster with a node that is low on space', function () {
       await world.clock.advance(2 * SETTLE_MS)
       assert.deepEqual(replica(), ['node-2', undefined])
     }
+  })
+
+  it('stops replicating to the only host while its disk is depleted, unless the node itself is full', async () => {
+    await start({ nodes: 2 }, 2)
+    const hosts: unknown[] = []
+    for (const [own, host] of [
+      ['low', 'depleted'],
+      ['tight', 'depleted'],
+      ['tight', 'low'],
+    ] as const) {
+      world.capacityOf('node-0').level = own
+      await settle()
+      world.capacityOf('node-1').level = host
+      await settle()
+      hosts.push(broker('node-0').copy?.at)
+    }
+    assert.deepEqual(hosts, ['node-1', undefined, 'node-1'])
+  })
+
+  it('acknowledges retained messages without a subscriber on the node, which stores them once it has space', async () => {
+    await start()
+    await offline('node-1')
+    world.capacityOf('node-1').level = 'depleted'
+    await publishTwo()
+    for (const topic of ['r/1', 'r/2', 'r/3']) publisher.publish(topic, 1, { retain: true })
+    await settle()
+    assert.deepEqual(new Set(outcomes()), new Set(['ok']))
+    assert.equal(broker('node-0').forwarder.peers.byId.get('node-1')!.queue.count, 2)
+    world.capacityOf('node-1').level = 'tight'
+    await world.clock.advance(2 * SETTLE_MS)
+    await world.subscribe('reader', 'node-1', 'r/#')
+    assert.deepEqual(received('reader').sort(), [3, 4, 5])
   })
 
   it('refuses a message from the admin API', async () => {
@@ -250,7 +283,7 @@ describe('a cluster with a node that is low on space', function () {
     })
     await settle()
     assert.deepEqual([received('worker'), received('inspector')], [[1, 2], []])
-    for (const { nodeId } of world.nodes) world.capacityOf(nodeId).level = 'ample'
+    for (const { nodeId } of world.nodes) world.capacityOf(nodeId).level = 'tight'
     await settle()
     assert.deepEqual(received('inspector'), [1, 2])
   })

@@ -98,6 +98,34 @@ describe('ResourceMonitor', () => {
     assert.deepEqual(states, [false, true, false, false, true, false, false, true])
   })
 
+  it('loses its headroom before it is full, and is depleted from half of its reserve until it is no longer critical', async () => {
+    const levels: number[] = []
+    for (freeMib of [130, 120, 80, 50, 39, 50, 70, 130, 140]) {
+      await clock.advance(250)
+      levels.push([room.lacksHeadroom, room.isFull, room.isCritical, room.isDepleted].filter(Boolean).length)
+    }
+    assert.deepEqual(levels, [0, 1, 2, 3, 4, 4, 2, 1, 0])
+  })
+
+  it('recovers on a disk that never has much more than storage.freeBytesMin', async () => {
+    freeMib = 99
+    await clock.advance(250)
+    freeMib = 110
+    await clock.advance(21_000)
+    assert.equal(room.isFull, false)
+  })
+
+  it('collects a full heap, so that an idle node recovers', async () => {
+    heapMib = 910
+    await clock.advance(5000)
+    assert.deepEqual([room.isCritical, collections], [true, 1])
+    garbageMib = 800
+    await clock.advance(10_000)
+    assert.deepEqual([room.isFull, room.lacksHeadroom], [false, true])
+    await clock.advance(30_000)
+    assert.deepEqual([room.lacksHeadroom, collections], [false, 2])
+  })
+
   it('keeps its state when free disk space cannot be read', async () => {
     freeMib = 10
     await clock.advance(250)

@@ -575,7 +575,7 @@ export class MigrationCluster {
       const addresses = others.map(other => this.#address(other))
       node.forwarder.setMembers(addresses)
       node.broker.sessions.tails.setMembers(
-        addresses.map(({ nodeId }) => nodeId),
+        addresses.map(({ nodeId }) => ({ nodeId, state: 'ready' })),
         [node, ...others].map(({ incarnation }) => incarnation),
       )
       node.transport.setMembers(

@@ -35,7 +35,8 @@ describe("a tenant that takes a deleted tenant's name", function () {
 
   /** Makes the node defer all forwards, so that they stay in the senders' outboxes. */
   async function fill(nodeId: string): Promise<void> {
-    world.capacityOf(nodeId).level = 'critical'
+    for (const node of world.nodes) world.capacityOf(node.nodeId).level = 'tight'
+    world.capacityOf(nodeId).level = 'depleted'
     await world.clock.advance(2000)
   }
 

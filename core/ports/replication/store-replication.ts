@@ -46,7 +46,7 @@ export interface StoreReplication {
   restore(): Promise<void>
   /** Makes commits wait for every replica that the ledger may name. Call once, before links come up. */
   begin(incarnation: Incarnation, ledger: ReplicaLedger, timeline: { now(): number }): void
-  /** Sets the host of each of the `replicaCount` replicas. A replica stays on its former host until the new one has caught up. */
+  /** Sets the host of each of the `replicaCount` replicas. A replica stays on its former host until the new one, if any, has caught up. */
   replicateTo(hosts: readonly (NodeId | undefined)[]): void
   /** While set, commits require an in-sync replica even without `isRequired`. */
   requireReplica(isRequired: boolean): void

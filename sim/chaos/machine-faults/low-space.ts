@@ -14,7 +14,7 @@ export const lowSpace: MachineFault = {
     capacity.hadShortage = true
     const worsening = world.clock.schedule(
       (random.fraction() * durationMs) / 2,
-      () => (capacity.level = 'critical'),
+      () => (capacity.level = 'depleted'),
     )
     return () => {
       worsening.cancel()

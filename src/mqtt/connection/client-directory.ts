@@ -146,18 +146,21 @@ export class ClientDirectory {
     return undefined
   }
 
-  /** While draining, every CONNECT is refused. MQTT 5 network clients are redirected if `serverReference` is set. */
-  setDraining(isDraining: boolean): void {
+  /** While draining, CONNECTs are refused. MQTT 5 network clients are redirected if `serverReference` is set. */
+  setDraining(isDraining: boolean, keepsInProcess = false): void {
     this.#registry.isDraining = isDraining
+    this.#registry.drainsInProcess = isDraining && !keepsInProcess
   }
 
   /**
    * Disconnects up to `count` clients and returns their ids. Sessions are treated as after a lost connection.
-   * In-process clients cannot move to another node: a rebalance skips them, and a drain disconnects them last.
+   * In-process clients cannot move to another node: a rebalance and a handover skip them, and other drains disconnect them last.
    */
   dismiss(count: number, cause: 'drain' | 'rebalance' = 'drain'): readonly ClientId[] {
     const dismissed = this.#dismiss(count, cause, false)
-    return dismissed.length === 0 && cause === 'drain' ? this.#dismiss(count, cause, true) : dismissed
+    return dismissed.length === 0 && this.#registry.drainsInProcess
+      ? this.#dismiss(count, cause, true)
+      : dismissed
   }
 
   #dismiss(count: number, cause: 'drain' | 'rebalance', includesInProcess: boolean): readonly ClientId[] {

@@ -28,8 +28,10 @@ export interface ConnectionServices extends MqttServices {
 export interface SessionsForConnections {
   /** False until the node has joined, synchronized with its peers and found its configured queues. CONNECTs wait until then. */
   readonly takesConnects: boolean
-  /** True while the node drains, and so refuses every CONNECT. */
+  /** True while the node drains, and so refuses network clients. */
   readonly isDraining: boolean
+  /** True if the drain refuses in-process clients too. */
+  readonly drainsInProcess: boolean
   readonly establisher: {
     /** Finds, claims and attaches the session for a CONNECT, and sends CONNACK, possibly asynchronously. */
     connect(request: ConnectRequest): void

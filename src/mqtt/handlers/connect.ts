@@ -86,7 +86,7 @@ export function handleConnect(
   const request = connectRequest(connection, packet)
   connection.clientId = request.clientId
   if (connection.stream.isInProcess === true) {
-    if (services.sessions.isDraining) return refuse(reason.serverUnavailable, 'the node is draining')
+    if (services.sessions.drainsInProcess) return refuse(reason.serverUnavailable, 'the node is draining')
     connection.grant = { rules: 'any' }
     return connect(request)
   }

@@ -36,6 +36,10 @@ export class SessionArrival {
   readonly senders = new Set<NodeId>()
   /** True while `ArrivalWaits` checks periodically whether the wait for tails must end. */
   isWaitLimited = false
+  /** The timer of the next such check. */
+  waitCheck: Timer | undefined
+  /** True if this node has deferred a tail for lack of space since the last check. The previous owner is then not late. */
+  wasTailDeferred = false
   /** Starts the timeout of a wait in which new messages are held for a node's pending forwards to a previous owner. */
   readonly onHeld: () => void
   readonly #budget: IdBudget
@@ -106,6 +110,7 @@ export class SessionArrival {
   }
 
   cancelTimers(): void {
+    this.waitCheck?.cancel()
     for (const timer of this.#timers.splice(0)) timer.cancel()
   }
 

@@ -90,6 +90,9 @@ export class ArrivalWaits {
     let backlogPosition = awaitedBacklogPosition(session.tails)
     let waitedMs = 0
     let absentMs = 0
+    const scheduleCheck = (): void => {
+      if (!this.#isStopped) arrival.waitCheck = this.#services.clock.schedule(CHECK_INTERVAL_MS, check)
+    }
     const check = (): void => {
       const awaited = session.tails.filter(session.waitsForTails ? awaitsPendingForwards : isAwaited)
       if (awaited.length === 0) {
@@ -99,16 +102,17 @@ export class ArrivalWaits {
       const before = backlogPosition
       backlogPosition = awaitedBacklogPosition(session.tails)
       const isBacklogArriving = backlogPosition !== undefined && backlogPosition !== before
-      waitedMs = isBacklogArriving ? 0 : waitedMs + CHECK_INTERVAL_MS
+      waitedMs = isBacklogArriving || arrival.wasTailDeferred ? 0 : waitedMs + CHECK_INTERVAL_MS
+      arrival.wasTailDeferred = false
       const absent = awaited.filter(mark => !this.#hasLiveHolder(mark))
       absentMs = absent.length === 0 ? 0 : absentMs + CHECK_INTERVAL_MS
       const grace = session.waitsForTails ? ORDERED_QUEUE_GRACE : GRACE
       if (waitedMs >= (session.canHoldMore ? limits.tailWaitMs : grace.fullMs))
         this.#abandonWait(session, awaited)
       else if (absentMs >= grace.absentMs) this.#abandonWait(session, absent)
-      this.#after(CHECK_INTERVAL_MS, arrival, check)
+      scheduleCheck()
     }
-    this.#after(CHECK_INTERVAL_MS, arrival, check)
+    scheduleCheck()
   }
 
   /** True if the previous owner is a member, and so is one of the nodes whose pending forwards it awaits, if there are any. */

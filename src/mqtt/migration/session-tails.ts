@@ -6,6 +6,8 @@
  * on disk once the journal has committed, unless it was dropped (duplicate, unsubscribed, or queue full).
  */
 import type { ClientId, Incarnation, NodeId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Member } from '../../../core/ports/membership.ts'
 import type { QueuedRecord, StagedOrigin, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import type { ArrivingTails, TailAnswer, TailFrame } from '../../../core/ports/session-ownership.ts'
 import type { MessageId } from '../../../core/publication.ts'
@@ -31,10 +33,13 @@ interface TailComponents {
   readonly commits: CommitWaiters
 }
 
+type Peer = Pick<Member, 'nodeId' | 'state' | 'isHandingOver'>
+
 export class SessionTails implements ArrivingTails {
   readonly #services: Pick<MqttServices, 'journal' | 'room'>
   readonly #components: TailComponents
   #liveIncarnations: ReadonlySet<Incarnation> = new Set()
+  #peers: ReadonlyMap<NodeId, Peer> = new Map()
 
   constructor(services: Pick<MqttServices, 'journal' | 'room'>, components: TailComponents) {
     this.#services = services
@@ -46,7 +51,9 @@ export class SessionTails implements ArrivingTails {
    * direct messages from all senders, because those forwards may migrate with their publishers and reach that owner through any node.
    * `liveIncarnations` includes this node's own.
    */
-  setMembers(members: readonly NodeId[], liveIncarnations: readonly Incarnation[]): void {
+  setMembers(peers: readonly Peer[], liveIncarnations: readonly Incarnation[]): void {
+    this.#peers = new Map(peers.map(peer => [peer.nodeId, peer]))
+    const members = [...this.#peers.keys()]
     this.#liveIncarnations = new Set(liveIncarnations)
     const { waits } = this.#components
     const before = waits.peers ?? new Set(members)
@@ -73,9 +80,12 @@ export class SessionTails implements ArrivingTails {
     const mark = session && markOf(session.tails, from)
     if (session === undefined || mark === undefined) return 'gone'
     if (session.departure !== undefined) return 'later'
-    if (entries.length > 0 && this.#lacksSpace(session)) return 'later'
     const isRouted = session.arrival?.isRouted ?? true
     if (session.arrival !== undefined) waits.awaitRoutes(session, session.arrival)
+    if (entries.length > 0 && this.#lacksSpace(session, mark)) {
+      if (session.arrival !== undefined) session.arrival.wasTailDeferred = true
+      return 'later'
+    }
     const kept = this.#follow(session, mark, entries)
     if (end === 'caught-up') this.#caughtUp(session, kept, unflushed)
     else if (end === 'complete') this.#end(session, kept, floors)
@@ -91,14 +101,22 @@ export class SessionTails implements ArrivingTails {
   }
 
   async adopt(clientId: ClientId, expiryIntervalSeconds: number, offeredBy: NodeId): Promise<boolean> {
-    if (this.#services.room.isFull) return false
+    const { room } = this.#services
+    if (room.isFull || (room.lacksHeadroom && this.#peers.get(offeredBy)?.isHandingOver === true))
+      return false
     return this.#components.establisher.claimUnattended(clientId, expiryIntervalSeconds, offeredBy)
   }
 
-  /** True if a tail must stay on the previous owner. A durable queue takes one frame whenever its consumers have emptied it. */
-  #lacksSpace(session: Session): boolean {
-    if (!this.#services.room.isCritical) return false
-    return session.isClient ? !session.isConnected : session.queuedCount > 0
+  /** True if a tail must stay on the previous owner. A durable queue takes one frame whenever its consumers have received the previous one. */
+  #lacksSpace(session: Session, mark: TailMark): boolean {
+    const { room } = this.#services
+    if (!room.lacksHeadroom) return false
+    // Only an owner that is about to stop may use up this node's space with a long queue.
+    const owner = this.#peers.get(mark.from)
+    const isStaying = owner?.state === 'ready' || owner?.isHandingOver === true
+    if (!room.isCritical && !(isStaying && session.queue.byteCount >= limits.tailFrameBytes)) return false
+    if (session.isClient) return !session.isConnected
+    return session.queue.firstFrom(0) < mark.position
   }
 
   /** Merges a tail's messages into the session's queue. Returns `mark`, advanced to the next position expected from `mark.from`. */

@@ -64,7 +64,7 @@ export class TailMerger {
         this.left.push(entry)
       // A will that was queued before the migration is already among the session's recorded wills.
       else if (wanted !== 'ordinary' || session.recordWill(publication))
-        session.addTail({ ...entry, position: position + this.#shift }, this.#gap)
+        session.addTail({ ...entry, position: position + this.#shift }, this.#gap, wanted === 'queued')
       // A message with RETAIN needs no record: the index has it by the time that retained messages are sent.
       if (wanted === 'ordinary' && !publication.retain)
         session.client?.pendingRetained?.afterLive(publication)

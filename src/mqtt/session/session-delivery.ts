@@ -127,9 +127,16 @@ export abstract class SessionDelivery {
     return this.queuedCount < queueMessagesMax && byteCount + queuedBytes(publication) <= queueBytesMax
   }
 
-  /** False while the session is migrating away, because its messages then pass to the new owner. */
+  /** A session that is migrating away passes its messages to the new owner, so it has a backlog only if that owner falls behind. */
   addsToBacklog(_publication: Publication): boolean {
-    return this.attachedClient === undefined && this.departure === undefined
+    if (this.departure === undefined) return this.attachedClient === undefined
+    // The older messages do not count: they may stay for long, and the routes are withdrawn only once the last forwards are accepted.
+    const { nextPosition, restTo = 0 } = this.departure
+    const { queue } = this
+    const arrivedCount = queue.nextPosition - Math.max(nextPosition, restTo)
+    return (
+      queue.byteCount * Math.min(1, arrivedCount / Math.max(1, queue.size)) > limits.departureBacklogBytes
+    )
   }
 
   /** True if the queue is far enough below its limits for publishers under backpressure to resume. */
@@ -403,9 +410,11 @@ export abstract class SessionDelivery {
    * Adds a message forwarded by the previous owner, subject to the queue's limits and drop policy. If its position is taken or
    * delivery has passed it, it gets a later one. `gap` is the start of the range reserved for this tail (`gapFor`).
    */
-  addTail(record: QueuedRecord, gap = Infinity): void {
+  addTail(record: QueuedRecord, gap = Infinity, wasQueued = false): void {
     const queue = this.queue
-    if (!this.#makeRoom(queue, queuedBytes(record.publication))) return
+    // A durable queue accepts new messages without knowing the size of its older backlog, which they must not displace.
+    const isExempt = wasQueued && !this.isClient
+    if (!isExempt && !this.#makeRoom(queue, queuedBytes(record.publication))) return
     const place = this.#placeFor(record.position, gap) ?? queue.nextPosition
     this.insert(place === record.position ? record : { ...record, position: place })
   }

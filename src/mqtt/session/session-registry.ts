@@ -57,8 +57,10 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   readonly #sweepTimer: Timer
   readonly #watch: ConnectionWatch
   readonly #reauthorization: Reauthorization
-  /** While true, CONNECTs are refused. MQTT 5 network clients are redirected if `serverReference` is set. */
+  /** While true, network clients are refused. MQTT 5 clients are redirected if `serverReference` is set. */
   isDraining = false
+  /** True if the drain also applies to in-process clients and publishers, which cannot move to another node. */
+  drainsInProcess = false
   connectionCountMax = 0
   #isStopped = false
   #areConnectsDelayed = false

@@ -24,6 +24,9 @@ interface HeldSession {
   readonly departure?: { readonly isGiven?: true } | undefined
 }
 
+/** `request`: by an operator, a shutdown or a failover. `shortage`: by `ShortageHandover`; the process keeps running. */
+export type DrainCause = 'request' | 'shortage'
+
 export interface DrainableClients {
   readonly connectionCount: number
   readonly sessionCount: number
@@ -32,7 +35,7 @@ export interface DrainableClients {
   /** Iterates over the sessions. The iterator can be resumed later, and skips sessions that have left. */
   held(): Iterator<HeldSession, unknown>
   holds(clientId: ClientId): boolean
-  setDraining(isDraining: boolean): void
+  setDraining(isDraining: boolean, keepsInProcess?: boolean): void
   /** Disconnects up to `count` clients and returns their ids. */
   dismiss(count: number): readonly ClientId[]
 }
@@ -42,12 +45,12 @@ export interface DrainableMember {
   /** True once the node serves clients, until it begins to stop. */
   isServing(): boolean
   /** Reachable members that accept sessions, except for this node's other workers. */
-  targets(): readonly NodeId[]
+  targets(cause: DrainCause): readonly NodeId[]
   /** Offline nodes that may return. */
   absent(): readonly NodeId[]
   /** Failed nodes whose promoted replicas run here until their sessions have migrated. */
   promotedNodes(): readonly NodeId[]
-  setState(state: MemberState): void
+  setState(state: MemberState, isHandingOver: boolean): void
   resign(): void
   /** Makes the node a candidate for leadership again. */
   stand(): void
@@ -99,6 +102,7 @@ export class Drain {
   readonly #ports: DrainPorts
   readonly #onEnded: (() => void)[] = []
   #options: DrainOptions | undefined
+  #cause: DrainCause = 'request'
   #sinceMs: number | undefined
   #tick: Timer | undefined
   /** The fractional part of the last tick's allowance of clients to disconnect, carried over to the next tick. */
@@ -130,18 +134,25 @@ export class Drain {
     this.#ports = ports
   }
 
-  /** Starts a drain, or changes the options of the running one. */
-  start(options: DrainOptions): DrainAnswer {
+  get isHandover(): boolean {
+    return this.#cause === 'shortage'
+  }
+
+  /** Starts a drain, or changes the options and the cause of the running one. */
+  start(options: DrainOptions, cause: DrainCause = 'request'): DrainAnswer {
     const { clock, member, clients, logger } = this.#ports
     if (!member.isServing()) return { isStarted: false, refusal: 'not-serving' }
-    if (!options.isForced && member.targets().length === 0) return { isStarted: false, refusal: 'alone' }
+    if (!options.isForced && member.targets(cause).length === 0) return { isStarted: false, refusal: 'alone' }
     const isFirst = this.#options === undefined
     this.#options = options
+    if (isFirst || cause !== this.#cause) {
+      this.#cause = cause
+      clients.setDraining(true, this.isHandover)
+      member.setState('draining', this.isHandover)
+    }
     if (isFirst) {
       this.#sinceMs = clock.wallNow()
       this.#clientsAsked = this.#sessionsMoved = this.#offersRefused = 0
-      clients.setDraining(true)
-      member.setState('draining')
       member.resign()
       this.#pace = new DrainPace()
       this.#lastTickMs = clock.now()
@@ -163,7 +174,7 @@ export class Drain {
       const { clients, member, logger } = this.#ports
       this.stop()
       clients.setDraining(false)
-      member.setState('ready')
+      member.setState('ready', false)
       member.stand()
       logger.info('drain cancelled: accepting clients again', {
         event: 'drain.cancelled',
@@ -178,6 +189,7 @@ export class Drain {
     this.#tick?.cancel()
     this.#tick = undefined
     this.#options = undefined
+    this.#cause = 'request'
     this.#sinceMs = undefined
     this.#isDrained = false
     this.#confirmation = undefined
@@ -211,7 +223,7 @@ export class Drain {
 
   status(): DrainStatus {
     const { clients, member } = this.#ports
-    const targets = member.targets()
+    const targets = member.targets(this.#cause)
     return {
       state: this.#options === undefined ? 'idle' : this.#isDrained ? 'drained' : 'draining',
       sinceMs: this.#sinceMs,
@@ -250,7 +262,7 @@ export class Drain {
   #step(): void {
     const options = this.#options
     if (options === undefined) return
-    const targets = this.#ports.member.targets()
+    const targets = this.#ports.member.targets(this.#cause)
     if (targets.length > 0 || options.isForced) this.#dismiss(options.ratePerSecond)
     if (options.offlineSessions === 'keep') return this.#awaitClients()
     this.#adjustPace(options)
@@ -373,7 +385,7 @@ export class Drain {
       this.#retries.delete(clientId)
       this.#postpone(clientId)
       this.#checkDrained()
-      const targets = member.targets()
+      const targets = member.targets(this.#cause)
       if (targets.length > 0) this.#offerSome(targets)
       return
     }

@@ -11,6 +11,7 @@ import type { InterestExchange } from '../../../gossip/interest-exchange.ts'
 import type { ForwardQueueStatus } from '../../../routing/forward/forwarder-stats.ts'
 import type { ForwardPeers } from '../../../routing/forward/forward-peers.ts'
 import type { ClientId, NodeId } from '../../../core/ids.ts'
+import type { Capacity } from '../../../core/ports/capacity.ts'
 import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import { configuredIdOf, findConfigured, machineOf, type Member } from '../../../core/ports/membership.ts'
 import type { LeaderCensus, LocalSession } from '../../../core/ports/operator/node-control.ts'
@@ -41,7 +42,8 @@ import type {
   SwitchCheck,
 } from '../../../core/ports/subscription-mode.ts'
 import type { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
-import { Drain, type DrainPorts, type ForwardBacklog } from '../drain/drain.ts'
+import { Drain, type DrainCause, type DrainPorts, type ForwardBacklog } from '../drain/drain.ts'
+import { ShortageHandover, withHealthyNode } from '../drain/shortage-handover.ts'
 import {
   nodeOfMember,
   failedOverNodes,
@@ -63,6 +65,8 @@ export interface ControlContext extends Pick<DrainPorts, 'clock' | 'logger' | 's
   readonly nodeId: NodeId
   readonly cluster: string
   readonly random: Random
+  readonly room: Capacity
+  readonly storeRefusal: { readonly reason: string | undefined }
   readonly coordinationStore: CoordinationStore
   readonly transport: Pick<PeerTransport, 'isUp'>
   readonly coordinator: Coordinator
@@ -83,6 +87,7 @@ export interface ControlContext extends Pick<DrainPorts, 'clock' | 'logger' | 's
 export class BrokerControl implements NodeControl {
   readonly clients: ClientControl
   readonly rebalancing: MemberRebalancing
+  readonly handover: ShortageHandover
   readonly #drain: Drain
   #isPreparingDrain = false
   readonly #context: ControlContext
@@ -96,7 +101,7 @@ export class BrokerControl implements NodeControl {
     this.#keys = new CoordinationKeys(context.cluster)
     this.#listings = new SessionListings(context.clients, context.random)
     this.#sorter = new SessionSorter(context.clients, context.clock)
-    const { coordinator, transport, nodeId } = context
+    const { coordinator } = context
     this.#drain = new Drain({
       ...context,
       ownership: coordinator.ownership,
@@ -108,33 +113,22 @@ export class BrokerControl implements NodeControl {
         }),
       member: {
         isServing: () => context.isServing(),
-        // Exclude this machine's other workers, which stop together with this one. A promoted replica has no such
-        // workers.
-        targets: () => {
-          const self = this.#member(nodeId)
-          const machine = self === undefined ? nodeId : machineOf(self)
-          const ready = coordinator.members
-            .filter(
-              member =>
-                (machineOf(member) !== machine || self?.standIn !== undefined) &&
-                member.standIn === undefined &&
-                member.state === 'ready' &&
-                transport.isUp(member.nodeId),
-            )
-            .map(member => member.nodeId)
-          const avoided = context.avoidedTargets?.() ?? []
-          const preferred = ready.filter(target => !avoided.includes(target))
-          return preferred.length > 0 ? preferred : ready
-        },
+        targets: cause => this.#drainTargets(cause),
         absent: () => coordinator.absentNodes,
         promotedNodes: () => context.promotedReplicas?.nodes ?? [],
-        setState: state => {
+        setState: (state, isHandingOver) => {
           context.interest.setDraining(state === 'draining')
-          coordinator.presence.describe({ state })
+          coordinator.presence.describe({ state, isHandingOver })
         },
         resign: () => coordinator.leadership.resign(),
         stand: () => coordinator.leadership.stand(),
       },
+    })
+    this.handover = new ShortageHandover({
+      ...context,
+      drain: this.#drain,
+      targets: () => this.#drainTargets('shortage'),
+      describe: change => coordinator.presence.describe(change),
     })
     this.rebalancing = new MemberRebalancing({
       ...context,
@@ -146,7 +140,38 @@ export class BrokerControl implements NodeControl {
     coordinator.ownership.transfer.onRequested = clientId => this.#drain.noteRequest(clientId)
   }
 
+  #drainTargets(cause: DrainCause): readonly NodeId[] {
+    const { coordinator, transport, nodeId, storeRefusal } = this.#context
+    const self = this.#member(nodeId)
+    const machine = self === undefined ? nodeId : machineOf(self)
+    // Exclude this machine's other workers, which share its disk and stop together with this one. A promoted replica has no such workers.
+    const ready = coordinator.members
+      .filter(
+        member =>
+          (machineOf(member) !== machine || self?.standIn !== undefined) &&
+          member.standIn === undefined &&
+          member.state === 'ready' &&
+          transport.isUp(member.nodeId),
+      )
+      .map(member => member.nodeId)
+    const avoided = this.#context.avoidedTargets?.() ?? []
+    const preferred = ready.filter(target => !avoided.includes(target))
+    if (cause === 'request') return preferred.length > 0 ? preferred : ready
+    // Without the coordination store, a disconnected client could not claim its session on another node.
+    const canMigrate =
+      coordinator.mayAcknowledge() &&
+      !coordinator.presence.isOnPeerLeases &&
+      storeRefusal.reason === undefined
+    return canMigrate ? withHealthyNode(preferred, coordinator.members) : []
+  }
+
   readiness(): ReadinessCheck {
+    if (this.#drain.isHandover)
+      return {
+        name: 'drain',
+        ok: false,
+        detail: 'critical shortage: not accepting clients until there is space again',
+      }
     if (this.#isPreparingDrain) return { name: 'drain', ok: false, detail: 'preparing to disconnect clients' }
     const { state } = this.#drain.status()
     const detail = {
@@ -184,6 +209,7 @@ export class BrokerControl implements NodeControl {
 
   /** Ends any drain; called at shutdown. */
   stop(): void {
+    this.handover.stop()
     this.#drain.stop()
   }
 

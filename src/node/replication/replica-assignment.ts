@@ -77,7 +77,15 @@ export class ReplicaAssignment {
 
   choose({ self, candidates, turn, otherHost, isNeeded }: HostChoice): void {
     const takenMachine = otherHost && machineOf(otherHost)
-    const usable = this.#failed.without(candidates.filter(member => machineOf(member) !== takenMachine))
+    // A node that still accepts new data would fill a depleted host's disk completely, which stops that host.
+    const wouldOverflow = ({ isDiskDepleted }: Placed): boolean =>
+      isDiskDepleted === true && self.health === undefined && !isNeeded
+    const usable = this.#failed.without(
+      candidates.filter(member => machineOf(member) !== takenMachine && !wouldOverflow(member)),
+    )
+    this.#mustMove ||= candidates.some(
+      member => member.nodeId === this.#host?.nodeId && wouldOverflow(member),
+    )
     // A replica would use up the reserve of a host that is low on space, and might not be promotable there.
     const withSpace = usable.filter(({ health }) => health === undefined)
     const preferred = withSpace.length > 0 ? withSpace : usable

@@ -26,6 +26,7 @@ interface ReplicaCleanupContext extends LostReplicasContext {
 }
 
 const CHECK_INTERVAL_MS = 60_000
+const SHORTAGE_CHECK_INTERVAL_MS = 5000
 /** Grace period before deletion. A node that drains and stops is normally retired, but may restart soon and reuse its replica. */
 const DELETE_AFTER_MS = 600_000
 
@@ -34,16 +35,21 @@ export class ReplicaCleanup {
   /** When each replica was first found unneeded, by `Clock.now`. */
   readonly #sinceMs = new Map<NodeId, number>()
   readonly #checkTimer: Timer
+  readonly #shortageTimer: Timer
   #isChecking = false
 
   /** Call only after this node has joined the cluster. */
   constructor(context: ReplicaCleanupContext) {
     this.#context = context
     this.#checkTimer = context.clock.repeat(CHECK_INTERVAL_MS, () => void this.#check())
+    this.#shortageTimer = context.clock.repeat(SHORTAGE_CHECK_INTERVAL_MS, () => {
+      if (context.replication.held().some(({ nodeId }) => this.#isUrgent(nodeId))) void this.#check()
+    })
   }
 
   stop(): void {
     this.#checkTimer.cancel()
+    this.#shortageTimer.cancel()
   }
 
   /** Deletes the replicas that have been unneeded for the grace period. Never rejects. */
@@ -56,7 +62,8 @@ export class ReplicaCleanup {
       for (const nodeId of await places.list()) {
         const sinceMs = this.#sinceMs.get(nodeId) ?? clock.now()
         if (!this.#isUnneeded(nodeId)) this.#sinceMs.delete(nodeId)
-        else if (clock.now() - sinceMs < DELETE_AFTER_MS) this.#sinceMs.set(nodeId, sinceMs)
+        else if (clock.now() - sinceMs < DELETE_AFTER_MS && !this.#isUrgent(nodeId))
+          this.#sinceMs.set(nodeId, sinceMs)
         else await this.#delete(nodeId)
       }
     } catch (error) {
@@ -66,6 +73,14 @@ export class ReplicaCleanup {
       })
     }
     this.#isChecking = false
+  }
+
+  /** True if this node is full and `owner` has an in-sync replica elsewhere, so that no grace period applies. */
+  #isUrgent(owner: NodeId): boolean {
+    const { nodeId, coordinator } = this.#context
+    if (coordinator.members.find(member => member.nodeId === nodeId)?.health === undefined) return false
+    const copy = coordinator.members.find(member => member.nodeId === owner)?.copy
+    return copy !== undefined && copy.behindSinceMs === undefined && this.#isUnneeded(owner)
   }
 
   /** True if `owner` is retired, or is running and does not report this node as its replica host. */

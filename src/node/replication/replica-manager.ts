@@ -184,7 +184,8 @@ export class ReplicaManager {
 
   #choose(): void {
     const { replication } = this.#ports
-    const self = this.#self
+    const health = this.#members.find(({ nodeId }) => nodeId === this.#self.nodeId)?.health
+    const self = { ...this.#self, health }
     const able = this.#members.filter(
       member =>
         member.standIn === undefined &&

@@ -181,6 +181,15 @@ function withHeadroom(monitor: ResourceMonitor): Capacity {
     get isCritical() {
       return monitor.isCritical
     },
+    get lacksHeadroom() {
+      return monitor.lacksHeadroom
+    },
+    get isDepleted() {
+      return monitor.isDepleted
+    },
+    get isDiskDepleted() {
+      return monitor.isDiskDepleted
+    },
     noteStored: () => monitor.noteStored(),
     get isExhausted() {
       return queries++ % QUERIES_PER_CHECK === 0 && !monitor.canLoadReplica()

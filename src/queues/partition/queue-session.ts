@@ -250,10 +250,10 @@ export class QueueSession extends Session {
     return omitted
   }
 
-  override addTail(record: QueuedRecord, gap?: number): void {
+  override addTail(record: QueuedRecord, gap?: number, wasQueued?: boolean): void {
     const { stats } = this.#queueServices
     const droppedBefore = stats.droppedQueueFull
-    super.addTail(record, gap)
+    super.addTail(record, gap, wasQueued)
     this.droppedCount += stats.droppedQueueFull - droppedBefore
   }
 
@@ -291,7 +291,8 @@ export class QueueSession extends Session {
   }
 
   override addsToBacklog(publication: Publication): boolean {
-    if (this.departure !== undefined || isResizeMarkerTopic(publication.topic)) return false
+    if (isResizeMarkerTopic(publication.topic)) return false
+    if (this.departure !== undefined && !super.addsToBacklog(publication)) return false
     // A message has no id before it is routed, and may then belong to any partition.
     return publication.id === undefined || this.#isForThisPartition(publication)
   }

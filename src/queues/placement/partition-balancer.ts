@@ -15,6 +15,8 @@ export interface BalancerPorts {
   readonly candidates: () => readonly NodeId[]
   /** False if the queue belongs to a connector and the member is not known to support connectors. */
   readonly canOwn: (member: NodeId, declaration: QueueDeclaration) => boolean
+  /** False if the member is full or close to it. */
+  readonly hasHeadroom: (member: NodeId) => boolean
   readonly migrate: (partition: string, to: NodeId) => Promise<void>
 }
 
@@ -78,7 +80,9 @@ export class PartitionBalancer {
       held.get(holder)?.push(part.name)
     }
     const byCount = [...held].sort((a, b) => a[1].length - b[1].length)
-    const [to, least] = byCount[0]!
+    const target = byCount.find(([member]) => this.#ports.hasHeadroom(member))
+    if (target === undefined) return undefined
+    const [to, least] = target
     const [from, most] = byCount.at(-1)!
     const partition = most.at(-1)
     return from === nodeId && partition !== undefined && most.length - least.length > 1

@@ -151,6 +151,12 @@ export class ReplicaSet implements ReplicationTarget {
       if (holder !== undefined) [slot.listed, holder.listed] = [holder.listed, slot.listed]
       this.#feedTo(host)
     }
+    // A reachable host that is given up without a successor has no space left. Its replica would never lag by itself.
+    const abandoned = this.#slots
+      .flatMap(({ host, listed }) => (host === undefined ? (listed ?? []) : []))
+      .filter(({ nodeId }) => this.#feeds.has(nodeId) && this.#up.has(nodeId))
+    if (abandoned.length > 0 && (!this.#isRequired || abandoned.length < this.#listed().length))
+      this.#remove(abandoned)
     this.#dropFeeds()
   }
 

@@ -84,6 +84,16 @@ describe('A hosted replica', () => {
     assert.equal(kept.length, 0)
   })
 
+  it('is deleted from a full host as soon as its owner has an in-sync replica elsewhere', async () => {
+    b.coordinator.setHealth('the disk is nearly full')
+    await record(undefined, { at: 'c', behindSinceMs: 1 })
+    await cluster.advance(10_000)
+    assert.equal(kept.length, 1)
+    await record({ nodeId: 'c', name: 'copy-2' }, { at: 'c' })
+    await cluster.advance(10_000)
+    assert.equal(kept.length, 0)
+  })
+
   it('is kept while the replica record names it, even if its owner announces another host', async () => {
     await record(COPY, { at: 'c' })
     await cluster.advance(LONG_MS)
