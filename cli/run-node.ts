@@ -33,9 +33,11 @@ export async function runNode(
   events: NodeEvents,
 ): Promise<number> {
   const { logger } = components
-  let running: GrapevineNode | undefined
-  // SIGHUP reloads. A rejection is ignored here, because the node logs a failed reload.
-  const stopRequest = untilStopped(logger, () => void running?.reload().catch(() => undefined))
+  // SIGHUP reloads, after the start if that is in progress. A rejection is ignored here, because the node logs a failed reload.
+  const stopRequest = untilStopped(
+    logger,
+    () => void starting.then(node => node.reload()).catch(() => undefined),
+  )
   const promotionCommand = [process.execPath, process.argv[1] ?? '', 'promoted-replica']
   const starting = createWhenEtcdAnswers(
     config,
@@ -51,7 +53,7 @@ export async function runNode(
     await settledWithin(ABANDON_START_MS, stopping)
     return first.fault === undefined ? 0 : 1
   }
-  const node = (running = first)
+  const node = first
   events.onListening(node)
   const ready = node.whenReady().then(
     () => {

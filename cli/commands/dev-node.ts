@@ -80,6 +80,7 @@ async function componentsOf({
             workers,
             awaitedWorkers: () => awaitedWorkers,
             sockets: new ParentSockets(workers.indexOf(config.node.id), notifyParent),
+            onConfigReloaded: reloaded => notifyParent({ type: 'config-reloaded', config: reloaded }),
           },
         }),
     ...(store ? { coordinationStore: store } : {}),

@@ -4,7 +4,7 @@ import { Server as TlsServer, type SecureContextOptions } from 'node:tls'
 import fastify, { type FastifyInstance } from 'fastify'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
-import { Callers, type AdminTokens } from './callers.ts'
+import type { Callers } from './callers.ts'
 import { addDashboard } from './dashboard-files.ts'
 import { addErrorResponses, clientErrorHandler, errorHandler } from './error-responses.ts'
 import { auditRequests } from './audit-log.ts'
@@ -12,6 +12,7 @@ import { StatsHistory } from '../observability/stats-history.ts'
 import { HistoryBackups, type ChartedMember } from './history-backups.ts'
 import { addMemberProxy } from './member-proxy.ts'
 import { serveBothNames } from './renamed-api.ts'
+import { abortRevokedRequests } from './revoked-requests.ts'
 import { schemaErrorFormatter } from './route-schemas.ts'
 import { compilersFactory } from './schema-compilers.ts'
 import { screenConnections, type ProxyHeaderParser } from './screen-connections.ts'
@@ -25,7 +26,7 @@ import { ROUTES, type RoutePorts } from './routes.ts'
  * If any token is configured, every request needs one, except for the dashboard's files, `/health` and the status code
  * of `/ready`.
  */
-export interface AdminServerOptions extends AdminTokens, Omit<RoutePorts, 'stats' | 'historyBackups'> {
+export interface AdminServerOptions extends Omit<RoutePorts, 'stats' | 'historyBackups'> {
   /** If false, no port is opened, and only the requests that other members forward are served. */
   readonly enabled?: boolean
   readonly certificate?: {
@@ -62,7 +63,7 @@ const PATH_PART_LENGTH_MAX = 4096
 
 /** Starts a node's admin server. Rejects with PORT_IN_USE or ADDRESS_UNAVAILABLE. */
 export async function createAdminServer(options: AdminServerOptions): Promise<AdminServer> {
-  const { enabled = true, certificate, workers = [], source } = options
+  const { enabled = true, certificate, workers = [], source, callers } = options
   const app: FastifyInstance = fastify({
     https: certificate?.current ? { ...certificate.current, handshakeTimeout: REQUEST_TIMEOUT_MS } : null,
     logger: false,
@@ -80,7 +81,6 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     return503OnClosing: false,
   })
   if (app.server instanceof TlsServer) certificate?.attach(app.server)
-  const callers = new Callers(options, options.users?.tenants)
   const isFirstWorker = workers.length === 0 || workers[0] === source.clusterStatus().nodeId
   const close = (): Promise<void> => app.close()
   const stats = new StatsHistory(source.metrics())
@@ -92,6 +92,7 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
   try {
     screenConnections(app, options.parseProxyHeader, REQUEST_TIMEOUT_MS)
     guard(app, callers)
+    abortRevokedRequests(app, callers)
     addErrorResponses(app, options.logger)
     auditRequests(app, options.logger)
     addTenantGateway(app, callers)

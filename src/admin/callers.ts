@@ -32,12 +32,16 @@ export class Callers {
   readonly #known = new Map<string, Pick<Caller, 'name' | 'role'>>()
   readonly #forwarded = new Map<string, Caller>()
   readonly #tenants: Pick<TenantControl, 'findToken'> | undefined
+  #onReplaced: (() => void) | undefined
 
-  constructor(
-    { token, viewers = [], operators = [] }: AdminTokens,
-    tenants?: Pick<TenantControl, 'findToken'>,
-  ) {
+  constructor(tokens: AdminTokens, tenants?: Pick<TenantControl, 'findToken'>) {
     this.#tenants = tenants
+    this.replace(tokens)
+  }
+
+  /** Replaces all configured tokens. */
+  replace({ token, viewers = [], operators = [] }: AdminTokens): void {
+    this.#known.clear()
     if (token !== undefined) this.#known.set(digest(token), { name: 'admin.token', role: 'operator' })
     for (const [role, tokens] of [
       ['viewer', viewers],
@@ -48,6 +52,11 @@ export class Callers {
         this.#known.set(digest(own), { name, role })
       }
     }
+    this.#onReplaced?.()
+  }
+
+  onReplaced(listener: () => void): void {
+    this.#onReplaced = listener
   }
 
   /** False if no token is configured. The admin server then listens on loopback, and every direct caller is an operator. */

@@ -1,13 +1,19 @@
 /** Reads the configuration of a running node again, and tells the keys that can change at once from those that need a restart. */
 import { stat } from 'node:fs/promises'
 import { configKeys, valueAt } from './config-keys.ts'
-import { loadConfig, type ConfigSources } from './load-config.ts'
+import { invalidConfig, loadConfig, overriddenKeys, type ConfigSources } from './load-config.ts'
 import type { NodeConfig } from './schema.ts'
+
+const TOKEN_KEYS = ['admin.token', 'admin.operators', 'admin.viewers']
+const LAST_TOKEN_REMOVED =
+  'admin.token: a reload cannot remove the last admin token, which would open the admin API; set a new token, or restart the node'
 
 /** The sources of a node's configuration, and the values that they gave at its start. It can be sent to a worker. */
 export interface ConfigOrigin {
   readonly sources: ConfigSources
   readonly config: NodeConfig
+  /** The values of the node's last reload. A restarted worker begins with them, so that an invalid file cannot revive a revoked token. */
+  readonly reloaded?: NodeConfig | undefined
 }
 
 /** Changed keys: `applied` since the last reload, and `needsRestart` since the start. */
@@ -20,12 +26,14 @@ interface ConfigChanges {
 interface ReloadTarget {
   setLimits(limits: NodeConfig['limits']): void
   setLogLevel(level: NodeConfig['log']['level']): void
+  setAdminTokens(admin: NodeConfig['admin']): void
+  onApplied(config: NodeConfig): void
   /** Returns a warning if the cluster has another mode. */
   compareMode(mode: NodeConfig['routing']['mode']): string[]
 }
 
 export function isReloadable(path: string): boolean {
-  return path.startsWith('limits.') || path === 'log.level'
+  return path.startsWith('limits.') || path === 'log.level' || TOKEN_KEYS.includes(path)
 }
 
 /** Returns undefined unless there is a file that can be read twice. A pipe would be empty the second time, and reset every key. */
@@ -48,17 +56,22 @@ export class ConfigReload {
     this.#origin = origin
     this.#target = target
     this.#last = origin.config
+    if (origin.reloaded !== undefined) this.#apply(origin.reloaded)
   }
 
   /** Reads the configuration, and returns a function that puts it into effect. Throws like `loadConfig`. */
   async reload(): Promise<() => ConfigChanges> {
-    const { config } = await loadConfig(this.#origin.sources)
+    const { sources } = this.#origin
+    const { config, origins } = await loadConfig(sources)
+    if (hasAdminToken(this.#last) && !hasAdminToken(config)) throw invalidConfig([LAST_TOKEN_REMOVED])
+    const overridden = (await overriddenKeys(sources.file, config, TOKEN_KEYS)).map(
+      path =>
+        `${path} in the file has no effect, because the ${origins.get(path)} overrides it; restart the node without that`,
+    )
     return () => {
-      const applied = changedKeys(this.#last, config).filter(isReloadable)
-      this.#last = config
-      if (applied.some(path => path.startsWith('limits.'))) this.#target.setLimits(config.limits)
-      if (applied.includes('log.level')) this.#target.setLogLevel(config.log.level)
-      const warnings = this.#target.compareMode(config.routing.mode)
+      const applied = this.#apply(config)
+      this.#target.onApplied(config)
+      const warnings = [...this.#target.compareMode(config.routing.mode), ...overridden]
       return {
         applied,
         // A restart does not apply `routing.mode` either.
@@ -69,6 +82,20 @@ export class ConfigReload {
       }
     }
   }
+
+  /** Returns the keys that have changed. */
+  #apply(config: NodeConfig): string[] {
+    const applied = changedKeys(this.#last, config).filter(isReloadable)
+    this.#last = config
+    if (applied.some(path => path.startsWith('limits.'))) this.#target.setLimits(config.limits)
+    if (applied.includes('log.level')) this.#target.setLogLevel(config.log.level)
+    if (applied.some(path => TOKEN_KEYS.includes(path))) this.#target.setAdminTokens(config.admin)
+    return applied
+  }
+}
+
+function hasAdminToken({ admin }: NodeConfig): boolean {
+  return admin.token !== undefined || admin.operators.length > 0 || admin.viewers.length > 0
 }
 
 function changedKeys(before: NodeConfig, after: NodeConfig): string[] {

@@ -1,7 +1,8 @@
+import { isDeepStrictEqual } from 'node:util'
 import { GrapevineError } from '../../core/errors.ts'
 import { counted } from '../../core/plural.ts'
 import { EMPTY_SECTION, readConfigFile } from './sources/config-file.ts'
-import { configKeys, spellingsOf, type ConfigKey } from './config-keys.ts'
+import { configKeys, spellingsOf, valueAt, type ConfigKey } from './config-keys.ts'
 import { coerce, coerceParsed, show, unknownKey, valueFaults } from './config-value.ts'
 import { crossFieldFaults } from './cross-field-rules.ts'
 import type { ConfigFault } from './listener-rules.ts'
@@ -111,6 +112,18 @@ export async function loadRules(file: string): Promise<NodeConfig['rules']> {
   const faults = valueFaults(key, found.value)
   if (faults.length > 0) throw invalidConfig(faults.map(fault => `${key.path} (${found.origin}): ${fault}`))
   return configSchema.shape.rules.parse(found.value)
+}
+
+/** Returns those of `paths` for which the file has a value that differs from the loaded one, because a flag or variable overrides it. */
+export async function overriddenKeys(
+  file: string | undefined,
+  config: NodeConfig,
+  paths: readonly string[],
+): Promise<string[]> {
+  const fromFile = await fileValues(file, configKeys(), [])
+  return paths.filter(path =>
+    fromFile.get(path)?.some(({ value }) => !isDeepStrictEqual(value, valueAt(config, path))),
+  )
 }
 
 export function invalidConfig(faults: readonly string[]): GrapevineError {

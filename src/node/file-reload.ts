@@ -62,10 +62,13 @@ export class FileReload {
       logger.info('reloaded users, ACLs and certificates', { event: 'reload.complete', ...reloaded })
       return reloaded
     } catch (error) {
-      logger.error('reload failed; the previous limits, users, ACLs and certificates stay in effect', {
-        event: 'reload.failed',
-        error: errorMessage(error),
-      })
+      logger.error(
+        'reload failed; the previous limits, admin tokens, users, ACLs and certificates stay in effect',
+        {
+          event: 'reload.failed',
+          error: errorMessage(error),
+        },
+      )
       throw error
     }
   }

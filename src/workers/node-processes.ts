@@ -35,6 +35,7 @@ export function startNodeProcesses(options: NodeProcessesOptions): RunningNodes 
   const { drainTimeoutMs } = options
   const nodes = new Map<string, NodeEndpoints>()
   const { promise: failed, reject: fail } = Promise.withResolvers<never>()
+  let reloaded: NodeConfig | undefined
   const supervisors = options.orders.map(order => {
     const nodeId = order.config.node.id
     const logger = options.logger.child({ node: nodeId })
@@ -46,6 +47,8 @@ export function startNodeProcesses(options: NodeProcessesOptions): RunningNodes 
         options.onReady?.(nodeId)
       } else if (message.type === 'tls-reloaded') {
         options.onTlsReloaded?.()
+      } else if (message.type === 'config-reloaded') {
+        reloaded = message.config
       } else if (message.type === 'drained') {
         options.onDrained?.(nodeId)
       } else if (message.type === 'listening') {
@@ -67,8 +70,15 @@ export function startNodeProcesses(options: NodeProcessesOptions): RunningNodes 
         fail(message.code === undefined ? new Error(text) : new GrapevineError(message.code, text))
       }
     }
-    const start = (): ProcessHandle =>
-      spawnNode(current, onMessage, drainTimeoutMs !== undefined, options.orders.length)
+    const start = (): ProcessHandle => {
+      const configOrigin = order.configOrigin && { ...order.configOrigin, reloaded }
+      return spawnNode(
+        { ...current, configOrigin },
+        onMessage,
+        drainTimeoutMs !== undefined,
+        options.orders.length,
+      )
+    }
     const supervisor = new SupervisedProcess(options.clock, start, {
       onDied: (how, pid, restartInMs) => {
         nodes.delete(nodeId)

@@ -46,6 +46,8 @@ export type FromNodeProcess =
   | { readonly type: 'ready' }
   /** A worker has reloaded a listener's TLS files. */
   | { readonly type: 'tls-reloaded' }
+  /** A worker has applied this configuration; see `ConfigOrigin.reloaded`. */
+  | { readonly type: 'config-reloaded'; readonly config: NodeConfig }
   /** The process is stopping and has migrated all its sessions. */
   | { readonly type: 'drained' }
   /** The process is exiting. `code` is set if the error is a `GrapevineError`. */

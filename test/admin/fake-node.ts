@@ -1,4 +1,5 @@
 import type { AdminServerOptions } from '../../src/admin/admin-server.ts'
+import { Callers, type AdminTokens } from '../../src/admin/callers.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import type { BanControl } from '../../core/ports/operator/bans.ts'
@@ -535,10 +536,11 @@ const noQueues: QueueControl = {
 }
 
 /** Returns options for an admin server on a free port, backed by a fake node. `given` overrides any of the options. */
-export function adminOptions(given: Partial<AdminServerOptions> = {}): AdminServerOptions {
+export function adminOptions(given: Partial<AdminServerOptions> & AdminTokens = {}): AdminServerOptions {
   const fakes: Partial<AdminServerOptions> = {
     host: '127.0.0.1',
     port: 0,
+    callers: new Callers(given, given.users?.tenants),
     source: new FakeNode(),
     control: new FakeControl(),
     rebalancing: {

@@ -71,7 +71,7 @@ describe('grapevine reload and SIGHUP', () => {
 })
 
 describe('grapevine reload --all', () => {
-  it('reloads the other nodes through the node at --admin, not through their own admin addresses', async () => {
+  it('reloads the other nodes through the node at --admin, and that node last', async () => {
     const mesh = await RealMesh.start({ nodeIds: ['node-0', 'node-1'], store: 'shared' })
     const posted: string[] = []
     const gateway = createServer((incoming, outgoing) => {
@@ -88,7 +88,7 @@ describe('grapevine reload --all', () => {
       const { code, stdout, stderr } = await runCli(['reload', '--all', '--admin', admin])
       assert.equal(code, 0, stderr)
       assert.match(stdout, /^node-0 reloaded .*\nnode-1 reloaded /)
-      assert.deepEqual(posted.sort(), ['/api/v1/reload', '/nodes/node-1/api/v1/reload'])
+      assert.deepEqual(posted, ['/nodes/node-1/api/v1/reload', '/api/v1/reload'])
     } finally {
       gateway.close()
       await mesh.close()

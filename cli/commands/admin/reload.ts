@@ -11,7 +11,7 @@ import { collect, fetchAdminNodes, reach, reportFailure } from '../../admin/memb
 export const reloadCommand = defineCommand({
   command: 'reload',
   describe:
-    'Reload the limits, log level, users, ACLs and certificates of a node; only clients that lose access are disconnected',
+    'Reload the limits, log level, admin tokens, users, ACLs and certificates of a node; only clients that lose access are disconnected',
   builder: yargs =>
     addAdminOptions(yargs).option('all', {
       type: 'boolean',
@@ -20,10 +20,7 @@ export const reloadCommand = defineCommand({
     }),
   handler: async argv => {
     const client = adminClient(argv)
-    const nodes = argv.all ? await fetchAdminNodes(client) : undefined
-    const done = await collect(
-      nodes?.map(node => reloadNode(client, node)) ?? [client.call(nodeSettingOps.reload)],
-    )
+    const done = await collect(argv.all ? await reloadAll(client) : [client.call(nodeSettingOps.reload)])
     if (argv.json) print(JSON.stringify(argv.all ? done : done[0], null, 2))
     else {
       for (const { nodeId, disconnected, applied = [], needsRestart = [], warnings = [] } of done) {
@@ -45,10 +42,18 @@ export const reloadCommand = defineCommand({
   },
 })
 
+/** Reloads the node at `--admin` last: it authenticates the requests to the others, and its reload may revoke this command's token. */
+async function reloadAll(client: AdminClient): Promise<Promise<ReloadedView>[]> {
+  const nodes = await fetchAdminNodes(client)
+  const others = new Map(nodes.filter(({ self }) => !self).map(node => [node, reloadNode(client, node)]))
+  await Promise.allSettled(others.values())
+  return nodes.map(node => others.get(node) ?? client.call(nodeSettingOps.reload))
+}
+
 /** Checks the responder's id, since a loopback admin URL may reach the wrong node. */
 async function reloadNode(client: AdminClient, node: NodesView['nodes'][number]): Promise<ReloadedView> {
-  const reloaded = await (node.self ? client : await reach(client, node)).call(nodeSettingOps.reload)
-  if (node.self || reloaded.nodeId === node.nodeId) return reloaded
+  const reloaded = await (await reach(client, node)).call(nodeSettingOps.reload)
+  if (reloaded.nodeId === node.nodeId) return reloaded
   throw new Error(
     `${node.nodeId} was not reloaded, because ${node.adminUrl} leads to ${reloaded.nodeId}; run grapevine reload on its machine`,
   )

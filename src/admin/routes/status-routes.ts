@@ -6,7 +6,7 @@ import { createMetricsRegistry } from '../../observability/metrics-registry.ts'
 import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
 import { statusOps, type NodeStatusView } from '../../schemas/admin/status.ts'
 import type { AdminApi } from '../admin-api.ts'
-import { anyToken, type AdminTokens } from '../callers.ts'
+import type { Callers } from '../callers.ts'
 import { openApiDocument } from '../openapi-document.ts'
 
 /** A condition that `/api/v1/status` lists among its checks, but that has no bearing on `/ready`. */
@@ -15,7 +15,8 @@ export interface StatusWarning {
   readonly detail: string
 }
 
-export interface StatusPorts extends AdminTokens {
+export interface StatusPorts {
+  readonly callers: Callers
   readonly source: NodeStatusSource
   readonly warnings?: () => readonly StatusWarning[]
   readonly tlsListeners?: () => NodeStatusView['tlsListeners']
@@ -62,6 +63,6 @@ export function addStatusRoutes(api: AdminApi, ports: StatusPorts): void {
       }
     },
     whoami: (_, { caller }) => caller!,
-    openApi: () => openApiDocument(api.operations, anyToken(ports) !== undefined),
+    openApi: () => openApiDocument(api.operations, ports.callers.requiresToken),
   })
 }

@@ -6,6 +6,7 @@ import { flushCompileCache } from 'node:module'
 import { fenceEarlierIncarnations } from '../../../coordination/peer-leases/operator-fence.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { createAdminServer } from '../../admin/admin-server.ts'
+import { Callers } from '../../admin/callers.ts'
 import type { StatusWarning } from '../../admin/routes/status-routes.ts'
 import { withCurrentNames } from '../../config/renamed-keys.ts'
 import type { NodeConfig } from '../../config/schema.ts'
@@ -91,7 +92,8 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const tlsEngines = await openListeners(startup, opened)
     const { broker, listeners, webhooks } = opened
     const modeDrift = new ModeDrift(config.routing.mode, broker.coordinator.mode, logger)
-    const configFile = await openConfigReload(startup, broker, modeDrift)
+    const callers = new Callers(config.admin, users.tenants)
+    const configFile = await openConfigReload(startup, broker, modeDrift, callers)
     const expiry = new CertificateMonitor(startup, {
       listeners,
       admin: certificate,
@@ -108,7 +110,7 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
       logger,
     })
     const warnings = await watchWarnings(startup, broker, etcd, expiry, modeDrift, membership.isTrial)
-    const adminParts = { files, users, warnings, tlsEngines, certificate }
+    const adminParts = { files, callers, users, warnings, tlsEngines, certificate }
     const adminUrl = await openAdmin(startup, storage, membership, opened, adminParts)
     return await joinCluster(startup, membership, opened, files, adminUrl)
   } catch (error) {
@@ -145,6 +147,7 @@ async function openListeners(
 
 interface AdminParts {
   readonly files: FileReload
+  readonly callers: Callers
   readonly users: UserControl
   readonly warnings: () => StatusWarning[]
   readonly tlsEngines: TlsEngines
@@ -157,7 +160,7 @@ async function openAdmin(
   { disk, integrity: { scrubber } }: NodeStorage,
   { coordination: { coordinationStore }, identity: { nodeId, configuredId } }: NodeMembership,
   { broker, directory }: OpenBroker,
-  { files, users, warnings, tlsEngines, certificate }: AdminParts,
+  { files, callers, users, warnings, tlsEngines, certificate }: AdminParts,
 ): Promise<string> {
   const { config, components, ports, closers } = startup
   const { worker, siblings } = components
@@ -168,6 +171,7 @@ async function openAdmin(
     await backup.joinWorkers(worker.workers, configuredId ?? nodeId, siblings.directory)
   const admin = await createAdminServer({
     ...config.admin,
+    callers,
     certificate,
     reload: () => files.run(),
     recovery: {

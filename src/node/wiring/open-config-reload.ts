@@ -1,4 +1,5 @@
 import { errorMessage } from '../../../core/errors.ts'
+import type { Callers } from '../../admin/callers.ts'
 import type { ConfigReload } from '../../config/config-reload.ts'
 import { logLevelOf } from '../../observability/logger.ts'
 import type { BrokerNode } from '../broker-node.ts'
@@ -10,26 +11,29 @@ export async function openConfigReload(
   { components: { configOrigin, worker }, ports: { logger } }: Startup,
   broker: BrokerNode,
   modeDrift: ModeDrift,
+  callers: Callers,
 ): Promise<ConfigReload | undefined> {
   if (configOrigin === undefined) return undefined
   const { ConfigReload } = await import('../../config/config-reload.ts')
   const config = new ConfigReload(configOrigin, {
     setLimits: limits => broker.mqtt.sessions.setLimits(limits),
     setLogLevel: level => logLevelOf(logger)?.set(level),
+    setAdminTokens: tokens => callers.replace(tokens),
+    onApplied: applied => worker?.onConfigReloaded?.(applied),
     compareMode(mode) {
       modeDrift.configure(mode)
       return modeDrift.warnings()
     },
   })
-  // A restarted worker is given the configuration from the node's start, and has missed the reloads since then.
+  // A restarted worker may have missed a reload while it was down.
   if (worker !== undefined)
     await config.reload().then(
       apply => apply(),
       (error: unknown) =>
-        logger.error(
-          'the configuration file is invalid; this worker uses the values from the start of the node',
-          { event: 'reload.failed', error: errorMessage(error) },
-        ),
+        logger.error('the configuration file is invalid; this worker keeps its previous values', {
+          event: 'reload.failed',
+          error: errorMessage(error),
+        }),
     )
   return config
 }

@@ -47,4 +47,5 @@ interface WorkerParts {
   /** See `BrokerPorts.awaitedWorkers`. */
   readonly awaitedWorkers: () => readonly NodeId[]
   readonly sockets: HandedSockets
+  readonly onConfigReloaded?: (config: NodeConfig) => void
 }

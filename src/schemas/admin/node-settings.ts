@@ -63,7 +63,8 @@ export const nodeSettingOps = {
     response: logLevelSchema,
   }),
   reload: operation('POST /api/v1/reload', {
-    summary: 'Reload limits, log level, users, ACLs and certificates; if a file is invalid, nothing changes',
+    summary:
+      'Reload limits, log level, admin tokens, users, ACLs and certificates; if a file is invalid, nothing changes',
     scope: 'node',
     merge: views => ({ ...views[0], ...totals(views, 'disconnected') }),
     response: reloadedSchema,
