@@ -17,7 +17,7 @@ export const errorCodes = {
   STORE_CORRUPT: 'the local store is corrupt',
   REPLICA_SUPERSEDED: 'a promoted replica was itself failed over, so its data is obsolete',
   HEAP_TOO_SMALL: 'the stored data does not fit in the heap; no data is lost',
-  STORE_FAILED: 'a write to the local store failed; the node stops',
+  STORE_FAILED: 'a write to the local store failed or stalled; the node stops',
   BACKUP_FAILED: 'a backup could not be taken or saved',
   BACKUP_INVALID: 'a backup file is unreadable, truncated, corrupt or from another node',
   CLUSTER_TOKEN_INVALID: 'the cluster token is unreadable, truncated, or from another cluster',

@@ -19,8 +19,8 @@ export async function requestFailover(
   { nodeId, disk, waitMaxMs }: { readonly nodeId: NodeId; readonly disk: string; readonly waitMaxMs: number },
 ): Promise<void> {
   const { clock, logger } = context
-  const ask = (): Promise<NodeId | undefined> =>
-    withRetries(context, STORE_RETRY_MS, () => askReplicaHost(context, nodeId, disk))
+  const ask = async (): Promise<NodeId | undefined> =>
+    (await withRetries(context, STORE_RETRY_MS, () => askReplicaHost(context, nodeId, disk)))?.replicaHost
   const replicaHost = await ask()
   if (replicaHost === undefined) return
   logger.warn(
@@ -39,11 +39,11 @@ export async function requestFailover(
 }
 
 /** Tries to record the failover request, and returns the replica host; undefined if this disk has no replica to promote. */
-async function askReplicaHost(
+export async function askReplicaHost(
   { store, random, keys }: FailoverRequestContext,
   nodeId: NodeId,
   disk: string,
-): Promise<NodeId | undefined> {
+): Promise<{ readonly replicaHost: NodeId; readonly isRecorded: boolean } | undefined> {
   const { entry } = await store.get(keys.replicaRecord(nodeId))
   const { entry: last } = await store.get(keys.incarnation(nodeId))
   const record = entry && decodeReplicaRecord(entry)
@@ -51,13 +51,13 @@ async function askReplicaHost(
   // The replica of a retired node is never promoted. The node may have drained just before its machine went down.
   if (decodeIncarnation(last, 1)?.isRetired === true) return undefined
   const replicaHost = record.copies[0]?.nodeId
-  if (replicaHost !== undefined && record.leftAt !== last.modRevision) {
-    const value = encodeReplicaRecord({ ...record, nonce: newNonce(random), leftAt: last.modRevision })
-    await store.transact({
-      compare: [isAtRevision(entry.key, entry.modRevision)],
-      success: [{ type: 'put', key: entry.key, value }],
-      failure: [],
-    })
-  }
-  return replicaHost
+  if (replicaHost === undefined) return undefined
+  if (record.leftAt === last.modRevision) return { replicaHost, isRecorded: true }
+  const value = encodeReplicaRecord({ ...record, nonce: newNonce(random), leftAt: last.modRevision })
+  const written = await store.transact({
+    compare: [isAtRevision(entry.key, entry.modRevision)],
+    success: [{ type: 'put', key: entry.key, value }],
+    failure: [],
+  })
+  return { replicaHost, isRecorded: written.outcome === 'done' && written.result.succeeded }
 }

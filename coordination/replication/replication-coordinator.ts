@@ -12,6 +12,7 @@ import { ReplicaRecordWatcher } from './replica-record-watcher.ts'
 import { reportPositions } from './position-query.ts'
 import { DiskAuthority } from './disk-authority.ts'
 import { Failover, type FailoverContext } from './failover.ts'
+import { askReplicaHost } from './failover-request.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 interface ReplicationContext extends CoordinationContext {
@@ -30,6 +31,8 @@ const READ_TIMEOUT_MS = 10_000
 export class ReplicationCoordinator {
   readonly title: DiskAuthority
   readonly records: ReplicaRecordWatcher
+  /** While set, no replica that is hosted here is promoted. */
+  isPromotionPaused = false
   readonly #context: ReplicationContext
   readonly #disk: string | undefined
   #record: ReplicaRecordWriter | undefined
@@ -67,13 +70,21 @@ export class ReplicationCoordinator {
     store.transact({ compare: [], success: [put], failure: [] }).catch(() => undefined)
   }
 
+  /** Asks for this node's replica to be promoted as soon as its lease ends. Resolves with true if that is recorded. Never rejects. */
+  async requestFailover(): Promise<boolean> {
+    if (this.#disk === undefined) return false
+    const request = await askReplicaHost(this.#context, this.#context.nodeId, this.#disk).catch(() => undefined)
+    return request?.isRecorded === true
+  }
+
   /** Starts failover monitoring; see `Failover`. */
   startFailover(
     checks: FailoverChecks,
     held: () => readonly HostedReplica[],
     onSucceeded: (replica: HostedReplica) => void,
   ): void {
-    this.#failover = new Failover({ ...this.#context, ...checks }, held, onSucceeded)
+    const isActive = (): boolean => !this.isPromotionPaused && checks.isActive()
+    this.#failover = new Failover({ ...this.#context, ...checks, isActive }, held, onSucceeded)
     this.#failover.start()
     this.#positionQueries = reportPositions(this.#context, held)
   }

@@ -62,6 +62,7 @@ import type { OperatorMessages } from './operator/operator-messages.ts'
 import { prepareRestart, type RestartOptions } from './drain/planned-restart.ts'
 import type { RoutingInspector } from './operator/routing-inspector.ts'
 import type { TopicSampler } from './operator/topic-sampler.ts'
+import { DiskWatchdog } from './disk-watchdog.ts'
 import { loadJournals } from './load-journals.ts'
 import { RouteRecovery } from './route-recovery.ts'
 import { damageMetrics } from './metrics/damage-metrics.ts'
@@ -93,6 +94,7 @@ export class BrokerNode implements NodeStatusSource {
   readonly topics: TopicSampler
   readonly offlineNodes: OfflineNodes
   readonly features: Features
+  readonly diskWatchdog: DiskWatchdog
   readonly #lifecycles: readonly Feature[]
   readonly #links: InboundLinks
   readonly #ports: BrokerPorts
@@ -140,6 +142,7 @@ export class BrokerNode implements NodeStatusSource {
     this.history = mqtt.history
     this.#routeRecovery = new RouteRecovery({ ...ports, interest: this.interest, mqtt: this.mqtt })
     this.#replicaManager = assembleReplication(ports, options, cluster)
+    this.diskWatchdog = new DiskWatchdog(ports, this.#replicaManager)
     this.#journalUpgrade = new JournalUpgrade(
       ports,
       this.mqtt.sessions.arrivals,
@@ -165,6 +168,7 @@ export class BrokerNode implements NodeStatusSource {
       ...copyMetrics,
       this.control.handover.metric,
       ...damageMetrics(ports.integrity.report),
+      this.diskWatchdog.metric,
       ...ports.portMetrics,
     ]
     this.#listen()
@@ -205,6 +209,7 @@ export class BrokerNode implements NodeStatusSource {
       ...(standIn === undefined ? {} : { standIn }),
     })
     await this.#replicaManager?.begin(incarnation)
+    if (standIn === undefined) this.diskWatchdog.start(error => this.#fail(error))
     await this.#loadFeatures('links')
     const { sessions } = this.mqtt
     sessions.verification.defer({
@@ -303,7 +308,7 @@ export class BrokerNode implements NodeStatusSource {
         retained: { isSynchronized: this.sharedIndex.isSynchronized, progress, clockComplaints },
         othersCount: this.#peers().length,
         storeRefusal: this.#ports.storeRefusal.reason,
-        storeError: this.#storeError,
+        storeError: this.#storeError ?? this.diskWatchdog.stall,
         shortage: this.#ports.room.shortage,
         copy: this.copy,
       }),
@@ -345,6 +350,7 @@ export class BrokerNode implements NodeStatusSource {
     this.tracer.close()
     this.topics.stop()
     this.#timeline.stop()
+    this.diskWatchdog.stop()
     this.#loadReports?.cancel()
     this.coordinator.serveWills(undefined)
     this.mqtt.stop()
@@ -398,9 +404,7 @@ export class BrokerNode implements NodeStatusSource {
         this.#nodeEvents.resumed(wasAway)
         this.#serveWhenSynchronized()
       },
-      onFailed: error => {
-        for (const listener of this.#onFailed) listener(error)
-      },
+      onFailed: error => this.#fail(error),
     })
     this.forwarder.onWritable(() => this.mqtt.wake())
     this.interest.onSynchronizedChanged(() => this.#serveWhenSynchronized())
@@ -422,8 +426,12 @@ export class BrokerNode implements NodeStatusSource {
         event: 'storage.failed',
         error: errorMessage(error),
       })
-      for (const listener of this.#onFailed) listener(error)
+      this.#fail(error)
     })
+  }
+
+  #fail(error: Error): void {
+    for (const listener of this.#onFailed) listener(error)
   }
 
   #membersChanged(members: readonly Member[]): void {

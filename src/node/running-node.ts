@@ -21,7 +21,7 @@ export class RunningNode implements GrapevineNode {
   readonly #files: FileReload
   readonly #messaging: Messaging
   readonly #events: NodeEventSource
-  readonly #closeAll: () => Promise<void>
+  readonly #closeAll: (fault: Error | undefined) => Promise<void>
   readonly #stopped = Promise.withResolvers<Error | undefined>()
   #stopping: Promise<void> | undefined
 
@@ -29,7 +29,7 @@ export class RunningNode implements GrapevineNode {
     broker: BrokerNode,
     { files, messaging, events }: { files: FileReload; messaging: Messaging; events: NodeEventSource },
     addresses: Pick<GrapevineNode, 'nodeId' | 'mqttAddress' | 'listeners' | 'adminUrl'>,
-    closeAll: () => Promise<void>,
+    closeAll: (fault: Error | undefined) => Promise<void>,
   ) {
     this.nodeId = addresses.nodeId
     this.mqttAddress = addresses.mqttAddress
@@ -119,7 +119,7 @@ export class RunningNode implements GrapevineNode {
   }
 
   #stop(fault: Error | undefined): Promise<void> {
-    this.#stopping ??= this.#closeAll().then(() => this.#stopped.resolve(fault))
+    this.#stopping ??= this.#closeAll(fault).then(() => this.#stopped.resolve(fault))
     return this.#stopping
   }
 }

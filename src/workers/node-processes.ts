@@ -24,7 +24,7 @@ export interface NodeProcessesOptions {
   readonly onTlsReloaded?: () => void
   /** Called when a stopping node has migrated all its sessions. */
   readonly onDrained?: (nodeId: string) => void
-  /** Called when a process exits unexpectedly. It will be restarted. */
+  /** Called when a node has failed, and when its process exits unexpectedly. It will be restarted. */
   readonly onDied?: (nodeId: string) => void
   /** If set, `stop` sends SIGTERM and allows this much extra time for a drain. Otherwise it forces a stop by closing the IPC channel. */
   readonly drainTimeoutMs?: number
@@ -64,6 +64,8 @@ export function startNodeProcesses(options: NodeProcessesOptions): RunningNodes 
           code: message.code,
           error: message.message,
         })
+        // The process cannot exit while one of its threads waits for a stalled disk.
+        options.onDied?.(nodeId)
       } else {
         // A failure before the node was ever ready needs the operator's attention, so it rejects `failed`.
         const text = `${nodeId}: ${message.message}`

@@ -14,6 +14,7 @@ interface Boot {
   readonly heapMib?: number
   readonly workers?: number
   readonly leaseTtlMs?: number
+  readonly env?: NodeJS.ProcessEnv
   readonly auth?: object
   readonly mesh?: { readonly host: string; readonly port: number; readonly announce: readonly string[] }
 }
@@ -39,7 +40,7 @@ export function nodeLossCluster() {
 
   async function boot(
     id: string,
-    { zone, heapMib, workers, leaseTtlMs = 3000, mesh, auth, ...sessions }: Boot = {},
+    { zone, heapMib, workers, leaseTtlMs = 3000, mesh, auth, env, ...sessions }: Boot = {},
   ): Promise<void> {
     const home = join(directory, id)
     await mkdir(home, { recursive: true })
@@ -55,6 +56,7 @@ export function nodeLossCluster() {
         home,
         { node, coordination, sessions, ...(mesh && { mesh }), ...(auth && { auth }) },
         heap,
+        env,
       ),
     )
   }

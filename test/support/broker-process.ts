@@ -77,6 +77,7 @@ export class BrokerProcess {
     directory: string,
     extra: ExtraConfig = {},
     nodeArgs: readonly string[] = [],
+    env: NodeJS.ProcessEnv = {},
   ): Promise<BrokerProcess> {
     const file = join(directory, 'grapevine.yaml')
     const config = {
@@ -91,6 +92,7 @@ export class BrokerProcess {
     await writeFile(file, stringify(config))
     const broker = new BrokerProcess(['start', '--config', file], {
       nodeArgs: [...collectingNodeArgs(), ...nodeArgs],
+      env,
     })
     starting.add(broker)
     try {

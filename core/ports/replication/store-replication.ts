@@ -50,6 +50,11 @@ export interface StoreReplication {
   replicateTo(hosts: readonly (NodeId | undefined)[]): void
   /** While set, commits require an in-sync replica even without `isRequired`. */
   requireReplica(isRequired: boolean): void
+  /**
+   * Tests the replicas' disks, even while the local one is stalled. If an in-sync replica has written all earlier probes, sends another and
+   * returns true.
+   */
+  probeReplicas(): boolean
   /** Sends none of this node's rows over new links to these nodes, until a later call omits them. */
   withholdFrom(nodeIds: readonly NodeId[]): void
   /** True if that node, when its link last came up, ran a version that cannot host replicas. */

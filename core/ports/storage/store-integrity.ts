@@ -18,6 +18,8 @@ export interface RecordsInMemory {
 /** Finds and repairs damage in a broker's local store (PROTOCOL 18). */
 export interface StoreIntegrity {
   readonly report: DamageReport
+  /** The progress of the local disk alone, which does not depend on replicas. */
+  readonly store: Pick<Store, 'appended' | 'committed'>
   /** Resolves with true if the store has recorded damage, which `discardDamage` must remove before the journals load. */
   hasDamage(): Promise<boolean>
   /** Deletes all damaged records through `store`. `isFailedOver`: the replicated ones have survived elsewhere, and are not lost. */

@@ -18,7 +18,7 @@ interface BrokerView {
   readonly othersCount: number
   /** Why the coordination store rejects this node's requests; undefined if it does not. */
   readonly storeRefusal: string | undefined
-  /** Why the local store failed; undefined while it accepts writes. */
+  /** Describes the failure or stall of the local store; undefined while it completes writes. */
   readonly storeError: string | undefined
   /** The memory or disk shortage that stops this node from storing new data, if any. */
   readonly shortage: string | undefined

@@ -42,6 +42,7 @@ export class ReplicaManager {
   #assignments: readonly ReplicaAssignment[] = []
   /** True from when a replica stalls until one is in sync. */
   #hasStalled = false
+  #isDiskStalled = false
   #status: MemberReplica = {}
   /** The replica status last published to the other members, as JSON. */
   #published = ''
@@ -92,6 +93,26 @@ export class ReplicaManager {
     for (const assignment of this.#assignments)
       if (members.some(({ nodeId, standIn }) => nodeId === assignment.host?.nodeId && standIn !== undefined))
         assignment.replaceSoon(() => this.#choose())
+  }
+
+  /**
+   * While this node's disk is stalled, its replicas stay on their hosts and the last one stays listed, because a new one could not be filled.
+   * The node also promotes no replica, which would fence its owner without being able to take over.
+   */
+  setDiskStalled(isStalled: boolean): void {
+    this.#isDiskStalled = isStalled
+    this.#ports.replication.requireReplica(isStalled)
+    this.#ports.coordinator.replication.isPromotionPaused = isStalled
+  }
+
+  /** See `ReplicationCoordinator.requestFailover`. */
+  requestFailover(): Promise<boolean> {
+    return this.#ports.coordinator.replication.requestFailover()
+  }
+
+  /** Ends this node's membership without waiting for its shutdown, which needs the disk. A lease that cannot be revoked expires. */
+  giveUpLease(): void {
+    this.#ports.coordinator.presence.leave().catch(() => undefined)
   }
 
   stop(): void {
@@ -173,7 +194,7 @@ export class ReplicaManager {
   #checkProgress(assignment: ReplicaAssignment): void {
     const { replication, logger } = this.#ports
     const host = this.#members.find(({ nodeId }) => nodeId === assignment.host?.nodeId)
-    if (host === undefined || replication.inSyncHosts.includes(host.nodeId)) return assignment.resetLag()
+    if (host === undefined || this.#isDiskStalled || replication.inSyncHosts.includes(host.nodeId)) return assignment.resetLag()
     if (!assignment.recordLag(host, replication.rowsCompared(host.nodeId))) return
     this.#hasStalled = true
     logger.warn(
@@ -183,6 +204,7 @@ export class ReplicaManager {
   }
 
   #choose(): void {
+    if (this.#isDiskStalled) return
     const { replication } = this.#ports
     const health = this.#members.find(({ nodeId }) => nodeId === this.#self.nodeId)?.health
     const self = { ...this.#self, health }

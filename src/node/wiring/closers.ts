@@ -13,11 +13,11 @@ export class Closers {
     this.#closers.push(close)
   }
 
-  /** Closes every component, logging failures. Never rejects. */
-  async closeAll(): Promise<void> {
+  /** Closes every component, logging failures. Never rejects. A component that outlasts `deadline` finishes closing in the background. */
+  async closeAll(deadline?: () => Promise<void>): Promise<void> {
     for (const close of this.#closers.splice(0).reverse()) {
       try {
-        await close()
+        await (deadline === undefined ? close() : Promise.race([close(), deadline()]))
       } catch (error) {
         this.#logger.warn('failed to close a component; shutdown continues', {
           event: 'node.close-failed',

@@ -11,6 +11,7 @@ import type { StatusWarning } from '../../admin/routes/status-routes.ts'
 import { withCurrentNames } from '../../config/renamed-keys.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { workerCount } from '../../config/worker-count.ts'
+import { pause } from '../../../core/backoff.ts'
 import { GrapevineError, systemErrorCode } from '../../../core/errors.ts'
 import type { AccessPolicy } from '../../../core/ports/access-policy.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
@@ -47,6 +48,9 @@ import { checkTlsEngine, TlsEngines } from './tls-engines.ts'
 import { brokerClock } from './tune-process.ts'
 import { UserStores } from './user-stores.ts'
 import type { UserControl } from '../../../core/ports/operator/users.ts'
+
+/** Time allowed for each component to close when a node fails with a stalled disk. It exceeds the broker's wait for its wills. */
+const STALLED_CLOSE_MS = 3000
 
 /**
  * Starts a node. Resolves when it has joined its cluster and is listening; `whenReady` resolves when it serves clients. Rejects with a
@@ -204,7 +208,7 @@ async function openAdmin(
 }
 
 async function joinCluster(
-  { config, ports: { logger }, closers }: Startup,
+  { config, ports: { clock, logger }, closers }: Startup,
   { identity }: NodeMembership,
   { broker, mesh, replication, events, messaging, listeners }: OpenBroker,
   files: FileReload,
@@ -228,9 +232,10 @@ async function joinCluster(
   })
   events.start()
   const addresses = { nodeId, mqttAddress, listeners: urls, adminUrl }
-  return new RunningNode(broker, { files, messaging, events }, addresses, () =>
-    keepingAlive(closers.closeAll()),
-  )
+  return new RunningNode(broker, { files, messaging, events }, addresses, fault => {
+    const isStalled = fault !== undefined && broker.diskWatchdog.stall !== undefined
+    return keepingAlive(closers.closeAll(isStalled ? () => pause(clock, STALLED_CLOSE_MS) : undefined))
+  })
 }
 
 /** True if startup failed because the chosen member id was failed over, as when this node's replica is promoted during startup. */

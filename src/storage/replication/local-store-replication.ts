@@ -153,6 +153,10 @@ export class LocalStoreReplication implements StoreReplication {
     this.#own?.setRequired(isRequired || this.isRequired)
   }
 
+  probeReplicas(): boolean {
+    return this.#own?.probe() === true
+  }
+
   withholdFrom(nodeIds: readonly NodeId[]): void {
     this.#withheld = nodeIds
     for (const nodeId of this.#unusedLinks) {

@@ -51,6 +51,8 @@ interface Slot {
 
 /** Interval between heartbeats to replica hosts, which use them for failure detection. */
 const HEARTBEAT_MS = 1000
+/** A probe deletes this key, which has a replicated prefix and is never put. */
+const PROBE_KEY = 'retained-alive/probe'
 
 /**
  * Tracks the replicas of this node's store and which of them are in sync.
@@ -83,6 +85,7 @@ export class ReplicaSet implements ReplicationTarget {
   #lagCheck: Timer | undefined
   /** The last group that a required replica failed to confirm in time. */
   #overdue = 0
+  #lastProbe = 0
 
   /** From construction on, commits wait for replicas. */
   constructor(context: ReplicaSetContext, options: ReplicaSetOptions) {
@@ -162,6 +165,16 @@ export class ReplicaSet implements ReplicationTarget {
 
   setRequired(isRequired: boolean): void {
     this.#isRequired = isRequired
+  }
+
+  /** See `StoreReplication.probeReplicas`. */
+  probe(): boolean {
+    const { store, ledger } = this.#context
+    const isConfirmed = this.#listed().some(({ name }) => (this.#confirmed.get(name) ?? -1) >= this.#lastProbe)
+    if (!isConfirmed || !ledger.hasInSyncReplica) return false
+    this.#lastProbe = store.append([{ type: 'del', key: PROBE_KEY }])
+    store.pass()
+    return true
   }
 
   linkUp(nodeId: NodeId): void {

@@ -38,6 +38,7 @@ class FakeReplication implements StoreReplication {
 
   rowsCompared = (): number => this.rows
   requireReplica = (): void => undefined
+  probeReplicas = (): boolean => false
   restore = (): Promise<void> => Promise.resolve()
   setMembers(): void {}
   withholdFrom = (): void => undefined
