@@ -32,7 +32,8 @@ export interface StartingDisk extends Omit<NameHistory, 'nodeId'> {
 
 /** `settled`: the disk is current, or its data is obsolete and will be discarded. */
 type Outcome = 'settled' | 'unconfirmed'
-type Finding = Outcome | 'replica-ahead' | 'host-awaited'
+/** `crashed`: unconfirmed, but there is no reason to doubt the disk. */
+type Finding = Outcome | 'crashed' | 'replica-ahead' | 'host-awaited'
 
 interface NodeRecords {
   readonly last: ReturnType<typeof decodeIncarnation>
@@ -50,7 +51,9 @@ export async function checkDisk(given: DiskCheckContext, start: StartingDisk): P
   const { clock, logger, nodeId } = given
   const retried = <T>(read: () => Promise<T>): Promise<T> => withRetries(given, STORE_RETRY_MS, read)
   // An old disk does not know the member id that the node took later.
-  const { name } = await retried(() => findAvailableName(given, { ...start, nodeId }))
+  const { name, isOnDisk } = await retried(() => findAvailableName(given, { ...start, nodeId }))
+  // The node was failed over and starts empty. The records of an id that it may take say nothing about this disk.
+  if (!isOnDisk && name !== start.lastName) return 'settled'
   const context = { ...given, nodeId: name }
   const { last } = await retried(() => readRecords(context, start.disk))
   // An unreplicated node that restarts in place stays registered while it loads its data.
@@ -75,12 +78,15 @@ export async function checkDisk(given: DiskCheckContext, start: StartingDisk): P
     await pause(clock, RETRY_MS)
     finding = await retried(() => examine(context, start))
   }
-  if (finding === 'replica-ahead') {
-    await requestFailover(context, { ...start, nodeId: name })
-    if ((await retried(() => readRecords(context, start.disk))).isSuperseded) return 'settled'
-  }
   if (finding === 'settled') return finding
-  logger.warn(
+  if (finding === 'replica-ahead') await requestFailover(context, { ...start, nodeId: name })
+  // A host that has promoted the replica in the meantime, even without a request, reports it as lost.
+  if ((await retried(() => readRecords(context, start.disk))).isSuperseded) return 'settled'
+  if (finding === 'crashed')
+    logger.info('restarting from the local disk after a crash; no replica is available to compare it with', {
+      event: 'replica.unconfirmed',
+    })
+  else logger.warn(
     'no replica has confirmed that this disk is current; starting from it, and a replica that proves to be newer will be set aside',
     { event: 'replica.unconfirmed' },
   )
@@ -99,7 +105,12 @@ async function examine(context: DiskCheckContext, start: StartingDisk): Promise<
   if (last.lockId === undefined) return 'settled'
   const hasLastIncarnation = position.incarnation === last.incarnation
   if (hasLastIncarnation && position.isClosed) return 'settled'
-  if (replicas.length === 0) return 'unconfirmed'
+  // A clean stop deletes the witness list.
+  const hasCrashedHere = async (): Promise<boolean> =>
+    hasLastIncarnation &&
+    last.lockId === lockId &&
+    (await store.get(keys.relies(nodeId, last.incarnation))).entry !== undefined
+  if (replicas.length === 0) return !mayLackWrites && (await hasCrashedHere()) ? 'crashed' : 'unconfirmed'
 
   const reports = await queryPositions(context, replicas)
   const positions = reports.filter(report => typeof report === 'object')
@@ -109,9 +120,8 @@ async function examine(context: DiskCheckContext, start: StartingDisk): Promise<
   if (reports.includes('untold')) return 'replica-ahead'
   if (reports.includes('silent')) return 'host-awaited'
   if (!reports.includes('down')) return 'unconfirmed'
-  // The crash of a process loses no writes, so nodes that all crashed need not wait for each other. A clean stop deletes the witness list.
-  const hasCrashed = (await store.get(keys.relies(nodeId, last.incarnation))).entry !== undefined
-  return hasCrashed && hasLastIncarnation && last.lockId === lockId ? 'unconfirmed' : 'host-awaited'
+  // The crash of a process loses no writes, so nodes that all crashed need not wait for each other.
+  return (await hasCrashedHere()) ? 'crashed' : 'host-awaited'
 }
 
 async function readRecords({ store, keys, nodeId }: DiskCheckContext, disk: string): Promise<NodeRecords> {

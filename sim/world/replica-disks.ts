@@ -13,7 +13,7 @@ export class ReplicaDisks {
   readonly #volume: Volume
   readonly #disks = new Map<NodeId, CrashDisk>()
   #isFull = false
-  /** The nodes whose replica's log is reported, once, to end in an incomplete write. */
+  /** The nodes whose replica's log has ended in an incomplete write; see `ReplicaStores.hasTornLog`. */
   readonly tornLogs = new Set<NodeId>()
   /** The rows of each replica that was set aside, by name. */
   readonly setAside = new Map<string, ReadonlyMap<string, Uint8Array>>()
@@ -35,7 +35,8 @@ export class ReplicaDisks {
   places(clock: Clock): ReplicaStores {
     return {
       list: () => Promise.resolve([...this.#disks.keys()].sort()),
-      hasTornLog: nodeId => Promise.resolve(this.tornLogs.delete(nodeId)),
+      hasTornLog: nodeId => Promise.resolve(this.tornLogs.has(nodeId)),
+      clearTornLog: async nodeId => void this.tornLogs.delete(nodeId),
       open: async nodeId => {
         if (this.#volume.isHung) await this.#volume.resumed(clock)
         if (this.#isFull) throw new Error('no space left on the simulated disk')
@@ -44,6 +45,7 @@ export class ReplicaDisks {
       delete: async nodeId => {
         if (this.#volume.isHung) await this.#volume.resumed(clock)
         this.#disks.delete(nodeId)
+        this.tornLogs.delete(nodeId)
       },
     }
   }

@@ -5,8 +5,12 @@ import type { Store } from '../storage/store.ts'
 export interface ReplicaStores {
   /** Returns the nodes for which a replica store exists. */
   list(): Promise<readonly NodeId[]>
-  /** True if the closed store's log ends in an incomplete write. Never rejects. */
+  /**
+   * True if the closed store's log ends in an incomplete write. Opening the store discards that write, so the finding is kept on disk until
+   * `clearTornLog`. Never rejects.
+   */
   hasTornLog?(nodeId: NodeId): Promise<boolean>
+  clearTornLog?(nodeId: NodeId): Promise<void>
   /** Opens or creates a replica store, which must not be open already. Rejects like `LevelStore.open`. */
   open(nodeId: NodeId): Promise<Store>
   /** Deletes a replica store, which must be closed. */

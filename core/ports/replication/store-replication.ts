@@ -12,7 +12,7 @@ export interface HostedReplica {
   readonly disk: string
   /** Undefined if the replica's rows may have been altered. */
   readonly position?: StorePosition | undefined
-  /** True if the replica's log ended in an incomplete write, and its node has not asked for its state since. */
+  /** True if the replica's log ended in an incomplete write, and it has not been resynced since. */
   readonly mayLackWrites?: boolean
   /** `Clock.now` when this process last received a replication frame from the replicated node; undefined if it never has. */
   readonly heardMs?: number | undefined

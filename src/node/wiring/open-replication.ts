@@ -62,6 +62,7 @@ export async function openReplication(
   const hosted: ReplicaStores = {
     list: async () => (await places.list()).filter(nodeId => !promotedReplicas.nodes.includes(nodeId)),
     hasTornLog: nodeId => places.hasTornLog(nodeId),
+    clearTornLog: nodeId => places.clearTornLog(nodeId),
     open: nodeId =>
       places.open(nodeId).catch((error: unknown) => {
         // Retry later: a promoted replica that this node started before it crashed may not have exited yet, and still holds the lock.

@@ -19,6 +19,10 @@ export class GuardedReplicaStores implements ReplicaStores {
     return (await this.#stores.hasTornLog?.(nodeId)) === true
   }
 
+  async clearTornLog(nodeId: NodeId): Promise<void> {
+    await this.#stores.clearTornLog?.(nodeId)
+  }
+
   async open(nodeId: NodeId): Promise<Store> {
     await this.#emptied.get(nodeId)
     return this.#stores.open(nodeId)

@@ -1,10 +1,13 @@
-import { mkdir, readdir, rm } from 'node:fs/promises'
+import { access, mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isNodeId, type NodeId } from '../../../core/ids.ts'
 import type { ReplicaStores } from '../../../core/ports/replication/replica-stores.ts'
 import type { Store } from '../../../core/ports/storage/store.ts'
 import { hasTornLog } from '../level-log-check.ts'
 import { LevelStore, type LevelStoreOptions } from '../level-store.ts'
+
+/** An empty file in a replica's directory; see `ReplicaStores.hasTornLog`. */
+const TORN_FILE = 'torn-log'
 
 /** Stores each replica in a subdirectory named after its node. */
 export class LocalReplicaStores implements ReplicaStores {
@@ -21,8 +24,16 @@ export class LocalReplicaStores implements ReplicaStores {
     return (await readdir(this.#dir)).filter(isNodeId)
   }
 
-  hasTornLog(nodeId: NodeId): Promise<boolean> {
-    return hasTornLog(join(this.#dir, nodeId))
+  async hasTornLog(nodeId: NodeId): Promise<boolean> {
+    const marker = join(this.#dir, nodeId, TORN_FILE)
+    if (!(await hasTornLog(join(this.#dir, nodeId)))) return access(marker).then(() => true, () => false)
+    // If no file can be created here, the store cannot be opened either, and its log stays torn.
+    await writeFile(marker, '', { flush: true }).catch(() => undefined)
+    return true
+  }
+
+  clearTornLog(nodeId: NodeId): Promise<void> {
+    return rm(join(this.#dir, nodeId, TORN_FILE), { force: true })
   }
 
   open(nodeId: NodeId): Promise<Store> {

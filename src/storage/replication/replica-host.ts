@@ -94,13 +94,30 @@ export class ReplicaHost {
       this.#timelines.set(owner.nodeId, { atMs: frame.lineMs, heardMs })
       return true
     }
-    if (frame.type === 'ask') this.#torn.delete(owner.nodeId)
     const replica = this.#open.get(owner.nodeId)
-    if (replica !== undefined) return replica.take(owner.incarnation, frame)
+    if (replica !== undefined) return this.#apply(owner, replica, frame)
     // An owner must first request the replica's state (`ask`), and sends only heartbeats until it has the response.
     if (frame.type !== 'ask') return false
     void this.#openFor(owner)
     return true
+  }
+
+  /** A replica with a torn log gets a full resync, and is trusted again once that is written. */
+  #apply({ nodeId, incarnation }: PeerAddress, replica: Replica, frame: ReplicationFrame): boolean {
+    if (frame.type === 'ask' && this.#torn.has(nodeId)) {
+      replica.requestFullResync()
+      return true
+    }
+    if (!replica.take(incarnation, frame)) return false
+    // After a failure the marker stays, which costs one more resync.
+    if (frame.type === 'level' && this.#torn.has(nodeId)) this.#clearTorn(nodeId, replica).catch(() => undefined)
+    return true
+  }
+
+  async #clearTorn(nodeId: NodeId, replica: Replica): Promise<void> {
+    await replica.store.flush()
+    this.#torn.delete(nodeId)
+    await this.#context.places.clearTornLog?.(nodeId)
   }
 
   fetchTarget({ nodeId, incarnation }: PeerAddress): FetchTarget | undefined {
@@ -139,7 +156,7 @@ export class ReplicaHost {
     try {
       const replica = await this.#replicaOf(owner.nodeId)
       this.#refused.delete(owner.nodeId)
-      if (this.#links.get(owner.nodeId) === owner) replica.take(owner.incarnation, { type: 'ask' })
+      if (this.#links.get(owner.nodeId) === owner) this.#apply(owner, replica, { type: 'ask' })
     } catch (error) {
       const { logger, clock } = this.#context
       const reason = errorMessage(error)

@@ -134,6 +134,11 @@ export class Replica {
     this.#write({ name: this.#state.name, incarnation: 0, number: 0, was: formatPosition(this.#state) }, [])
   }
 
+  /** Responds to `ask` as an incomplete replica does. Unlike `distrust`, it keeps the position, which a restarting owner compares with its disk. */
+  requestFullResync(): void {
+    this.#link?.reply(encodeState(INCOMPLETE))
+  }
+
   /** Handles a frame from that incarnation of the owner. Returns false if the frame is unexpected in the current state. */
   take(incarnation: Incarnation, frame: ReplicationFrame): boolean {
     const resync = this.#resync

@@ -30,6 +30,9 @@ export interface ReplicationTarget {
  *
  * Every write must go through this wrapper, so that its sequences match the underlying store's. Replicas get the last operation
  * on each key, even the delete of a key created in the same group, because a resync may have sent that key in the meantime.
+ *
+ * A change is passed on only once its local write has begun. A replica would otherwise get ahead during each local fsync, and after a crash
+ * an intact disk would look like an outdated one (PROTOCOL 16.15).
  */
 export class ReplicatedStore extends SequencedStore implements Store {
   readonly #store: Store
@@ -40,6 +43,10 @@ export class ReplicatedStore extends SequencedStore implements Store {
   #gathering: Map<string, StoreOperation> | undefined
   /** Sequence of the last batch before the changes now being gathered. */
   #passed = 0
+  /** Sequence of the last batch that may be passed on. Without `openChangeLog`, no batch waits for its local write. */
+  #released = Infinity
+  /** The changes above `#released`, and the sequence of the last batch before them. */
+  #held: { readonly operations: StoreOperation[]; readonly before: number } | undefined
   #closed: Promise<void> | undefined
 
   /** `store` must not have been appended to yet. */
@@ -59,9 +66,12 @@ export class ReplicatedStore extends SequencedStore implements Store {
     if (options.keepsPosition === true) this.#position = await PositionRecord.load(store, log)
     if (this.appended > 0) throw new Error('a write preceded the change log')
     this.#changeLog = log
-    // Entries without keys for retained messages would double the cost of small writes, and push useful entries out of the log.
+    this.#released = 0
     store.addWriteTrailer((upTo, group) => {
-      const isRetainedOnly = !log.hasChanges && group.every(({ key }) => key.startsWith(RETAINED_PREFIX))
+      this.#release(upTo)
+      // Entries without keys for retained messages would double the cost of small writes, and push useful entries out of the log.
+      // A write that the next group covers needs its entry, which records the disk's position.
+      const isRetainedOnly = !log.hasChanges && this.#gathering === undefined && group.every(({ key }) => key.startsWith(RETAINED_PREFIX))
       return isRetainedOnly ? [] : this.#withPosition(log.nextEntry(upTo))
     })
     // Records this opening even if the start fails before it writes anything.
@@ -90,19 +100,34 @@ export class ReplicatedStore extends SequencedStore implements Store {
 
   /** Advances `committed`. Call whenever `ReplicationTarget.confirmed` may have changed. */
   settle(): void {
-    if (this.#target?.takesGroup === true) this.pass()
-    const { committed } = this.#store
-    const passed = this.#gathering === undefined ? committed : this.#passed
+    const { committed, appended } = this.#store
+    // Changes that cancel each other out are committed without a write.
+    if (committed === appended) this.#release(committed)
+    if (this.#target?.takesGroup === true) this.#passReleased()
+    const passed = this.#gathering === undefined ? (this.#held?.before ?? committed) : this.#passed
     const upTo = Math.min(committed, passed, this.#target?.confirmed ?? committed)
     if (upTo > this.progress.committed && !this.progress.hasFailed) this.progress.commit(upTo)
   }
 
-  /** Passes the gathered changes to the target as one group. */
+  /** Passes all changes to the target as one group, even those whose local write has not begun. */
   pass(): void {
+    this.#release(this.appended)
+    this.#passReleased()
+  }
+
+  /** `upTo` must cover all held changes. */
+  #release(upTo: number): void {
+    this.#released = Math.max(this.#released, upTo)
+    if (this.#held !== undefined) this.#gather(this.#held.operations, this.#held.before)
+    this.#held = undefined
+  }
+
+  #passReleased(): void {
     const operations = this.#gathering
     this.#gathering = undefined
     if (operations === undefined) return
-    this.#target?.take({ number: this.progress.appended, operations: [...operations.values()] })
+    const number = Math.min(this.appended, this.#released)
+    this.#target?.take({ number, operations: [...operations.values()] })
   }
 
   /** The underlying local store, whose reads do not wait for replicas. */
@@ -117,8 +142,19 @@ export class ReplicatedStore extends SequencedStore implements Store {
     const sequence = this.#store.append(batch)
     if (this.progress.append(batch.length) !== sequence)
       throw new Error('a write bypassed the replicated store')
-    if (this.#target !== undefined && replicated.length > 0) this.#gather(replicated, before)
+    if (this.#target === undefined || replicated.length === 0) return sequence
+    if (sequence <= this.#released) this.#gather(replicated, before)
+    else this.#hold(replicated, before)
     return sequence
+  }
+
+  #hold(operations: readonly StoreOperation[], before: number): void {
+    if (this.#held === undefined) {
+      this.#held = { operations: [], before }
+      // Runs right after an idle store has begun its write, in time for the group to join this turn's other frames.
+      this.#clock.defer(() => this.settle(), 'flush')
+    }
+    for (const operation of operations) this.#held.operations.push(operation)
   }
 
   #gather(operations: readonly StoreOperation[], before: number): void {

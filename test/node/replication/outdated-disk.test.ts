@@ -130,6 +130,33 @@ describe('A replicated node that restarts', function () {
     assert.ok(!logged('failover.started') && !logged('replica.unconfirmed'))
   })
 
+  it('raises no alarm if it returns while its failover is in progress', async () => {
+    await start()
+    owner.shouldRestart = false
+    owner.crash('killed')
+    await until(() => logged('failover.started'))
+    host.disk.volume.hang()
+    owner.boot()
+    await world.clock.advance(500)
+    host.disk.volume.resume()
+    assert.deepEqual(await received(), [BEFORE, AFTER])
+    assert.ok(!logged('replica.unconfirmed') && !logged('replica.set-aside'))
+  })
+
+  it('raises no alarm if its replica is promoted while it asks for the position', async () => {
+    await start()
+    owner.shouldRestart = false
+    owner.crash('killed')
+    await until(() => host.broker?.coordinator.members.length === 2)
+    assert.ok(!logged('failover.started'))
+    host.setWatching(false)
+    owner.boot()
+    await until(() => logged('failover.started'))
+    host.setWatching(true)
+    assert.deepEqual(await received(), [BEFORE, AFTER])
+    assert.ok(!logged('replica.unconfirmed') && !logged('replica.set-aside'))
+  })
+
   it('does not wait for its replica host after a clean stop, or after all nodes have crashed', async () => {
     await start()
     await stop(owner)
@@ -142,6 +169,7 @@ describe('A replicated node that restarts', function () {
     for (const node of world.nodes) node.boot()
     assert.deepEqual(await received(), [BEFORE, AFTER])
     assert.ok(!logged('replica.awaited'))
+    assert.ok(!world.trace.lines.some(line => /warn: .*"replica.unconfirmed"/.test(line)))
   })
 
   it('rolls its replica back if the operator asks for that', async () => {
@@ -180,6 +208,24 @@ describe('A replicated node that restarts', function () {
     owner.shouldRestart = false
     owner.crash('killed')
     await until(() => logged('failover.started'), 15_000)
+  })
+
+  it('keeps its own data if it crashes while it resyncs a replica whose log was truncated', async () => {
+    await start()
+    await world.clock.advance(200)
+    owner.shouldRestart = false
+    host.crash('killed')
+    host.replicaDisks.of(owner.nodeId)?.rollBack(oldReplica)
+    host.replicaDisks.tornLogs.add(owner.nodeId)
+    owner.disk.volume.hang('reads and writes')
+    await until(() => host.isReady)
+    await world.clock.advance(200)
+    owner.crash('killed')
+    owner.disk.volume.resume()
+    await world.clock.advance(15_000)
+    owner.boot()
+    assert.deepEqual(await received(), [BEFORE, AFTER])
+    assert.ok(logged('replica.outdated'))
   })
 
   describe('from an old disk while its replica host stays down', () => {
