@@ -86,10 +86,11 @@ export async function checkDisk(given: DiskCheckContext, start: StartingDisk): P
     logger.info('restarting from the local disk after a crash; no replica is available to compare it with', {
       event: 'replica.unconfirmed',
     })
-  else logger.warn(
-    'no replica has confirmed that this disk is current; starting from it, and a replica that proves to be newer will be set aside',
-    { event: 'replica.unconfirmed' },
-  )
+  else
+    logger.warn(
+      'no replica has confirmed that this disk is current; starting from it, and a replica that proves to be newer will be set aside',
+      { event: 'replica.unconfirmed' },
+    )
   return 'unconfirmed'
 }
 

@@ -73,7 +73,9 @@ export class ReplicationCoordinator {
   /** Asks for this node's replica to be promoted as soon as its lease ends. Resolves with true if that is recorded. Never rejects. */
   async requestFailover(): Promise<boolean> {
     if (this.#disk === undefined) return false
-    const request = await askReplicaHost(this.#context, this.#context.nodeId, this.#disk).catch(() => undefined)
+    const request = await askReplicaHost(this.#context, this.#context.nodeId, this.#disk).catch(
+      () => undefined,
+    )
     return request?.isRecorded === true
   }
 

@@ -194,7 +194,8 @@ export class ReplicaManager {
   #checkProgress(assignment: ReplicaAssignment): void {
     const { replication, logger } = this.#ports
     const host = this.#members.find(({ nodeId }) => nodeId === assignment.host?.nodeId)
-    if (host === undefined || this.#isDiskStalled || replication.inSyncHosts.includes(host.nodeId)) return assignment.resetLag()
+    if (host === undefined || this.#isDiskStalled || replication.inSyncHosts.includes(host.nodeId))
+      return assignment.resetLag()
     if (!assignment.recordLag(host, replication.rowsCompared(host.nodeId))) return
     this.#hasStalled = true
     logger.warn(

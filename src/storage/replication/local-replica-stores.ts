@@ -26,7 +26,11 @@ export class LocalReplicaStores implements ReplicaStores {
 
   async hasTornLog(nodeId: NodeId): Promise<boolean> {
     const marker = join(this.#dir, nodeId, TORN_FILE)
-    if (!(await hasTornLog(join(this.#dir, nodeId)))) return access(marker).then(() => true, () => false)
+    if (!(await hasTornLog(join(this.#dir, nodeId))))
+      return access(marker).then(
+        () => true,
+        () => false,
+      )
     // If no file can be created here, the store cannot be opened either, and its log stays torn.
     await writeFile(marker, '', { flush: true }).catch(() => undefined)
     return true

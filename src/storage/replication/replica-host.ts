@@ -110,7 +110,8 @@ export class ReplicaHost {
     }
     if (!replica.take(incarnation, frame)) return false
     // After a failure the marker stays, which costs one more resync.
-    if (frame.type === 'level' && this.#torn.has(nodeId)) this.#clearTorn(nodeId, replica).catch(() => undefined)
+    if (frame.type === 'level' && this.#torn.has(nodeId))
+      this.#clearTorn(nodeId, replica).catch(() => undefined)
     return true
   }
 

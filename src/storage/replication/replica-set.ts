@@ -170,7 +170,9 @@ export class ReplicaSet implements ReplicationTarget {
   /** See `StoreReplication.probeReplicas`. */
   probe(): boolean {
     const { store, ledger } = this.#context
-    const isConfirmed = this.#listed().some(({ name }) => (this.#confirmed.get(name) ?? -1) >= this.#lastProbe)
+    const isConfirmed = this.#listed().some(
+      ({ name }) => (this.#confirmed.get(name) ?? -1) >= this.#lastProbe,
+    )
     if (!isConfirmed || !ledger.hasInSyncReplica) return false
     this.#lastProbe = store.append([{ type: 'del', key: PROBE_KEY }])
     store.pass()

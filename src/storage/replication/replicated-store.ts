@@ -71,7 +71,10 @@ export class ReplicatedStore extends SequencedStore implements Store {
       this.#release(upTo)
       // Entries without keys for retained messages would double the cost of small writes, and push useful entries out of the log.
       // A write that the next group covers needs its entry, which records the disk's position.
-      const isRetainedOnly = !log.hasChanges && this.#gathering === undefined && group.every(({ key }) => key.startsWith(RETAINED_PREFIX))
+      const isRetainedOnly =
+        !log.hasChanges &&
+        this.#gathering === undefined &&
+        group.every(({ key }) => key.startsWith(RETAINED_PREFIX))
       return isRetainedOnly ? [] : this.#withPosition(log.nextEntry(upTo))
     })
     // Records this opening even if the start fails before it writes anything.

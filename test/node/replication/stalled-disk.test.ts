@@ -73,7 +73,10 @@ describe('A node whose disk stalls', function () {
     owner.disk.volume.hang()
     await until(() => logged('storage.stalled'), 20_000)
     await world.clock.advance(90_000)
-    assert.deepEqual(owner.broker?.readiness().flatMap(({ name, ok }) => (ok ? [] : name)), ['storage'])
+    assert.deepEqual(
+      owner.broker?.readiness().flatMap(({ name, ok }) => (ok ? [] : name)),
+      ['storage'],
+    )
     owner.disk.volume.resume()
     await until(() => owner.isReady && logged('storage.stall-ended'), 2000)
     assert.deepEqual(exits(), [])
