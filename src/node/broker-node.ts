@@ -5,7 +5,6 @@
  * of its own and knows no adapter: `wiring/` supplies real ports, the simulator simulated ones. Invariant: it begins to serve clients only
  * once it and every current member know each other's interest.
  */
-import { PROTOCOL_LEVEL } from '../../core/capabilities.ts'
 import type { Coordinator } from '../../coordination/coordinator.ts'
 import type { InterestExchange } from '../../gossip/interest-exchange.ts'
 import type { TrieLocalIndex } from '../../routing/index/local-index.ts'
@@ -24,12 +23,7 @@ import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { ByteStream } from '../../core/ports/byte-stream.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { Feature, StartupStep } from '../../core/ports/feature.ts'
-import {
-  FAILOVER_VERSION,
-  JOURNAL_VERSION,
-  type Member,
-  type MemberReplica,
-} from '../../core/ports/membership.ts'
+import type { Member, MemberReplica } from '../../core/ports/membership.ts'
 import type { Metric, ReadinessCheck } from '../../core/ports/operator/node-status.ts'
 import type { ClusterStatus, NodeStatusSource } from '../schemas/admin/node-status.ts'
 import type { HealthReport } from '../schemas/admin/health.ts'
@@ -40,7 +34,7 @@ import { counted } from '../../core/plural.ts'
 import type { InboundLinks } from '../mqtt/bridges/inbound-links.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
 import type { Session } from '../mqtt/session/session.ts'
-import { assembleCluster, assembleReplication, placeOf } from './assembly/cluster-parts.ts'
+import { assembleCluster, assembleReplication, describeMember } from './assembly/cluster-parts.ts'
 import { assembleFeatures, type Features } from './assembly/features.ts'
 import { assembleMqtt } from './assembly/mqtt-parts.ts'
 import { assembleOperator } from './assembly/operator-parts.ts'
@@ -175,8 +169,8 @@ export class BrokerNode implements NodeStatusSource {
   }
 
   /** Restores sessions, joins the cluster and starts the interest exchange. For `whenPromoted`, see `MqttBroker.restore`. */
-  async start({ mqttAddress, adminUrl }: BrokerAddresses, whenPromoted?: () => Promise<void>): Promise<void> {
-    const { transport, clock, access } = this.#ports
+  async start(addresses: BrokerAddresses, whenPromoted?: () => Promise<void>): Promise<void> {
+    const { transport, clock } = this.#ports
     this.#phase = 'joining'
     await this.#loadFeatures('restore')
     const { interestLoaded } = await loadJournals(
@@ -191,22 +185,8 @@ export class BrokerNode implements NodeStatusSource {
     if (standIn !== undefined) this.coordinator.leadership.resign()
     await this.#loadFeatures('join')
     const incarnation = await this.coordinator.join({
-      peerId: transport.self.peerId,
-      addresses: transport.self.addresses,
-      state: standIn === undefined ? 'joining' : 'draining',
-      version: this.#options.version,
-      mqttAddress,
-      adminUrl,
-      startedAtMs: clock.wallNow(),
-      ...(access.digest === undefined ? {} : { access: access.digest }),
-      ...placeOf(this.#options),
-      gaps: this.#ports.replication?.gaps ?? [],
-      protocolLevel: PROTOCOL_LEVEL,
-      failoverVersion: FAILOVER_VERSION,
-      journalVersion: JOURNAL_VERSION,
-      routedGrowth: 0,
+      ...describeMember(this.#ports, this.#options, addresses),
       retainedRole: this.sharedIndex.role,
-      ...(standIn === undefined ? {} : { standIn }),
     })
     await this.#replicaManager?.begin(incarnation)
     if (standIn === undefined) this.diskWatchdog.start(error => this.#fail(error))

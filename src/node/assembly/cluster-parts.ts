@@ -1,9 +1,15 @@
 /** First phase of a broker's assembly: its cluster membership. Replication depends only on this phase. */
 import { Coordinator } from '../../../coordination/coordinator.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
-import type { Member } from '../../../core/ports/membership.ts'
+import { PROTOCOL_LEVEL } from '../../../core/capabilities.ts'
+import {
+  FAILOVER_VERSION,
+  JOURNAL_VERSION,
+  type Member,
+  type MemberDescription,
+} from '../../../core/ports/membership.ts'
 import { Timeline } from '../../../core/timeline.ts'
-import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
+import type { BrokerAddresses, BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import { ClusterEventLog } from '../events/cluster-event-log.ts'
 import { NodeEventReporter } from '../events/node-event-reporter.ts'
 import { ReplicaManager } from '../replication/replica-manager.ts'
@@ -57,7 +63,33 @@ export function assembleReplication(
   )
 }
 
-export function placeOf({ workers, configuredId, zone }: BrokerOptions): Pick<Member, 'machine' | 'zone'> {
+/** Returns the member record with which a broker joins. */
+export function describeMember(
+  { transport, clock, access, replication }: BrokerPorts,
+  options: BrokerOptions,
+  { mqttAddress, adminUrl }: BrokerAddresses,
+): MemberDescription {
+  const { standIn } = options
+  return {
+    peerId: transport.self.peerId,
+    addresses: transport.self.addresses,
+    state: standIn === undefined ? 'joining' : 'draining',
+    version: options.version,
+    mqttAddress,
+    adminUrl,
+    startedAtMs: clock.wallNow(),
+    ...(access.digest === undefined ? {} : { access: access.digest }),
+    ...placeOf(options),
+    gaps: replication?.gaps ?? [],
+    protocolLevel: PROTOCOL_LEVEL,
+    failoverVersion: FAILOVER_VERSION,
+    journalVersion: JOURNAL_VERSION,
+    routedGrowth: 0,
+    ...(standIn === undefined ? {} : { standIn }),
+  }
+}
+
+function placeOf({ workers, configuredId, zone }: BrokerOptions): Pick<Member, 'machine' | 'zone'> {
   const machine = workers?.[0] ?? configuredId
   return { ...(machine !== undefined && { machine }), ...(zone !== undefined && { zone }) }
 }
