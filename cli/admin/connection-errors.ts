@@ -29,7 +29,7 @@ function tlsFault(code: string, error: unknown): string | undefined {
     return `has a certificate for ${cert?.subjectaltname ?? 'another name'}, not for ${host}; connect with a name from the certificate, or issue one that includes ${host}`
   }
   if (code === 'CERT_HAS_EXPIRED')
-    return 'has a certificate or CA that has expired; replace the files of admin.tls, and send the node SIGHUP to reload them'
+    return 'has a certificate or CA that has expired; replace the files of admin.tls, which the node reloads within a minute'
   if (code === 'CERT_NOT_YET_VALID')
     return 'has a certificate that is not valid yet; check the clocks of this machine and of the issuer'
   if (/SELF_SIGNED|^UNABLE_TO_(GET_ISSUER|VERIFY)|^CERT_SIGNATURE_FAILURE/.test(code))

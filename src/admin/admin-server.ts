@@ -31,7 +31,7 @@ export interface AdminServerOptions extends Omit<RoutePorts, 'stats' | 'historyB
   readonly enabled?: boolean
   readonly certificate?: {
     /** If set, the port serves only HTTPS. */
-    readonly current: SecureContextOptions | undefined
+    readonly tls: SecureContextOptions | undefined
     /** Registers the server that receives reloaded certificates. */
     attach(server: TlsServer): void
   }
@@ -65,7 +65,7 @@ const PATH_PART_LENGTH_MAX = 4096
 export async function createAdminServer(options: AdminServerOptions): Promise<AdminServer> {
   const { enabled = true, certificate, workers = [], source, callers } = options
   const app: FastifyInstance = fastify({
-    https: certificate?.current ? { ...certificate.current, handshakeTimeout: REQUEST_TIMEOUT_MS } : null,
+    https: certificate?.tls ? { ...certificate.tls, handshakeTimeout: REQUEST_TIMEOUT_MS } : null,
     logger: false,
     forceCloseConnections: true,
     requestTimeout: REQUEST_TIMEOUT_MS,

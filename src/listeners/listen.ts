@@ -243,7 +243,7 @@ async function bindTls(
     socket.destroy() // Node reports a handshake timeout but leaves the socket open
   })
   let endsMs = certificateExpiryMs(loaded)
-  let { validities } = loaded
+  let { validities, source } = loaded
   return {
     ...listener,
     get certificateEndsMs() {
@@ -255,6 +255,7 @@ async function bindTls(
         engine: native !== undefined && fallbackReason === undefined ? 'native' : 'node',
         fallbackReason,
         validities,
+        source,
         connections: { native: native?.streamCount ?? 0, node: nodeCount() },
       }
     },
@@ -265,6 +266,7 @@ async function bindTls(
         ticketKeys?.renew(context.filesDigest)
         endsMs = certificateExpiryMs(context)
         validities = context.validities
+        source = context.source
         screen.revocations = context.revocations
         native?.configure(context)
       }

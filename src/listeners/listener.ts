@@ -4,7 +4,7 @@ import type { Admission } from '../../core/ports/admission.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { WorkerTickets } from './ticket-keys.ts'
-import type { TlsFiles } from './tls-files.ts'
+import type { TlsFiles, TlsSource } from './tls-files.ts'
 import type { Validity } from './validity.ts'
 
 export interface ListenAddress {
@@ -30,6 +30,7 @@ export interface TlsOptions extends TlsFiles {
 export interface TlsStatus {
   /** Of the certificates, client CAs and CRLs in use. */
   readonly validities: readonly Validity[]
+  readonly source?: TlsSource
   /** The engine that new connections try first. A reload can change it. */
   readonly engine: 'native' | 'node'
   /** Why the native engine is not in use although it was requested. */

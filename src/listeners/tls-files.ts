@@ -27,6 +27,13 @@ export interface LoadedTls extends SecureContextOptions {
   /** SHA-256 of the certificate, CA and CRL files. */
   readonly filesDigest: string
   readonly validities: readonly Validity[]
+  readonly source: TlsSource
+}
+
+export interface TlsSource {
+  readonly files: TlsFiles
+  /** The `fileVersions` just before the files were read. */
+  readonly versions: string
 }
 
 /** Paths of PEM files: the server certificate with its chain, and its unencrypted private key. */
@@ -50,6 +57,7 @@ export async function readTlsFiles(
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
 ): Promise<LoadedTls> {
   const { section = 'mqtt.tls', certFile, clientCaFile, clientCrlFile } = files
+  const source = { files, versions: await fileVersions(files) }
   const cert = await readPem(files, 'certFile')
   const key = await readPem(files, 'keyFile')
   const certificate = parseCertificate(files, 'certFile', cert)
@@ -59,7 +67,7 @@ export async function readTlsFiles(
   }
   const digest = createHash('sha256').update(cert)
   const validities = certificateValidities(`${section}.certFile`, certificatesOf(cert))
-  const options: Omit<LoadedTls, 'filesDigest' | 'validities'> = {
+  const options: Omit<LoadedTls, 'filesDigest' | 'validities' | 'source'> = {
     cert,
     key,
     minVersion: 'TLSv1.2',
@@ -92,7 +100,21 @@ export async function readTlsFiles(
     else options.secureOptions = constants.SSL_OP_NO_TICKET
   }
   warnIfOutOfDate(certificate, certFile, clock.wallNow(), logger)
-  return { ...options, validities, filesDigest: digest.digest('hex') }
+  return { ...options, validities, source, filesDigest: digest.digest('hex') }
+}
+
+/** Returns a text that changes whenever one of the files is written or replaced, also behind symbolic links. */
+export async function fileVersions({
+  certFile,
+  keyFile,
+  clientCaFile,
+  clientCrlFile,
+}: TlsFiles): Promise<string> {
+  const paths = [certFile, keyFile, clientCaFile, clientCrlFile].filter(path => path !== undefined)
+  const versions = paths.map(path =>
+    stat(path).then(({ ino, size, ctimeMs }) => `${ino} ${size} ${ctimeMs}`, systemErrorCode),
+  )
+  return (await Promise.all(versions)).join()
 }
 
 /** Returns the server certificate's expiry time, in ms since the epoch. */

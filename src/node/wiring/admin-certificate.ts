@@ -38,7 +38,7 @@ export class AdminCertificate {
   }
 
   /** Undefined without `admin.tls`. */
-  get current(): LoadedTls | undefined {
+  get tls(): LoadedTls | undefined {
     return this.#current
   }
 

@@ -7,6 +7,7 @@ import type { Listener } from '../../listeners/listener.ts'
 import { certificatesOf } from '../../listeners/tls-files.ts'
 import { certificateValidities, expiryWarnings, type Validity } from '../../listeners/validity.ts'
 import type { AdminCertificate } from './admin-certificate.ts'
+import type { CertificateWatcher } from './certificate-watcher.ts'
 import type { Startup } from './startup.ts'
 
 const CHECK_INTERVAL_MS = 60_000
@@ -20,6 +21,7 @@ type ClientTls = Partial<Record<(typeof CLIENT_FILES)[number], string | undefine
 interface Sources {
   readonly listeners: readonly Listener[]
   readonly admin: AdminCertificate
+  readonly watchers: readonly CertificateWatcher[]
   readonly queues: Pick<QueueControl, 'declared'>
 }
 
@@ -66,13 +68,22 @@ export class CertificateMonitor {
 
   /** Returns the warnings under their names in `/api/v1/status`. */
   warnings(): { name: string; detail: string }[] {
+    const faults = new Set(this.#sources.watchers.flatMap(({ fault }) => fault ?? []))
+    const unusable = Array.from(faults, fault => ({
+      name: 'certificate',
+      detail: `the changed TLS files are not in use: ${fault}`,
+    }))
+    return [...this.#expiryWarnings(), ...unusable]
+  }
+
+  #expiryWarnings(): { name: string; detail: string }[] {
     const { listeners, admin } = this.#sources
     const named = (name: string, validities: readonly Validity[]) =>
       expiryWarnings(validities, this.#startup.ports.clock.wallNow()).map(detail => ({ name, detail }))
     const served = listeners.flatMap(({ tls }) => tls?.validities ?? [])
     return [
       ...named('certificate', [...served, ...this.#authCas, ...this.#clientFiles]),
-      ...named('admin certificate', admin.current?.validities ?? []),
+      ...named('admin certificate', admin.tls?.validities ?? []),
     ]
   }
 
@@ -98,7 +109,7 @@ export class CertificateMonitor {
     const { clock, logger } = this.#startup.ports
     for (const [problem, atMs] of this.#loggedAtMs)
       if (clock.now() - atMs >= LOG_INTERVAL_MS) this.#loggedAtMs.delete(problem)
-    for (const { detail: problem } of this.warnings()) {
+    for (const { detail: problem } of this.#expiryWarnings()) {
       if (this.#loggedAtMs.has(problem)) continue
       this.#loggedAtMs.set(problem, clock.now())
       logger.warn('a certificate or CRL needs renewal', { event: 'tls.certificate-expiring', problem })

@@ -28,6 +28,7 @@ import type { GrapevineNode } from '../grapevine-node.ts'
 import { RunningNode } from '../running-node.ts'
 import { AdminCertificate } from './admin-certificate.ts'
 import { CertificateMonitor } from './certificate-monitor.ts'
+import { CERTIFICATE_POLL_MS, CertificateWatcher } from './certificate-watcher.ts'
 import { Closers } from './closers.ts'
 import { countFailedStart } from './failed-start.ts'
 import { EtcdMonitor } from './etcd-monitor.ts'
@@ -101,6 +102,7 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const expiry = new CertificateMonitor(startup, {
       listeners,
       admin: certificate,
+      watchers: watchCertificates(startup, opened, certificate, tlsEngines),
       queues: broker.features.queues,
     })
     const files = new FileReload({
@@ -147,6 +149,25 @@ async function openListeners(
     listeners.push(listener)
   }
   return tlsEngines
+}
+
+/** Each server reloads separately, so that an invalid file does not hold back the renewal of another certificate. */
+function watchCertificates(
+  { ports: { clock, logger }, closers }: Startup,
+  { broker, listeners }: OpenBroker,
+  admin: AdminCertificate,
+  tlsEngines: TlsEngines,
+): CertificateWatcher[] {
+  const servers = [...listeners, admin].filter(({ tls }) => tls !== undefined)
+  return servers.map(server => {
+    const watcher = new CertificateWatcher(server, logger, ({ clientCrlFile }) => {
+      tlsEngines.logChanges()
+      if (clientCrlFile !== undefined) broker.mqtt.sessions.reauthorize()
+    })
+    const timer = clock.repeat(CERTIFICATE_POLL_MS, () => void watcher.poll())
+    closers.add(() => timer.cancel())
+    return watcher
+  })
 }
 
 interface AdminParts {
