@@ -3,6 +3,7 @@ import { Agent as HttpsAgent, request as httpsRequest } from 'node:https'
 import { createSecureContext, getCACertificates } from 'node:tls'
 import { decodePem } from '../../core/decode-text.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { replacePathTokens } from '../../core/logging/redaction.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from './auth-file.ts'
 import type { HttpRequest } from './http-request-template.ts'
@@ -75,9 +76,9 @@ export class HttpCaller {
     this.#retryAgent = new Agent(common)
   }
 
-  /** The URL for log messages, without the query, which may contain secrets. */
+  /** The URL for logs and refusal reasons, without the query and path tokens, which may contain secrets. */
   get name(): string {
-    return this.#url.origin + this.#url.pathname
+    return nameOf(this.#url)
   }
 
   /**
@@ -137,8 +138,10 @@ export class HttpCaller {
     const response = await this.#send(request ?? {}, signal)
     const text = await textOf(response)
     const { statusCode: status = 0, headers } = response
-    if (status >= 300 && status < 400)
-      throw new Error(`redirects to ${headers.location?.split('?')[0] ?? 'nowhere'}, which is not followed`)
+    if (status >= 300 && status < 400) {
+      const target = headers.location === undefined ? null : URL.parse(headers.location, this.#url.href)
+      throw new Error(`redirects to ${target === null ? 'nowhere' : nameOf(target)}, which is not followed`)
+    }
     if (status !== 200) return { status, json: undefined }
     try {
       return { status, json: JSON.parse(text) }
@@ -189,6 +192,10 @@ export class HttpCaller {
       request.end(body)
     })
   }
+}
+
+function nameOf({ origin, pathname }: URL): string {
+  return origin + replacePathTokens(pathname)
 }
 
 async function textOf(response: IncomingMessage): Promise<string> {

@@ -1,12 +1,15 @@
 /** Conversion, validation and display of a single configuration value. */
 import { isPair, visit, type Document } from 'yaml'
 import type { z } from 'zod'
+import { isPublicPlace, redactedUrl } from '../../core/logging/redaction.ts'
 import { meantKey, spellingsOf, type ConfigKey } from './config-keys.ts'
 import { parseQuantity, quantityForms } from './quantity.ts'
 import { parseYaml } from './sources/yaml-file.ts'
 
 /** Maximum number of schema errors reported for one value, and of unknown keys within each error. A long list may have many of both. */
 const ISSUES_MAX = 50
+
+const MASK = '***'
 
 const BOOLEANS = new Map([
   ...['true', 'yes', 'on', '1'].map(word => [word, true] as const),
@@ -78,16 +81,20 @@ export function valueFaults(key: ConfigKey, value: unknown): string[] {
   return [isSecret ? reason : explain(key, value, reason)]
 }
 
-export function withoutSecrets({ secret, items }: ConfigKey, value: unknown): unknown {
+/** Masks the value of a secret key, and the parts of HTTP URLs and headers that may be credentials. */
+export function withoutSecrets(key: ConfigKey | undefined, value: unknown): unknown {
+  if (key === undefined) return value
   const isGiven = Array.isArray(value) ? value.length > 0 : value !== undefined
-  if (secret && isGiven) return '***'
-  const hidden = items.filter(item => item.secret && !item.path.includes('.')).map(({ path }) => path)
-  if (hidden.length === 0 || !Array.isArray(value)) return value
-  return value.map((item: object) =>
-    Object.fromEntries(
-      Object.entries(item).map(([name, own]) => [name, hidden.includes(name) ? '***' : (own as unknown)]),
-    ),
-  )
+  if (key.secret && isGiven) return MASK
+  if (Array.isArray(value)) return value.map(item => withoutSecrets(key, item))
+  if (typeof value === 'string') return /^https?:/i.test(value) ? redactedUrl(value, MASK) : value
+  if (!isMapping(value)) return value
+  const fields = Object.entries(value).map(([name, own]) => {
+    if (key.path === 'headers') return [name, isPublicPlace(`header ${name}`) ? own : MASK]
+    const itemKey = key.items.find(({ path }) => path === name)
+    return [name, withoutSecrets(itemKey, own)]
+  })
+  return Object.fromEntries(fields)
 }
 
 export function unknownKey(path: string, keys: readonly ConfigKey[], otherwise: string): string {

@@ -4,6 +4,7 @@ import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http'
 import { resourceFromAttributes, type Resource } from '@opentelemetry/resources'
 import { BatchSpanProcessor, type ReadableSpan } from '@opentelemetry/sdk-trace'
 import { errorMessage } from '../../core/errors.ts'
+import { redactedUrl } from '../../core/logging/redaction.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { FinishedSpan, SpanExporter } from '../../core/ports/tracing.ts'
 
@@ -45,7 +46,12 @@ export class OtlpSpanExporter implements SpanExporter {
             if (result.error !== undefined && !isFailing) {
               logger.warn(
                 'failed to export spans, which were dropped; check the collector and observability.otlpEndpoint',
-                { event: 'tracing.export-failed', url, spans: spans.length, error: describe(result.error) },
+                {
+                  event: 'tracing.export-failed',
+                  url: redactedUrl(url),
+                  spans: spans.length,
+                  error: describe(result.error),
+                },
               )
             }
             isFailing = result.error !== undefined

@@ -18,7 +18,8 @@ Every key can be set in three ways. A flag overrides an environment variable, wh
 
 In flags and variables, a list is comma-separated and a list of mappings is inline YAML. Relative paths
 start at the working directory. Unknown keys and unknown \`GRAPEVINE_\` variables are errors. \`grapevine config check FILE\` validates a file, and
-\`grapevine config print\` shows each effective value and its source.
+\`grapevine config print\` shows each effective value and its source. It prints \`***\` for secrets, and for the parts of HTTP URLs and headers that may
+be credentials, so its output cannot replace the file.
 
 Variables such as \`\${NAME}\` are not expanded in a file. A token or secret whose whole value is such a placeholder is refused: leave the key out,
 and set its \`GRAPEVINE_\` variable instead. A file that a key names, such as a password or a certificate, must be a regular file or a link to one.

@@ -1,11 +1,11 @@
 /**
  * A definition names its secrets' files, but an operator may also have put a credential in an HTTP sink's `headers` or `url`.
- * These inline values are hidden on request, and restored when the definition is applied again.
+ * These inline values are hidden from viewers, and from operators on request. They are restored when the definition is applied again.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { REDACTED, replacePathTokens } from '../../../core/logging/redaction.ts'
+import { isPublicPlace, mapUrlValues, REDACTED, type ValueMapper } from '../../../core/logging/redaction.ts'
 import type { ConnectorDefinition } from '../../../core/ports/queues.ts'
-import type { ConnectorView } from '../../schemas/admin/connectors.ts'
+import type { ConnectorPartitionView, ConnectorView } from '../../schemas/admin/connectors.ts'
 import { refuse } from '../admin-error.ts'
 
 interface Definition {
@@ -15,8 +15,6 @@ interface Definition {
   readonly tls?: object
 }
 
-/** The places that are known to hold no credential. The parameters are InfluxDB's. */
-const PUBLIC = /^(header (content-type|host)|URL parameter (db|rp|org|bucket|precision))$/i
 /** A shorter value would match unrelated parts of an error text. */
 const QUOTED_LENGTH_MIN = 6
 
@@ -38,14 +36,22 @@ export function redactedView(view: ConnectorView): ConnectorView {
   }
 }
 
+/** For viewers. A response can quote a credential shortened or encoded, where `redactedText` would not find it. */
+export function withoutResponseBody(partition: ConnectorPartitionView): ConnectorPartitionView {
+  const { lastError } = partition
+  if (lastError === null) return partition
+  const text = lastError.text.replace(/(?<= with HTTP \d+: ).*/s, REDACTED)
+  return { ...partition, lastError: { ...lastError, text } }
+}
+
 export function redactedDefinition<T extends Definition>(definition: T): T {
-  return mapInlineValues(definition, (value, place) => (PUBLIC.test(place) ? value : REDACTED))
+  return mapInlineValues(definition, (value, place) => (isPublicPlace(place) ? value : REDACTED))
 }
 
 /** An error text includes the destination's response, which may quote the request. */
 export function redactedText(text: string, definition: Definition): string {
   return inlineValues(definition)
-    .filter(({ place }) => !PUBLIC.test(place))
+    .filter(({ place }) => !isPublicPlace(place))
     .flatMap(({ value }) => [value, ...value.split(' '), ...new URLSearchParams(`=${value}`).values()])
     .filter(quoted => quoted.length >= QUOTED_LENGTH_MIN)
     .reduce((rest, quoted) => rest.replaceAll(quoted, REDACTED), text)
@@ -91,28 +97,14 @@ function inlineValues(definition: Definition): { value: string; place: string }[
   return found
 }
 
-/** Edits the URL as text, because parsing and serializing it could change its encoding, and so invalidate a signature. */
-function mapInlineValues<T extends Definition>(
-  definition: T,
-  map: (value: string, place: string) => string,
-): T {
+function mapInlineValues<T extends Definition>(definition: T, map: ValueMapper): T {
   const { type, url = '', headers } = definition
   if (type !== 'http') return definition
-  const [, origin = '', path = '', query = ''] = /^([^:]*:\/*[^/?]*)([^?]*)(.*)/s.exec(url) ?? []
-  const mapParameter = (parameter: string): string => {
-    const prefix = /^[^=]*=(?=[^=])/.exec(parameter)?.[0] ?? ''
-    return (
-      prefix + map(parameter.slice(prefix.length), `URL parameter ${prefix.slice(0, -1) || 'without a name'}`)
-    )
-  }
   const mapHeader = ([name, value]: [string, string]) =>
     [name, map(value, `header ${name.toLowerCase()}`)] as const
   return {
     ...definition,
-    url:
-      origin +
-      replacePathTokens(path, token => map(token, 'URL path')) +
-      query.replace(/(?!^)[^&]+/g, mapParameter),
+    url: mapUrlValues(url, map),
     ...(headers && { headers: Object.fromEntries(Object.entries(headers).map(mapHeader)) }),
   }
 }

@@ -17,7 +17,13 @@ import type { Fields } from '../../schemas/admin/operation.ts'
 import type { AdminApi } from '../admin-api.ts'
 import { refuse, refuseIssues } from '../admin-error.ts'
 import type { AskMembers } from '../ask-members.ts'
-import { hasPlaceholder, redactedText, redactedView, withStoredValues } from './connector-redaction.ts'
+import {
+  hasPlaceholder,
+  redactedText,
+  redactedView,
+  withoutResponseBody,
+  withStoredValues,
+} from './connector-redaction.ts'
 import { overflowOf } from './queue-views.ts'
 
 const ROUTED_TIMEOUT_MS = 5000
@@ -52,12 +58,18 @@ export function addConnectorRoutes(api: AdminApi, { queues, connectors }: Ports)
     (await surveyConnectors(queues, ask)).find(view => view.name === name)
 
   api.serve(connectorOps, {
-    async list({ redact }, { ask }) {
+    async list({ redact }, { ask, caller }) {
       const views = await surveyConnectors(queues, ask)
-      return { connectors: redact === true ? views.map(redactedView) : views }
+      return { connectors: redact === true || caller?.role !== 'operator' ? views.map(redactedView) : views }
     },
-    here: () => ({ partitions: connectors.here().map(partitionViewOf) }),
-    show: async ({ name }, { ask }) => (await viewOf(name, ask)) ?? refuse(...UNKNOWN),
+    here(_, { caller }) {
+      const partitions = connectors.here().map(partitionViewOf)
+      return { partitions: caller?.role === 'operator' ? partitions : partitions.map(withoutResponseBody) }
+    },
+    async show({ name }, { ask, caller }) {
+      const view = (await viewOf(name, ask)) ?? refuse(...UNKNOWN)
+      return caller?.role === 'operator' ? view : redactedView(view)
+    },
     async apply({ name, definition: given, revision, id, force, redact }, { ask }) {
       const draft = parseDefinition(name, given)
       const current = find(name)

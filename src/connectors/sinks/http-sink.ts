@@ -1,7 +1,6 @@
 /** Sends batches as JSON or as lines in POST requests, optionally signed like webhooks. docs/use/SINKS.md#http describes the format. */
 import { isUtf8 } from 'node:buffer'
 import type { IncomingHttpHeaders } from 'node:http'
-import { replacePathTokens } from '../../../core/logging/redaction.ts'
 import { HttpCaller } from '../../auth/http-caller.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import type {
@@ -34,8 +33,6 @@ export async function open(sink: HttpSink, context: DriverContext): Promise<Dest
   if (key?.length === 0) throw new Error(`the signing key in ${secretFile} is empty`)
   const headers = await headersOf(sink, context)
   const caller = new HttpCaller({ url, timeoutMs, headers, ...(tls && (await readTls(tls, context))) }, clock)
-  const { origin, pathname } = new URL(url)
-  const shownUrl = origin + replacePathTokens(pathname)
 
   /** Resolves to undefined if the batch is accepted. */
   const post = async (batch: readonly ConnectorMessage[]): Promise<SendFailure | undefined> => {
@@ -46,13 +43,13 @@ export async function open(sink: HttpSink, context: DriverContext): Promise<Dest
     const id = `msg_${asBuffer(random.bytes(16)).toString('hex')}`
     const signature = key === undefined ? {} : signatureHeaders(key, id, clock.wallNow(), body)
     const { status, headers, text } = await caller.postForHeaders(body, signature).catch((error: unknown) => {
-      throw new Error(`${shownUrl} ${errorMessage(error)}`, { cause: error })
+      throw new Error(`${caller.name} ${errorMessage(error)}`, { cause: error })
     })
     if (status >= 200 && status < 300) return undefined
     const retryAfterMs = retryAfterOf(headers, clock.wallNow())
     return {
       outcome: outcomeOf(status, retryAfterMs),
-      error: `${shownUrl} responded ${batch.length === 0 ? 'to an empty batch ' : ''}with ${explain(status, text)}`,
+      error: `${caller.name} responded ${batch.length === 0 ? 'to an empty batch ' : ''}with ${explain(status, text)}`,
       ...(retryAfterMs !== undefined && { retryAfterMs }),
       ...(TIMED_OUT.includes(status) && { isTimeout: true }),
     }

@@ -7,7 +7,9 @@ import { operation } from './operation.ts'
 const redact = z
   .boolean()
   .optional()
-  .describe(`Respond with \`${REDACTED}\` for the header values, query values and path tokens of HTTP sinks.`)
+  .describe(
+    `Respond with \`${REDACTED}\` for the header values, query values and path tokens of HTTP sinks. Always true for a viewer.`,
+  )
 
 const countersShape = {
   messages: z.number().describe('The backlog: messages that the destination has not accepted yet.'),
