@@ -109,17 +109,17 @@ groups:
           summary: '{{ $labels.instance }} is still joining, draining or missing a worker'
           runbook: A node is not ready
       - alert: GrapevineDiskStalled
-        expr: grapevine_health_warnings{kind="disk-stalled"} > 0
+        expr: grapevine_storage_stalled > 0
         labels: { severity: critical }
         annotations:
           summary: 'the disk of {{ $labels.instance }} does not complete writes'
-          runbook: A disk is full or fails
+          runbook: A disk does not respond
       - alert: GrapevineOverloaded
-        expr: grapevine_overload_stage == 2
+        expr: grapevine_overload_stage > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} is overloaded; new connections wait for a second or more'
+          summary: '{{ $labels.instance }} is overloaded; its event loop is delayed, or new connections wait'
           runbook: A node is overloaded
       - alert: GrapevineClockAhead
         expr: grapevine_health_warnings{kind="clock-ahead"} > 0

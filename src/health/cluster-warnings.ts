@@ -22,11 +22,11 @@ const KIND_ORDER = Object.keys(WARNING_KINDS)
 
 /** Returns the warnings, critical ones first. An empty list means that the cluster is healthy. */
 export function clusterWarnings(observations: Observations): HealthWarning[] {
-  const { cluster, etcd, connectors = [] } = observations
+  const { cluster, reports, etcd, connectors = [] } = observations
   const isCritical = ({ severity }: HealthWarning): number => Number(severity === 'critical')
   return [
     ...nodeWarnings(observations),
-    ...replicationWarnings(cluster),
+    ...replicationWarnings(cluster, reports),
     ...settingWarnings(observations),
     ...(etcd === undefined ? [] : managedEtcdWarnings(etcd)),
     ...connectors.flatMap(connectorWarnings),
@@ -84,12 +84,16 @@ function managedEtcdWarnings({ members, warnings }: ManagedEtcdStatus): HealthWa
   const unhealthy = members.filter(({ state }) => state !== 'leader' && state !== 'follower')
   if (unhealthy.length === 0) return []
   const nodes = unhealthy.map(({ nodeId }) => nodeId)
-  const states = unhealthy.map(({ nodeId, state }) => `${nodeId}: ${state}`).join(', ')
+  const states = unhealthy
+    .map(({ nodeId, state }) => `${nodeId} is ${state === 'no-quorum' ? 'running' : state}`)
+    .join(', ')
   if (unhealthy.length === members.length)
     return [
       warningOf('etcd-no-quorum', nodes, `etcd has no quorum (${states}); start the voters that are down`),
     ]
-  return [warningOf('etcd-member-down', nodes, `etcd is degraded: ${warnings.join('. ') || states}`)]
+  return [
+    warningOf('etcd-member-down', nodes, `etcd is degraded: ${warnings.toReversed().join('; ') || states}`),
+  ]
 }
 
 function connectorWarnings({ name, state, messages, oldestMs, partitions }: ConnectorView): HealthWarning[] {

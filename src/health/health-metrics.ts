@@ -5,7 +5,6 @@ import type { WarningKind } from './warning-kinds.ts'
 
 /** The alerts for the remaining kinds use more specific metrics. */
 const EXPORTED_KINDS: readonly WarningKind[] = [
-  'disk-stalled',
   'node-failed-over',
   'not-ready',
   'clock-ahead',

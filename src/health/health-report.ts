@@ -15,6 +15,13 @@ export interface Finding {
 
 type Check = NodeStatusView['checks'][number]
 
+/** The check `coordination` describes the lease. These texts name the cause and the impact instead. */
+const LEASE_DETAILS: Partial<Record<WarningKind, string>> = {
+  'etcd-unreachable':
+    'etcd is unreachable or has no quorum; connected clients are served, but new sessions are refused',
+  'node-suspended': 'suspended without a lease from etcd, so QoS 1 and 2 messages and new clients wait',
+}
+
 export function reportOf(
   cluster: ClusterView,
   checks: readonly Check[],
@@ -22,7 +29,8 @@ export function reportOf(
 ): HealthReport {
   const { connections, sessions } = cluster.local
   const findings = [...checkFindings(checks), ...linkFindings(cluster), ...others]
-  return { nodeId: cluster.nodeId, connections, sessions, findings }
+  const replica = cluster.members.find(({ self }) => self)?.copy
+  return { nodeId: cluster.nodeId, connections, sessions, findings, replica }
 }
 
 export function checkFindings(checks: readonly Check[]): Finding[] {
@@ -31,7 +39,7 @@ export function checkFindings(checks: readonly Check[]): Finding[] {
   for (const check of checks.filter(({ ok, warns }) => !ok || warns === true)) {
     const kind = kindOf(check)
     if (kind === 'not-ready') obstacles.push(check.detail)
-    else findings.push({ kind, detail: check.detail })
+    else findings.push({ kind, detail: LEASE_DETAILS[kind] ?? check.detail })
   }
   if (obstacles.length > 0)
     findings.push({ kind: 'not-ready', detail: `not ready (${obstacles.join('; ')})` })

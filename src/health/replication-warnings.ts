@@ -1,6 +1,6 @@
 import { counted } from '../../core/plural.ts'
 import { dateTime } from '../../core/time-text.ts'
-import type { HealthWarning } from '../schemas/admin/health.ts'
+import type { HealthReport, HealthWarning } from '../schemas/admin/health.ts'
 import type { OfflineNodeStatus } from '../schemas/admin/node-status.ts'
 import type { ClusterView } from './health-report.ts'
 import { warningOf } from './warning-kinds.ts'
@@ -8,10 +8,17 @@ import { warningOf } from './warning-kinds.ts'
 type Member = ClusterView['members'][number]
 
 /** Returns the warnings about nodes that are down, failovers and replicas. */
-export function replicationWarnings(cluster: ClusterView): HealthWarning[] {
+export function replicationWarnings(cluster: ClusterView, reports: readonly HealthReport[]): HealthWarning[] {
   const { members, gone = [], failedOver = [] } = cluster
+  // Member records are not updated while etcd is unavailable, so a node's own report takes precedence.
+  const reported = new Map(reports.map(({ nodeId, replica }) => [nodeId, replica]))
+  // The workers of a node are promoted one after another.
+  const isFailingOver = ({ nodeId, isCopyAtHand }: OfflineNodeStatus): boolean =>
+    isCopyAtHand && members.some(member => member.nodeId === nodeId && member.standIn !== undefined)
   return [
-    ...gone.map(node => warningOf('node-down', [node.nodeId], offlineMessage(node, members))),
+    ...gone
+      .filter(node => !isFailingOver(node))
+      .map(node => warningOf('node-down', [node.nodeId], offlineMessage(node, members))),
     ...failedOver.map(nodeId =>
       warningOf(
         'node-failed-over',
@@ -20,7 +27,9 @@ export function replicationWarnings(cluster: ClusterView): HealthWarning[] {
       ),
     ),
     ...members.flatMap(member =>
-      member.standIn === undefined ? replicaWarnings(member, cluster) : failoverWarning(member),
+      member.standIn === undefined
+        ? replicaWarnings(member.nodeId, reported.get(member.nodeId) ?? member.copy, cluster)
+        : failoverWarning(member),
     ),
   ]
 }
@@ -50,7 +59,8 @@ function failoverWarning({ nodeId, standIn, load }: Member): HealthWarning {
 }
 
 function replicaWarnings(
-  { nodeId, copy }: Member,
+  nodeId: string,
+  copy: Member['copy'],
   { members, gone = [], failedOver = [] }: ClusterView,
 ): HealthWarning[] {
   if (copy === undefined) return []
@@ -70,9 +80,9 @@ function replicaWarnings(
 
 function lagCause(host: string | null, members: readonly Member[]): string {
   if (host === null) return 'no node on another machine can host one'
-  return members.some(({ nodeId }) => nodeId === host)
+  return members.some(({ nodeId, linkUp }) => nodeId === host && linkUp)
     ? `the replica on ${host} is catching up`
-    : `its replica host ${host} is offline, and another is chosen after a minute`
+    : `its replica host ${host} is unreachable, and another is chosen after a minute`
 }
 
 function underReplicatedWarnings(

@@ -20,7 +20,7 @@ export const WARNING_KINDS = {
   'node-down': critical('GrapevineMemberMissing', 'a-node-is-down'),
   'node-unresponsive': critical('GrapevineNodeDown', 'a-node-is-down'),
   'node-suspended': critical('GrapevineNodeSuspended', 'etcd-and-another-node-are-unreachable'),
-  'disk-stalled': critical('GrapevineDiskStalled', 'a-disk-is-full-or-fails'),
+  'disk-stalled': critical('GrapevineDiskStalled', 'a-disk-does-not-respond'),
   shortage: critical('GrapevineNoRoom', 'a-node-is-low-on-memory-or-disk-space'),
   failover: warning('GrapevineStandsIn', 'a-node-is-permanently-lost-and-fails-over'),
   'node-failed-over': warning('GrapevineNodeFailedOver', 'a-node-is-permanently-lost-and-fails-over'),

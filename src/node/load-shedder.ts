@@ -17,6 +17,8 @@ const QUIET_SAMPLES = 20
 const DELAY_MS_MAX = 100
 /** After a delay this long, clients that were connecting may have given up. */
 const STALL_MS = 1000
+/** This many late samples in a row take at least three seconds, and rule out a single stall. */
+const SATURATED_SAMPLES = 20
 const BACKGROUND_PAUSE_MS_MAX = 500
 /** Background work stays slowed for this long after urgent work, which spans the gaps between batches of session requests. */
 const URGENT_MS = 500
@@ -27,6 +29,7 @@ export class LoadShedder implements LoadShedding {
   readonly #paused: (() => void)[] = []
   #timer: Timer | undefined
   #isLate = false
+  #lateSamples = 0
   #quietSamples = 0
   #urgentUntilMs = -Infinity
   #resumedAtMs = -Infinity
@@ -46,6 +49,10 @@ export class LoadShedder implements LoadShedding {
   noteUrgentWork(): void {
     this.#noteActivity()
     this.#urgentUntilMs = this.#clock.now() + URGENT_MS
+  }
+
+  get isSaturated(): boolean {
+    return this.#lateSamples >= SATURATED_SAMPLES
   }
 
   get metrics(): readonly Metric[] {
@@ -98,6 +105,7 @@ export class LoadShedder implements LoadShedding {
 
   #onSample(nowMs: number, delayMs: number): void {
     this.#isLate = delayMs > DELAY_MS_MAX
+    this.#lateSamples = this.#isLate ? this.#lateSamples + 1 : 0
     if (delayMs >= STALL_MS) this.#admission?.noteStall()
     if (this.#isLate) this.#noteActivity()
     else if (++this.#quietSamples === QUIET_SAMPLES) this.#sampleEvery(QUIET_SAMPLE_INTERVAL_MS)

@@ -195,7 +195,7 @@ describe('operator commands', () => {
     const said = await run('status')
     assert.match(
       said,
-      /as seen by node-0: ready\n[^]*^CRITICAL +node-0: no lease\n +see docs\S+#etcd-is-unreachable$/m,
+      /as seen by node-0: ready\n[^]*^CRITICAL +node-0: etcd is unreachable.*\n +see docs\S+#etcd-is-unreachable$/m,
     )
     assert.doesNotMatch(said, /linked/)
   })

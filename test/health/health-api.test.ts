@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { createAdminServer, type AdminServer, type AdminServerOptions } from '../../src/admin/admin-server.ts'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import { clusterWarnings } from '../../src/health/cluster-warnings.ts'
+import { LoadShedder } from '../../src/node/load-shedder.ts'
 import { brokerFindings } from '../../src/node/operator/broker-findings.ts'
 import type { HealthView } from '../../src/schemas/admin/health.ts'
 import type { ClusterStatus, MemberStatus } from '../../src/schemas/admin/node-status.ts'
@@ -124,6 +125,13 @@ describe('GET /api/v1/health', () => {
     assert.deepEqual(await listed(), ['replica-set-aside b'])
   })
 
+  it('reports a lagging replica that its node could not record in etcd', async () => {
+    const [a, b] = [await start('a'), await start('b')]
+    a.members = [memberOf('a'), { ...memberOf('b'), copy: { at: 'a', behindSinceMs: null } }]
+    b.members = [memberOf('a'), { ...memberOf('b'), self: true, copy: { at: 'a', behindSinceMs: 1 } }]
+    assert.deepEqual(await listed(), ['replica-lagging b'])
+  })
+
   it('keeps the text of a kind from a later version', () => {
     const report = { nodeId: 'b', connections: 0, sessions: 0, findings: [{ kind: 'new', detail: 'text' }] }
     assert.equal(
@@ -134,11 +142,35 @@ describe('GET /api/v1/health', () => {
 })
 
 describe('The findings of a broker', () => {
-  function kinds(isTroubled: boolean, memberCount: number): string[] {
-    const ports = { storeSize: { isNearQuota: () => isTroubled }, admission: { isOverloaded: isTroubled } }
+  function kinds(isTroubled: boolean, memberCount: number, shedding?: LoadShedder): string[] {
+    const ports = {
+      shedding,
+      storeSize: { isNearQuota: () => isTroubled },
+      admission: { isOverloaded: isTroubled },
+    }
     const coordinator = { members: Array.from({ length: memberCount }, () => ({})) }
     return brokerFindings(ports as never, coordinator as never).map(({ kind }) => kind)
   }
+
+  it('cover a constantly delayed event loop, but not a single stall', () => {
+    let nowMs = 0
+    let sample = (): void => undefined
+    const shedder = new LoadShedder({
+      now: () => nowMs,
+      repeat: (_, callback) => {
+        sample = callback
+        return { cancel: () => undefined }
+      },
+    })
+    const after = (turns: number, turnMs: number): string[] => {
+      for (let turn = 0; turn < turns; turn++) {
+        nowMs += turnMs
+        sample()
+      }
+      return kinds(false, 1, shedder)
+    }
+    assert.deepEqual([after(1, 10_000), after(20, 200), after(1, 50)], [[], ['overload'], []])
+  })
 
   it('cover the quota, overload and more members than are supported', () => {
     assert.deepEqual(kinds(false, 320), [])

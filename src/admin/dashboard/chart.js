@@ -47,7 +47,10 @@ export class Chart {
             points: { show: (/** @type {uPlot} */ plot) => hasGaps || plot.data[0].length === 1, size: 4 },
           })),
         ],
-        axes: [axis, { ...axis, size: 50, values: (_, ticks) => ticks.map(tick => COMPACT.format(tick)) }],
+        axes: [
+          { ...axis, space: 80 },
+          { ...axis, size: 50, values: (_, ticks) => ticks.map(tick => COMPACT.format(tick)) },
+        ],
         scales: {
           x: { range: plot => this.#timeRange(plot.data[0].length) },
           y: { range: (_, __, most) => [0, Math.max(1, most * 1.1)] },

@@ -3,14 +3,19 @@ import { memberLimitWarning } from '../../../core/member-limit.ts'
 import type { Finding } from '../../health/health-report.ts'
 import type { BrokerPorts } from '../broker-ports.ts'
 
-const NEAR_QUOTA = 'etcd is close to its quota, so new persistent sessions are refused'
+const NEAR_QUOTA = 'etcd is at or near its quota, so new persistent sessions are refused'
 const OVERLOADED = 'overloaded, so new connections wait for a second or more'
+const SATURATED = 'overloaded, so the event loop is constantly delayed by more than 100 ms'
 
 /** Returns the problems of a broker that no readiness check reports. */
-export function brokerFindings({ storeSize, admission }: BrokerPorts, coordinator: Coordinator): Finding[] {
+export function brokerFindings(
+  { storeSize, admission, shedding }: BrokerPorts,
+  coordinator: Coordinator,
+): Finding[] {
   const findings: Finding[] = []
   if (storeSize.isNearQuota()) findings.push({ kind: 'etcd-quota', detail: NEAR_QUOTA })
   if (admission?.isOverloaded === true) findings.push({ kind: 'overload', detail: OVERLOADED })
+  else if (shedding?.isSaturated === true) findings.push({ kind: 'overload', detail: SATURATED })
   const tooLarge = memberLimitWarning(coordinator.members)
   if (tooLarge !== undefined) findings.push({ kind: 'configuration', detail: tooLarge })
   return findings

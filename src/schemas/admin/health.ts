@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { responderSchema, totals } from './common-schemas.ts'
 import { operation, type WorkerViews } from './operation.ts'
+import { memberSchema } from './status.ts'
 
 const kindSchema = z.string().describe('A stable name, such as node-down. Later versions add kinds.')
 const countsShape = { connections: z.number(), sessions: z.number() }
@@ -10,6 +11,7 @@ const reportSchema = z
     nodeId: responderSchema,
     ...countsShape,
     findings: z.array(z.object({ kind: kindSchema, detail: z.string() })),
+    replica: memberSchema.shape.copy,
     silent: z.array(z.string()).optional().describe('Workers that did not respond; absent if all responded.'),
   })
   .describe('The problems that one node observes, and its current client counts.')
