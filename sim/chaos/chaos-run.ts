@@ -15,9 +15,16 @@ import type { LatencyProfile } from '../world/network-conditions.ts'
 import type { SimNode } from '../world/sim-node.ts'
 import { World } from '../world/world.ts'
 import { ConnectorWorkload, simulatedConnectors } from './connector-workload.ts'
-import { type DiskFaultMode, planDiskFaults, recoveryShownAtMs, smallOutboxOf } from './disk-fault-plan.ts'
+import {
+  type DiskFaultMode,
+  isDiskFault,
+  planDiskFaults,
+  recoveryShownAtMs,
+  smallOutboxOf,
+} from './disk-fault-plan.ts'
 import { FaultInjector } from './fault-injector.ts'
 import { type Fault, planFaults } from './fault-plan.ts'
+import { remainingWarnings } from './health-warnings.ts'
 import { commonPause } from './machine-faults/common-pause.ts'
 import { ProbeWorkload } from './probe-workload.ts'
 import { QueueWorkload, simulatedQueues } from './queue-workload.ts'
@@ -153,7 +160,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
   connectorWork?.start()
   retainedWork?.start()
   statusWork?.start()
-  probes?.start()
+  probes?.start(faults)
   for (const namespace of namespaces) namespace.start()
   const { unsettled, retained } = await withinEventBudget(async () => {
     await clock.advance(QUIET_MS)
@@ -193,6 +200,8 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     history: statusWork.history,
     values: unsettled.length === 0 ? await readRetained(world, STATUS_FILTER) : [],
   }
+  const warnings =
+    probes && unsettled.length === 0 ? await remainingWarnings(world, !faults.every(isDiskFault)) : []
   const plannedFaults = faults.map(fault => ({
     fromMs: fault.atMs,
     toMs:
@@ -207,7 +216,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     connectors: connectorWork?.outcome,
     longLived,
     deviceStatus,
-    availability: probes && { ...probes.outcome(faults), warnings: [] },
+    availability: probes && { ...probes.outcome(faults), warnings },
     namespaces,
     uncaughtErrors: world.uncaughtErrors,
     unsettled,

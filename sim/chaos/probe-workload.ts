@@ -6,9 +6,11 @@ import type { NodeId } from '../../core/ids.ts'
 import type { AvailabilityOutcome, DiskFaultPeriod, Probe } from '../checkers/checker.ts'
 import { History, payloadOf, type PublishRecord } from '../clients/history.ts'
 import type { SimClient } from '../clients/sim-client.ts'
+import { withoutSuffix } from '../world/node-options.ts'
 import type { World } from '../world/world.ts'
 import { isDiskFault } from './disk-fault-plan.ts'
 import type { Fault } from './fault-plan.ts'
+import { healthLists } from './health-warnings.ts'
 import { criticalSpace } from './machine-faults/disk-faults.ts'
 import { workloadClient } from './workload-client.ts'
 
@@ -19,6 +21,7 @@ const NEW_CLIENT_EVERY_ROUNDS = 4
 /** Time from the start of a fault until the machine's sessions must be served elsewhere. */
 const HANDOVER_DEADLINE_MS = 20_000
 const FAILOVER_DEADLINE_MS = 60_000
+const WARNING_DEADLINE_MS = 20_000
 
 interface Route extends Pick<Probe, 'machines' | 'isRoaming'> {
   readonly publisher: SimClient
@@ -34,13 +37,14 @@ export class ProbeWorkload {
   /** `publish` is undefined if the publisher was disconnected or had too many messages in flight. */
   readonly #messages: { route: Route; startMs: number; publish: PublishRecord | undefined }[] = []
   readonly #newClients: { clientId: string; machine: NodeId; startMs: number }[] = []
+  readonly #warningProbes: Probe[] = []
   #isOver = false
 
   constructor(world: World) {
     this.#world = world
   }
 
-  start(): void {
+  start(faults: readonly Fault[]): void {
     const { machines, clock } = this.#world
     for (const from of machines.keys()) {
       const next = (from + 1) % machines.length
@@ -49,6 +53,9 @@ export class ProbeWorkload {
       this.#addRoute(from, next, true)
     }
     clock.schedule(FIRST_PROBE_AT_MS, () => this.#probe(0))
+    for (const { node, atMs, durationMs } of faults.filter(isDiskFault))
+      if (durationMs > WARNING_DEADLINE_MS)
+        clock.schedule(atMs + WARNING_DEADLINE_MS, () => this.#probeWarning(node))
   }
 
   windDown(): void {
@@ -59,7 +66,7 @@ export class ProbeWorkload {
   outcome(faults: readonly Fault[]): Omit<AvailabilityOutcome, 'warnings'> {
     return {
       history: this.history,
-      probes: [...this.#messageProbes(), ...this.#newClientProbes()],
+      probes: [...this.#messageProbes(), ...this.#newClientProbes(), ...this.#warningProbes],
       faults: faults.filter(isDiskFault).map(fault => this.#periodOf(fault)),
       firstOtherFaultMs: faults.find(fault => !isDiskFault(fault))?.atMs ?? Infinity,
     }
@@ -121,6 +128,22 @@ export class ProbeWorkload {
     if (round % NEW_CLIENT_EVERY_ROUNDS === 0)
       this.#connectNewClient(this.#newClients.length % machines.length)
     clock.schedule(INTERVAL_MS, () => this.#probe(round + 1))
+  }
+
+  #probeWarning(machine: NodeId): void {
+    const startMs = this.#world.clock.now()
+    const { workerIds } = this.#world.node(machine)
+    const isShown = healthLists(this.#world).every(list =>
+      list.some(({ nodes }) => nodes.some(name => workerIds.includes(withoutSuffix(name)))),
+    )
+    const description = `finding a warning about ${machine} on every node`
+    this.#warningProbes.push({
+      description,
+      machines: [],
+      isRoaming: false,
+      startMs,
+      completedMs: isShown ? startMs : Infinity,
+    })
   }
 
   #connectNewClient(machine: number): void {
