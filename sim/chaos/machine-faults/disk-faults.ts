@@ -4,6 +4,8 @@ import type { MachineFault } from './machine-fault.ts'
 /** Some faults end before a node reacts, some while it does, and some after the deadline for its failover. */
 const DURATION_MS = { from: 2000, to: 90_000 }
 const CRITICAL_AFTER_MS_MAX = 3000
+/** The reserve runs out before the node begins to hand its sessions over, or while it does. */
+const DEPLETED_AFTER_MS_MAX = 5000
 
 export const criticalSpace: MachineFault = {
   name: 'critical-space',
@@ -17,11 +19,14 @@ export const criticalSpace: MachineFault = {
       capacity.level = 'low'
       capacity.hadShortage = true
     }
-    const worsening = world.clock.schedule(random.fraction() * CRITICAL_AFTER_MS_MAX, () => {
-      for (const capacity of capacities) capacity.level = 'critical'
-    })
+    const criticalMs = random.fraction() * CRITICAL_AFTER_MS_MAX
+    const depletedMs = criticalMs + random.fraction() * DEPLETED_AFTER_MS_MAX
+    const stages = [
+      world.clock.schedule(criticalMs, () => capacities.forEach(capacity => (capacity.level = 'critical'))),
+      world.clock.schedule(depletedMs, () => capacities.forEach(capacity => (capacity.level = 'depleted'))),
+    ]
     return () => {
-      worsening.cancel()
+      for (const stage of stages) stage.cancel()
       for (const capacity of capacities) capacity.level = 'ample'
     }
   },
