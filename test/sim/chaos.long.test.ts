@@ -37,6 +37,8 @@ const plans: Record<string, Partial<ChaosPlan>> = {
   'mostly offline devices': { ...operated, hasDevices: true },
   'users, queues and machine faults at a replication factor of 2': machineFaults,
   'users, queues and machine faults at a replication factor of 3': { ...machineFaults, nodes: 4, copies: 3 },
+  'full and hung disks': { diskFaults: 'only', hasPowerCuts: false },
+  'full and hung disks among other faults': { ...operated, diskFaults: 'mixed', hasQueues: true },
   'workers, operator actions and durable queues': { ...operated, hasQueues: true, workers: 2 },
   'workers and long-lived retained messages': { ...retained, workers: 2 },
 }

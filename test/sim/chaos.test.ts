@@ -27,6 +27,8 @@ const blocks = [
   },
   { nodes: 3, isRoaming: true, isOperated: true, hasConnectors: true, copies: 2, from: 1, seeds: 1 },
   { nodes: 3, isRoaming: true, hasDeviceStatus: true, copies: 2, from: 4, seeds: 3 },
+  // Seed 31 has a shortage with small outboxes, and seed 32 a hung disk. Both faults outlast every deadline.
+  { nodes: 3, isRoaming: true, diskFaults: 'only' as const, copies: 2, from: 31, seeds: 2 },
   // Workers share a retained index if `seed % 4 < 2`.
   { nodes: 3, workers: 2, isRoaming: true, hasRetained: true, copies: 2, from: 1, seeds: 1 },
 ]
@@ -39,7 +41,8 @@ describe('Chaos runs on simulated clusters', () => {
 
   for (const block of blocks) {
     const without = block.keptFaults?.length === 0 ? ', with no faults injected' : ''
-    const nodeLoss = 'copies' in block ? ', with permanent node loss' : ''
+    const disks = 'diskFaults' in block ? ', with full and hung disks' : ''
+    const nodeLoss = 'copies' in block && disks === '' ? ', with permanent node loss' : ''
     const operated = block.isOperated === true ? ', with operator actions' : ''
     const queues = block.hasQueues === true ? ', with durable queues' : ''
     const connectors = block.hasConnectors === true ? ', with connectors' : ''
@@ -48,7 +51,7 @@ describe('Chaos runs on simulated clusters', () => {
     const status = block.hasDeviceStatus === true ? ', with devices that report their status' : ''
     const workers = 'workers' in block ? ', with workers that share a retained index' : ''
     const powerCuts = block.hasPowerCuts === true ? ' and power cuts' : ''
-    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${connectors}${retained}${devices}${status}${workers}${nodeLoss}${powerCuts}`, async function () {
+    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${connectors}${retained}${devices}${status}${workers}${disks}${nodeLoss}${powerCuts}`, async function () {
       this.timeout(TIMEOUT_MS)
       const plan = {
         minutes: 1,
