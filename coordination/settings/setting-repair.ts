@@ -1,13 +1,16 @@
 /** Writes back the records that the coordination store has lost because it was emptied or restored (PROTOCOL 14.2). */
 import type { Timer } from '../../core/ports/clock.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
-import { decodeEpoch } from '../store/cluster-epoch.ts'
+import { decodeEpoch, type ClusterEpoch } from '../store/cluster-epoch.ts'
 import { resultOf } from '../store/store-calls.ts'
 import { ifUnchanged, writeBatches, type SettingWrite } from './setting-writes.ts'
 
 const RETRY_MS = 250
 
-export type SettingContext = Pick<CoordinationContext, 'store' | 'clock' | 'keys'>
+export interface SettingContext extends Pick<CoordinationContext, 'store' | 'clock' | 'keys'> {
+  /** The node's own epoch. If given, nothing is repaired until the node has adopted the epoch of a replaced store. */
+  readonly epoch?: Pick<ClusterEpoch, 'current' | 'isCurrent'>
+}
 
 interface MissingRecord extends SettingWrite {
   /** The revision of the deletion, if the watch reported one. */
@@ -24,6 +27,8 @@ export class SettingRepair {
   /** The epoch of the store in which the cached records were last complete. */
   #epoch = 0
   #revision = 0
+  /** The value of `#revision` when the node's epoch was last checked. */
+  #checkedRevision = 0
   /** True from a watch that went back in revisions until the epoch is raised. Writing earlier could hide the regression from the nodes. */
   #hasRegressed = false
   /** Only the latest attempt continues, because an earlier one may act on responses from a replaced store. */
@@ -54,7 +59,21 @@ export class SettingRepair {
     this.#retry?.cancel()
   }
 
+  /**
+   * A repair raises the store's revision, which could hide a restore from the nodes, so the epoch must be raised first. The check also runs
+   * after ordinary changes: it makes the node remember their revision, and thus detect a restore that has lost only a setting.
+   */
+  async #isEpochCurrent(): Promise<boolean> {
+    const { epoch } = this.#context
+    const revision = this.#revision
+    if (epoch === undefined || (this.missing.size === 0 && revision === this.#checkedRevision)) return true
+    const isCurrent = epoch.current > 0 && (await epoch.isCurrent())
+    this.#checkedRevision = revision
+    return isCurrent
+  }
+
   async #settle(attempt: number): Promise<boolean> {
+    if (!(await this.#isEpochCurrent()) && this.missing.size > 0) return false
     if (this.#isVersioned) return this.#writeBack(attempt)
     const { store, keys } = this.#context
     const { entry } = await store.get(keys.epoch)

@@ -44,7 +44,16 @@ export function assembleCluster(ports: BrokerPorts, options: BrokerOptions) {
   })
   const keys = new CoordinationKeys(options.cluster)
   // The dependencies that all features share.
-  const context = { ...ports, store, keys, nodeId, configuredId, timeline, coordinator }
+  const context = {
+    ...ports,
+    store,
+    keys,
+    nodeId,
+    configuredId,
+    timeline,
+    coordinator,
+    epoch: coordinator.epoch,
+  }
   return { eventLog, timeline, coordinator, nodeEvents, context }
 }
 
