@@ -10,11 +10,12 @@ import type { SubscriptionMode } from '../core/ports/subscription-mode.ts'
 import type { Timeline } from '../core/timeline.ts'
 import type { OwnerLostPolicy } from './claims/claim-policy.ts'
 import type { NodeLeaseOptions } from './members/node-lease.ts'
+import type { StoreSizeReader } from './store/store-size.ts'
 
 export interface CoordinatorPorts {
   readonly store: CoordinationStore
   /** Reports when the coordination store is too full for new persistent sessions. If omitted, it is never full. */
-  readonly storeSize?: { isNearQuota(): boolean }
+  readonly storeSize?: StoreSizeReader
   readonly leaseStandby?: LeaseStandby | undefined
   readonly transport: PeerTransport
   readonly clock: Clock

@@ -163,8 +163,9 @@ export class Coordinator {
     // Cluster-wide state and the leader's duties.
     const incarnation = (): Incarnation => registration.incarnation
     const leaseId = (): string | undefined => presence.activeLeaseId
-    this.routes = new RouteRecords({ ...context, incarnation, leaseId })
-    const mode = (this.mode = new ModeFollower({ ...context, incarnation, leaseId, members, initialMode }))
+    const writer = { ...context, incarnation, leaseId }
+    const mode = (this.mode = new ModeFollower({ ...writer, members, initialMode, storeSize }))
+    this.routes = new RouteRecords({ ...writer, onWritten: bytes => mode.quota.onWritten(bytes) })
     const isStoreFull = (): boolean => storeSize?.isNearQuota() ?? false
     const modeDriver = new ModeDriver({ ...context, follower: mode, isStoreFull })
     const duties = (this.duties = new LeaderDuties({

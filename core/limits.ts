@@ -243,8 +243,8 @@ export const limits = {
   routeLogBytesMax: 1024 * 1024,
   /** Entries in the interest change log; beyond it a new snapshot is written. A large snapshot allows more. */
   routeLogValuesMax: 512,
-  /** A switch to etcd mode needs the coordination store's estimated size to stay within this share of its quota. */
-  etcdQuotaShareMax: 0.8,
+  /** The share of the coordination store's quota up to which etcd mode may fill it. Persistent sessions are refused from 0.8. */
+  etcdQuotaShareMax: 0.7,
   /** The rates up to which a dry run accepts etcd mode. Each takes about 40 % of a core of etcd: 370 µs per write, 8 µs per event. */
   etcdModeWritesPerSecondMax: 1000,
   etcdModeWatchEventsPerSecondMax: 50_000,

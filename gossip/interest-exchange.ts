@@ -103,7 +103,9 @@ export class InterestExchange implements InterestListener, RouteBarrier {
         local,
         clock,
         publish: (messages, sequence, changedAtMs) => {
-          if (this.feeds.writesGossip) this.#spreader.spread(messages, this.#local.batchChanges, sequence)
+          const { writesGossip, isEtcdPaused } = this.feeds
+          if (writesGossip || isEtcdPaused)
+            this.#spreader.spread(messages, this.#local.batchChanges, sequence, isEtcdPaused)
           this.#tracker.batchSent(sequence, changedAtMs)
           this.feeds.spread(messages)
           this.#forecast.add(messages, this.#local.batchChanges, changedAtMs)
@@ -134,6 +136,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       local: this.#local,
       take: (nodeId, delta) => this.#members.get(nodeId)?.remote.onDelta(delta),
       indexed: nodeId => this.#members.get(nodeId)?.remote.state,
+      onPaused: () => this.#members.forEach(member => this.#backlog.resend(member)),
     })
     this.gone = new OfflineInterest({
       ...{ transport, clock, index: components.remote, logger: components.logger },

@@ -12,7 +12,12 @@ export function renderModeProgress({ switch: current }: ModeStatusView): string 
 
 /** Renders the output of `grapevine mode get`. */
 export function renderMode(status: ModeStatusView): string {
-  return [`mode ${status.mode} (epoch ${status.epoch})`, ...switchLines(status)].join('\n')
+  const { mode, epoch, nodeId, paused } = status
+  const pause =
+    paused === undefined
+      ? []
+      : [`${nodeId} has paused its subscription writes and uses the mesh links: ${printable(paused)}`]
+  return [`mode ${mode} (epoch ${epoch})`, ...pause, ...switchLines(status)].join('\n')
 }
 
 /** Describes the switch in progress and the last one, if any. */

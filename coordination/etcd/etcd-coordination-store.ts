@@ -24,6 +24,7 @@ import type { EtcdTarget } from './etcd-request.ts'
 import { faultsOfVersion, isSupportedVersion } from './etcd-versions.ts'
 import { BrokenWatches } from './broken-watches.ts'
 import { EtcdWatch } from './etcd-watch.ts'
+import { ExportedQuota, exportedQuota } from './exported-quota.ts'
 import { LeaseThread } from './lease-thread.ts'
 import { OneCluster } from './one-cluster.ts'
 import { readRange } from './read-range.ts'
@@ -58,7 +59,7 @@ export interface EtcdCoordinationOptions {
    * or to `LeaseThread`. Default 3000.
    */
   readonly timeoutMs?: number
-  /** etcd's `--quota-backend-bytes`; 0 for no quota. Default: the value etcd reports (3.6 and later), else 2 GiB. */
+  /** etcd's `--quota-backend-bytes`; 0 for no quota. etcd's own value applies if it is lower. Default: that value, else 2 GiB. */
   readonly quotaBytes?: number | undefined
   /** True if the endpoints are the voters of a managed etcd. */
   readonly isManaged?: boolean
@@ -81,6 +82,7 @@ export class EtcdCoordinationStore implements CoordinationStore {
   readonly #calls: EtcdCalls
   readonly #watches = new Set<EtcdWatch>()
   readonly #broken: BrokenWatches
+  readonly #quota: ExportedQuota
   /** True from a transaction's NOSPACE response until etcd accepts a transaction with a put directly in its `success` list. */
   #isFull = false
   #closed: Promise<void> | undefined
@@ -109,6 +111,10 @@ export class EtcdCoordinationStore implements CoordinationStore {
     this.#endpoints = new EtcdEndpoints(options.endpoints, options.access, options.clock)
     this.#cluster = new OneCluster(this.#endpoints, this.#probeKey, options.isManaged)
     this.#broken = new BrokenWatches(options.logger)
+    this.#quota = new ExportedQuota(
+      () => exportedQuota(options.endpoints, options.access ?? {}),
+      options.clock,
+    )
     this.#calls = new EtcdCalls(this.#endpoints, this.#cluster, this.#timeoutMs, options)
     const target = (): EtcdTarget | undefined => {
       const { current } = this.#endpoints
@@ -208,6 +214,10 @@ export class EtcdCoordinationStore implements CoordinationStore {
 
   /** Sizes are those of the responding member, and vary with fragmentation. Alarms are cluster-wide. */
   async status(): Promise<CoordinationStoreStatus> {
+    return this.#quota.correct(await this.#memberStatus())
+  }
+
+  async #memberStatus(): Promise<CoordinationStoreStatus> {
     const answer = await this.#calls.repeat((client, options) =>
       client.status(this.#options.quotaBytes, options),
     )
@@ -258,7 +268,7 @@ export class EtcdCoordinationStore implements CoordinationStore {
 
   async #refusalOfVersion(): Promise<GrapevineError | undefined> {
     const { logger, endpoints } = this.#options
-    const status = await this.status()
+    const status = await this.#memberStatus()
     if (status === STATUS_HIDDEN) {
       logger.warn(
         'etcd reports its size only to the root role, so there will be no warning before it is full; upgrade to a later patch release',

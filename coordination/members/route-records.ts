@@ -27,6 +27,8 @@ interface RecordsContext extends Omit<CoordinationContext, 'logger' | 'store'> {
   readonly incarnation: () => Incarnation
   /** The lease to attach writes to; undefined while the node has none or is suspended. */
   readonly leaseId: () => string | undefined
+  /** Called with the bytes of the keys and values that a write has put. */
+  readonly onWritten?: (bytes: number) => void
 }
 
 /** Maximum deletions per transaction of `clear`. */
@@ -193,9 +195,12 @@ export class RouteRecords implements InterestRecords {
   #wrote(changes: readonly InterestRecordChange[], revision: number): void {
     this.#head = revision
     this.stats.writes++
+    let bytes = 0
     for (const { name, value } of changes) {
-      if (value !== undefined) this.stats.bytesWritten += this.#key(name).length + value.length
+      if (value !== undefined) bytes += this.#key(name).length + value.length
     }
+    this.stats.bytesWritten += bytes
+    this.#context.onWritten?.(bytes)
   }
 
   #key(name: string): string {

@@ -17,6 +17,7 @@ import type {
 } from '../../core/ports/coordination-store.ts'
 import {
   incarnationName,
+  type EtcdLoad,
   type FeedProgress,
   type InterestFeedSwitch,
   type ModeAnswer,
@@ -34,11 +35,14 @@ import {
   encodeAck,
   encodeMode,
   planOf,
+  withoutComparison,
   type ModeAck,
   type ModeRecord,
 } from '../records/mode-record.ts'
 import { isAtRevision, isPresent, keyOf, resultOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
+import type { StoreSizeReader } from '../store/store-size.ts'
+import { QuotaGuard } from './quota-guard.ts'
 
 interface FollowerContext extends CoordinationContext {
   /** This process's incarnation; 0 before it is allocated. */
@@ -49,12 +53,14 @@ interface FollowerContext extends CoordinationContext {
   readonly members: () => readonly IncarnationRef[]
   /** The mode to propose if the cluster has none and this process has not followed one before. */
   readonly initialMode: SubscriptionMode
+  readonly storeSize: StoreSizeReader | undefined
 }
 
 /** `before` is undefined for the first record. Records are skipped if the watch is reset. */
 type RecordListener = (record: ModeRecord, before: ModeRecord | undefined) => void
 
 const NOT_SET = refusal('joining', 'the cluster’s subscription mode is not set yet')
+const NO_PROGRESS: FeedProgress = { isDone: false, compared: [], fault: undefined, isStoreFull: false }
 
 export class ModeFollower {
   readonly stats = {
@@ -62,6 +68,7 @@ export class ModeFollower {
     switched: 0,
     aborted: 0,
   }
+  readonly quota: QuotaGuard
   readonly #context: FollowerContext
   readonly #backoff: Backoff
   readonly #acks = new Map<string, ModeAck>()
@@ -71,8 +78,9 @@ export class ModeFollower {
   #record: ModeRecord | undefined
   #revision = 0
   #feeds: InterestFeedSwitch | undefined
+  #forecast: (() => EtcdLoad) | undefined
   /** This node's progress in the switch phase of the current mode record. */
-  #progress: FeedProgress = { isDone: false, compared: [], fault: undefined }
+  #progress = NO_PROGRESS
   #isWriting = false
   #retry: Timer | undefined
   #isClosed = false
@@ -81,6 +89,15 @@ export class ModeFollower {
   constructor(context: FollowerContext) {
     this.#context = context
     this.#backoff = new Backoff(context.clock, context.random, 100, 2000)
+    this.quota = new QuotaGuard({
+      ...context,
+      memberCount: () => Math.max(1, context.members().length),
+      forecastBytes: () => {
+        const { snapshotBytes = 0, historyBytes = 0 } = this.#forecast?.() ?? {}
+        return snapshotBytes + historyBytes
+      },
+      onChanged: () => this.#follow(),
+    })
   }
 
   get record(): ModeRecord | undefined {
@@ -113,9 +130,13 @@ export class ModeFollower {
     })
   }
 
-  /** Sets the channels that propagate subscriptions (gossip, etcd) and applies the current mode record to them. Call after `start`. */
-  serve(feeds: InterestFeedSwitch): void {
+  /**
+   * Sets the channels that propagate subscriptions (gossip, etcd) and applies the current mode record to them. Call after `start`.
+   * `forecast` estimates this member's load in etcd mode.
+   */
+  serve(feeds: InterestFeedSwitch, forecast: () => EtcdLoad): void {
     this.#feeds = feeds
+    this.#forecast = forecast
     this.#follow()
   }
 
@@ -124,7 +145,8 @@ export class ModeFollower {
     const record = this.#record
     if (record === undefined) return { mode: initialMode, epoch: 0, current: undefined, last: undefined }
     const { mode, epoch, current, last } = record
-    if (current === undefined) return { mode, epoch, current, last }
+    const paused = this.quota.pauseReason
+    if (current === undefined) return { mode, epoch, current, last, paused }
     const incarnations = members()
     const done = incarnations.filter(({ nodeId, incarnation }) => {
       return this.#acks.get(incarnationName(nodeId, incarnation))?.epoch === epoch
@@ -139,6 +161,7 @@ export class ModeFollower {
         members: incarnations.map(({ nodeId }) => nodeId),
       },
       last,
+      paused,
     }
   }
 
@@ -149,7 +172,7 @@ export class ModeFollower {
     if (record === undefined) return { store, refusal: NOT_SET }
     const { current, mode } = record
     if (current !== undefined) return { store, refusal: current.to === to ? undefined : busyWith(current.to) }
-    return { store, refusal: to === 'etcd' && mode !== to ? quotaRefusal(store, bytes) : undefined }
+    return { store, refusal: mode === to ? undefined : spaceRefusal(to, store, bytes) }
   }
 
   /**
@@ -167,7 +190,7 @@ export class ModeFollower {
       return busyWith(current.to)
     }
     if (mode === to) return { isAccepted: true, isChange: false, epoch }
-    const refused = to === 'etcd' ? quotaRefusal(await store.status(), bytes) : undefined
+    const refused = spaceRefusal(to, await store.status(), bytes)
     if (refused !== undefined) return refused
     const generation = (await store.get(keys.generation)).entry?.modRevision ?? 0
     const { entries } = await store.range(keys.members)
@@ -187,6 +210,7 @@ export class ModeFollower {
 
   close(): void {
     this.#isClosed = true
+    this.quota.stop()
     this.#watch?.close()
     this.#retry?.cancel()
     for (const resolve of this.#known.splice(0)) resolve()
@@ -264,26 +288,41 @@ export class ModeFollower {
 
   #follow(): void {
     const record = this.#record
-    if (this.#feeds === undefined || record === undefined) return
-    this.#progress = { isDone: false, compared: [], fault: undefined }
-    this.#feeds.follow(planOf(record), progress => {
+    if (this.#feeds === undefined || record === undefined || this.#isClosed) return
+    const plan = planOf(record)
+    if (plan.writes.includes('etcd')) this.quota.start()
+    else this.quota.stop()
+    this.#progress = NO_PROGRESS
+    this.#feeds.follow({ ...plan, isEtcdPaused: this.quota.pauseReason !== undefined }, progress => {
       if (this.#record?.epoch !== record.epoch) return
       this.#progress = progress
+      if (progress.isStoreFull) this.quota.onRefused()
       this.#settle()
     })
   }
 
-  /** Writes a missing record or a pending acknowledgement, one write at a time, until none is left. */
+  /** Writes the record or a pending acknowledgement, one write at a time, until none is due. */
   #settle(): void {
     if (this.#isClosed || this.#isWriting || this.#retry !== undefined) return
-    if (this.#revision > 0 && !this.#isAckDue()) return
+    const write = this.#dueWrite()
+    if (write === undefined) return
     this.#isWriting = true
-    void this.#writeDue()
+    void this.#perform(write)
   }
 
-  /** Writes the missing record or the pending acknowledgement. Never rejects. */
-  async #writeDue(): Promise<void> {
-    const isWritten = await (this.#revision === 0 ? this.#create() : this.#acknowledge())
+  #dueWrite(): (() => Promise<boolean>) | undefined {
+    if (this.#revision === 0) return () => this.#create()
+    if (this.#record !== undefined && this.quota.pauseReason !== undefined) {
+      // A paused member has no records to compare. It advances the switch itself, because a leader on 0.4.0 would wait and then abort.
+      const next = withoutComparison(this.#record, this.#context.clock.wallNow())
+      if (next !== undefined) return () => this.#replace(next)
+    }
+    return this.#isAckDue() ? () => this.#acknowledge() : undefined
+  }
+
+  /** Never rejects. */
+  async #perform(write: () => Promise<boolean>): Promise<void> {
+    const isWritten = await write()
     this.#isWriting = false
     if (this.#isClosed) return
     if (isWritten) this.#backoff.reset()
@@ -294,13 +333,17 @@ export class ModeFollower {
     })
   }
 
-  async #create(): Promise<boolean> {
-    const { store, keys, initialMode, nodeId, incarnation } = this.#context
-    const { mode, epoch } = this.#record ?? { mode: initialMode, epoch: 0 }
-    const value = encodeMode({ mode, epoch: epoch + 1, current: undefined, last: undefined })
+  #create(): Promise<boolean> {
+    const { mode, epoch } = this.#record ?? { mode: this.#context.initialMode, epoch: 0 }
+    return this.#replace({ mode, epoch: epoch + 1, current: undefined, last: undefined })
+  }
+
+  /** Writes the record, unless it has changed since this node last saw it. */
+  async #replace(record: ModeRecord): Promise<boolean> {
+    const { store, keys, nodeId, incarnation } = this.#context
     const outcome = await store.transact({
-      compare: [isAtRevision(keys.mode, 0), isPresent(keys.member(nodeId, incarnation()))],
-      success: [{ type: 'put', key: keys.mode, value }],
+      compare: [isAtRevision(keys.mode, this.#revision), isPresent(keys.member(nodeId, incarnation()))],
+      success: [{ type: 'put', key: keys.mode, value: encodeMode(record) }],
       failure: [],
     })
     return outcome.outcome === 'done'
@@ -319,8 +362,10 @@ export class ModeFollower {
   }
 
   #ackDue(): ModeAck | undefined {
-    const { isDone, compared, fault } = this.#progress
+    const { isDone, compared } = this.#progress
     const record = this.#record
+    const fault =
+      this.#progress.fault ?? (record?.current?.to === 'etcd' ? this.quota.pauseReason : undefined)
     if (record?.current === undefined || !(isDone || fault !== undefined)) return undefined
     return { epoch: record.epoch, compared, fault }
   }
@@ -339,17 +384,17 @@ export class ModeFollower {
   }
 }
 
-function quotaRefusal(
+function spaceRefusal(
+  to: SubscriptionMode,
   { sizeInUseBytes, quotaBytes, alarm }: CoordinationStoreStatus,
   bytes: number,
 ): ModeRefusal | undefined {
-  if (alarm !== undefined) return refusal('quota', `the coordination store rejects writes (${alarm})`)
-  if (quotaBytes === undefined || sizeInUseBytes + bytes <= quotaBytes * limits.etcdQuotaShareMax)
-    return undefined
-  return refusal(
-    'quota',
-    `about ${bytes} bytes would be written, ${sizeInUseBytes} of ${quotaBytes} are in use, and the limit is 80 %`,
-  )
+  if (alarm !== undefined) return refusal('alarm', `the coordination store rejects writes (${alarm})`)
+  if (to === 'gossip' || quotaBytes === undefined) return undefined
+  const freeBytes = quotaBytes * limits.etcdQuotaShareMax - sizeInUseBytes
+  const usage = `${sizeInUseBytes} of ${quotaBytes} bytes are in use, and the limit is ${100 * limits.etcdQuotaShareMax} %`
+  if (freeBytes <= 0) return refusal('full', usage)
+  return bytes > freeBytes ? refusal('quota', `about ${bytes} bytes would be written, ${usage}`) : undefined
 }
 
 function busyWith(to: SubscriptionMode): ModeRefusal {

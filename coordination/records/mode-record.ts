@@ -125,6 +125,14 @@ export function nextPhase(
   return { ...before, epoch: before.epoch + 1, current: { ...current, phase, phaseAtMs: nowMs, lives } }
 }
 
+/** Returns the record that takes a switch to gossip straight to `cut-over`; undefined unless such a switch is in an earlier phase. */
+export function withoutComparison(before: ModeRecord, nowMs: number): ModeRecord | undefined {
+  const { current, epoch } = before
+  if (current?.to !== 'gossip' || current.phase === 'cut-over' || current.phase === 'stop-old')
+    return undefined
+  return { ...before, epoch: epoch + 1, current: { ...current, phase: 'cut-over', phaseAtMs: nowMs } }
+}
+
 /** Returns the record that aborts a switch. Throws in `stop-old`, when nodes may already have stopped writing in the old mode. */
 export function aborted(
   before: ModeRecord,

@@ -10,6 +10,8 @@ export const IN_USE_MAX = 0.8
 /** The store counts as full once its database file, which reuses free pages before it grows, reaches this fraction of the quota. */
 const FILE_MAX = 0.95
 
+export type StoreSizeReader = Pick<StoreSize, 'status' | 'isNearQuota' | 'refresh'>
+
 /**
  * Polls the coordination store's size about every 30 s, with jitter, and reports when it is too full for new persistent
  * sessions.
@@ -57,7 +59,8 @@ export class StoreSize {
     return this.#fullness !== undefined
   }
 
-  async #look(): Promise<void> {
+  /** Reads the size now. Never rejects. */
+  async refresh(): Promise<void> {
     try {
       this.#learn(await this.#store.status())
     } catch (error) {
@@ -66,6 +69,10 @@ export class StoreSize {
         reason: errorMessage(error),
       })
     }
+  }
+
+  async #look(): Promise<void> {
+    await this.refresh()
     if (this.#closed) return
     const delayMs = INTERVAL_MS * (0.75 + this.#random.fraction() / 2)
     this.#timer = this.#clock.schedule(delayMs, () => void this.#look())

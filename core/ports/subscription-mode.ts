@@ -18,6 +18,8 @@ export interface FeedPlan {
   readonly reads: readonly SubscriptionMode[]
   /** The feed to compare with the one being read. */
   readonly compares: SubscriptionMode | undefined
+  /** True if the node must keep no records in etcd although `writes` includes it, and send its changes over the links instead. */
+  readonly isEtcdPaused?: boolean
 }
 
 /** A node's progress in carrying out its `FeedPlan`. */
@@ -27,6 +29,8 @@ export interface FeedProgress {
   readonly compared: readonly string[]
   /** Why the switch must be aborted, for operators. */
   readonly fault: string | undefined
+  /** True if the coordination store has refused the node's records for lack of space. */
+  readonly isStoreFull: boolean
 }
 
 /** Reconfigures a node's feeds to follow the cluster's subscription mode. */
@@ -68,16 +72,22 @@ export interface ModeStatus {
   readonly epoch: number
   readonly current: SwitchStatus | undefined
   readonly last: PastSwitch | undefined
+  /** Why this member has paused its subscription writes to etcd; undefined if it has not. */
+  readonly paused?: string | undefined
 }
 
 export type ModeAnswer =
   /** The switch has started or was already running, now at `epoch`; or, if `isChange` is false, the cluster is already in that mode. */
   | { readonly isAccepted: true; readonly isChange: boolean; readonly epoch: number }
   /**
-   * `busy`: another switch is running, or a node just joined. `quota`: the coordination store has an active alarm, or would exceed 80 % of
-   * its quota with the subscriptions. `joining`: no mode is stored yet.
+   * `busy`: another switch is running, or a node just joined. `quota`: the subscriptions would take the coordination store beyond
+   * `limits.etcdQuotaShareMax`. `full`: it is beyond that already. `alarm`: it rejects all writes. `joining`: no mode is stored yet.
    */
-  | { readonly isAccepted: false; readonly refusal: 'busy' | 'quota' | 'joining'; readonly detail: string }
+  | {
+      readonly isAccepted: false
+      readonly refusal: 'busy' | 'quota' | 'full' | 'alarm' | 'joining'
+      readonly detail: string
+    }
 
 export type ModeRefusal = Extract<ModeAnswer, { isAccepted: false }>
 

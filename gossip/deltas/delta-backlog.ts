@@ -38,7 +38,12 @@ export class DeltaBacklog {
 
   /** Call before each digest. If the member lacks changes that the previous digest announced, sends all that it has not acknowledged. */
   resendOverdue(member: MemberInterest): void {
-    if (!member.hasConfirmed || member.deliveredSequence >= member.digestSequence) return
+    if (member.deliveredSequence < member.digestSequence) this.resend(member)
+  }
+
+  /** Sends all changes that the member has not acknowledged. */
+  resend(member: MemberInterest): void {
+    if (!member.hasConfirmed) return
     for (const { messages, lastSequence } of this.#batches) {
       if (lastSequence <= member.deliveredSequence) continue
       for (const message of messages) {

@@ -122,13 +122,14 @@ export class DeltaSender {
     this.#recentDeltas++
   }
 
-  spread(messages: readonly Uint8Array[], changes: number, lastSequence: number): void {
+  spread(messages: readonly Uint8Array[], changes: number, lastSequence: number, linksOnly = false): void {
     const { gossip, relay, stats, members } = this.#components
     const all = [...members().values()]
     const siblings = all.filter(({ isSibling }) => isSibling)
     this.#age()
     this.#recentChanges += Math.min(changes, COUNTED_CHANGES_MAX)
     const isStreamed =
+      linksOnly ||
       siblings.length === all.length ||
       this.#recentChanges >= CHURN_CHANGES_PER_SECOND ||
       this.#congestion.isCongested

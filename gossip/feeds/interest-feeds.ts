@@ -35,6 +35,8 @@ export interface InterestFeedsComponents {
   readonly take: (nodeId: NodeId, delta: InterestDelta) => void
   /** Returns a member's state in the index, or undefined while its interest is unknown. */
   readonly indexed: (nodeId: NodeId) => FeedState | undefined
+  /** Called when writes to etcd are paused, which drops the deltas that were queued for it. */
+  readonly onPaused: () => void
 }
 
 interface Member {
@@ -88,10 +90,10 @@ export class InterestFeeds implements InterestFeedSwitch {
     const writer = this.#writer
     if (uses(plan, 'etcd') && writer === undefined)
       throw new Error('etcd mode requires a coordination store for interest records')
-    if (plan.writes.includes('etcd')) writer?.start()
+    if (plan.writes.includes('etcd') && !this.isEtcdPaused) writer?.start()
     else if (writer?.isRunning === true) writer.stop()
-    // Keep the records as long as any node may read them.
-    if (uses(before, 'etcd') && !uses(plan, 'etcd')) writer?.erase()
+    if (keepsRecords(before) && !keepsRecords(plan)) writer?.erase()
+    if (this.isEtcdPaused && before.isEtcdPaused !== true) this.#components.onPaused()
     for (const member of this.#members.values()) {
       member.comparison?.stop()
       member.comparison = undefined
@@ -101,6 +103,11 @@ export class InterestFeeds implements InterestFeedSwitch {
 
   get writesGossip(): boolean {
     return this.#plan.writes.includes('gossip')
+  }
+
+  /** True while deltas must be sent over the links, because members that read only etcd ignore gossip. */
+  get isEtcdPaused(): boolean {
+    return this.#plan.isEtcdPaused === true
   }
 
   /** True while members depend on the coordination store to receive deltas. */
@@ -122,7 +129,7 @@ export class InterestFeeds implements InterestFeedSwitch {
   onGossip(nodeId: NodeId, delta: InterestDelta, via: 'gossip' | 'link'): boolean {
     const isTrial = this.#plan.compares === 'gossip'
     this.#members.get(nodeId)?.comparison?.onDelta(delta, isTrial)
-    // In `etcd` mode, the link carries the deltas that are overdue.
+    // In `etcd` mode, the link carries the deltas that are overdue, and all those of a member that has paused its writes.
     return via === 'link' ? !isTrial : this.#plan.reads.includes('gossip')
   }
 
@@ -266,13 +273,14 @@ export class InterestFeeds implements InterestFeedSwitch {
     const { writes, reads, compares } = this.#plan
     const members = [...this.#members.values()]
     const same = members.filter(({ comparison }) => comparison?.verdict === 'same')
-    const isWritten = !writes.includes('etcd') || this.#writer?.isWritten === true
+    const isWritten = !writes.includes('etcd') || this.isEtcdPaused || this.#writer?.isWritten === true
     const isRead = !reads.includes('etcd') || members.every(({ isWatched }) => isWatched)
     const isCompared = compares === undefined || same.length === members.length
     return {
       isDone: isWritten && isRead && isCompared,
       compared: same.map(({ peer }) => incarnationName(peer.nodeId, peer.incarnation)),
       fault: this.#fault(members),
+      isStoreFull: this.#isStoreFull,
     }
   }
 
@@ -282,14 +290,17 @@ export class InterestFeeds implements InterestFeedSwitch {
         return `mismatch for ${peer.nodeId}: ${comparison.difference ?? ''}`
       }
     }
-    return this.#isStoreFull
-      ? 'the coordination store has no space for its subscriptions (quota exceeded)'
-      : undefined
+    return undefined
   }
 }
 
 function uses({ writes, reads }: FeedPlan, mode: 'gossip' | 'etcd'): boolean {
   return writes.includes(mode) || reads.includes(mode)
+}
+
+/** A node keeps its records as long as any member may read them, unless the store needs the space. */
+function keepsRecords(plan: FeedPlan): boolean {
+  return uses(plan, 'etcd') && plan.isEtcdPaused !== true
 }
 
 function isOf({ nodeId, incarnation }: PeerAddress, delta: InterestDelta): boolean {

@@ -1,21 +1,22 @@
 /** Judges whether etcd can carry the subscriptions of a cluster. */
 import { limits } from '../../core/limits.ts'
-import type { SubscriptionMode, SwitchCheck } from '../../core/ports/subscription-mode.ts'
+import type { ModeRefusal, SubscriptionMode, SwitchCheck } from '../../core/ports/subscription-mode.ts'
 import type { ModeEstimateView, ModeLoadView } from '../schemas/admin/mode.ts'
 
 interface Evidence extends SwitchCheck {
   readonly mode: SubscriptionMode
   readonly to: SubscriptionMode
+  readonly isSwitching: boolean
   readonly load: Omit<ModeLoadView, 'nodeId' | 'silent'>
   readonly missing: Pick<ModeEstimateView, 'silent' | 'outdated' | 'down'>
-  /** The quota in etcd's metrics. */
-  readonly exportedQuotaBytes: number | undefined
 }
 
-export function estimateSwitch(evidence: Evidence): Omit<ModeEstimateView, 'nodeId'> {
-  const { mode, to, load, missing, store, refusal } = evidence
+export type SwitchEstimate = Omit<ModeEstimateView, 'nodeId' | 'refusal'> & Pick<SwitchCheck, 'refusal'>
+
+export function estimateSwitch(evidence: Evidence): SwitchEstimate {
+  const { mode, to, load, missing, store, isSwitching } = evidence
   const { members, windowMs, snapshotBytes, historyBytes } = load
-  const quota = quotaOf(evidence)
+  const quota = { bytes: store.quotaBytes ?? null, source: store.quotaSource ?? 'reported' }
   const inUseBytes = store.quotaSource === 'hidden' ? null : store.sizeInUseBytes
   const addedBytes = snapshotBytes + historyBytes
   const sizeBytes = {
@@ -36,20 +37,22 @@ export function estimateSwitch(evidence: Evidence): Omit<ModeEstimateView, 'node
   const figures = { sizeBytes, writesPerSecond, watchEventsPerSecond }
   const isExceeded = Object.values(figures).some(({ estimate, limit }) => limit !== null && estimate > limit)
   const complete = inUseBytes !== null && Object.values(missing).every(nodes => nodes.length === 0)
-  const fitsEtcd = isExceeded || refusal?.refusal === 'quota' ? false : complete ? true : null
+  const startsEtcd = to === 'etcd' && mode !== to && !isSwitching
+  const refusal = evidence.refusal ?? (startsEtcd ? sizeRefusal(sizeBytes) : undefined)
+  const lacksSpace = refusal !== undefined && ['quota', 'full', 'alarm'].includes(refusal.refusal)
+  const fitsEtcd = isExceeded || lacksSpace ? false : complete ? true : null
   return {
-    ...{ mode, to, fits: to === 'gossip' || fitsEtcd, complete, refusal: refusal?.detail ?? null },
+    ...{ mode, to, fits: to === 'gossip' || fitsEtcd, complete, refusal },
     ...{ members, windowMs, inUseBytes, snapshotBytes, historyBytes, quota },
     ...figures,
     ...missing,
   }
 }
 
-/** The lower quota counts: etcd enforces its own, and nodes refuse new sessions according to the one that they know. */
-function quotaOf({ store, exportedQuotaBytes }: Evidence): ModeEstimateView['quota'] {
-  return exportedQuotaBytes !== undefined && exportedQuotaBytes <= (store.quotaBytes ?? Infinity)
-    ? { bytes: exportedQuotaBytes, source: 'reported' }
-    : { bytes: store.quotaBytes ?? null, source: store.quotaSource ?? 'reported' }
+function sizeRefusal({ estimate, limit }: ModeEstimateView['sizeBytes']): ModeRefusal | undefined {
+  if (limit === null || estimate <= limit) return undefined
+  const detail = `etcd would grow to about ${rounded(estimate / 2 ** 20)} MiB, and the limit is ${rounded(limit / 2 ** 20)} MiB`
+  return { isAccepted: false, refusal: 'quota', detail }
 }
 
 function rounded(rate: number): number {

@@ -214,7 +214,7 @@ export class BrokerNode implements NodeStatusSource {
     this.retainedPlacement.start()
     this.sharedIndex.start()
     this.interest.start(this.#options.nodeId, incarnation)
-    this.coordinator.mode.serve(this.interest.feeds)
+    this.coordinator.mode.serve(this.interest.feeds, () => this.control.etcdModeLoad())
     this.#membersChanged(this.coordinator.members)
     this.coordinator.ownership.resumeMigrations()
     for (const feature of this.#lifecycles) feature.start?.(() => this.#serveWhenSynchronized())

@@ -1,3 +1,4 @@
+import type { StoreSizeReader } from '../../coordination/store/store-size.ts'
 import type { OwnerLostPolicy } from '../../coordination/claims/claim-policy.ts'
 import type { RestartNotice } from '../../coordination/replication/restart-notice.ts'
 import type { ForwarderOptions } from '../../routing/forward/peer-forwarder.ts'
@@ -71,7 +72,7 @@ export interface BrokerPorts {
   /** Keeps a replicated broker's shortened lease alive during an event loop stall, for up to `leaseTtlMs`. It serves only one broker. */
   readonly leaseStandby?: LeaseStandby | undefined
   /** Reports when the coordination store is too full for new persistent sessions. */
-  readonly storeSize: { isNearQuota(): boolean }
+  readonly storeSize: StoreSizeReader
   /** Why the coordination store persistently refuses this node's requests, with the remedy; undefined if it does not. */
   readonly storeRefusal: { readonly reason: string | undefined }
   /** Metrics of the adapters, such as the coordination store and the mesh. */

@@ -105,6 +105,27 @@ describe('grapevine mode', () => {
     assert.match(stderr, /MODE_REFUSED: 9 bytes too many; raise the quota of the coordination store/)
   })
 
+  it('set: needs --force for etcd beyond the size limit, but not for gossip or beyond the rate guidelines', async () => {
+    control.modeAnswer = { isAccepted: true, isChange: false, epoch: 1 }
+    control.etcdLoad = { ...control.etcdLoad, writesPerSecond: 1001 }
+    assert.equal((await mode('set', 'etcd')).code, 0)
+    control.etcdLoad = { ...control.etcdLoad, historyBytes: 68 * 2 ** 20 }
+    const { code, stderr } = await mode('set', 'etcd')
+    assert.deepEqual([code, control.modes], [1, ['etcd']])
+    assert.match(stderr, /MODE_REFUSED: etcd would grow to about 71 MiB, and the limit is 70 MiB.*--force/)
+    assert.match((await mode('set', 'etcd', '--dry-run')).stdout, /would be refused: etcd would grow/)
+    assert.equal((await mode('set', 'etcd', '--force')).code, 0)
+    control.statuses = [idle(switched, 'etcd')]
+    for (const to of ['etcd', 'gossip']) assert.equal((await mode('set', to)).code, 0)
+  })
+
+  it('set: follows a forced switch in progress without --force', async () => {
+    control.etcdLoad = { ...control.etcdLoad, historyBytes: 2 ** 30 }
+    control.modeAnswer = { isAccepted: true, isChange: true, epoch: 4 }
+    control.statuses = [running, running, idle(switched, 'etcd')]
+    assert.equal((await mode('set', 'etcd')).code, 0)
+  })
+
   it('status shows the mode, the current switch and the last one', async () => {
     control.statuses = [{ ...running, last: abortedSwitch }]
     const { stdout } = await runCli(['status', '--admin', server.url])
@@ -122,7 +143,7 @@ describe('grapevine mode', () => {
     it('adds the subscriptions and their history to the size of etcd, unless it already has them', async () => {
       const { code, stdout } = await dryRun()
       assert.equal(code, 0)
-      assert.match(stdout, /size +11.0 MiB +80.0 MiB\n[^]*etcd mode fits\n$/)
+      assert.match(stdout, /size +11.0 MiB +70.0 MiB\n[^]*etcd mode fits\n$/)
       control.statuses = [idle(switched, 'etcd')]
       assert.match((await dryRun()).stdout, /already etcd[^]*size +10.0 MiB/)
     })

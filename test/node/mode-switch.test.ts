@@ -274,7 +274,8 @@ describe('Subscription modes (gossip and etcd) and the switch between them (phas
 
   it('etcd → gossip: the switch completes on a nearly full store and deletes the records', async () => {
     const [world, nodes] = await switching('etcd')
-    for (const node of nodes) node.isStoreFull = true
+    world.fill(0.9)
+    await world.until('writes are paused', () => nodes.every(({ mode }) => mode.paused !== undefined), 45_000)
     await world.begin(nodes[0] ?? assert.fail(), 'gossip')
     assert.equal((await world.end()).last?.outcome, 'switched')
     await assertMode(world, 'gossip')
@@ -305,7 +306,7 @@ describe('Subscription modes (gossip and etcd) and the switch between them (phas
     const log = new ClusterEventLog(world.clock, second.logger)
     second.coordinator.mode.onRecord((record, before) => log.modeChanged(record, before))
     for (const [index, isStoreFull] of [true, false].entries()) {
-      for (const node of world.nodes) node.isStoreFull = isStoreFull
+      world.fill(isStoreFull ? 0.75 : 0, [second])
       await world.begin(first, 'etcd')
       await world.until('the switch ends', () => log.events.length >= 2 * (index + 1))
     }
@@ -313,7 +314,7 @@ describe('Subscription modes (gossip and etcd) and the switch between them (phas
       log.events.map(({ event, nodeId, detail }) => `${event} ${nodeId} ${detail}`),
       [
         'mode-switching node-0 gossip → etcd',
-        'mode-switch-aborted node-0 gossip → etcd: the coordination store is nearly full (quota)',
+        'mode-switch-aborted node-0 gossip → etcd: node-1: etcd reached 70 % of its quota',
         'mode-switching node-0 gossip → etcd',
         'mode-switched node-0 gossip → etcd',
       ],
@@ -332,7 +333,7 @@ describe('Subscription modes (gossip and etcd) and the switch between them (phas
     first.hold('compare')
     await world.begin(first, 'etcd')
     await world.reach('compare')
-    for (const node of world.nodes) node.isStoreFull = true
+    world.fill(0.9)
     assert.match((await world.end()).last?.reason ?? '', /quota/)
     await assertMode(world, 'gossip')
   }).timeout(60_000)

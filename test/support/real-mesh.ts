@@ -55,6 +55,11 @@ export class RealMesh {
     return mesh
   }
 
+  get etcdUrl(): string {
+    if (!('url' in this.#store)) throw new Error('this mesh has no etcd')
+    return this.#store.url
+  }
+
   node(index: number): GrapevineNode {
     const node = this.nodes[index]
     if (node === undefined) throw new Error(`there is no node ${index}`)

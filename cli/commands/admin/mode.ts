@@ -25,16 +25,22 @@ export const modeCommand = defineCommand({
         default: false,
         describe:
           'with set: estimate etcd’s size and write rate, and change nothing; exits with 1 unless they fit',
+      })
+      .option('force', {
+        type: 'boolean',
+        default: false,
+        describe: 'with set etcd: switch even if the dry run’s size limit is exceeded',
       }),
   handler: async argv => {
     const client = adminClient(argv)
     const { action, to } = argv
     if (action === 'get' && to === undefined) {
       if (argv['dry-run']) throw new UsageError('--dry-run needs "mode set gossip" or "mode set etcd"')
+      if (argv.force) throw new UsageError('--force needs "mode set etcd"')
       const status = await client.call(modeOps.show)
       printResult(argv, status, renderMode)
     } else if (action === 'set' && (to === 'gossip' || to === 'etcd')) {
-      await (argv['dry-run'] ? dryRun : setMode)(client, to, argv.json)
+      await (argv['dry-run'] ? dryRun(client, to, argv.json) : setMode(client, to, argv))
     } else {
       throw new UsageError('expected "mode get", "mode set gossip" or "mode set etcd"')
     }
@@ -53,9 +59,14 @@ async function dryRun(client: AdminClient, to: 'gossip' | 'etcd', json: boolean)
   if (estimate.fits !== true || estimate.refusal !== null) setExitCode(1)
 }
 
-async function setMode(client: AdminClient, to: 'gossip' | 'etcd', isJson: boolean): Promise<void> {
+async function setMode(
+  client: AdminClient,
+  to: 'gossip' | 'etcd',
+  { json, force }: { json: boolean; force: boolean },
+): Promise<void> {
   const others = await othersOf(client)
-  const begun = await client.call(modeOps.set, { mode: to })
+  // Version 0.4.0 refuses a request that has the field `force`.
+  const begun = await client.call(modeOps.set, { mode: to, ...(force && to === 'etcd' && { force }) })
   const status = await untilSwitchEnds([client, ...others], begun)
   if (status.switch !== null) {
     say(
@@ -63,7 +74,7 @@ async function setMode(client: AdminClient, to: 'gossip' | 'etcd', isJson: boole
     )
     setExitCode(1)
   } else if (begun.change && status.last?.outcome === 'aborted') setExitCode(1)
-  if (isJson) print(JSON.stringify(status, null, 2))
+  if (json) print(JSON.stringify(status, null, 2))
   else if (!begun.change) print(`the mode is already ${to}`)
   else print(status.last === null ? renderMode(status) : renderPastSwitch(status.last))
 }

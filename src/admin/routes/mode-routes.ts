@@ -1,48 +1,65 @@
+import type { ModeRefusal, SubscriptionMode } from '../../../core/ports/subscription-mode.ts'
 import { modeOps, totalLoad } from '../../schemas/admin/mode.ts'
 import type { NodeControl } from '../../schemas/admin/node-control.ts'
 import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
-import type { AdminApi } from '../admin-api.ts'
+import type { AdminApi, ClusterRequest } from '../admin-api.ts'
 import { refuse } from '../admin-error.ts'
-import { estimateSwitch } from '../mode-estimate.ts'
+import { estimateSwitch, type SwitchEstimate } from '../mode-estimate.ts'
 
 const ADVICE = {
   busy: 'wait until it has ended (grapevine mode get), then retry',
-  quota: 'raise the quota of the coordination store, or stay with gossip',
+  quota:
+    'raise the quota of the coordination store, stay with gossip, or override the estimate with "grapevine mode set etcd --force"',
+  full: 'raise the quota of the coordination store, wait for its next compaction, or stay with gossip',
+  alarm:
+    'retry when the alarm has ended; after NOSPACE, an external etcd needs "etcdctl compact", "etcdctl defrag" and "etcdctl alarm disarm"',
   joining: 'retry when the node is ready',
 } as const
 
 interface Ports {
   readonly source: NodeStatusSource
   readonly control: NodeControl
-  /** Reads the quota from etcd's metrics. Never rejects. */
-  readonly etcdQuota?: () => Promise<number | undefined>
 }
 
-export function addModeRoutes(api: AdminApi, { source, control, etcdQuota }: Ports): void {
+export function addModeRoutes(api: AdminApi, { source, control }: Ports): void {
+  async function estimateOf(to: SubscriptionMode, { ask }: ClusterRequest): Promise<SwitchEstimate> {
+    const { members, gone = [] } = source.clusterStatus()
+    const failingOver = members.filter(({ standIn }) => standIn !== undefined)
+    const down = [...new Set([...gone, ...failingOver].map(({ nodeId }) => nodeId))]
+    const [{ views, silent, outdated }, check] = await Promise.all([
+      ask(modeOps.load, {}),
+      control.checkMode(to),
+    ])
+    const missing = { silent, outdated, down }
+    const { mode, current } = control.mode()
+    const isSwitching = current !== undefined
+    return estimateSwitch({ ...check, mode, to, isSwitching, load: totalLoad(views), missing })
+  }
+
   api.serve(modeOps, {
     show() {
       const { current, ...status } = control.mode()
       return { ...status, switch: current }
     },
-    async set({ mode }, { reply }) {
-      const answer = await control.setMode(mode)
-      if (!answer.isAccepted) refuse('MODE_REFUSED', `${answer.detail}; ${ADVICE[answer.refusal]}`)
-      if (answer.isChange) void reply.code(202)
+    async set({ mode, force = false }, request) {
+      if (mode === 'etcd' && !force) {
+        const { refusal } = await estimateOf(mode, request)
+        // `setMode` checks everything else, against the store instead of this member's cached record.
+        if (refusal?.refusal === 'quota') refuseSwitch(refusal)
+      }
+      const answer = await control.setMode(mode, force)
+      if (!answer.isAccepted) refuseSwitch(answer)
+      if (answer.isChange) void request.reply.code(202)
       return { to: mode, change: answer.isChange, epoch: answer.epoch }
     },
     load: () => ({ members: 1, ...control.etcdModeLoad() }),
-    async estimate({ to }, { ask }) {
-      const { members, gone = [] } = source.clusterStatus()
-      const failingOver = members.filter(({ standIn }) => standIn !== undefined)
-      const down = [...new Set([...gone, ...failingOver].map(({ nodeId }) => nodeId))]
-      const [{ views, silent, outdated }, check, exportedQuotaBytes] = await Promise.all([
-        ask(modeOps.load, {}),
-        control.checkMode(to),
-        etcdQuota?.(),
-      ])
-      const missing = { silent, outdated, down }
-      const { mode } = control.mode()
-      return estimateSwitch({ ...check, mode, to, load: totalLoad(views), missing, exportedQuotaBytes })
+    async estimate({ to }, request) {
+      const { refusal, ...estimate } = await estimateOf(to, request)
+      return { ...estimate, refusal: refusal?.detail ?? null }
     },
   })
+}
+
+function refuseSwitch({ refusal, detail }: ModeRefusal): never {
+  refuse('MODE_REFUSED', `${detail}; ${ADVICE[refusal]}`)
 }

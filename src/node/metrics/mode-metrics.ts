@@ -27,6 +27,11 @@ export function modeMetrics(
         return current === undefined ? 0 : PHASES[current.phase]
       },
     ),
+    gauge(
+      'writes_paused',
+      '1 while this member has paused its subscription writes because etcd is near its quota.',
+      () => (mode.quota.pauseReason === undefined ? 0 : 1),
+    ),
     counter('switches', 'Completed mode switches seen by this node.', () => mode.stats.switched),
     counter('switches_aborted', 'Aborted mode switches seen by this node.', () => mode.stats.aborted),
     counter(

@@ -303,9 +303,9 @@ export class BrokerControl implements NodeControl {
     return this.#context.coordinator.mode.status()
   }
 
-  setMode(to: SubscriptionMode): Promise<ModeAnswer> {
+  setMode(to: SubscriptionMode, isForced = false): Promise<ModeAnswer> {
     const { coordinator, interest } = this.#context
-    return coordinator.mode.request(to, interest.recordedBytes())
+    return coordinator.mode.request(to, isForced ? 0 : interest.recordedBytes())
   }
 
   checkMode(to: SubscriptionMode): Promise<SwitchCheck> {

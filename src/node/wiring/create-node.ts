@@ -39,7 +39,7 @@ import { ModeDrift } from './mode-drift.ts'
 import { NodeHooks } from './node-hooks.ts'
 import { watchWarnings } from './node-warnings.ts'
 import { openBroker, type OpenBroker } from './open-broker.ts'
-import { etcdQuota, managedEtcdStatus } from './open-coordination.ts'
+import { managedEtcdStatus } from './open-coordination.ts'
 import { openConfigReload } from './open-config-reload.ts'
 import { openMembership, type NodeMembership } from './open-membership.ts'
 import { openStorage, type NodeStorage } from './open-storage.ts'
@@ -204,7 +204,6 @@ async function openAdmin(
       fence: () => fenceEarlierIncarnations(coordinationStore, new CoordinationKeys(config.node.cluster)),
     },
     etcdStatus: () => managedEtcdStatus(config, ports),
-    etcdQuota: () => etcdQuota(config),
     users,
     ...broker.features,
     source: broker,

@@ -68,15 +68,6 @@ export function guardCoordination(
   return { coordinationStore: guard, storeSize, storeRefusal: guard.refusal }
 }
 
-/** Returns the quota in etcd's metrics, if they can be read. Never rejects. */
-export async function etcdQuota({ coordination: { store, etcd } }: NodeConfig): Promise<number | undefined> {
-  if (store !== 'etcd') return undefined
-  const { readEtcdAccess } = await import('../../../coordination/etcd/etcd-access.ts')
-  const { exportedQuota } = await import('../../../coordination/etcd/exported-quota.ts')
-  const access = await readEtcdAccess(etcd, etcd.endpoints).catch(() => undefined)
-  return access && exportedQuota(etcd.endpoints, access)
-}
-
 /** Asks the voters for their state. Only a node with a managed etcd loads that code. */
 export async function managedEtcdStatus(
   config: NodeConfig,

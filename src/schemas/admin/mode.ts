@@ -36,6 +36,12 @@ const modeStatusSchema = z
       })
       .nullable()
       .describe('The last finished switch, or null.'),
+    paused: z
+      .string()
+      .optional()
+      .describe(
+        'Why the responding member has paused its subscription writes to etcd; absent if it has not.',
+      ),
   })
   .describe('The subscription mode of the cluster, and the state of any switch.')
 
@@ -81,7 +87,7 @@ const modeEstimateSchema = z
       .nullable()
       .describe('Whether etcd can carry mode `to`; null if an incomplete estimate is within the limits.'),
     complete: z.boolean().describe('False if a member or the size of etcd is missing from the estimate.'),
-    refusal: z.string().nullable().describe('Why the switch would be refused now.'),
+    refusal: z.string().nullable().describe('Why the switch would be refused now, without `force`.'),
     ...loadShape,
     inUseBytes: z.number().nullable().describe('The current size of etcd; null if etcd hides it.'),
     quota: z.object({
@@ -89,7 +95,7 @@ const modeEstimateSchema = z
       source: z.enum(['reported', 'configured', 'assumed', 'hidden']),
     }),
     sizeBytes: figureSchema.describe(
-      'The size of etcd just before a compaction. The limit is 80 % of the quota.',
+      'The size of etcd just before a compaction. The limit is 70 % of the quota.',
     ),
     writesPerSecond: figureSchema.describe('Transactions for subscriptions. The limit is a guideline.'),
     watchEventsPerSecond: figureSchema.describe(
@@ -113,8 +119,11 @@ export const modeOps = {
   }),
   set: operation('POST /api/v1/mode', {
     summary: 'Start switching the subscription mode of the whole cluster',
-    scope: 'member',
-    body: z.strictObject({ mode: modeSchema }),
+    scope: 'cluster',
+    body: z.strictObject({
+      mode: modeSchema,
+      force: z.boolean().optional().describe('Switch to etcd even if the estimated size exceeds its limit.'),
+    }),
     response: modeAnswerSchema,
     statuses: [200, 202],
   }),

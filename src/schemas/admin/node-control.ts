@@ -119,8 +119,8 @@ export interface NodeControl {
   drainStatus(): DrainStatus
   /** Returns the cluster's subscription mode and the progress of any switch. */
   mode(): ModeStatus
-  /** Starts a subscription mode switch. Rejects with COORDINATION_UNAVAILABLE if the outcome is unknown. */
-  setMode(to: SubscriptionMode): Promise<ModeAnswer>
+  /** Starts a subscription mode switch; `isForced` ignores the subscriptions' size. Rejects with COORDINATION_UNAVAILABLE if the outcome is unknown. */
+  setMode(to: SubscriptionMode, isForced?: boolean): Promise<ModeAnswer>
   /** Makes the checks of `setMode` and changes nothing. Rejects with COORDINATION_UNAVAILABLE. */
   checkMode(to: SubscriptionMode): Promise<SwitchCheck>
   /** Estimates the load that this member puts on etcd in etcd mode. */

@@ -73,16 +73,20 @@ describe('EtcdCoordinationStore on a real etcd', function () {
     await store.close()
   })
 
-  it('reports the configured quota, else the quota that etcd 3.6 or later reports, else 2 GiB', async () => {
+  it('reports etcd’s own quota, unless a lower one is configured or 0 disables it', async () => {
     const quota = 64 * 1024 ** 2
     const small = await startPrivateEtcd({ flags: ['--quota-backend-bytes', String(quota)] })
     const [clock, random, logger] = [new SystemClock(), new SystemRandom(), new RecordingLogger()]
-    for (const quotaBytes of [undefined, 1000]) {
+    for (const [quotaBytes, expected] of [
+      [undefined, quota],
+      [1000, 1000],
+      [2 * quota, quota],
+      [0, undefined],
+    ]) {
       const options = { endpoints: [small.url], clock, random, logger, quotaBytes }
       const store = await EtcdCoordinationStore.connect(options)
       const status = await store.status()
-      const told = /^3\.[45]\./.test(status.version) ? 2 * 1024 ** 3 : quota
-      assert.equal(status.quotaBytes, quotaBytes ?? told)
+      assert.equal(status.quotaBytes, expected)
       await store.close()
     }
     await small.close()

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { Coordinator } from '../../../coordination/coordinator.ts'
+import { etcdLoadOf } from '../../../coordination/mode/etcd-footprint.ts'
+import { StoreSize } from '../../../coordination/store/store-size.ts'
 import { InterestExchange } from '../../../gossip/interest-exchange.ts'
 import { HashedRemoteIndex } from '../../../routing/index/remote-index.ts'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
@@ -8,7 +10,11 @@ import { SimGossipBus, type SimGossip } from '../../support/simulated/sim-gossip
 import { FaultFreeMesh, type MeshTransport } from '../../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import type { NodeId } from '../../../core/ids.ts'
-import type { CoordinationOutcome, CoordinationTransaction } from '../../../core/ports/coordination-store.ts'
+import type {
+  CoordinationOutcome,
+  CoordinationStoreStatus,
+  CoordinationTransaction,
+} from '../../../core/ports/coordination-store.ts'
 import type { Gossip, GossipListener } from '../../../core/ports/gossip.ts'
 import type { Member } from '../../../core/ports/membership.ts'
 import type { LocalGroup } from '../../../core/ports/routing.ts'
@@ -26,6 +32,7 @@ import { RecordingLogger } from '../../coordination/support/recording-logger.ts'
 
 const CLUSTER = 'test'
 const BARRIER_MS = 5000
+const ROUTE_PREFIX_BYTES = 32
 
 /** A coordination store that can corrupt the interest records that a node writes. */
 class AlteringStore extends CutOffStore {
@@ -34,6 +41,14 @@ class AlteringStore extends CutOffStore {
   withholdsAcks: () => boolean = () => false
   /** The prefixes of all range reads. */
   readonly ranges: string[] = []
+  /** Overrides fields of the store's status. */
+  reported: Partial<CoordinationStoreStatus> = {}
+  /** Refuses every put, as etcd does with its NOSPACE alarm. */
+  isFull = false
+
+  override async status(): Promise<CoordinationStoreStatus> {
+    return { ...(await super.status()), ...this.reported }
+  }
 
   override range(prefix: string): ReturnType<CutOffStore['range']> {
     this.ranges.push(prefix)
@@ -48,6 +63,8 @@ class AlteringStore extends CutOffStore {
     if (isAck && this.withholdsAcks()) {
       return Promise.resolve({ outcome: 'unavailable', reason: 'withheld by the test' })
     }
+    if (this.isFull && transaction.success.some(({ type }) => type === 'put'))
+      return Promise.resolve({ outcome: 'unavailable', reason: 'database space exceeded', isRefusal: true })
     if (alter === undefined) return super.transact(transaction)
     const success = transaction.success.map(operation => {
       if (operation.type !== 'put' || !operation.key.includes('/routes/')) return operation
@@ -98,7 +115,6 @@ export class ModeNode {
   readonly groups = new Map<string, LocalGroup>()
   /** Filters that reached the `all` barrier and are still subscribed. */
   readonly promised = new Set<string>()
-  isStoreFull = false
   isAlive = true
   /** Serial number of the current subscription to each filter, so that the barrier of an earlier one is ignored. */
   readonly #current = new Map<string, number>()
@@ -112,10 +128,13 @@ export class ModeNode {
     this.store = new AlteringStore(service.connect(), clock)
     this.gossip = new AlteringGossip(bus.member(this.transport.self.peerId))
     const { transport, logger } = this
+    const random = new SeededRandom(seed)
+    const storeSize = new StoreSize(this.store, { clock, random, logger })
+    storeSize.start()
     this.coordinator = new Coordinator(
       {
         store: this.store,
-        storeSize: { isNearQuota: () => this.isStoreFull },
+        storeSize,
         transport,
         clock,
         timeline: new Timeline(clock),
@@ -164,7 +183,9 @@ export class ModeNode {
     })
     this.transport.start(this.nodeId, incarnation)
     this.exchange.start(this.nodeId, incarnation)
-    this.coordinator.mode.serve(this.exchange.feeds)
+    this.coordinator.mode.serve(this.exchange.feeds, () =>
+      etcdLoadOf(this.exchange.feedLoad(), ROUTE_PREFIX_BYTES),
+    )
     this.#meet(this.coordinator.members)
   }
 
@@ -334,6 +355,13 @@ export class ModeWorld {
       }
       assert.deepEqual(node.exchange.missing, [])
     }
+  }
+
+  /** Makes the store report to `nodes` that this share of its quota is in use. */
+  fill(share: number, nodes: readonly ModeNode[] = this.nodes): void {
+    const quotaBytes = 4 * 2 ** 20
+    const sizeBytes = share * quotaBytes
+    for (const { store } of nodes) store.reported = { quotaBytes, sizeBytes, sizeInUseBytes: sizeBytes }
   }
 
   routeKeys(): readonly string[] {
