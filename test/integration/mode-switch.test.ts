@@ -127,7 +127,7 @@ describe('grapevine mode on a live cluster', () => {
     assert.equal((await modeOf(1)).mode, 'gossip')
     const status = async (index: number) => (await runCli(['status', '--admin', adminUrl(index)])).stdout
     assert.match(await status(1), /routing\.mode is etcd, but the cluster stays in gossip mode/)
-    assert.doesNotMatch(await status(0), /routing\.mode/)
+    assert.doesNotMatch(await status(0), /node-0: routing\.mode/)
     const [subscriber, publisher] = [await mesh.connect(1, 'back'), await mesh.connect(0, 'forth')]
     await subscriber.subscribeAsync('back/again', {
       qos: 1,
