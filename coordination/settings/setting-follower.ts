@@ -39,7 +39,7 @@ export class SettingFollower<Value> {
 
   constructor(kind: FollowedKind<Value>, context: SettingContext, listener: SettingListener<Value>) {
     this.prefix = kind.prefix(context.keys)
-    this.repair = new SettingRepair(context, kind.isVersioned)
+    this.repair = new SettingRepair(context, kind.isVersioned, () => this.start())
     this.#kind = kind
     this.#context = context
     this.#listener = listener

@@ -24,6 +24,9 @@ export class SettingRepair {
   readonly missing = new Map<string, MissingRecord>()
   readonly #context: SettingContext
   readonly #isVersioned: boolean
+  readonly #restartWatch: () => void
+  /** The last epoch for which the watch was restarted. */
+  #restartedEpoch = 0
   /** The epoch of the store in which the cached records were last complete. */
   #epoch = 0
   #revision = 0
@@ -35,7 +38,8 @@ export class SettingRepair {
   #attempt = 0
   #retry: Timer | undefined
 
-  constructor(context: SettingContext, isVersioned: boolean) {
+  constructor(context: SettingContext, isVersioned: boolean, restartWatch: () => void) {
+    this.#restartWatch = restartWatch
     this.#context = context
     this.#isVersioned = isVersioned
   }
@@ -86,6 +90,12 @@ export class SettingRepair {
       if (deletedAt === undefined ? isNewEpoch : entry.createRevision > deletedAt) continue
       this.missing.delete(key)
       onIntended?.()
+    }
+    if (isNewEpoch && this.#epoch > 0 && this.missing.size === 0 && this.#restartedEpoch !== epoch) {
+      // The watch may still show the old store. Once this epoch is recorded, a loss would be taken for an operator's change.
+      this.#restartedEpoch = epoch
+      this.#restartWatch()
+      return true
     }
     if (!(await this.#writeBack(attempt))) return false
     this.#epoch = epoch

@@ -117,6 +117,26 @@ export function settingContract(kind: string, start: StartSetting): void {
       await assertEverywhere('a')
     })
 
+    it('is written back if the node reads the new epoch before its watch has reached the new store', async () => {
+      second.close()
+      const get = first.store.get.bind(first.store)
+      first.store.get = key => (key === keys.epoch ? Promise.reject(new Error('no leader')) : get(key))
+      await settled(first.add('b'))
+      service = new SimCoordinationService(clock)
+      const replacement = service.connect()
+      await setEpoch(2)
+      const watch = first.store.watch.bind(first.store)
+      first.store.get = key => replacement.get(key)
+      first.store.watch = (prefix, watcher) => {
+        first.store.moveTo(replacement)
+        return watch(prefix, watcher)
+      }
+      await clock.advance(1000)
+      first.store.watch = watch
+      first.store.moveTo(service.connect())
+      assert.deepEqual(await stored(), ['a', 'b'])
+    })
+
     it('is written back after all keys were deleted under a running watch', async () => {
       const success = service.state.range('/').map(({ key }) => ({ type: 'delete', key }) as const)
       await settled(service.connect().transact({ compare: [], success, failure: [] }))

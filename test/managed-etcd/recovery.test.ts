@@ -32,7 +32,7 @@ describe('etcd init --force', function () {
   it('lets a running node add bans that exceed the size of one etcd request', async () => {
     await cluster.supervise('a')
     await cluster.withStore('a', async store => {
-      const repair = new SettingRepair({ store, clock, keys }, false)
+      const repair = new SettingRepair({ store, clock, keys }, false, () => undefined)
       for (let index = 0; index < 20; index++) {
         const key = `${banSetting.prefix(keys)}user/${index}`.padEnd(60_000, 'x')
         repair.missing.set(key, { key, value: Buffer.from('{}'), atRevision: 0 })
