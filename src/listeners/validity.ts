@@ -33,7 +33,10 @@ export function certificateValidities(key: string, certificates: readonly X509Ce
 }
 
 /** Returns the validity of each issuer's latest CRL. */
-export function crlValidities(key: string, lists: readonly RevocationList[]): Validity[] {
+export function crlValidities(
+  key: string,
+  lists: readonly Pick<RevocationList, 'issuer' | 'thisUpdateMs' | 'nextUpdateMs'>[],
+): Validity[] {
   const latest = new Map(
     lists.toSorted((a, b) => a.nextUpdateMs - b.nextUpdateMs).map(list => [list.issuer, list]),
   )

@@ -7,7 +7,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Logger } from '../../core/ports/logger.ts'
 import { parseConfig, type GrapevineNode } from '../../src/grapevine.ts'
-import type { RevocationList } from '../../src/listeners/revocation-list.ts'
 import { certificateValidities, crlValidities, expiryWarnings } from '../../src/listeners/validity.ts'
 import { createAuthority, issueCertificate } from '../../src/managed-etcd/certificate-authority.ts'
 import { createNode } from '../../src/node/wiring/create-node.ts'
@@ -56,9 +55,7 @@ describe('Expiry warnings', function () {
 
   it('cover the latest CRL of each issuer', () => {
     const due = (...ends: number[]): number => {
-      const lists = ends.map(
-        nextUpdateMs => ({ issuer: 'ca', thisUpdateMs: 0, nextUpdateMs }) as RevocationList,
-      )
+      const lists = ends.map(nextUpdateMs => ({ issuer: 'ca', thisUpdateMs: 0, nextUpdateMs }))
       return expiryWarnings(crlValidities('key', lists), 90).length
     }
     assert.deepEqual([due(100), due(200, 100), due(Infinity)], [1, 0, 0])
