@@ -45,6 +45,12 @@ groups:
         annotations:
           summary: etcd is nearly full; new persistent sessions are refused
           runbook: etcd is running out of space
+      - alert: GrapevineEtcdWritesPaused
+        expr: max without (instance, worker) (grapevine_mode_writes_paused) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: subscription writes to etcd are paused to protect its quota; switch to gossip mode, or raise the quota
+          runbook: Subscription writes to etcd are paused
       - alert: GrapevineLinkMissing
         expr: grapevine_cluster_links_missing > 0
         for: 1m

@@ -27,6 +27,7 @@ export const WARNING_KINDS = {
   'not-ready': warning('GrapevineNodeNotReady', 'a-node-is-not-ready'),
   'link-down': warning('GrapevineLinkMissing', 'network-partition-between-nodes'),
   'etcd-member-down': warning('GrapevineEtcdMemberDown', 'a-member-of-the-managed-etcd-is-down'),
+  'etcd-writes-paused': warning('GrapevineEtcdWritesPaused', 'subscription-writes-to-etcd-are-paused'),
   overload: warning('GrapevineOverloaded', 'a-node-is-overloaded'),
   'replica-lagging': warning('GrapevineCopyBehind', 'a-replica-is-lagging'),
   'under-replicated': warning('GrapevineUnderReplicated', 'a-replica-is-lagging'),

@@ -148,7 +148,8 @@ describe('The findings of a broker', () => {
       storeSize: { isNearQuota: () => isTroubled },
       admission: { isOverloaded: isTroubled },
     }
-    const coordinator = { members: Array.from({ length: memberCount }, () => ({})) }
+    const mode = { status: () => ({ paused: isTroubled ? 'quota' : undefined }) }
+    const coordinator = { mode, members: Array.from({ length: memberCount }, () => ({})) }
     return brokerFindings(ports as never, coordinator as never).map(({ kind }) => kind)
   }
 
@@ -174,6 +175,6 @@ describe('The findings of a broker', () => {
 
   it('cover the quota, overload and more members than are supported', () => {
     assert.deepEqual(kinds(false, 320), [])
-    assert.deepEqual(kinds(true, 321), ['etcd-quota', 'overload', 'configuration'])
+    assert.deepEqual(kinds(true, 321), ['etcd-quota', 'etcd-writes-paused', 'overload', 'configuration'])
   })
 })

@@ -14,6 +14,11 @@ export function brokerFindings(
 ): Finding[] {
   const findings: Finding[] = []
   if (storeSize.isNearQuota()) findings.push({ kind: 'etcd-quota', detail: NEAR_QUOTA })
+  const { paused } = coordinator.mode.status()
+  if (paused !== undefined) {
+    const detail = `subscription writes to etcd are paused (${paused}), and changes propagate over the mesh; run grapevine mode set gossip, or raise the quota`
+    findings.push({ kind: 'etcd-writes-paused', detail })
+  }
   if (admission?.isOverloaded === true) findings.push({ kind: 'overload', detail: OVERLOADED })
   else if (shedding?.isSaturated === true) findings.push({ kind: 'overload', detail: SATURATED })
   const tooLarge = memberLimitWarning(coordinator.members)
