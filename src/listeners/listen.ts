@@ -34,6 +34,7 @@ import { SocketStream } from './socket-stream.ts'
 import { TicketKeys } from './ticket-keys.ts'
 import { tlsFailure } from './tls-failure.ts'
 import { certificateExpiryMs, readTlsFiles, type LoadedTls } from './tls-files.ts'
+import { refuseProxyHeaders } from './unexpected-proxy-header.ts'
 
 const PORT_KEYS = {
   mqtt: 'mqtt.port',
@@ -213,6 +214,7 @@ async function bindTls(
   loaded: LoadedTls,
   acceptNative?: (stream: ByteStream) => void,
 ): Promise<Listener> {
+  refuseProxyHeaders(server, components)
   server.prependListener('connection', remoteOf) // caches the address for logging a failed handshake
   const nodeCount = countSecureConnections(server)
   const screen = new CertificateScreen(

@@ -11,10 +11,17 @@ const START_2 = Buffer.from('\r\n\r\n\0\r\nQUIT\n')
 const BYTES_MAX_1 = 107
 const MALFORMED = 'the PROXY header is malformed'
 
+export const UNEXPECTED_PROXY_HEADER =
+  'a PROXY protocol header from an address not listed in mqtt.proxyProtocol: add it there if it is a load balancer'
+
 export interface ProxyHeader {
   readonly byteCount: number
   /** `address:port`. Undefined for the proxy's own connections (health checks), and for an unknown or non-TCP client. */
   readonly client: string | undefined
+}
+
+export function startsWithProxyHeader(bytes: Buffer): boolean {
+  return [START_1, START_2].some(start => start.equals(bytes.subarray(0, start.length)))
 }
 
 /** Returns the header, an error message, or undefined if more bytes are needed. */

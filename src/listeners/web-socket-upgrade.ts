@@ -6,6 +6,7 @@ import { systemErrorCode } from '../../core/errors.ts'
 import type { ByteStream } from '../../core/ports/byte-stream.ts'
 import { CLOSE_TIMEOUT_MS, closeDeadline } from './close-deadline.ts'
 import type { ListenerComponents, UpgradeOptions } from './listener.ts'
+import { startsWithProxyHeader, UNEXPECTED_PROXY_HEADER } from './proxy-header.ts'
 import { remoteOf, setRemote } from './remote-address.ts'
 import { TrustedProxies } from './trusted-proxies.ts'
 import { WebSocketStream } from './web-socket-stream.ts'
@@ -50,9 +51,12 @@ export function acceptUpgrades(
     ended.note('websocket', { remote: remoteOf(request.socket), detail })
     refuseRequest(response)
   })
-  server.on('clientError', (error: Error, socket: Socket) => {
+  server.on('clientError', (error: Error & { readonly rawPacket?: Buffer }, socket: Socket) => {
     const code = systemErrorCode(error)
-    if (!socket.writable) socket.destroy()
+    if (error.rawPacket !== undefined && startsWithProxyHeader(error.rawPacket)) {
+      ended.note('not-mqtt', { remote: remoteOf(socket), detail: UNEXPECTED_PROXY_HEADER })
+      socket.destroy()
+    } else if (!socket.writable) socket.destroy()
     else if (code === 'ERR_HTTP_REQUEST_TIMEOUT') refuse(socket, 408, 'Timed out waiting for the request.')
     else if (code === 'HPE_HEADER_OVERFLOW') refuse(socket, 431, 'The request headers are too large.')
     else refuse(socket, 400, 'This port speaks MQTT over WebSocket, but the request is not HTTP.')
