@@ -22,8 +22,9 @@ export function addAdminOptions<T>(yargs: Argv<T>): Argv<T & AdminArguments> {
   return yargs
     .option('admin', {
       ...TEXT,
-      default: '127.0.0.1:8080',
-      describe: 'admin URL of any node, or host:port, which means HTTPS if a CA is given',
+      default: io().env['GRAPEVINE_ADMIN_URL'] || '127.0.0.1:8080',
+      describe:
+        'admin URL of any node, or host:port, which means HTTPS if a CA is given; GRAPEVINE_ADMIN_URL sets the default',
     })
     .option('admin-ca', {
       ...TEXT,

@@ -8,8 +8,10 @@ import { configFlags } from '../config-flags.ts'
 import { defineCommand } from '../define-command.ts'
 import { UsageError } from '../errors.ts'
 import { print } from '../io.ts'
+import { LIST, withLists } from '../list-options.ts'
 import { afterInit, afterJoin } from '../setup/next-steps.ts'
 import type { SetupOptions } from '../setup/node-plan.ts'
+import { parseTlsName } from '../setup/tls-names.ts'
 import { withProgress } from '../waiting.ts'
 
 /** The configuration keys that the setup itself depends on. All others are edited in the file afterwards. */
@@ -56,13 +58,22 @@ export const joinCommand = defineCommand({
       })
       .option('voters', { ...TEXT, describe: 'all voters, if they have changed since grapevine init' })
       .option('host', { ...TEXT, describe: 'host name or IP address of a node that is not a voter' })
+      .option('settings-from', {
+        ...TEXT,
+        describe: "copy of a running node's node.yaml, whose settings and admin tokens this node takes",
+      })
       .option('renew', {
         type: 'boolean',
         default: false,
         describe: 'only renew the certificates of the node in <dir>',
       }),
   handler: async argv => {
-    const options = { ...setupOptions(argv), voters: argv.voters, host: argv.host }
+    const options = {
+      ...setupOptions(argv),
+      voters: argv.voters,
+      host: argv.host,
+      settingsFrom: argv['settings-from'],
+    }
     if (argv.renew) return renew(options)
     if (argv['node.id'] === undefined) throw new UsageError('--node.id is required')
     const { joinCluster } = await import('../setup/set-up-node.ts')
@@ -71,23 +82,36 @@ export const joinCommand = defineCommand({
 })
 
 async function renew(options: SetupOptions): Promise<void> {
-  const [flag] = options.voters === undefined ? Object.keys(options.flags) : ['voters']
+  const { voters, settingsFrom, flags, tlsNames = [] } = options
+  const [flag] =
+    Object.entries({ voters, 'settings-from': settingsFrom, ...flags }).find(
+      ([, value]) => value !== undefined,
+    ) ?? []
   if (flag !== undefined)
     throw new UsageError(`--renew reads the node's configuration file; remove --${flag}`)
   const { renewCertificates } = await import('../setup/renew-certificates.ts')
   for (const file of await settingUp(renewCertificates(options, new SystemClock().wallNow())))
     print(`renewed ${file}`)
-  print('run "grapevine reload" if the node is running, and delete the token from this machine')
+  if (tlsNames.length > 0)
+    print(
+      'renewals keep the added names, but the token is unchanged: pass the same --tls-san on every node, and to every later join',
+    )
+  print('a running node loads the certificates within a minute; delete the token from this machine')
 }
 
 function addNodeOptions<T>(yargs: Argv<T>) {
-  return yargs
+  return withLists(yargs, ['tls-san'])
     .positional('dir', {
       type: 'string',
       demandOption: true,
       describe: 'new or empty directory for the configuration and keys',
     })
     .options(KEY_OPTIONS)
+    .option('tls-san', {
+      ...LIST,
+      describe:
+        "additional name or IP address for the TLS certificate, such as a load balancer's; repeatable. Those of init apply to every node",
+    })
     .epilogue(
       "Run it on the node's machine, as the node's user. For other settings, edit node.yaml in <dir> afterwards.",
     )
@@ -97,10 +121,17 @@ function setupOptions(argv: {
   readonly dir: string
   readonly 'token-file': string
   readonly voters?: string | undefined
+  readonly 'settings-from'?: string | undefined
+  readonly 'tls-san'?: readonly string[] | undefined
 }): SetupOptions {
-  for (const name of ['dir', 'token-file', 'voters'] as const)
+  for (const name of ['dir', 'token-file', 'voters', 'settings-from'] as const)
     if (argv[name]?.trim() === '') throw new UsageError(`${name} must not be empty`)
-  return { dir: resolve(argv.dir), tokenFile: argv['token-file'], flags: configFlags(argv) }
+  return {
+    dir: resolve(argv.dir),
+    tokenFile: argv['token-file'],
+    tlsNames: (argv['tls-san'] ?? []).map(parseTlsName),
+    flags: configFlags(argv),
+  }
 }
 
 function settingUp<T>(work: Promise<T>): Promise<T> {

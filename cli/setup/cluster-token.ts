@@ -17,7 +17,10 @@ export interface ClusterToken {
   readonly cluster: string
   /** The voters at the time of `init`. */
   readonly voters: readonly string[]
+  /** The admin token at the time of `init`. */
   readonly adminToken: string
+  /** Additional names for every node's TLS certificate. Absent from the tokens of release 0.4.0. */
+  readonly tlsNames?: readonly string[]
   /** `tls` signs the certificates for MQTT and the admin API, which must give no access to etcd. */
   readonly authorities: { readonly etcd: Credentials; readonly tls: Credentials }
 }

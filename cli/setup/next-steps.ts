@@ -1,7 +1,8 @@
 /** The instructions that `init` and `join` print. They contain no secret. */
+import { existsSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { votersOf } from '../../src/config/etcd-voters.ts'
-import { ADMIN_FILE, adminUrl, CONFIG_FILE, shellWord } from './node-files.ts'
+import { ADMIN_FILE, CONFIG_FILE, shellWord } from './node-files.ts'
 import { hostAndPort, VOTERS_KEY, type NodePlan, type SetupOptions } from './node-plan.ts'
 
 export function afterInit(plan: NodePlan, { tokenFile, flags }: SetupOptions): string {
@@ -27,24 +28,40 @@ The token gives full access, and you need it to add or replace a machine, and fo
 Store it safely, and delete it from the nodes.`
 }
 
-export function afterJoin(plan: NodePlan, { voters }: SetupOptions): string {
+export function afterJoin(plan: NodePlan, options: SetupOptions): string {
   const changedVoters = `
 If this list of voters is new, run "grapevine etcd remove NODE" for each former voter. Once this node has joined, set
 ${VOTERS_KEY} on the other nodes, and restart them one at a time.`
   return `Created node ${plan.config.node.id} in ${plan.dir}.
 
+${settingsOrigin(plan, options)}
+
 Start it:
 ${startAndUse(plan)}
 
-The node does not need the token; delete it from this machine.${voters === undefined ? '' : changedVoters}`
+The node does not need the token; delete it from this machine.${options.voters === undefined ? '' : changedVoters}`
+}
+
+function settingsOrigin({ copied }: NodePlan, { settingsFrom, flags }: SetupOptions): string {
+  if (copied === undefined)
+    return `It has the initial settings and admin token of the cluster. If those have changed on the other nodes, do not start it:
+delete its files, and repeat this command with --settings-from and a copy of a running node's ${CONFIG_FILE}.`
+  const skipped = copied.skipped.filter(key => !(key in flags))
+  const missing = copied.paths.filter(path => !existsSync(path))
+  const lines = [`Settings taken from ${String(settingsFrom)}: ${Object.keys(copied.values).join(', ')}.`]
+  if (skipped.length > 0) lines.push(`Not taken, because they depend on the machine: ${skipped.join(', ')}.`)
+  if (missing.length > 0) lines.push(`Copy these from the other node before you start: ${missing.join(', ')}`)
+  return lines.join('\n')
 }
 
 function startAndUse(plan: NodePlan): string {
   const path = (name: string): string => shellWord(join(plan.dir, name))
+  const { port } = plan.config.mqtt.tls
+  const urls = [plan.host, ...plan.tlsNames].map(host => `mqtts://${hostAndPort(host, port ?? 0)}`)
+  const connect = `Clients connect to ${urls.join(' or ')} with the CA ${path('tls/ca.pem')}.\n`
   return `  grapevine start --config ${path(CONFIG_FILE)}
 Load the admin credentials, and wait for the cluster:
   . ${path(ADMIN_FILE)}
-  grapevine status --wait healthy --nodes ${plan.config.coordination.etcd.managed.voters.length} --admin ${shellWord(adminUrl(plan))}
-Clients connect to mqtts://${hostAndPort(plan.host, plan.config.mqtt.tls.port ?? 0)} with the CA ${path('tls/ca.pem')}.
-Give them access with "grapevine roles set" and "grapevine users add".`
+  grapevine status --wait healthy --nodes ${plan.config.coordination.etcd.managed.voters.length}
+${port === undefined ? '' : connect}Give clients access with "grapevine roles set" and "grapevine users add".`
 }

@@ -1,6 +1,7 @@
 /** The contents of the files that `init` and `join` write. */
 import { join } from 'node:path'
 import { Document, isScalar, visit } from 'yaml'
+import { valueAt } from '../../src/config/config-keys.ts'
 import {
   issueCertificate,
   voterRequest,
@@ -27,23 +28,19 @@ const SECTION_COMMENTS: Readonly<Record<string, string>> = {
   mesh: 'Links between nodes are always encrypted and authenticated.',
 }
 
-export function configText({ config, keys }: NodePlan): string {
+export function configText({ config, keys, copied }: NodePlan): string {
   const settings = new Document({})
-  for (const key of keys) {
-    const path = key.split('.')
-    settings.setIn(
-      path,
-      path.reduce<unknown>((section, name) => (section as Record<string, unknown>)[name], config),
-    )
-  }
-  const document = new Document(settings.toJS())
+  for (const key of keys) settings.setIn(key.split('.'), valueAt(config, key) ?? copied?.values[key])
+  // Copied settings may contradict the comments on the defaults.
+  const comments: Partial<typeof SECTION_COMMENTS> =
+    copied === undefined ? SECTION_COMMENTS : { node: SECTION_COMMENTS['node'] }
+  const document = new Document(settings.toJS(), { aliasDuplicateObjects: false })
   visit(document, {
     Pair(index, { key }) {
-      if (isScalar(key))
-        Object.assign(key, {
-          commentBefore: ` ${SECTION_COMMENTS[String(key.value)] ?? ''}`,
-          spaceBefore: index !== 0,
-        })
+      if (isScalar(key)) {
+        const comment = comments[String(key.value)]
+        Object.assign(key, { commentBefore: comment && ` ${comment}`, spaceBefore: index !== 0 })
+      }
       return visit.SKIP
     },
   })
@@ -52,12 +49,12 @@ export function configText({ config, keys }: NodePlan): string {
 
 /** Creates the node's keys. Returns every file except the configuration, by its path in the node's directory. */
 export function credentialFiles(token: ClusterToken, plan: NodePlan, nowMs: number): Map<string, string> {
-  const files = new Map([[ADMIN_FILE, adminEnvironment(token, plan)]])
+  const files = new Map([[ADMIN_FILE, adminEnvironment(plan)]])
   for (const folder of CERTIFICATE_FOLDERS) {
     const authority = token.authorities[folder]
     const { cert, key } = issueCertificate(
       authority,
-      certificateRequest(folder, plan.config.node.id, plan.host),
+      certificateRequest(folder, plan.config.node.id, plan.host, plan.tlsNames),
       nowMs,
     )
     files
@@ -73,22 +70,35 @@ export function certificateRequest(
   folder: CertificateFolder,
   nodeId: string,
   host: string,
+  tlsNames: readonly string[],
 ): CertificateRequest {
   if (folder === 'etcd') return voterRequest(nodeId, host)
-  return { subject: nodeId, hosts: [host, 'localhost', '127.0.0.1', '::1'], isClient: false, days: TLS_DAYS }
+  return {
+    subject: nodeId,
+    hosts: [host, 'localhost', '127.0.0.1', '::1', ...tlsNames],
+    isClient: false,
+    days: TLS_DAYS,
+  }
 }
 
-export function adminUrl({ host, config }: NodePlan): string {
-  return `https://${hostAndPort(host, config.admin.port)}`
+function adminUrl({ host, config: { admin } }: NodePlan): string {
+  const scheme = admin.tls.certFile === undefined ? 'http' : 'https'
+  return `${scheme}://${hostAndPort(['0.0.0.0', '::'].includes(admin.host) ? host : admin.host, admin.port)}`
 }
 
 export function shellWord(text: string): string {
   return /^[\w./:=,-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`
 }
 
-function adminEnvironment({ adminToken }: ClusterToken, plan: NodePlan): string {
-  return `# Source this file in a shell, and then run commands such as: grapevine status --admin ${shellWord(adminUrl(plan))}
-export GRAPEVINE_ADMIN__TOKEN=${shellWord(adminToken)}
+function adminEnvironment(plan: NodePlan): string {
+  const { token } = plan.config.admin
+  const tokenLine =
+    token === undefined
+      ? '# The cluster has no admin.token. Pass your token from admin.operators with --token.'
+      : `export GRAPEVINE_ADMIN__TOKEN=${shellWord(token)}`
+  return `# Source this file in a shell, and then run commands such as: grapevine status
+export GRAPEVINE_ADMIN_URL=${shellWord(adminUrl(plan))}
+${tokenLine}
 export GRAPEVINE_ADMIN_CA=${shellWord(join(plan.dir, 'tls/ca.pem'))}
 `
 }

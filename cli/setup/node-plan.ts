@@ -10,6 +10,7 @@ import type { NodeConfig } from '../../src/config/schema.ts'
 import { bindHost } from '../../src/managed-etcd/voter-ports.ts'
 import { UsageError } from '../errors.ts'
 import type { ClusterToken } from './cluster-token.ts'
+import { copySettings, readSettings, type CopiedSettings } from './copied-settings.ts'
 
 export const VOTERS_KEY = 'coordination.etcd.managed.voters'
 
@@ -20,6 +21,10 @@ export interface SetupOptions {
   /** Replaces the token's voters. */
   readonly voters?: string | undefined
   readonly host?: string | undefined
+  /** Names for the TLS certificate, besides those in the token. */
+  readonly tlsNames?: readonly string[]
+  /** The configuration file of an existing node. */
+  readonly settingsFrom?: string | undefined
   /** Configuration flags, by key. */
   readonly flags: Readonly<Record<string, string | boolean>>
 }
@@ -28,7 +33,10 @@ export interface NodePlan {
   readonly dir: string
   /** The name or address at which clients and other nodes reach the node. */
   readonly host: string
+  /** The other names under which clients reach the node, such as that of a load balancer. */
+  readonly tlsNames: readonly string[]
   readonly isVoter: boolean
+  readonly copied: CopiedSettings | undefined
   readonly config: NodeConfig
   /** The keys of `config` that the configuration file must set. */
   readonly keys: readonly string[]
@@ -36,24 +44,33 @@ export interface NodePlan {
 
 /** Throws CONFIG_INVALID, ADDRESS_UNAVAILABLE or a UsageError. */
 export async function planNode(token: ClusterToken, options: SetupOptions): Promise<NodePlan> {
-  const { dir } = options
+  const { dir, settingsFrom, tlsNames = [] } = options
   const flags = { ...withAbsolutePaths(options.flags), [VOTERS_KEY]: options.voters }
   const load = async (presets: Record<string, unknown>): Promise<NodeConfig> =>
     (await loadConfig({ env: {}, flags, presets, flagNames: new Map([[VOTERS_KEY, '--voters']]) })).config
-  const secured = securedSettings(token, dir)
-  const draft = await load(secured)
+  const source = settingsFrom === undefined ? undefined : await readSettings(settingsFrom, token)
+  // Copied settings replace the secured defaults entirely, so that an admin token that was removed does not return.
+  const settingsFor = (bound: string) => {
+    const copied = source && copySettings(source, dir, bound)
+    return {
+      copied,
+      settings: nodeSettings(token, dir, copied?.values ?? securedSettings(token, dir, bound)),
+    }
+  }
+  const draft = await load(settingsFor('127.0.0.1').settings)
   const host = hostOf(draft, options.host)
   const bound = await listenHost(draft.node.id, host)
+  const { copied, settings } = settingsFor(bound)
   const presets = {
-    ...secured,
-    'mqtt.tls.host': bound,
-    'admin.host': bound,
+    ...settings,
     'mesh.host': bound,
     ...(bound !== host && { 'mesh.announce': [hostAndPort(host, draft.mesh.port)] }),
   }
   return {
     dir,
     host,
+    tlsNames: [...new Set([...(token.tlsNames ?? []), ...tlsNames])],
+    copied,
     isVoter: voterHost(draft) !== undefined,
     config: await load(presets),
     keys: ['node.id', ...Object.keys({ ...presets, ...flags })],
@@ -89,23 +106,35 @@ export function hostAndPort(host: string, port: number): string {
   return `${isIPv6(host) ? `[${host}]` : host}:${port}`
 }
 
-function securedSettings(token: ClusterToken, dir: string): Record<string, unknown> {
+function securedSettings(token: ClusterToken, dir: string, bound: string): Record<string, unknown> {
   return {
-    'node.cluster': token.cluster,
-    'node.dataDir': join(dir, 'data'),
     'mqtt.enabled': false,
+    'mqtt.tls.host': bound,
     'mqtt.tls.port': 8883,
     'mqtt.tls.certFile': join(dir, 'tls/node.pem'),
     'mqtt.tls.keyFile': join(dir, 'tls/node.key'),
     'auth.directory': true,
+    'admin.host': bound,
     'admin.token': token.adminToken,
     'admin.tls.certFile': join(dir, 'tls/node.pem'),
     'admin.tls.keyFile': join(dir, 'tls/node.key'),
     'coordination.store': 'etcd',
+    [VOTERS_KEY]: token.voters,
+  }
+}
+
+function nodeSettings(
+  token: ClusterToken,
+  dir: string,
+  shared: CopiedSettings['values'],
+): Record<string, unknown> {
+  return {
+    'node.cluster': token.cluster,
+    'node.dataDir': join(dir, 'data'),
+    ...shared,
     'coordination.etcd.caFile': join(dir, 'etcd/ca.pem'),
     'coordination.etcd.certFile': join(dir, 'etcd/node.pem'),
     'coordination.etcd.keyFile': join(dir, 'etcd/node.key'),
-    [VOTERS_KEY]: token.voters,
   }
 }
 

@@ -9,13 +9,14 @@ import { checkClock, readToken } from './cluster-token.ts'
 import { assertOwner, replaceFile, whileLocked } from './node-directory.ts'
 import { CERTIFICATE_FOLDERS, certificateRequest, CONFIG_FILE } from './node-files.ts'
 import { hostOf, voterHost, type SetupOptions } from './node-plan.ts'
+import { namesOf } from './tls-names.ts'
 
 /**
  * Replaces those certificates of a node that the token issued, and returns their paths. The keys stay, so a running node never reads a
  * certificate and a key that do not match.
  */
 export async function renewCertificates(
-  { dir, tokenFile, host }: SetupOptions,
+  { dir, tokenFile, host, tlsNames = [] }: SetupOptions,
   nowMs: number,
 ): Promise<string[]> {
   const token = await readToken(tokenFile)
@@ -29,11 +30,12 @@ export async function renewCertificates(
     const current = new X509Certificate(await readFile(file))
     if (!current.verify(new X509Certificate(authorities[folder].cert).publicKey)) continue
     assertOwner(file)
-    const formerHost = /:([^,]+)/.exec(current.subjectAltName ?? '')?.[1]
+    const [formerHost, ...formerNames] = namesOf(current)
     const request = certificateRequest(
       folder,
       config.node.id,
       hostOf(config, host ?? voterHost(config) ?? formerHost),
+      [...formerNames, ...(token.tlsNames ?? []), ...tlsNames],
     )
     const key = await readFile(join(dir, folder, 'node.key'), 'utf8')
     renewed.set(file, issueCertificate(authorities[folder], { ...request, key }, nowMs).cert)

@@ -18,13 +18,13 @@ export async function initCluster(
   options: SetupOptions & { readonly voters: string },
   clock: Clock,
 ): Promise<NodePlan> {
-  const { dir, tokenFile, flags } = options
+  const { dir, tokenFile, flags, tlsNames = [] } = options
   const voters = options.voters.split(',').map(voter => voter.trim())
   if (!voters.some(voter => voter.startsWith(`${String(flags['node.id'])}=`)))
     throw new UsageError('--voters must list --node.id, as in --node.id a --voters a=HOST,b=HOST,c=HOST')
   const directory = new NodeDirectory(dir, 'init')
   await directory.assertUnused()
-  const created = createToken(String(flags['node.cluster']).trim(), voters, clock.wallNow())
+  const created = { ...createToken(String(flags['node.cluster']).trim(), voters, clock.wallNow()), tlsNames }
   const resumed = directory.isUnfinished ? await interruptedToken(options, created) : undefined
   if (resumed === undefined && existsSync(tokenFile) && !isEmptyFile(tokenFile))
     throw new GrapevineError(
@@ -93,7 +93,9 @@ async function interruptedToken(
   const token = await readToken(tokenFile).catch(() => undefined)
   const ca = await readFile(join(dir, 'etcd/ca.pem'), 'utf8').catch(() => '')
   if (token?.authorities.etcd.cert !== ca) return undefined
-  return token.cluster === wanted.cluster && token.voters.join() === wanted.voters.join() ? token : undefined
+  const inputsOf = ({ cluster, voters, tlsNames = [] }: ClusterToken): string =>
+    JSON.stringify([cluster, voters, tlsNames])
+  return inputsOf(token) === inputsOf(wanted) ? token : undefined
 }
 
 /** Without a `request`, withdraws any that an abandoned `init` left in the same data directory. */

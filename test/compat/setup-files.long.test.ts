@@ -51,6 +51,12 @@ for (const release of releasesSince('7f2782d')) {
       assert.equal((await configOf('b')).admin.token, (await configOf('a')).admin.token)
     })
 
+    it('give their settings to another node', async () => {
+      await succeeds('join', ...nodeArgs('c'), '--node.id', 'c', '--settings-from', configFile('a'))
+      await checkVoter(await configOf('c'), Date.now())
+      assert.equal((await configOf('c')).admin.tls.certFile, join(root, 'c/tls/node.pem'))
+    })
+
     it('have certificates that can be renewed', async () => {
       assert.match(await succeeds('join', ...nodeArgs('a'), '--renew'), /renewed/)
       await checkVoter(await configOf('a'), Date.now())

@@ -9,8 +9,8 @@ export function unknownVariables(
   keys: readonly ConfigKey[],
 ): string[] {
   const known = new Set(keys.flatMap(key => spellingsOf(key)).map(({ variable }) => variable))
-  // The admin commands read this one, often in the same environment as the node.
-  known.add('GRAPEVINE_ADMIN_CA')
+  // The admin commands read these, often in the same environment as the node.
+  known.add('GRAPEVINE_ADMIN_CA').add('GRAPEVINE_ADMIN_URL')
   return Object.entries(env)
     .filter(
       ([name, value]) => name.startsWith('GRAPEVINE_') && !known.has(name) && !isServiceLink(name, value),

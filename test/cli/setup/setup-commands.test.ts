@@ -7,6 +7,7 @@ import { chmod, chown, cp, mkdir, mkdtemp, rename, rm, symlink, writeFile } from
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
+import { parseDocument } from 'yaml'
 import { createToken, encodeToken, readToken } from '../../../cli/setup/cluster-token.ts'
 import { joinCluster } from '../../../cli/setup/set-up-node.ts'
 import { loadConfig } from '../../../src/config/load-config.ts'
@@ -72,6 +73,111 @@ describe('grapevine init and join', function () {
     await checkVoter(await configOf('a'), Date.now())
     assert.equal(await requestOf('a'), 'init')
   }
+
+  describe('--tls-san', () => {
+    const names = (id: string) => certificate(`${id}/tls/node.pem`).subjectAltName?.split(', ').slice(4)
+
+    it('adds names to every certificate, and renewals keep each once', async () => {
+      await succeeds(init('--tls-san', 'MQTT.example.test.', '--tls-san', '[fd00::5]'))
+      await succeeds(joinAs('b', '--tls-san', '192.0.2.5'))
+      const expected = ['DNS:mqtt.example.test', 'IP Address:FD00:0:0:0:0:0:0:5', 'IP Address:192.0.2.5']
+      assert.ok(certificate('a/tls/node.pem').checkHost('mqtt.example.test'))
+      assert.deepEqual(names('b'), expected)
+      await succeeds(run('join', 'b', '--renew', '--tls-san', '*.example.test'))
+      await succeeds(run('join', 'b', '--renew'))
+      assert.deepEqual(names('b'), [...expected, 'DNS:*.example.test'])
+      assert.doesNotMatch(certificate('b/etcd/node.pem').subjectAltName!, /example/)
+    })
+
+    it('refuses anything but one name or address', async () => {
+      for (const name of [
+        '',
+        'a,b',
+        'lb:8883',
+        'mqtts://lb',
+        '10.0.0.256',
+        'a..b',
+        'bücher.test',
+        'fe80::1%lo',
+      ])
+        await refuses(() => init('--tls-san', name), /--tls-san must be/)
+    })
+  })
+
+  describe('--settings-from', () => {
+    const joinFromA = () => joinAs('b', '--settings-from', path('a/node.yaml'))
+
+    async function initAndEdit(changes: Record<string, unknown>): Promise<void> {
+      await succeeds(init())
+      const document = parseDocument(read('a/node.yaml'))
+      for (const [key, value] of Object.entries(changes)) {
+        if (value === undefined) document.deleteIn(key.split('.'))
+        else document.setIn(key.split('.'), value)
+      }
+      await writeFile(path('a/node.yaml'), String(document))
+    }
+
+    it('takes the settings of another node, with the paths and addresses of this one', async () => {
+      const token = 'the-replaced-admin-token'
+      const tlsOf = (id: string) => ({
+        certFile: path(`${id}/tls/node.pem`),
+        keyFile: path(`${id}/tls/node.key`),
+      })
+      await initAndEdit({
+        'admin.token': token,
+        'node.zone': 'rack-1',
+        'auth.aclFile': path('a/acl'),
+        'auth.postgres': {
+          url: 'postgres://mqtt@localhost/mqtt',
+          query: 'SELECT * FROM users WHERE username = $1',
+          tls: {},
+        },
+        'mqtt.proxyProtocol': ['192.0.2.5'],
+        'mqtt.listeners': [{ name: 'extra', host: '127.0.0.1', port: 8884, tls: tlsOf('a') }],
+        'limits.flappingBanMs': '5m',
+        'queues.declared': [{ name: 'jobs', filters: ['jobs/#'], maxBytes: '1MB' }],
+        rules: [{ name: 'quiet', filters: ['debug/#'], drop: true }],
+        connectors: [{ name: 'out', type: 'http', filters: ['out/#'], url: 'http://localhost/in' }],
+      })
+      const output = await succeeds(joinFromA())
+      assert.match(
+        output,
+        /Settings taken from .*mqtt\.proxyProtocol.*admin\.token.*\nNot taken.*: node\.zone\.\nCopy .*b\/acl\n/,
+      )
+      assert.ok(!output.includes(token))
+      const [a, b] = [await configOf('a'), await configOf('b')]
+      for (const section of ['limits', 'queues', 'rules', 'connectors'] as const)
+        assert.deepEqual(b[section], a[section])
+      assert.deepEqual(b.auth, { ...a.auth, aclFile: path('b/acl') })
+      const own = { host: '127.0.0.2', tls: tlsOf('b') }
+      assert.partialDeepStrictEqual(b, {
+        node: { id: 'b', dataDir: path('b/data') },
+        mqtt: { enabled: false, proxyProtocol: ['192.0.2.5'], tls: { host: own.host }, listeners: [own] },
+        admin: { ...own, token },
+      })
+      assert.equal(b.node.zone, undefined)
+      await checkVoter(b, Date.now())
+      assert.ok(
+        read('b/admin.env').includes(`_URL=https://127.0.0.2:8080\nexport GRAPEVINE_ADMIN__TOKEN=${token}\n`),
+      )
+    })
+
+    it('does not restore an admin token that was removed', async () => {
+      await initAndEdit({ 'admin.token': undefined, 'admin.operators': ['alice=the-token-of-alice'] })
+      await succeeds(joinFromA())
+      const { adminToken } = await readToken(path('token'))
+      assert.ok(!(read('b/node.yaml') + read('b/admin.env')).includes(adminToken))
+      assert.match(await succeeds(joinAs('c')), /initial settings and admin token[^]*--settings-from/)
+    })
+
+    it('refuses a missing file, an empty one, that of another cluster, and --renew', async () => {
+      await initAndEdit({ 'node.cluster': 'other' })
+      await refuses(joinFromA, /does not belong to the cluster "grapevine"/)
+      await refuses(() => joinAs('b', '--settings-from', '/dev/null'), /does not belong/)
+      await refuses(() => joinAs('b', '--settings-from', path('none')), /no such file/)
+      await refuses(() => run('join', 'a', '--renew', '--settings-from', 'x'), /remove --settings-from/)
+    })
+  })
 
   it('write secured configurations with absolute paths, of which only the first founds a cluster', async () => {
     assert.match(

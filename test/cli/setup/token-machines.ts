@@ -64,12 +64,12 @@ export class TokenMachines {
   }
 
   admin(id: Machine, script: string): Promise<string> {
-    return this.shell(id, `. node/admin.env; ${script} --admin https://${this.host(id)}:8080`)
+    return this.shell(id, `. node/admin.env; ${script}`)
   }
 
   /** Sets up `a`, and moves the token off it. */
-  async init(): Promise<void> {
-    await this.shell('a', `grapevine init node --node.id a --voters ${this.voters('a', 'b', 'c')}`)
+  async init(flags = ''): Promise<void> {
+    await this.shell('a', `grapevine init node --node.id a --voters ${this.voters('a', 'b', 'c')} ${flags}`)
     await rename(join(this.root, 'a/cluster.token'), join(this.root, 'cluster.token'))
   }
 
