@@ -5,6 +5,7 @@ import type {
   MemberDescription,
   MemberLoad,
   MemberState,
+  SettingFingerprints,
 } from '../../core/ports/membership.ts'
 import { isStorePosition } from '../../core/store-position.ts'
 import { encodeRecord, isFields, parseRecord } from './json-record.ts'
@@ -49,6 +50,7 @@ export function decodeMember(
     ...(typeof fields['damage'] === 'string' ? { damage: fields['damage'] } : {}),
     ...(typeof fields['progress'] === 'string' ? { progress: fields['progress'] } : {}),
     ...(typeof access === 'string' ? { access } : {}),
+    ...(isFingerprints(fields['settings']) ? { settings: fields['settings'] } : {}),
     ...(typeof machine === 'string' && isNodeId(machine) ? { machine } : {}),
     ...(typeof zone === 'string' && isNodeId(zone) ? { zone } : {}),
     ...(isMemberReplica(copy) ? { copy } : {}),
@@ -63,6 +65,10 @@ export function decodeMember(
 
 function isRetainedRole(value: unknown): value is Member['retainedRole'] {
   return value === 'leaving' || value === 'reader' || value === 'loading'
+}
+
+function isFingerprints(value: unknown): value is SettingFingerprints {
+  return isFields(value) && Object.values(value).every(item => typeof item === 'string')
 }
 
 function isLoad(value: unknown): value is MemberLoad {

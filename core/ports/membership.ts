@@ -74,6 +74,8 @@ export interface MemberDescription {
   readonly damage?: string | undefined
   /** Digest of the node's users and ACL; absent if not reported. */
   readonly access?: string
+  /** Published by a node's first worker, from release 0.5.0 on. The admin API must not return it. */
+  readonly settings?: SettingFingerprints
   /** The configured node id. Set for a worker, and normally for a member that took a suffixed id after a failover (PROTOCOL 16.7). */
   readonly machine?: NodeId
   /** Failure domain: machines in one zone may fail together. Absent if not configured. */
@@ -130,3 +132,9 @@ export function findConfigured(members: readonly Member[], id: NodeId): Member |
 export function workerNumberOf(member: Pick<Member, 'nodeId' | 'machine'>): number {
   return Number(/\d+$/.exec(configuredIdOf(member).slice(machineOf(member).length))?.[0] ?? 0)
 }
+
+/** Fingerprints of the settings that should agree on all nodes, by configuration key. An absent key has its default value. */
+export type SettingFingerprints = Readonly<Record<string, string>>
+
+/** The fingerprint of a key that has no effect on a node, and so agrees with every value. */
+export const UNUSED_SETTING = ''

@@ -59,6 +59,11 @@ export class ConfigReload {
     if (origin.reloaded !== undefined) this.#apply(origin.reloaded)
   }
 
+  /** The configuration as last read. Only its reloadable keys are in effect. */
+  get last(): NodeConfig {
+    return this.#last
+  }
+
   /** Reads the configuration, and returns a function that puts it into effect. Throws like `loadConfig`. */
   async reload(): Promise<() => ConfigChanges> {
     const { sources } = this.#origin

@@ -19,6 +19,7 @@ interface Observations {
 }
 
 const KIND_ORDER = Object.keys(WARNING_KINDS)
+const GROUPS_NAMED_MAX = 3
 
 /** Returns the warnings, critical ones first. An empty list means that the cluster is healthy. */
 export function clusterWarnings(observations: Observations): HealthWarning[] {
@@ -27,7 +28,8 @@ export function clusterWarnings(observations: Observations): HealthWarning[] {
   return [
     ...nodeWarnings(observations),
     ...replicationWarnings(cluster, reports),
-    ...settingWarnings(observations),
+    ...settingWarnings(cluster),
+    ...accessWarnings(cluster),
     ...(etcd === undefined ? [] : managedEtcdWarnings(etcd)),
     ...connectors.flatMap(connectorWarnings),
   ].sort((a, b) => isCritical(b) - isCritical(a) || KIND_ORDER.indexOf(a.kind) - KIND_ORDER.indexOf(b.kind))
@@ -72,9 +74,27 @@ function knownKind(kind: string): WarningKind {
   return Object.hasOwn(WARNING_KINDS, kind) ? (kind as WarningKind) : 'configuration'
 }
 
-/** Compares the settings that should agree on all nodes. */
-function settingWarnings({ cluster }: Observations): HealthWarning[] {
-  const nodes = cluster.members.filter(({ accessDiffers }) => accessDiffers).map(({ nodeId }) => nodeId)
+/** Combines the keys that divide the nodes in the same way. The nodes outside the largest group count as affected. */
+function settingWarnings({ differingSettings = [] }: ClusterView): HealthWarning[] {
+  const byGroups = Map.groupBy(differingSettings, ({ groups }) => JSON.stringify(groups))
+  return Array.from(byGroups.values(), differences => {
+    const { groups } = differences[0]!
+    const keys = differences.map(({ key }) => key).join(', ')
+    const sides = groups.slice(0, GROUPS_NAMED_MAX).map(nodes => `(${nodeList(nodes)})`)
+    if (groups.length > GROUPS_NAMED_MAX) sides.push('others')
+    const message = `settings differ between nodes ${sides.join(' and ')}: ${keys}; make them equal, then run "grapevine reload --all", which names those that need a restart`
+    return warningOf('settings-differ', groups.slice(1).flat().sort(), message)
+  })
+}
+
+/** Reports the differences in users and ACLs that no key explains, as with releases up to 0.4.0, which publish only one digest. */
+function accessWarnings(cluster: ClusterView): HealthWarning[] {
+  const explained = (cluster.differingSettings ?? [])
+    .filter(({ key }) => /^(auth|hooks)\./.test(key))
+    .flatMap(({ groups }) => groups.filter(nodes => !nodes.includes(cluster.nodeId)).flat())
+  const nodes = cluster.members
+    .filter(({ accessDiffers, nodeId }) => accessDiffers && !explained.includes(nodeId))
+    .map(({ nodeId }) => nodeId)
   if (nodes.length === 0) return []
   const message = `${nodeList(nodes)} ${nodes.length === 1 ? 'has' : 'have'} different users or ACLs than ${cluster.nodeId}: give all nodes the same files, then run "grapevine reload --all"`
   return [warningOf('settings-differ', nodes, message)]

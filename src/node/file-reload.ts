@@ -23,6 +23,7 @@ export interface FileReloadParts {
   /** Applying returns the configuration keys whose files need a restart. */
   readonly etcd: { reload(): Promise<() => string[]> }
   readonly broker: { setAccess(policy: AccessPolicy): number }
+  readonly onReloaded: () => void
   readonly logger: Logger
 }
 
@@ -59,6 +60,7 @@ export class FileReload {
       tlsEngines.logChanges()
       const reloaded = { ...applyConfig?.(), disconnected: broker.setAccess(policy) }
       for (const key of applyEtcd()) reloaded.needsRestart = [...new Set(reloaded.needsRestart).add(key)]
+      this.#parts.onReloaded()
       logger.info('reloaded users, ACLs and certificates', { event: 'reload.complete', ...reloaded })
       return reloaded
     } catch (error) {

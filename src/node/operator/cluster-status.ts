@@ -18,6 +18,7 @@ import {
   offlineNodeStatus,
   withoutFailoverSuffix,
 } from './offline-node-status.ts'
+import { settingDifferences } from './setting-differences.ts'
 
 interface ClusterView {
   readonly broker: Pick<
@@ -74,6 +75,7 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
   }
   const gone = offlineNodeStatus({ coordinator, peers: forwarder.peers })
   const failedOver = [...failedOverNodes({ coordinator, peers: forwarder.peers }).keys()].sort()
+  const differingSettings = settingDifferences(coordinator.members)
 
   return {
     cluster: options.cluster,
@@ -84,6 +86,7 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
     members: nodesOf(coordinator.members.map(member => [machineOf(member), describeMember(member)])),
     ...(gone.length === 0 ? {} : { gone }),
     ...(failedOver.length === 0 ? {} : { failedOver }),
+    ...(differingSettings.length === 0 ? {} : { differingSettings }),
     local: {
       connections,
       sessions,

@@ -43,6 +43,7 @@ import { managedEtcdStatus } from './open-coordination.ts'
 import { openConfigReload } from './open-config-reload.ts'
 import { openMembership, type NodeMembership } from './open-membership.ts'
 import { openStorage, type NodeStorage } from './open-storage.ts'
+import { PublishedSettings } from './published-settings.ts'
 import type { NodeComponents, Startup } from './startup.ts'
 import { openDirectory } from './open-directory.ts'
 import { checkTlsEngine, TlsEngines } from './tls-engines.ts'
@@ -84,6 +85,7 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const stores = new UserStores(config, ports)
     const readAccess = (): Promise<AccessPolicy> => loadAccess(config, ports, hooks.access, stores)
     const access = await readAccess().catch(failEarly)
+    const published = PublishedSettings.open(startup)
     await Promise.resolve(config).then(checkTlsEngine).catch(failEarly)
     const certificate = await AdminCertificate.load(config, ports).catch(failEarly)
     storage = await openStorage(startup).catch(failEarly)
@@ -113,12 +115,15 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
       webhooks,
       etcd,
       broker,
+      onReloaded: () => published?.onReloaded(configFile?.last),
       logger,
     })
     const warnings = await watchWarnings(startup, broker, etcd, expiry, modeDrift, membership.isTrial)
     const adminParts = { files, callers, users, warnings, tlsEngines, certificate }
     const adminUrl = await openAdmin(startup, storage, membership, opened, adminParts)
-    return await joinCluster(startup, membership, opened, files, adminUrl)
+    const node = await joinCluster(startup, membership, opened, files, adminUrl)
+    published?.start(settings => broker.coordinator.presence.describe({ settings }), configFile?.last)
+    return node
   } catch (error) {
     const mustRetry = membership !== undefined && (await isCausedByFailover(error, config, membership))
     await closers.closeAll()

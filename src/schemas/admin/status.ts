@@ -132,6 +132,10 @@ const clusterStatusSchema = z
     leader: z.string().nullable(),
     members: z.array(memberSchema),
     gone: goneNodesSchema,
+    differingSettings: z
+      .array(z.object({ key: z.string(), groups: z.array(z.array(z.string())) }))
+      .optional()
+      .describe('The configuration keys that should agree and do not, each with the nodes grouped by value.'),
     failedOver: z
       .array(z.string())
       .optional()
