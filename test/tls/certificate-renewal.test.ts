@@ -67,7 +67,7 @@ describe('changed TLS files', function () {
     const server = await AdminCertificate.load(config, { clock: new SystemClock(), logger: silentLogger })
     const applied: unknown[] = []
     let warnings = 0
-    const logger = { ...silentLogger, warn: () => void warnings++ }
+    const logger = { ...silentLogger, warn: () => warnings++ }
     const watcher = new CertificateWatcher(server, logger, () => applied.push(server.tls?.cert))
     const settle = async () => {
       for (let polls = 0; polls < 4; polls++) await watcher.poll()
