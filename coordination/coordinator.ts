@@ -281,9 +281,10 @@ export class Coordinator {
   }
 
   /** Publishes this node's health problems to the other members if they have changed; undefined means healthy. */
-  setHealth(health: string | undefined): void {
+  setHealth(shortage: string | undefined, diskStall?: string): void {
+    const health = diskStall ?? shortage
     if (this.#isJoined && health !== this.#registration.description?.health)
-      this.presence.describe({ health })
+      this.presence.describe({ health, isDiskStalled: diskStall !== undefined })
   }
 
   /** Publishes a summary of the damage on this node's disk, if that has changed. */

@@ -45,6 +45,7 @@ export function decodeMember(
     ...(isLoad(fields['load']) ? { load: fields['load'] } : {}),
     ...(typeof health === 'string' ? { health } : {}),
     ...(fields['lacksHeadroom'] === true ? { lacksHeadroom: true } : {}),
+    ...(fields['isDiskStalled'] === true ? { isDiskStalled: true } : {}),
     ...(fields['isDiskDepleted'] === true ? { isDiskDepleted: true } : {}),
     ...(fields['isHandingOver'] === true ? { isHandingOver: true } : {}),
     ...(typeof fields['damage'] === 'string' ? { damage: fields['damage'] } : {}),

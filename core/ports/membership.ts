@@ -60,8 +60,10 @@ export interface MemberDescription {
   readonly claimedEpoch?: number
   /** Updated at most every 15 s, and only after a significant change. A change of load alone triggers no membership notification. */
   readonly load?: MemberLoad
-  /** Describes the node's shortage of memory or disk, for operators; absent if there is none. */
+  /** Describes the node's shortage of memory or disk, or its stalled disk, for operators; absent if there is neither. */
   readonly health?: string | undefined
+  /** True if `health` describes a stalled disk (PROTOCOL 16.16). */
+  readonly isDiskStalled?: boolean
   /** `Capacity.lacksHeadroom`. Releases up to 0.4.0 report neither this nor the next two fields. */
   readonly lacksHeadroom?: boolean
   /** `Capacity.isDiskDepleted`. */

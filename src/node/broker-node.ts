@@ -444,7 +444,7 @@ export class BrokerNode implements NodeStatusSource {
     const { connectionCount: connections, held } = this.mqtt.sessions
     const sessions = held.clientCount
     this.coordinator.setLoad({ connections, sessions, subscriptions: this.localIndex.subscriptionCount })
-    this.coordinator.setHealth(this.#ports.room.shortage)
+    this.coordinator.setHealth(this.#ports.room.shortage, this.diskWatchdog.stall)
     if (this.#options.standIn === undefined) this.coordinator.setDamage(this.#ports.integrity.report.summary)
     this.coordinator.setProgress(this.#phase === 'joining' ? this.retainedSync.progress : undefined)
   }

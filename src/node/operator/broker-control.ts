@@ -151,6 +151,7 @@ export class BrokerControl implements NodeControl {
           (machineOf(member) !== machine || self?.standIn !== undefined) &&
           member.standIn === undefined &&
           member.state === 'ready' &&
+          member.isDiskStalled !== true &&
           transport.isUp(member.nodeId),
       )
       .map(member => member.nodeId)

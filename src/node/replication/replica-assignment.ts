@@ -102,6 +102,8 @@ export class ReplicaAssignment {
     const isUrgent =
       next !== undefined &&
       present !== undefined &&
+      // A stall may be brief and affect many disks at once. If it lasts, the host fails over or `recordLag` moves the replica.
+      present.isDiskStalled !== true &&
       (!preferred.includes(present) ||
         (next.health === undefined && isBetterHost(self, next, present, otherHost)))
     const isDue = isUrgent || nowMs - this.#hostPreferredMs >= REBALANCE_AFTER_MS

@@ -4,7 +4,10 @@
  */
 import { machineOf, workerNumberOf, type Member } from '../../../core/ports/membership.ts'
 
-export type Placed = Pick<Member, 'nodeId' | 'machine' | 'zone' | 'health' | 'isDiskDepleted'>
+export type Placed = Pick<
+  Member,
+  'nodeId' | 'machine' | 'zone' | 'health' | 'isDiskDepleted' | 'isDiskStalled'
+>
 
 /** Picks the replica host from `candidates`, the members on other machines. Each `turn` usually selects a different machine. */
 export function chooseReplicaHost(

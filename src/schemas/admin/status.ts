@@ -96,7 +96,9 @@ export const memberSchema = z.object({
   health: z
     .string()
     .nullable()
-    .describe('The shortage of disk or memory that the member last reported; null if there is none.'),
+    .describe(
+      'The stalled disk or shortage of disk or memory that the member last reported; null if there is none.',
+    ),
   accessDiffers: z.boolean().describe('Whether its users or ACLs differ from those of the responding node.'),
   zone: z.string().optional().describe('Its node.zone, if set.'),
   copy: replicaSchema

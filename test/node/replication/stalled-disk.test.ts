@@ -145,6 +145,17 @@ describe('A node whose disk stalls', function () {
     await until(() => logged('failover.started'), 5000)
   })
 
+  it('is no drain target, but keeps the replica that it hosts through a brief stall', async () => {
+    await start(2, { nodes: 3 })
+    const host = world.node(owner.broker?.copy?.at ?? '')
+    const isTarget = (): boolean => owner.broker!.control.drainStatus().targets.includes(host.nodeId)
+    host.disk.volume.hang()
+    await until(() => !isTarget(), 25_000)
+    host.disk.volume.resume()
+    await until(isTarget, 10_000)
+    assert.equal(owner.broker?.copy?.at, host.nodeId)
+  })
+
   it('does not count a pause of its process as a stall', async () => {
     await start(1, { nodes: 1 })
     owner.disk.volume.hang()
