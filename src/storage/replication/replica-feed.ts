@@ -261,10 +261,13 @@ export class ReplicaFeed {
     const { store } = this.#context
     // The replica is complete once it has the groups up to now, because the resync has read nothing newer.
     store.pass()
+    // A later change may not be in a group yet when the link drains. If this number covered it, the replica would skip that group.
+    const syncedAt = store.appended
     while (this.#round === round && !this.#pump()) await this.#drain()
     if (this.#round !== round) return
-    this.#offered = this.#syncedAt = store.appended
-    await this.#send(round, encodeLevel(this.#syncedAt, store.changeLog?.run))
+    this.#syncedAt = syncedAt
+    this.#offered = store.appended
+    await this.#send(round, encodeLevel(syncedAt, store.changeLog?.run))
   }
 
   /** Sends an index frame, then the rows that the replica requests. */
