@@ -135,7 +135,7 @@ describe('releasing the disk space of deleted rows', function () {
     let freeMib = 2.5
     let warnings = 0
     files.freeBytes = () => Promise.resolve(freeMib * MIB)
-    const logger = { ...silentLogger, warn: () => void warnings++ }
+    const logger = { ...silentLogger, warn: () => warnings++ }
     const ports = { clock, logger, store: files, version: () => store.committed, isBlocked: () => false }
     const reclaimer = new SpaceReclaimer({ ...ports, freeBytesMin: SHORT })
     await clock.step(10)

@@ -19,9 +19,9 @@ interface HandoverPorts {
   readonly room: Capacity
   readonly drain: Pick<Drain, 'start' | 'cancel' | 'status' | 'isHandover'>
   /** The members that can take this node's clients and sessions now. */
-  targets(): readonly NodeId[]
+  readonly targets: () => readonly NodeId[]
   /** Updates this node's member record. */
-  describe(change: Partial<MemberDescription>): void
+  readonly describe: (change: Partial<MemberDescription>) => void
 }
 
 const CHECK_INTERVAL_MS = 500

@@ -46,7 +46,7 @@ interface ReclaimerPorts extends ReclaimOptions {
   readonly clock: Clock
   readonly store: CompactableStore
   /** Changes with every write. */
-  version(): number
+  readonly version: () => number
   /** True while a compaction could free nothing, as during a backup, whose snapshot keeps the old files. */
   isBlocked(): boolean
 }

@@ -134,6 +134,20 @@ describe('a node in a critical shortage', function () {
     assert(broker('node-0').forwarder.areQueuesEmpty)
   })
 
+  it('loses none of a partition’s backlog if new messages fill the partition on the peer first', async () => {
+    const topic = `$queue/jobs/${'a'.repeat(1000)}`
+    await start({ nodes: 2, queues: [{ ...QUEUE, maxBytes: 900_000 }] })
+    await publish(800, topic)
+    const [owner, peer] = queuedOn('node-0') > 0 ? ['node-0', 'node-1'] : ['node-1', 'node-0']
+    world.capacityOf(owner).level = 'critical'
+    for (let ms = 0; ms < SETTLE_MS && queuedOn(peer) === 0; ms++) await world.clock.advance(1)
+    await setLevel('tight', peer)
+    publisher = await world.connect('second', peer)
+    await publish(300, topic)
+    await setLevel('ample', peer)
+    assert.equal(queuedOn(peer), 1100)
+  })
+
   it('keeps serving its consumers if all nodes are full', async () => {
     await start()
     const device = await offline()
