@@ -21,6 +21,7 @@ export const OMITS_PREFIX = 16
 const IS_LEFT = 32
 /** Keeps the flags character from being NUL. */
 export const FLAGS_BASE = 64
+export const RETAINED_PENDING = 128
 
 /** Returns undefined if the subscriptions do not fit in a list. */
 export function formatList(subscriptions: readonly SubscriptionRecord[]): string | undefined {
@@ -108,7 +109,8 @@ function formatOptions(subscription: SubscriptionRecord): string {
     qos |
     (noLocal ? NO_LOCAL : 0) |
     (retainAsPublished ? RETAIN_AS_PUBLISHED : 0) |
-    (isLeft === true ? IS_LEFT : 0)
+    (isLeft === true ? IS_LEFT : 0) |
+    (subscription.isRetainedPending === true ? RETAINED_PENDING : 0)
   const identifier = subscriptionIdentifier === 0 ? '' : subscriptionIdentifier
   const position = fromPosition === undefined ? '' : `,${fromPosition}`
   return `#${String.fromCharCode(FLAGS_BASE | OMITS_PREFIX | flags)}${identifier}${position}`
@@ -123,12 +125,13 @@ function parseEntry(filter: string, options: string): SubscriptionRecord {
     retainAsPublished: (flags & RETAIN_AS_PUBLISHED) !== 0,
     subscriptionIdentifier: undefined,
   }
-  if (options.length === 2 && (flags & IS_LEFT) === 0) return subscription
+  if (options.length === 2 && (flags & (IS_LEFT | RETAINED_PENDING)) === 0) return subscription
   const [identifier, position] = options.slice(2).split(',')
   return {
     ...subscription,
     subscriptionIdentifier: identifier === '' ? undefined : Number(identifier),
     ...(position === undefined ? {} : { fromPosition: Number(position) }),
     ...((flags & IS_LEFT) === 0 ? {} : { isLeft: true }),
+    ...((flags & RETAINED_PENDING) === 0 ? {} : { isRetainedPending: true }),
   }
 }

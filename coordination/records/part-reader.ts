@@ -190,6 +190,7 @@ export class PartReader extends ByteReader {
       retainAsPublished: (flags & 8) !== 0,
       subscriptionIdentifier: (flags & 16) === 0 ? undefined : identifier,
       ...((flags & 32) === 0 ? {} : { fromPosition: this.integer() }),
+      ...((flags & 64) === 0 ? {} : { isRetainedPending: true }),
     }
   }
 

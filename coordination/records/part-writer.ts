@@ -161,7 +161,8 @@ export class PartWriter extends ByteWriter {
         (noLocal ? 4 : 0) |
         (retainAsPublished ? 8 : 0) |
         (subscriptionIdentifier === undefined ? 0 : 16) |
-        (fromPosition === undefined ? 0 : 32),
+        (fromPosition === undefined ? 0 : 32) |
+        (record.isRetainedPending === true ? 64 : 0),
     )
     this.uint32(subscriptionIdentifier ?? 0)
     this.text(filter)

@@ -39,6 +39,8 @@ export interface LocalSubscription extends LocalMatch {
    * its messages. A retained message that was published earlier and arrives later is still delivered (PROTOCOL 10.8).
    */
   routedFromMs?: number | undefined
+  /** See `SubscriptionRecord.isRetainedPending`. */
+  isRetainedPending?: boolean
 }
 
 /** Routing's view of a client session: a destination for publications. */

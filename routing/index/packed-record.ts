@@ -9,14 +9,21 @@
  */
 import type { LocalDelivery, LocalSubscription } from '../../core/ports/routing.ts'
 import type { QoS } from '../../core/qos.ts'
-import { FLAGS_BASE, NO_LOCAL, OMITS_PREFIX, QOS, RETAIN_AS_PUBLISHED } from '../../core/subscription-list.ts'
+import {
+  FLAGS_BASE,
+  NO_LOCAL,
+  OMITS_PREFIX,
+  QOS,
+  RETAIN_AS_PUBLISHED,
+  RETAINED_PENDING,
+} from '../../core/subscription-list.ts'
 
 /** Flag: the filter is indexed in the hash table of `PackedSubscriptions`, not in the local index's `FilterTable`. */
 const HASHED = OMITS_PREFIX
 
 const NO_IDENTIFIERS: readonly number[] = []
 const OPTIONS = Array.from(
-  { length: 2 * HASHED },
+  { length: 2 * RETAINED_PENDING },
   (_, flags) => `#${String.fromCharCode(FLAGS_BASE | flags)}`,
 )
 
@@ -32,6 +39,7 @@ export function packRecord(subscriptions: readonly LocalSubscription[], hashed: 
       qos |
       (noLocal ? NO_LOCAL : 0) |
       (retainAsPublished ? RETAIN_AS_PUBLISHED : 0) |
+      (subscription.isRetainedPending === true ? RETAINED_PENDING : 0) |
       (hashed[i] ? HASHED : 0)
     fields[1 + 2 * i] = hashed[i] ? filter.slice(prefix.length) : filter
     const options = OPTIONS[flags] as string
@@ -135,5 +143,7 @@ function decode(filter: string, options: string, subscriber: LocalDelivery): Loc
     subscriber,
     subscriptionIdentifiers: options.length === 2 ? NO_IDENTIFIERS : [Number(options.slice(2))],
     fromPosition: undefined,
+    routedFromMs: undefined,
+    isRetainedPending: (flags & RETAINED_PENDING) !== 0,
   }
 }

@@ -26,7 +26,7 @@ import { allocate, bit, BODY_AT, bodyEnd, corrupt, hasBit, isKind, seal, unseal 
  *   session              flags (1: bit 0 disconnected, 1 has marks), token epoch (8), token revision (8), expiry interval s
  *                        (4), disconnected at (8), `Marks` (the rest, JSON)
  *   subscription         flags (1: bits 0–1 QoS, 2 no local, 3 retain as published, 4 has identifier, 5 has `fromPosition`,
- *                        6 `isLeft`), identifier (4), `fromPosition` (8) if present
+ *                        6 `isLeft`, 7 `isRetainedPending`), identifier (4), `fromPosition` (8) if present
  *   subscription list    UTF-8 (subscription-list.ts)
  *   queued message       flags (1: bits 0–1 QoS of the delivery, 2 its retain, 3 came by a shared subscription), count of
  *                        subscription identifiers (4), each of them (4), [group (2 + n), filter (2 + n)],
@@ -134,7 +134,8 @@ export function encodeSubscription(key: string, record: Omit<SubscriptionRecord,
       bit(3, retainAsPublished) |
       bit(4, subscriptionIdentifier !== undefined) |
       bit(5, fromPosition !== undefined) |
-      bit(6, isLeft === true),
+      bit(6, isLeft === true) |
+      bit(7, record.isRetainedPending === true),
     2,
   )
   bytes.writeUInt32BE(subscriptionIdentifier ?? 0, 3)
@@ -152,11 +153,12 @@ export function decodeSubscription(key: string, filter: string, record: Uint8Arr
     retainAsPublished: hasBit(flags, 3),
     subscriptionIdentifier: hasBit(flags, 4) ? bytes.readUInt32BE(3) : undefined,
   }
-  if (!hasBit(flags, 5) && !hasBit(flags, 6)) return subscription
+  if (!hasBit(flags, 5) && !hasBit(flags, 6) && !hasBit(flags, 7)) return subscription
   return {
     ...subscription,
     ...(hasBit(flags, 5) ? { fromPosition: bytes.readDoubleBE(7) } : {}),
     ...(hasBit(flags, 6) ? { isLeft: true } : {}),
+    ...(hasBit(flags, 7) ? { isRetainedPending: true } : {}),
   }
 }
 

@@ -63,6 +63,29 @@ describe('server-side subscriptions on real nodes', function () {
     await assertRestricted(await login(a, 'pump'))
   })
 
+  it('send retained messages once when the right is granted later, to connected and to migrating sessions', async () => {
+    const { a, b, backend } = await startPair('fleet/#')
+    await publish(backend, 'fleet/config', 'v1', true)
+    await addUser(a, 'valve', { acl: [allow('other')] })
+    await (await login(a, 'valve', PERSISTENT)).disconnect()
+    const pump = await login(a, 'pump')
+    for (const user of ['pump', 'valve'])
+      await change(a, 'PATCH', `users/${user}`, { acl: [allow('fleet/#')] })
+    const valve = await login(b, 'valve', PERSISTENT)
+    for (const client of [pump, valve]) await assertReceives(client, ['fleet/config=v1'])
+
+    await valve.disconnect()
+    await change(a, 'PATCH', 'users/pump', { acl: [allow('#')] })
+    const returned = await login(a, 'valve', PERSISTENT)
+    await publish(backend, 'fleet/news', 'live')
+    for (const client of [pump, returned]) await assertReceives(client, ['fleet/news=live'])
+
+    await change(a, 'PATCH', 'users/pump', { acl: [allow('other')] })
+    await publish(backend, 'fleet/config', 'v2', true)
+    await change(a, 'PATCH', 'users/pump', { acl: [allow('fleet/#')] })
+    await assertReceives(pump, ['fleet/config=v2'])
+  })
+
   it('are added through another node to a connected and an offline session', async () => {
     const { a, b, backend } = await startPair()
     await addQueue(a, 'jobs')

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
 import type { QoS } from '../../core/qos.ts'
 import { fillTemplate } from '../../core/subscription-template.ts'
+import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { parseConfig } from '../../src/config/parse-config.ts'
 import type { MqttOptions } from '../../src/mqtt/mqtt-options.ts'
+import { MemoryStore } from '../../src/storage/memory-store.ts'
 import type { MemoryClient } from './support/memory-stream.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 
@@ -12,12 +14,16 @@ describe('server-side subscriptions', () => {
   let harness: MqttHarness
   let backend: MemoryClient
 
-  async function start(options: Partial<MqttOptions> = {}): Promise<void> {
-    harness = new MqttHarness({
-      subackBarrier: 'all',
-      autoSubscribe: [{ filter: 'cmd/%c/#', qos: 1 }],
-      ...options,
-    })
+  async function start(options: Partial<MqttOptions> = {}, store?: MemoryStore): Promise<void> {
+    harness = new MqttHarness(
+      {
+        subackBarrier: 'all',
+        autoSubscribe: [{ filter: 'cmd/%c/#', qos: 1 }],
+        ...options,
+      },
+      store,
+    )
+    if (store !== undefined) await harness.restore()
     backend = await harness.connect('backend')
   }
   async function publish(topic: string, payload: string, retain = true, qos: QoS = 1): Promise<void> {
@@ -64,6 +70,40 @@ describe('server-side subscriptions', () => {
         await endBarrier()
         assert.deepEqual([seen(first), seen(second)], [[], ['connack', 'retained']])
       })
+
+    it('send retained messages once after a crash before CONNACK', async () => {
+      const store = new MemoryStore({ clock: Object.assign(new VirtualClock(), { defer: queueMicrotask }) })
+      await start({}, store)
+      await publish('cmd/d/a', 'retained', true, 0)
+      harness.barrier.isHeld = true
+      assert.deepEqual(seen(await harness.connect('d', PERSISTENT)), [])
+      for (const expected of [['connack', 'retained'], ['connack']]) {
+        await start({}, store)
+        const client = await harness.connect('d', PERSISTENT)
+        assert.deepEqual(seen(client), expected)
+        assert.partialDeepStrictEqual(client.received[0], { sessionPresent: true })
+      }
+    })
+
+    it('send retained messages again after a disconnect interrupted them, but not after a reload', async () => {
+      await start()
+      for (const name of ['a', 'b']) await publish(`cmd/d/${name}`, name)
+      const slow = { ...PERSISTENT, properties: { ...PERSISTENT.properties, receiveMaximum: 1 } }
+      const first = await harness.connect('d', slow)
+      assert.equal(seen(first).length, 2)
+      first.vanish()
+      await harness.settle()
+      assert.ok(session().subscriptions.isPacked)
+
+      const second = await harness.connect('d', slow)
+      harness.broker.sessions.reauthorize()
+      for (const { cmd, messageId = 0 } of second.received) {
+        if (cmd === 'publish') second.send({ cmd: 'puback', messageId })
+        await harness.settle()
+      }
+      // CONNACK and the retransmission come first.
+      assert.deepEqual(seen(second).slice(2).sort(), ['a', 'b'])
+    })
 
     it('cost a resumed session no write, barrier or retained message, and keep its options', async () => {
       const writes = []

@@ -50,6 +50,8 @@ describe('A stored subscription list', () => {
           group: undefined,
           subscriptionIdentifiers: [i + 1],
           fromPosition: undefined,
+          routedFromMs: undefined,
+          isRetainedPending: false,
         }
         const expected = filters.toSorted().map((filter): LocalSubscription => ({ filter, ...rest }))
         let slot = index.adoptList(subscriber, list, { added })

@@ -28,6 +28,7 @@ const subscriptions: fc.Arbitrary<SubscriptionRecord> = fc.record(
     subscriptionIdentifier: fc.constantFrom(undefined, 1, 268_435_455),
     fromPosition: fc.constantFrom(0, 2 ** 52),
     isLeft: fc.constant(true),
+    isRetainedPending: fc.constant(true),
   },
   {
     requiredKeys: ['filter', 'qos', 'noLocal', 'retainAsPublished', 'subscriptionIdentifier'],

@@ -128,6 +128,8 @@ export interface SubscriptionRecord {
   readonly fromPosition?: number | undefined
   /** Marks a shared subscription of a departing session whose group membership has passed to the new owner. */
   readonly isLeft?: true
+  /** Marks an automatic subscription whose retained messages have yet to be sent. Releases up to 0.4.0 ignore this flag. */
+  readonly isRetainedPending?: true
 }
 
 /** A message queued for, or in flight to, a session's client. */

@@ -30,7 +30,7 @@ import type { OrphanedMessages } from '../session/orphaned-messages.ts'
 import type { Wills } from '../wills/wills.ts'
 import type { Session } from '../session/session.ts'
 import { SessionRights } from '../session/session-rights.ts'
-import { AutoSubscriptions } from '../subscribing/auto-subscribe.ts'
+import { AutoSubscriptions, sendPendingRetained } from '../subscribing/auto-subscribe.ts'
 
 interface EstablisherComponents {
   readonly orphans: Pick<OrphanedMessages, 'takeDenied'>
@@ -411,6 +411,7 @@ export class SessionEstablisher {
     })
     this.#services.presence?.connected(request)
     automatic?.confirm()
+    sendPendingRetained(connection, session)
     // `established` processes the packets that followed CONNECT, so it must come after the connect events.
     connection.established(session, {
       silenceMaxMs: request.keepAliveSeconds * 1500, // [MQTT-3.1.2-22]

@@ -328,15 +328,9 @@ function partOf(debt: PendingForward): SessionPart {
 
 /** Returns the session's current state, with the messages below `nextPosition`. */
 function partsOf(session: Session, nextPosition: number): readonly SessionPart[] {
-  const parts: SessionPart[] = []
-  for (const [filter, subscription] of session.subscriptions) {
-    const { qos, noLocal, retainAsPublished, subscriptionIdentifiers, fromPosition } = subscription
-    const [subscriptionIdentifier] = subscriptionIdentifiers
-    parts.push({
-      type: 'subscription',
-      subscription: { filter, qos, noLocal, retainAsPublished, subscriptionIdentifier, fromPosition },
-    })
-  }
+  const parts = session.subscriptions
+    .records()
+    .map((subscription): SessionPart => ({ type: 'subscription', subscription }))
   for (const message of session.queue.waitingFrom(0)) {
     const { publication, duplicate, position, qos, retain, subscriptionIdentifiers, target } = message
     if (position >= nextPosition) break

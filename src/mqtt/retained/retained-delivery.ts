@@ -34,6 +34,10 @@ export class RetainedDelivery {
     return this.#replays.size === 0
   }
 
+  isReplaying(subscription: LocalSubscription): boolean {
+    return [...this.#replays].some(replay => replay.subscription === subscription)
+  }
+
   /** Registers a new subscription. The index is read after `release`, so the client also gets messages that arrive during the barrier. */
   hold(subscription: LocalSubscription): RetainedReplay {
     const replay = new RetainedReplay(subscription, this.#session, this.#retained, this.#resume, this.#onLost)
@@ -96,6 +100,7 @@ export class RetainedDelivery {
     for (const replay of this.#replays) {
       if (replay.isHeld || !replay.send()) break
       this.#drop(replay)
+      replay.onSent?.()
     }
     this.#isPumping = false
   }

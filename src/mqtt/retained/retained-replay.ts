@@ -36,6 +36,8 @@ export class RetainedReplay {
   readonly filterLevels: readonly string[]
   /** True until the subscription's SUBACK is written. */
   isHeld = true
+  /** Called once every message has been sent or queued, and not if the replay is dropped or lost. */
+  onSent: (() => void) | undefined
   readonly #session: Session
   readonly #retained: ReplaySource
   readonly #resume: () => void
@@ -70,7 +72,13 @@ export class RetainedReplay {
     this.#session = session
     this.#retained = retained
     this.#resume = resume
-    this.#remote = retained.sharing?.beginReplay(subscription, { onPage: resume, onLost })
+    this.#remote = retained.sharing?.beginReplay(subscription, {
+      onPage: resume,
+      onLost: () => {
+        this.onSent = undefined
+        onLost()
+      },
+    })
     this.#cursor = this.#remote ?? retained.cursor(subscription.filter)
     this.#isOwnMessage = subscription.noLocal ? retained.publishedBy(session.clientId) : undefined
   }

@@ -5,6 +5,7 @@ import type { ClientConnection } from '../connection/client-connection.ts'
 import { isStillAuthenticated, userFaultOf } from '../connection/credential-check.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'
+import { sendPendingRetained } from '../subscribing/auto-subscribe.ts'
 import type { HeldSessions } from './held-sessions.ts'
 import type { Session } from './session.ts'
 import type { Wills } from '../wills/wills.ts'
@@ -156,7 +157,10 @@ export class Reauthorization implements UserListener {
       connection.throttle = PublishThrottle.of(connection, connection.throttle)
     if (session !== undefined) this.#discardDeniedWill(session)
     const isCurrent = session === undefined || session.standing === 'current'
-    if (isCurrent && isStillAuthenticated(connection) && userFaultOf(connection) === undefined) return true
+    if (isCurrent && isStillAuthenticated(connection) && userFaultOf(connection) === undefined) {
+      if (session !== undefined && connection.state === 'connected') sendPendingRetained(connection, session)
+      return true
+    }
     connection.disconnect(
       reason.notAuthorized,
       'the user was removed, or its credentials are no longer valid',

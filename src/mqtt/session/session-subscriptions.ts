@@ -95,6 +95,13 @@ export class SessionSubscriptions {
     return this.#byFilter.get(filter)
   }
 
+  /** Like `get`, but leaves packed subscriptions packed, and then returns a copy. */
+  peek(filter: string): Readonly<LocalSubscription> | undefined {
+    if (!this.isPacked) return this.#unpacked?.get(filter)
+    for (const [text, subscription] of this) if (text === filter) return subscription
+    return undefined
+  }
+
   /** Yields each filter with its subscription, without unpacking them. */
   *[Symbol.iterator](): Iterator<readonly [string, LocalSubscription]> {
     if (this.#slot === -1) yield* this.#unpacked ?? []
@@ -103,11 +110,7 @@ export class SessionSubscriptions {
 
   /** Returns the subscriptions in their stored form, without unpacking them. */
   records(): SubscriptionRecord[] {
-    return Array.from(this, ([filter, subscription]) => {
-      const { qos, noLocal, retainAsPublished, subscriptionIdentifiers, fromPosition } = subscription
-      const [subscriptionIdentifier] = subscriptionIdentifiers
-      return { filter, qos, noLocal, retainAsPublished, subscriptionIdentifier, fromPosition }
-    })
+    return Array.from(this, ([filter, subscription]) => recordOf(filter, subscription))
   }
 
   /** Packs the subscriptions of a journaled session, unless `#canPack` rules that out or one is shared. */
@@ -189,6 +192,15 @@ export class SessionSubscriptions {
     const subscription = fromPosition === undefined ? wanted : { ...wanted, fromPosition }
     if (session.isJournaled) this.#services.journal.putSubscription(session.clientId, subscription)
     return this.#index(subscription)
+  }
+
+  /** Stores `isRetainedPending`. The subscription is changed in place, because replays and late deliveries compare its identity. */
+  setRetainedPending(filter: string, isPending: boolean): void {
+    const { clientId, isJournaled } = this.#session
+    const subscription = this.get(filter)
+    if (subscription === undefined || subscription.isRetainedPending === isPending) return
+    subscription.isRetainedPending = isPending
+    if (isJournaled) this.#services.journal.putSubscription(clientId, recordOf(filter, subscription))
   }
 
   /** Removes a subscription. Returns false if there was none. */
@@ -278,6 +290,7 @@ export class SessionSubscriptions {
       subscriptionIdentifiers: subscriptionIdentifier === 0 ? NO_IDENTIFIERS : [subscriptionIdentifier],
       fromPosition,
       routedFromMs: undefined,
+      isRetainedPending: record.isRetainedPending === true,
     }
   }
 
@@ -335,6 +348,14 @@ export class SessionSubscriptions {
     const { size = 0, connected = 0 } = index.sharedGroup(group, filter) ?? {}
     interest.groupChanged(group, filter, size, connected)
   }
+}
+
+/** Returns the stored form of a subscription. `filter` includes any `$share/…` prefix. */
+function recordOf(filter: string, subscription: LocalSubscription): SubscriptionRecord {
+  const { qos, noLocal, retainAsPublished, subscriptionIdentifiers, fromPosition } = subscription
+  const [subscriptionIdentifier] = subscriptionIdentifiers
+  const record = { filter, qos, noLocal, retainAsPublished, subscriptionIdentifier, fromPosition }
+  return subscription.isRetainedPending === true ? { ...record, isRetainedPending: true } : record
 }
 
 /**

@@ -1,6 +1,7 @@
 /** The checks and effects of one subscription, whether a SUBSCRIBE, `sessions.autoSubscribe` or an operator requests it. */
 import { limits } from '../../../core/limits.ts'
 import type { LocalSubscription } from '../../../core/ports/routing.ts'
+import type { SubscriptionRecord } from '../../../core/ports/storage/session-journal.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { isQueueFilter, withoutOption } from '../../../core/queues/queue-names.ts'
 import { hasWildcard, isSharedFilter, isTooLong, topicFilterFault } from '../../../core/topic.ts'
@@ -47,10 +48,10 @@ export interface GrantedSubscription {
 export function grantSubscription(
   subscriber: Subscriber,
   session: Session,
-  requested: RequestedSubscription,
+  requested: RequestedSubscription & Pick<SubscriptionRecord, 'isRetainedPending'>,
   subscriptionIdentifier?: number,
 ): GrantedSubscription | number {
-  const { topic: text, qos, nl, rap } = requested
+  const { topic: text, qos, nl, rap, isRetainedPending } = requested
   const { services, isBridge } = subscriber
   const queues = isQueueFilter(text) ? services.queues : undefined
   const code =
@@ -69,6 +70,7 @@ export function grantSubscription(
     noLocal: nl || (isBridge && !isSharedFilter(text)),
     retainAsPublished: rap || isBridge,
     subscriptionIdentifier,
+    ...(isRetainedPending && { isRetainedPending }),
   })
   const sendsRetained = shouldSendRetained(requested, subscription, before === undefined)
   return { text, qos: queues === undefined ? qos : 1, subscription, before, sendsRetained }
