@@ -1,15 +1,25 @@
 /**
  * Validates the load balancer and Prometheus files, the systemd unit and the Helm chart in deploy/ with the programs that read them
  * (`npm run check:deploy`). Exits with 1 if a check fails or its program is missing. The first run may fetch programs (see
- * deploy-tools.ts) and build Helm, which takes minutes.
+ * deploy-tools.ts) and build Helm, which takes minutes. With `--api-server`, it also installs the chart on a private Kubernetes API server.
  */
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { parseArgs } from 'node:util'
 import { errorMessage } from '../core/errors.ts'
-import { debianPrograms, debianTool, has, helm, kubernetesValidate, type Tool } from './deploy-tools.ts'
+import {
+  API_SERVER_PROGRAMS,
+  debianPrograms,
+  debianTool,
+  has,
+  helm,
+  kubernetesValidate,
+  type Tool,
+} from './deploy-tools.ts'
 
+const { values: flags } = parseArgs({ options: { 'api-server': { type: 'boolean', default: false } } })
 const root = join(import.meta.dirname, '..')
 const deploy = join(root, 'deploy')
 const chart = join(deploy, 'helm/grapevine')
@@ -29,6 +39,10 @@ adminTokenSecret: admin
 image: { tag: test, pullSecrets: [{ name: pull }] }
 service: { type: LoadBalancer, sticky: true, annotations: { example: 'yes' } }
 storage: { className: fast }
+podAnnotations: { prometheus.io/scrape: true }
+podLabels: { team: iot }
+extraEnv: [{ name: TZ, value: UTC }]
+podSecurityContext: { runAsUser: 2000, fsGroup: null }
 nodeSelector: { disk: ssd }
 tolerations: [{ key: mqtt, operator: Exists }]
 `,
@@ -121,6 +135,14 @@ function checkChart(): void {
   }
 }
 
+function checkInstallation(): void {
+  const what = 'installation on a Kubernetes API server'
+  const missing = API_SERVER_PROGRAMS.filter(program => !has(program))
+  if (missing.length > 0) return report(what, `needs ${missing.join(', ')} on PATH; see CONTRIBUTING.md`)
+  const mocha = { command: [process.execPath, 'node_modules/.bin/mocha'], env: {} }
+  check(what, mocha, '--forbid-pending', 'test/deploy/api-server.long.test.ts')
+}
+
 function checkUnit(): void {
   if (!has('systemd-analyze'))
     return report('systemd-analyze verify', 'needs systemd-analyze; install systemd')
@@ -132,7 +154,12 @@ function checkUnit(): void {
 
 try {
   mkdirSync(join(scratch, 'logs'))
-  for (const part of [checkDebian, checkUnit, checkChart]) {
+  for (const part of [
+    checkDebian,
+    checkUnit,
+    checkChart,
+    ...(flags['api-server'] ? [checkInstallation] : []),
+  ]) {
     try {
       part()
     } catch (error) {

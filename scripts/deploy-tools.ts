@@ -14,6 +14,9 @@ const KUBERNETES_VALIDATE = '1.37.0'
 const DEBIAN_PACKAGES = ['haproxy', 'nginx', 'libnginx-mod-stream', 'libnginx-mod-stream-js', 'prometheus']
 const NGINX_MODULE = 'usr/lib/nginx/modules/ngx_stream_js_module.so'
 
+/** Needed on `PATH` to install the chart on a private API server. These are not fetched. */
+export const API_SERVER_PROGRAMS = ['kube-apiserver', 'kubectl', 'etcd', 'openssl']
+
 /** The command line and environment that run a program. */
 export interface Tool {
   readonly command: readonly string[]

@@ -9,6 +9,7 @@ import { parseQuantity } from '../../src/config/quantity.ts'
 const chart = join(import.meta.dirname, '../../deploy/helm/grapevine')
 
 interface PodSpec {
+  readonly securityContext: object
   readonly terminationGracePeriodSeconds: number
   readonly affinity: { readonly podAntiAffinity: Readonly<Record<string, unknown>> }
   readonly volumes: readonly { readonly name: string; readonly emptyDir?: object }[]
@@ -37,12 +38,16 @@ describe('the Helm chart @soak', function () {
   })
 
   /** A value is `key=text`, or `key:=json`, whose numbers are floats as in a values file. */
-  async function specOf(wantedKind: string, ...values: string[]): Promise<Record<string, unknown>> {
+  function render(...values: string[]): Promise<string> {
     const required = ['config.auth.anonymous=true', 'config.coordination.etcd.endpoints={http://etcd:2379}']
     const flags = [...required, ...values].flatMap(value =>
       value.includes(':=') ? ['--set-json', value.replace(':=', '=')] : ['--set', value],
     )
-    const manifests = parseAllDocuments(await run(tool, 'template', 'grapevine', chart, ...flags)).map(
+    return run(tool, 'template', 'grapevine', chart, ...flags)
+  }
+
+  async function specOf(wantedKind: string, ...values: string[]): Promise<Record<string, unknown>> {
+    const manifests = parseAllDocuments(await render(...values)).map(
       document => document.toJS() as { kind: string; spec: Record<string, unknown> },
     )
     return manifests.find(({ kind }) => kind === wantedKind)?.spec ?? assert.fail()
@@ -55,6 +60,45 @@ describe('the Helm chart @soak', function () {
 
   const zoneSource = ({ containers }: PodSpec): string | undefined =>
     containers[0].env.find(({ name }) => name === 'GRAPEVINE_NODE__ZONE')?.valueFrom?.fieldRef?.fieldPath
+
+  it('renders the same manifests every time', async () => {
+    assert.equal(await render(), await render())
+  })
+
+  it('has no init container and no access to secrets with adminTokenSecret', async () => {
+    assert.doesNotMatch(await render('adminTokenSecret=own'), /create-token|\[secrets\]|kind: Secret/)
+  })
+
+  it('adds pod labels and annotations as strings, and refuses those that it depends on', async () => {
+    const { template } = await specOf(
+      'StatefulSet',
+      'podLabels.build:=20270102',
+      'podAnnotations.scrape=true',
+    )
+    assert.partialDeepStrictEqual(template, {
+      metadata: {
+        labels: { build: '20270102', 'app.kubernetes.io/name': 'grapevine' },
+        annotations: { scrape: 'true' },
+      },
+    })
+    for (const value of ['podLabels:={"app.kubernetes.io/name":"x"}', 'podAnnotations.checksum/config=x'])
+      await assert.rejects(render(value), /cannot set/)
+  })
+
+  it('appends extraEnv, which replaces variables of the same name', async () => {
+    const pod = await podWith('extraEnv:=[{"name":"GRAPEVINE_NODE__ZONE","value":"a"}]')
+    assert.deepEqual(pod.containers[0].env.at(-1), { name: 'GRAPEVINE_NODE__ZONE', value: 'a' })
+    assert.equal(zoneSource(pod), undefined)
+  })
+
+  it('merges podSecurityContext with its defaults, which also apply if the value is absent', async () => {
+    const defaults = (await podWith()).securityContext
+    const changed = (await podWith('podSecurityContext.runAsUser=7', 'podSecurityContext.fsGroup=null'))
+      .securityContext
+    assert.deepEqual({ ...changed, fsGroup: 1000 }, { ...defaults, runAsUser: 7 })
+    assert.ok(!('fsGroup' in changed))
+    assert.deepEqual((await podWith('podSecurityContext=null')).securityContext, defaults)
+  })
 
   it('routes by client address only with service.sticky', async () => {
     const routing = async (...values: string[]): Promise<unknown[]> => {

@@ -69,5 +69,20 @@ resources:
   requests: { cpu: '1', memory: 2Gi }
   limits: { memory: 2Gi }
 
+podAnnotations: {}
+podLabels: {}
+
+# Additional environment variables of the node, each with `name` and `value` or `valueFrom`. An entry replaces the chart's variable of that name.
+extraEnv: []
+
+# Your keys are merged with these. Set a key to null to remove it, for example where the platform assigns the user and group ids.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+
 nodeSelector: {}
 tolerations: []

@@ -15,6 +15,8 @@ data:
   will-return.mjs: |
     {{- .Files.Get "files/will-return.mjs" | nindent 4 }}
 {{- if not .Values.adminTokenSecret }}
+  create-token.mjs: |
+    {{- .Files.Get "files/create-token.mjs" | nindent 4 }}
 {{- $name := printf "%s-admin" .Release.Name }}
 ---
 apiVersion: v1
@@ -22,8 +24,17 @@ kind: Secret
 metadata:
   name: {{ $name }}
   labels: {{- include "grapevine.labels" . | nindent 4 }}
+{{- /*
+Without a cluster, as in `helm template`, every lookup is empty. The token is then left to the init container, so that each rendering is the
+same. A token from there stays out of later manifests too, because a rollback would delete it. Every namespace has the account `default`.
+*/}}
+{{- $present := lookup "v1" "Secret" .Release.Namespace $name }}
+{{- $token := dig "data" "token" "" $present }}
+{{- if and $token (not (dig "metadata" "annotations" "grapevine/token-created-by" "" $present)) }}
 data:
-  {{- /* An upgrade keeps the existing token. */}}
-  {{- $present := lookup "v1" "Secret" .Release.Namespace $name }}
-  token: {{ if $present }}{{ $present.data.token }}{{ else }}{{ randAlphaNum 32 | b64enc }}{{ end }}
+  token: {{ $token }}
+{{- else if and (not $present) (lookup "v1" "ServiceAccount" .Release.Namespace "default") }}
+data:
+  token: {{ randAlphaNum 32 | b64enc }}
+{{- end }}
 {{- end }}

@@ -8,6 +8,14 @@
 {{- if ne (eq $scheme "http") (empty .Values.adminCaFile) }}
 {{- fail "set both config.admin.tls and adminCaFile, or neither: the preStop hook verifies the admin certificate with that CA" }}
 {{- end }}
+{{- range $name, $_ := include "grapevine.selector" . | fromYaml }}
+{{- if hasKey ($.Values.podLabels | default dict) $name }}
+{{- fail (printf "podLabels cannot set %s: the StatefulSet and the Services select pods by that label" $name) }}
+{{- end }}
+{{- end }}
+{{- if hasKey (.Values.podAnnotations | default dict) "checksum/config" }}
+{{- fail "podAnnotations cannot set checksum/config: the chart uses it to restart the pods when config changes" }}
+{{- end }}
 {{- $isOnePerHost := eq .Values.podAntiAffinity "required" }}
 {{- $drainSeconds := include "grapevine.seconds" (list "drain.seconds" .Values.drain.seconds 1000) }}
 {{- /* 30000 is the node's own default, which applies if the value is set to null. */}}
@@ -26,22 +34,23 @@ spec:
     matchLabels: {{- include "grapevine.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "grapevine.labels" . | nindent 8 }}
+      labels:
+        {{- range $name, $value := mergeOverwrite (include "grapevine.labels" . | fromYaml) (.Values.podLabels | default dict) }}
+        {{ quote $name }}: {{ include "grapevine.string" $value }}
+        {{- end }}
       annotations:
         # Restarts the pods when the configuration changes.
         checksum/config: {{ toYaml .Values.config | sha256sum }}
+        {{- range $name, $value := .Values.podAnnotations }}
+        {{ quote $name }}: {{ include "grapevine.string" $value }}
+        {{- end }}
     spec:
       # Covers the preStop hook, a drain after SIGTERM, and shutdown.
       terminationGracePeriodSeconds: {{ add $drainSeconds $stopSeconds 20 }}
       serviceAccountName: {{ .Release.Name }}
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+        {{- .Values.podSecurityContext | default (include "grapevine.defaultSecurityContext" . | fromYaml) | toYaml | nindent 8 }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -72,44 +81,38 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {{- include "grapevine.selector" . | nindent 14 }}
+      {{- if not .Values.adminTokenSecret }}
+      initContainers:
+        - name: create-token
+          {{- include "grapevine.container" . | nindent 10 }}
+          # Needs the Kubernetes API only while the secret has no token.
+          command:
+            - sh
+            - -c
+            - >-
+              test -n "$TOKEN" ||
+              exec node /etc/grapevine/create-token.mjs {{ .Release.Name }}-admin /var/run/secrets/kubernetes.io/serviceaccount
+          env:
+            - name: TOKEN
+              valueFrom: { secretKeyRef: { name: {{ .Release.Name }}-admin, key: token, optional: true } }
+          volumeMounts:
+            - { name: config, mountPath: /etc/grapevine, readOnly: true }
+      {{- end }}
       containers:
         - name: grapevine
-          image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "grapevine.container" . | nindent 10 }}
           args: [start, --config, /etc/grapevine/node.yaml]
           env:
-            {{- with .Values.heap }}
-            - { name: NODE_OPTIONS, value: --max-old-space-size={{ . }} }
+            {{- /* Server-side apply refuses duplicate names, so an entry of extraEnv replaces the chart's. */}}
+            {{- $replaced := dict }}
+            {{- range .Values.extraEnv }}{{ $_ := set $replaced .name true }}{{ end }}
+            {{- range include "grapevine.env" . | fromYamlArray }}
+            {{- if not (hasKey $replaced .name) }}
+            {{- list . | toYaml | nindent 12 }}
             {{- end }}
-            # The compile cache halves the start-up time after a crash; the root file system is read-only.
-            - { name: XDG_CACHE_HOME, value: /tmp }
-            - name: GRAPEVINE_NODE__ID
-              valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            {{- if not (dig "node" "zone" "" .Values.config) }}
-            - name: GRAPEVINE_NODE__ZONE
-              {{- if $isOnePerHost }}
-              # Kubernetes 1.35 and later copy this label from the host. Without it the value is empty, which means no zone.
-              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
-              {{- else }}
-              # Pods may share a host. With the host as the zone, a replica goes to another host whenever there is one.
-              valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
-              {{- end }}
             {{- end }}
-            {{- with .Values.adminCaFile }}
-            - { name: GRAPEVINE_ADMIN_CA, value: {{ quote . }} }
-            {{- end }}
-            - name: GRAPEVINE_ADMIN__TOKEN
-              valueFrom:
-                secretKeyRef:
-                  name: {{ .Values.adminTokenSecret | default (printf "%s-admin" .Release.Name) }}
-                  key: token
-            {{- range list "operators" "viewers" }}
-            - name: GRAPEVINE_ADMIN__{{ upper . }}
-              valueFrom:
-                secretKeyRef:
-                  name: {{ $.Values.adminTokenSecret | default (printf "%s-admin" $.Release.Name) }}
-                  key: {{ . }}
-                  optional: true
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
             {{- range $name, $port := include "grapevine.clientPorts" . | fromYaml }}
@@ -144,11 +147,6 @@ spec:
                     node /etc/grapevine/will-return.mjs "$GRAPEVINE_NODE__ID" /var/run/secrets/kubernetes.io/serviceaccount ||
                     exec timeout {{ $drainSeconds }} grapevine drain
                     --admin={{ $scheme }}://127.0.0.1:{{ .Values.config.admin.port }} --rate={{ int64 .Values.drain.ratePerSecond }}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/grapevine }
             # Workers communicate over Unix sockets in the temporary directory.

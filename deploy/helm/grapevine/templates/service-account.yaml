@@ -15,6 +15,13 @@ rules:
     resources: [statefulsets/scale]
     resourceNames: [{{ .Release.Name }}]
     verbs: [get]
+  {{- if not .Values.adminTokenSecret }}
+  # The init container writes the admin token if the secret has none.
+  - apiGroups: ['']
+    resources: [secrets]
+    resourceNames: [{{ .Release.Name }}-admin]
+    verbs: [get, patch]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
