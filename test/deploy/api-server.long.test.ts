@@ -113,6 +113,15 @@ describe('the Helm chart on a Kubernetes API server @soak', function () {
     assert.deepEqual(await state(), before)
   })
 
+  it('keeps a token that the operator has replaced', async () => {
+    await createNamespace()
+    await helm('install', 'mqtt', chart, REQUIRED)
+    await kubectl('patch', 'secret/mqtt-admin', '--patch', "stringData: { token: 'the-replacement-token' }")
+    await kubectl('rollout', 'restart', 'statefulset/mqtt')
+    await helm('upgrade', 'mqtt', chart, REQUIRED)
+    assert.equal(await adminToken(), 'the-replacement-token')
+  })
+
   for (const flag of ['--server-side=false', '--server-side=true'])
     it(`keeps the admin token when it is rendered and applied repeatedly with ${flag}`, async () => {
       await createNamespace()
