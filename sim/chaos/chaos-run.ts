@@ -344,6 +344,7 @@ function makeWorld({
     copies,
     copiesMin,
     outboxMessagesMax: smallOutboxOf(seed, diskFaults),
+    hasAtomicWrites: diskFaults !== undefined,
     eventsMax: nodes * workers * (minutesMax + 1) * EVENTS_PER_NODE_MINUTE_MAX,
   })
 }

@@ -158,6 +158,8 @@ export class CrashDiskStore implements Store {
   readonly #reader: MemoryStore
   readonly #progress = new CommitProgress()
   #pending: (readonly StoreOperation[])[] = []
+  /** With atomic writes, the batches for the next write. A crash loses all of them. */
+  readonly #waiting: (readonly StoreOperation[])[] = []
   /** For each recently committed batch, the operations that revert it. Oldest first. */
   readonly #unsynced: { readonly atMs: number; readonly undo: readonly StoreOperation[] }[] = []
   #writing: Timer | undefined
@@ -187,16 +189,21 @@ export class CrashDiskStore implements Store {
     this.#progress.onFailed(listener)
   }
 
-  /** Appends `trailer`'s operations to every batch, not once per write, because a simulated crash may keep any prefix of the batches. */
+  /** Without `Volume.hasAtomicWrites`, every batch gets the trailer, because a crash may keep any prefix of the batches. */
   addWriteTrailer(trailer: WriteTrailer): void {
     this.#trailers.push(trailer)
   }
 
   append(batch: readonly StoreOperation[]): number {
     const sequence = this.#progress.append(batch.length)
-    this.#pending.push([...batch, ...this.#trailers.flatMap(trailer => trailer(sequence, batch))])
+    if (this.#disk.volume.hasAtomicWrites) this.#waiting.push([...batch])
+    else this.#addPending(batch)
     this.#write()
     return sequence
+  }
+
+  #addPending(batch: readonly StoreOperation[]): void {
+    this.#pending.push([...batch, ...this.#trailers.flatMap(trailer => trailer(this.appended, batch))])
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {
@@ -263,7 +270,9 @@ export class CrashDiskStore implements Store {
 
   /** Group commit: batches appended during a write go into the next write. */
   #write(): void {
-    if (this.#writing !== undefined || this.#pending.length === 0 || this.#progress.hasFailed) return
+    if (this.#writing !== undefined || this.#progress.hasFailed) return
+    if (this.#waiting.length > 0) this.#addPending(this.#waiting.splice(0).flat())
+    if (this.#pending.length === 0) return
     const count = this.#pending.length
     const upTo = this.#progress.appended
     const complete = (): void => {

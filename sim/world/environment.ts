@@ -28,6 +28,7 @@ import type { AutoSubscribe, RetainedSettings } from './node-options.ts'
 import { SimCapacity } from './sim-capacity.ts'
 import type { StoreAvailability, StoreClientContext } from './store-client.ts'
 import { Trace } from './trace.ts'
+import { Volume } from './volume.ts'
 
 export interface WorldOptions {
   readonly seed: number
@@ -58,6 +59,8 @@ export interface WorldOptions {
   readonly verificationStep?: number | undefined
   /** Default: more than any run needs. */
   readonly outboxMessagesMax?: number | undefined
+  /** See `Volume.hasAtomicWrites`. */
+  readonly hasAtomicWrites?: boolean
   /** Maximum number of events; see `VirtualClock`. Ignored if `clock` is given. Default: unlimited. */
   readonly eventsMax?: number
   /** The cluster's name. Simulations with several clusters give each its own name and the same `clock`. */
@@ -98,6 +101,7 @@ export abstract class Environment {
   onStoreReplaced: () => void = () => undefined
   /** Issues an id whenever a store is opened. Each world has its own counter, because the ids affect frames and so the trace hash. */
   readonly nextOpening = openingIds()
+  readonly newVolume: () => Volume
   readonly storeContext: StoreClientContext
   /** Called for each node's own broker before it starts. Tests use it to inject bugs. */
   onProcess: (broker: BrokerNode) => void = () => undefined
@@ -148,6 +152,7 @@ export abstract class Environment {
     retained = {},
     verificationStep,
     outboxMessagesMax,
+    hasAtomicWrites,
     cluster = 'sim',
     clock = new VirtualClock(microtaskDrainer(), eventsMax),
   }: WorldOptions) {
@@ -162,6 +167,7 @@ export abstract class Environment {
     this.retained = retained
     this.verificationStep = verificationStep
     this.outboxMessagesMax = outboxMessagesMax
+    this.newVolume = () => new Volume(hasAtomicWrites)
     this.mode = mode ?? 'gossip'
     this.alwaysRelays = workers > 1 && seed % 2 === 0
     this.#seed = seed

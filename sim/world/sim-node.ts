@@ -78,7 +78,7 @@ export class SimNode {
     this.#world = world
     this.workerIds = workerIds
     this.nodeId = this.#name = this.#lastName = nodeId
-    this.#disk = new CrashDisk(world.random(`disk of ${nodeId}`), world.nextOpening)
+    this.#disk = new CrashDisk(world.random(`disk of ${nodeId}`), world.nextOpening, world.newVolume())
     this.#replicaDisks = new ReplicaDisks(
       world.random(`copies at ${nodeId}`),
       world.nextOpening,
@@ -332,6 +332,7 @@ export class SimNode {
     this.#disk = new CrashDisk(
       this.#world.random(`disk ${this.#lostMachines} of ${this.nodeId}`),
       this.#world.nextOpening,
+      this.#world.newVolume(),
     )
     this.#replicaDisks = new ReplicaDisks(
       this.#world.random(`copies ${this.#lostMachines} at ${this.nodeId}`),

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { CrashDisk } from '../../../sim/world/crash-disk.ts'
+import { Volume } from '../../../sim/world/volume.ts'
 import { Stage } from '../support/queue-stage.ts'
 
 describe('CrashDisk', () => {
@@ -65,6 +66,19 @@ describe('CrashDisk', () => {
     disk.volume.resume()
     await clock.advance(100)
     assert.deepEqual([store.committed, isRead, [...disk.entries.keys()]], [2, true, ['later']])
+  })
+
+  it('computes the trailer of an atomic write when that write begins', async () => {
+    const store = new CrashDisk(new SeededRandom(1), undefined, new Volume(true)).open(clock)
+    const writes: string[] = []
+    store.addWriteTrailer((upTo, operations) => {
+      writes.push(`${upTo}: ${operations.map(({ key }) => key).join()}`)
+      return []
+    })
+    for (const key of ['a', 'b', 'c']) store.append([{ type: 'del', key }])
+    assert.deepEqual(writes, ['1: a'])
+    await clock.advance(100)
+    assert.deepEqual([store.committed, writes], [3, ['1: a', '3: b,c']])
   })
 
   it('does not make the trace of a replicated cluster depend on earlier runs in the thread', async () => {
