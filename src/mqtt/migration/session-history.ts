@@ -245,6 +245,11 @@ export class SessionHistory {
     if (!added.isEmpty) (this.gaps ??= new IngressGaps()).add(added)
   }
 
+  /** Records messages of a pending tail as received, even above the watermarks. The caller stores the record. */
+  addReceived(ids: readonly MessageId[]): void {
+    if (ids.length > 0) (this.floors ??= new DedupWatermarks()).add(ids)
+  }
+
   /** Removes a received message from the ranges that the session may have missed (`gaps`). */
   fillGap(id: MessageId): void {
     const watermarks = this.readWatermarks()

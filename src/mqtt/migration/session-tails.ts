@@ -128,6 +128,8 @@ export class SessionTails implements ArrivingTails {
       const places = new TailMerger(session, mark)
       for (const entry of entries) if (entry.position >= mark.position) places.follow(entry)
       this.#components.orphans.leave(session, places.left)
+      // The tail's final watermarks cover only messages that came directly from their origin, not from its successor or replica.
+      session.history.addReceived(places.qos2Ids.filter(id => !this.#liveIncarnations.has(id.incarnation)))
       session.history.tails = session.tails.map(other => (other === mark ? moved : other))
       this.#services.journal.putSession(session.record())
     })

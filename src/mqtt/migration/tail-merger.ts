@@ -10,7 +10,7 @@
  * retained will can be sent earlier.
  */
 import type { QueuedRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
-import { isReserved, type MessageId } from '../../../core/publication.ts'
+import { isReserved, RESERVED_FROM, type MessageId } from '../../../core/publication.ts'
 import { isReplacedByOwnClient } from '../../../core/retained/late-will.ts'
 import type { Session } from '../session/session.ts'
 import { gapFor } from './tail-marks.ts'
@@ -18,6 +18,8 @@ import { gapFor } from './tail-marks.ts'
 export class TailMerger {
   /** Messages from shared subscriptions that the session has since left, or that it may not read; they go to other group members. */
   readonly left: QueuedRecord[] = []
+  /** The ids of the QoS 2 messages for ordinary subscriptions, other than wills. Their publishers may retransmit them at any time. */
+  readonly qos2Ids: MessageId[] = []
   readonly #session: Session
   readonly #from: number
   readonly #restTo: number
@@ -58,7 +60,11 @@ export class TailMerger {
     const isRepeated = session.arrival?.isRepeated(publication) === true
     if (isReserved(publication.id)) session.arrival?.forgetDirectWill(publication.topic)
     // Mark the message as received; otherwise a publisher's retransmission could be delivered again.
-    if (publication.id !== undefined && wanted === 'ordinary') session.history.fillGap(publication.id)
+    if (publication.id !== undefined && wanted === 'ordinary') {
+      session.history.fillGap(publication.id)
+      if (entry.qos === 2 && entry.target === undefined && publication.id.number < RESERVED_FROM)
+        this.qos2Ids.push(publication.id)
+    }
     if (!isRepeated) {
       if (entry.target !== undefined && !session.mayRead(publication.topic, entry.target.group))
         this.left.push(entry)
