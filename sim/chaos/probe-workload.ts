@@ -3,6 +3,7 @@
  * publisher that waits for a faulty machine would also hold up its messages to healthy ones.
  */
 import type { NodeId } from '../../core/ids.ts'
+import { RECOVERY_DEADLINE_MS } from '../checkers/availability.ts'
 import type { AvailabilityOutcome, DiskFaultPeriod, Probe } from '../checkers/checker.ts'
 import { History, payloadOf, type PublishRecord } from '../clients/history.ts'
 import type { SimClient } from '../clients/sim-client.ts'
@@ -18,6 +19,7 @@ const CONNECT_AT_MS = 4000
 const FIRST_PROBE_AT_MS = 8000
 const INTERVAL_MS = 1000
 const NEW_CLIENT_EVERY_ROUNDS = 4
+const MOVE_INTERVAL_MS = 7000
 /** Time from the start of a fault until the machine's sessions must be served elsewhere. */
 const HANDOVER_DEADLINE_MS = 20_000
 const FAILOVER_DEADLINE_MS = 60_000
@@ -52,6 +54,7 @@ export class ProbeWorkload {
       this.#addRoute(from, next, false)
       this.#addRoute(from, next, true)
     }
+    if (machines.length > 2) for (const from of [0, 1]) this.#addMovingRoute(from, faults)
     clock.schedule(FIRST_PROBE_AT_MS, () => this.#probe(0))
     for (const { node, atMs, durationMs } of faults.filter(isDiskFault))
       if (durationMs > WARNING_DEADLINE_MS)
@@ -99,6 +102,34 @@ export class ProbeWorkload {
     const offline = this.#addClient(`probe-offline-${to}`, to, false)
     offline.subscribe(subscription)
     this.#world.clock.schedule(FIRST_PROBE_AT_MS, () => offline.disconnect())
+  }
+
+  /** The subscriber keeps moving between healthy machines. Each migration involves every member, the faulty one included. */
+  #addMovingRoute(from: number, faults: readonly Fault[]): void {
+    const { clock } = this.#world
+    const subscriber = `probe-moving-${from}`
+    const client = workloadClient(this.#world, this.history, subscriber, {})
+    client.subscribe({ filter: `probe/${subscriber}`, qos: 2, barrier: 'all' })
+    this.lasting.push(client)
+    const publisher = this.#addClient(`${subscriber}-pub`, from, false)
+    this.#routes.push({ publisher, subscriber, machines: [this.#machineId(from)], isRoaming: false })
+    // The session leaves a machine at least one interval before its fault.
+    const isNear = ({ atMs, durationMs }: Fault): boolean =>
+      atMs - 2 * MOVE_INTERVAL_MS < clock.now() && clock.now() < atMs + durationMs + RECOVERY_DEADLINE_MS
+    const move = (count: number): void => {
+      if (this.#isOver) return
+      const faulty = faults
+        .filter(isDiskFault)
+        .filter(isNear)
+        .map(({ node }) => node)
+      const healthy = this.#world
+        .workersFor(subscriber)
+        .filter((_, index) => !faulty.includes(this.#machineId(index)))
+      client.disconnect()
+      client.connect(healthy[count % healthy.length])
+      clock.schedule(MOVE_INTERVAL_MS, () => move(count + 1))
+    }
+    clock.schedule(CONNECT_AT_MS, () => move(from))
   }
 
   #addClient(clientId: string, machine: number, isRoaming: boolean): SimClient {

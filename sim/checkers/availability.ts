@@ -1,3 +1,4 @@
+import { History } from '../clients/history.ts'
 import { acknowledgedMeansKept } from './acknowledged-means-kept.ts'
 import { type AvailabilityOutcome, type Checker, type Probe, seconds } from './checker.ts'
 import { exactlyOnce } from './exactly-once.ts'
@@ -19,7 +20,9 @@ export const staysAvailable: Checker = outcome => {
     return [{ invariant: 27, atMs: startMs, detail: `${description} at ${seconds(startMs)} ${result}` }]
   })
   const warnings = availability.warnings.map(detail => ({ invariant: 27, atMs: endMs, detail }))
-  const ofProbes = { ...outcome, history: availability.history }
+  // Probes also retain their messages, and the stored message that a SUBSCRIBE returns is not a duplicate of the live one.
+  const deliveries = availability.history.deliveries.filter(({ isRetained }) => !isRetained)
+  const ofProbes = { ...outcome, history: Object.assign(new History(), availability.history, { deliveries }) }
   return [...late, ...warnings, ...acknowledgedMeansKept(ofProbes), ...exactlyOnce(ofProbes)]
 }
 
