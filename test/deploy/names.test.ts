@@ -6,6 +6,7 @@ import { configKeys } from '../../src/config/config-keys.ts'
 import { loadConfig } from '../../src/config/load-config.ts'
 import { parseConfig } from '../../src/config/parse-config.ts'
 import type { NodeConfigInput } from '../../src/config/schema.ts'
+import { runCli } from '../cli/run-cli.ts'
 import { currentCommands } from '../compat/surface.ts'
 import { describedMetrics } from '../support/metrics-document.ts'
 import { servedMetrics } from '../support/served-metrics.ts'
@@ -109,8 +110,10 @@ describe('the files in deploy/', () => {
       )) {
         count++
         assert.ok(commands.includes(`command ${command}`), `${file}: ${line}`)
+        const subcommand = /(?<=^grapevine \w+ )[a-z]\S*/.exec(line) ?? []
         for (const [, flag = ''] of line.matchAll(/ --([a-zA-Z.-]+)/g)) {
-          const isKnown = commands.some(known => `${known} `.startsWith(`command ${command} --${flag} `))
+          const { stdout: help } = await runCli([command, ...subcommand, '--help'])
+          const isKnown = new RegExp(`^ +(-\\w, )?--${flag}\\s`, 'm').test(help)
           assert.ok(
             isKnown || (command === 'start' && keys.includes(flag)),
             `${file}: ${line} has no --${flag}`,
