@@ -283,8 +283,11 @@ export class Coordinator {
   /** Publishes this node's health problems to the other members if they have changed; undefined means healthy. */
   setHealth(shortage: string | undefined, diskStall?: string): void {
     const health = diskStall ?? shortage
-    if (this.#isJoined && health !== this.#registration.description?.health)
-      this.presence.describe({ health, isDiskStalled: diskStall !== undefined })
+    const isDiskStalled = diskStall !== undefined
+    // `ShortageHandover` also writes `health`, so that alone does not show whether a stall is recorded.
+    const { health: recorded, isDiskStalled: wasStalled = false } = this.#registration.description ?? {}
+    if (this.#isJoined && (health !== recorded || isDiskStalled !== wasStalled))
+      this.presence.describe({ health, isDiskStalled })
   }
 
   /** Publishes a summary of the damage on this node's disk, if that has changed. */

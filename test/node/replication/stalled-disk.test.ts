@@ -60,6 +60,18 @@ describe('A node whose disk stalls', function () {
       assert.ok(!logged('replica.set-aside'))
     })
 
+  it('withdraws its stall from the member record if its free space changes at the same time', async () => {
+    await start(1)
+    const isReported = (): boolean =>
+      world.node('node-1').broker!.coordinator.members.some(({ isDiskStalled }) => isDiskStalled === true)
+    world.capacityOf(owner.nodeId).level = 'low'
+    owner.disk.volume.hang()
+    await until(isReported, 30_000)
+    world.capacityOf(owner.nodeId).level = 'ample'
+    owner.disk.volume.resume()
+    await until(() => !isReported(), 30_000)
+  })
+
   it('fails over while it is idle', async () => {
     await start(2)
     await world.clock.advance(1000)
