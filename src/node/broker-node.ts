@@ -468,7 +468,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#phase = 'serving'
     this.retainedSync.serve()
     void this.#ports.restartNotice?.withdraw()
-    if (this.#options.standIn === undefined) this.control.handover.start()
+    if (this.#options.standIn === undefined) this.control.handover.start(() => this.#reportLoad())
     if (this.#options.standIn === undefined) this.coordinator.presence.describe({ state: 'ready' })
     // A promoted replica must not change the subscriptions that the failed node reported to linked clusters.
     if (this.#options.standIn === undefined) this.#links.start(this.mqtt)

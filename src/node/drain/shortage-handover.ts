@@ -39,6 +39,7 @@ const RATE_PER_SECOND_MIN = 100
 export class ShortageHandover {
   readonly #ports: HandoverPorts
   #timer: Timer | undefined
+  #reportHealth: (() => void) | undefined
   #reported = [false, false, false].join()
   /** How long each condition has held. Checks are counted, so that a pause of this process does not count. */
   readonly #heldMs = { critical: 0, recovered: 0, noTarget: 0 }
@@ -49,8 +50,9 @@ export class ShortageHandover {
     this.#ports = ports
   }
 
-  /** Call when the node begins to serve. */
-  start(): void {
+  /** Call when the node begins to serve. `reportHealth` publishes `Member.health`, which also covers a stalled disk. */
+  start(reportHealth: () => void): void {
+    this.#reportHealth = reportHealth
     this.#report()
     this.#timer = this.#ports.clock.repeat(CHECK_INTERVAL_MS, () => this.#check())
   }
@@ -87,7 +89,8 @@ export class ShortageHandover {
     const levels = [isFull, lacksHeadroom, isDiskDepleted].join()
     if (levels === this.#reported) return
     this.#reported = levels
-    describe({ health: room.shortage, lacksHeadroom, isDiskDepleted })
+    this.#reportHealth?.()
+    describe({ lacksHeadroom, isDiskDepleted })
   }
 
   #begin(): void {
