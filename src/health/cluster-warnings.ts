@@ -55,7 +55,8 @@ function nodeWarnings({ cluster, reports, silent = [] }: Observations): HealthWa
   const reporting = new Set(reports.map(({ nodeId }) => nodeId))
   for (const { nodeId, health, damage, standIn } of cluster.members) {
     // A promoted replica shares the shortage of its host.
-    if (health !== null && standIn === undefined && !reporting.has(nodeId)) add(nodeId, 'shortage', health)
+    if (health !== null && standIn === undefined && !reporting.has(nodeId))
+      add(nodeId, health.includes('disk is stalled') ? 'disk-stalled' : 'shortage', health)
     if (damage !== undefined) add(nodeId, 'data-damaged', `found ${damage}; check the disk`)
   }
   for (const nodeId of silent) {

@@ -1,11 +1,11 @@
 import { counted } from '../../core/plural.ts'
 import { dateTime } from '../../core/time-text.ts'
 import type { HealthReport, HealthWarning } from '../schemas/admin/health.ts'
-import type { OfflineNodeStatus } from '../schemas/admin/node-status.ts'
 import type { ClusterView } from './health-report.ts'
 import { warningOf } from './warning-kinds.ts'
 
 type Member = ClusterView['members'][number]
+type OfflineNode = NonNullable<ClusterView['gone']>[number]
 
 /** Returns the warnings about nodes that are down, failovers and replicas. */
 export function replicationWarnings(cluster: ClusterView, reports: readonly HealthReport[]): HealthWarning[] {
@@ -13,7 +13,7 @@ export function replicationWarnings(cluster: ClusterView, reports: readonly Heal
   // Member records are not updated while etcd is unavailable, so a node's own report takes precedence.
   const reported = new Map(reports.map(({ nodeId, replica }) => [nodeId, replica]))
   // The workers of a node are promoted one after another.
-  const isFailingOver = ({ nodeId, isCopyAtHand }: OfflineNodeStatus): boolean =>
+  const isFailingOver = ({ nodeId, isCopyAtHand }: OfflineNode): boolean =>
     isCopyAtHand && members.some(member => member.nodeId === nodeId && member.standIn !== undefined)
   return [
     ...gone
@@ -35,9 +35,11 @@ export function replicationWarnings(cluster: ClusterView, reports: readonly Heal
 }
 
 function offlineMessage(
-  { nodeId, copyAt, isCopyAtHand }: OfflineNodeStatus,
+  { nodeId, copyAt, isCopyAtHand, isWorker }: OfflineNode,
   members: readonly Member[],
 ): string {
+  if (isWorker === true)
+    return `worker ${nodeId} is down: its sessions wait until it restarts${isCopyAtHand ? ` or fails over to ${copyAt}` : ''}; read the log of its node`
   if (members.some(member => member.nodeId === nodeId && member.standIn === undefined))
     return copyAt !== null && isCopyAtHand
       ? `${nodeId} has rejoined empty: failover of its earlier sessions to ${copyAt} is pending`

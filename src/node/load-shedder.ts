@@ -17,8 +17,10 @@ const QUIET_SAMPLES = 20
 const DELAY_MS_MAX = 100
 /** After a delay this long, clients that were connecting may have given up. */
 const STALL_MS = 1000
-/** This many late samples in a row take at least three seconds, and rule out a single stall. */
-const SATURATED_SAMPLES = 20
+/** A late sample adds 4 to a score, and a punctual one subtracts 1, so neither one stall nor one idle moment changes the verdict. */
+const LATE_SAMPLE_SCORE = 4
+const SATURATED_SCORE = 60
+const SCORE_MAX = 80
 const BACKGROUND_PAUSE_MS_MAX = 500
 /** Background work stays slowed for this long after urgent work, which spans the gaps between batches of session requests. */
 const URGENT_MS = 500
@@ -29,7 +31,7 @@ export class LoadShedder implements LoadShedding {
   readonly #paused: (() => void)[] = []
   #timer: Timer | undefined
   #isLate = false
-  #lateSamples = 0
+  #lateScore = 0
   #quietSamples = 0
   #urgentUntilMs = -Infinity
   #resumedAtMs = -Infinity
@@ -52,7 +54,7 @@ export class LoadShedder implements LoadShedding {
   }
 
   get isSaturated(): boolean {
-    return this.#lateSamples >= SATURATED_SAMPLES
+    return this.#lateScore >= SATURATED_SCORE
   }
 
   get metrics(): readonly Metric[] {
@@ -105,7 +107,9 @@ export class LoadShedder implements LoadShedding {
 
   #onSample(nowMs: number, delayMs: number): void {
     this.#isLate = delayMs > DELAY_MS_MAX
-    this.#lateSamples = this.#isLate ? this.#lateSamples + 1 : 0
+    this.#lateScore = this.#isLate
+      ? Math.min(SCORE_MAX, this.#lateScore + LATE_SAMPLE_SCORE)
+      : Math.max(0, this.#lateScore - 1)
     if (delayMs >= STALL_MS) this.#admission?.noteStall()
     if (this.#isLate) this.#noteActivity()
     else if (++this.#quietSamples === QUIET_SAMPLES) this.#sampleEvery(QUIET_SAMPLE_INTERVAL_MS)

@@ -90,6 +90,19 @@ for (const workers of [1, 2])
       assert.equal(world.node('node-2').isRunning, false)
     })
 
+    if (workers > 1)
+      it('does not mistake a node without its first worker for one that has rejoined empty', async () => {
+        await start(1)
+        world.node('node-2').shouldRestart = false
+        world.node('node-2').crash('test')
+        await assertSettlesOn('node-down node-2')
+        const [warning] = clusterWarnings({
+          cluster: world.node('node-0').broker!.clusterStatus(),
+          reports: [],
+        })
+        assert.match(warning!.message, /^worker node-2 is down/)
+      })
+
     it('keeps a node without a replica until it is forgotten', async () => {
       await start(1)
       crash('node-2')

@@ -86,6 +86,8 @@ describe('GET /api/v1/health', () => {
     const a = await start('a')
     a.members = [memberOf('a'), { ...memberOf('b'), linkUp: false, health: 'disk full' }]
     assert.deepEqual(await listed(), ['node-unresponsive b', 'shortage b', 'link-down a'])
+    a.members[1] = { ...memberOf('b'), health: 'the disk is stalled' }
+    assert.deepEqual(await listed(), ['node-unresponsive b', 'disk-stalled b'])
   })
 
   it('sends one request to each of 200 nodes, and combines their warnings', async () => {
@@ -170,7 +172,10 @@ describe('The findings of a broker', () => {
       }
       return kinds(false, 1, shedder)
     }
-    assert.deepEqual([after(1, 10_000), after(20, 200), after(1, 50)], [[], ['overload'], []])
+    assert.deepEqual(
+      [after(1, 10_000), after(20, 200), after(1, 50), after(20, 50)],
+      [[], ['overload'], ['overload'], []],
+    )
   })
 
   it('cover the quota, overload and more members than are supported', () => {

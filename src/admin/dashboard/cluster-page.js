@@ -125,7 +125,9 @@ function warningText({ severity, message, connector, runbook }) {
 function withCurrentCounts({ cluster }, { nodes }) {
   const loads = new Map(nodes.map(load => [load.nodeId, load]))
   const members = cluster.members.map(member =>
-    member.standIn === undefined ? { ...member, load: loads.get(member.nodeId) ?? member.load } : member,
+    member.standIn === undefined
+      ? { ...member, load: loads.get(member.nodeId) ?? (member.linkUp ? member.load : null) }
+      : member,
   )
   return { ...cluster, members }
 }

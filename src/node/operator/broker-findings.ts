@@ -5,7 +5,7 @@ import type { BrokerPorts } from '../broker-ports.ts'
 
 const NEAR_QUOTA = 'etcd is at or near its quota, so new persistent sessions are refused'
 const OVERLOADED = 'overloaded, so new connections wait for a second or more'
-const SATURATED = 'overloaded, so the event loop is constantly delayed by more than 100 ms'
+const SATURATED = 'overloaded, so the event loop is repeatedly delayed by more than 100 ms'
 
 /** Returns the problems of a broker that no readiness check reports. */
 export function brokerFindings(

@@ -25,9 +25,7 @@ export function spooledNamesOf(nodeId: NodeId, cluster: Cluster): readonly NodeI
 
 /** Returns the offline member ids of a running node whose processes have rejoined under other ids. */
 export function replacedNamesOf(nodeId: NodeId, cluster: Cluster): readonly NodeId[] {
-  return spooledNamesOf(nodeId, cluster).filter(
-    name => findConfigured(cluster.coordinator.members, withoutFailoverSuffix(name, cluster)) !== undefined,
-  )
+  return spooledNamesOf(nodeId, cluster).filter(name => isReplaced(name, cluster))
 }
 
 /** Lists the offline nodes. An offline member of an online node, such as a worker, is listed under its member id. */
@@ -40,10 +38,12 @@ export function offlineNodeStatus(cluster: Cluster): readonly OfflineNodeStatus[
       hosts.find(host =>
         coordinator.members.some(member => member.nodeId === host && member.standIn === undefined),
       ) ?? hosts[0]
+    const isWorker = isOnline(node, cluster) && !isReplaced(name, cluster)
     return {
       nodeId: isOnline(node, cluster) ? name : node,
       copyAt: replicaHost === undefined ? null : nodeOfMember(replicaHost, cluster),
       isCopyAtHand: coordinator.hasReplicaOnMember(name),
+      ...(isWorker && { isWorker }),
     }
   })
   return [...new Map(gone.map(status => [Object.values(status).join(), status])).values()]
@@ -65,6 +65,10 @@ export function failedOverNodes(cluster: Cluster): ReadonlyMap<NodeId, NodeId> {
   for (const name of [...members.map(({ nodeId }) => nodeId), ...spooledNames(cluster)])
     lastRetired.delete(nodeOfWorker(name, cluster))
   return new Map([...lastRetired].filter(([, name]) => isFailedOver(name)))
+}
+
+function isReplaced(name: NodeId, cluster: Cluster): boolean {
+  return findConfigured(cluster.coordinator.members, withoutFailoverSuffix(name, cluster)) !== undefined
 }
 
 function isOnline(nodeId: NodeId, { coordinator }: Pick<Cluster, 'coordinator'>): boolean {

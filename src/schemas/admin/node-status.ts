@@ -9,7 +9,7 @@ type Exact<T> = T extends object ? { readonly [Key in keyof T]: Exact<Exclude<T[
 export type MemberStatus = Exact<ClusterStatusView['members'][number]>
 export type ReplicaStatus = NonNullable<MemberStatus['copy']>
 export type LoadStatus = NonNullable<MemberStatus['load']>
-export type OfflineNodeStatus = Readonly<NonNullable<ClusterStatusView['gone']>[number]>
+export type OfflineNodeStatus = Exact<NonNullable<ClusterStatusView['gone']>[number]>
 
 export interface ClusterEvent extends Readonly<ClusterStatusView['events'][number]> {
   readonly event:

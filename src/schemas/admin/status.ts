@@ -54,6 +54,10 @@ const replicaSchema = z.object({
 const goneSchema = z.object({
   nodeId: z.string(),
   copyAt: z.string().nullable().describe('The host of its in-sync replica; null if there is none.'),
+  isWorker: z
+    .boolean()
+    .optional()
+    .describe('True for a worker that is down while other workers of its node are members.'),
   isCopyAtHand: z
     .boolean()
     .describe(
