@@ -7,6 +7,7 @@ import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { etcdLoadOf } from '../../../coordination/mode/etcd-footprint.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeOwnership } from '../../../coordination/records/session-record.ts'
+import type { StoreSizeReader } from '../../../coordination/store/store-size.ts'
 import type { InterestExchange } from '../../../gossip/interest-exchange.ts'
 import type { ForwardQueueStatus } from '../../../routing/forward/forwarder-stats.ts'
 import type { ForwardPeers } from '../../../routing/forward/forward-peers.ts'
@@ -66,6 +67,7 @@ export interface ControlContext extends Pick<DrainPorts, 'clock' | 'logger' | 's
   readonly cluster: string
   readonly random: Random
   readonly room: Capacity
+  readonly storeSize: Pick<StoreSizeReader, 'status'>
   readonly storeRefusal: { readonly reason: string | undefined }
   readonly coordinationStore: CoordinationStore
   readonly transport: Pick<PeerTransport, 'isUp'>
@@ -229,7 +231,10 @@ export class BrokerControl implements NodeControl {
   }
 
   census(): LeaderCensus | undefined {
-    return this.#context.coordinator.duties.census
+    const { coordinator, storeSize } = this.#context
+    const { census } = coordinator.duties
+    // The leader's own reading is as old as its last compaction.
+    return census && { ...census, store: storeSize.status ?? census.store }
   }
 
   sessions(query: SessionQuery): Page<LocalSession> {
