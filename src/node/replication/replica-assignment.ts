@@ -77,23 +77,29 @@ export class ReplicaAssignment {
 
   choose({ self, candidates, turn, otherHost, isNeeded }: HostChoice): void {
     const takenMachine = otherHost && machineOf(otherHost)
-    // A node that still accepts new data would fill a depleted host's disk completely, which stops that host.
-    const wouldOverflow = ({ isDiskDepleted }: Placed): boolean =>
-      isDiskDepleted === true && self.health === undefined && !isNeeded
+    const isHost = ({ nodeId }: Placed): boolean => nodeId === this.#host?.nodeId
+    // Workers share a disk, but report its state at different times.
+    const depletedMachines = new Set(
+      candidates.filter(member => member.isDiskDepleted === true).map(machineOf),
+    )
+    const fullMachines = new Set(candidates.filter(({ health }) => health !== undefined).map(machineOf))
+    // New data or a resync would fill a depleted disk completely, which stops its node. A full node sends neither to its current host.
+    const wouldOverflow = (member: Placed): boolean =>
+      depletedMachines.has(machineOf(member)) && !isNeeded && (self.health === undefined || !isHost(member))
     const usable = this.#failed.without(
       candidates.filter(member => machineOf(member) !== takenMachine && !wouldOverflow(member)),
     )
-    this.#mustMove ||= candidates.some(
-      member => member.nodeId === this.#host?.nodeId && wouldOverflow(member),
-    )
+    this.#mustMove ||= candidates.some(member => isHost(member) && wouldOverflow(member))
     // A replica would use up the reserve of a host that is low on space, and might not be promotable there.
-    const withSpace = usable.filter(({ health }) => health === undefined)
+    const withSpace = usable.filter(member =>
+      isHost(member) ? member.health === undefined : !fullMachines.has(machineOf(member)),
+    )
     const preferred = withSpace.length > 0 ? withSpace : usable
     const next =
       otherHost === undefined
         ? chooseReplicaHost(self, preferred, turn)
         : chooseHostBeside(self, otherHost, preferred, turn)
-    const present = usable.find(({ nodeId }) => nodeId === this.#host?.nodeId)
+    const present = usable.find(isHost)
     const nowMs = this.#clock.now()
     if (present !== undefined) this.#hostSeenMs = nowMs
     if (next === undefined || next === present) this.#hostPreferredMs = nowMs
@@ -105,7 +111,7 @@ export class ReplicaAssignment {
       // A stall may be brief and affect many disks at once. If it lasts, the host fails over or `recordLag` moves the replica.
       present.isDiskStalled !== true &&
       (!preferred.includes(present) ||
-        (next.health === undefined && isBetterHost(self, next, present, otherHost)))
+        (withSpace.includes(next) && isBetterHost(self, next, present, otherHost)))
     const isDue = isUrgent || nowMs - this.#hostPreferredMs >= REBALANCE_AFTER_MS
     if (this.#host !== undefined && mayStay && !isDue) return
     this.#host = next
