@@ -67,7 +67,10 @@ export async function runNode(
   if (end === undefined || !('fault' in end))
     throw end ?? new Error(`node ${node.nodeId} stopped unexpectedly`)
   if (await prepareStop(node, config.sessions, end)) events.onDrained?.()
-  return (await stopInTime(node.nodeId, node.stop())) || (end.fault === undefined ? 0 : 1)
+  // A primary process stops its workers with a signal, so a closed IPC channel means that it has crashed.
+  const isCrash = end.fault !== undefined || (components.worker !== undefined && !end.isGraceful)
+  const stopping = node.stop(isCrash ? new Error('the node has crashed', { cause: end.fault }) : undefined)
+  return (await stopInTime(node.nodeId, stopping)) || (end.fault === undefined ? 0 : 1)
 }
 
 /** Retries the start while etcd is unreachable, until a stop is requested: after a full outage, brokers and etcd come up in any order. */

@@ -89,6 +89,8 @@ export class BrokerNode implements NodeStatusSource {
   readonly offlineNodes: OfflineNodes
   readonly features: Features
   readonly diskWatchdog: DiskWatchdog
+  /** Set before a stop that nobody requested. The node is then not retired, so that its peers report it as down. */
+  hasFailed = false
   readonly #lifecycles: readonly Feature[]
   readonly #links: InboundLinks
   readonly #ports: BrokerPorts
@@ -345,12 +347,12 @@ export class BrokerNode implements NodeStatusSource {
     this.retainedSync.stop()
     this.retainedPlacement.stop()
     // If sessions remain on disk, peers must spool messages for them; if outboxes remain, peers wait for their contents.
-    const holdsNothing = this.mqtt.sessions.isEmpty && this.forwarder.areQueuesEmpty
-    if (hadJoined && holdsNothing) this.forwarder.farewell()
+    const mayRetire = this.mqtt.sessions.isEmpty && this.forwarder.areQueuesEmpty && !this.hasFailed
+    if (hadJoined && mayRetire) this.forwarder.farewell()
     this.forwarder.stop()
     this.#journalUpgrade.stop()
     this.#replicaManager?.stop()
-    if (hadJoined) await this.coordinator.leave(holdsNothing, this.mqtt.sessions.haveMigrated)
+    if (hadJoined) await this.coordinator.leave(mayRetire, this.mqtt.sessions.haveMigrated)
   }
 
   #listen(): void {

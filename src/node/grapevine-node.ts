@@ -48,6 +48,6 @@ export interface GrapevineNode extends Omit<NodeStatusSource, 'healthReport'>, M
   reload(): Promise<number>
   /** Discards the cached results of `AccessHooks.authorize`, so that it is called again for every client. */
   reauthorize(): void
-  /** Disconnects clients, leaves the cluster, flushes and closes. Idempotent. */
-  stop(): Promise<void>
+  /** Disconnects clients, leaves the cluster, flushes and closes. Idempotent. With a `fault`, the other nodes report this one as down. */
+  stop(fault?: Error): Promise<void>
 }

@@ -75,8 +75,9 @@ export class RunningNode implements GrapevineNode {
     return this
   }
 
-  stop(): Promise<void> {
-    return this.#stop(undefined)
+  stop(fault?: Error): Promise<void> {
+    // As a signal handler, this method is passed the signal's name.
+    return this.#stop(fault instanceof Error ? fault : undefined)
   }
 
   drain(options: NodeDrainOptions): Promise<DrainStatus> {
@@ -119,6 +120,7 @@ export class RunningNode implements GrapevineNode {
   }
 
   #stop(fault: Error | undefined): Promise<void> {
+    if (this.#stopping === undefined) this.#broker.hasFailed = fault !== undefined
     this.#stopping ??= this.#closeAll(fault).then(() => this.#stopped.resolve(fault))
     return this.#stopping
   }
