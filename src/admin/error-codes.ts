@@ -46,6 +46,11 @@ export const adminErrorCodes = {
     'The node is starting or stopping, or no other member is ready to take its sessions.',
     'Retry when both are ready, or force the drain.',
   ],
+  ETCD_FILES_UNUSABLE: [
+    500,
+    'The node cannot query its managed etcd, because a certificate or key file is unusable.',
+    'Fix the file that the message names.',
+  ],
   FORBIDDEN: [
     403,
     'The route needs the operator role, or the request is cross-site.',

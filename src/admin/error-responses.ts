@@ -42,6 +42,7 @@ export function errorHandler(
     if (statusCode >= 400 && statusCode < 500) return send(statusCode, 'BAD_REQUEST', errorMessage(error))
     if (code === 'COORDINATION_UNAVAILABLE') return send(503, code, errorMessage(error))
     if (code === 'MEMBER_SILENT') return send(502, code, errorMessage(error))
+    if (code === 'ETCD_FILES_UNUSABLE') return send(500, code, errorMessage(error))
     logger.error('admin request failed', {
       event: 'admin.request-failed',
       url: request.url,

@@ -55,7 +55,7 @@ describe('etcd certificates', function () {
     }
   })
 
-  it('are reported before they expire, and checked by a reload', async () => {
+  it('are reported before they expire, renewed without a command, and checked by a reload', async () => {
     await reissue(5 - 3650)
     await startEtcd()
     const node = await createNode(cluster.config('a'), { logger: silentLogger })
@@ -69,12 +69,12 @@ describe('etcd certificates', function () {
     }
     try {
       assert.equal(await daysLeft(), 5)
-      assert.match(await status(), /caFile expires at/)
+      assert.match(await status(), /caFile expires at \S+; replace the files, which the node reloads/)
       await writeFile(cluster.path('certs/voters/a/node.pem'), 'half written')
       await assert.rejects(reload(), /ETCD_FILES_UNUSABLE/)
+      await assert.rejects(adminRequest(address, 'GET', 'etcd'), /node\.pem is not a certificate/)
       await reissue(0)
-      await reload()
-      assert.equal(await daysLeft(), 3650)
+      await eventually(async () => assert.equal(await daysLeft(), 3650))
       assert.doesNotMatch(await status(), /caFile expires at/)
 
       await createCertificates(cluster.path('other'), VOTER, Date.now())

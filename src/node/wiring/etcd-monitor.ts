@@ -128,6 +128,6 @@ export class EtcdMonitor {
     const leftMs = this.#expiryMs - this.#context.ports.clock.wallNow()
     if (leftMs > WARN_BEFORE_EXPIRY_MS) return undefined
     const when = `${leftMs > 0 ? 'expires' : 'expired'} at ${new Date(this.#expiryMs).toISOString()}`
-    return `the certificate in coordination.etcd.certFile or caFile ${when}; replace the files, and run "grapevine reload"`
+    return `the certificate in coordination.etcd.certFile or caFile ${when}; replace the files, which the node reloads within a minute`
   }
 }
