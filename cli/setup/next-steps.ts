@@ -30,8 +30,8 @@ Store it safely, and delete it from the nodes.`
 
 export function afterJoin(plan: NodePlan, options: SetupOptions): string {
   const changedVoters = `
-If this list of voters is new, run "grapevine etcd remove NODE" for each former voter. Once this node has joined, set
-${VOTERS_KEY} on the other nodes, and restart them one at a time.`
+If this list of voters is new, run "grapevine etcd remove NODE" for each id that is no longer in it.
+Once this node has joined, set ${VOTERS_KEY} on the other nodes, and restart them one at a time.`
   return `Created node ${plan.config.node.id} in ${plan.dir}.
 
 ${settingsOrigin(plan, options)}
@@ -42,13 +42,15 @@ ${startAndUse(plan)}
 The node does not need the token; delete it from this machine.${options.voters === undefined ? '' : changedVoters}`
 }
 
-function settingsOrigin({ copied }: NodePlan, { settingsFrom, flags }: SetupOptions): string {
+function settingsOrigin({ copied }: NodePlan, { settingsFrom, flags, voters }: SetupOptions): string {
   if (copied === undefined)
     return `It has the initial settings and admin token of the cluster. If those have changed on the other nodes, do not start it:
 delete its files, and repeat this command with --settings-from and a copy of a running node's ${CONFIG_FILE}.`
-  const skipped = copied.skipped.filter(key => !(key in flags))
+  const isOverridden = (key: string): boolean => key in flags || (key === VOTERS_KEY && voters !== undefined)
+  const taken = Object.keys(copied.values).filter(key => !isOverridden(key))
+  const skipped = copied.skipped.filter(key => !isOverridden(key))
   const missing = copied.paths.filter(path => !existsSync(path))
-  const lines = [`Settings taken from ${String(settingsFrom)}: ${Object.keys(copied.values).join(', ')}.`]
+  const lines = [`Settings taken from ${String(settingsFrom)}: ${taken.join(', ')}.`]
   if (skipped.length > 0) lines.push(`Not taken, because they depend on the machine: ${skipped.join(', ')}.`)
   if (missing.length > 0) lines.push(`Copy these from the other node before you start: ${missing.join(', ')}`)
   return lines.join('\n')

@@ -162,6 +162,15 @@ describe('grapevine init and join', function () {
       )
     })
 
+    it('does not report overridden keys as taken, or ask to remove a voter that has only moved', async () => {
+      await initAndEdit({})
+      const moved = voters.replace('127.0.0.2', '127.0.0.4')
+      const output = await succeeds(joinAs('b', '--settings-from', path('a/node.yaml'), '--voters', moved))
+      assert.equal((await configOf('b')).coordination.etcd.managed.voters.join(), moved)
+      assert.doesNotMatch(output, /Settings taken from .*voters/)
+      assert.match(output, /etcd remove NODE" for each id that is no longer in it/)
+    })
+
     it('does not restore an admin token that was removed', async () => {
       await initAndEdit({ 'admin.token': undefined, 'admin.operators': ['alice=the-token-of-alice'] })
       await succeeds(joinFromA())
