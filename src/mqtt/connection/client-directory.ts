@@ -158,7 +158,7 @@ export class ClientDirectory {
    */
   dismiss(count: number, cause: 'drain' | 'rebalance' = 'drain'): readonly ClientId[] {
     const dismissed = this.#dismiss(count, cause, false)
-    return dismissed.length === 0 && this.#registry.drainsInProcess
+    return dismissed.length === 0 && cause === 'drain' && this.#registry.drainsInProcess
       ? this.#dismiss(count, cause, true)
       : dismissed
   }
