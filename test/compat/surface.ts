@@ -107,7 +107,10 @@ async function describeCommands(lines: Lines): Promise<void> {
       for (const alias of [options.alias ?? []].flat()) lines.promise(`${of} --${alias}${kind}`)
     }
     const record: Record<string, (...args: never[]) => unknown> = {
-      command: (module: CommandModule) => commands.push({ parent: of, module }),
+      command: (command: CommandModule | string, describe?: string, builder?: CommandModule['builder']) => {
+        const module = typeof command === 'string' ? { command, describe, builder, handler() {} } : command
+        commands.push({ parent: of, module })
+      },
       option: flag,
       options: (all: Readonly<Record<string, Options>>) => {
         const hasEveryKey = [...keys].every(key => key in all)
