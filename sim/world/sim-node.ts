@@ -432,6 +432,8 @@ export class SimNode {
       const isKept = onStop === 'keep' && (await broker.prepareRestart({ ...DRAIN, timeoutMs: DRAIN_MS }))
       if (!isKept) await broker.control.drainWithin(DRAIN, DRAIN_MS)
       await broker.stop()
+      // A real node closes its mesh before its store. The order matters when the store takes long to close.
+      if (this.#disk.volume.isHung) await main.transport.close()
       await main.store.close()
       if (this.#process === process) this.crash('graceful shutdown')
     })

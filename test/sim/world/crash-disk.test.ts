@@ -3,6 +3,7 @@ import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { CrashDisk } from '../../../sim/world/crash-disk.ts'
 import { Volume } from '../../../sim/world/volume.ts'
+import { ClusterWorld } from '../../node/support/cluster-world.ts'
 import { Stage } from '../support/queue-stage.ts'
 
 describe('CrashDisk', () => {
@@ -79,6 +80,19 @@ describe('CrashDisk', () => {
     assert.deepEqual(writes, ['1: a'])
     await clock.advance(100)
     assert.deepEqual([store.committed, writes], [3, ['1: a', '3: b,c']])
+  })
+
+  it('does not keep the links of a stopping node open while its volume hangs', async () => {
+    const world = await ClusterWorld.start(1, { nodes: 2 })
+    await world.subscribe('subscriber', 'node-0', 't')
+    const node = world.node('node-0')
+    // The peer must not close the link on seeing the node leave.
+    world.node('node-1').setWatching(false)
+    node.disk.volume.hang()
+    node.restart()
+    await world.clock.advance(15_000)
+    assert.equal(node.isRunning, true)
+    assert.equal(world.node('node-1').broker?.unlinked.length, 1)
   })
 
   it('does not make the trace of a replicated cluster depend on earlier runs in the thread', async () => {
