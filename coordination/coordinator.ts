@@ -283,11 +283,8 @@ export class Coordinator {
   /** Publishes this node's health problems to the other members if they have changed; undefined means healthy. */
   setHealth(shortage: string | undefined, diskStall?: string): void {
     const health = diskStall ?? shortage
-    const isDiskStalled = diskStall !== undefined
-    // `ShortageHandover` also writes `health`, so that alone does not show whether a stall is recorded.
-    const { health: recorded, isDiskStalled: wasStalled = false } = this.#registration.description ?? {}
-    if (this.#isJoined && (health !== recorded || isDiskStalled !== wasStalled))
-      this.presence.describe({ health, isDiskStalled })
+    if (this.#isJoined && health !== this.#registration.description?.health)
+      this.presence.describe({ health, isDiskStalled: diskStall !== undefined })
   }
 
   /** Publishes a summary of the damage on this node's disk, if that has changed. */
