@@ -40,7 +40,15 @@ describe('the dashboard of a fleet', function () {
 
   async function connect(index: number): Promise<RawClient> {
     const client = await RawClient.open(nodes[index % 2]!.mqttPort, 4)
-    assert.equal((await client.connect({ clientId: `device-${index}`, clean: false })).returnCode, 0)
+    const connack = await client
+      .connect({ clientId: `device-${index}`, clean: false })
+      .catch((error: unknown) => assert.match(String(error), /waited \d+ ms for connack/))
+    if (connack === undefined) {
+      // An overloaded node serves the newest clients first, so the others time out and retry.
+      await client.drop()
+      return connect(index)
+    }
+    assert.equal(connack.returnCode, 0)
     return client
   }
 
