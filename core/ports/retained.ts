@@ -208,3 +208,11 @@ export interface RetainedSink extends Pick<RetainedReplica, 'apply'> {
   /** True if the entry may only seem to be the newer one, because a clock is or was ahead. */
   mayBeAhead(entry: RetainedEntry): boolean
 }
+
+/** Determines whether the coverage of a node advances. */
+export interface Reception {
+  /** True while the cluster's changes reach this node. */
+  isReceiving(): boolean
+  /** A longer time between two readings of the coverage means that the process was paused or the clock was set. */
+  readonly pauseMsMin: number
+}

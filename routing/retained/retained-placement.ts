@@ -352,7 +352,7 @@ export class RetainedPlacement implements RetainedPayloads {
   }
 }
 
-type PayloadFrame = Extract<RetainedFrame, { readonly type: 'fetch' | 'payload' | 'offer' | 'held' }>
+export type PayloadFrame = Extract<RetainedFrame, { readonly type: 'fetch' | 'payload' | 'offer' | 'held' }>
 
 export function isPayloadFrame(frame: RetainedFrame): frame is PayloadFrame {
   return frame.type === 'fetch' || frame.type === 'payload' || frame.type === 'offer' || frame.type === 'held'

@@ -2,7 +2,7 @@
  * Anti-entropy for retained messages: keeps this node's set of them equal to the other members' (PROTOCOL 10).
  *
  * Changes normally arrive as forwards or in batches. Anything missed (QoS 0 without a link, a lost batch, an offline or new node) shows
- * in a peer's digest, and the node that notices it runs a `SyncPass`. This class receives all frames of the "retained" channel.
+ * in a peer's digest, and the node that notices it runs a `SyncPass`. `PassScheduler` decides when.
  * `RetainedReplica` decides which entry wins, and `PeerCoverage` whether an entry that one side lacks was deleted there.
  * Invariant: a pass sends through a `FramePump`, so the whole data set is never buffered.
  */
@@ -16,39 +16,42 @@ import type { RetainedEntry, RetainedReplica } from '../../core/ports/retained.t
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import { STAMP_AHEAD_MS_MAX, timeOfWallMs } from '../../core/hybrid-clock.ts'
 import { limits } from '../../core/limits.ts'
-import { RateLimit } from '../../core/rate-limit.ts'
 import { isTombstone } from '../../core/retained/retained-entry.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import { FramePump } from '../wire/frame-pump.ts'
 import {
-  decodeRetainedFrame,
   encodeRetainedFrame,
-  isSharingFrame,
   markStep,
   type EncodedEntry,
   type RetainedFrame,
   type SharingFrame,
 } from '../wire/retained-frame-codec.ts'
 import { BatchReceiver } from './batch-receiver.ts'
-import type { BatchSender } from './batch-sender.ts'
 import { BatchWatermarks } from './batch-watermarks.ts'
 import { decodeEntries } from './entry-frames.ts'
-import { assumedCoverage } from './peer-coverage.ts'
-import { isPayloadFrame, type RetainedPlacement } from './retained-placement.ts'
-import { SyncPass, type PassContext } from './sync-pass.ts'
+import { PassScheduler } from './pass-scheduler.ts'
+import type { PayloadFrame, RetainedPlacement } from './retained-placement.ts'
+import type { PassContext } from './sync-pass.ts'
 import { isServing, SyncPeer, type Digest } from './sync-peer.ts'
 
 /** Messages stamped at least this long ago have reached every member: the batch interval, plus clock skew and time in transit. */
 export const SETTLED_MS = 3000
-/** A pass without progress for this long no longer keeps others from starting. */
-const PASS_STALLED_MS = 3000
 /** An anti-entropy pass without progress for this long is abandoned when a differing digest arrives, so that another can start. */
 const PASS_TIMEOUT_MS = 10_000
 /** A peer's report that this node's clock is ahead expires after this many digest intervals. */
 const COMPLAINT_DIGESTS = 3
-/** Messages in transit can hide a loss, so a node runs one pass per interval without `LossEvidence`. */
-const UNEXPLAINED_PASS_INTERVAL_S = 60
-const UNEXPLAINED_PASS_BURST = 3
+
+type SyncFrame = Exclude<RetainedFrame, PayloadFrame | SharingFrame | { type: 'batch' | 'batchAck' }>
+
+export interface SyncComponents {
+  readonly transport: PeerTransport
+  readonly replica: RetainedReplica
+  readonly placement: Pick<RetainedPlacement, 'isLarge'>
+  readonly journal: Pick<SessionJournal, 'isBacklogged' | 'onCommitted'>
+  readonly clock: Clock
+  readonly timeline: Pick<Timeline, 'now' | 'downtimeMs'>
+  readonly logger: Logger
+}
 
 export class RetainedSync {
   readonly stats = {
@@ -58,58 +61,40 @@ export class RetainedSync {
     postponed: 0,
     /** Newer entries and missing payloads stored through anti-entropy. */
     repaired: 0,
-    /** Malformed or unexpected frames. */
-    rejected: 0,
     /** Links closed because a member exceeded a rate limit or did not read what it requested. */
     flooded: 0,
   }
-  sharing: { readonly isShared: boolean; handle(from: NodeId, frame: SharingFrame): boolean } | undefined
+  readonly batchReceiver: BatchReceiver
   /** By incarnation, the wall clock time in its latest digest. A member was certainly alive then. */
   readonly lastDigestMs = new Map<number, number>()
   #isServing = false
   readonly #transport: PeerTransport
   readonly #replica: RetainedReplica
-  readonly #placement: Pick<RetainedPlacement, 'isLarge' | 'handle'>
-  readonly #batches: Pick<BatchSender, 'acknowledged'>
-  readonly #batchReceiver: BatchReceiver
   readonly #watermarks: BatchWatermarks
   readonly #context: PassContext
   readonly #clock: Clock
   readonly #timeline: Pick<Timeline, 'now' | 'downtimeMs'>
   readonly #logger: Logger
   readonly #digestIntervalMs: number
-  readonly #unexplainedPasses: RateLimit
+  readonly #scheduler: PassScheduler
   readonly #peers = new Map<NodeId, SyncPeer>()
   readonly #links = new Map<NodeId, { readonly incarnation: number }>()
   readonly #listeners: (() => void)[] = []
   /** The incarnations of all other members, including those that are not in `#peers`. */
   #incarnations = new Map<NodeId, number>()
+  /** True if another member reads a shared index. */
+  #isIndexShared = false
   #bypassCount = 0
   #timer: Timer | undefined
 
-  constructor(
-    components: {
-      transport: PeerTransport
-      replica: RetainedReplica
-      placement: Pick<RetainedPlacement, 'isLarge' | 'handle'>
-      batches: Pick<BatchSender, 'acknowledged'>
-      journal: Pick<SessionJournal, 'isBacklogged' | 'onCommitted'>
-      clock: Clock
-      timeline: Pick<Timeline, 'now' | 'downtimeMs'>
-      logger: Logger
-    },
-    options: { readonly digestIntervalMs: number },
-  ) {
+  constructor(components: SyncComponents, options: { readonly digestIntervalMs: number }) {
     const { transport, replica, clock, journal } = components
     this.#transport = transport
     this.#replica = replica
-    this.#placement = components.placement
     this.#clock = clock
     this.#timeline = components.timeline
     this.#logger = components.logger
     this.#digestIntervalMs = options.digestIntervalMs
-    this.#unexplainedPasses = new RateLimit(clock, 1 / UNEXPLAINED_PASS_INTERVAL_S, UNEXPLAINED_PASS_BURST)
-    this.#batches = components.batches
     this.#watermarks = new BatchWatermarks(
       replica.coverage,
       clock,
@@ -121,11 +106,11 @@ export class RetainedSync {
       bulk: { after: '', count: 0 },
       whenWritable: task => (journal.isBacklogged ? waiting.push(task) : task()),
     }
-    this.#batchReceiver = new BatchReceiver(this.#context, transport, this.#watermarks)
+    this.#scheduler = new PassScheduler(this.#context, this.#peers, this)
+    this.batchReceiver = new BatchReceiver(this.#context, transport, this.#watermarks)
     journal.onCommitted(() => {
       if (waiting.length > 0) for (const task of waiting.splice(0)) task()
     })
-    transport.onFrame('retained', (from, frame) => this.#onFrame(from, frame))
     transport.onDrain((nodeId, channel) => {
       if (channel === 'retained') this.#peers.get(nodeId)?.pump.pump()
     })
@@ -141,9 +126,9 @@ export class RetainedSync {
       this.#watermarks.update()
       this.#keepRecentChanges()
       this.#replica.coverage.current()
-      this.#beginPasses()
+      this.#scheduler.beginDue()
       if (this.#replica.isShort) return
-      for (const [nodeId, { isLinkUp }] of this.#peers) if (isLinkUp) this.#sendDigest(nodeId)
+      for (const peer of this.#peers.values()) if (peer.isLinkUp) this.#sendDigest(peer)
     })
   }
 
@@ -161,6 +146,7 @@ export class RetainedSync {
   /** Replaces the peers (excluding this node). It compares with `members`, and accepts other frames from `all`. */
   setMembers(members: readonly Member[], all = members): void {
     this.#incarnations = new Map(all.map(({ nodeId, incarnation }) => [nodeId, incarnation]))
+    this.#isIndexShared = all.some(({ retainedRole }) => retainedRole !== undefined)
     const wanted = new Map(members.map(member => [member.nodeId, member]))
     for (const [nodeId, peer] of this.#peers) {
       const member = wanted.get(nodeId)
@@ -176,13 +162,13 @@ export class RetainedSync {
       const { nodeId, incarnation } = member
       if (this.#peers.has(nodeId)) continue
       const pump = new FramePump(this.#transport, nodeId, 'retained')
-      const peer = new SyncPeer(this.#context, member, pump)
+      const peer = new SyncPeer(this.#context, member, pump, this.#transport.capabilities)
       peer.isLinkUp = this.#links.get(nodeId)?.incarnation === incarnation
       this.#peers.set(nodeId, peer)
-      if (peer.isLinkUp) this.#sendDigest(nodeId)
+      if (peer.isLinkUp) this.#sendDigest(peer)
     }
     this.#keepRecentChanges()
-    this.#beginPasses()
+    this.#scheduler.beginDue()
     this.#changed()
   }
 
@@ -227,7 +213,7 @@ export class RetainedSync {
     const peer = this.#peers.get(nodeId)
     if (peer?.member.incarnation !== incarnation) return
     peer.isLinkUp = true
-    this.#sendDigest(nodeId)
+    this.#sendDigest(peer)
   }
 
   #onPeerDown({ nodeId, incarnation }: PeerAddress): void {
@@ -237,7 +223,7 @@ export class RetainedSync {
     const peer = this.#peers.get(nodeId)
     if (peer?.member.incarnation !== incarnation) return
     peer.reset()
-    this.#beginPasses()
+    this.#scheduler.beginDue()
     this.#changed()
   }
 
@@ -253,41 +239,40 @@ export class RetainedSync {
     const nowMs = this.#clock.wallNow()
     const untilMs = this.#peers.size === 0 ? 0 : nowMs + 2 * this.#digestIntervalMs + SETTLED_MS
     // A reader brings the checksums of a source that stopped responding several seconds ago.
-    const keptMs = (this.sharing?.isShared === true ? 4 : 2) * SETTLED_MS
+    const keptMs = (this.#isIndexShared ? 4 : 2) * SETTLED_MS
     this.#replica.checksums.keepChanges(Math.floor((nowMs - keptMs) / 1000), Math.ceil(untilMs / 1000))
   }
 
-  /** Yields the frames to send before any frame from which the peer concludes that this node has or lacks an entry. */
-  *#coverageFrames(nodeId: NodeId): Iterable<Uint8Array> {
-    if (this.#transport.capabilities.supports(nodeId, 'retainedCoverage'))
-      yield encodeRetainedFrame({ type: 'coverage', coverage: this.#replica.coverage.current() })
-  }
-
-  #sendDigest(nodeId: NodeId): void {
+  #sendDigest(peer: SyncPeer): void {
     const { checksum, checksums, entryCount: count } = this.#replica
     const wallMs = this.#clock.wallNow()
     const second = Math.floor((wallMs - SETTLED_MS) / 1000)
-    const settled = this.#transport.capabilities.supports(nodeId, 'retainedBatches')
+    const settled = peer.supports('retainedBatches')
       ? { second, checksum: checksums.before(second) }
       : undefined
     const digest = encodeRetainedFrame({ type: 'digest', checksum, count, wallMs, settled })
-    for (const frame of [...this.#coverageFrames(nodeId), digest])
-      if (!this.#transport.send(nodeId, 'retained', frame)) return
+    for (const frame of [...peer.coverageFrames(), digest])
+      if (!this.#transport.send(peer.member.nodeId, 'retained', frame)) return
   }
 
-  #onFrame(from: PeerAddress, bytes: Uint8Array): void {
-    const peer = this.#peers.get(from.nodeId)
-    if (this.#incarnations.get(from.nodeId) !== from.incarnation) return
-    const frame = decodeRetainedFrame(bytes)
-    if (frame !== undefined) peer?.received(frame)
-    if ((frame?.type === 'buckets' || frame?.type === 'compare') && peer?.passes.take(1) === false) {
-      this.#flooded(from.nodeId, 'peer exceeded the rate limit for retained message comparisons')
-    } else if (frame === undefined || !this.#handle(from.nodeId, peer, frame, bytes.length)) {
-      this.stats.rejected++
-      this.#transport.disconnect(from.nodeId, 'malformed retained frame')
-    } else if (peer !== undefined && peer.pump.heldBytes > limits.retainedRequestedBytesMax) {
-      this.#flooded(from.nodeId, 'peer did not read the retained messages that it requested')
+  isMember({ nodeId, incarnation }: PeerAddress): boolean {
+    return this.#incarnations.get(nodeId) === incarnation
+  }
+
+  /** Returns false if the frame is invalid. */
+  handle(from: NodeId, frame: SyncFrame, byteCount: number): boolean {
+    const peer = this.#peers.get(from)
+    // The sender has not learned yet that one of the two keeps no index.
+    if (peer === undefined) return true
+    peer.received(frame)
+    if ((frame.type === 'buckets' || frame.type === 'compare') && !peer.passes.take(1)) {
+      this.#flooded(from, 'peer exceeded the rate limit for retained message comparisons')
+      return true
     }
+    if (!this.#apply(from, peer, frame, byteCount)) return false
+    if (peer.pump.heldBytes > limits.retainedRequestedBytesMax)
+      this.#flooded(from, 'peer did not read the retained messages that it requested')
+    return true
   }
 
   #flooded(nodeId: NodeId, reason: string): void {
@@ -295,14 +280,7 @@ export class RetainedSync {
     this.#transport.disconnect(nodeId, reason)
   }
 
-  /** Returns false if the frame is invalid. */
-  #handle(nodeId: NodeId, peer: SyncPeer | undefined, frame: RetainedFrame, byteCount: number): boolean {
-    if (frame.type === 'batch') return this.#batchReceiver.receive(nodeId, frame)
-    if (frame.type === 'batchAck') return this.#batches.acknowledged(nodeId, frame.time)
-    if (isPayloadFrame(frame)) return this.#placement.handle(nodeId, frame)
-    if (isSharingFrame(frame)) return this.sharing?.handle(nodeId, frame) === true
-    // The sender has not learned yet that one of the two keeps no index.
-    if (peer === undefined) return true
+  #apply(nodeId: NodeId, peer: SyncPeer, frame: SyncFrame, byteCount: number): boolean {
     switch (frame.type) {
       case 'digest':
         this.#onDigest(nodeId, peer, frame)
@@ -336,8 +314,8 @@ export class RetainedSync {
         peer.complaintAtMs = this.#clock.now()
         return true
       default: {
-        if (frame.type === 'buckets') this.#assumeCoverage(nodeId, peer)
-        const response = peer.responseTo(frame, this.#coverageFrames(nodeId))
+        if (frame.type === 'buckets') peer.assumeCoverage()
+        const response = peer.responseTo(frame)
         if (response !== undefined) peer.pump.add(response, byteCount)
         return response !== undefined
       }
@@ -356,12 +334,12 @@ export class RetainedSync {
       this.#replica.clockConfirmed()
       this.#replica.hybridClock.follow(timeOfWallMs(wallMs))
     }
-    this.#assumeCoverage(nodeId, peer)
+    peer.assumeCoverage()
     peer.entryCount = count
     peer.differing = undefined
     const isEqual = checksum === this.#replica.checksum
-    const second = this.#settledSecond(peer, digest)
-    if (isEqual || this.#agreesBefore(second, digest)) {
+    const second = this.#scheduler.settledSecond(peer, digest)
+    if (isEqual || this.#scheduler.agreesBefore(second, digest)) {
       peer.coverage.foundEqual(isEqual ? Infinity : second * 1000 - 1)
       peer.agreedUntilMs = isEqual ? Math.min(wallMs, this.#clock.wallNow()) : second * 1000
       this.#setCompared(peer, isEqual ? wallMs : second * 1000)
@@ -371,68 +349,8 @@ export class RetainedSync {
       // A joining peer fetches what it lacks from one member. Passes by the others would send it the same entries.
       const isCatchingUp = this.#isServing && peer.member.state === 'joining' && peer.isLarge
       if (!isCatchingUp && !peer.hasRunningPass(PASS_TIMEOUT_MS)) peer.differing = digest
-      this.#beginPasses()
+      this.#scheduler.beginDue()
     }
-  }
-
-  /** Returns the second as of which to compare with the peer, or 0 if this node may also have missed the latest changes. */
-  #settledSecond(peer: SyncPeer, { settled }: Digest): number {
-    const isCurrent = peer.isCompared || (peer.isLarge && this.isSynchronized)
-    return isCurrent && settled !== undefined && this.#replica.checksums.hasChangesOf(settled.second)
-      ? settled.second
-      : 0
-  }
-
-  #agreesBefore(second: number, { settled }: Digest): boolean {
-    return second > 0 && settled?.checksum === this.#replica.checksums.before(second)
-  }
-
-  /** Begins passes with the peers whose digests differed, oldest digest first, unless they have to wait. */
-  #beginPasses(): void {
-    const peers = [...this.#peers.values()]
-    const due = peers.flatMap(peer =>
-      peer.differing === undefined ? [] : [{ peer, digest: peer.differing }],
-    )
-    for (const { peer, digest } of due.sort((a, b) => a.digest.wallMs - b.digest.wallMs)) {
-      if (peer.isLarge && this.#mustWait(peer, peers)) continue
-      peer.differing = undefined
-      const second = this.#settledSecond(peer, digest)
-      // A pass with another peer may have removed the difference.
-      if (this.#agreesBefore(second, digest)) continue
-      if (peer.needsPass || this.#unexplainedPasses.take(1)) this.#beginPass(peer, second)
-      else this.stats.postponed++
-    }
-  }
-
-  #mustWait(peer: SyncPeer, peers: readonly SyncPeer[]): boolean {
-    if (peer.member.state === 'joining' && !peer.coverage.knowsBetter && peers.some(isServing)) return true
-    // Under constant updates, a pass with a member of an older release may never end.
-    const canNarrow = ({ member }: SyncPeer): boolean =>
-      this.#transport.capabilities.supports(member.nodeId, 'retainedBatches')
-    return peers.some(
-      other => other.hasRunningPass(PASS_STALLED_MS) && (canNarrow(other) || !canNarrow(peer)),
-    )
-  }
-
-  /** Substitutes for the COVERAGE frame of a peer that sends none. */
-  #assumeCoverage(nodeId: NodeId, { coverage, member: { startedAtMs } }: SyncPeer): void {
-    if (this.#transport.capabilities.supports(nodeId, 'retainedCoverage')) return
-    const nowMs = this.#clock.wallNow()
-    const forgottenMs = nowMs - this.#replica.tombstoneTtlMs
-    coverage.announced(
-      assumedCoverage(this.#replica.coverage.current(), { startedAtMs, nowMs, forgottenMs }),
-      nowMs,
-    )
-  }
-
-  #beginPass(peer: SyncPeer, second: number): void {
-    if (!peer.asked.take(1)) return // a later digest retries
-    const { nodeId } = peer.member
-    peer.pass?.cancel()
-    peer.pass = new SyncPass(this.#context, peer, ++this.stats.passes, second)
-    peer.coverage.beginPass(second === 0 ? Infinity : peer.pass.untilMs - 1)
-    peer.pump.add(this.#coverageFrames(nodeId))
-    peer.pass.begin(this.#transport.capabilities.supports(nodeId, 'retainedBatches'))
   }
 
   /** Applies the entries of an ENTRY, LARGE or PAGE frame and returns them; undefined if one is invalid. */
@@ -453,12 +371,12 @@ export class RetainedSync {
   #onMark(nodeId: NodeId, peer: SyncPeer, step: number): void {
     const { pass, pump } = peer
     if (step === markStep.areYouDone) {
-      pump.add(this.#coverageFrames(nodeId))
+      pump.add(peer.coverageFrames())
       pump.add([encodeRetainedFrame({ type: 'mark', step: markStep.done })])
     } else if (step === markStep.listedAll) {
       pass?.end()
     } else if (step === markStep.listedSome) {
-      this.#beginPass(peer, 0)
+      this.#scheduler.begin(peer, 0)
     } else if (step === markStep.done && pass?.isEnding === true) {
       peer.pass = undefined
       this.#logger.debug('retained messages compared', { event: 'retained.compared', peer: nodeId })
@@ -469,7 +387,7 @@ export class RetainedSync {
       // The other peers' digests differed because this node was behind. Their next ones show whether a difference remains.
       if (!wasSynchronized && this.isSynchronized)
         for (const other of this.#peers.values()) other.differing = undefined
-      this.#beginPasses()
+      this.#scheduler.beginDue()
     }
   }
 

@@ -1,3 +1,4 @@
+import type { Capability, PeerCapabilities } from '../../core/capabilities.ts'
 import { limits } from '../../core/limits.ts'
 import type { Member } from '../../core/ports/membership.ts'
 import { RateLimit } from '../../core/rate-limit.ts'
@@ -5,7 +6,7 @@ import type { FramePump } from '../wire/frame-pump.ts'
 import { encodeRetainedFrame, markStep, type RetainedFrame } from '../wire/retained-frame-codec.ts'
 import { entryFrames } from './entry-frames.ts'
 import { LossEvidence } from './loss-evidence.ts'
-import { PeerCoverage } from './peer-coverage.ts'
+import { assumedCoverage, PeerCoverage } from './peer-coverage.ts'
 import { isInDoubt, type PassContext, type PassPeer, type SyncPass } from './sync-pass.ts'
 import { SyncResponder } from './sync-responder.ts'
 
@@ -42,13 +43,20 @@ export class SyncPeer implements PassPeer {
   clockAheadMs = 0
   complaintAtMs = 0
   readonly #context: PassContext
+  readonly #capabilities: Pick<PeerCapabilities, 'supports'>
   readonly #responder: SyncResponder
   /** True while this node is sending the peer its versions in the buckets that differ. */
   #isAnswering = false
 
-  constructor(context: PassContext, member: Member, pump: FramePump) {
+  constructor(
+    context: PassContext,
+    member: Member,
+    pump: FramePump,
+    capabilities: Pick<PeerCapabilities, 'supports'>,
+  ) {
     const { retainedPassesPerSecondMax: perSecond, retainedPassesBurstMax: burst } = limits
     this.#context = context
+    this.#capabilities = capabilities
     this.member = member
     this.pump = pump
     this.coverage = new PeerCoverage(context.replica.coverage)
@@ -65,6 +73,27 @@ export class SyncPeer implements PassPeer {
   /** False if messages in transit can explain why the peer's digest differs. */
   get needsPass(): boolean {
     return !this.isCompared || this.coverage.knowsBetter || this.loss.exists
+  }
+
+  supports(capability: Capability): boolean {
+    return this.#capabilities.supports(this.member.nodeId, capability)
+  }
+
+  /** Yields the frames to send before any frame from which the peer concludes that this node has or lacks an entry. */
+  *coverageFrames(): Iterable<Uint8Array> {
+    if (this.supports('retainedCoverage'))
+      yield encodeRetainedFrame({ type: 'coverage', coverage: this.#context.replica.coverage.current() })
+  }
+
+  /** Substitutes for the COVERAGE frame if the peer sends none. */
+  assumeCoverage(): void {
+    if (this.supports('retainedCoverage')) return
+    const { replica, clock } = this.#context
+    const { startedAtMs } = this.member
+    const nowMs = clock.wallNow()
+    const forgottenMs = nowMs - replica.tombstoneTtlMs
+    const assumed = assumedCoverage(replica.coverage.current(), { startedAtMs, nowMs, forgottenMs })
+    this.coverage.announced(assumed, nowMs)
   }
 
   /** Records the progress of the running pass, if the frame is a response to it. */
@@ -87,11 +116,8 @@ export class SyncPeer implements PassPeer {
     this.pump.clear()
   }
 
-  /** Returns undefined if the request is invalid. `coverageFrames` must be lazy, because it is read when the response ends. */
-  responseTo(
-    frame: Request,
-    coverageFrames: Iterable<Uint8Array>,
-  ): Iterable<Uint8Array | undefined> | undefined {
+  /** Returns undefined if the request is invalid. */
+  responseTo(frame: Request): Iterable<Uint8Array | undefined> | undefined {
     const { replica } = this.#context
     switch (frame.type) {
       case 'buckets':
@@ -99,7 +125,7 @@ export class SyncPeer implements PassPeer {
         // Answer one request at a time. A later pass covers a request that is ignored here.
         if (this.#isAnswering) return []
         this.#isAnswering = true
-        return this.#answerBuckets(frame.checksums, coverageFrames)
+        return this.#answerBuckets(frame.checksums)
       case 'compare':
         return this.#responder.checksums(frame.pass, frame.second)
       case 'list':
@@ -115,13 +141,10 @@ export class SyncPeer implements PassPeer {
     }
   }
 
-  *#answerBuckets(
-    theirs: Uint32Array,
-    coverageFrames: Iterable<Uint8Array>,
-  ): Iterable<Uint8Array | undefined> {
+  *#answerBuckets(theirs: Uint32Array): Iterable<Uint8Array | undefined> {
     const isComplete = yield* this.#responder.differingBuckets(theirs)
     this.#isAnswering = false
-    if (isComplete) yield* coverageFrames
+    if (isComplete) yield* this.coverageFrames()
     yield encodeRetainedFrame({ type: 'mark', step: isComplete ? markStep.listedAll : markStep.listedSome })
   }
 }

@@ -14,10 +14,7 @@ import type { PeerForwarder } from '../../routing/forward/peer-forwarder.ts'
 import type { PublishTracer } from '../../routing/trace/publish-tracer.ts'
 import type { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
 import type { SharedGroups } from '../../routing/index/shared-groups.ts'
-import type { BatchSender } from '../../routing/retained/batch-sender.ts'
-import type { RetainedPlacement } from '../../routing/retained/retained-placement.ts'
-import type { RetainedSync } from '../../routing/retained/retained-sync.ts'
-import type { SharedIndex } from '../../routing/retained/sharing/shared-index.ts'
+import type { RetainedReplication } from '../../routing/retained/retained-replication.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { ByteStream } from '../../core/ports/byte-stream.ts'
@@ -76,10 +73,7 @@ export class BrokerNode implements NodeStatusSource {
   readonly router: MeshRouter
   readonly forwarder: PeerForwarder
   readonly mqtt: MqttBroker
-  readonly retainedPlacement: RetainedPlacement
-  readonly retainedBatches: BatchSender
-  readonly retainedSync: RetainedSync
-  readonly sharedIndex: SharedIndex
+  readonly retainedReplication: RetainedReplication
   readonly control: BrokerControl
   readonly routing: RoutingInspector
   readonly messages: OperatorMessages
@@ -130,10 +124,7 @@ export class BrokerNode implements NodeStatusSource {
 
     const mqtt = assembleMqtt(ports, options, cluster, routing)
     this.mqtt = mqtt.mqtt
-    this.retainedPlacement = mqtt.retainedPlacement
-    this.retainedBatches = mqtt.retainedBatches
-    this.retainedSync = mqtt.retainedSync
-    this.sharedIndex = mqtt.sharedIndex
+    this.retainedReplication = mqtt.retainedReplication
     this.#links = mqtt.links
     this.history = mqtt.history
     this.#routeRecovery = new RouteRecovery({ ...ports, interest: this.interest, mqtt: this.mqtt })
@@ -182,13 +173,13 @@ export class BrokerNode implements NodeStatusSource {
       this.#options,
       whenPromoted,
     )
-    this.sharedIndex.restore()
+    this.retainedReplication.restore()
     const { standIn } = this.#options
     if (standIn !== undefined) this.coordinator.leadership.resign()
     await this.#loadFeatures('join')
     const incarnation = await this.coordinator.join({
       ...describeMember(this.#ports, this.#options, addresses),
-      retainedRole: this.sharedIndex.role,
+      retainedRole: this.retainedReplication.role,
     })
     await this.#replicaManager?.begin(incarnation)
     if (standIn === undefined) this.diskWatchdog.start(error => this.#fail(error))
@@ -208,13 +199,7 @@ export class BrokerNode implements NodeStatusSource {
     await this.interest.load(this.#peers().length)
     transport.start(this.#options.nodeId, incarnation)
     this.router.start(incarnation)
-    this.mqtt.retained.start(incarnation, {
-      isReceiving: () => this.sharedIndex.hasCompleteIndex && this.#receivesChanges(),
-      pauseMsMin: 3 * this.#options.retained.digestIntervalMs,
-    })
-    this.retainedSync.start()
-    this.retainedPlacement.start()
-    this.sharedIndex.start()
+    this.retainedReplication.start(incarnation, () => this.#receivesChanges())
     this.interest.start(this.#options.nodeId, incarnation)
     this.coordinator.mode.serve(this.interest.feeds, () => this.control.etcdModeLoad())
     this.#membersChanged(this.coordinator.members)
@@ -279,7 +264,6 @@ export class BrokerNode implements NodeStatusSource {
   }
 
   readiness(): readonly ReadinessCheck[] {
-    const { progress, clockComplaints } = this.retainedSync
     return [
       ...brokerReadiness({
         isOwner: this.coordinator.mayAcknowledge(),
@@ -287,7 +271,7 @@ export class BrokerNode implements NodeStatusSource {
         phase: this.#phase,
         unlinked: this.unlinked,
         interest: this.interest,
-        retained: { isSynchronized: this.sharedIndex.isSynchronized, progress, clockComplaints },
+        retained: this.retainedReplication,
         othersCount: this.#peers().length,
         storeRefusal: this.#ports.storeRefusal.reason,
         storeError: this.#storeError ?? this.diskWatchdog.stall,
@@ -342,10 +326,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#nodeEvents.leaving()
     this.#routeRecovery.stop()
     this.interest.stop()
-    this.retainedBatches.stop()
-    this.sharedIndex.stop()
-    this.retainedSync.stop()
-    this.retainedPlacement.stop()
+    this.retainedReplication.stop()
     // If sessions remain on disk, peers must spool messages for them; if outboxes remain, peers wait for their contents.
     const mayRetire = this.mqtt.sessions.isEmpty && this.forwarder.areQueuesEmpty && !this.hasFailed
     if (hadJoined && mayRetire) this.forwarder.farewell()
@@ -390,8 +371,7 @@ export class BrokerNode implements NodeStatusSource {
     })
     this.forwarder.onWritable(() => this.mqtt.wake())
     this.interest.onSynchronizedChanged(() => this.#serveWhenSynchronized())
-    this.retainedSync.onSynchronizedChanged(() => this.#serveWhenSynchronized())
-    this.sharedIndex.onChanged(() => this.#serveWhenSynchronized())
+    this.retainedReplication.onSynchronizedChanged(() => this.#serveWhenSynchronized())
     transport.addPeerListener({
       onPeerUp: peer => {
         this.#events.add('link-up', peer.nodeId, `incarnation ${peer.incarnation}`)
@@ -427,11 +407,9 @@ export class BrokerNode implements NodeStatusSource {
       peers,
       members.map(({ incarnation }) => incarnation),
     )
-    this.retainedBatches.setMembers(this.coordinator.members)
-    this.retainedPlacement.setMembers(this.coordinator.members)
     this.#updateJournalLayout()
     this.#replicaManager?.setMembers(this.coordinator.members)
-    this.sharedIndex.setMembers(this.coordinator.members)
+    this.retainedReplication.setMembers(this.coordinator.members)
     this.offlineNodes.update()
     this.interest.setMembers(peers, this.coordinator.mayAcknowledge())
     this.#ports.transport.setMembers(peers)
@@ -448,7 +426,7 @@ export class BrokerNode implements NodeStatusSource {
     this.coordinator.setLoad({ connections, sessions, subscriptions: this.localIndex.subscriptionCount })
     this.coordinator.setHealth(this.#ports.room.shortage, this.diskWatchdog.stall)
     if (this.#options.standIn === undefined) this.coordinator.setDamage(this.#ports.integrity.report.summary)
-    this.coordinator.setProgress(this.#phase === 'joining' ? this.retainedSync.progress : undefined)
+    this.coordinator.setProgress(this.#phase === 'joining' ? this.retainedReplication.progress : undefined)
   }
 
   /** True while this node serves and is linked with at least half of the members, itself included. */
@@ -464,11 +442,11 @@ export class BrokerNode implements NodeStatusSource {
   #serveWhenSynchronized(): void {
     if (this.#phase !== 'joining' || !this.coordinator.mayAcknowledge()) return
     if (this.interest.missing.length > 0 || this.interest.unheard.length > 0) return
-    if (!this.sharedIndex.isSynchronized) return
+    if (!this.retainedReplication.isSynchronized) return
     if (this.#lifecycles.some(feature => feature.mayServe?.() === false)) return
     if (this.mqtt.sessions.departures.isVerifying) return
     this.#phase = 'serving'
-    this.retainedSync.serve()
+    this.retainedReplication.serve()
     void this.#ports.restartNotice?.withdraw()
     if (this.#options.standIn === undefined) this.control.handover.start(() => this.#reportLoad())
     if (this.#options.standIn === undefined) this.coordinator.presence.describe({ state: 'ready' })

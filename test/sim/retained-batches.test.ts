@@ -37,7 +37,7 @@ describe('batches of retained messages', function () {
     assert.deepEqual([await stage.valueOn(1, 't'), await stage.valueOn(2, 't')], ['20', 'old'])
     await stage.pass(2000)
     assert.equal(await stage.valueOn(2, 't'), '20')
-    const { stats } = stage.broker(0).retainedBatches
+    const { stats } = stage.broker(0).retainedReplication.batches
     assert(stats.messages <= 3)
     await stage.pass(4000)
     const { batches } = stats
@@ -61,14 +61,14 @@ describe('batches of retained messages', function () {
     for (let count = 0; count < 3; count++) await stage.publish(0, 'large', large)
     await stage.pass(10)
     await stage.publish(0, 'large', `${large}!`, { expiresAtMs: stage.world.clock.wallNow() + 1e13 })
-    const holders = stage.broker(0).retainedPlacement.holdersOf('large')
+    const holders = stage.broker(0).retainedReplication.placement.holdersOf('large')
     for (const { nodeId, broker } of stage.world.nodes.slice(1)) {
       const entry = broker?.mqtt.retained.entryOf('large')
       assert.equal(entry !== undefined && payloadBytesOf(entry) === 5001, holders.includes(nodeId))
     }
     await stage.pass(2000)
     for (const node of [1, 2, 3, 4]) {
-      assert.equal(stage.broker(node).retainedPlacement.cache.byteCount, 0)
+      assert.equal(stage.broker(node).retainedReplication.placement.cache.byteCount, 0)
       assert.equal(await stage.valueOn(node, 'large'), `${large}!`)
     }
   })
@@ -196,7 +196,7 @@ describe('batches of retained messages', function () {
 
   it('are sent before a drained node stops', async () => {
     await startWithPending()
-    const { stats } = stage.broker(2).retainedSync
+    const { stats } = stage.broker(2).retainedReplication.sync
     stage.world.node('node-0').restart()
     await stage.pass(1000)
     assert.deepEqual([await stage.valueOn(2, 't'), stats.repaired], ['new', 0])
@@ -223,12 +223,15 @@ describe('batches of retained messages', function () {
     await stage.boot()
     await stage.beginBatching()
     await stage.publish(0, 't', 'new')
-    assert.deepEqual([await stage.valueOn(2, 't'), stage.broker(0).retainedBatches.stats.batches], ['new', 0])
+    assert.deepEqual(
+      [await stage.valueOn(2, 't'), stage.broker(0).retainedReplication.batches.stats.batches],
+      ['new', 0],
+    )
   })
 
   it('continue while every member is lagging, also after a pause in publishing', async () => {
     await startWithPending({ nodes: 4 })
-    const { forwarder, retainedBatches } = stage.broker(0)
+    const { forwarder, retainedReplication } = stage.broker(0)
     const peers = ['node-1', 'node-2', 'node-3']
     for (const peer of peers) stage.world.conditions.slow(peer, 'node-0', 2500)
     // Every member gets these at once, and is late in accepting them.
@@ -237,10 +240,10 @@ describe('batches of retained messages', function () {
     )
     await stage.pass(8000)
     assert(!peers.some(peer => forwarder.peers.isResponsive(peer)))
-    const before = retainedBatches.stats.messages
+    const before = retainedReplication.batches.stats.messages
     await stage.publish(0, 't', 'newer')
     await stage.pass(3000)
-    assert.equal(retainedBatches.stats.messages - before, 2)
+    assert.equal(retainedReplication.batches.stats.messages - before, 2)
     for (const node of [1, 2, 3]) assert.equal(await stage.valueOn(node, 't'), 'newer')
   })
 
@@ -248,13 +251,13 @@ describe('batches of retained messages', function () {
     await startWithPending()
     stage.world.node('node-2').stop()
     assert((await stage.publish(0, 't', 'newer')) < 100)
-    const { mqtt, retainedBatches } = stage.broker(0)
-    const before = retainedBatches.stats.batches
+    const { mqtt, retainedReplication } = stage.broker(0)
+    const before = retainedReplication.batches.stats.batches
     for (let count = 0; count < 4200; count++) {
       mqtt.publications.publish(brokerMessage('fill', 'x'.repeat(1000), 0, true))
       if (count % 500 === 0) await stage.pass(1)
     }
-    assert.equal(retainedBatches.stats.batches - before, limits.retainedBatchesMax)
+    assert.equal(retainedReplication.batches.stats.batches - before, limits.retainedBatchesMax)
     stage.world.node('node-2').continue(false)
     await stage.pass(1500)
     assert.equal(stage.broker(2).mqtt.retained.checksum, mqtt.retained.checksum)

@@ -26,8 +26,8 @@ describe('anti-entropy of retained messages under constant updates', function ()
     })
     await stage.pass(13_000)
     for (const node of [0, 1, 2, 3]) {
-      assert(stage.broker(node).retainedBatches.stats.messages > 100)
-      assert.equal(stage.broker(node).retainedSync.stats.passes, 0)
+      assert(stage.broker(node).retainedReplication.batches.stats.messages > 100)
+      assert.equal(stage.broker(node).retainedReplication.sync.stats.passes, 0)
     }
   })
 

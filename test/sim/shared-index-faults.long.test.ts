@@ -26,7 +26,11 @@ describe('a shared retained index', function () {
         await stage.publish(C1, 'meanwhile', 'x')
         if (fault === 'crashes') await stage.restart(C0)
         else stage.node(C0).continue(false)
-        await stage.until(() => stage.broker(C0).sharedIndex.source.readerCount === 1, 30_000, 100)
+        await stage.until(
+          () => stage.broker(C0).retainedReplication.sharedIndex.source.readerCount === 1,
+          30_000,
+          100,
+        )
         await stage.pass(3000)
         assert.deepEqual(await stage.read(C1, 'meanwhile'), ['stored x'])
         assert.equal(stage.received(early, 't').length, 2)
@@ -158,7 +162,7 @@ describe('a shared retained index', function () {
       for (const worker of [A0, A1]) stage.node(worker).loseMachine()
       await stage.untilRole('reader')
       await stage.pass(10_000)
-      assert.equal(stage.broker(A1).retainedSync.stats.repaired, 0)
+      assert.equal(stage.broker(A1).retainedReplication.sync.stats.repaired, 0)
       for (const worker of [A1, C1]) assert.deepEqual(await stage.read(worker, 't'), ['stored new'])
     })
   })
@@ -169,7 +173,7 @@ describe('a shared retained index', function () {
       const topics = Array.from({ length: 12 }, (_, number) => `large/${number}`)
       for (const topic of topics) await stage.publish(A1, topic, LARGE)
       await stage.pass(20_000)
-      assert.equal(stage.broker(A1).sharedIndex.role, undefined)
+      assert.equal(stage.broker(A1).retainedReplication.sharedIndex.role, undefined)
       await stage.restart(C0, C1)
       const assertReadable = async (): Promise<void> => {
         const client = await stage.subscribe(C1, 'large/#')
@@ -196,7 +200,7 @@ describe('a shared retained index', function () {
         [PROTOCOL_LEVEL, 'reader'],
       ] as const) {
         stage.broker(B0).coordinator.presence.describe({ protocolLevel })
-        while (stage.broker(C1).sharedIndex.role !== role) {
+        while (stage.broker(C1).retainedReplication.sharedIndex.role !== role) {
           assert(++count < 100)
           await stage.publish(A1, `t/${count}`, 'new')
           assert.deepEqual(await stage.read(C1, `t/${count}`), ['stored new'])
@@ -256,7 +260,9 @@ describe('a shared retained index', function () {
       await regions.link({ partitions: 6 })
       assert(
         eu.brokers.every(
-          one => one.sharedIndex.hasCompleteIndex || one.features.connectors.here().length === 0,
+          one =>
+            one.retainedReplication.sharedIndex.hasCompleteIndex ||
+            one.features.connectors.here().length === 0,
         ),
       )
       await regions.pass(5)

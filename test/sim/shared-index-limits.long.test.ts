@@ -92,7 +92,7 @@ describe('a worker without a complete retained index', function () {
     const client = await stage.connect(C1, 'c')
     for (let number = 0; number < retainedMessagesMax; number++)
       stage.broker(C0).mqtt.publications.publish(brokerMessage(`t/${number}`, 'old', 0, true))
-    await stage.until(() => stage.broker(C1).sharedIndex.role === 'loading', 5000)
+    await stage.until(() => stage.broker(C1).retainedReplication.sharedIndex.role === 'loading', 5000)
     const publisher = stage.broker(C1).mqtt.publications.open(sources.embedded)
     for (const topic of ['embedded', 't/0']) void publisher.publish(brokerMessage(topic, 'new', 1, true))
     client.publish('copy/copied', 1)

@@ -32,14 +32,15 @@ import { SHARING_TICK_MS, type SharingContext } from './sharing-context.ts'
 import { SharingPolicy, type PolicyOptions } from './sharing-policy.ts'
 import { QUERY_CURSOR, TopicQueries } from './topic-queries.ts'
 
-interface SharingComponents extends Omit<SharingContext, 'links' | 'barrier' | 'role'>, BarrierComponents {
+export interface SharingComponents
+  extends Omit<SharingContext, 'links' | 'barrier' | 'role'>, BarrierComponents {
   readonly batches: Pick<BatchSender, 'distribute' | 'flushMatching'>
   readonly sync: Pick<RetainedSync, 'setMembers' | 'agreedUntilMs' | 'isSynchronized' | 'clockComplaints'>
   /** Publishes the role in the member record. */
   readonly announce: (role: RetainedRole | undefined) => void
 }
 
-interface SharingOptions extends PolicyOptions {
+export interface SharingOptions extends PolicyOptions {
   readonly nodeId: NodeId
   /** `retiring` is a former worker that only migrates its sessions. It keeps the role that it had. */
   readonly worker: 'first' | 'additional' | 'retiring' | 'promoted'
@@ -97,11 +98,6 @@ export class SharedIndex implements RetainedSharing {
 
   get role(): RetainedRole | undefined {
     return this.#role
-  }
-
-  /** True if another member may choose this one as its source. */
-  get isShared(): boolean {
-    return this.#roles.isShared
   }
 
   get hasCompleteIndex(): boolean {

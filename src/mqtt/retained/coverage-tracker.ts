@@ -6,7 +6,7 @@
  * extends the period to the newest change. That would be wrong while batches are outstanding, so the saved period is then marked as final.
  */
 import type { Clock } from '../../../core/ports/clock.ts'
-import type { OwnCoverage, RetainedJournal } from '../../../core/ports/retained.ts'
+import type { OwnCoverage, RetainedJournal, Reception } from '../../../core/ports/retained.ts'
 import {
   coverageUntil,
   covers,
@@ -19,13 +19,6 @@ import type { MqttServices } from '../mqtt-services.ts'
 
 const SAVE_INTERVAL_MS = 5000
 const FINAL_SAVE_INTERVAL_MS = 1000
-
-export interface Reception {
-  /** True while the cluster's changes reach this node. */
-  isReceiving(): boolean
-  /** A longer time between two calls of `current` means that the process was paused or the clock was set. */
-  readonly pauseMsMin: number
-}
 
 export class CoverageTracker implements OwnCoverage {
   rejections = 0

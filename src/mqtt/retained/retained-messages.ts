@@ -11,6 +11,7 @@ import { HybridClock, wallMsOf } from '../../../core/hybrid-clock.ts'
 import type { ClientId, Incarnation } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type {
+  Reception,
   EntrySelection,
   RetainedCursor,
   RetainedEntry,
@@ -39,7 +40,7 @@ import {
   withPayload,
 } from '../../../core/retained/retained-entry.ts'
 import { BackgroundScans } from './background-scans.ts'
-import { CoverageTracker, estimatedCoverage, type Reception } from './coverage-tracker.ts'
+import { CoverageTracker, estimatedCoverage } from './coverage-tracker.ts'
 import { RetainedLimits } from './retained-limits.ts'
 import { RetainedTombstones } from './retained-tombstones.ts'
 import { RetainedChecksums } from './retained-checksums.ts'

@@ -37,7 +37,10 @@ export function assembleCluster(ports: BrokerPorts, options: BrokerOptions) {
   )
   coordinator.mode.onRecord((record, before) => eventLog.modeChanged(record, before))
   const nodeEvents = new NodeEventReporter({
-    ...{ nodeId, configuredId, clock, events: ports.events },
+    nodeId,
+    configuredId,
+    clock,
+    events: ports.events,
     renewIntervalMs: coordinator.renewIntervalMs,
     isLinked: peer => transport.isUp(peer),
     isActive: () => coordinator.mayAcknowledge(),

@@ -23,7 +23,8 @@ export function assembleFeatures(
 ) {
   const { clock, random, logger, compileRules, users } = ports
   const { nodeId, cluster } = options
-  const { context, coordinator, timeline, forwarder, mqtt, links, bans, queues, sharedIndex } = parts
+  const { context, coordinator, timeline, forwarder, mqtt, links, bans, queues } = parts
+  const { sharedIndex } = parts.retainedReplication
 
   const configured = (options.declared ?? []).map(({ name }) => name)
   const configuredQueues = new ConfiguredQueues(configured, { clock, logger, queues })
@@ -35,7 +36,11 @@ export function assembleFeatures(
     sharedIndex,
     timeline,
     context: {
-      ...{ nodeId, cluster, clock, random, logger },
+      nodeId,
+      cluster,
+      clock,
+      random,
+      logger,
       isOwner: () => coordinator.mayAcknowledge(),
       openPublisher: (source = 'bridge') => mqtt.publications.open(sources[source]),
       broker: { options: options.mqtt, timeline, retained: mqtt.retained },

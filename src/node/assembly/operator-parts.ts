@@ -25,7 +25,13 @@ export function assembleOperator(
   return {
     control: new BrokerControl(
       {
-        ...{ ...ports, nodeId, cluster, coordinator, forwarder, interest, isServing },
+        ...ports,
+        nodeId,
+        cluster,
+        coordinator,
+        forwarder,
+        interest,
+        isServing,
         clients: new ClientDirectory(sessions, timeline, options.mqtt),
         avoidedTargets: () => (needsDirectory ? coordinator.lacking('directory') : []),
         drainTarget: (...offer) => parts.queues.drainTarget(...offer),
@@ -33,7 +39,14 @@ export function assembleOperator(
       new OperatorClients({ ...ports, nodeId, cluster, sessions, events: parts.clientEvents }),
     ),
     inspector: new RoutingInspector({
-      ...{ nodeId, localIndex, remoteIndex, sharedGroups, interest, retained, timeline, transport },
+      nodeId,
+      localIndex,
+      remoteIndex,
+      sharedGroups,
+      interest,
+      retained,
+      timeline,
+      transport,
       topicLevelsMax: options.mqtt.topicLevelsMax,
       acceptTimeoutMs: options.forwarding.acceptTimeoutMs,
       peers: forwarder.peers,
@@ -42,7 +55,11 @@ export function assembleOperator(
     }),
     topics: new TopicSampler({ clock, point: parts.localRouter.point, retained }),
     messages: new OperatorMessages({
-      ...{ clock, random, timeline, retained, publications },
+      clock,
+      random,
+      timeline,
+      retained,
+      publications,
       isServing: () => isServing() && parts.configuredQueues.isReady && coordinator.mayAcknowledge(),
     }),
   }

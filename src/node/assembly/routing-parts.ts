@@ -32,7 +32,11 @@ export function assembleRouting(
   const keptInterest = new KeptInterest(remoteIndex)
   const interest = new InterestExchange(
     {
-      ...{ gossip, transport, store, clock, logger },
+      gossip,
+      transport,
+      store,
+      clock,
+      logger,
       records: coordinator.routes,
       registration: () => coordinator.presence.registration,
       local: localIndex,
@@ -44,7 +48,13 @@ export function assembleRouting(
   const localRouter = new LocalRouter(localIndex, journal, ports.seenJournal, tickets)
   const forwarder = new PeerForwarder(
     {
-      ...{ transport, journal, outboxJournal, clock, timeline, logger, room },
+      transport,
+      journal,
+      outboxJournal,
+      clock,
+      timeline,
+      logger,
+      room,
       local: localRouter,
       relay: interest.relay,
       packets: new PlainPacketDecoder(),
@@ -54,11 +64,18 @@ export function assembleRouting(
   )
   const { peers } = forwarder
   const offlineNodes = new OfflineNodes({
-    ...{ coordinator, peers, remoteIndex, keptInterest, clock, logger },
+    coordinator,
+    peers,
+    remoteIndex,
+    keptInterest,
+    clock,
+    logger,
     goneInterest: interest.gone,
   })
   const sharedGroups = new SharedGroups(nodeId, {
-    ...{ tickets, random, clock },
+    tickets,
+    random,
+    clock,
     isLive: peer => peers.isMember(peer),
     isResponsive: peer => peers.isResponsive(peer),
   })
@@ -67,14 +84,25 @@ export function assembleRouting(
   const router = tap === undefined ? new MeshRouter(...routed) : new TappedRouter(tap, ...routed)
   forwarder.onUndelivered((...undelivered) => router.redispatch(...undelivered))
   const tracer = new PublishTracer({
-    ...{ nodeId, clock, random, transport },
+    nodeId,
+    clock,
+    random,
+    transport,
     point: localRouter.point,
     members: () => forwarder.members,
     exporter: ports.spanExporter,
   })
   forwarder.onTrace((from, frame) => tracer.onFrame(from, frame))
   return {
-    ...{ secret, localIndex, remoteIndex, interest, localRouter },
-    ...{ forwarder, offlineNodes, sharedGroups, router, tracer },
+    secret,
+    localIndex,
+    remoteIndex,
+    interest,
+    localRouter,
+    forwarder,
+    offlineNodes,
+    sharedGroups,
+    router,
+    tracer,
   }
 }

@@ -3,7 +3,7 @@ import type { Coordinator } from '../../../coordination/coordinator.ts'
 import type { PublishWill } from '../../../coordination/wills/due-will.ts'
 import { supports } from '../../../core/capabilities.ts'
 import type { NodeId } from '../../../core/ids.ts'
-import type { RetainedSync } from '../../../routing/retained/retained-sync.ts'
+import type { RetainedReplication } from '../../../routing/retained/retained-replication.ts'
 import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
 import type { WillStorage } from '../../mqtt/mqtt-services.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
@@ -36,11 +36,14 @@ export function willStorageOf(
 
 /** A failed node was last known to be alive at its last digest. Without one, this node assumes the earliest time that the lease allows. */
 export function willPublisherOf(
-  { mqtt, retainedSync }: { readonly mqtt: MqttBroker; readonly retainedSync: RetainedSync },
+  {
+    mqtt,
+    retainedReplication,
+  }: { readonly mqtt: MqttBroker; readonly retainedReplication: RetainedReplication },
   { coordination }: BrokerOptions,
 ): PublishWill {
   return (will, { claimedAtMs, deadAtMs }) => {
-    const heardAtMs = retainedSync.lastDigestMs.get(will.publication.id?.incarnation ?? 0)
+    const heardAtMs = retainedReplication.sync.lastDigestMs.get(will.publication.id?.incarnation ?? 0)
     const aliveAtMs = Math.max(claimedAtMs, heardAtMs ?? deadAtMs - coordination.leaseTtlMs - RECORDING_MS)
     return mqtt.sessions.wills.publisher.publishStored(will, aliveAtMs, deadAtMs)
   }

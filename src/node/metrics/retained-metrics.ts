@@ -7,14 +7,8 @@ const { counter, gauge } = metricBuilders('retained_')
 /** Metrics of retained messages, payload fetches and anti-entropy. */
 export function retainedMetrics({
   mqtt: { retained, stats: clients },
-  retainedPlacement: placement,
-  retainedBatches: { stats: batched },
-  retainedSync: { stats: compared },
-  sharedIndex,
-}: Pick<
-  MqttParts,
-  'mqtt' | 'retainedPlacement' | 'retainedBatches' | 'retainedSync' | 'sharedIndex'
->): Metric[] {
+  retainedReplication: { placement, batches, sync, sharedIndex, channel },
+}: Pick<MqttParts, 'mqtt' | 'retainedReplication'>): Metric[] {
   const { stats } = placement.fetches
   const fetches = (outcome: 'found' | 'missing'): Metric => ({
     name: 'retained_fetches_total',
@@ -48,10 +42,18 @@ export function retainedMetrics({
     counter(
       'flooded',
       'Links closed because a member requested too many retained messages or did not read them.',
-      () => compared.flooded,
+      () => sync.stats.flooded,
     ),
-    counter('batches', 'Batches sent to members that only store retained messages.', () => batched.batches),
-    counter('batched', 'Retained messages sent in batches, counted once per member.', () => batched.messages),
+    counter(
+      'batches',
+      'Batches sent to members that only store retained messages.',
+      () => batches.stats.batches,
+    ),
+    counter(
+      'batched',
+      'Retained messages sent in batches, counted once per member.',
+      () => batches.stats.messages,
+    ),
     fetches('found'),
     fetches('missing'),
     counter(
@@ -67,18 +69,18 @@ export function retainedMetrics({
     counter(
       'comparisons',
       'Times this node compared its retained messages with another’s because checksums differed.',
-      () => compared.passes,
+      () => sync.stats.passes,
     ),
     counter(
       'comparisons_postponed',
       'Differing checksums that started no comparison, because messages in transit could explain them.',
-      () => compared.postponed,
+      () => sync.stats.postponed,
     ),
     counter(
       'repaired',
       'Retained messages updated on this node by a comparison with another node.',
-      () => compared.repaired,
+      () => sync.stats.repaired,
     ),
-    counter('rejected', 'Malformed frames about retained messages.', () => compared.rejected),
+    counter('rejected', 'Malformed frames about retained messages.', () => channel.stats.rejected),
   ]
 }

@@ -66,7 +66,7 @@ function dropMetrics({
   mqtt,
   forwarder,
   sharedGroups,
-  retainedPlacement,
+  retainedReplication,
 }: RoutingParts & MqttParts): Metric[] {
   const { stats } = mqtt
   const dropped = (cause: string, read: () => number): Metric =>
@@ -92,6 +92,6 @@ function dropMetrics({
     dropped('outbox_expired', () => forwarder.stats.outboxExpired),
     dropped('node_forgotten', () => forwarder.stats.abandoned),
     dropped('group_empty', () => sharedGroups.stats.nobody),
-    dropped('payload_missing', () => retainedPlacement.fetches.stats.undelivered),
+    dropped('payload_missing', () => retainedReplication.placement.fetches.stats.undelivered),
   ]
 }

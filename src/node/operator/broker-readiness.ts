@@ -1,5 +1,5 @@
 import type { InterestExchange } from '../../../gossip/interest-exchange.ts'
-import type { RetainedSync } from '../../../routing/retained/retained-sync.ts'
+import type { RetainedReplication } from '../../../routing/retained/retained-replication.ts'
 import { findConfigured, type Member, type MemberReplica } from '../../../core/ports/membership.ts'
 import type { ReadinessCheck } from '../../../core/ports/operator/node-status.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
@@ -14,7 +14,7 @@ interface BrokerView {
   readonly phase: Phase
   readonly unlinked: readonly Member[]
   readonly interest: Pick<InterestExchange, 'missing' | 'unheard'>
-  readonly retained: Pick<RetainedSync, 'isSynchronized' | 'progress' | 'clockComplaints'>
+  readonly retained: Pick<RetainedReplication, 'isSynchronized' | 'progress' | 'clockComplaints'>
   readonly othersCount: number
   /** Why the coordination store rejects this node's requests; undefined if it does not. */
   readonly storeRefusal: string | undefined
@@ -93,7 +93,7 @@ function replicaDetail({ at, behindSinceMs, isAwaited, replicas }: MemberReplica
 }
 
 /** Fails only if more than half of the other members report this node's clock as ahead (PROTOCOL 10). */
-function clockCheck(complaints: RetainedSync['clockComplaints'], othersCount: number): ReadinessCheck {
+function clockCheck(complaints: RetainedReplication['clockComplaints'], othersCount: number): ReadinessCheck {
   const words = complaints.map(({ nodeId, aheadMs }) => `${aheadMs} ms ahead of ${nodeId}`).join(', ')
   const ok = complaints.length * 2 <= othersCount
   const detail = ok

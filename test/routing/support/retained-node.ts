@@ -1,4 +1,5 @@
 import { BatchSender } from '../../../routing/retained/batch-sender.ts'
+import { RetainedChannel } from '../../../routing/retained/retained-channel.ts'
 import { RetainedPlacement } from '../../../routing/retained/retained-placement.ts'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
 import { RetainedSync } from '../../../routing/retained/retained-sync.ts'
@@ -32,6 +33,7 @@ export class RetainedNode {
   readonly messages: RetainedMessages
   readonly placement: RetainedPlacement
   readonly sync: RetainedSync
+  readonly channel: RetainedChannel
   readonly room = { ...unlimitedCapacity }
   readonly stats = { retainedRefused: 0, retainedFromFuture: 0 }
   readonly warnings: { readonly message: string; readonly fields: LogFields | undefined }[] = []
@@ -95,7 +97,9 @@ export class RetainedNode {
       { ...parts, interestedIn: () => [], isResponsive: peer => transport.isUp(peer) },
       nodeId,
     )
-    this.sync = new RetainedSync({ ...parts, batches, journal, logger }, { digestIntervalMs: DIGEST_MS })
+    this.sync = new RetainedSync({ ...parts, journal, logger }, { digestIntervalMs: DIGEST_MS })
+    const sharedIndex = { handle: () => false }
+    this.channel = new RetainedChannel(transport, { ...parts, batches, sync: this.sync, sharedIndex })
     transport.start(nodeId, incarnation)
     this.sync.start()
     this.placement.start()

@@ -380,8 +380,8 @@ export const plantedBugs = {
     mqtt.retained.limits.blocksUpdate = () => false
   }),
   'retained messages of other nodes are ignored': inBrokers(keepRetainedToItself),
-  'retained payloads on other nodes are not fetched': inBrokers(({ retainedPlacement }) => {
-    retainedPlacement.fetch = (_entry, done) => done(undefined)
+  'retained payloads on other nodes are not fetched': inBrokers(({ retainedReplication }) => {
+    retainedReplication.placement.fetch = (_entry, done) => done(undefined)
   }),
   'wills are never published': () => (WillPublisher.prototype.publish = () => Promise.resolve()),
   'a DISCONNECT is treated as a lost connection': ignoreDisconnects,

@@ -26,7 +26,7 @@ export class SharingStage extends RetainedStage {
 
   async untilRole(role: string | undefined): Promise<void> {
     const hasRole = (worker: number): boolean =>
-      this.node(worker).isReady && this.broker(worker).sharedIndex.role === role
+      this.node(worker).isReady && this.broker(worker).retainedReplication.sharedIndex.role === role
     await this.until(() => [A1, B1, C1].every(hasRole), 60_000, 100)
     await this.pass(100)
   }

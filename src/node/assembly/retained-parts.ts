@@ -1,0 +1,80 @@
+/** Connects the MQTT core's retained messages to the cluster. */
+import { readsRetained } from '../../../core/ports/bridges.ts'
+import { RetainedPlacement } from '../../../routing/retained/retained-placement.ts'
+import { RetainedReplication } from '../../../routing/retained/retained-replication.ts'
+import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
+import { deliverLate } from '../../mqtt/retained/late-delivery.ts'
+import type { BrokerQueues } from '../../queues/broker-queues.ts'
+import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
+import type { ClusterParts } from './cluster-parts.ts'
+import type { RoutingParts } from './routing-parts.ts'
+
+interface Parts extends ClusterParts, RoutingParts {
+  readonly mqtt: MqttBroker
+  readonly queues: BrokerQueues
+  readonly placement: RetainedPlacement
+}
+
+export function assemblePlacement(
+  ports: BrokerPorts,
+  { nodeId, cluster, retained }: BrokerOptions,
+): RetainedPlacement {
+  const { inlineBytesMax, digestIntervalMs: intervalMs } = retained
+  return new RetainedPlacement(ports, { nodeId, cluster, inlineBytesMax, intervalMs })
+}
+
+export function assembleRetained(
+  ports: BrokerPorts,
+  options: BrokerOptions,
+  parts: Parts,
+): RetainedReplication {
+  const { clock, logger, journal, transport } = ports
+  const { coordinator, timeline, secret, localIndex, router, forwarder, interest, mqtt, placement } = parts
+  const late = { index: localIndex, clock, retained: mqtt.retained }
+  return new RetainedReplication(
+    {
+      clock,
+      logger,
+      journal,
+      transport,
+      timeline,
+      secret,
+      router,
+      forwarder,
+      interest,
+      placement,
+      replica: mqtt.retained,
+      hasSubscriber: topic => localIndex.match(topic, false).length > 0,
+      deliverLate: (entry, source) => deliverLate(late, entry, source),
+      featureNeedingIndex: () => featureNeedingIndex(ports, options, parts.queues),
+      announce: retainedRole => coordinator.presence.describe({ retainedRole }),
+    },
+    {
+      nodeId: options.nodeId,
+      digestIntervalMs: options.retained.digestIntervalMs,
+      backupCount: ports.replication?.replicaCount,
+      worker: workerKindOf(options),
+      messagesMin: options.retained.sharedIndexMessagesMin,
+      limit: { count: options.mqtt.retainedMessagesMax, byteCount: options.mqtt.retainedBytesMax },
+    },
+  )
+}
+
+function workerKindOf({ nodeId, configuredId = nodeId, workers, standIn }: BrokerOptions) {
+  if (standIn !== undefined) return 'promoted'
+  if (workers?.length === 1) return 'retiring'
+  return workers === undefined || workers[0] === configuredId ? 'first' : 'additional'
+}
+
+/** Tenant quotas, bridges and links look up retained messages synchronously, on any worker. */
+function featureNeedingIndex(
+  { users }: BrokerPorts,
+  { coordination }: BrokerOptions,
+  queues: BrokerQueues,
+): string | undefined {
+  if (coordination.store === 'embedded') return 'the node is not part of a cluster'
+  if (users !== undefined && users.tenants.active.size + users.tenants.deleting.size > 0)
+    return 'the cluster has tenants'
+  const hasBridge = [...queues.records.all()].some(({ connector }) => readsRetained(connector))
+  return hasBridge ? 'the cluster has a bridge or a cluster link' : undefined
+}
