@@ -1,5 +1,8 @@
 import { EventEmitter, on } from 'node:events'
-import type { PromoteMessage, ToPromotionProcess } from '../../src/node/wiring/promotion-processes.ts'
+import type {
+  PromoteMessage,
+  ToPromotionProcess,
+} from '../../src/node/wiring/promotion/promotion-processes.ts'
 import { LogLevel } from '../../src/observability/log-level.ts'
 import { createLogger, logLevelOf } from '../../src/observability/logger.ts'
 import { untilStopped } from '../process-handlers.ts'
@@ -24,7 +27,7 @@ export async function main(): Promise<void> {
     else if (message.type === 'log-level') hostLevel.set(message.level)
     else stopped.resolve()
   })
-  const { servePromotion } = await import('../../src/node/wiring/serve-promotion.ts')
+  const { servePromotion } = await import('../../src/node/wiring/promotion/serve-promotion.ts')
   const { tuneProcess } = await import('../../src/node/wiring/tune-process.ts')
   tuneProcess()
   const order = await Promise.race([ordered.promise, nextSuspicion()])

@@ -95,9 +95,19 @@ export async function openBroker(
   const listeners: Listener[] = []
   const broker: BrokerNode = new BrokerNode(
     {
-      ...{ ...shared, ...journals, restartNotice, leaseStandby, events, access, users, admission },
-      ...{ replication: replication?.storeReplication, promotedReplicas: replication?.promotedReplicas },
-      ...{ transport: mesh.transport, gossip: mesh.gossip, requests: mesh.questions },
+      ...shared,
+      ...journals,
+      restartNotice,
+      leaseStandby,
+      events,
+      access,
+      users,
+      admission,
+      replication: replication?.storeReplication,
+      promotedReplicas: replication?.promotedReplicas,
+      transport: mesh.transport,
+      gossip: mesh.gossip,
+      requests: mesh.questions,
       ...(spanExporter && { spanExporter }),
       connectors: {
         types: connectorTypes,

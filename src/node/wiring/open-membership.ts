@@ -90,7 +90,9 @@ export async function openMembership(
   const { nodeId, configuredId } = isStandalone
     ? { nodeId: id }
     : await joiningName(context, config, {
-        ...{ ownDirId, lastName, title },
+        ownDirId,
+        lastName,
+        title,
         isWorker: components.worker !== undefined,
       })
   const mayLoseWrites = replicated !== undefined && config.storage.sync !== 'always'

@@ -14,10 +14,10 @@ import { hostedReplicaMetrics } from '../metrics/replica-metrics.ts'
 import { ReplicaCleanup } from '../replication/replica-cleanup.ts'
 import { watchSilentOwners } from '../replication/silent-owners.ts'
 import { GuardedReplicaStores } from '../../storage/replication/guarded-replica-stores.ts'
-import { LocalPromotedReplicas } from './local-promoted-replicas.ts'
-import { PromotedBroker, type PromotionPorts } from './promoted-broker.ts'
-import { PromotionProcesses } from './promotion-processes.ts'
-import { deleteClones, openReplicaArchive, openReplicaStores } from './replica-preload.ts'
+import { LocalPromotedReplicas } from './promotion/local-promoted-replicas.ts'
+import { PromotedBroker, type PromotionPorts } from './promotion/promoted-broker.ts'
+import { PromotionProcesses } from './promotion/promotion-processes.ts'
+import { deleteClones, openReplicaArchive, openReplicaStores } from './promotion/replica-preload.ts'
 import { replicationOptions } from './replication-options.ts'
 import type { ReclaimOptions } from '../../storage/compaction/space-reclaimer.ts'
 import type { OwnerIntegrity } from '../../storage/integrity/owner-integrity.ts'
@@ -82,7 +82,8 @@ export async function openReplication(
   const host = { config, options }
   const children = promotionCommand && new PromotionProcesses(promotionCommand, host, ports)
   const promotedReplicas = new LocalPromotedReplicas({
-    ...{ ...ports, places },
+    ...ports,
+    places,
     addresses: () => transport.self.addresses,
     promote: replica => children?.promote(replica) ?? new PromotedBroker(host, replica, ports),
     onSuperseded: reopen,
@@ -105,7 +106,12 @@ export async function openReplication(
       const { nodeId, cluster } = options
       const keys = new CoordinationKeys(cluster)
       unneeded = new ReplicaCleanup({
-        ...{ ...ports, nodeId, keys, coordinator, promotedReplicas, places },
+        ...ports,
+        nodeId,
+        keys,
+        coordinator,
+        promotedReplicas,
+        places,
         replication: {
           held: () => replication.held(),
           release: replica =>

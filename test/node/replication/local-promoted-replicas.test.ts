@@ -3,7 +3,7 @@ import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { ReplicaDisks } from '../../../sim/world/replica-disks.ts'
 import { GrapevineError } from '../../../core/errors.ts'
-import { LocalPromotedReplicas } from '../../../src/node/wiring/local-promoted-replicas.ts'
+import { LocalPromotedReplicas } from '../../../src/node/wiring/promotion/local-promoted-replicas.ts'
 import { GuardedReplicaStores } from '../../../src/storage/replication/guarded-replica-stores.ts'
 import { silentLogger as logger } from '../../support/silent-logger.ts'
 

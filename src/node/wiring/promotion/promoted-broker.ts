@@ -1,26 +1,30 @@
 /** Assembles the broker that runs on a promoted replica. It has its own store and mesh links, but no client or admin listeners. */
-import type { NodeConfig } from '../../config/schema.ts'
-import type { Incarnation } from '../../../core/ids.ts'
-import { limits } from '../../../core/limits.ts'
-import type { AccessRules } from '../../../core/ports/access-policy.ts'
-import type { Capacity } from '../../../core/ports/capacity.ts'
-import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
-import { compileRules } from '../../rules/pipeline/rule-set.ts'
-import { LocalStoreReplication } from '../../storage/replication/local-store-replication.ts'
-import { PacedStore } from '../../storage/paced-store.ts'
-import { ReplicatedStore } from '../../storage/replication/replicated-store.ts'
-import { storeJournals } from '../../storage/store-journals.ts'
-import { BrokerNode } from '../broker-node.ts'
-import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
-import { continuedTimeline, drainPromotedReplica, noReplicaStores } from '../replication/promoted-replica.ts'
-import { QUERIES_PER_CHECK, type ResourceMonitor } from '../resource-monitor.ts'
-import { Closers } from './closers.ts'
-import type { NodeHooks } from './node-hooks.ts'
-import { openMesh } from './open-mesh.ts'
+import type { NodeConfig } from '../../../config/schema.ts'
+import type { Incarnation } from '../../../../core/ids.ts'
+import { limits } from '../../../../core/limits.ts'
+import type { AccessRules } from '../../../../core/ports/access-policy.ts'
+import type { Capacity } from '../../../../core/ports/capacity.ts'
+import type { HostedReplica } from '../../../../core/ports/replication/store-replication.ts'
+import { compileRules } from '../../../rules/pipeline/rule-set.ts'
+import { LocalStoreReplication } from '../../../storage/replication/local-store-replication.ts'
+import { PacedStore } from '../../../storage/paced-store.ts'
+import { ReplicatedStore } from '../../../storage/replication/replicated-store.ts'
+import { storeJournals } from '../../../storage/store-journals.ts'
+import { BrokerNode } from '../../broker-node.ts'
+import type { BrokerOptions, BrokerPorts } from '../../broker-ports.ts'
+import {
+  continuedTimeline,
+  drainPromotedReplica,
+  noReplicaStores,
+} from '../../replication/promoted-replica.ts'
+import { QUERIES_PER_CHECK, type ResourceMonitor } from '../../resource-monitor.ts'
+import { Closers } from '../closers.ts'
+import type { NodeHooks } from '../node-hooks.ts'
+import { openMesh } from '../open-mesh.ts'
 import { openReplicaStores, type PromotionStore, type ReplicaPreload } from './replica-preload.ts'
-import { replicationOptions } from './replication-options.ts'
-import type { DamageReport } from '../../../core/damage-report.ts'
-import { OwnerIntegrity } from '../../storage/integrity/owner-integrity.ts'
+import { replicationOptions } from '../replication-options.ts'
+import type { DamageReport } from '../../../../core/damage-report.ts'
+import { OwnerIntegrity } from '../../../storage/integrity/owner-integrity.ts'
 
 export type PromotionPorts = Pick<
   BrokerPorts,
@@ -150,7 +154,13 @@ async function openBroker(
   const rules = ports.accessRules()
   const broker = new BrokerNode(
     {
-      ...{ ...ports, ...journals, integrity, transport, gossip, replication, requests: mesh.questions },
+      ...ports,
+      ...journals,
+      integrity,
+      transport,
+      gossip,
+      replication,
+      requests: mesh.questions,
       timelineMemory: continuedTimeline(journals.timelineMemory, replica, clock),
       room: withHeadroom(ports.room),
       compileRules,
