@@ -36,7 +36,7 @@ interface OwnershipContext extends CoordinatorPorts {
   readonly peerLeases: PeerLeases
   readonly presence: Presence
   readonly membership: Membership
-  readonly fateOf: ContestContext['fateOf']
+  readonly failureStatusOf: ContestContext['failureStatusOf']
   readonly willPublisher: WillPublisherSource
 }
 

@@ -31,7 +31,7 @@ export interface CoordinatorOptions extends NodeLeaseOptions {
   /** Minimum silence before a replica hosted here is promoted, unless its node requests failover. Defaults to the lease TTL. */
   readonly failoverAfterMs?: number | undefined
   /** True if this node is replicated and is not a promoted replica. Its lease TTL is then capped at `failoverAfterMs`. */
-  readonly isCopied?: boolean | undefined
+  readonly isReplicated?: boolean | undefined
   readonly cluster: string
   readonly nodeId: NodeId
   /** Id of the data directory this process has locked. An earlier incarnation on it with the same `lockId` is deregistered without waiting. */

@@ -98,7 +98,7 @@ export class Coordinator {
     const { transport, clock, logger, storeSize, epochMemory: memory = NO_EPOCH_MEMORY } = ports
     const { cluster, nodeId, dataDirId, lockId, isRenamed = false } = options
     const { leaseTtlMs, failoverAfterMs = leaseTtlMs, initialMode = 'gossip' } = options
-    const lease = options.isCopied === true ? shortened(options, failoverAfterMs) : options
+    const lease = options.isReplicated === true ? shortened(options, failoverAfterMs) : options
     this.renewIntervalMs = lease.renewIntervalMs
     this.#ports = ports
     this.#options = options
@@ -117,8 +117,13 @@ export class Coordinator {
       dataDirId,
       isRenamed,
     }))
-    const { title } = replication
-    const registration = (this.#registration = new Registration({ ...context, title, dataDirId, lockId }))
+    const { diskAuthority } = replication
+    const registration = (this.#registration = new Registration({
+      ...context,
+      diskAuthority,
+      dataDirId,
+      lockId,
+    }))
     const terms = { peerLeaseMs: leaseTtlMs, askedMs: lease.leaseTtlMs, marginMs: lease.leaseMarginMs }
     const isOver = (id: NodeId, incarnation: Incarnation): boolean => this.knownNodes.isOver(id, incarnation)
     const peerLeases = (this.peerLeases = new PeerLeases({ ...context, epoch, registration, isOver }, terms))
@@ -154,9 +159,9 @@ export class Coordinator {
     })
 
     const willPublisher = (): PublishWill | undefined => this.#publishWill
-    const fateOf = (id: NodeId) => this.#failureStatusOf(id)
+    const failureStatusOf = (id: NodeId) => this.#failureStatusOf(id)
     this.ownership = new ClusterOwnership(
-      { ...context, epoch, registration, peerLeases, presence, membership, fateOf, willPublisher },
+      { ...context, epoch, registration, peerLeases, presence, membership, failureStatusOf, willPublisher },
       options,
     )
 
@@ -175,7 +180,8 @@ export class Coordinator {
         liveIncarnation: id => members().find(member => member.nodeId === id)?.incarnation,
         mayTakeFrom,
         isAwaited: id =>
-          !members().some(({ nodeId: member }) => member === id) && this.#failureStatusOf(id) === 'goes-on',
+          !members().some(({ nodeId: member }) => member === id) &&
+          this.#failureStatusOf(id) === 'failing-over',
       },
       failoverGraceMs: leaseTtlMs,
       pausedWithin: presence.pausedWithin,
@@ -406,10 +412,10 @@ export class Coordinator {
     await this.#ports.store.transact({ compare: isOurs, success: [operation], failure: [] })
   }
 
-  /** Status of a node that is down. `over`: it is retired. `goes-on`: its failover to a replica is pending or in progress. */
-  #failureStatusOf(nodeId: NodeId): 'over' | 'goes-on' | undefined {
-    if (this.knownNodes.retired.has(nodeId)) return 'over'
-    return this.hasReplicaOnMember(nodeId) ? 'goes-on' : undefined
+  /** Status of a node that is down. `failing-over`: its failover to a replica is pending or in progress. */
+  #failureStatusOf(nodeId: NodeId): 'retired' | 'failing-over' | undefined {
+    if (this.knownNodes.retired.has(nodeId)) return 'retired'
+    return this.hasReplicaOnMember(nodeId) ? 'failing-over' : undefined
   }
 
   #onMembersChanged(): void {

@@ -49,7 +49,7 @@ export async function standaloneClaims(components: StandaloneClaimsComponents): 
     pausedWithin: () => 0,
     isSettling: () => false,
     isAwaitingOwners: () => false,
-    fateOf: () => undefined,
+    failureStatusOf: () => undefined,
     willPublisher: () => undefined,
     isLinked: () => true,
     mayTakeFrom: () => true,

@@ -41,10 +41,10 @@ export interface ContestContext extends Pick<CoordinationContext, 'clock' | 'ran
   /** True while waiting for nodes that may own sessions whose records were lost when the store was replaced. */
   isAwaitingOwners(): boolean
   /**
-   * Status of an unregistered node. `over`: it is retired, so claims do not wait for its state. `goes-on`: its failover to a replica
+   * Status of an unregistered node. `retired`: claims do not wait for its state. `failing-over`: its failover to a replica
    * is pending or in progress. Otherwise undefined.
    */
-  fateOf(nodeId: NodeId): 'over' | 'goes-on' | undefined
+  failureStatusOf(nodeId: NodeId): 'retired' | 'failing-over' | undefined
   /** True if the node is a member without a link to this one, and is either still joining or a promoted replica. */
   isArriving(nodeId: NodeId): boolean
   /** Waits while the node is a member without a link; returns undefined if it is not one. For `withinMs` see `OwnerWaits.of`. */
@@ -199,10 +199,11 @@ export class ClaimContest {
     const holder = this.#holderOf(owner)
     if (owner.expiry === 0) return holder?.incarnation === owner.incarnation
     if (holder !== undefined || !this.#observation.isOwnerKnown) return true
-    const fate = this.#context.fateOf(owner.node)
-    if (fate === 'over') return false
+    const status = this.#context.failureStatusOf(owner.node)
+    if (status === 'retired') return false
     return (
-      this.#context.policy.judge(owner, this.#observation.deathRecord, fate === 'goes-on') !== 'nothing-held'
+      this.#context.policy.judge(owner, this.#observation.deathRecord, status === 'failing-over') !==
+      'nothing-held'
     )
   }
 
@@ -297,12 +298,14 @@ export class ClaimContest {
       return 'owner-lost'
     }
     if (!this.#observation.isOwnerKnown) return this.#rereadAndRefuse('contended', true)
-    const fate = this.#context.fateOf(owner.node)
+    const status = this.#context.failureStatusOf(owner.node)
     const { deathRecord } = this.#observation
     const verdict =
-      fate === 'over' ? 'nothing-held' : this.#context.policy.judge(owner, deathRecord, fate === 'goes-on')
+      status === 'retired'
+        ? 'nothing-held'
+        : this.#context.policy.judge(owner, deathRecord, status === 'failing-over')
     if (verdict === 'refuse') {
-      if (fate === 'goes-on') this.#awaited = owner.node
+      if (status === 'failing-over') this.#awaited = owner.node
       return 'owner-lost'
     }
     const answer = await this.#swap('dead')
@@ -313,7 +316,7 @@ export class ClaimContest {
 
   /** True if even a Clean Start must wait for the failed node's replica, which may have the will. A stalled failover ends the wait. */
   #awaitsReplica(owner: StoredOwnership): boolean {
-    if (owner.expiry === 0 || this.#context.fateOf(owner.node) !== 'goes-on') return false
+    if (owner.expiry === 0 || this.#context.failureStatusOf(owner.node) !== 'failing-over') return false
     return this.#context.policy.downForMs(owner, this.#observation.deathRecord) < FAILOVER_GRACE_MS
   }
 

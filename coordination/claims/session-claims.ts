@@ -54,8 +54,8 @@ interface ClaimsContext
   readonly isSettling: () => boolean
   /** True while waiting for nodes that may own sessions whose records were lost when the store was replaced. */
   readonly isAwaitingOwners: () => boolean
-  /** Status of an unregistered node: retired (`over`) or awaiting failover (`goes-on`). */
-  readonly fateOf: ContestContext['fateOf']
+  /** Status of an unregistered node: retired, or awaiting failover. */
+  readonly failureStatusOf: ContestContext['failureStatusOf']
   /** True if the link to the node is up. */
   readonly isLinked: (nodeId: NodeId) => boolean
 }
@@ -127,7 +127,7 @@ export class SessionClaims {
     const contest = this.#contest
     this.#failoverWaits = new OwnerWaits(clock, node =>
       contest.liveIncarnation(node) === undefined
-        ? contest.fateOf(node) === 'goes-on'
+        ? contest.failureStatusOf(node) === 'failing-over'
         : contest.isArriving(node),
     )
   }

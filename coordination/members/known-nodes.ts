@@ -148,15 +148,15 @@ export class KnownNodes {
       isRetired: true,
       ...((!hasEnded || before?.isForgotten === true) && { isForgotten: true }),
     })
-    const title = isKeyOutdated ? await this.#invalidateDisks(nodeId) : { compare: [], operations: [] }
+    const invalidation = isKeyOutdated ? await this.#invalidateDisks(nodeId) : { compare: [], operations: [] }
     const { succeeded } = resultOf(
       await store.transact({
         compare: [
           isAtRevision(key, entry?.modRevision ?? 0),
           isAbsent(keys.member(nodeId, incarnation)),
-          ...title.compare,
+          ...invalidation.compare,
         ],
-        success: [{ type: 'put', key, value }, ...title.operations],
+        success: [{ type: 'put', key, value }, ...invalidation.operations],
         failure: [],
       }),
     )

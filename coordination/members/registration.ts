@@ -37,7 +37,7 @@ import {
 
 interface RegistrationContext extends CoordinationContext, EarlierProcessContext {
   /** Decides whether an incarnation may start from the data on this disk. */
-  readonly title: Pick<DiskAuthority, 'begin'>
+  readonly diskAuthority: Pick<DiskAuthority, 'begin'>
 }
 
 /** A compare-and-swap of the incarnation key, made when leaving the cluster. */
@@ -250,7 +250,7 @@ export class Registration {
     const nonce = newNonce(random)
     const overUpTo = previous?.overUpTo ?? 0
     const value = encodeIncarnation({ nonce, epoch, ...this.#location, sameDirSince, overUpTo })
-    const beginning = await this.#context.title.begin(epoch)
+    const beginning = await this.#context.diskAuthority.begin(epoch)
     const revision = await this.#putIncarnation(key, before, value, nonce, beginning)
     this.#claimRevision = revision
     this.#overUpTo = overUpTo

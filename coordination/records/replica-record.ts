@@ -35,20 +35,24 @@ export function decodeReplicaRecord({ value }: Pick<CoordinationEntry, 'value'>)
   if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(generation)) return undefined
   if (!Array.isArray(copies) || !copies.every(isNamedReplica)) return undefined
   return {
-    ...{ nonce, epoch: epoch as number, generation: generation as number, disks, copies },
+    nonce,
+    epoch: epoch as number,
+    generation: generation as number,
+    disks,
+    copies,
     ...(typeof standIn === 'string' ? { standIn } : {}),
     ...(typeof promotedBy === 'number' ? { promotedBy } : {}),
     ...(typeof leftAt === 'number' ? { leftAt } : {}),
   }
 }
 
-/** True if the record is older than `title`, the epoch and generation saved on this disk: the store was restored from a backup. */
+/** True if the record is older than `diskMark`, the epoch and generation saved on this disk: the store was restored from a backup. */
 export function predatesDiskMark(
   { epoch, generation }: ReplicaRecord,
-  title: PrimaryDiskMark | undefined,
-): title is PrimaryDiskMark {
-  if (title === undefined) return false
-  return epoch < title.epoch || (epoch === title.epoch && generation < title.generation)
+  diskMark: PrimaryDiskMark | undefined,
+): diskMark is PrimaryDiskMark {
+  if (diskMark === undefined) return false
+  return epoch < diskMark.epoch || (epoch === diskMark.epoch && generation < diskMark.generation)
 }
 
 /** Maximum data directories remembered per node. A node that returns to a remembered one keeps its data. */

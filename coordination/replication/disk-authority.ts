@@ -65,9 +65,9 @@ export class DiskAuthority {
       const value = encodeReplicaRecord({ ...record, nonce: newNonce(random), copies: [] })
       return { compare, operations: [{ type: 'put', key, value }] }
     }
-    const title = await this.#newerDiskMark(record)
-    if (title !== undefined) {
-      const generation = title.generation + 1
+    const diskMark = await this.#newerDiskMark(record)
+    if (diskMark !== undefined) {
+      const generation = diskMark.generation + 1
       const next = { nonce: newNonce(random), epoch, generation, disks: [disk], copies: [] }
       return { compare, operations: [{ type: 'put', key, value: encodeReplicaRecord(next) }] }
     }
@@ -78,7 +78,9 @@ export class DiskAuthority {
     if (other !== undefined && (await this.#lastIncarnation())?.isRetired !== true)
       throw elsewhere(nodeId, other)
     const next = {
-      ...{ nonce: newNonce(random), epoch, copies: [] },
+      nonce: newNonce(random),
+      epoch,
+      copies: [],
       ...(other === undefined
         ? { generation, disks: withDisk(disks, disk) }
         : { generation: generation + 1, disks: [disk] }),
@@ -92,8 +94,8 @@ export class DiskAuthority {
    */
   async #newerDiskMark(record: ReplicaRecord | undefined): Promise<PrimaryDiskMark | undefined> {
     const { isRenamed, epochMemory } = this.#context
-    const title = isRenamed ? undefined : (await epochMemory?.load())?.title
-    return record !== undefined && predatesDiskMark(record, title) ? title : undefined
+    const diskMark = isRenamed ? undefined : (await epochMemory?.load())?.title
+    return record !== undefined && predatesDiskMark(record, diskMark) ? diskMark : undefined
   }
 
   /**

@@ -17,7 +17,7 @@ export interface NameHistory {
   /** The node id last used with this disk, or the configured one if it has never joined. */
   readonly lastName: NodeId
   /** Epoch and generation of the replica record that last listed this disk; see `EpochMark`. */
-  readonly title: PrimaryDiskMark | undefined
+  readonly diskMark: PrimaryDiskMark | undefined
 }
 
 interface Subject extends NameHistory {
@@ -64,7 +64,7 @@ export async function resolveNodeId(
 /** Returns the id that `resolveNodeId` would choose now, without waiting. */
 export async function findAvailableName(
   { store, keys }: NodeNameContext,
-  { nodeId, disk, lastName, title }: NameHistory,
+  { nodeId, disk, lastName, diskMark }: NameHistory,
 ): Promise<AvailableName> {
   const { entries } = await store.range(keys.copies)
   const records = new Map(
@@ -78,7 +78,7 @@ export async function findAvailableName(
     if (record?.disks.includes(disk) === true && isNameOf(nodeId, name)) return { name, isOnDisk: true }
   // No record lists this disk. If the record of `lastName` is missing or older than the epoch and generation saved on the disk,
   // that id still applies.
-  if (!records.has(lastName) || (last !== undefined && predatesDiskMark(last, title)))
+  if (!records.has(lastName) || (last !== undefined && predatesDiskMark(last, diskMark)))
     return { name: lastName, isOnDisk: true }
   for (let number = 1; ; number++) {
     const name = number === 1 ? nodeId : `${nodeId}.${number}`

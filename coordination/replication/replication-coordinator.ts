@@ -29,7 +29,7 @@ type FailoverChecks = Omit<FailoverContext, keyof ReplicationContext>
 const READ_TIMEOUT_MS = 10_000
 
 export class ReplicationCoordinator {
-  readonly title: DiskAuthority
+  readonly diskAuthority: DiskAuthority
   readonly records: ReplicaRecordWatcher
   /** While set, no replica that is hosted here is promoted. */
   isPromotionPaused = false
@@ -44,12 +44,12 @@ export class ReplicationCoordinator {
     // Drop the suffix that identifies the directory's location: a moved directory still counts as the same disk.
     this.#disk = context.dataDirId?.split('.')[0]
     this.records = new ReplicaRecordWatcher(context, this.#disk)
-    this.title = new DiskAuthority({ ...context, disk: this.#disk })
+    this.diskAuthority = new DiskAuthority({ ...context, disk: this.#disk })
   }
 
   /** True if the node's data now lives elsewhere, so this disk is stale. Rejects with COORDINATION_UNAVAILABLE. */
   isDiskStale(): Promise<boolean> {
-    return withRetries(this.#context, READ_TIMEOUT_MS, () => this.title.isDiskStale())
+    return withRetries(this.#context, READ_TIMEOUT_MS, () => this.diskAuthority.isDiskStale())
   }
 
   /** Opens this node's replica record; undefined without a disk. Call once registered. Rejects with COORDINATION_UNAVAILABLE. */

@@ -38,7 +38,7 @@ export class ClusterEpoch {
   /** Store revision at which `settle` last read or wrote the current epoch. */
   #currentAtRevision = 0
   #claimed = 0
-  #title: PrimaryDiskMark | undefined
+  #diskMark: PrimaryDiskMark | undefined
   #resizeGeneration = 0
   #replacedMs = -Infinity
   /** Set once the store is known to have lost data, so that `settle` raises the epoch even if it is unchanged. Cleared by `#adopt`. */
@@ -103,7 +103,7 @@ export class ClusterEpoch {
 
   /** Persists the epoch and generation of a replica record that lists this node's disk. */
   saveDiskMark({ epoch, generation }: PrimaryDiskMark): void {
-    this.#title = { epoch, generation }
+    this.#diskMark = { epoch, generation }
     if (this.#current > 0) this.#save()
   }
 
@@ -138,7 +138,7 @@ export class ClusterEpoch {
     this.#saved = this.#remembered
     this.#context.owners.restore(this.#remembered?.owners ?? [])
     this.#claimed = this.#remembered?.claimedEpoch ?? this.#remembered?.epoch ?? 0
-    this.#title = this.#remembered?.title
+    this.#diskMark = this.#remembered?.title
     this.#resizeGeneration = this.#remembered?.growth ?? 0
   }
 
@@ -279,7 +279,7 @@ export class ClusterEpoch {
       revision: this.#context.revision(),
       claimedEpoch: this.#claimed,
       owners: this.#context.owners.claims(),
-      ...(this.#title && { title: this.#title }),
+      ...(this.#diskMark && { title: this.#diskMark }),
       ...(this.#resizeGeneration > 0 && { growth: this.#resizeGeneration }),
     }
     const saved = this.#saved

@@ -72,7 +72,7 @@ export class SimStartup {
     await replicated.openChangeLog({ entriesMax: CHANGE_LOG_ENTRIES, machineRun, keepsPosition: true })
     const isDamaged = await integrity.needsFailover()
     const mark = await new StoreEpochMemory(replicated, context.logger).load()
-    const history = { nodeId: context.nodeId, disk: context.dataDirId, lastName, title: mark?.title }
+    const history = { nodeId: context.nodeId, disk: context.dataDirId, lastName, diskMark: mark?.title }
     const outcome = await checkDisk(context, {
       ...history,
       position: replicated.position?.atStart,

@@ -64,7 +64,7 @@ export async function registerDirectory(
   const [disk = ''] = dataDirId.split('.')
   const { generation = 1, disks = [], standIn } = replicas ?? {}
   // If a replica was promoted, a new generation invalidates it. Otherwise the member's earlier data directories (`disks`) stay valid.
-  const title =
+  const validDisks =
     standIn === undefined
       ? { generation, disks: withDisk(disks, disk) }
       : { generation: generation + 1, disks: [disk] }
@@ -78,7 +78,7 @@ export async function registerDirectory(
       {
         type: 'put',
         key: keys.replicaRecord(member),
-        value: encodeReplicaRecord({ nonce, epoch, ...title, copies: [] }),
+        value: encodeReplicaRecord({ nonce, epoch, ...validDisks, copies: [] }),
       },
     ],
     failure: [],

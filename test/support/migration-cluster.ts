@@ -227,7 +227,7 @@ export class MigrationNode {
       pausedWithin: () => 0,
       isSettling: () => false,
       isAwaitingOwners: () => false,
-      fateOf: () => undefined,
+      failureStatusOf: () => undefined,
       willPublisher: () => undefined,
       isLinked: () => true,
       mayTakeFrom: () => true,

@@ -26,7 +26,7 @@ export function assembleCluster(ports: BrokerPorts, options: BrokerOptions) {
     {
       ...options.coordination,
       // A promoted replica gets the longer lease of an unreplicated node: it is busy, and a second failover would reload every session.
-      isCopied: ports.replication?.isReplicated === true && options.standIn === undefined,
+      isReplicated: ports.replication?.isReplicated === true && options.standIn === undefined,
       cluster: options.cluster,
       nodeId,
       dataDirId: options.dataDirId,

@@ -25,7 +25,7 @@ export async function joiningName(
   }: {
     readonly ownDirId: string
     readonly lastName: NodeId
-    readonly title: PrimaryDiskMark | undefined
+    readonly diskMark: PrimaryDiskMark | undefined
     readonly isWorker: boolean
   },
 ): Promise<Pick<BrokerOptions, 'nodeId' | 'configuredId'>> {

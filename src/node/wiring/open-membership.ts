@@ -64,14 +64,14 @@ export async function openMembership(
   closers.add(() => restartNotice?.stopRenewing())
   await restartNotice?.announceStart(lastName, ownDirId, () => disk.rowsRead)
   const isDamaged = await integrity.needsFailover()
-  const { title } = (await journals.epochMemory.load()) ?? {}
+  const diskMark = (await journals.epochMemory.load())?.title
   const { store: storeKind, leaseTtlMs } = config.coordination
   const held = { dataDirId: ownDirId, lockId: storeKind === 'etcd' ? await lockId(dataDir, boot) : undefined }
   if (storeKind === 'etcd') {
     const start = {
       disk: ownDirId.split('.')[0] ?? '',
       lastName,
-      title,
+      diskMark,
       position: replicated?.position?.atStart,
       mayLackWrites: isDamaged || (await wasLeftOpen(dataDir, boot)),
       discardsReplica: await discardsReplica(dataDir),
@@ -92,7 +92,7 @@ export async function openMembership(
     : await joiningName(context, config, {
         ownDirId,
         lastName,
-        title,
+        diskMark,
         isWorker: components.worker !== undefined,
       })
   const mayLoseWrites = replicated !== undefined && config.storage.sync !== 'always'

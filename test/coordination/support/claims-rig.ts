@@ -85,7 +85,7 @@ export class Claimant {
       pausedWithin: () => 0,
       isSettling: () => false,
       isAwaitingOwners: () => false,
-      fateOf: () => (this.isFailoverPending ? 'goes-on' : undefined),
+      failureStatusOf: () => (this.isFailoverPending ? 'failing-over' : undefined),
       willPublisher: () => undefined,
       mayTakeFrom: () => this.mayTakeNow?.() ?? this.mayTake,
       isNearlyFull: () => this.isNearlyFull,

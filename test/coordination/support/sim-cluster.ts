@@ -73,7 +73,7 @@ export class SimNode {
     seed: number,
     onOwnerLost: OwnerLostPolicy,
     disk: NodeDisk | undefined,
-    isCopied: boolean,
+    isReplicated: boolean,
   ) {
     this.nodeId = nodeId
     this.transport = network.transport(nodeId)
@@ -97,7 +97,7 @@ export class SimNode {
         renewIntervalMs: 3000,
         leaseMarginMs: LEASE_MARGIN_MS,
         failoverAfterMs: 3000,
-        isCopied,
+        isReplicated,
         onOwnerLost,
         dataDirId: disk?.dataDirId,
       },

@@ -45,7 +45,7 @@ describe('A starting node', () => {
   function resolve(
     isWorker: boolean,
     lastName = 'a',
-    title?: PrimaryDiskMark,
+    diskMark?: PrimaryDiskMark,
   ): ReturnType<typeof joiningName> {
     const context = {
       store: b.store,
@@ -56,7 +56,7 @@ describe('A starting node', () => {
     return joiningName(context, config, {
       ownDirId: 'new disk.1',
       lastName,
-      title,
+      diskMark,
       isWorker,
     })
   }
@@ -72,11 +72,11 @@ describe('A starting node', () => {
   })
 
   it('keeps its member id if the coordination store was restored from an older backup, unless the node was failed over after the restore', async () => {
-    const title = { epoch: 1, generation: 3 }
-    assert.equal(await cluster.settled(join(false, 'a', title)), 'a')
+    const diskMark = { epoch: 1, generation: 3 }
+    assert.equal(await cluster.settled(join(false, 'a', diskMark)), 'a')
     // The node has been failed over since the restore.
     await record('a', ['disk of the copy'], { epoch: 2, standIn: 'b' })
-    assert.equal(await cluster.settled(join(false, 'a', title)), 'a.2')
+    assert.equal(await cluster.settled(join(false, 'a', diskMark)), 'a.2')
   })
 
   it('that is being failed over waits for the failover to complete if it has workers and the cluster has an older member', async () => {
