@@ -1,22 +1,24 @@
 /**
  * The input of a capacity calculation: the cluster, its workload and the resource limits.
  *
- * The defaults describe ten million clients on 20 nodes. Their assumptions include TLS, one wildcard filter per device, one 1 KB QoS 1
- * message per client per minute, 30 % of messages forwarded, one retained message per client, and ten queued messages in 10 % of
- * sessions.
+ * The defaults describe ten million clients that are hashed over 20 nodes. They assume TLS, four wildcard filters per device, one 1 KB QoS 1
+ * message per client per minute, one retained message per client, and ten queued messages in 10 % of sessions.
  */
 import { limits } from '../../core/limits.ts'
 import { SHARING_MACHINES_MIN } from '../../routing/retained/sharing/sharing-policy.ts'
 import { readParameters, real, refuse, whole, type ValuesOf } from '../parameters.ts'
 
+/** Default of `retained.sharedIndexMessagesMin`. */
+export const SHARED_INDEX_MESSAGES_MIN = 200_000
+
 export const workloadParameters = {
-  nodes: whole(20, 2, limits.clusterNodesMax, 'brokers'),
+  nodes: whole(20, 1, limits.clusterNodesMax, 'brokers'),
   workers: whole(1, 1, 64, 'worker processes per node (node.workers)'),
   clients: whole(10_000_000, 1, 10_000_000_000, 'connected clients in the whole cluster'),
   subscriptionsPerClient: whole(10, 1, 10_000, 'subscriptions per client'),
   distinctShare: real(1, 0.000_001, 1, 'distinct filters per non-wildcard subscription'),
   deviceWildcards: whole(
-    1,
+    4,
     0,
     limits.wildcardShapesMax - 1,
     'subscriptions per client that are wildcards with its own id, each of a different shape',
@@ -67,8 +69,8 @@ export const workloadParameters = {
     'share of TLS clients that return to their node but reach another worker, as with a new address and no ticket',
   ),
   deliveriesPerPublish: real(1, 0, 1_000_000, 'subscribers per message'),
-  crossNodeShare: real(0.3, 0, 1, 'share of messages with subscribers on other nodes'),
-  nodesPerForward: real(1, 1, limits.clusterNodesMax - 1, 'nodes to which each such message is forwarded'),
+  crossNodeShare: real(0.95, 0, 1, 'share of messages with subscribers on other nodes; the default follows from --nodes and --deliveries-per-publish'),
+  nodesPerForward: real(1, 1, limits.clusterNodesMax - 1, 'nodes to which each such message is forwarded; the default follows from the same flags'),
   retainedPerClient: real(1, 0, 1_000, 'retained messages per client'),
   retainedUpdatesPerHour: real(1, 0, 1_000_000, 'updates of each retained message per hour'),
   retainedLargeShare: real(0.3, 0, 1, 'share of retained messages that are large'),
@@ -102,6 +104,9 @@ export const deviceParameters = {
   ),
   pingsPerMinute: real(1, 0, 1_000, 'PINGREQ packets per client per minute'),
   willShare: real(1, 0, 1, 'share of clients with a will'),
+  publishedWillShare: real(1, 0, 1, 'share of connections that end without DISCONNECT, so that their will is published and retained'),
+  resubscribeShare: real(1, 0, 1, 'share of clients that subscribe again after resuming a session'),
+  retainedReadsPerConnect: real(1, 0, 1_000_000, 'retained messages that a client receives when it subscribes again'),
   statusesPerReturn: real(
     1,
     0,
@@ -109,10 +114,10 @@ export const deviceParameters = {
     'retained messages that a client publishes on connecting in the return profile',
   ),
   sharedRetainedIndex: whole(
-    0,
+    1,
     0,
     1,
-    '1 if the workers of a node share one retained index (retained.sharedIndexMessagesMin)',
+    '1 if the workers of a node share one retained index (retained.sharedIndexMessagesMin); the default is 0 below 200,000 retained messages',
   ),
   passwordHashUs: real(
     0,
@@ -200,6 +205,8 @@ export function capacityPlan(given: ReadonlyMap<string, string>): CapacityPlan {
   const faults: string[] = []
   const workload = withFittedDefaults(readParameters(workloadParameters, given, faults), given)
   const devices = readParameters(deviceParameters, given, faults)
+  const isBelowThreshold =
+    !given.has('shared-retained-index') && workload.clients * workload.retainedPerClient < SHARED_INDEX_MESSAGES_MIN
   const bounds = readParameters(limitParameters, given, faults)
   const memory = readParameters(memoryParameters, given, faults)
   const run = readParameters(runParameters, given, faults)
@@ -211,7 +218,7 @@ export function capacityPlan(given: ReadonlyMap<string, string>): CapacityPlan {
   return {
     asked: workload,
     workload: ofMembers(workload),
-    devices,
+    devices: isBelowThreshold ? { ...devices, sharedRetainedIndex: 0 } : devices,
     limits: bounds,
     memory,
     run,
@@ -221,27 +228,46 @@ export function capacityPlan(given: ReadonlyMap<string, string>): CapacityPlan {
 
 /**
  * Caps the defaults of `--wildcard-filters` and `--shared-groups` at the workload's number of such subscriptions, but not below 1.
- * A default is left unchanged if its `wildcardShare` or `sharedShare` is 0.
+ * A default is left unchanged if its `wildcardShare` or `sharedShare` is 0. The defaults for forwards are those of hashed clients.
  */
 export function withFittedDefaults(workload: Workload, given: ReadonlyMap<string, string>): Workload {
   const subscriptions = workload.clients * workload.subscriptionsPerClient
   const fitted = (flag: string, count: number, share: number): number =>
     given.has(flag) || share === 0 ? count : Math.min(count, Math.max(1, Math.round(subscriptions * share)))
+  const hashed = hashedForwards(workload)
   return {
     ...workload,
+    ...(!given.has('cross-node-share') && { crossNodeShare: hashed.crossNodeShare }),
+    ...(!given.has('nodes-per-forward') && { nodesPerForward: hashed.nodesPerForward }),
     wildcardFilters: fitted('wildcard-filters', workload.wildcardFilters, workload.wildcardShare),
     sharedGroups: fitted('shared-groups', workload.sharedGroups, workload.sharedShare),
   }
 }
 
-/** Counts each worker as a node. A message between two workers of one node then counts as crossing nodes. */
-export function ofMembers(asked: Workload): Workload {
-  const { nodes, workers, crossNodeShare } = asked
-  const apart = (1 - crossNodeShare) * (1 - 1 / workers)
-  return { ...asked, nodes: nodes * workers, crossNodeShare: crossNodeShare + apart }
+/** Each subscriber of a message is on a random node. */
+function hashedForwards({ nodes, deliveriesPerPublish }: Workload) {
+  if (nodes === 1 || deliveriesPerPublish <= 1)
+    return { crossNodeShare: deliveriesPerPublish * (1 - 1 / nodes), nodesPerForward: 1 }
+  const crossNodeShare = 1 - nodes ** -deliveriesPerPublish
+  const remoteNodes = expectedDistinctCount(nodes, deliveriesPerPublish) * (1 - 1 / nodes)
+  return { crossNodeShare, nodesPerForward: Math.min(nodes - 1, remoteNodes / crossNodeShare) }
 }
 
-/** Returns how many workers share one index, which the first of them keeps. Assumes a cluster without tenants, bridges and links. */
+/** Counts each worker as a node. A message between two workers of one node then counts as crossing nodes. */
+export function ofMembers(asked: Workload): Workload {
+  const { nodes, workers, crossNodeShare, nodesPerForward, deliveriesPerPublish } = asked
+  if (workers === 1) return asked
+  const localShare = Math.max(0, Math.min(1, deliveriesPerPublish) - crossNodeShare)
+  const subscribersPerNode = deliveriesPerPublish / nodesPerForward
+  return {
+    ...asked,
+    nodes: nodes * workers,
+    crossNodeShare: crossNodeShare + localShare * (1 - 1 / workers),
+    nodesPerForward: nodesPerForward * (subscribersPerNode > 1 ? expectedDistinctCount(workers, subscribersPerNode) : 1),
+  }
+}
+
+/** Returns how many workers share one index, which the first of them keeps. */
 export function workersPerIndex({ asked, devices }: CapacityPlan): number {
   return devices.sharedRetainedIndex === 1 && asked.nodes >= SHARING_MACHINES_MIN ? asked.workers : 1
 }
@@ -268,7 +294,8 @@ export function contradictions(workload: Workload): string[] {
   if (nodes * workers > limits.clusterNodesMax)
     faults.push(`--workers: a cluster has at most ${limits.clusterNodesMax} members, not ${nodes * workers}`)
   if (wildcardShare + sharedShare > 1) faults.push('--wildcard-share, --shared-share: their sum exceeds 1')
-  if (nodesPerForward > nodes - 1)
+  if (nodes === 1 && workload.crossNodeShare > 0) faults.push('--cross-node-share: there is no other node')
+  if (nodesPerForward > Math.max(1, nodes - 1))
     faults.push(`--nodes-per-forward: there are only ${nodes - 1} other nodes, not ${nodesPerForward}`)
   const kinds = [
     ['wildcard-filters', wildcardFilters, 'wildcard-share', wildcardShare],

@@ -18,7 +18,7 @@ export function memberRates(
   const clients = workload.clients / members
   const connects = coordination.connectsPerSecond / members
   const retainedUpdates = retainedUpdatesOf(workload) + statuses
-  const siblingForwards = traffic.publishes * (workload.crossNodeShare - asked.crossNodeShare)
+  const siblingForwards = traffic.publishes * (workload.crossNodeShare - asked.crossNodeShare) * workload.nodesPerForward
   const tlsShare = terminatedTlsShare(workload)
   const rates: MemberRates = {
     workload,
@@ -26,7 +26,7 @@ export function memberRates(
     siblings: workers - 1,
     role: 'first',
     workersPerIndex: workersPerIndex(plan),
-    hostedShare: 1,
+    hostedShare: members === workers ? 0 : 1,
     tls: { native: tlsShare * devices.nativeTlsShare, node: tlsShare * (1 - devices.nativeTlsShare) },
     publishes: traffic.publishes,
     deliveries: traffic.deliveries,

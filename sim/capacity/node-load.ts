@@ -132,7 +132,7 @@ export function nodeMemory(plan: CapacityPlan, structures: Structures, constants
     ...sessions,
     ...broker,
     deduplication: nodes * limits.seenNumbersMax * Uint32Array.BYTES_PER_ELEMENT,
-    failover: promoted + (sumOf(sessions) + broker.queued) / survivors,
+    failover: survivors === 0 ? 0 : promoted + (sumOf(sessions) + broker.queued) / survivors,
     // This is the mean of a machine's workers. Payloads are on disk, and recently written or requested ones are also cached.
     retained:
       (retained * values['node.bytesPerRetained'].value) / workersPerIndex(plan) +
@@ -167,7 +167,7 @@ export function nodeDisk(
   return {
     ...own,
     /** Each node also hosts a replica of another node's data. */
-    copies: sumOf(own),
+    copies: workload.nodes === workload.workers ? 0 : sumOf(own),
     retained: (workload.clients * workload.retainedPerClient * bytesPerRetained(workload, sharers)) / sharers,
   }
 }

@@ -45,7 +45,7 @@ export function profileLoad(
   structures: Structures,
   constants: Constants,
 ): ProfileLoad {
-  const plan = profile === 'loss' ? withoutOneMachine(whole) : whole
+  const plan = profile === 'loss' && whole.asked.nodes > 1 ? withoutOneMachine(whole) : whole
   const { workload, devices } = plan
   const coordination = coordinationLoad(workload, profile, constants, devices.willShare)
   const statuses = profile === 'return' ? coordination.connectsPerSecond * devices.statusesPerReturn : 0

@@ -47,6 +47,7 @@ export function comparePlan(given: ReadonlyMap<string, string>): ComparePlan {
   const limits = readParameters(limitParameters, given, faults)
   const compare = readParameters(compareParameters, given, faults)
   if (faults.length === 0) faults.push(...contradictions(asked))
+  if (asked.nodes === 1) faults.push('--nodes: a comparison of clusters needs at least 2 nodes')
   refuse('the workload', faults)
   return { asked, workload: ofMembers(asked), limits, compare }
 }
