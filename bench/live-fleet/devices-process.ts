@@ -9,7 +9,7 @@ const api = {
     devices = new LiveDevices(spec)
   },
   counts: () => devices.counts,
-  dropAll: () => devices.dropAll(),
+  dropAll: (overMs: number) => devices.dropAll(overMs),
   expectLoss: (port: number) => devices.expectLoss(port),
 }
 

@@ -56,13 +56,12 @@ export class LiveDevices {
     return { online: this.#online.size, attempts: this.#attempts, disconnects: this.#disconnects }
   }
 
-  /** Drops every connection without DISCONNECT, and returns their number. */
-  dropAll(): number {
+  /** Drops every connection without DISCONNECT, evenly over `overMs`, and returns their number. They all count as offline at once. */
+  dropAll(overMs: number): number {
     const sockets = this.#interrupt(() => true)
-    for (const socket of sockets) {
-      // Node.js cannot reset a TLS socket.
-      if ('encrypted' in socket) socket.destroy()
-      else socket.resetAndDestroy()
+    for (const [index, socket] of sockets.entries()) {
+      if (overMs === 0) drop(socket)
+      else setTimeout(drop, (overMs * index) / sockets.length, socket)
     }
     return sockets.length
   }
@@ -127,6 +126,12 @@ export class LiveDevices {
       encodeConnect({ version: 4, clientId, cleanSession, will, keepAliveSeconds: KEEP_ALIVE_SECONDS }),
     )
   }
+}
+
+function drop(socket: Socket): void {
+  // Node.js cannot reset a TLS socket.
+  if ('encrypted' in socket) socket.destroy()
+  else socket.resetAndDestroy()
 }
 
 function openScanned({ broker, number }: Device, sink: PacketSink): Socket {

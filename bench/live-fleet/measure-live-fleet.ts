@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { openFilesMax } from '../../src/listeners/open-files.ts'
 import { type Helper, startHelper } from '../helper-process.ts'
-import { cpuSecondsOf, reapedCpuSecondsOf } from '../load/cpu-meter.ts'
+import { childrenOf, cpuSecondsOf, reapedCpuSecondsOf, rssKiB } from '../load/cpu-meter.ts'
 import type { SocketOptions } from '../load/load-socket.ts'
 import type { RunningBroker } from '../peers/broker-peer.ts'
 import { percentile } from '../report/statistics.ts'
@@ -30,6 +30,8 @@ export interface LiveFleetWorkload {
   cleanSession: boolean
   /** `storm` drops every connection; `kill` kills the last broker. */
   event: 'storm' | 'kill'
+  /** Connections that a storm drops per second; Infinity drops them at once. */
+  rate: number
 }
 
 export interface FleetBrokers {
@@ -48,7 +50,7 @@ export async function measureLiveFleet(
   workload: LiveFleetWorkload,
   { brokers, isCluster, certFile }: FleetBrokers,
 ): Promise<Measurement> {
-  const { devices, event } = workload
+  const { devices, event, rate } = workload
   const addressOf = ({ port, tlsPort = 0 }: RunningBroker): SocketOptions =>
     certFile === undefined ? { port } : { port: tlsPort, certFile, keyExchange: 'X25519' }
   const settle = () =>
@@ -61,6 +63,9 @@ export async function measureLiveFleet(
   const generators = await startDevices(context, workload, brokers.map(addressOf))
   const ramp = await untilOnline(context, 'connecting', generators, devices, performance.now())
   await settle()
+  const steady = { cpuSeconds: cpuSeconds(), sinceMs: performance.now() }
+  await settle()
+  const steadyCores = (1000 * (cpuSeconds() - steady.cpuSeconds)) / (performance.now() - steady.sinceMs)
   const established = survivors.map(broker => context.own(new EstablishedClient(addressOf(broker))))
   for (const client of established) await client.connect()
 
@@ -69,13 +74,22 @@ export async function measureLiveFleet(
   for (const client of established)
     client.start((1000 * established.length) / ESTABLISHED_MESSAGES_PER_SECOND)
   const interruptions = generators.map(generator =>
-    victim === undefined ? generator.call('dropAll') : generator.call('expectLoss', addressOf(victim).port),
+    victim === undefined
+      ? generator.call('dropAll', (1000 * devices) / rate)
+      : generator.call('expectLoss', addressOf(victim).port),
   )
   const returning = sum(await Promise.all(interruptions))
   if (victim !== undefined && isRunning(victim)) process.kill(victim.pid, 'SIGKILL')
   const curve = await untilOnline(context, 'returning', generators, devices, startedAtMs)
   const cpuMs = (1000 * (cpuSeconds() - cpuBefore)) / returning
   for (const client of established) client.stop()
+  const memoryMib =
+    sum(
+      survivors
+        .filter(isRunning)
+        .flatMap(({ pid }) => [pid, ...childrenOf(pid)])
+        .map(rssKiB),
+    ) / 1024
 
   context.progress('checking the stored statuses')
   await settle()
@@ -93,6 +107,8 @@ export async function measureLiveFleet(
       p99Ms: percentile(latenciesMs, 99),
       storedOnline,
       rampSeconds: secondsUntil(ramp, devices),
+      steadyCores,
+      memoryMib,
     },
     connectedCurve: [[0, devices - returning], ...curve],
     fault:

@@ -36,7 +36,8 @@ export async function startCluster(
   const nodes: StartedNode[] = []
   for (const [i, on] of roles.entries())
     nodes.push(await startMember(scope, i, configuration, { on, ...options }))
-  for (const node of nodes) await until('the nodes to link', () => isLinked(node, nodes.length - 1))
+  for (const node of nodes)
+    await until('the nodes to link', () => isLinked(node, nodes.length * (options.workers ?? 1) - 1))
   return nodes as [StartedNode, StartedNode]
 }
 
@@ -61,12 +62,17 @@ export async function startSettledCluster(
 export function untilInSync(adminUrl: string): Promise<void> {
   return until('the node’s replica to be in sync', async () => {
     const response = await fetch(`${adminUrl}/metrics`, { signal: AbortSignal.timeout(timeoutMs) })
-    return /^grapevine_replica_in_sync 1$/m.test(await response.text())
+    const samples = (await response.text()).match(/^grapevine_replica_in_sync\b.*$/gm)
+    return samples?.every(sample => sample.endsWith(' 1')) ?? false
   })
 }
 
-async function until(what: string, isDone: () => Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + timeoutMs
+export async function until(
+  what: string,
+  isDone: () => Promise<boolean>,
+  limitMs = timeoutMs,
+): Promise<void> {
+  const deadline = performance.now() + limitMs
   while (!(await isDone())) {
     if (performance.now() > deadline) throw new RunFailure(`timed out waiting for ${what}`)
     await sleep(pollMs)

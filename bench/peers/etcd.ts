@@ -28,6 +28,8 @@ export const etcd: BrokerPeer = {
       ['--listen-peer-urls', peerUrl],
       ['--initial-advertise-peer-urls', peerUrl],
       ['--initial-cluster', `bench=${peerUrl}`],
+      ['--snapshot-count', '10000'], // as for managed etcd
+      ['--enable-pprof'], // lets `sim calibrate` size the heap
       ['--log-level', 'error'],
     ].flat()
     // `launch` takes no environment, so the `env` command sets the variable that etcd needs on an unsupported architecture.

@@ -38,10 +38,13 @@ export const benchCommand = defineCommand({
       .option('nodes', { ...TEXT, describe: 'nodes in the cluster (default for fleet: 3)' })
       .option('workers', {
         ...TEXT,
-        describe: 'workers per machine, which determines the share of one worker',
+        describe: 'workers per machine; in worker-soak, it determines the share of one worker',
       })
       .option('devices', { ...TEXT, describe: 'connected devices' })
-      .option('rate', { ...TEXT, describe: 'messages per second in the fixed-rate phase' })
+      .option('rate', {
+        ...TEXT,
+        describe: 'messages per second in the fixed-rate phase; in live-fleet-paced, reconnects per second',
+      })
       .option('topics', { ...TEXT, describe: 'topics with a retained message' })
       .option('mload', {
         ...TEXT,

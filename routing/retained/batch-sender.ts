@@ -61,7 +61,7 @@ export const BATCH_INTERVAL_MS = 2000
 /** A timer that fires up to this early by the wall clock counts as on time. */
 const EARLY_MS_MAX = 20
 /** A batch of this size is sent without waiting for the interval. */
-const BATCH_BYTES = 64 * 1024
+export const BATCH_BYTES = 64 * 1024
 /** A stream without messages for this long is closed. */
 const IDLE_MS = 3000
 /** Reopening a stream takes a round trip without batching, so a stream stays open for this many round trips, if that is longer. */

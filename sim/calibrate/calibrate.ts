@@ -8,12 +8,14 @@ import {
   type ConstantName,
 } from '../constants/constants.ts'
 import { readSessions } from './session-readings.ts'
+import { readCompaction } from './compaction-readings.ts'
 import { compareClaims } from './compare-claims.ts'
 import { compareGossip, readChanges, readPauses, realGossip } from './compare-gossip.ts'
 import { compareForwards } from './compare-forwards.ts'
 import type { Comparison } from './comparison.ts'
 import { readConnections } from './connection-readings.ts'
 import { compareCpu, readCpuCosts } from './cpu/fit-costs.ts'
+import { readReturns } from './cpu/return-readings.ts'
 import { measureSlices, type Slice } from './cpu/slices.ts'
 import { readReplication } from './replication-readings.ts'
 import { compareMemory, idleClients, readIdleClients } from './idle-clients.ts'
@@ -40,6 +42,7 @@ export const calibrationParts = [
   'gossip',
   'structures',
   'queues',
+  'compaction',
   'etcd',
   'traffic',
   'copies',
@@ -51,7 +54,7 @@ export const calibrationParts = [
 export type CalibrationPart = (typeof calibrationParts)[number]
 
 /** The parts that can run without etcd. The others measure etcd itself, or nodes that use it. */
-export const partsWithoutEtcd: readonly CalibrationPart[] = ['gossip', 'structures', 'queues']
+export const partsWithoutEtcd: readonly CalibrationPart[] = ['gossip', 'structures', 'queues', 'compaction']
 
 export interface CalibrationPlan {
   readonly parts: readonly CalibrationPart[]
@@ -75,6 +78,8 @@ export async function calibrate(lab: Lab, { parts, today }: CalibrationPlan): Pr
   const idle = await inPart('clients', () => idleClients(lab))
   const slices = await inPart('cpu', () => measureSlices(lab))
   const readings = [
+    ...(await inPart('cpu', () => readReturns(lab))),
+    ...(await inPart('compaction', () => readCompaction(lab))),
     ...(await inPart('gossip', async () => [readPauses(gossip), ...(await readLinks(lab))])),
     ...(await inPart('structures', () => readStructures(lab))),
     ...(await inPart('queues', () => readQueues(lab))),

@@ -11,61 +11,54 @@ import { clientsOf, subscribeOnce } from './session-readings.ts'
 import { settledRss } from './settled-rss.ts'
 import { withEtcd } from './store-readings.ts'
 
-const CLIENTS = 4000
+/** These clients use up the memory that a process has left free after its start. */
+const WARM_UP_CLIENTS = 6000
+/** A heap grows in steps of several MB, so the smaller connections of the native engine need more clients. */
+const CLIENTS = { native: 12_000, node: 4000 }
 
 export async function readConnections(lab: Lab): Promise<Reading[]> {
-  const hasAddon = typeof loadAddon() !== 'string'
-  const measure = (engine: 'native' | 'node') =>
+  const measure = (engine: 'native' | 'node', hasWill = false) =>
     repeated(lab, round => {
       lab.progress(`memory of TLS connections, ${engine} engine, run ${round + 1} of ${lab.repetitions}`)
-      return bytesPerClient(lab, engine)
+      return bytesPerClient(lab, engine, hasWill)
     })
-  const how = `${sized(lab, CLIENTS)} clients after as many others, growth of the process`
-  const node: Reading = {
-    name: 'tls.bytesPerClient',
-    runs: (await measure('node')).map(([plain = NaN]) => plain),
-    how,
-  }
-  if (!hasAddon) return [node]
-  const native = await measure('native')
+  const how = (clients: number) =>
+    `${sized(lab, clients)} clients after ${sized(lab, WARM_UP_CLIENTS)} others, growth of the process`
+  const node: Reading = { name: 'tls.bytesPerClient', runs: await measure('node'), how: how(CLIENTS.node) }
+  if (typeof loadAddon() === 'string') return [node]
+  // Beside Node's TLS, a will would be lost in the noise.
+  const [plain, withWill] = [await measure('native'), await measure('native', true)]
   return [
     node,
-    { name: 'tls.bytesPerNativeClient', runs: native.map(([plain = NaN]) => plain), how },
+    { name: 'tls.bytesPerNativeClient', runs: plain, how: how(CLIENTS.native) },
     {
       name: 'node.bytesPerWill',
-      runs: native.map(([plain = NaN, withWill = NaN]) => withWill - plain),
-      how: `${how}, with minus without wills`,
+      runs: withWill.map((bytes, run) => bytes - (plain[run] ?? NaN)),
+      how: `${how(CLIENTS.native)}, with minus without wills`,
     },
   ]
 }
 
-/** Returns the bytes without a will and, for the native engine, with one. Beside Node's TLS, a will would be lost in the noise. */
-function bytesPerClient(lab: Lab, tlsEngine: 'native' | 'node'): Promise<number[]> {
-  const count = sized(lab, CLIENTS)
+function bytesPerClient(lab: Lab, tlsEngine: 'native' | 'node', hasWill: boolean): Promise<number> {
   return withEtcd(lab, async (broker, scope) => {
     const certificate = createCertificate(scope.directory)
-    const cluster = await startSettledCluster({ ...scope, broker }, 2, withoutDrain, {
+    const [, node] = await startSettledCluster({ ...scope, broker }, 2, withoutDrain, {
       certificate,
       tlsEngine,
     })
-    const nodes = cluster.slice(0, tlsEngine === 'native' ? 2 : 1)
-    const connect = (phase: string) =>
-      Promise.all(
-        nodes.map((node, at) => {
-          const group = `${phase}-${at}`
-          const optionsOf = (index: number) => ({
-            ...clientsOf(node, { cleanSession: true })(group)(index),
-            ...({ port: node.tlsPort ?? 0, certFile: certificate.certFile, keyExchange: 'X25519' } as const),
-            will: at === 0 ? undefined : { topic: deviceTopic(index, 'state'), payload: WILL_PAYLOAD },
-          })
-          return connectMany(count, optionsOf, subscribeOnce(group))
-        }),
-      )
-    const early = await connect('warm-up')
-    const before = await settledRss(nodes)
-    const measured = await connect('tls')
-    const after = await settledRss(nodes)
-    await Promise.all([...early, ...measured].flat().map(connection => connection.close(disconnectPacket)))
-    return after.map((bytes, at) => (bytes - (before[at] ?? NaN)) / count)
+    const connect = (group: string, count: number) => {
+      const optionsOf = (index: number) => ({
+        ...clientsOf(node, { cleanSession: true })(group)(index),
+        ...({ port: node.tlsPort ?? 0, certFile: certificate.certFile, keyExchange: 'X25519' } as const),
+        will: hasWill ? { topic: deviceTopic(index, 'state'), payload: WILL_PAYLOAD } : undefined,
+      })
+      return connectMany(sized(lab, count), optionsOf, subscribeOnce(group))
+    }
+    const early = await connect('warm-up', WARM_UP_CLIENTS)
+    const [before = NaN] = await settledRss([node])
+    const measured = await connect('tls', CLIENTS[tlsEngine])
+    const [after = NaN] = await settledRss([node])
+    await Promise.all([...early, ...measured].map(connection => connection.close(disconnectPacket)))
+    return (after - before) / measured.length
   })
 }

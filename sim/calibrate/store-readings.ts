@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { startClaimant } from '../../bench/coordination/coordination-scenarios.ts'
 import { startHelper } from '../../bench/helper-process.ts'
+import { forEachConcurrently } from '../../bench/load/connect-many.ts'
 import { etcd } from '../../bench/peers/etcd.ts'
 import type { RunningBroker } from '../../bench/peers/broker-peer.ts'
 import { type Scope, scoped } from '../../bench/scope.ts'
@@ -10,16 +11,15 @@ import { repeated, type Lab } from './lab.ts'
 import type { StoreApi } from './processes/store-process.ts'
 import { SINGLE_CLAIMS } from './queued-store.ts'
 import type { Reading } from './reading.ts'
-import { lineThrough } from './regression.ts'
-import { rssKiB } from '../../bench/load/cpu-meter.ts'
+import { RAFT_LOG_ENTRIES_MAX } from '../capacity/coordination-load.ts'
 
 /** Claims in flight on a node during a reconnect storm. */
 export const STORM_CLAIMS = 1000
 const LOW_RATE = 200
 const PUTS_IN_FLIGHT = 64
 const EVENTS_PER_TRANSACTION = 50
-/** Number of claim rounds; etcd's memory and database size are sampled after each. */
-const FILLS = 5
+/** Duration of the claims whose records are sized, in measurement windows. */
+const FILL_WINDOWS = 15
 
 /** Runs `use` with a fresh instance of the etcd on PATH, in a scope that ends before etcd stops. */
 export async function withEtcd<T>(
@@ -46,7 +46,6 @@ export async function readStore(lab: Lab): Promise<Reading[]> {
     return await withEtcd(lab, (running, scope) => bytesPerRecord(scope, running))
   })
   const paced = `${LOW_RATE} transactions/s that claim a session each`
-  const claimed = `${FILLS} rounds of batched claims, by regression over the record count`
   return [
     { name: 'etcd.writeMsP50', runs: runs.map(({ p50 }) => p50), how: paced },
     { name: 'etcd.writeMsP99', runs: runs.map(({ p99 }) => p99), how: paced },
@@ -73,12 +72,17 @@ export async function readStore(lab: Lab): Promise<Reading[]> {
     {
       name: 'etcd.bytesPerRecordInMemory',
       runs: records.map(({ memory }) => memory),
-      how: `resident memory of etcd, its log in memory included, over ${claimed}`,
+      how: 'growth of etcd’s heap target and database through batched claims, once they have left the Raft log',
+    },
+    {
+      name: 'etcd.bytesPerLoggedClaim',
+      runs: records.map(({ log }) => log),
+      how: 'the same heap target before minus after the claims left the Raft log',
     },
     {
       name: 'etcd.bytesPerRecordOnDisk',
       runs: records.map(({ disk }) => disk),
-      how: `database in use, over ${claimed}`,
+      how: 'growth of the database in use through batched claims',
     },
   ]
 }
@@ -126,19 +130,42 @@ async function putsAndEvents(lab: Lab & Scope, { port }: RunningBroker) {
 
 async function bytesPerRecord(lab: Lab & Scope, running: RunningBroker) {
   const claimant = startClaimant(lab, running)
-  const memory: [records: number, bytes: number][] = []
-  const disk: [records: number, bytes: number][] = []
-  for (let fill = 0; fill < FILLS; fill++) {
-    await claimant.call('run', {
-      ...{ kind: 'storm', how: 'batched', underWay: STORM_CLAIMS, prefix: `fill-${fill}` },
-      ...{ warmupMs: 0, measureMs: lab.windowMs },
-    })
-    await sleep(500)
-    const records = await recordCount(running)
-    memory.push([records, 1024 * rssKiB(running.pid)])
-    disk.push([records, await databaseBytes(running)])
+  const sample = async () => {
+    await sleep(500) // etcd commits to its database in the background
+    return { heap: await heapTargetBytes(running), disk: await databaseBytes(running) }
   }
-  return { memory: lineThrough(memory).slope, disk: lineThrough(disk).slope }
+  await displaceLog(running)
+  const empty = await sample()
+  await claimant.call('run', {
+    ...{ kind: 'storm', how: 'batched', underWay: STORM_CLAIMS, prefix: 'fill' },
+    ...{ warmupMs: 0, measureMs: FILL_WINDOWS * lab.windowMs },
+  })
+  const logged = await sample()
+  await displaceLog(running)
+  const filled = await sample()
+  const records = await recordCount(running)
+  const disk = (filled.disk - empty.disk) / records
+  // etcd maps its database into memory.
+  return {
+    disk,
+    memory: disk + (filled.heap - empty.heap) / records,
+    log: (logged.heap - filled.heap) / records,
+  }
+}
+
+/** Replaces the Raft log in etcd's memory with small entries that change nothing. */
+async function displaceLog(running: RunningBroker): Promise<void> {
+  await forEachConcurrently(RAFT_LOG_ENTRIES_MAX, () =>
+    callEtcdGateway(running, 'kv/deleterange', { key: base64('absent') }),
+  )
+}
+
+/** Collects garbage, and returns the size to which the heap may then grow. Resident memory follows that size only after minutes. */
+async function heapTargetBytes({ port }: RunningBroker): Promise<number> {
+  const response = await fetch(`http://127.0.0.1:${port}/debug/pprof/heap?gc=1&debug=1`, {
+    signal: AbortSignal.timeout(30_000),
+  })
+  return Number(/^# NextGC = (\d+)/m.exec(await response.text())?.[1])
 }
 
 async function recordCount(running: RunningBroker): Promise<number> {

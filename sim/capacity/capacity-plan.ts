@@ -69,8 +69,18 @@ export const workloadParameters = {
     'share of TLS clients that return to their node but reach another worker, as with a new address and no ticket',
   ),
   deliveriesPerPublish: real(1, 0, 1_000_000, 'subscribers per message'),
-  crossNodeShare: real(0.95, 0, 1, 'share of messages with subscribers on other nodes; the default follows from --nodes and --deliveries-per-publish'),
-  nodesPerForward: real(1, 1, limits.clusterNodesMax - 1, 'nodes to which each such message is forwarded; the default follows from the same flags'),
+  crossNodeShare: real(
+    0.95,
+    0,
+    1,
+    'share of messages with subscribers on other nodes; the default follows from --nodes and --deliveries-per-publish',
+  ),
+  nodesPerForward: real(
+    1,
+    1,
+    limits.clusterNodesMax - 1,
+    'nodes to which each such message is forwarded; the default follows from the same flags',
+  ),
   retainedPerClient: real(1, 0, 1_000, 'retained messages per client'),
   retainedUpdatesPerHour: real(1, 0, 1_000_000, 'updates of each retained message per hour'),
   retainedLargeShare: real(0.3, 0, 1, 'share of retained messages that are large'),
@@ -104,9 +114,19 @@ export const deviceParameters = {
   ),
   pingsPerMinute: real(1, 0, 1_000, 'PINGREQ packets per client per minute'),
   willShare: real(1, 0, 1, 'share of clients with a will'),
-  publishedWillShare: real(1, 0, 1, 'share of connections that end without DISCONNECT, so that their will is published and retained'),
+  publishedWillShare: real(
+    1,
+    0,
+    1,
+    'share of connections that end without DISCONNECT, so that their will is published and retained',
+  ),
   resubscribeShare: real(1, 0, 1, 'share of clients that subscribe again after resuming a session'),
-  retainedReadsPerConnect: real(1, 0, 1_000_000, 'retained messages that a client receives when it subscribes again'),
+  retainedReadsPerConnect: real(
+    1,
+    0,
+    1_000_000,
+    'retained messages that a client receives when it subscribes again',
+  ),
   statusesPerReturn: real(
     1,
     0,
@@ -206,7 +226,8 @@ export function capacityPlan(given: ReadonlyMap<string, string>): CapacityPlan {
   const workload = withFittedDefaults(readParameters(workloadParameters, given, faults), given)
   const devices = readParameters(deviceParameters, given, faults)
   const isBelowThreshold =
-    !given.has('shared-retained-index') && workload.clients * workload.retainedPerClient < SHARED_INDEX_MESSAGES_MIN
+    !given.has('shared-retained-index') &&
+    workload.clients * workload.retainedPerClient < SHARED_INDEX_MESSAGES_MIN
   const bounds = readParameters(limitParameters, given, faults)
   const memory = readParameters(memoryParameters, given, faults)
   const run = readParameters(runParameters, given, faults)
@@ -263,7 +284,8 @@ export function ofMembers(asked: Workload): Workload {
     ...asked,
     nodes: nodes * workers,
     crossNodeShare: crossNodeShare + localShare * (1 - 1 / workers),
-    nodesPerForward: nodesPerForward * (subscribersPerNode > 1 ? expectedDistinctCount(workers, subscribersPerNode) : 1),
+    nodesPerForward:
+      nodesPerForward * (subscribersPerNode > 1 ? expectedDistinctCount(workers, subscribersPerNode) : 1),
   }
 }
 

@@ -2,6 +2,7 @@
  * Calculates the load that sessions put on the coordination store for each reconnect profile, from the rates of
  * claims and releases and the compaction schedule. Database and memory sizes come from the calibrated costs per record.
  */
+import { OPERATIONS_MAX } from '../../coordination/claims/claim-batcher.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { COMPACTION_INTERVAL_MS, KEPT_HISTORY_MS } from '../../coordination/leader/leader-compaction.ts'
 import { LOAD_REPORT_INTERVAL_MS } from '../../coordination/members/load-report.ts'
@@ -21,6 +22,8 @@ export type ReconnectProfile = (typeof reconnectProfiles)[number]
 
 /** Compaction speed of etcd 3.4.23 on one core, in records per second. A compaction scans every record. */
 const COMPACTED_PER_SECOND = 100_000
+/** Raft entries in etcd's memory: `--snapshot-count=10000`, and the 5,000 that it keeps for slow followers. */
+export const RAFT_LOG_ENTRIES_MAX = 15_000
 
 export interface CoordinationLoad {
   readonly connectsPerSecond: number
@@ -95,7 +98,9 @@ export function coordinationLoad(
     historyBytesPerHour: historyBytesPerSecond * 3600,
     historyBytes,
     databaseBytes: records * revisionBytes + historyBytes,
-    memoryBytes: records * values['etcd.bytesPerRecordInMemory'].value,
+    memoryBytes:
+      records * values['etcd.bytesPerRecordInMemory'].value +
+      Math.min(records, RAFT_LOG_ENTRIES_MAX * OPERATIONS_MAX) * values['etcd.bytesPerLoggedClaim'].value,
     cores:
       ((claimsPerSecond + releasesPerSecond) * values['etcd.cpuUsPerClaim'].value +
         nodes * values['etcd.cpuUsPerMemberSecond'].value) /

@@ -2,6 +2,9 @@
 import { turnMsAt } from '../../core/coalescing-policy.ts'
 import type { Workload } from './capacity-plan.ts'
 
+/** Without coalescing, events within this time are assumed to share a turn. The calibration's clients send at this interval. */
+const UNCOALESCED_TURN_MS = 1
+
 /** Counts of events are per second. The member receives as many forwards, migrations and changes per peer as it sends. */
 export interface MemberRates {
   /** Supplies the sizes, shares and settings that the fields below do not. */
@@ -29,12 +32,21 @@ export interface MemberRates {
   readonly moves: number
   /** Connects with a will. */
   readonly wills: number
+  readonly publishedWills: number
+  /** SUBSCRIBE packets that change one subscription. */
   readonly subscribes: number
+  /** SUBSCRIBE packets that repeat all of a client's filters. */
+  readonly resubscribes: number
+  /** Retained messages that are sent in response. `deliveries` includes them. */
+  readonly retainedReads: number
   /** Filters added to or removed from this member's interest. */
   readonly changes: number
+  /** Includes retained wills. */
   readonly retainedPublishes: number
   /** Retained publishes in the whole cluster. */
   readonly retainedUpdates: number
+  /** The share of retained publishes that are wills. */
+  readonly retainedWillShare: number
 }
 
 /** Returns the regular retained updates per second in the whole cluster. */
@@ -42,20 +54,26 @@ export function retainedUpdatesOf({ clients, retainedPerClient, retainedUpdatesP
   return (clients * retainedPerClient * retainedUpdatesPerHour) / 3600
 }
 
-/** Returns the packets per second from connected clients. */
-export function clientInputs({
-  workload,
-  publishes,
-  retainedPublishes,
-  deliveries,
-  pings,
-}: MemberRates): number {
-  return publishes + retainedPublishes + pings + workload.acknowledgedShare * deliveries
+/** Returns the packets per second from connected clients that get a response, other than ordinary messages. */
+export function clientRequests(rates: MemberRates): number {
+  return rates.pings + rates.resubscribes + rates.retainedPublishes * (1 - rates.retainedWillShare)
 }
 
-/** Returns the minimum duration of an event loop turn, or 0 if the member is too quiet to coalesce its input. */
-export function turnMsOf(rates: MemberRates): number {
+/** Returns the packets per second from connected clients. */
+export function clientInputs(rates: MemberRates): number {
+  return rates.publishes + clientRequests(rates) + rates.workload.acknowledgedShare * rates.deliveries
+}
+
+/** Returns the minimum duration of an event loop turn, or 0 if the member does not coalesce its input. */
+export function coalescingMsOf(rates: MemberRates): number {
   const { acknowledgedShare, persistentShare } = rates.workload
-  // Capacity is decided near saturation. A member with CPU to spare coalesces less, and uses somewhat more than this predicts.
-  return turnMsAt(clientInputs(rates), rates.deliveries * acknowledgedShare * persistentShare, true)
+  const writes =
+    persistentShare * (rates.deliveries * acknowledgedShare + 2 * rates.connects + rates.publishedWills)
+  // A member that fits its core with `CPU_MARGIN` to spare is not near saturation.
+  return turnMsAt(clientInputs(rates), writes, false)
+}
+
+/** Returns the time within which events share an event loop turn. */
+export function turnMsOf(rates: MemberRates): number {
+  return Math.max(UNCOALESCED_TURN_MS, coalescingMsOf(rates))
 }

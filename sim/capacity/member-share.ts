@@ -17,8 +17,15 @@ export function memberRates(
   const { nodes: members, workers } = workload
   const clients = workload.clients / members
   const connects = coordination.connectsPerSecond / members
-  const retainedUpdates = retainedUpdatesOf(workload) + statuses
-  const siblingForwards = traffic.publishes * (workload.crossNodeShare - asked.crossNodeShare) * workload.nodesPerForward
+  const hasRetained = workload.retainedPerClient > 0
+  const publishedWills = connects * devices.willShare * devices.publishedWillShare
+  const retainedWills = hasRetained ? members * publishedWills : 0
+  const retainedUpdates = retainedUpdatesOf(workload) + statuses + retainedWills
+  // A clean session always subscribes again.
+  const resubscribes = connects * (1 - workload.persistentShare * (1 - devices.resubscribeShare))
+  const retainedReads = hasRetained ? resubscribes * devices.retainedReadsPerConnect : 0
+  const siblingForwards =
+    traffic.publishes * (workload.crossNodeShare - asked.crossNodeShare) * workload.nodesPerForward
   const tlsShare = terminatedTlsShare(workload)
   const rates: MemberRates = {
     workload,
@@ -29,17 +36,21 @@ export function memberRates(
     hostedShare: members === workers ? 0 : 1,
     tls: { native: tlsShare * devices.nativeTlsShare, node: tlsShare * (1 - devices.nativeTlsShare) },
     publishes: traffic.publishes,
-    deliveries: traffic.deliveries,
+    deliveries: traffic.deliveries + retainedReads,
     remoteForwards: members === workers ? 0 : traffic.forwards + traffic.wasted - siblingForwards,
     siblingForwards,
     pings: (clients * devices.pingsPerMinute) / 60,
     connects,
     moves: coordination.movesPerSecond / members,
     wills: connects * devices.willShare,
+    publishedWills,
+    resubscribes,
+    retainedReads,
     subscribes: (clients * workload.churnPerHour) / 3600,
     changes: interestChanges(workload, coordination) / members,
     retainedPublishes: retainedUpdates / members,
     retainedUpdates,
+    retainedWillShare: retainedWills && retainedWills / retainedUpdates,
   }
   return run.benchPeers === 0 ? rates : withBenchPeers(rates, run.benchPeers)
 }

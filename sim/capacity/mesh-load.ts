@@ -87,11 +87,12 @@ function replicaLoad(rates: MemberRates): LinkLoad {
   return { frames: ends * commits, remoteWrites: ends * commits, siblingWrites: 0, bytes: (ends * bytes) / 2 }
 }
 
-/** Each forward and each batch is acknowledged. */
+/** Each forward, batch, fetch and lookup gets a response. */
 function retainedLoad(rates: MemberRates): LinkLoad {
-  const { forwards, batches, bytes } = retainedTraffic(rates)
-  const frames = 2 * (forwards + batches)
-  return { frames, remoteWrites: frames, siblingWrites: 0, bytes }
+  const { forwards, batches, fetches, lookups, lookupLinks, bytes } = retainedTraffic(rates)
+  const frames = 2 * (forwards + batches + fetches)
+  const siblingWrites = lookups && lookupLinks * tickedBatches(lookups / lookupLinks, turnMsOf(rates))
+  return { frames, remoteWrites: frames, siblingWrites, bytes }
 }
 
 /** Deltas that travel by gossipsub are not link frames, but their acknowledgements are. */

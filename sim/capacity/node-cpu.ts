@@ -3,7 +3,7 @@ import type { ConstantName, Constants } from '../constants/constants.ts'
 import { tickedBatches } from './batching.ts'
 import { durableHops, durablePerSecondHere } from './durable-load.ts'
 import { gossipLoad } from './gossip-load.ts'
-import { clientInputs, turnMsOf, type MemberRates } from './member-rates.ts'
+import { clientInputs, clientRequests, coalescingMsOf, turnMsOf, type MemberRates } from './member-rates.ts'
 import { meshLoad, relayedEnvelopes, total, type LinkLoad } from './mesh-load.ts'
 import { MIGRATION, replicationLoad, watermarksOf } from './replication-load.ts'
 import { CALIBRATED_TOPICS, retainedTraffic } from './retained-load.ts'
@@ -30,6 +30,7 @@ export const cpuUses = {
   pings: 'pings',
   connects: 'connects',
   wills: 'wills',
+  resubscribes: 'resubscription',
   moves: 'migrations',
   gossip: 'subscription changes',
   relay: 'relaying',
@@ -70,6 +71,7 @@ export function operationsOf(rates: MemberRates): Readonly<Record<CpuUse, Operat
   const mesh = meshLoad(rates)
   const forwards = rates.remoteForwards + rates.siblingForwards
   const { messages, commits } = replicationLoad(rates)
+  const { reads, lookups } = retainedTraffic(rates)
   // The costs of storage are those of an owner and its replica host together.
   const storageShare = (1 + rates.hostedShare) / 2
   return {
@@ -106,7 +108,14 @@ export function operationsOf(rates: MemberRates): Readonly<Record<CpuUse, Operat
       'node.cpuUsPerConnect': (connects - moves) * (1 - workload.persistentShare),
       'workers.cpuUsPerHandover': rates.siblings > 0 ? connects : 0,
     },
-    wills: { 'node.cpuUsPerWill': rates.wills },
+    wills: { 'node.cpuUsPerWill': rates.wills, 'node.cpuUsPerPublishAlone': rates.publishedWills },
+    resubscribes: {
+      // The SUBSCRIBE and SUBACK packets are charged like a ping.
+      'node.cpuUsPerPing': rates.resubscribes,
+      'node.cpuUsPerRepeatedFilter': rates.resubscribes * workload.subscriptionsPerClient,
+      'retained.cpuUsPerSharedLookup': lookups / 2,
+      'retained.cpuUsPerRead': reads,
+    },
     moves: {
       ...frames(mesh.moves),
       'node.cpuUsPerMove': moves,
@@ -143,10 +152,10 @@ function frames(load: LinkLoad): Operations {
 
 /** LevelDB gains a level with each tenfold growth, and rewrites every update on its way through each. */
 export function retainedStorage(rates: MemberRates): Operations {
-  const { stored } = retainedTraffic(rates)
+  const { stored, compacted } = retainedTraffic(rates)
   const topics = rates.workload.clients * rates.workload.retainedPerClient
   const addedLevels = Math.max(0, Math.log10(topics / CALIBRATED_TOPICS))
-  return { 'retained.cpuUsPerStored': stored, 'retained.cpuUsPerLevel': stored * addedLevels }
+  return { 'retained.cpuUsPerStored': stored, 'retained.cpuUsPerLevel': compacted * addedLevels }
 }
 
 /** The first QoS 1 message of a turn runs on cold caches and starts the timers and callbacks that the others share. */
@@ -169,14 +178,10 @@ function encryption(rates: MemberRates): Operations {
 }
 
 /** Returns the packets per second to and from connected clients. */
-export function clientPackets({
-  workload,
-  publishes,
-  deliveries,
-  pings,
-  retainedPublishes,
-}: MemberRates): number {
-  return (publishes + deliveries) * (1 + workload.acknowledgedShare) + 2 * (pings + retainedPublishes)
+export function clientPackets(rates: MemberRates): number {
+  return (
+    (rates.publishes + rates.deliveries) * (1 + rates.workload.acknowledgedShare) + 2 * clientRequests(rates)
+  )
 }
 
 function subscriptionChanges(rates: MemberRates): Operations {
@@ -196,9 +201,9 @@ function subscriptionChanges(rates: MemberRates): Operations {
 function turns(rates: MemberRates, mesh: LinkLoad): Operations {
   const events =
     clientInputs(rates) + mesh.remoteWrites + mesh.siblingWrites + EVENTS_PER_CONNECT * rates.connects
-  const turnMs = turnMsOf(rates)
   return {
-    'node.cpuUsPerTurn': tickedBatches(events, turnMs),
-    'node.cpuUsPerColdTurn': turnMs === 0 ? events * Math.exp(-events * COLD_AFTER_SECONDS) : 0,
+    'node.cpuUsPerTurn': tickedBatches(events, turnMsOf(rates)),
+    'node.cpuUsPerColdTurn':
+      coalescingMsOf(rates) === 0 ? events * Math.exp(-events * COLD_AFTER_SECONDS) : 0,
   }
 }

@@ -5,6 +5,8 @@
 import { bloomBitsFor, falsePositiveRate } from '../../gossip/bloom-sizing.ts'
 import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
 import { limits } from '../../core/limits.ts'
+import { LOADING_GROWTH_PERCENT_MIN } from '../../src/listeners/nursery.ts'
+import { OVERHEAD_BYTES } from '../../src/mqtt/retained/stored-payloads.ts'
 import { writeBufferBytesFor } from '../../src/storage/write-buffer.ts'
 import type { Constants } from '../constants/constants.ts'
 import {
@@ -68,6 +70,7 @@ export function probesPerMessage(workload: Workload): number {
 
 /** One node's memory in bytes, by use. */
 export interface NodeMemory {
+  /** Includes write buffers and uncollected garbage. */
   readonly process: number
   readonly offline: number
   readonly clients: number
@@ -126,18 +129,19 @@ export function nodeMemory(plan: CapacityPlan, structures: Structures, constants
   }
   // A promoted replica is a second broker whose sessions are all offline. Each worker may host one.
   const promoted = clients * persistentShare * offlineSessionBytes + sumOf(broker) - broker.queued
+  // The constants are sizes after a collection. In a storm, the heap grows by this much before the next one.
+  const garbage =
+    ((sessions.clients + sessions.wills + sessions.subscriptions) * LOADING_GROWTH_PERCENT_MIN) / 100
   const survivors = nodes / workers - 1
   return {
-    process: memory.processMb * 1e6 + 2 * (writeBufferBytesFor(retained) - writeBufferBytesFor(0)),
+    process: memory.processMb * 1e6 + garbage + 2 * (writeBufferBytesFor(retained) - writeBufferBytesFor(0)),
     ...sessions,
     ...broker,
     deduplication: nodes * limits.seenNumbersMax * Uint32Array.BYTES_PER_ELEMENT,
     failover: survivors === 0 ? 0 : promoted + (sumOf(sessions) + broker.queued) / survivors,
     // This is the mean of a machine's workers. Payloads are on disk, and recently written or requested ones are also cached.
     retained:
-      (retained * values['node.bytesPerRetained'].value) / workersPerIndex(plan) +
-      limits.retainedReadBytesMax +
-      (holdsAllRetained(workload) ? 0 : limits.retainedCacheBytesMax),
+      (retained * values['node.bytesPerRetained'].value) / workersPerIndex(plan) + retainedCaches(workload),
   }
 }
 
@@ -172,8 +176,17 @@ export function nodeDisk(
   }
 }
 
-function holdsAllRetained({ nodes }: Workload): boolean {
-  return nodes <= RETAINED_HOLDERS
+/** Returns the size of the caches for stored payloads and for those of other holders. Neither exceeds the messages that exist. */
+function retainedCaches(workload: Workload): number {
+  const all =
+    workload.clients *
+    workload.retainedPerClient *
+    (OVERHEAD_BYTES + bytesPerRetained(workload, workload.nodes))
+  const fetchesPayloads = workload.nodes > RETAINED_HOLDERS && workload.retainedLargeShare > 0
+  return (
+    Math.min(all, limits.retainedReadBytesMax) +
+    (fetchesPayloads ? Math.min(all, limits.retainedCacheBytesMax) : 0)
+  )
 }
 
 /** One node's traffic, per second. */

@@ -32,7 +32,8 @@ export function replicationLoad(rates: MemberRates): ReplicationLoad {
   const { workload, connects, moves, subscribes, wills } = rates
   const { persistentShare, acknowledgedShare, storedShare, subscriptionsPerClient } = workload
   const messages = rates.deliveries * acknowledgedShare * persistentShare * storedShare
-  const writes = messages + persistentShare * (2 * connects + MIGRATION.writes * moves + subscribes)
+  const writes =
+    messages + persistentShare * (2 * connects + MIGRATION.writes * moves + subscribes + rates.publishedWills)
   // The deletion of an acknowledged message needs its own commit only if no other write follows soon.
   const deletions = messages * Math.exp((-writes * LAZY_WRITE_MS) / 1000)
   const commits = lingeringBatches(writes, lingerMsAt(turnMsOf(rates))) + deletions

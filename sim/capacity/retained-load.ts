@@ -1,6 +1,7 @@
 /** Calculates the cost of retained messages (PROTOCOL 10.3, 10.7 and 10.11). */
-import { BATCH_INTERVAL_MS } from '../../routing/retained/batch-sender.ts'
-import type { Workload } from './capacity-plan.ts'
+import { BATCH_BYTES, BATCH_INTERVAL_MS } from '../../routing/retained/batch-sender.ts'
+import { workloadParameters, type Workload } from './capacity-plan.ts'
+import { WILL_PAYLOAD } from './filter-names.ts'
 import type { MemberRates } from './member-rates.ts'
 import { wireBytes } from './wire-sizes.ts'
 
@@ -15,6 +16,16 @@ const RETAINED_KEY_BYTES = 120
 /** One member's retained traffic per second. Frames and their bytes are the mean of those sent and received. */
 export interface RetainedTraffic {
   readonly stored: number
+  /** `stored`, weighted by size relative to the calibrated updates. Compaction work is proportional to the bytes written. */
+  readonly compacted: number
+  /** Payloads that are read from the store for subscribers. */
+  readonly reads: number
+  /** Requests for large payloads from their holders. */
+  readonly fetches: number
+  /** Filters that are looked up in another worker's index, or for another worker. */
+  readonly lookups: number
+  /** The links between workers that carry `lookups`. */
+  readonly lookupLinks: number
   /** Forwards before the PUBACK. */
   readonly forwards: number
   readonly batches: number
@@ -31,30 +42,57 @@ export function retainedTraffic(rates: MemberRates): RetainedTraffic {
   const weight = (1 + (hasIndex ? sharers : 0)) / 2
   const isLarge = (bytes: number): boolean => bytes > RETAINED_INLINE_BYTES_MAX
   const receiversOf = (bytes: number): number => Math.min(otherIndexes, isLarge(bytes) ? RETAINED_HOLDERS : 1)
-  const forwardBytes = meanOverSizes(
-    workload,
+  const meanOverUpdates = (valueOf: (payloadBytes: number) => number): number =>
+    rates.retainedWillShare * valueOf(WILL_PAYLOAD.length) +
+    (1 - rates.retainedWillShare) * meanOverSizes(workload, valueOf)
+  const forwardBytes = meanOverUpdates(
     bytes => receiversOf(bytes) * (wireBytes.retainedForward + bytes + wireBytes.position),
   )
-  const entryBytes = wireBytes.retainedEntry + meanOverSizes(workload, bytes => (isLarge(bytes) ? 0 : bytes))
+  const entryBytes = wireBytes.retainedEntry + meanOverUpdates(bytes => (isLarge(bytes) ? 0 : bytes))
   const streams = Math.max(0, otherIndexes - 1)
-  const batches = streams * Math.min(publishes, 1000 / BATCH_INTERVAL_MS)
+  const batches =
+    streams *
+    Math.min(
+      publishes,
+      Math.ceil((publishes * entryBytes * BATCH_INTERVAL_MS) / 1000 / BATCH_BYTES) *
+        (1000 / BATCH_INTERVAL_MS),
+    )
+  const heldShare = Math.min(1, RETAINED_HOLDERS / (otherIndexes + 1))
+  const calibratedBytes = RETAINED_KEY_BYTES + workloadParameters.retainedSmallBytes.value
+  const fetched = (bytes: number): number => (isLarge(bytes) ? rates.retainedReads * (1 - heldShare) : 0)
+  const lookupLinks = hasIndex ? sharers - 1 : 1
   return {
     // A worker without an index stores its own clients' messages, and soon deletes them.
     stored: hasIndex ? retainedUpdates : 2 * publishes,
-    forwards: weight * publishes * meanOverSizes(workload, receiversOf),
+    compacted: hasIndex
+      ? (retainedUpdates * meanOverUpdates(bytes => rowBytes(bytes, heldShare))) / calibratedBytes
+      : 0,
+    reads: hasIndex ? sharers * rates.retainedReads : 0,
+    fetches: weight * meanOverSizes(workload, fetched),
+    lookups: lookupLinks * (rates.resubscribes * workload.subscriptionsPerClient + rates.subscribes),
+    lookupLinks,
+    forwards: weight * publishes * meanOverUpdates(receiversOf),
     batches: weight * batches,
-    bytes: weight * (publishes * (forwardBytes + streams * entryBytes) + batches * wireBytes.retainedBatch),
-    clientBytes: publishes * meanOverSizes(workload, bytes => bytes),
+    bytes:
+      weight *
+      (publishes * (forwardBytes + streams * entryBytes) +
+        batches * wireBytes.retainedBatch +
+        meanOverSizes(workload, bytes => fetched(bytes) * bytes)),
+    // Publishes and reads travel in opposite directions.
+    clientBytes:
+      Math.max(publishes * (1 - rates.retainedWillShare), rates.retainedReads) *
+      meanOverSizes(workload, bytes => bytes),
   }
 }
 
 /** Returns the mean bytes that a member with an index stores per retained message in the cluster. */
 export function bytesPerRetained(workload: Workload, sharers: number): number {
   const heldShare = Math.min(1, (RETAINED_HOLDERS * sharers) / workload.nodes)
-  return (
-    RETAINED_KEY_BYTES +
-    meanOverSizes(workload, bytes => (bytes > RETAINED_INLINE_BYTES_MAX ? bytes * heldShare : bytes))
-  )
+  return meanOverSizes(workload, bytes => rowBytes(bytes, heldShare))
+}
+
+function rowBytes(payloadBytes: number, heldShare: number): number {
+  return RETAINED_KEY_BYTES + payloadBytes * (payloadBytes > RETAINED_INLINE_BYTES_MAX ? heldShare : 1)
 }
 
 function meanOverSizes(workload: Workload, valueOf: (payloadBytes: number) => number): number {

@@ -27,7 +27,8 @@ export const constantMeanings = {
   'etcd.watchEventsPerSecond': 'events/s that one watcher receives and decodes',
   'etcd.cpuUsPerClaim': 'µs of etcd’s CPU to read and claim one migrating session, with few per transaction',
   'etcd.cpuUsPerMemberSecond': 'µs of etcd’s CPU per second for each idle node or worker',
-  'etcd.bytesPerRecordInMemory': 'bytes of etcd’s memory per session record',
+  'etcd.bytesPerRecordInMemory': 'bytes of etcd’s memory per session record, excluding the Raft log',
+  'etcd.bytesPerLoggedClaim': 'bytes of etcd’s memory per claim in its Raft log',
   'etcd.bytesPerRecordOnDisk': 'bytes of etcd’s database per session record, one revision',
   'node.cpuUsPerWake': 'µs of CPU to wake an idle process, including cold caches',
   'node.cpuUsIdlePerSecond': 'µs of CPU per second of a node without clients, in a process of its own',
@@ -72,7 +73,9 @@ export const constantMeanings = {
   'node.cpuUsPerColdTurn':
     'µs of extra CPU for a turn after a pause, on a node too quiet to coalesce its input',
   'node.cpuUsPerPing': 'µs of CPU for one PINGREQ and its PINGRESP',
-  'node.cpuUsPerWill': 'µs of CPU to store a will in etcd and on disk, and to delete it',
+  'node.cpuUsPerWill': 'µs of CPU to store the will of a persistent session, and to delete it',
+  'node.cpuUsPerRepeatedFilter':
+    'µs of CPU per filter to subscribe again and look for retained messages, excluding the commit',
   'node.bytesPerWill': 'bytes of resident memory per small will of a connected client',
   'mesh.cpuUsPerFrame': 'µs of CPU, both ends together, for one frame of up to 1 KB, excluding the write',
   'mesh.cpuUsPerAcceptance':
@@ -81,7 +84,10 @@ export const constantMeanings = {
   'copy.cpuUsPerRow':
     'µs of CPU, owner and replica host together, to store and delete a message of 1 KB, excluding the commit',
   'retained.cpuUsPerLevel':
-    'µs of extra compaction per retained update for each tenfold of topics beyond 100,000; never calibrated',
+    'µs of extra CPU per retained update of 500 B for each tenfold of topics beyond 100,000, mostly compaction',
+  'retained.cpuUsPerRead': 'µs of CPU to read one retained payload from the store',
+  'retained.cpuUsPerSharedLookup':
+    'µs of extra CPU, both workers together, to look up one filter in a shared index, excluding the writes',
   'retained.cpuUsPerPublish':
     'µs of CPU for a retained QoS 1 PUBLISH on its own member, excluding storage and frames',
   'tls.cpuUsPerNativePacket':

@@ -13,7 +13,7 @@ const GROWTH_PERCENT_MIN = 20
  */
 const GROWTH_BYTES_MIN = 32 * 1024 * 1024
 /** The same two minimums while sessions load, when a major collection frees almost nothing, and while the node is overloaded. */
-const LOADING_GROWTH_PERCENT_MIN = 50
+export const LOADING_GROWTH_PERCENT_MIN = 50
 const LOADING_GROWTH_BYTES_MIN = 96 * 1024 * 1024
 
 /** V8's young generation. `empty` runs a minor collection. */

@@ -32,6 +32,7 @@ describe('cluster scenarios of the bench @soak', function () {
     'live-fleet-clean',
     'live-fleet-tls',
     'live-fleet-kill',
+    'live-fleet-paced',
   ])
     it(`${id} passes its checks and reports every metric`, () => measureTiny(id))
 

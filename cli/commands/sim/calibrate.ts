@@ -21,18 +21,18 @@ export const calibrateCommand = defineCommand({
       .option('repeat', {
         ...TEXT,
         default: '3',
-        describe: 'number of repetitions of each part except cpu; medians are used',
+        describe: 'number of repetitions of each part except compaction and cpu; medians are used',
       })
       .option('skip', {
         choices: ['etcd'] as const,
         requiresArg: true,
         describe:
-          'skip the parts that need etcd; links, gossip, routing structures and durable queues are still measured',
+          'skip the parts that need etcd; links, gossip, routing structures, durable queues and compaction are still measured',
       })
       .option('only', {
         ...TEXT,
         describe:
-          'comma-separated parts to measure: gossip, structures, queues, etcd, traffic, copies, clients, connections, cpu (or retained); the others keep their built-in values',
+          'comma-separated parts to measure: gossip, structures, queues, compaction, etcd, traffic, copies, clients, connections, cpu (or retained); the others keep their built-in values',
       })
       .conflicts('only', 'skip')
       .option('json', JSON_OPTION),

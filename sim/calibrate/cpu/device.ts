@@ -14,6 +14,8 @@ const NOISE = randomFillSync(Buffer.alloc(1024 * 1024))
 export interface DeviceOptions extends SocketOptions, Pick<LoadConnectionOptions, 'user' | 'onFault'> {
   readonly isClean?: boolean
   readonly hasWill?: boolean
+  /** Filters with a wildcard. Default: 1. */
+  readonly wildcards?: number
 }
 
 /** A real MQTT client that behaves like one of the capacity model's default workload. */
@@ -48,7 +50,7 @@ export class Device {
       will: options.hasWill ? { topic: deviceTopic(number, 'state'), payload: WILL_PAYLOAD } : undefined,
       payloadBytes: stampBytes,
     })
-    if (!connection.isSessionPresent) await connection.subscribe(filtersOf(number), 1)
+    if (!connection.isSessionPresent) await connection.subscribe(filtersOf(number, options.wildcards ?? 1), 1)
     return new Device(number, connection)
   }
 
@@ -66,6 +68,13 @@ export class Device {
     this.connection.write(pingreqPacket)
   }
 
+  roundTrip(): Promise<void> {
+    return new Promise(resolve => {
+      this.connection.onPingResponse = resolve
+      this.ping()
+    })
+  }
+
   disconnect(): Promise<void> {
     return this.connection.close(disconnectPacket)
   }
@@ -80,8 +89,8 @@ export class Device {
   }
 }
 
-function filtersOf(device: number): string[] {
+export function filtersOf(device: number, wildcards: number): string[] {
   return Array.from({ length: workloadParameters.subscriptionsPerClient.value }, (_, index) =>
-    index === 0 ? deviceFilter(device, 0) : deviceTopic(device, `in/${index}`),
+    index < wildcards ? deviceFilter(device, index) : deviceTopic(device, `in/${index}`),
   )
 }

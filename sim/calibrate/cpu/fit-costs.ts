@@ -29,9 +29,7 @@ export const fittedCosts: readonly (readonly ConstantName[])[] = [
   ['retained.cpuUsPerPublish'],
   ['retained.cpuUsPerStored'],
   ['tls.cpuUsPerPacket'],
-  ['tls.cpuUsPerHandshake'],
   ['tls.cpuUsPerNativePacket'],
-  ['tls.cpuUsPerNativeHandshake'],
 ]
 
 /** A constants file allows no cost of 0. The fit gives that to an operation whose cost the others already explain. */

@@ -99,8 +99,13 @@ export function mixesFor(hasAddon: boolean): readonly Mix[] {
     { title: 'messages', rates: busy },
     { title: 'reconnects', rates: reconnecting },
     { title: 'reconnects with wills', rates: reconnecting, hasWills: true },
-    { title: 'reconnects, native TLS', rates: reconnecting, transport: 'native' },
-    { title: 'reconnects, Node’s TLS', rates: { ...busy, reconnects: STORM }, transport: 'node' },
+    { title: 'reconnects, native TLS', rates: reconnecting, transport: 'native', isValidation: true },
+    {
+      title: 'reconnects, Node’s TLS',
+      rates: { ...busy, reconnects: STORM },
+      transport: 'node',
+      isValidation: true,
+    },
     { title: 'messages, Node’s TLS', rates: busy, transport: 'node' },
     {
       ...validation,
@@ -146,9 +151,13 @@ export function memberRatesOf(mix: Mix, hostedReplicas: number): MemberRates {
     connects: reconnects + moves,
     moves,
     wills: mix.hasWills ? reconnects : 0,
+    publishedWills: 0,
     subscribes: 0,
+    resubscribes: 0,
+    retainedReads: 0,
     changes: 2 * moves * defaults.subscriptionsPerClient,
     retainedPublishes: statuses,
     retainedUpdates: statuses + updates,
+    retainedWillShare: 0,
   }
 }

@@ -40,7 +40,7 @@ export interface TestBed {
   readonly failure: AbortSignal
 }
 
-type BedScope = Lab & Scope & { broker: RunningBroker }
+export type BedScope = Lab & Scope & { broker: RunningBroker }
 
 export async function openTestBed(scope: BedScope): Promise<TestBed> {
   const { node, peers, workerNode, listeners } = await startNodes(scope)
@@ -111,8 +111,7 @@ export async function openTestBed(scope: BedScope): Promise<TestBed> {
   return { etcd: scope.broker, node, workerNode, operations, failure: failure.signal }
 }
 
-async function startNodes(scope: BedScope) {
-  scope.progress('CPU costs: starting the nodes')
+export async function bedConfiguration(scope: BedScope): Promise<object> {
   const auth = await writeAccess(
     scope.directory,
     1,
@@ -120,15 +119,32 @@ async function startNodes(scope: BedScope) {
     ['fleet', 'devices', 'updates'].map(root => `pattern readwrite ${root}/#`),
   )
   // The longer lease keeps a slow machine from starting a failover.
-  const configuration = { auth, sessions: { drainTimeoutMs: 0, failoverAfterMs: 10_000 } }
+  return { auth, sessions: { drainTimeoutMs: 0, failoverAfterMs: 10_000 } }
+}
+
+/** Starts a member with a listener for each transport. */
+export async function startTlsMember(scope: BedScope, index: number, configuration: object) {
   const certificate = createCertificate(scope.directory)
   const [port = 0] = await freePorts(1)
   const mqtt = {
     listeners: [{ name: 'node-tls', host: '127.0.0.1', port, tls: { ...certificate, engine: 'node' } }],
   }
+  const node = await startMember(scope, index, configuration, { certificate, mqtt })
+  const tls = { certFile: certificate.certFile, keyExchange: 'X25519' } as const
+  const listeners: Record<Transport, SocketOptions> = {
+    tcp: { port: node.port },
+    native: { ...tls, port: node.tlsPort ?? 0 },
+    node: { ...tls, port },
+  }
+  return { node, listeners }
+}
+
+async function startNodes(scope: BedScope) {
+  scope.progress('CPU costs: starting the nodes')
+  const configuration = await bedConfiguration(scope)
   // The measured node starts second, so that it hosts a replica but is not the leader.
   const leader = await startMember(scope, 0, configuration, {})
-  const node = await startMember(scope, 1, configuration, { certificate, mqtt })
+  const { node, listeners } = await startTlsMember(scope, 1, configuration)
   const peers: [StartedNode, ...StartedNode[]] = [leader]
   while (peers.length < PEERS) peers.push(await startMember(scope, peers.length + 1, configuration, {}))
   const workerNode = await ownNode(scope, configuration, { id: 'workers', on: 'unpinned', workers: WORKERS })
@@ -138,12 +154,6 @@ async function startNodes(scope: BedScope) {
   // A node that waits for a core handles more packets per turn, and would seem cheaper than it is.
   for (const { pid } of peers)
     setPriority(pid, Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL))
-  const tls = { certFile: certificate.certFile, keyExchange: 'X25519' } as const
-  const listeners: Record<Transport, SocketOptions> = {
-    tcp: { port: node.port },
-    native: { ...tls, port: node.tlsPort ?? 0 },
-    node: { ...tls, port },
-  }
   return { node, peers, workerNode, listeners }
 }
 

@@ -34,7 +34,7 @@ interface CachedPayload {
 /** Maximum number of topics per journal read. */
 const READ_MAX = 1000
 /** Memory overhead of a cached message, in addition to its payload. */
-const OVERHEAD_BYTES = 550
+export const OVERHEAD_BYTES = 550
 /** `#cached` is compacted only once it has more than this many evicted items. */
 const STALE_MIN = 1000
 

@@ -54,7 +54,7 @@ describe('the CPU calibration', () => {
     const names = readCpuCosts(round(1, false), unknown).map(({ name }) => name)
     assert.deepEqual(
       names.filter(name => name.startsWith('tls.')),
-      ['tls.cpuUsPerPacket', 'tls.cpuUsPerHandshake'],
+      ['tls.cpuUsPerPacket'],
     )
   })
 

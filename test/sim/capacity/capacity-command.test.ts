@@ -3,6 +3,7 @@ import { capacityJson, runCapacity } from '../../../sim/capacity/capacity-comman
 import { capacityPlan } from '../../../sim/capacity/capacity-plan.ts'
 import { capacityReport } from '../../../sim/capacity/capacity-report.ts'
 import { resourceTitle } from '../../../sim/capacity/resources.ts'
+import { coordinationLoad } from '../../../sim/capacity/coordination-load.ts'
 import { shippedConstants } from '../../../sim/constants/constants.ts'
 import { reportText } from '../../../bench/document/report-text.ts'
 import { spawnCli } from '../../cli/run-cli.ts'
@@ -41,9 +42,10 @@ describe('sim capacity', () => {
       { clients: 8_000, beyond: [] },
     ])
     const full = new Map(result.fullAt.map(({ resource, clients }) => [resource, clients]))
-    // An etcd member's 16 GB of memory, divided by the size of a record.
-    const records = 16e9 / shippedConstants.values['etcd.bytesPerRecordInMemory'].value
-    assert.ok(Math.abs((full.get('etcd memory') ?? 0) / records - 1) < 0.002)
+    const clients = full.get('etcd memory') ?? 0
+    const { memoryBytes } = coordinationLoad({ ...result.plan.workload, clients }, 'sticky', shippedConstants)
+    const { limit } = result.loads[0]?.resources.find(({ name }) => name === 'etcd memory') ?? assert.fail()
+    assert.ok(Math.abs(memoryBytes / limit - 1) < 0.002)
     assert.equal(full.get('etcd claims (sticky)'), null)
     const text = reportText(capacityReport(run, shippedConstants))
     for (const { name } of result.loads[0]?.resources ?? [])
@@ -108,7 +110,7 @@ describe('grapevine sim capacity', () => {
       'sim',
       'capacity',
       '--nodes',
-      '1',
+      '0',
       '--seed',
       'x',
       '--sizes',

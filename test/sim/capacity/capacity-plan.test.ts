@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { capacityPlan, nodeSubscriptions } from '../../../sim/capacity/capacity-plan.ts'
+import { capacityPlan, nodeSubscriptions, workersPerIndex } from '../../../sim/capacity/capacity-plan.ts'
 
 const plan = (flags: Readonly<Record<string, string>>) => capacityPlan(new Map(Object.entries(flags)))
 
@@ -9,9 +9,28 @@ describe('capacityPlan', () => {
     assert.equal(workload.nodes, 20)
     assert.equal(workload.clients * workload.subscriptionsPerClient, 100_000_000)
     assert.equal(nodeSubscriptions(workload).all, 5_000_000)
-    assert.equal(nodeSubscriptions(workload).device, 500_000)
+    assert.equal(nodeSubscriptions(workload).device, 2_000_000)
     assert.equal(limits.etcdQuotaGb, 8)
     assert.deepEqual(sizes, [20_000_000, 50_000_000, 100_000_000])
+  })
+
+  it('forwards messages as if subscribers were on random members, unless the flags say otherwise', () => {
+    const forwards = (flags: Record<string, string>) => {
+      const { crossNodeShare, nodesPerForward } = plan(flags).workload
+      return Number((crossNodeShare * nodesPerForward).toFixed(3))
+    }
+    assert.equal(forwards({}), 0.95)
+    assert.equal(forwards({ nodes: '4', workers: '2' }), 0.875)
+    assert.equal(forwards({ 'deliveries-per-publish': '0', workers: '2' }), 0)
+    assert.equal(forwards({ 'deliveries-per-publish': '1000' }), 19)
+    assert.equal(forwards({ 'cross-node-share': '0.3' }), 0.3)
+  })
+
+  it('shares the retained index from 200,000 messages, unless the flag says otherwise', () => {
+    const sharers = (flags: Record<string, string>) => workersPerIndex(plan({ workers: '4', ...flags }))
+    assert.deepEqual([sharers({ clients: '199999' }), sharers({ clients: '200000' })], [1, 4])
+    assert.equal(sharers({ 'shared-retained-index': '0' }), 1)
+    assert.equal(sharers({ 'shared-retained-index': '1', clients: '1000' }), 4)
   })
 
   it('limits per-device wildcards to the subscriptions left after the wildcard and shared shares', () => {
@@ -33,7 +52,7 @@ describe('capacityPlan', () => {
       () => plan(flags),
       (error: Error) =>
         Object.keys(flags).every(flag => error.message.includes(`--${flag}:`)) &&
-        error.message.includes('a whole number from 2 to 1,024'),
+        error.message.includes('a whole number from 1 to 1,024'),
     )
   })
 

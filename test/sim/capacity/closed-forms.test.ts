@@ -12,6 +12,9 @@ const PLAIN = {
   'tls-share': '0',
   'retained-updates-per-hour': '0',
   'will-share': '0',
+  'retained-reads-per-connect': '0',
+  'cross-node-share': '0.3',
+  'shared-retained-index': '0',
 }
 
 const plan = (flags: Readonly<Record<string, string>> = {}): CapacityPlan =>
@@ -23,12 +26,22 @@ function near(actual: number, expected: number): void {
 }
 
 describe('capacity arithmetic', () => {
-  const records = constantsWith({ 'etcd.bytesPerRecordOnDisk': 150, 'etcd.bytesPerRecordInMemory': 1000 })
+  const records = constantsWith({
+    'etcd.bytesPerRecordOnDisk': 150,
+    'etcd.bytesPerRecordInMemory': 1000,
+    'etcd.bytesPerLoggedClaim': 0,
+  })
 
   it('sizes 10 million session records at 1.5 GB of etcd database and 10 GB of etcd memory', () => {
     const { databaseBytes, memoryBytes } = coordinationLoad(plan().workload, 'sticky', records)
     near(databaseBytes, 1.5e9)
     near(memoryBytes, 10e9)
+  })
+
+  it('bounds the memory of etcd’s Raft log', () => {
+    const log = constantsWith({ 'etcd.bytesPerRecordInMemory': 0, 'etcd.bytesPerLoggedClaim': 500 })
+    const bytes = (clients: string) => coordinationLoad(plan({ clients }).workload, 'sticky', log).memoryBytes
+    assert.deepEqual(['100000', '10000000', '20000000'].map(bytes), [50e6, 900e6, 900e6])
   })
 
   it('charges replication CPU and network for QoS 1 messages to persistent sessions, and CPU for durable queues', () => {
@@ -177,10 +190,10 @@ describe('capacity arithmetic', () => {
     }
     const each = 2500 * 102e-6
     const toMany = forwards({})
-    // A turn of 1.5 ms has 3.75 forwards, which go to about 3.4 of 19 peers.
-    assert.ok(toMany < 0.93 * each && toMany > 0.9 * each, String(toMany))
+    // A turn of 2.25 ms has 5.6 forwards, which go to about 4.9 of 19 peers.
+    assert.ok(toMany < 0.88 * each && toMany > 0.86 * each, String(toMany))
     const toOne = forwards({ nodes: '2', clients: '1000000', 'distinct-share': '0.001' })
-    assert.ok(toOne < 0.3 * each && toOne > 0.26 * each, String(toOne))
+    assert.ok(toOne < 0.2 * each && toOne > 0.18 * each, String(toOne))
   })
 
   it('charges each durable queue to one node: CPU by message rate, disk by backlog, and a capped amount of memory', () => {

@@ -3,6 +3,7 @@ import { capacityPlan } from '../../../sim/capacity/capacity-plan.ts'
 import { DIGESTS_PER_SECOND } from '../../../sim/capacity/mesh-load.ts'
 import { requiredSettings } from '../../../sim/capacity/required-settings.ts'
 import { clientsWhenFull, loadOf, retainedRateMax } from '../../../sim/capacity/resources.ts'
+import type { ConstantName } from '../../../sim/constants/constants.ts'
 import { parseConfig } from '../../../src/config/parse-config.ts'
 import { constantsWith } from '../support/constants-with.ts'
 
@@ -13,6 +14,7 @@ const constants = constantsWith(
     'tls.bytesPerNativeClient': 6000,
     'tls.bytesPerClient': 50_000,
     'tls.cpuUsPerHandshake': 2000,
+    'etcd.bytesPerLoggedClaim': 0,
   },
   20,
 )
@@ -25,7 +27,43 @@ function sticky(flags?: Record<string, string>) {
   return { memory, ...(profiles[0] ?? assert.fail()) }
 }
 
+/** Returns how often per second a machine and its busiest worker perform an operation in a ten-minute storm. */
+function stormRates(name: ConstantName, flags: Record<string, string> = {}): number[] {
+  const { profiles } = loadOf(plan({ 'churn-per-hour': '0', ...flags }), constantsWith({ [name]: 1e6 }, 0))
+  const { cores, mainThread } = profiles.find(({ profile }) => profile === 'return') ?? assert.fail()
+  return [4 * cores.estimate, mainThread.estimate].map(Math.round)
+}
+
 describe('the capacity model of a device fleet', () => {
+  it('repeats every filter of a returning client, unless it relies on its persistent session', () => {
+    const filters = (flags?: Record<string, string>) => stormRates('node.cpuUsPerRepeatedFilter', flags)[0]
+    assert.equal(filters(), 8333)
+    assert.equal(filters({ 'resubscribe-share': '0' }), 0)
+    assert.equal(filters({ 'resubscribe-share': '0', 'persistent-share': '0' }), 8333)
+  })
+
+  it('charges the first worker for all reads from a shared index, and for half of each lookup', () => {
+    const unshared = { 'shared-retained-index': '0' }
+    assert.deepEqual(stormRates('retained.cpuUsPerRead'), [833, 833])
+    assert.deepEqual(stormRates('retained.cpuUsPerRead', unshared), [833, 208])
+    assert.deepEqual(stormRates('retained.cpuUsPerSharedLookup'), [6250, 3125])
+    assert.deepEqual(stormRates('retained.cpuUsPerSharedLookup', unshared), [0, 0])
+  })
+
+  it('coalesces input only with many replicated writes', () => {
+    const turns = (flags?: Record<string, string>) => stormRates('node.cpuUsPerTurn', flags)[1]
+    assert.deepEqual([turns(), turns({ 'persistent-share': '0' })], [444, 1000])
+  })
+
+  it('gives a single node no forwards, replica or failover reserve', () => {
+    const { profiles, memory } = loadOf(plan({ nodes: '1', workers: '1', clients: '50000' }), constants)
+    for (const { cores, mesh } of profiles) {
+      assert(Number.isFinite(cores.estimate))
+      assert.equal(mesh.forwards.frames + mesh.copies.frames, 0)
+    }
+    assert.equal(memory.failover, 0)
+  })
+
   it('includes TLS, QoS 1, replication and retained updates by default', () => {
     const { processor, memory, balancer } = sticky()
     for (const use of ['tls', 'kept', 'copies', 'retained', 'pings', 'wills', 'digests'] as const)
@@ -37,7 +75,7 @@ describe('the capacity model of a device fleet', () => {
   it('charges a write for each acceptance if a worker has too many peers for frames to share one', () => {
     const ratio =
       sticky().mesh.forwards.remoteWrites / sticky({ 'acknowledged-share': '0' }).mesh.forwards.remoteWrites
-    assert(ratio > 1.9 && ratio < 2, String(ratio))
+    assert(ratio > 1.8 && ratio < 2, String(ratio))
   })
 
   it('charges a QoS 1 message the batched cost on a busy worker, and the full cost on a quiet one', () => {
@@ -46,6 +84,7 @@ describe('the capacity model of a device fleet', () => {
       const { kept } = sticky({
         'publishes-per-minute': String(perMinute),
         'pings-per-minute': '0',
+        'retained-reads-per-connect': '0',
       }).processor
       return Math.abs((kept * 1e6) / ((125_000 * perMinute) / 60) / values[name].value - 1)
     }
@@ -71,11 +110,11 @@ describe('the capacity model of a device fleet', () => {
     assert.equal(bytes({ 'persistent-share': '0' }), 2 * bytes({}))
   })
 
-  it('adds one retained status per reconnect in the return profile', () => {
+  it('adds a retained will to each reconnect, and a status in the return profile', () => {
     const { profiles } = loadOf(plan({ workers: '1' }), constantsWith({ 'retained.cpuUsPerStored': 1e6 }, 0))
     assert.deepEqual(
       profiles.map(({ processor }) => Math.round(processor.retained)),
-      [2778, 2778, 2778, 2778, 19_444],
+      [5556, 5556, 19_444, 5556, 36_111],
     )
   })
 
@@ -103,7 +142,7 @@ describe('the capacity model of a device fleet', () => {
   it('charges a shared retained index to the first worker of each machine, or to all workers with only two machines', () => {
     const stored = (nodes: string) => {
       const { cores, mainThread } = loadOf(
-        plan({ nodes, 'shared-retained-index': '1' }),
+        plan({ nodes, 'will-share': '0' }),
         constantsWith({ 'retained.cpuUsPerStored': 360 }, 0),
       ).profiles[0]!
       return [(4 * cores.estimate).toFixed(0), mainThread.estimate.toFixed(1)]
@@ -119,7 +158,7 @@ describe('the capacity model of a device fleet', () => {
 
   it('divides the memory of a shared retained index among the workers, and names its setting', () => {
     const shared = { 'shared-retained-index': '1' }
-    const saved = sticky().memory.retained - sticky(shared).memory.retained
+    const saved = sticky({ 'shared-retained-index': '0' }).memory.retained - sticky(shared).memory.retained
     assert.equal(Math.round(saved / constants.values['node.bytesPerRetained'].value), 7.5e6)
     assert.equal(requiredSettings(plan(shared)).at(-1)?.key, 'retained.sharedIndexMessagesMin')
   })
@@ -164,14 +203,16 @@ describe('the capacity model of a device fleet', () => {
 
   it('names the settings to raise, with their real defaults', () => {
     assert.deepEqual(
-      requiredSettings(plan()).map(({ key }) => key),
+      requiredSettings(plan({ 'shared-retained-index': '0' })).map(({ key }) => key),
       ['node.workers', 'retained.messagesMax', 'retained.bytesMax'],
     )
     const config = parseConfig({ auth: { anonymous: true } }) as unknown as Record<
       string,
       Record<string, unknown>
     >
-    const settings = requiredSettings(plan({ clients: '100000000', 'queued-messages': '1000000' }))
+    const settings = requiredSettings(
+      plan({ clients: '100000000', 'queued-messages': '1000000', 'shared-retained-index': '0' }),
+    )
     assert.equal(settings.length, 5)
     for (const setting of settings) {
       const [section = '', key = ''] = setting.key.split('.')

@@ -61,18 +61,11 @@ async function totals(nodes: readonly StartedNode[]): Promise<Counts> {
   }
 }
 
-function roundTrip(device: Device): Promise<void> {
-  return new Promise(resolve => {
-    device.connection.onPingResponse = resolve
-    device.ping()
-  })
-}
-
 /** Waits until the device's node has run the timers that were due. */
 async function settle(device: Device): Promise<void> {
   for (const delayMs of [ACK_DELAY_MS + 10, LAZY_WRITE_MS + 10, 10]) {
     await sleep(delayMs)
-    await roundTrip(device)
+    await device.roundTrip()
   }
 }
 
@@ -128,7 +121,7 @@ describe('the capacity model and a real cluster', () => {
       const payloadBytes = payloadBytesOf(ratesOf({ rates: {} }))
       const sendQos0 = async ({ number }: Device) => {
         await sender.send(number, 0, payloadBytes)
-        await roundTrip(sender)
+        await sender.roundTrip()
       }
 
       await compare(
