@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { AdminClient } from '../../cli/admin/admin-client.ts'
+import { fetchHealth } from '../../cli/admin/fetch-health.ts'
 import { createAdminServer, type AdminServer, type AdminServerOptions } from '../../src/admin/admin-server.ts'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import { clusterWarnings } from '../../src/health/cluster-warnings.ts'
@@ -55,6 +57,17 @@ describe('GET /api/v1/health', () => {
 
   beforeEach(() => (mesh = new FakeMembers()))
   afterEach(() => Promise.all(servers.splice(0).map(server => server.close())))
+
+  it('is reported by the CLI with its error if it fails', async () => {
+    const declared = () => assert.fail('the queues cannot be listed')
+    await start('a', { queues: { ...adminOptions({}).queues, declared } })
+    const { warnings, connectorsError } = await fetchHealth(new AdminClient(servers[0]!.url, undefined))
+    assert.ok(connectorsError)
+    assert.deepEqual(
+      warnings.map(({ message }) => message),
+      [`a: cannot report the health of the cluster: ${connectorsError}`],
+    )
+  })
 
   it('covers every worker of another node, and sums their clients', async () => {
     const workers = ['b', 'b.w1']

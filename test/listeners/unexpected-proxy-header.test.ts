@@ -71,7 +71,7 @@ function headerTests(protocol: 'mqtts' | 'ws' | 'wss', engine: TlsEngine): void 
   })
 
   if (protocol === 'wss')
-    it('is not awaited for ever, and a client that was silent can still connect', async () => {
+    it('is not awaited forever, and a client that was silent can still connect', async () => {
       const socket = open()
       await logFor('a later connection')
       mock.timers.tick(1000)

@@ -42,7 +42,7 @@ export const statusCommand = defineCommand({
     const client = adminClient(argv)
     const goal = waitGoal(argv)
     if (goal !== undefined) await waitForStatus(client, goal)
-    const [status, mode, { warnings }, etcd, directory] = await Promise.all([
+    const [status, mode, { warnings, connectorsError }, etcd, directory] = await Promise.all([
       client.call(statusOps.show),
       client.call(modeOps.show).catch(() => undefined),
       fetchHealth(client),
@@ -53,7 +53,11 @@ export const statusCommand = defineCommand({
       argv,
       {
         ...status,
-        checks: [...status.checks, ...warnings.flatMap(connectorChecks)],
+        checks: [
+          ...status.checks,
+          ...warnings.flatMap(connectorChecks),
+          ...unknownConnectorChecks(connectorsError),
+        ],
         warnings,
         ...(mode && { mode }),
         ...(etcd && { etcd }),
@@ -93,6 +97,11 @@ function connectorChecks({ connector, message }: HealthWarning): NodeStatusView[
   if (connector === undefined) return []
   const name = `connector ${connector}`
   return [{ name, ok: true, warns: true, detail: message.replace(`${name}: `, '') }]
+}
+
+function unknownConnectorChecks(error: string | undefined): NodeStatusView['checks'] {
+  if (error === undefined) return []
+  return [{ name: 'connectors', ok: true, warns: true, detail: `their state is unknown: ${error}` }]
 }
 
 /** Returns undefined unless the cluster uses the directory. Never rejects. */
