@@ -111,7 +111,7 @@ export class SimPromotions {
     const { nodeId, disk: dataDirId } = copy
     const logger = new TraceLogger(world, `${nodeId} at ${site}`, {})
     const integrity = new OwnerIntegrity(disk, { ...scrub, clock, logger })
-    const store = new ReplicatedStore(integrity.store, clock)
+    const store = new ReplicatedStore(integrity.store)
     if (settings.replicaCount > 1) await store.openChangeLog({ ...settings, entriesMax: CHANGE_LOG_ENTRIES })
     // Waits while the process is paused. If it has crashed, the promise never resolves.
     const whenRunning = (): Promise<void> => new Promise(resolve => clock.deliver(resolve))

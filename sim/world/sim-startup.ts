@@ -68,7 +68,7 @@ export class SimStartup {
   ): Promise<{ name: NodeId; integrity: OwnerIntegrity; replicated: ReplicatedStore }> {
     const { clock, context } = this
     const integrity = openIntegrity(disk, context)
-    const replicated = new ReplicatedStore(integrity.store, clock)
+    const replicated = new ReplicatedStore(integrity.store)
     await replicated.openChangeLog({ entriesMax: CHANGE_LOG_ENTRIES, machineRun, keepsPosition: true })
     const isDamaged = await integrity.needsFailover()
     const mark = await new StoreEpochMemory(replicated, context.logger).load()

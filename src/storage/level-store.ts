@@ -183,7 +183,7 @@ export class LevelStore extends SequencedStore implements Store {
     this.#isWriting = true
     for (let group = this.#take(); group !== undefined; group = this.#take()) {
       const operations = this.#coalescer.coalesce(group.operations)
-      if (operations.length > 0)
+      if (group.operations.length > 0)
         for (const trailer of this.#trailers) operations.push(...trailer(group.upTo, operations))
       if (operations.length > 0 || this.#isSyncDue) {
         const sync = this.#mode === 'always' || this.#isSyncDue

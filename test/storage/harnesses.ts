@@ -32,7 +32,7 @@ export function replicatedHarness(): Promise<StoreHarness> {
   const clock = new VirtualClock()
   const disk: SimDisk = new Map()
   return makeStoreHarness(
-    () => Promise.resolve(new ReplicatedStore(new SimStore({ clock, disk }), clock)),
+    () => Promise.resolve(new ReplicatedStore(new SimStore({ clock, disk }))),
     ms => clock.advance(ms),
   )
 }

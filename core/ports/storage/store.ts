@@ -107,7 +107,7 @@ export interface Store {
   readonly files?: StoreFiles
   /** Absent if the store does not track its openings. */
   readonly openings?: StoreOpenings
-  /** Adds the operations that `trailer` returns to the end of every non-empty group commit. */
+  /** Adds the operations that `trailer` returns to the end of every group commit, even one whose operations cancel each other out. */
   addWriteTrailer?(trailer: WriteTrailer): void
   /** Writes pending batches locally without waiting for replicas, then releases files and locks. Idempotent. */
   close(): Promise<void>

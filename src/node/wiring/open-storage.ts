@@ -62,7 +62,7 @@ export async function openStorage({ config, components, ports, closers }: Startu
     isStandalone,
     report: new DamageReport(),
   })
-  const replicated = isReplicated ? new ReplicatedStore(integrity.store, clock) : undefined
+  const replicated = isReplicated ? new ReplicatedStore(integrity.store) : undefined
   const boot = await bootId()
   closers.add(async () => {
     await (replicated ?? integrity.store).close()

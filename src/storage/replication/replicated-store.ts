@@ -1,4 +1,3 @@
-import type { Clock } from '../../../core/ports/clock.ts'
 import type { Store, StoreOperation, StorePage } from '../../../core/ports/storage/store.ts'
 import { SequencedStore } from '../commit-progress.ts'
 import { RETAINED_PREFIX } from '../store-retained-journal.ts'
@@ -25,35 +24,36 @@ export interface ReplicationTarget {
   readonly takesGroup: boolean
 }
 
+/** Causes a local write, and thus an entry in the change log. */
+const NO_CHANGE: StoreOperation = { type: 'del', key: 'sequence-marker' }
+
 /**
  * Wraps a node's store so that a batch is committed only once the in-sync replicas, if any, also have its replicated rows.
  *
  * Every write must go through this wrapper, so that its sequences match the underlying store's. Replicas get the last operation
  * on each key, even the delete of a key created in the same group, because a resync may have sent that key in the meantime.
  *
- * A change is passed on only once its local write has begun. A replica would otherwise get ahead during each local fsync, and after a crash
- * an intact disk would look like an outdated one (PROTOCOL 16.15).
+ * A change is passed on only after its local commit. A replica could otherwise get ahead, and after a crash an intact disk would look like
+ * an outdated one (PROTOCOL 16.15).
  */
 export class ReplicatedStore extends SequencedStore implements Store {
   readonly #store: Store
-  readonly #clock: Pick<Clock, 'defer'>
   #changeLog: ChangeLog | undefined
   #position: PositionRecord | undefined
   #target: ReplicationTarget | undefined
   #gathering: Map<string, StoreOperation> | undefined
   /** Sequence of the last batch before the changes now being gathered. */
   #passed = 0
-  /** Sequence of the last batch that may be passed on. Without `openChangeLog`, no batch waits for its local write. */
-  #released = Infinity
-  /** The changes above `#released`, and the sequence of the last batch before them. */
-  #held: { readonly operations: StoreOperation[]; readonly before: number } | undefined
+  /** Sequence of the last batch among those changes. */
+  #gathered = 0
+  /** The changes that wait for their local commit, one group per batch. */
+  readonly #held: ChangeGroup[] = []
   #closed: Promise<void> | undefined
 
   /** `store` must not have been appended to yet. */
-  constructor(store: Store, clock: Pick<Clock, 'defer'>) {
+  constructor(store: Store) {
     super()
     this.#store = store
-    this.#clock = clock
     store.onCommitted(() => this.settle())
     store.onFailed(error => this.progress.fail(error))
   }
@@ -66,15 +66,9 @@ export class ReplicatedStore extends SequencedStore implements Store {
     if (options.keepsPosition === true) this.#position = await PositionRecord.load(store, log)
     if (this.appended > 0) throw new Error('a write preceded the change log')
     this.#changeLog = log
-    this.#released = 0
     store.addWriteTrailer((upTo, group) => {
-      this.#release(upTo)
       // Entries without keys for retained messages would double the cost of small writes, and push useful entries out of the log.
-      // A write that the next group covers needs its entry, which records the disk's position.
-      const isRetainedOnly =
-        !log.hasChanges &&
-        this.#gathering === undefined &&
-        group.every(({ key }) => key.startsWith(RETAINED_PREFIX))
+      const isRetainedOnly = !log.hasChanges && group.every(({ key }) => key.startsWith(RETAINED_PREFIX))
       return isRetainedOnly ? [] : this.#withPosition(log.nextEntry(upTo))
     })
     // Records this opening even if the start fails before it writes anything.
@@ -103,34 +97,32 @@ export class ReplicatedStore extends SequencedStore implements Store {
 
   /** Advances `committed`. Call whenever `ReplicationTarget.confirmed` may have changed. */
   settle(): void {
-    const { committed, appended } = this.#store
-    // Changes that cancel each other out are committed without a write.
-    if (committed === appended) this.#release(committed)
-    if (this.#target?.takesGroup === true) this.#passReleased()
-    const passed = this.#gathering === undefined ? (this.#held?.before ?? committed) : this.#passed
+    const { committed } = this.#store
+    this.#release(committed)
+    if (this.#target?.takesGroup === true) this.#passGathered()
+    const passed = this.#gathering === undefined ? committed : this.#passed
     const upTo = Math.min(committed, passed, this.#target?.confirmed ?? committed)
     if (upTo > this.progress.committed && !this.progress.hasFailed) this.progress.commit(upTo)
   }
 
-  /** Passes all changes to the target as one group, even those whose local write has not begun. */
+  /** Passes all changes to the target as one group, even those that are not committed locally. */
   pass(): void {
+    // A resync gives the replica the position `appended`, which the disk has not recorded if its last write held only retained messages.
+    if (this.#position !== undefined && this.#isWritable) this.append([NO_CHANGE])
     this.#release(this.appended)
-    this.#passReleased()
+    this.#passGathered()
   }
 
-  /** `upTo` must cover all held changes. */
   #release(upTo: number): void {
-    this.#released = Math.max(this.#released, upTo)
-    if (this.#held !== undefined) this.#gather(this.#held.operations, this.#held.before)
-    this.#held = undefined
+    const count = this.#held.findLastIndex(({ number }) => number <= upTo) + 1
+    for (const changes of this.#held.splice(0, count)) this.#gather(changes)
   }
 
-  #passReleased(): void {
+  #passGathered(): void {
     const operations = this.#gathering
     this.#gathering = undefined
     if (operations === undefined) return
-    const number = Math.min(this.appended, this.#released)
-    this.#target?.take({ number, operations: [...operations.values()] })
+    this.#target?.take({ number: this.#gathered, operations: [...operations.values()] })
   }
 
   /** The underlying local store, whose reads do not wait for replicas. */
@@ -139,33 +131,22 @@ export class ReplicatedStore extends SequencedStore implements Store {
   }
 
   append(batch: readonly StoreOperation[]): number {
-    const before = this.progress.appended
     const replicated = batch.filter(({ key }) => isReplicated(key))
     for (const { key } of replicated) this.#changeLog?.note(key)
     const sequence = this.#store.append(batch)
     if (this.progress.append(batch.length) !== sequence)
       throw new Error('a write bypassed the replicated store')
     if (this.#target === undefined || replicated.length === 0) return sequence
-    if (sequence <= this.#released) this.#gather(replicated, before)
-    else this.#hold(replicated, before)
+    this.#held.push({ number: sequence, operations: replicated })
     return sequence
   }
 
-  #hold(operations: readonly StoreOperation[], before: number): void {
-    if (this.#held === undefined) {
-      this.#held = { operations: [], before }
-      // Runs right after an idle store has begun its write, in time for the group to join this turn's other frames.
-      this.#clock.defer(() => this.settle(), 'flush')
-    }
-    for (const operation of operations) this.#held.operations.push(operation)
-  }
-
-  #gather(operations: readonly StoreOperation[], before: number): void {
+  #gather({ number, operations }: ChangeGroup): void {
     if (this.#gathering === undefined) {
       this.#gathering = new Map()
-      this.#passed = before
-      this.#clock.defer(() => this.settle(), 'flush')
+      this.#passed = number - 1
     }
+    this.#gathered = number
     for (const operation of operations) this.#gathering.set(operation.key, operation)
   }
 
@@ -201,11 +182,15 @@ export class ReplicatedStore extends SequencedStore implements Store {
     return entries
   }
 
+  get #isWritable(): boolean {
+    return this.#closed === undefined && !this.progress.hasFailed
+  }
+
   /** Closes without waiting for replicas; unconfirmed batches may be on the local disk only. */
   close(): Promise<void> {
     this.#position?.end(this.appended)
     const row = this.#position?.takeWrite()
-    if (row !== undefined && this.#closed === undefined && !this.progress.hasFailed) this.append([row])
+    if (row !== undefined && this.#isWritable) this.append([row])
     this.progress.close()
     this.#closed ??= this.#store.close()
     return this.#closed

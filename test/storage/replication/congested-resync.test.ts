@@ -30,7 +30,7 @@ describe('A resync that ends on a congested link', () => {
   })
 
   it('replicates a change whose local write had not begun when the link drained', async () => {
-    const store = new ReplicatedStore(disk, clock)
+    const store = new ReplicatedStore(disk)
     await store.openChangeLog({ machineRun: '', entriesMax: 10 })
     const options = { random: new SeededRandom(1), machineRun: '', changesBytesMax: 1e6 }
     const replica = await Replica.open(new MemoryStore({ clock }), options)

@@ -42,7 +42,7 @@ describe('Replication on LevelDB', () => {
 
     async function open(): Promise<void> {
       disk = await openLevelStore(dir)
-      store = new ReplicatedStore(disk, clock)
+      store = new ReplicatedStore(disk)
       await store.openChangeLog({ machineRun: '', entriesMax: 10, keepsPosition: true })
     }
 
@@ -60,7 +60,15 @@ describe('Replication on LevelDB', () => {
     })
     afterEach(() => disk.close())
 
-    it('a change waits until its local write begins, and earlier changes do not wait for it', async () => {
+    it('no change is sent while its local write is in progress', async () => {
+      const committedAtSend: number[] = []
+      target.take = () => committedAtSend.push(disk.committed)
+      const sequence = store.append([put('session/a/0')])
+      await store.flush()
+      assert.deepEqual(committedAtSend, [sequence])
+    })
+
+    it('a change waits for its local write, and earlier changes do not wait for it', async () => {
       target.takesGroup = false
       const written = store.append([put('session/a/0')])
       await disk.flush()
@@ -89,11 +97,24 @@ describe('Replication on LevelDB', () => {
       assert.deepEqual(groups, [[store.position?.atStart.number, 'session/a/0']])
     })
 
-    it('changes that need no local write are still replicated and committed', async () => {
+    it('the disk’s position includes a write of retained messages that precedes the end of a resync', async () => {
+      store.append([put('retained/t')])
+      await store.flush()
+      store.pass()
+      const syncedAt = store.appended
+      await disk.close()
+      await open()
+      assert.equal(store.position?.atStart.number, syncedAt)
+    })
+
+    it('the disk’s position includes changes that cancel each other out', async () => {
       store.append([put('session/a/0')])
       const last = store.append([{ type: 'del', key: 'session/a/0' }])
       await store.flush()
       assert.deepEqual(groups, [[last, 'session/a/0']])
+      await disk.close()
+      await open()
+      assert.equal(store.position?.atStart.number, last)
     })
   })
 })

@@ -139,6 +139,11 @@ export class ReplicationLab {
     return text(this.ownerDisk.entries.get(key))
   }
 
+  /** Sends the owner's changes before their local commit, as a node with a stalled disk does. */
+  sendUncommitted(): void {
+    this.#owner.store.pass()
+  }
+
   /** Reads through the owner's replicated store, as its journals do. */
   async read(key: string): Promise<string | undefined> {
     for await (const [found, value] of this.#owner.store.range(key)) if (found === key) return text(value)
@@ -282,7 +287,7 @@ export class ReplicationLab {
       return send(peer, channel, frame)
     }
     const integrity = openIntegrity(this.ownerDisk, { clock, logger })
-    const store = new ReplicatedStore(integrity.store, clock)
+    const store = new ReplicatedStore(integrity.store)
     await store.openChangeLog({ ...this.#options, machineRun: String(this.#ownerBoot) })
     const places = {
       list: () => Promise.resolve([]),
@@ -318,7 +323,7 @@ export class ReplicationLab {
       delete: () => Promise.resolve(),
     }
     const integrity = openIntegrity(new CrashDisk(this.#random, nextOpening), { clock, logger })
-    const store = new ReplicatedStore(integrity.store, clock)
+    const store = new ReplicatedStore(integrity.store)
     const replication = new LocalStoreReplication(
       { store, integrity, places, transport, clock, logger },
       { ...this.#options, machineRun: String(this.#machineRun) },

@@ -201,6 +201,7 @@ describe('A replica of a node’s store', function () {
     const lab = await syncedLab()
     lab.ownerDisk.writeMs = 10_000
     const number = lab.put('session/a/0', 'never acknowledged')
+    lab.sendUncommitted()
     await lab.advance(50)
     assert.deepEqual(
       [lab.replicaValue('session/a/0'), lab.own('session/a/0')],

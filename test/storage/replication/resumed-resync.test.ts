@@ -146,7 +146,7 @@ describe('The change log in LevelDB', () => {
     const parent = await temporaryDir()
     const dir = `${parent}/store`
     const open = async (): Promise<ReplicatedStore> => {
-      const store = new ReplicatedStore(await openLevelStore(dir), new SystemClock())
+      const store = new ReplicatedStore(await openLevelStore(dir))
       await store.openChangeLog({ machineRun: '', entriesMax: 10 })
       return store
     }

@@ -125,7 +125,7 @@ async function openBroker(
   const { clock, logger, shedding } = ports
   const { nodeId, disk } = replica
   const integrity = new OwnerIntegrity(local, { ...config.storage, clock, logger, report: ports.damage })
-  const replicated = new ReplicatedStore(integrity.store, clock)
+  const replicated = new ReplicatedStore(integrity.store)
   closers.add(() => replicated.close())
   const settings = await replicationOptions(config, ports.random)
   // The change log lets the failed node's other replica resync without a comparison of all rows.
