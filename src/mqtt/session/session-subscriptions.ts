@@ -190,7 +190,10 @@ export class SessionSubscriptions {
     const first = isFollowed ? session.queue.nextPosition : undefined
     const fromPosition = before === undefined ? first : before.fromPosition
     const subscription = fromPosition === undefined ? wanted : { ...wanted, fromPosition }
-    if (session.isJournaled) this.#services.journal.putSubscription(session.clientId, subscription)
+    // Many devices repeat all their subscriptions after every reconnect.
+    const isStored = before !== undefined && hasSameOptions(before, wanted)
+    if (session.isJournaled && !isStored)
+      this.#services.journal.putSubscription(session.clientId, subscription)
     return this.#index(subscription)
   }
 
@@ -356,6 +359,16 @@ function recordOf(filter: string, subscription: LocalSubscription): Subscription
   const [subscriptionIdentifier] = subscriptionIdentifiers
   const record = { filter, qos, noLocal, retainAsPublished, subscriptionIdentifier, fromPosition }
   return subscription.isRetainedPending === true ? { ...record, isRetainedPending: true } : record
+}
+
+function hasSameOptions(current: LocalSubscription, wanted: SubscriptionRecord): boolean {
+  return (
+    current.qos === wanted.qos &&
+    current.noLocal === wanted.noLocal &&
+    current.retainAsPublished === wanted.retainAsPublished &&
+    current.subscriptionIdentifiers[0] === wanted.subscriptionIdentifier &&
+    current.isRetainedPending === (wanted.isRetainedPending ?? false)
+  )
 }
 
 /**
