@@ -3,7 +3,7 @@
  *
  * Batches to a member form a *stream*, which is open while this node's clients publish retained messages frequently. Invariant: a message
  * is deferred only while the member knows that the stream is open, and its stamp is later than the time in the stream's last batch. The
- * exception is a member that is both full and lagging, which a forward would reach even later.
+ * exceptions are a backdated will, and a member that is both full and lagging, which a forward would reach even later.
  */
 import { wallMsOf } from '../../core/hybrid-clock.ts'
 import type { NodeId } from '../../core/ids.ts'
@@ -12,7 +12,7 @@ import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { Member } from '../../core/ports/membership.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
-import type { Publication } from '../../core/publication.ts'
+import { isReserved, type Publication } from '../../core/publication.ts'
 import { retainedHash, secondOf } from '../../core/retained/retained-buckets.ts'
 import { FramePump } from '../wire/frame-pump.ts'
 import { encodeRetainedFrame, type EncodedEntry } from '../wire/retained-frame-codec.ts'
@@ -133,6 +133,7 @@ export class BatchSender {
     // Members read the broker's own topics, such as the interest summaries of cluster links, without subscribing.
     const isForAll = lastBackup === undefined || entry.topic.startsWith('$')
     const nowMs = clock.now()
+    const mayBeBackdated = this.#isRecentWill(entry)
     const immediate = [...interested]
     let deferred: Deferred | undefined
     for (const { nodeId, standIn, health } of this.#peers) {
@@ -148,7 +149,7 @@ export class BatchSender {
       const isNeeded = isForAll || isBackup || holders.includes(nodeId) || standIn !== undefined
       const stream = isNeeded ? undefined : this.#streams.get(nodeId)
       if (stream !== undefined) this.#use(stream, nowMs)
-      if (stream === undefined || !mayDefer(stream, entry, nowMs)) immediate.push(nodeId)
+      if (stream === undefined || !mayDefer(stream, entry, nowMs, mayBeBackdated)) immediate.push(nodeId)
       else this.#add(stream, (deferred ??= this.#deferred(entry)))
     }
     return immediate
@@ -176,6 +177,15 @@ export class BatchSender {
     this.#components.replica.hybridClock.follow(time)
     for (const listener of batch.onAcknowledged) listener()
     return true
+  }
+
+  /**
+   * After a mass disconnect, most wills are backdated. A member may then cover a will's stamp before it has the will, which is harmless
+   * while it still has the tombstones from that time (PROTOCOL 10.2).
+   */
+  #isRecentWill({ id, stamp }: RetainedEntry): boolean {
+    const { clock, replica } = this.#components
+    return isReserved(id) && clock.wallNow() - wallMsOf(stamp.time) < replica.tombstoneTtlMs / 2
   }
 
   /** Returns the stream to a full member whose forwards are held up. Through its outbox, publishers would eventually wait for it. */
@@ -296,8 +306,9 @@ function isFull({ unacknowledged }: Stream): boolean {
   return unacknowledged.length >= limits.retainedBatchesMax
 }
 
-function mayDefer(stream: Stream, { stamp }: RetainedEntry, nowMs: number): boolean {
-  if (stream.state !== 'open' || isFull(stream) || stamp.time <= stream.sentTime) return false
+function mayDefer(stream: Stream, { stamp }: RetainedEntry, nowMs: number, mayBeBackdated: boolean): boolean {
+  if (stream.state !== 'open' || isFull(stream)) return false
+  if (stamp.time <= stream.sentTime) return mayBeBackdated
   // After a step of this node's clock, the member must see the stamp, or its own next message would lose against this one.
   return wallMsOf(stamp.time - stream.sentTime) <= nowMs - stream.sentAtMs + CLOCK_STEP_MS_MAX
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { wallMsOf } from '../../core/hybrid-clock.ts'
 import { limits } from '../../core/limits.ts'
+import { RESERVED_FROM } from '../../core/publication.ts'
 import { covers } from '../../core/retained/retained-coverage.ts'
 import { payloadBytesOf } from '../../core/retained/retained-entry.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
@@ -43,6 +44,23 @@ describe('batches of retained messages', function () {
     const { batches } = stats
     await stage.pass(3000)
     assert.equal(stats.batches, batches, 'an idle node sends no batches')
+  })
+
+  it('carry a backdated will, unless it is nearly as old as the oldest tombstones', async () => {
+    await startWithPending()
+    const { sessions, retained } = stage.broker(0).mqtt
+    for (const [topic, ageMs] of Object.entries({ recent: 30_000, old: 0.9 * retained.tombstoneTtlMs })) {
+      const id = { incarnation: retained.incarnation, number: RESERVED_FROM + ageMs }
+      const publication = { ...brokerMessage(topic, 'offline', 1, true), publisher: topic, id }
+      const endedMs = stage.world.clock.wallNow() - ageMs
+      void sessions.wills.publisher.publishStored({ publication, delaySeconds: 0 }, endedMs, endedMs)
+    }
+    await stage.pass(100)
+    assert.equal(await stage.valueOn(1, 'recent'), 'offline')
+    assert.equal(await stage.valueOn(2, 'recent'), undefined)
+    assert.equal(await stage.valueOn(2, 'old'), 'offline')
+    await stage.pass(2000)
+    assert.equal(await stage.valueOn(2, 'recent'), 'offline')
   })
 
   it('reach a third machine before the acknowledgement with a replication factor of 3', async () => {
