@@ -66,7 +66,7 @@ export class SimStartup {
     disk: CrashDisk,
     { lastName, machineRun, ...conditions }: StartConditions & { lastName: NodeId; machineRun: string },
   ): Promise<{ name: NodeId; integrity: OwnerIntegrity; replicated: ReplicatedStore }> {
-    const { clock, context } = this
+    const { context } = this
     const integrity = openIntegrity(disk, context)
     const replicated = new ReplicatedStore(integrity.store)
     await replicated.openChangeLog({ entriesMax: CHANGE_LOG_ENTRIES, machineRun, keepsPosition: true })

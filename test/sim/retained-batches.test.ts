@@ -53,7 +53,11 @@ describe('batches of retained messages', function () {
       const id = { incarnation: retained.incarnation, number: RESERVED_FROM + ageMs }
       const publication = { ...brokerMessage(topic, 'offline', 1, true), publisher: topic, id }
       const endedMs = stage.world.clock.wallNow() - ageMs
-      void sessions.wills.publisher.publishStored({ publication, delaySeconds: 0 }, endedMs, endedMs)
+      void sessions.wills.publisher.publishStored(
+        { publication, delaySeconds: 0, messageExpirySeconds: undefined },
+        endedMs,
+        endedMs,
+      )
     }
     await stage.pass(100)
     assert.equal(await stage.valueOn(1, 'recent'), 'offline')

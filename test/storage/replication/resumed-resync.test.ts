@@ -4,7 +4,6 @@ import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import type { CrashDisk } from '../../../sim/world/crash-disk.ts'
 import { ReplicatedStore } from '../../../src/storage/replication/replicated-store.ts'
 import { isReplicated } from '../../../src/storage/replication/replicated-keys.ts'
-import { SystemClock } from '../../../src/system/system-clock.ts'
 import { openLevelStore, temporaryDir } from '../harnesses.ts'
 import { ReplicationLab, sealed } from './replication-lab.ts'
 
