@@ -69,6 +69,8 @@ export const capabilities = {
   sharedRetainedIndex: { protocolLevel: 1 },
   /** The member's Clean Start waits for a failed node's replica, which may have the only copy of the will (PROTOCOL 11.1). */
   journalWills: { protocolLevel: 2 },
+  /** The member chooses the holders of large retained payloads by zone and replication factor (PROTOCOL 10.3). */
+  zonedHolders: { protocolLevel: 2 },
   /** The member responds to a READ frame with cursor 0 (routing/WIRE.md). */
   topicQueries: { protocolLevel: 2 },
 } as const

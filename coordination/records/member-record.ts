@@ -36,7 +36,15 @@ export function decodeMember(
   const { dataDirId, claimedEpoch, health, access, machine, zone, copy, standIn, failoverVersion } = fields
   const { lockId, gaps, replicasSetAside } = fields
   return {
-    ...{ nodeId, incarnation, peerId, addresses, state: known, version, mqttAddress, adminUrl, startedAtMs },
+    nodeId,
+    incarnation,
+    peerId,
+    addresses,
+    state: known,
+    version,
+    mqttAddress,
+    adminUrl,
+    startedAtMs,
     ...(typeof dataDirId === 'string' ? { dataDirId } : {}),
     ...(typeof lockId === 'string' ? { lockId } : {}),
     ...(Array.isArray(gaps) && gaps.every(isStorePosition) ? { gaps } : {}),
@@ -54,6 +62,7 @@ export function decodeMember(
     ...(isFingerprints(fields['settings']) ? { settings: fields['settings'] } : {}),
     ...(typeof machine === 'string' && isNodeId(machine) ? { machine } : {}),
     ...(typeof zone === 'string' && isNodeId(zone) ? { zone } : {}),
+    ...(fields['wantsThreeCopies'] === true ? { wantsThreeCopies: true } : {}),
     ...(isMemberReplica(copy) ? { copy } : {}),
     ...(typeof standIn === 'string' && isNodeId(standIn) ? { standIn } : {}),
     ...(typeof fields['protocolLevel'] === 'number' ? { protocolLevel: fields['protocolLevel'] } : {}),

@@ -82,6 +82,8 @@ export interface MemberDescription {
   readonly machine?: NodeId
   /** Failure domain: machines in one zone may fail together. Absent if not configured. */
   readonly zone?: string
+  /** True if `sessions.replicationFactor` is 3. Unlike `copy`, it is known when the member joins. Absent for releases up to 0.4.0. */
+  readonly wantsThreeCopies?: boolean
   /** The state of the member's replica, up to a few seconds old; absent before the first report, or if replication is off for the node. */
   readonly copy?: MemberReplica
   /** Set on a promoted replica: the member that hosts it in place of the failed node. */

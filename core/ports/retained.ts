@@ -186,7 +186,7 @@ export interface RetainedReplica {
   clockConfirmed(): void
 }
 
-/** Placement of large retained payloads. Each belongs on two nodes, which every node derives from the topic and the member list. */
+/** Placement of large retained payloads. Each belongs on two or three nodes, which every node derives from the topic and the member list. */
 export interface RetainedPayloads {
   /** True if this node should store the topic's payload: always for a small one, by placement for a large one. */
   keepsHere(topic: string, payloadBytes: number): boolean

@@ -1,5 +1,5 @@
 /**
- * Chooses the two nodes that hold the payload of a topic's large retained message, on different machines if possible.
+ * Chooses the nodes that hold the payload of a topic's large retained message, in different zones or else on different machines.
  * It uses rendezvous hashing (Thaler and Ravishankar, 1996), so every node can compute the holders and a membership
  * change moves only the affected node's payloads.
  *
@@ -13,47 +13,64 @@ import { machineOf, type Member } from '../../core/ports/membership.ts'
 interface Candidate {
   readonly nodeId: NodeId
   readonly machine: NodeId
+  readonly zone: string | undefined
   readonly seed: number
 }
+
+export const HOLDERS_MIN = 2
+
+interface HolderRule {
+  readonly count: number
+  readonly usesZones: boolean
+}
+
+/** The only rule of releases up to 0.4.0. */
+const TWO_MACHINES: HolderRule = { count: HOLDERS_MIN, usesZones: false }
 
 export class RetainedHolders {
   readonly #self: NodeId
   readonly #hasher: TopicHasher
   #candidates: readonly Candidate[] = []
+  #count = HOLDERS_MIN
 
   constructor(self: NodeId, cluster: string) {
     this.#self = self
     this.#hasher = new TopicHasher(cluster)
   }
 
-  /** Replaces the candidates. Returns false if they are unchanged. */
-  setNodes(members: readonly Pick<Member, 'nodeId' | 'machine'>[]): boolean {
-    const sorted = members.toSorted((a, b) => (a.nodeId < b.nodeId ? -1 : 1))
-    const isSame = sorted.every((member, index) => {
-      const known = this.#candidates[index]
-      return known?.nodeId === member.nodeId && known.machine === machineOf(member)
-    })
-    if (isSame && sorted.length === this.#candidates.length) return false
-    this.#candidates = sorted.map(member => {
+  /** Replaces the candidates. Returns false if every topic keeps its holders. */
+  setNodes(members: readonly Pick<Member, 'nodeId' | 'machine' | 'zone'>[], rule = TWO_MACHINES): boolean {
+    const candidates = members.toSorted(byNodeId).map(member => {
       this.#hasher.hash(member.nodeId)
-      return { nodeId: member.nodeId, machine: machineOf(member), seed: this.#hasher.low }
+      const zone = rule.usesZones ? member.zone : undefined
+      return { nodeId: member.nodeId, machine: machineOf(member), zone, seed: this.#hasher.low }
     })
+    // A third holder is useful only on a third machine.
+    const count = Math.max(HOLDERS_MIN, Math.min(rule.count, new Set(members.map(machineOf)).size))
+    const isSame = candidates.every(({ nodeId, machine, zone }, index) => {
+      const known = this.#candidates[index]
+      return known?.nodeId === nodeId && known.machine === machine && known.zone === zone
+    })
+    if (isSame && candidates.length === this.#candidates.length && count === this.#count) return false
+    this.#candidates = candidates
+    this.#count = count
     return true
   }
 
   /** True if this node is a holder of the topic, or if no nodes are known yet. */
   isHolder(topic: string): boolean {
-    if (this.#candidates.length === 0) return true
-    this.#hasher.hash(topic)
-    const first = this.#best()
-    return first?.nodeId === this.#self || this.#best(first)?.nodeId === this.#self
+    return this.#candidates.length === 0 || this.of(topic).includes(this.#self)
   }
 
   of(topic: string): readonly NodeId[] {
     this.#hasher.hash(topic)
-    const first = this.#best()
-    const second = this.#best(first)
-    return [first, second].flatMap(found => (found === undefined ? [] : [found.nodeId]))
+    const chosen: Candidate[] = []
+    while (chosen.length < this.#count) {
+      const next = this.#best(chosen)
+      if (next === undefined) break
+      chosen.push(next)
+    }
+    return chosen.map(({ nodeId }) => nodeId)
   }
 
   /** Returns all nodes: the holders first, then the others by descending score. */
@@ -62,19 +79,18 @@ export class RetainedHolders {
     const others = this.#candidates
       .filter(({ nodeId }) => !holders.includes(nodeId))
       .map(candidate => ({ nodeId: candidate.nodeId, score: this.#scoreOf(candidate) }))
-      .sort((a, b) => b.score - a.score || (a.nodeId < b.nodeId ? -1 : 1))
+      .sort((a, b) => b.score - a.score || byNodeId(a, b))
     return [...holders, ...others.map(({ nodeId }) => nodeId)]
   }
 
-  /** Returns the best candidate other than `first` for the last hashed topic, preferring one on a different machine. */
-  #best(first?: Candidate): Candidate | undefined {
+  /** Returns the next holder of the topic hashed last. */
+  #best(chosen: readonly Candidate[]): Candidate | undefined {
     let best: Candidate | undefined
     let bestScore = -1
     for (const candidate of this.#candidates) {
-      if (candidate === first) continue
-      const isElsewhere = candidate.machine !== first?.machine
-      // Scores have 32 bits, so being on another machine outweighs any score.
-      const score = this.#scoreOf(candidate) + (isElsewhere ? 2 ** 32 : 0)
+      if (chosen.includes(candidate)) continue
+      // Scores have 32 bits, so distance outweighs any score.
+      const score = this.#scoreOf(candidate) + distanceOf(candidate, chosen) * 2 ** 32
       if (score > bestScore) [best, bestScore] = [candidate, score]
     }
     return best
@@ -86,7 +102,34 @@ export class RetainedHolders {
   }
 }
 
-type Holder = Pick<Member, 'nodeId' | 'state' | 'machine' | 'standIn' | 'retainedRole' | 'protocolLevel'>
+/**
+ * Returns 0 on the machine of a chosen holder, 1 in the zone of one, and 2 elsewhere. Machines without a zone do not form one, or the first
+ * machine to be given a zone would hold every payload.
+ */
+function distanceOf({ machine, zone }: Candidate, chosen: readonly Candidate[]): number {
+  let distance = 2
+  for (const holder of chosen) {
+    if (holder.machine === machine) return 0
+    if (zone !== undefined && holder.zone === zone) distance = 1
+  }
+  return distance
+}
+
+function byNodeId(a: Pick<Member, 'nodeId'>, b: Pick<Member, 'nodeId'>): number {
+  return a.nodeId < b.nodeId ? -1 : 1
+}
+
+export type Holder = Pick<
+  Member,
+  'nodeId' | 'state' | 'machine' | 'zone' | 'wantsThreeCopies' | 'standIn' | 'retainedRole' | 'protocolLevel'
+>
+
+/** Depends only on the member records, so that members with different releases or replication factors agree. */
+export function holderRuleOf(members: readonly Holder[]): HolderRule {
+  if (members.some(member => !supports(member, 'zonedHolders'))) return TWO_MACHINES
+  const hasThird = members.some(({ wantsThreeCopies }) => wantsThreeCopies === true)
+  return { count: hasThird ? 3 : HOLDERS_MIN, usesZones: true }
+}
 
 /** Leaves out the workers that read another member's index, unless an older release, which does not know them, must agree on the holders. */
 export function withOwnIndex(members: readonly Holder[]): readonly Holder[] {
@@ -94,13 +137,18 @@ export function withOwnIndex(members: readonly Holder[]): readonly Holder[] {
   return members.filter(({ retainedRole }) => retainedRole === undefined)
 }
 
-/** Returns the members that are not draining, or all if all are. If only one machine remains, a draining member provides the second. */
-export function eligibleHolders(members: readonly Holder[]): readonly Holder[] {
-  const staying = members.filter(({ state }) => state !== 'draining')
-  const machines = new Set(staying.map(machineOf))
-  if (machines.size !== 1) return machines.size === 0 ? members : staying
-  const elsewhere = members.filter(member => member.standIn === undefined && !machines.has(machineOf(member)))
-  return [...staying, ...elsewhere.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1)).slice(0, 1)]
+/** Returns the members that are not draining, or all if all are. If fewer than `count` machines remain, draining members provide the rest. */
+export function eligibleHolders(members: readonly Holder[], count = HOLDERS_MIN): readonly Holder[] {
+  const eligible = members.filter(({ state }) => state !== 'draining')
+  if (eligible.length === 0) return members
+  const machines = new Set(eligible.map(machineOf))
+  for (const member of members.toSorted(byNodeId)) {
+    if (machines.size >= count) break
+    if (member.standIn !== undefined || machines.has(machineOf(member))) continue
+    eligible.push(member)
+    machines.add(machineOf(member))
+  }
+  return eligible
 }
 
 /** Members that share a backup. Their messages then share its commits, without overloading it. */
@@ -125,7 +173,7 @@ export function backupCandidates(nodeId: NodeId, members: readonly Member[]): re
       ({ state, health, retainedRole }) =>
         state === 'ready' && health === undefined && retainedRole === undefined,
     )
-    .sort((a, b) => rankOf(a) - rankOf(b) || (a.nodeId < b.nodeId ? -1 : 1))
+    .sort((a, b) => rankOf(a) - rankOf(b) || byNodeId(a, b))
     .map(member => member.nodeId)
 }
 

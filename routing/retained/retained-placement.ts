@@ -1,9 +1,9 @@
 /**
- * Keeps the payload of each large retained message on its two holders, and fetches it on demand.
+ * Keeps the payload of each large retained message on its two or three holders, and fetches it on demand.
  *
  * Every node has every entry and computes the holders with `RetainedHolders`. A holder fetches a payload that it lacks,
  * and other nodes release theirs. Messages are forwarded with their payload, so a holder normally fetches only after a missed
- * forward or a membership change. Invariant: a stored payload is released only after both holders have confirmed that it is committed to
+ * forward or a membership change. Invariant: a stored payload is released only after all holders have confirmed that it is committed to
  * their journals.
  */
 import type { NodeId } from '../../core/ids.ts'
@@ -21,7 +21,14 @@ import {
   type RetainedFrame,
   type RetainedVersion,
 } from '../wire/retained-frame-codec.ts'
-import { eligibleHolders, RetainedHolders, withOwnIndex } from './retained-holders.ts'
+import {
+  eligibleHolders,
+  holderRuleOf,
+  HOLDERS_MIN,
+  RetainedHolders,
+  withOwnIndex,
+  type Holder,
+} from './retained-holders.ts'
 
 export interface PlacementComponents {
   readonly transport: PeerTransport
@@ -33,7 +40,7 @@ export interface PlacementComponents {
 export interface PlacementOptions {
   readonly nodeId: NodeId
   readonly cluster: string
-  /** Payloads larger than this belong on their topic's two holders only. Other nodes release a stored payload once both have it. */
+  /** Payloads larger than this belong on their topic's holders only. Other nodes release a stored payload once all holders have it. */
   readonly inlineBytesMax: number
   readonly intervalMs: number
 }
@@ -51,8 +58,8 @@ export class RetainedPlacement implements RetainedPayloads {
    * changes are reflected only after a delay.
    */
   #misplaced!: TopicSet
-  /** For each payload that this node wants to release: whichever of its two holders has already confirmed storing it. */
-  readonly #confirmedBy = new Map<string, NodeId>()
+  /** For each payload that this node wants to release: the holders that have already confirmed storing it. */
+  readonly #confirmedBy = new Map<string, readonly NodeId[]>()
   /** Unsent HELD frames, which confirm that this node stores payloads. Each is sent once the journal has committed `sequence`. */
   #confirmations: { readonly to: NodeId; readonly frame: Uint8Array; readonly sequence: number }[] = []
   /** This node's retained messages. Set by `serve`, because they are constructed after this object. */
@@ -109,9 +116,10 @@ export class RetainedPlacement implements RetainedPayloads {
   }
 
   /** Replaces the members, including this node. */
-  setMembers(members: Parameters<typeof eligibleHolders>[0]): void {
-    this.#possibleHolders.setNodes(eligibleHolders(members))
-    if (!this.#holders.setNodes(eligibleHolders(withOwnIndex(members)))) return
+  setMembers(members: readonly Holder[]): void {
+    const rule = holderRuleOf(members)
+    this.#possibleHolders.setNodes(eligibleHolders(members, rule.count))
+    if (!this.#holders.setNodes(eligibleHolders(withOwnIndex(members), rule.count), rule)) return
     this.#confirmedBy.clear()
     this.#membersChangedMs = this.#components.clock.now()
     this.#nextRoundMs = 0
@@ -225,9 +233,12 @@ export class RetainedPlacement implements RetainedPayloads {
     if (this.#confirmedBy.size >= CONFIRMATIONS_MAX) this.#confirmedBy.clear()
     for (const { topic, stamp } of versions) {
       const entry = this.#entryAt(topic, stamp)
-      if (entry === undefined || !this.#isSurplus(entry) || !this.#holders.of(topic).includes(from)) continue
-      const other = this.#confirmedBy.get(topic)
-      if (other === undefined || other === from) this.#confirmedBy.set(topic, from)
+      if (entry === undefined || !this.#isSurplus(entry)) continue
+      const holders = this.#holders.of(topic)
+      const earlier = this.#confirmedBy.get(topic) ?? []
+      const confirmed = holders.filter(nodeId => nodeId === from || earlier.includes(nodeId))
+      // With a single holder, this node has the only second copy.
+      if (confirmed.length < Math.max(holders.length, HOLDERS_MIN)) this.#confirmedBy.set(topic, confirmed)
       else this.#replica.release(topic, stamp)
     }
   }
@@ -331,7 +342,7 @@ export class RetainedPlacement implements RetainedPayloads {
 
   #offer(offers: Map<NodeId, RetainedVersion[]>, { topic, stamp }: RetainedEntry): void {
     for (const nodeId of this.#holders.of(topic)) {
-      if (this.#confirmedBy.get(topic) === nodeId) continue
+      if (this.#confirmedBy.get(topic)?.includes(nodeId) === true) continue
       const versions = offers.get(nodeId)
       if (versions === undefined) offers.set(nodeId, [{ topic, stamp }])
       else if (versions.push({ topic, stamp }) >= VERSIONS_PER_OFFER) {
@@ -370,6 +381,6 @@ const BACKOFF_FACTOR = 10
 const BACKOFF_MS_MAX = 300_000
 /** Maximum concurrent repair fetches. Fetches for subscribers are not counted. */
 const REPAIRS_MAX = 32
-/** Confirmations pile up while the other holder is catching up. Those that are forgotten are requested again in the next round. */
+/** Confirmations pile up while another holder is catching up. Those that are forgotten are requested again in the next round. */
 const CONFIRMATIONS_MAX = 100_000
 const VERSIONS_PER_OFFER = 256

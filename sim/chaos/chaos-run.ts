@@ -193,6 +193,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
   })
   const longLived = retainedWork && {
     history: retainedWork.history,
+    holderCount: Math.max(2, Math.min(world.copies, world.machines.length)),
     lostMachines: world.machines.reduce((sum, [first]) => sum + (first?.lostMachines ?? 0), 0),
     values: unsettled.length === 0 ? await readRetained(world, 'k/#') : [],
   }

@@ -29,6 +29,8 @@ export interface RetainedOutcome {
   readonly history: History
   /** Number of machines that were permanently lost with their disks. */
   readonly lostMachines: number
+  /** The number of machines that store each large payload. */
+  readonly holderCount: number
   /** Per node: topic → payload, as received by a new subscriber after the run. Empty if the run did not settle. */
   readonly values: readonly ReadonlyMap<string, string>[]
 }

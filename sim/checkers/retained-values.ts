@@ -6,8 +6,8 @@ import { type Checker, seconds, type Violation } from './checker.ts'
 /**
  * Invariant 10: at the end, every node has each topic's last acknowledged retained message, or one that may be later. That holds after a
  * long shutdown, after a long absence that outlasts a deletion's tombstone, and at `retained.bytesMax`. Exempt: runs with a clock jump,
- * after which stamps need not follow the order of publication; and a large payload after the permanent loss of two machines, which may have
- * been its holders (PROTOCOL 10.3).
+ * after which stamps need not follow the order of publication; and a large payload after the permanent loss of as many machines as it has
+ * holders (PROTOCOL 10.3).
  */
 export const retainedSurvives: Checker = ({ longLived, clockAheadMs, endMs }) => {
   if (longLived === undefined || clockAheadMs > 0) return []
@@ -21,7 +21,7 @@ export const retainedSurvives: Checker = ({ longLived, clockAheadMs, endMs }) =>
         publish => !publish.isRefused && (publish.sequence >= last.sequence || mayBeAfter(publish, last)),
       )
       .map(publish => (publish.isEmpty ? undefined : nameOf(publish)))
-    if (last.isLarge && longLived.lostMachines >= 2) allowed.push(undefined)
+    if (last.isLarge && longLived.lostMachines >= longLived.holderCount) allowed.push(undefined)
     for (const [index, values] of longLived.values.entries()) {
       const value = values.get(topic)
       if (allowed.includes(value)) continue

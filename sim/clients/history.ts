@@ -147,7 +147,7 @@ export function payloadOf(publisher: string, sequence: number): string {
   return `${publisher}-${sequence}`
 }
 
-/** Payload size of a large message: above `retained.inlineBytesMax`, so that a retained one is stored on only two nodes. */
+/** Payload size of a large message: above `retained.inlineBytesMax`, so that a retained one is stored only on its holders. */
 const LARGE_BYTES = 3000
 
 /** Pads a payload to the size of a large message. */

@@ -336,7 +336,7 @@ export const configSchema = z.strictObject({
       inlineBytesMax: integer(0, limits.packetBytesMax)
         .default(1024)
         .describe(
-          'largest retained payload that is stored on every node; larger ones are stored on two nodes, chosen by topic, and fetched when a client subscribes',
+          'largest retained payload that is stored on every node; larger ones are stored on two nodes (three with sessions.replicationFactor 3), chosen by topic, and fetched when a client subscribes',
         ),
       sharedIndexMessagesMin: integer(0, 100_000_000)
         .optional()

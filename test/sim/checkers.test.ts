@@ -434,7 +434,10 @@ describe('Invariant checkers of chaos runs', () => {
       retained.deliver(second, retained.publish(publisher, 2, liveMs, { retain }), 70)
       retained.deliver(second, stored, 80, { isRetained: true })
       const { run } = wellBehaved()
-      run.outcome = { ...run.outcome, longLived: { history: retained.history, lostMachines: 0, values: [] } }
+      run.outcome = {
+        ...run.outcome,
+        longLived: { history: retained.history, lostMachines: 0, holderCount: 2, values: [] },
+      }
       return run
     }
 

@@ -76,6 +76,17 @@ describe('batches of retained messages', function () {
     assert.deepEqual(values, ['new', 'new', 'old'])
   })
 
+  it('leave a large payload on three machines with a replication factor of 3', async () => {
+    const stage = await new RetainedStage({ nodes: 4, copies: 3 }).boot()
+    const storedCount = (): number =>
+      stage.world.nodes.filter(({ broker }) => (broker?.mqtt.retained.byteCount ?? 0) > 5000).length
+    await stage.beginBatching()
+    await stage.publish(0, 'large', 'x'.repeat(5001))
+    assert(storedCount() >= 3)
+    await stage.pass(6000)
+    assert.equal(storedCount(), 3)
+  })
+
   it('carry no large payload, which both holders have before the acknowledgement', async () => {
     await startWithPending({ nodes: 5 })
     const large = 'x'.repeat(5000)

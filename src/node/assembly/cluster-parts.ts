@@ -92,6 +92,7 @@ export function describeMember(
     startedAtMs: clock.wallNow(),
     ...(access.digest === undefined ? {} : { access: access.digest }),
     ...placeOf(options),
+    ...(replication?.replicaCount === 2 ? { wantsThreeCopies: true } : {}),
     gaps: replication?.gaps ?? [],
     protocolLevel: PROTOCOL_LEVEL,
     failoverVersion: FAILOVER_VERSION,

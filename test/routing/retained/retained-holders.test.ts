@@ -34,6 +34,26 @@ describe('the nodes that hold the payload of a large retained message', () => {
     assert.deepEqual(eligible('draining', 'draining', 'ready'), ['n2', 'n0'])
   })
 
+  it('include draining members of other machines until there are three, with a replication factor of 3', () => {
+    const draining = ['a', 'a.w1', 'b', 'c'].map(nodeId => ({
+      nodeId,
+      machine: nodeId.charAt(0),
+      state: 'draining' as const,
+    }))
+    const eligible = eligibleHolders([...draining, { nodeId: 'd', state: 'ready' }], 3)
+    assert.deepEqual(
+      eligible.map(({ nodeId }) => nodeId),
+      ['d', 'a', 'b'],
+    )
+  })
+
+  it('do not change when the first node is given a zone', () => {
+    const [before, after] = [holdersOf('node-0', nodeIds), holdersOf('node-0', [])]
+    const members = nodeIds.map((nodeId, index) => (index === 0 ? { nodeId, zone: 'east' } : { nodeId }))
+    after.setNodes(members, { count: 2, usesZones: true })
+    for (const topic of topics) assert.deepEqual(after.of(topic), before.of(topic))
+  })
+
   it('are distributed evenly over the nodes', () => {
     const holders = holdersOf('node-0', nodeIds)
     const counts = new Map<string, number>()

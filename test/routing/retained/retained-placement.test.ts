@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { encodePublish, stampPublish } from '../../../routing/wire/forward-codec.ts'
 import { encodeRetainedFrame } from '../../../routing/wire/retained-frame-codec.ts'
-import { RetainedHolders } from '../../../routing/retained/retained-holders.ts'
+import { RetainedHolders, type Holder } from '../../../routing/retained/retained-holders.ts'
 import { FaultFreeMesh } from '../../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
+import { PROTOCOL_LEVEL } from '../../../core/capabilities.ts'
 import { limits } from '../../../core/limits.ts'
 import { withoutPayload } from '../../../core/retained/retained-entry.ts'
 import { until } from '../../contract/harness.ts'
@@ -86,6 +87,62 @@ describe('payloads of large retained messages', () => {
     }
     assert(nodes.every(node => node.holds('small')))
     assert(nodes.every(({ placement }) => placement.misplacedCount === 0))
+  })
+
+  describe('with zones or a replication factor of 3', () => {
+    const topics = Array.from({ length: 20 }, (_, i) => `large/${i}`)
+    const storing = (topic: string): RetainedNode[] => nodes.filter(node => node.holds(topic))
+    const zoneOf = (index: number): string => (index < 2 ? 'east' : 'west')
+
+    function describeMembers(fieldsOf: (index: number) => Partial<Holder>): void {
+      const members = nodes.map(({ nodeId }, index): Holder => ({
+        nodeId,
+        state: 'ready',
+        protocolLevel: PROTOCOL_LEVEL,
+        ...fieldsOf(index),
+      }))
+      for (const { placement } of nodes) placement.setMembers(members)
+    }
+
+    it('survive the loss of a zone', async () => {
+      describeMembers(index => ({ zone: zoneOf(index) }))
+      for (const topic of topics) publish(nodes[0]!, topic, LARGE)
+      await settle()
+      for (const topic of topics) assert.equal(storing(topic).length, 2)
+      kill(...nodes.slice(0, 2))
+      for (const topic of topics) assert(storing(topic).length > 0, topic)
+    })
+
+    it('keep the holders of release 0.4.0 until its last member is upgraded', async () => {
+      const upgraded = (index: number) => ({ zone: zoneOf(index), wantsThreeCopies: true })
+      describeMembers(index => (index === 0 ? { zone: 'east', protocolLevel: 1 } : upgraded(index)))
+      for (const topic of topics) publish(nodes[1]!, topic, LARGE)
+      await settle()
+      for (const topic of topics)
+        assert(
+          storing(topic).every(node => holdersOf(topic).includes(node)),
+          topic,
+        )
+      describeMembers(upgraded)
+      await settle()
+      for (const topic of topics) assert.equal(storing(topic).length, 3)
+    })
+
+    it('stay on the node where they were published until the third holder has them', async () => {
+      describeMembers(index => ({ wantsThreeCopies: index === 0 }))
+      const third = others.find(({ placement }) => placement.keepsHere(TOPIC, LARGE.length))
+      assert(third !== undefined)
+      const ingress = others.find(node => node !== third)!
+      third.placement.stop()
+      ingress.publish(TOPIC, LARGE, undefined, holders)
+      await settle()
+      assert.deepEqual([ingress.holds(TOPIC), third.holds(TOPIC)], [true, false])
+      kill(third)
+      const restarted = await restart(third)
+      describeMembers(index => ({ wantsThreeCopies: index === 0 }))
+      await settle()
+      assert.deepEqual([ingress.holds(TOPIC), restarted.holds(TOPIC)], [false, true])
+    })
   })
 
   it('stay on the node where they were published until both designated holders have them', async () => {
