@@ -2,6 +2,7 @@
 import { SimulationPool } from '../world/simulation-pool.ts'
 import type { ChaosOptions, ChaosResult } from './chaos-run.ts'
 import { describeFault } from './fault-plan.ts'
+import type { SharingCounts } from './index-sharing.ts'
 import { shrink } from './shrink.ts'
 
 /** The thread module next to this file, with the same extension: .ts in the sources, .js when built. */
@@ -29,6 +30,8 @@ export interface ChaosSummary {
   readonly publishes: number
   readonly deliveries: number
   readonly virtualMs: number
+  /** Present with `hasSharedIndex`. */
+  readonly sharing?: SharingCounts
 }
 
 interface SeedFailure {
@@ -65,6 +68,7 @@ export async function chaos(
   const failed: SeedFailure[] = []
   const begun: Promise<SeedRun>[] = []
   const sums = { seeds: 0, publishes: 0, deliveries: 0, virtualMs: 0 }
+  const sharing = { indexesDropped: 0, sourcesLost: 0 }
   const end = plan.from + plan.seeds
   try {
     for (let next = plan.from; ;) {
@@ -81,6 +85,8 @@ export async function chaos(
       sums.publishes += result.publishes
       sums.deliveries += result.deliveries
       sums.virtualMs += result.virtualMs
+      sharing.indexesDropped += result.sharing?.indexesDropped ?? 0
+      sharing.sourcesLost += result.sharing?.sourcesLost ?? 0
       if (failure !== undefined) failed.push(failure)
       onSeed(result, failure)
     }
@@ -90,7 +96,13 @@ export async function chaos(
     if (pool !== sharedPool) await pool.close()
   }
   const { seeds: seedsAsked } = plan
-  return { ...sums, seedsAsked, isInterrupted: sums.seeds < seedsAsked, failed }
+  return {
+    ...sums,
+    seedsAsked,
+    isInterrupted: sums.seeds < seedsAsked,
+    failed,
+    ...(plan.hasSharedIndex === true && { sharing }),
+  }
 }
 
 /** Runs one seed and returns the result with its timeline. */
@@ -113,15 +125,7 @@ async function runSeed(
   seed: number,
   run: (options: ChaosOptions) => Promise<ChaosResult>,
 ): Promise<SeedRun> {
-  const { nodes, workers, minutes, isRoaming, isOperated, copies, copiesMin, hasUsers, hasDeviceStatus } =
-    plan
-  const { hasQueues, hasConnectors, hasRetained, hasDevices, hasPowerCuts, hasMachineFaults, keptFaults } =
-    plan
-  const options = {
-    ...{ seed, nodes, workers, minutes, isRoaming, isOperated, copies, copiesMin, hasUsers, hasDeviceStatus },
-    ...{ hasQueues, hasConnectors, hasRetained, hasDevices, hasPowerCuts, hasMachineFaults, keptFaults },
-    diskFaults: plan.diskFaults,
-  }
+  const options = { ...plan, seed }
   const result = await run(options)
   if (result.violations.length === 0) return { result, failure: undefined }
   const faults = plan.isShrinking ? await shrink(options, result, run) : undefined
@@ -140,10 +144,13 @@ export function describeFailure({ seed, commit, violations, faults, replay }: Se
 
 /** Formats the summary as one line, preceded by a warning line if the run was interrupted. */
 export function describeSummary(summary: ChaosSummary): string {
-  const { seeds, seedsAsked, isInterrupted, failed, publishes, deliveries, virtualMs } = summary
+  const { seeds, seedsAsked, isInterrupted, failed, publishes, deliveries, virtualMs, sharing } = summary
   const counts =
     `${seeds} seeds, ${failed.length} failed; ${Math.round(virtualMs / 60_000)} virtual minutes, ` +
-    `${publishes} messages published, ${deliveries} delivered`
+    `${publishes} messages published, ${deliveries} delivered` +
+    (sharing === undefined
+      ? ''
+      : `; ${sharing.indexesDropped} indexes dropped, ${sharing.sourcesLost} first workers lost while their readers served`)
   return isInterrupted
     ? `interrupted: ${seeds} of ${seedsAsked} seeds were run, the others were not\n${counts}`
     : counts
@@ -192,6 +199,7 @@ function failureOf(
     ...(plan.hasRetained === true ? ['--retained'] : []),
     ...(plan.hasDevices === true ? ['--devices'] : []),
     ...(plan.hasDeviceStatus === true ? ['--device-status'] : []),
+    ...(plan.hasSharedIndex === true ? ['--shared-index'] : []),
     ...(plan.hasUsers === true ? ['--users'] : []),
     ...(plan.hasPowerCuts === true ? ['--power-cuts'] : []),
     ...(plan.hasMachineFaults === true ? ['--machine-faults'] : []),

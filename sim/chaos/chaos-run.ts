@@ -6,6 +6,7 @@ import { decodeOwnership } from '../../coordination/records/session-record.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { check, type FoundViolation } from '../checkers/all-checkers.ts'
 import type { FinalNodeState, Outcome, OwnershipChange } from '../checkers/checker.ts'
+import { AHEAD_MAX_MS } from '../checkers/retained-converges.ts'
 import { willsFire } from '../checkers/wills.ts'
 import { History } from '../clients/history.ts'
 import { SimClient } from '../clients/sim-client.ts'
@@ -25,6 +26,13 @@ import {
 import { FaultInjector } from './fault-injector.ts'
 import { type Fault, planFaults } from './fault-plan.ts'
 import { remainingWarnings } from './health-warnings.ts'
+import {
+  planSourceKills,
+  SHARING_START_MS,
+  type SharingCounts,
+  waitForEmptyReaders,
+  watchSharing,
+} from './index-sharing.ts'
 import { commonPause } from './machine-faults/common-pause.ts'
 import { ProbeWorkload } from './probe-workload.ts'
 import { QueueWorkload, simulatedQueues } from './queue-workload.ts'
@@ -58,6 +66,8 @@ export interface ChaosOptions {
   readonly hasDevices?: boolean | undefined
   /** Adds devices that report their status with a retained message and a retained will. */
   readonly hasDeviceStatus?: boolean | undefined
+  /** Makes workers share their retained index in every seed instead of half of them, and adds crashes of first workers. */
+  readonly hasSharedIndex?: boolean | undefined
   /** Adds users and tenants, whose access an operator revokes and restores. */
   readonly hasUsers?: boolean | undefined
   /** Adds power cuts, which lose a machine's latest writes. Needs replication. */
@@ -81,6 +91,7 @@ export interface ChaosResult {
   readonly publishes: number
   readonly deliveries: number
   readonly connections: number
+  readonly sharing?: SharingCounts | undefined
   readonly timeline: readonly string[]
 }
 
@@ -148,6 +159,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
       ? NAMESPACES.map(tenant => new UserWorkload(world, tenant, options.isRoaming))
       : []
   const probes = options.diskFaults && new ProbeWorkload(world)
+  const sharing = options.hasSharedIndex === true ? watchSharing(world) : undefined
   const faults = script === undefined ? randomFaults(world, options) : []
   const injector = new FaultInjector(world, faults)
   const inject = (fault: Fault): void => {
@@ -163,9 +175,9 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
   probes?.start(faults)
   for (const namespace of namespaces) namespace.start()
   const { unsettled, retained } = await withinEventBudget(async () => {
-    await clock.advance(QUIET_MS)
+    await clock.advance(quietMsOf(options))
     world.backUpStore()
-    const durationMs = Math.max(options.minutes * 60_000, recoveryShownAtMs(faults) - QUIET_MS)
+    const durationMs = Math.max(options.minutes * 60_000, recoveryShownAtMs(faults) - quietMsOf(options))
     await (script?.({ world, history, workload, inject }) ?? clock.advance(durationMs))
     trace.note('RUN', 'all faults end')
     injector.heal()
@@ -176,7 +188,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     statusWork?.windDown()
     probes?.windDown()
     for (const namespace of namespaces) namespace.windDown()
-    const unsettled = await waitForQuiescence(
+    let unsettled = await waitForQuiescence(
       world,
       [workload, queueWork, connectorWork, retainedWork, statusWork, probes, ...namespaces],
       [
@@ -189,6 +201,9 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
       ],
     )
     if (unsettled.length === 0) await statusWork?.waitForWills()
+    // After a large clock jump, indexes need not agree, and readers keep the messages whose stamps are in the future.
+    if (unsettled.length === 0 && sharing !== undefined && clockAheadOf(faults) <= AHEAD_MAX_MS)
+      unsettled = await waitForEmptyReaders(world)
     return { unsettled, retained: unsettled.length === 0 ? await readRetained(world, 'r/#') : [] }
   })
   const longLived = retainedWork && {
@@ -257,6 +272,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     publishes: history.publishes.length,
     deliveries: history.deliveries.length,
     connections: history.connections.length,
+    sharing,
     timeline: trace.lines,
   }
 }
@@ -276,9 +292,15 @@ export async function afterWillDeadlines(
   return { ...outcomeNow(), unsettled }
 }
 
+/** In every fifth seed, faults begin while the workers are still changing to a shared index. */
+function quietMsOf({ seed, hasSharedIndex }: ChaosOptions): number {
+  return QUIET_MS + (hasSharedIndex === true && seed % 5 !== 0 ? SHARING_START_MS : 0)
+}
+
 function randomFaults(world: World, options: ChaosOptions): Fault[] {
   const random = world.random('faults')
-  const span = { fromMs: QUIET_MS, toMs: QUIET_MS + options.minutes * 60_000 }
+  const fromMs = quietMsOf(options)
+  const span = { fromMs, toMs: fromMs + options.minutes * 60_000 }
   const usual = planFaults(random, {
     machines: world.machines.map(workers => workers.map(({ nodeId }) => nodeId)),
     ...span,
@@ -293,6 +315,7 @@ function randomFaults(world: World, options: ChaosOptions): Fault[] {
   const planned = [
     ...(options.diskFaults === 'only' ? [] : usual),
     ...(options.diskFaults === undefined ? [] : planDiskFaults(world, span)),
+    ...(options.hasSharedIndex === true ? planSourceKills(world, span) : []),
   ].sort((a, b) => a.atMs - b.atMs)
   return planned.filter((_, index) => options.keptFaults?.includes(index) ?? true)
 }
@@ -320,6 +343,7 @@ function makeWorld({
   hasRetained = false,
   hasDevices = false,
   hasDeviceStatus = false,
+  hasSharedIndex = false,
   hasUsers = false,
   diskFaults,
 }: ChaosOptions): World {
@@ -335,7 +359,7 @@ function makeWorld({
       ...(hasUsers ? userQueues : []),
     ],
     users: hasUsers ? { acls: [] } : undefined,
-    retained: { ...(hasRetained && retainedSettings(seed)), isIndexShared: seed % 4 < 2 },
+    retained: { ...(hasRetained && retainedSettings(seed)), isIndexShared: hasSharedIndex || seed % 4 < 2 },
     autoSubscribe: hasDevices ? deviceAutoSubscribe : [],
     onUnavailable: hasDeviceStatus ? 'close' : 'refuse',
     verificationStep: hasDevices ? 1 : undefined,

@@ -77,6 +77,7 @@ describe('the options of a simulated run', () => {
     retained: false,
     devices: false,
     'device-status': false,
+    'shared-index': false,
     'power-cuts': false,
     'machine-faults': false,
     'disk-faults': undefined,
@@ -103,6 +104,13 @@ describe('the options of a simulated run', () => {
   it('refuse other faults together with --disk-faults only', () => {
     assert.throws(() => runOf({ ...given, 'disk-faults': 'only', operator: true }), /--disk-faults mixed/)
     assert.equal(runOf({ ...given, 'disk-faults': 'mixed', operator: true }).diskFaults, 'mixed')
+  })
+
+  it('refuse --shared-index in a cluster that cannot share', () => {
+    const sharing = { ...given, 'shared-index': true, 'node-workers': '2' }
+    assert.equal(runOf(sharing).hasSharedIndex, true)
+    assert.throws(() => runOf({ ...sharing, nodes: '2' }), /needs at least/)
+    assert.throws(() => runOf({ ...sharing, 'node-workers': '1' }), /needs at least/)
   })
 
   it('refuse more than a day, and --hours together with --minutes', () => {

@@ -41,6 +41,13 @@ const plans: Record<string, Partial<ChaosPlan>> = {
   'full and hung disks among other faults': { ...operated, diskFaults: 'mixed', hasQueues: true },
   'workers, operator actions and durable queues': { ...operated, hasQueues: true, workers: 2 },
   'workers and long-lived retained messages': { ...retained, workers: 2 },
+  'a shared retained index, tenants and device status': {
+    ...operated,
+    workers: 2,
+    hasSharedIndex: true,
+    hasUsers: true,
+    hasDeviceStatus: true,
+  },
 }
 
 describe(`${SEEDS} simulated clusters under faults @soak`, () => {

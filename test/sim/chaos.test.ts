@@ -29,8 +29,17 @@ const blocks = [
   { nodes: 3, isRoaming: true, hasDeviceStatus: true, copies: 2, from: 4, seeds: 3 },
   // Seed 31 has a shortage with small outboxes, and seed 32 a hung disk. Both faults outlast every deadline.
   { nodes: 3, isRoaming: true, diskFaults: 'only' as const, copies: 2, from: 31, seeds: 2 },
-  // Workers share a retained index if `seed % 4 < 2`.
-  { nodes: 3, workers: 2, isRoaming: true, hasRetained: true, copies: 2, from: 1, seeds: 1 },
+  {
+    nodes: 3,
+    workers: 2,
+    isRoaming: true,
+    hasSharedIndex: true,
+    hasDeviceStatus: true,
+    hasRetained: true,
+    copies: 2,
+    from: 1,
+    seeds: 1,
+  },
 ]
 /** A generous real-time limit, after which a hung simulation fails its test. It allows for running at a low priority. */
 const TIMEOUT_MS = 1_490_000
@@ -60,9 +69,10 @@ describe('Chaos runs on simulated clusters', () => {
         threads: availableParallelism(),
         commit: 'this one',
       }
-      const { failed, seeds } = await chaos(plan, () => undefined, undefined, pool)
+      const { failed, seeds, sharing } = await chaos(plan, () => undefined, undefined, pool)
       assert.equal(failed.length, 0, failed.map(describeFailure).join('\n'))
       assert.equal(seeds, block.seeds)
+      for (const [name, count] of Object.entries(sharing ?? {})) assert.notEqual(count, 0, name)
     })
   }
 })

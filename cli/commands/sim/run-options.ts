@@ -62,6 +62,11 @@ export const runOptions = {
     default: false,
     describe: 'add devices with a retained "online" message and a retained "offline" will',
   },
+  'shared-index': {
+    type: 'boolean',
+    default: false,
+    describe: 'share the retained index in every seed, and crash first workers; needs --node-workers',
+  },
   devices: {
     type: 'boolean',
     default: false,
@@ -104,6 +109,10 @@ export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosO
     throw new UsageError(
       '--operator, --power-cuts and --machine-faults add other faults: use --disk-faults mixed',
     )
+  if (argv['shared-index'] && (Number(nodes) < 3 || Number(argv['node-workers']) < 2))
+    throw new UsageError('--shared-index needs at least --nodes 3 and --node-workers 2')
+  if (argv['shared-index'] && argv['disk-faults'] === 'only')
+    throw new UsageError('--shared-index adds other faults: use --disk-faults mixed')
   return {
     nodes: wholeNumber('nodes', nodes, 2, 20),
     workers: wholeNumber('node-workers', argv['node-workers'], 1, 16),
@@ -120,6 +129,7 @@ export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosO
     hasRetained: argv.retained,
     hasDevices: argv.devices,
     hasDeviceStatus: argv['device-status'],
+    hasSharedIndex: argv['shared-index'],
     hasUsers: argv.users,
     hasPowerCuts,
     hasMachineFaults: argv['machine-faults'],
