@@ -125,7 +125,7 @@ function unwrap(schema: z.ZodType): z.ZodType {
 }
 
 function kindOf(schema: z.ZodType): ConfigKey['kind'] {
-  // The only key that is a union is `node.workers`: a number or `auto`. `coerce` accepts both for the kind `number`.
+  // A union is a number or a word, `auto` or `off`. `coerce` accepts both for the kind `number`.
   if (schema instanceof z.ZodNumber || schema instanceof z.ZodUnion) return 'number'
   if (schema instanceof z.ZodBoolean) return 'boolean'
   if (!(schema instanceof z.ZodArray)) return 'text'

@@ -27,7 +27,7 @@ export function coerce(key: ConfigKey, text: string): unknown {
   switch (kind) {
     case 'number':
       if (/^-?\d+(\.\d+)?$/.test(text)) return Number(text)
-      return (unit && parseQuantity(text, unit)) ?? (/^auto$/i.test(text) ? 'auto' : text)
+      return (unit && parseQuantity(text, unit)) ?? (/^(auto|off)$/i.test(text) ? text.toLowerCase() : text)
     case 'boolean':
       return parseBoolean(text) ?? text
     case 'list':
@@ -42,6 +42,8 @@ export function coerce(key: ConfigKey, text: string): unknown {
 /** Like `coerce`, for a value that YAML has parsed. Templating tools often quote numbers and booleans. */
 export function coerceParsed(key: ConfigKey, value: unknown): unknown {
   if (typeof value === 'number' && key.kind === 'boolean') return parseBoolean(String(value)) ?? value
+  // Tools that read YAML 1.1, such as Helm, rewrite an unquoted `off` as `false`.
+  if (value === false && key.kind === 'number' && key.schema.safeParse('off').success) return 'off'
   if (typeof value !== 'string') return coerceItems(key, value)
   return coerce(key, key.kind === 'text' ? value : value.trim())
 }

@@ -338,10 +338,11 @@ export const configSchema = z.strictObject({
         .describe(
           'largest retained payload that is stored on every node; larger ones are stored on two nodes (three with sessions.replicationFactor 3), chosen by topic, and fetched when a client subscribes',
         ),
-      sharedIndexMessagesMin: integer(0, 100_000_000)
-        .optional()
+      sharedIndexMessagesMin: z
+        .union([integer(0, 100_000_000), z.literal('off')], 'expected a number from 0 to 100000000, or off')
+        .default(200_000)
         .describe(
-          'number of retained messages from which the workers of a node share one index, in a cluster of three or more nodes; if unset, every worker keeps its own',
+          'number of retained messages from which the workers of a node share one index, in a cluster of three or more nodes; with off, every worker keeps its own',
         ),
       tombstoneTtlMs: milliseconds
         .default(86_400_000)

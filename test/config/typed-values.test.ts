@@ -39,6 +39,8 @@ describe('parsing of configuration values with units and alternative spellings',
     ['limits.publishBytesPerSecond', '64kb', 64_000],
     ['log.level', 'INFO', 'info'],
     ['node.workers', 'Auto', 'auto'],
+    ['retained.sharedIndexMessagesMin', 'Off', 'off'],
+    ['retained.sharedIndexMessagesMin', '0', 0],
     ['auth.anonymous', 'yes', true],
     ['auth.anonymous', '1', true],
     ['mqtt.retainAvailable', 'OFF', false],
@@ -60,6 +62,11 @@ describe('parsing of configuration values with units and alternative spellings',
     it(`reads ${path}: ${text} from the file, a variable and a flag`, async () => {
       for (const load of loaders(path, text)) assert.deepEqual(await load(), value)
     })
+
+  it('reads false in a file as off, because Helm rewrites that word', async () => {
+    const [fromFile] = loaders('retained.sharedIndexMessagesMin', 'false')
+    assert.equal(await fromFile?.(), 'off')
+  })
 
   it('converts the values of list items', async () => {
     const text = '[{ name: 0042, filters: [2024], maxBytes: 1MiB, maxAgeMs: 7d, ordered: yes }]'
@@ -86,6 +93,8 @@ describe('parsing of configuration values with units and alternative spellings',
     ['retained.bytesMax', '512M', /a size such as 512MiB/],
     ['mqtt.packetBytesMax', '1kB', /1024, got 1000 bytes/],
     ['mqtt.receiveMax', '1kB', /expected number, got "1kB"/],
+    ['retained.sharedIndexMessagesMin', 'auto', /or off, got "auto"/],
+    ['node.workers', 'off', /or auto, got "off"/],
     ['auth.anonymous', 'maybe', /expected true or false/],
     ['queues.declared', '[{ name: a, maxAgeMs: 1GB }]', /a: maxAgeMs: expected .* a duration/],
     ['coordination.etcd.endpoints', 'etcd-0', /expected host:port, or a URL/],

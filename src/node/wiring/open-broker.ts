@@ -190,7 +190,8 @@ function brokerOptions(config: NodeConfig): BrokerOptions {
     retained: {
       digestIntervalMs: config.retained.digestIntervalMs,
       inlineBytesMax: config.retained.inlineBytesMax,
-      sharedIndexMessagesMin: config.retained.sharedIndexMessagesMin,
+      sharedIndexMessagesMin:
+        config.retained.sharedIndexMessagesMin === 'off' ? undefined : config.retained.sharedIndexMessagesMin,
     },
     forwarding: {
       acceptTimeoutMs: config.routing.acceptTimeoutMs,
