@@ -73,6 +73,8 @@ export const capabilities = {
   zonedHolders: { protocolLevel: 2 },
   /** The member responds to a READ frame with cursor 0 (routing/WIRE.md). */
   topicQueries: { protocolLevel: 2 },
+  /** The member understands NO_SPACE and HAS_SPACE (routing/WIRE.md). */
+  backlogReports: { protocolLevel: 2 },
 } as const
 
 type Table = typeof capabilities

@@ -277,8 +277,12 @@ export const limits = {
   snapshotMessagesMax: 256,
   /** Like `snapshotMessagesMax`, in bytes. */
   snapshotBytesMax: 256 * 1024,
-  /** New messages that a depleted node stores for a migrated session until its new owner takes them. Further forwards are deferred. */
+  /** New messages that a node stores for a migrated session even if its reserve is spent. Further forwards wait for the new owner. */
   departureBacklogBytes: 4 * 1024 * 1024,
+  /** A queue partition that has consumers and holds less than this takes forwards during any shortage. */
+  consumedQueueBytes: 256 * 1024,
+  /** Filters for which a node reports that it has no space, counting 64 bytes extra per level. Forwards for further ones are deferred. */
+  backlogReportBytesMax: 2 * 1024 * 1024,
   /** Timeout for a migrating session to arrive. */
   transferMs: 20_000,
   /** Previous owners from which a migrated session still accepts queued messages; beyond it the oldest is dropped. */

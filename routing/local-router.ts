@@ -108,15 +108,26 @@ export class LocalRouter {
     this.#seenJournal.begin(incarnation)
   }
 
-  /** True if a full node would store the publication for an offline client or a queue; false if it would refuse it for that target. */
-  addsToBacklog(publication: Publication, target?: SharedTarget): boolean {
+  /** True if the publication would be stored for an offline client's ordinary subscription, or for a queue. */
+  addsToBacklog(publication: Publication): boolean {
+    return this.#index.match(publication.topic).some(match => addsToBacklog(match, publication))
+  }
+
+  /** Returns the subscriptions for which a full node would have to keep a forward; none if it would refuse the forward for that target. */
+  backlogOfForward(publication: Publication, target: SharedTarget | undefined): LocalMatch[] {
+    return this.#recipientsOf(publication, target).filter(
+      match => addsToBacklog(match, publication) && match.subscriber.isBeingConsumed !== true,
+    )
+  }
+
+  #recipientsOf(publication: Publication, target: SharedTarget | undefined): readonly LocalMatch[] {
     const { topic } = publication
-    if (target === undefined) return this.#index.match(topic).some(match => addsToBacklog(match, publication))
-    if (isForQueue(target)) return !this.#isQueueFull(publication) && this.addsToBacklog(publication)
-    if ((target.among ?? eligibility.any) !== eligibility.any) return false
+    if (target === undefined) return this.#index.match(topic)
+    if (isForQueue(target)) return this.#isQueueFull(publication) ? [] : this.#index.match(topic)
+    if ((target.among ?? eligibility.any) !== eligibility.any) return []
     return this.groups(topic)
       .filter(group => (isEveryGroup(target) ? !isExcluded(group, target) : isSame(group, target)))
-      .some(group => addsToGroupBacklog(group, publication))
+      .flatMap(group => group.peek(undefined, eligibility.any, publication) ?? [])
   }
 
   /** Delivers to all local subscribers and to one local member of each shared subscription. */

@@ -29,6 +29,7 @@ import { interestedIn, type IsForPart } from './interested-nodes.ts'
 import { isSame, type SharedDispatch } from './forward/shared-dispatch-log.ts'
 import { CountingAcceptance } from '../core/counting-acceptance.ts'
 import { MessageIds } from './forward/message-ids.ts'
+import type { PeerBacklogs } from './forward/peer-backlogs.ts'
 import type { BatchSender } from './retained/batch-sender.ts'
 import { QueueOffers } from './queue-offers.ts'
 import type { MatchedGroup, SharedGroups } from './index/shared-groups.ts'
@@ -37,7 +38,7 @@ type RouterRemote = Pick<RemoteIndex, 'match' | 'matchParts' | 'matchShared' | '
 type RouterForwarder = Pick<
   Forwarder,
   'forward' | 'forwardToGroup' | 'members' | 'takeOver' | 'hasQueues' | 'isSpooling'
->
+> & { readonly backlogs?: PeerBacklogs }
 
 const NO_DISPATCHES: readonly SharedDispatch[] = []
 
@@ -116,6 +117,19 @@ export class MeshRouter implements PublishRouter {
       if (remote !== undefined && ![...remote.members.keys()].every(isSpooling)) return false
       return local === undefined || addsToGroupBacklog(local, publication)
     })
+  }
+
+  peerWithoutSpace(publication: Publication): NodeId | undefined {
+    const { backlogs } = this.#forwarder
+    if (backlogs === undefined || backlogs.isEmpty) return undefined
+    const { topic } = publication
+    for (const group of this.#remote.matchShared(topic) ?? []) {
+      const nodeIds = [...group.members.keys()]
+      if (nodeIds.length === 0 || !nodeIds.every(nodeId => backlogs.hasGroup(nodeId, group))) continue
+      const member = this.#matched(topic, group).local?.peek(undefined, eligibility.any, publication)
+      if (member?.subscriber.hasRoomFor(publication) !== true) return nodeIds[0]
+    }
+    return backlogs.nodeFor(topic)
   }
 
   publish(publication: Publication, acceptance: Acceptance | undefined): void {

@@ -10,6 +10,8 @@ export interface Capacity {
   readonly isDepleted: boolean
   /** Like `isDepleted`, for the disk alone. */
   readonly isDiskDepleted: boolean
+  /** True if a depleted node has no space even for the forwards that it would store to keep a link moving. */
+  readonly isReserveSpent: boolean
   /** Call for each item that is stored without reading `isFull`, so that a large fan-out is detected too. */
   noteStored?(): void
   /** True if there is not even enough memory to accept another client or to load data from disk. */
@@ -36,6 +38,7 @@ export const unlimitedCapacity: Capacity = {
   isCritical: false,
   isDepleted: false,
   isDiskDepleted: false,
+  isReserveSpent: false,
   isExhausted: false,
   shortage: undefined,
 }

@@ -59,6 +59,10 @@ export interface LocalDelivery {
   hasRoomFor(publication: Publication): boolean
   /** True if a delivery at QoS ≥ 1 would stay on this node indefinitely: the client is offline, or this is a durable queue. */
   addsToBacklog?(publication: Publication): boolean
+  /** True for a durable queue whose consumers keep up with it. */
+  readonly isBeingConsumed?: boolean
+  /** True while the session is migrating to another node. */
+  readonly isDeparting?: boolean
   /** True if the ACL lets the client receive this topic, through the shared subscription `group` if given. If absent, all topics are allowed. */
   mayRead?(topic: string, group?: string): boolean
   /** True for an offline session whose identity is unknown, so that the ACL may deny a topic that `mayRead` allows. */
@@ -363,6 +367,8 @@ export interface Forwarder {
 export interface PublishRouter {
   /** True if `publish` would store this QoS ≥ 1 publication here: for an offline client, in a durable queue, or in an outbox. */
   addsToBacklog(publication: Publication): boolean
+  /** Returns another node that would have to store this QoS ≥ 1 publication, and has reported that it has no space for it. */
+  peerWithoutSpace(publication: Publication): NodeId | undefined
   /** Routes synchronously to local subscribers and peers. `acceptance` is undefined if and only if QoS is 0. */
   publish(publication: Publication, acceptance: Acceptance | undefined): void
   /**

@@ -26,6 +26,7 @@ import {
   traceContextOf,
   type ForwardedPublish,
 } from '../wire/forward-codec.ts'
+import { BacklogReporter } from './backlog-reporter.ts'
 import { DeferredForwards, type DeferredForward } from './deferred-forwards.ts'
 import { IncomingForwards } from './incoming-forwards.ts'
 import { DUPLICATE, type LocalRouter, type Sender } from '../local-router.ts'
@@ -33,11 +34,11 @@ import { DUPLICATE, type LocalRouter, type Sender } from '../local-router.ts'
 export interface ReceiverComponents {
   /** True if that node has confirmed on its current link that it has this node's interest. If omitted, all nodes count as confirmed. */
   readonly isKnownTo?: (nodeId: NodeId) => boolean
-  readonly transport: Pick<PeerTransport, 'send' | 'capabilities'>
+  readonly transport: Pick<PeerTransport, 'send' | 'capabilities' | 'addPeerListener'>
   readonly local: LocalRouter
   readonly packets: PlainPacketReader
   readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
-  readonly room: Pick<Capacity, 'isDepleted'>
+  readonly room: Pick<Capacity, 'isCritical' | 'isDepleted' | 'isReserveSpent'>
   readonly clock: Clock
   readonly timeline: Pick<Timeline, 'now'>
 }
@@ -84,6 +85,7 @@ export class ForwardReceiver {
   backPressure: BackPressure | undefined
   /** Stores forwarded retained messages. By default they are only delivered. */
   retained: RetainedSink = { apply: () => false, latestOf: () => undefined, mayBeAhead: () => false }
+  readonly reporter: BacklogReporter
   readonly #components: ReceiverComponents
   readonly #senders = new Map<NodeId, Source>()
   /** The senders with deliveries or refusals that are not reported yet, so that the work per commit does not grow with the cluster. */
@@ -92,6 +94,7 @@ export class ForwardReceiver {
 
   constructor(components: ReceiverComponents) {
     this.#components = components
+    this.reporter = new BacklogReporter(components)
   }
 
   /** Tells the peer, once per link, the last sequence accepted from its `incarnation` (RESUME), so that it resumes after that one. */
@@ -129,6 +132,7 @@ export class ForwardReceiver {
   }
 
   stop(): void {
+    this.reporter.stop()
     for (const { deferred } of this.#senders.values()) deferred.clear()
   }
 
@@ -138,7 +142,7 @@ export class ForwardReceiver {
     const decoded = decodePublish(frame, nowMs, publisher)
     const sender = this.#senders.get(from.nodeId)
     if (decoded === undefined || sender === undefined) return false
-    if (decoded.sequence > 0 && (sender.deferred.count > 0 || this.#lacksSpace(decoded, nowMs))) {
+    if (decoded.sequence > 0 && (sender.deferred.count > 0 || this.#mustDefer(from, decoded, nowMs))) {
       this.stats.deferred++
       // Copy the frame, because the transport may reuse its buffer.
       sender.deferred.add({ from, frame: new Uint8Array(frame), publisher, arrivedMs: nowMs })
@@ -146,16 +150,23 @@ export class ForwardReceiver {
     return true
   }
 
-  #lacksSpace({ publication, target }: ForwardedPublish, nowMs: number): boolean {
+  /** True if the forward must be deferred. Also asks its sender to refuse further ones, if this node cannot hand their subscriber over. */
+  #mustDefer({ nodeId }: PeerAddress, { publication, target }: ForwardedPublish, nowMs: number): boolean {
     const { room, local } = this.#components
-    if (!room.isDepleted || (publication.expiresAtMs ?? Infinity) <= nowMs) return false
-    return local.addsToBacklog(publication, target)
+    if (!room.isCritical || (publication.expiresAtMs ?? Infinity) <= nowMs) return false
+    const backlog = local.backlogOfForward(publication, target)
+    const [first] = backlog
+    if (first === undefined) return false
+    const isReported = this.reporter.report(nodeId, first, publication, target)
+    // A flow that is about to end may use more of the reserve. A migrated session's routes are withdrawn after its last older forward.
+    const isEnding = isReported || backlog.every(({ subscriber }) => subscriber.isDeparting === true)
+    return isEnding ? room.isReserveSpent : room.isDepleted
   }
 
   #takeDeferred({ from, frame, publisher, arrivedMs }: DeferredForward): boolean {
     const nowMs = this.#components.timeline.now()
     const decoded = decodePublish(frame, arrivedMs, publisher)!
-    if (this.#lacksSpace(decoded, nowMs)) return false
+    if (this.#mustDefer(from, decoded, nowMs)) return false
     this.#takeDecoded(from, this.#senders.get(from.nodeId)!, frame, decoded, nowMs)
     return true
   }

@@ -44,6 +44,7 @@ import { ACCEPT_BOUNDS, LatencyHistogram } from '../../core/latency-histogram.ts
 import { LaggingPeers } from './lagging-peers.ts'
 import type { OutgoingForward } from './outgoing-forwards.ts'
 import type { OutboxLimits, Undelivered } from './peer-queue.ts'
+import { PeerBacklogs } from './peer-backlogs.ts'
 import { PendingForwards } from './pending-forwards.ts'
 import { PublisherNames } from './publisher-names.ts'
 import type { UndeliveredListener } from '../index/shared-groups.ts'
@@ -56,6 +57,8 @@ export interface ForwarderComponents extends ReceiverComponents {
   readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted'>
   readonly outboxJournal: OutboxJournal
   readonly logger: Logger
+  /** Seeds the hashes of topic filters. */
+  readonly secret: number
 }
 
 export type ForwarderOptions = OutboxLimits
@@ -67,6 +70,7 @@ export class PeerForwarder implements Forwarder {
   readonly acceptLatency = new LatencyHistogram(ACCEPT_BOUNDS)
   readonly peers: ForwardPeers
   readonly publishers: PublisherNames
+  readonly backlogs: PeerBacklogs
   readonly flushes: FlushRounds
   /** `peers.byId`, cached because every publication reads it. */
   readonly #byId: ReadonlyMap<NodeId, ForwardPeer>
@@ -90,6 +94,7 @@ export class PeerForwarder implements Forwarder {
     const { transport, journal } = components
     this.#point = components.local.point
     this.publishers = new PublisherNames(transport)
+    this.backlogs = new PeerBacklogs(transport, components.secret)
     this.#receiver = new ForwardReceiver(components)
     this.receiverStats = this.#receiver.stats
     this.peers = new ForwardPeers(
@@ -168,6 +173,11 @@ export class PeerForwarder implements Forwarder {
   /** Applies the back-pressure of local subscribers to remote publishers too. */
   waitFor(subscribers: BackPressure): void {
     this.#receiver.backPressure = subscribers
+  }
+
+  /** See `BacklogReporter.isNeeded`. */
+  reportBacklogsWhile(isNeeded: () => boolean): void {
+    this.#receiver.reporter.isNeeded = isNeeded
   }
 
   /** Replaces the members (see `ForwardPeers.setMembers`) and sends RESUME to each linked one that has not had it on its current link. */
@@ -387,6 +397,8 @@ export class PeerForwarder implements Forwarder {
   #onFrame(from: PeerAddress, frame: Uint8Array): void {
     // A PUBLISHER frame names the client of the publications that follow, so handle it even before the sender is known as a member.
     if (frame[0] === frameKind.publisher && this.publishers.take(from.nodeId, frame)) return
+    const isReport = frame[0] === frameKind.noSpace || frame[0] === frameKind.hasSpace
+    if (isReport && this.backlogs.take(from.nodeId, frame)) return
     const peer = this.#byId.get(from.nodeId)
     if (peer === undefined || peer.incarnation !== from.incarnation || this.#isStopped) return
     const isValid = hasPackets(frame)

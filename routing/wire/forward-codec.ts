@@ -30,6 +30,9 @@ export const frameKind = {
   go: 14,
   /** The client id of the publications that follow on the link. */
   publisher: 15,
+  /** Asks the peer to refuse new messages for a subscription. A `hasSpace` frame withdraws the request. */
+  noSpace: 16,
+  hasSpace: 17,
 } as const
 
 const QOS_MASK = 0b0000_0011
@@ -427,6 +430,18 @@ export function encodePublisher(clientId: string): Uint8Array {
   frame[0] = frameKind.publisher
   frame.write(clientId, 1)
   return frame
+}
+
+export function encodeFilter(
+  kind: typeof frameKind.noSpace | typeof frameKind.hasSpace,
+  filter: string,
+): Uint8Array {
+  return Buffer.concat([Buffer.of(kind), Buffer.from(filter)])
+}
+
+/** Returns undefined if the filter is empty or not UTF-8. */
+export function decodeFilter(frame: Uint8Array): string | undefined {
+  return frame.length === 1 ? undefined : decodeText(frame.subarray(1))
 }
 
 /** Returns undefined if the client id is not UTF-8, or exceeds 65,535 bytes, the limit in MQTT and in stored records. */

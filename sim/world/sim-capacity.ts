@@ -3,7 +3,7 @@ import type { Capacity } from '../../core/ports/capacity.ts'
 /** The free space of a simulated machine, as its brokers' resource monitors would report it. */
 export class SimCapacity implements Capacity {
   /** In order of severity. `tight`: no headroom. `low`: below `storage.freeBytesMin`. See `Capacity` for the others. */
-  level: 'ample' | 'tight' | 'low' | 'critical' | 'depleted' = 'ample'
+  level: 'ample' | 'tight' | 'low' | 'critical' | 'depleted' | 'spent' = 'ample'
   /** True once a fault has made the machine full. */
   hadShortage = false
   readonly isExhausted = false
@@ -21,7 +21,11 @@ export class SimCapacity implements Capacity {
   }
 
   get isDepleted(): boolean {
-    return this.level === 'depleted'
+    return this.level === 'depleted' || this.isReserveSpent
+  }
+
+  get isReserveSpent(): boolean {
+    return this.level === 'spent'
   }
 
   get isDiskDepleted(): boolean {

@@ -1,6 +1,6 @@
 /**
- * Decides which new messages a node refuses while it is low on disk or memory (PROTOCOL 1.7). The decision precedes routing, so a refused
- * message reaches no subscriber, and an admitted one is stored for all of them.
+ * Decides which new messages a node refuses while it or a peer is low on disk or memory (PROTOCOL 1.7). The decision precedes routing, so
+ * a refused message reaches no subscriber, and an admitted one is stored for all of them.
  */
 import { limits } from '../../core/limits.ts'
 import { printable } from '../../core/logging/printable.ts'
@@ -22,6 +22,7 @@ export interface AdmissionServices extends Pick<
 export class SpaceAdmission {
   readonly #services: AdmissionServices
   readonly #log: ThrottledLog
+  readonly #peerLog: ThrottledLog
 
   constructor(services: AdmissionServices) {
     const { clock, logger, room } = services
@@ -34,15 +35,28 @@ export class SpaceAdmission {
         count,
       }),
     )
+    this.#peerLog = new ThrottledLog(clock, (peer, count) =>
+      logger.warn(
+        'refusing messages for offline clients or queues of a member that is out of disk space or memory',
+        {
+          event: 'member.no-space',
+          peer,
+          count,
+        },
+      ),
+    )
   }
 
-  /** True if the node has no space for the message. Counts and logs that. */
+  /** True if this node or a subscriber's node has no space for the message. Counts and logs that. */
   refuses({ source }: PublishOrigin, message: Publication): boolean {
-    const { room, stats } = this.#services
-    if (message.qos === 0 || source.usesReserve === true || !room.isFull || !this.#needsSpace(message))
-      return false
+    const { room, router, stats } = this.#services
+    if (message.qos === 0 || source.usesReserve === true) return false
+    const peer = router.peerWithoutSpace(message)
+    const lacksSpace = peer !== undefined || (room.isFull && this.#needsSpace(message))
+    if (!lacksSpace || freesSpace(message)) return false
     stats.publishesNoSpace++
-    this.#log.note(message.topic)
+    if (peer === undefined) this.#log.note(message.topic)
+    else this.#peerLog.note(peer)
     return true
   }
 
@@ -61,8 +75,10 @@ export class SpaceAdmission {
   #needsSpace(message: Publication): boolean {
     const { retained, router } = this.#services
     const { topic, payload, retain } = message
-    const freesSpace = (retain && payload.length === 0) || topicAckOf(topic) !== undefined
-    if (freesSpace) return false
     return (retain && retained.limits.exceedsCapacity(topic, payload.length)) || router.addsToBacklog(message)
   }
+}
+
+function freesSpace({ topic, payload, retain }: Publication): boolean {
+  return (retain && payload.length === 0) || topicAckOf(topic) !== undefined
 }

@@ -369,6 +369,7 @@ export class BrokerNode implements NodeStatusSource {
       },
       onFailed: error => this.#fail(error),
     })
+    this.forwarder.reportBacklogsWhile(() => this.control.handover.isUnavailable)
     this.forwarder.onWritable(() => this.mqtt.wake())
     this.interest.onSynchronizedChanged(() => this.#serveWhenSynchronized())
     this.retainedReplication.onSynchronizedChanged(() => this.#serveWhenSynchronized())

@@ -43,8 +43,10 @@ const DISK_RECOVERED_MS = 20_000
 const DISK_HEADROOM_REGAINED = 1.375
 /** A shortage is critical below this fraction of the space that was free when it began. */
 const DISK_CRITICAL = 0.75
-/** The reserve is depleted below this fraction, until the shortage is no longer critical. The rest is for draining and compaction. */
+/** The reserve is depleted below this fraction, until the shortage is no longer critical. */
 const DISK_DEPLETED = 0.5
+/** The reserve is spent below this fraction of the space at which it is depleted. The rest is for draining and compaction. */
+const DISK_SPENT = 0.5
 /** A shortage is always critical, and the reserve depleted, below this much free space, or half of `freeBytesMin` if that is less. */
 const DISK_CRITICAL_BYTES = 32 * 1024 * 1024
 /** The disk is not checked again before it could be full at this write rate, for up to `DISK_PAUSE_MS_MAX`. */
@@ -78,6 +80,7 @@ export class ResourceMonitor implements Capacity {
   #isDiskTight = false
   #isDiskCritical = false
   #isDiskDepleted = false
+  #isDiskSpent = false
   /** The free space at the start of the current disk shortage. */
   #reserveBytes = 0
   #belowMinimumAtMs = -Infinity
@@ -120,6 +123,10 @@ export class ResourceMonitor implements Capacity {
 
   get isDiskDepleted(): boolean {
     return this.#isDiskDepleted
+  }
+
+  get isReserveSpent(): boolean {
+    return this.#isExhausted || this.#isDiskSpent
   }
 
   get lacksHeadroom(): boolean {
@@ -229,6 +236,7 @@ export class ResourceMonitor implements Capacity {
     const isBelow = (share: number): boolean => freeBytes < Math.max(floorBytes, this.#reserveBytes * share)
     this.#isDiskCritical = isBelow(DISK_CRITICAL)
     this.#isDiskDepleted = isBelow(this.#isDiskDepleted ? DISK_CRITICAL : DISK_DEPLETED)
+    this.#isDiskSpent = freeBytes < DISK_SPENT * Math.max(floorBytes, this.#reserveBytes * DISK_DEPLETED)
     if (this.#isDiskFull !== wasFull) this.#logChange()
   }
 

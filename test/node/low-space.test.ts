@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { LEVEL_SHIFT, ownFeatures } from '../../core/capabilities.ts'
 import type { SimClient } from '../../sim/clients/sim-client.ts'
 import type { WorldOptions } from '../../sim/world/environment.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
@@ -59,14 +60,78 @@ describe('a cluster with a node that is low on space and cannot hand its session
     assert.deepEqual(received(), [1, 2])
   })
 
+  for (const filter of ['a/+', '$share/group/a/+'])
+    for (const senderLevel of ['tight', 'depleted'] as const)
+      it(`serves connected subscribers while a ${senderLevel} sender refuses messages for an offline subscriber of ${filter}`, async () => {
+        await start()
+        const device = await offline('node-1', filter)
+        await world.subscribe('live', 'node-1', 'b')
+        world.capacityOf('node-0').level = senderLevel
+        world.capacityOf('node-1').level = 'depleted'
+        for (const topic of ['a/1', 'a/2', 'b']) await publishTwo(topic)
+        assert.deepEqual(received('live'), [5, 6])
+        assert.deepEqual(outcomes(), ['ok', 'ok', 'refused', 'refused', 'ok', 'ok'])
+        device.connect()
+        await settle()
+        await publishTwo('a/2')
+        assert.deepEqual(received(), [1, 2, 7, 8])
+      })
+
+  for (const nodeId of ['node-0', 'node-2'])
+    it(`stops refusing messages for a shared subscription that gains a member on ${nodeId}`, async () => {
+      await start()
+      await offline('node-1', '$share/group/a')
+      world.capacityOf('node-1').level = 'depleted'
+      await publishTwo()
+      await world.subscribe('live', nodeId, '$share/group/a')
+      await publishTwo()
+      assert.deepEqual(received('live').slice(-2), [3, 4])
+    })
+
+  for (const [when, end] of Object.entries({
+    'has space': () => (world.capacityOf('node-1').level = 'tight'),
+    'can hand over': () => (world.capacityOf('node-2').level = 'ample'),
+    crashes: () => world.node('node-1').crash('killed'),
+  }))
+    it(`stops refusing messages for a node that ${when}`, async () => {
+      await start()
+      await offline('node-1')
+      world.capacityOf('node-1').level = 'critical'
+      await settle()
+      await publishTwo()
+      await publishTwo()
+      end()
+      await settle()
+      await publishTwo()
+      assert.deepEqual(outcomes(), ['ok', 'ok', 'refused', 'refused', 'ok', 'ok'])
+    })
+
+  it('defers the forwards of a sender of release 0.4.0, which cannot be asked to refuse them', async () => {
+    await start()
+    world.mesh.features.set('node-2', (ownFeatures & 0xffff) | (1 << LEVEL_SHIFT))
+    world.node('node-2').crash('killed')
+    world.node('node-2').boot()
+    await settle()
+    publisher = await world.connect('old', 'node-2')
+    const device = await offline('node-1')
+    world.capacityOf('node-1').level = 'depleted'
+    await publishTwo()
+    await publishTwo()
+    assert.equal(queuedOn('node-1'), 0)
+    device.connect()
+    await settle()
+    assert.deepEqual(received(), [1, 2, 3, 4])
+  })
+
   for (const filter of ['a', '$share/group/a']) {
     it(`leaves forwards for ${filter} in the outbox of the sender until there is space`, async () => {
       await start()
       const device = await offline('node-1', filter)
-      world.capacityOf('node-1').level = 'depleted'
+      world.capacityOf('node-1').level = 'spent'
       await publishTwo()
       assert.deepEqual([outcomes(), queuedOn('node-1')], [['ok', 'ok'], 0])
       world.capacityOf('node-1').level = 'tight'
+      await settle()
       await publishTwo()
       assert.equal(queuedOn('node-1'), 4)
       device.connect()
@@ -100,7 +165,7 @@ describe('a cluster with a node that is low on space and cannot hand its session
     it(`delivers the waiting forwards during the shortage once their subscriber connects to ${nodeId}`, async () => {
       await start()
       const device = await offline('node-1')
-      world.capacityOf('node-1').level = 'depleted'
+      world.capacityOf('node-1').level = 'spent'
       await publishTwo()
       device.connect(nodeId)
       await settle()
@@ -111,7 +176,7 @@ describe('a cluster with a node that is low on space and cannot hand its session
     it(`keeps the waiting forwards when ${nodeId} crashes`, async () => {
       await start()
       const device = await offline('node-1')
-      world.capacityOf('node-1').level = 'depleted'
+      world.capacityOf('node-1').level = 'spent'
       await publishTwo()
       world.node(nodeId).crash('killed')
       world.node(nodeId).boot()
@@ -125,7 +190,7 @@ describe('a cluster with a node that is low on space and cannot hand its session
   it('counts the wait towards the expiry of a message', async () => {
     await start()
     const device = await offline('node-1')
-    world.capacityOf('node-1').level = 'depleted'
+    world.capacityOf('node-1').level = 'spent'
     for (const expirySeconds of [3, 60]) publisher.publish('a', 1, { expirySeconds })
     await settle()
     device.connect()
@@ -137,7 +202,7 @@ describe('a cluster with a node that is low on space and cannot hand its session
     await start()
     await offline('node-0', '$share/group/a')
     await offline('node-1', '$share/group/a', 'other')
-    world.capacityOf('node-0').level = 'depleted'
+    world.capacityOf('node-0').level = 'spent'
     await publishTwo()
     assert.deepEqual([outcomes(), queuedOn('node-1')], [['ok', 'ok'], 2])
   })
@@ -146,7 +211,7 @@ describe('a cluster with a node that is low on space and cannot hand its session
     ['jobs', 'a'],
     ['jobs@one', '$queue/jobs/a'],
   ] as const)
-    it(`drains the queue ${name}, refuses local messages for it, and enqueues forwarded ones later`, async () => {
+    it(`drains the queue ${name}, refuses local messages for it, and passes deferred forwards to its consumer`, async () => {
       await start({ queues: [{ ...QUEUE, name, filters: ['a'] }] })
       await publishTwo(topic)
       const nodeIds = world.nodes.map(({ nodeId }) => nodeId)
@@ -154,13 +219,11 @@ describe('a cluster with a node that is low on space and cannot hand its session
       const other = nodeIds.find(nodeId => nodeId !== owner)!
       const local = await world.connect('local', owner)
       const remote = await world.connect('remote', other)
-      world.capacityOf(owner).level = 'depleted'
+      world.capacityOf(owner).level = 'spent'
       for (const client of [local, remote]) client.publish(topic, 1)
       await world.subscribe('worker', other, `$queue/${name}/#`)
       await settle()
-      assert.deepEqual([outcomes(), received('worker').length], [['ok', 'ok', 'refused', 'ok'], 2])
-      world.capacityOf(owner).level = 'tight'
-      await settle()
+      assert.deepEqual(outcomes(), ['ok', 'ok', 'refused', 'ok'])
       assert.match(world.receivedBy('worker').slice(2).join(), /^remote\D1$/)
     })
 
@@ -169,14 +232,14 @@ describe('a cluster with a node that is low on space and cannot hand its session
     const device = await offline('node-1')
     await offline('node-1', 'b', 'blocker')
     // The messages for the device wait behind those for the blocker, so they reach node-1 after the session has left.
-    world.capacityOf('node-1').level = 'depleted'
+    world.capacityOf('node-1').level = 'spent'
     await publishTwo('b')
     await publishTwo()
     device.connect('node-2')
     await world.clock.advance(500)
     device.disconnect()
     await world.clock.advance(100)
-    world.capacityOf('node-2').level = 'depleted'
+    world.capacityOf('node-2').level = 'spent'
     world.capacityOf('node-1').level = 'tight'
     await settle()
     assert.equal(queuedOn('node-2'), 0)
@@ -195,7 +258,7 @@ describe('a cluster with a node that is low on space and cannot hand its session
     assert.notEqual(host, 'node-0')
     world.node('node-1').shouldRestart = false
     world.node('node-1').crash('killed')
-    world.capacityOf(host).level = 'depleted'
+    world.capacityOf(host).level = 'spent'
     await publishTwo()
     await world.clock.advance(40_000)
     device.connect('node-0')
@@ -234,7 +297,7 @@ describe('a cluster with a node that is low on space and cannot hand its session
   it('acknowledges retained messages without a subscriber on the node, which stores them once it has space', async () => {
     await start()
     await offline('node-1')
-    world.capacityOf('node-1').level = 'depleted'
+    world.capacityOf('node-1').level = 'spent'
     await publishTwo()
     for (const topic of ['r/1', 'r/2', 'r/3']) publisher.publish(topic, 1, { retain: true })
     await settle()

@@ -107,6 +107,15 @@ describe('ResourceMonitor', () => {
     assert.deepEqual(levels, [0, 1, 2, 3, 4, 4, 2, 1, 0])
   })
 
+  it('has spent its reserve below a quarter of it, and always below 16 MiB', async () => {
+    const states: boolean[] = []
+    for (freeMib of [80, 21, 19, 140, 17, 15]) {
+      await clock.advance(250)
+      states.push(room.isReserveSpent)
+    }
+    assert.deepEqual(states, [false, false, true, false, false, true])
+  })
+
   it('recovers on a disk that never has much more than storage.freeBytesMin', async () => {
     freeMib = 99
     await clock.advance(250)

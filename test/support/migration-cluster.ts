@@ -114,6 +114,7 @@ export class MigrationNode {
       {
         transport: this.gate,
         local: this.local,
+        secret: 1,
         packets: new PlainPacketDecoder(),
         journal: this.journal,
         outboxJournal: new StoreOutboxJournal(writer),

@@ -36,7 +36,7 @@ describe("a tenant that takes a deleted tenant's name", function () {
   /** Makes the node defer all forwards, so that they stay in the senders' outboxes. */
   async function fill(nodeId: string): Promise<void> {
     for (const node of world.nodes) world.capacityOf(node.nodeId).level = 'tight'
-    world.capacityOf(nodeId).level = 'depleted'
+    world.capacityOf(nodeId).level = 'spent'
     await world.clock.advance(2000)
   }
 

@@ -16,6 +16,8 @@ export interface SessionClient {
   readonly isLimited: boolean
   /** Maximum number of QoS ≥ 1 messages in flight. For a connection it is the lower of the client's and the node's limit. */
   readonly inflightMax: number
+  /** True for the dispatcher of a durable queue that has a consumer. */
+  readonly hasConsumers?: boolean
   /**
    * True if even QoS 1 messages are sent only after their journal commit. A durable queue needs this to keep its order and its
    * positions across a crash.

@@ -127,6 +127,10 @@ export abstract class SessionDelivery {
     return this.queuedCount < queueMessagesMax && byteCount + queuedBytes(publication) <= queueBytesMax
   }
 
+  get isDeparting(): boolean {
+    return this.departure !== undefined
+  }
+
   /** A session that is migrating away passes its messages to the new owner, so it has a backlog only if that owner falls behind. */
   addsToBacklog(_publication: Publication): boolean {
     if (this.departure === undefined) return this.attachedClient === undefined

@@ -55,6 +55,7 @@ export function assembleRouting(
       timeline,
       logger,
       room,
+      secret,
       local: localRouter,
       relay: interest.relay,
       packets: new PlainPacketDecoder(),

@@ -45,6 +45,7 @@ export class ShortageHandover {
   readonly #heldMs = { critical: 0, recovered: 0, noTarget: 0 }
   #notBeforeMs = -Infinity
   #hasLoggedNoTarget = false
+  #isFullWithoutTarget = false
 
   constructor(ports: HandoverPorts) {
     this.#ports = ports
@@ -59,6 +60,11 @@ export class ShortageHandover {
 
   stop(): void {
     this.#timer?.cancel()
+  }
+
+  /** True during a critical shortage in which no other node can take the sessions. */
+  get isUnavailable(): boolean {
+    return this.#isFullWithoutTarget && this.#ports.room.isCritical
   }
 
   get metric(): Metric {
@@ -77,6 +83,7 @@ export class ShortageHandover {
     held.critical = isCritical ? held.critical + CHECK_INTERVAL_MS : 0
     held.recovered = isFull ? 0 : held.recovered + CHECK_INTERVAL_MS
     held.noTarget = drain.isHandover && targets().length === 0 ? held.noTarget + CHECK_INTERVAL_MS : 0
+    this.#isFullWithoutTarget = isFull && targets().length === 0
     if (!isFull) this.#hasLoggedNoTarget = false
     if (drain.isHandover) this.#endIfDue()
     else if (held.critical >= (room.isDepleted ? URGENT_START_AFTER_MS : START_AFTER_MS)) this.#begin()

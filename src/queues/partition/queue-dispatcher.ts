@@ -265,6 +265,10 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     this.#wake()
   }
 
+  get hasConsumers(): boolean {
+    return this.#consumers.all.length > 0
+  }
+
   continueReading(): void {
     // A dispatcher has no input to resume.
   }

@@ -5,6 +5,7 @@ import {
   type Incarnation,
   type NodeId,
 } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { QueueDeclaration, QueueDeclarations, QueuePause } from '../../../core/ports/queues.ts'
 import type {
@@ -288,6 +289,13 @@ export class QueueSession extends Session {
     const name = this.#queueName
     if (isGroupName(name) && !publication.topic.startsWith(queuePrefix(name))) return true
     return !this.#queueServices.room.isFull && super.hasRoomFor(publication)
+  }
+
+  get isBeingConsumed(): boolean {
+    return (
+      this.client?.hasConsumers === true &&
+      (this.isCaughtUp || this.queue.byteCount < limits.consumedQueueBytes)
+    )
   }
 
   override addsToBacklog(publication: Publication): boolean {

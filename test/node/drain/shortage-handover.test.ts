@@ -134,6 +134,25 @@ describe('a node in a critical shortage', function () {
     assert(broker('node-0').forwarder.areQueuesEmpty)
   })
 
+  it('accepts more than 4 MiB of deferred messages for a paused migration, unless its reserve is spent', async () => {
+    const topic = 'a'.repeat(50_000)
+    await start()
+    const device = await offline(topic)
+    await publish(20, topic)
+    await setLevel('tight', 'node-0')
+    world.capacityOf('node-1').level = 'spent'
+    await publish(120, topic)
+    for (let ms = 0; ms < SETTLE_MS && queuedOn('node-2') === 0; ms++) await world.clock.advance(1)
+    world.capacityOf('node-2').level = 'tight'
+    await setLevel('ample', 'node-0')
+    assert(!broker('node-0').forwarder.areQueuesEmpty)
+    await setLevel('depleted', 'node-1')
+    assert(broker('node-0').forwarder.areQueuesEmpty)
+    device.connect('node-2')
+    await settle()
+    assert.deepEqual(received(), upTo(140))
+  })
+
   it('loses none of a partition’s backlog if new messages fill the partition on the peer first', async () => {
     const topic = `$queue/jobs/${'a'.repeat(1000)}`
     await start({ nodes: 2, queues: [{ ...QUEUE, maxBytes: 900_000 }] })

@@ -166,6 +166,7 @@ export class ForwardingNode {
         transport: this.transport,
         relay: this.#relay,
         local: this.local,
+        secret: 1,
         packets: new PlainPacketDecoder(),
         journal: this.writer,
         outboxJournal: new StoreOutboxJournal(this.writer),

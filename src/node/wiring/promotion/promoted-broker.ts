@@ -200,6 +200,9 @@ function withHeadroom(monitor: ResourceMonitor): Capacity {
     get isDiskDepleted() {
       return monitor.isDiskDepleted
     },
+    get isReserveSpent() {
+      return monitor.isReserveSpent
+    },
     noteStored: () => monitor.noteStored(),
     get isExhausted() {
       return queries++ % QUERIES_PER_CHECK === 0 && !monitor.canLoadReplica()
