@@ -118,13 +118,16 @@ describe('releasing the disk space of deleted rows', function () {
     assert((await usedMib()) < 1)
   })
 
-  it('does not rewrite live rows', async () => {
+  it('does not rewrite rows until they are deleted', async () => {
     await open(SHORT)
     await write(keysOf(4).map(put))
     await files.flushLog()
     const before = files.tables()
     await clock.step()
     assert.deepEqual(files.tables(), before)
+    await write(keysOf(4).map(del))
+    await clock.step()
+    assert((await usedMib()) < 1)
   })
 
   it('postpones a compaction that could fill the disk, and logs that once', async () => {
