@@ -13,6 +13,10 @@ const FAILOVER_HEAD_START_MS = 2000
  * resends the whole store.
  */
 const REBALANCE_AFTER_MS = 600_000
+/** A replica that leaves the same depleted disk twice within this time probably does not fit on it. */
+const OVERFLOW_WINDOW_MS = 3_600_000
+/** The replica then stays away for this long, because each attempt drains the host. */
+const OVERFLOW_RETRY_MS = 600_000
 
 interface HostChoice {
   readonly self: Placed
@@ -35,6 +39,8 @@ export class ReplicaAssignment {
   /** The last time at which the current host was chosen, or no other host was preferred. */
   #hostPreferredMs: number
   #mustMove = false
+  /** By machine: when the replica last left its depleted disk, and when it may return. */
+  readonly #overflows = new Map<string, { readonly atMs: number; readonly retryAtMs: number }>()
   #replacing: Timer | undefined
 
   /** `recordedHost` is the host that an earlier incarnation left in the replica record. */
@@ -82,6 +88,10 @@ export class ReplicaAssignment {
     const depletedMachines = new Set(
       candidates.filter(member => member.isDiskDepleted === true).map(machineOf),
     )
+    const nowMs = this.#clock.now()
+    for (const [machine, { retryAtMs }] of this.#overflows)
+      if (nowMs < retryAtMs && machine !== (this.#host && machineOf(this.#host)))
+        depletedMachines.add(machine)
     const fullMachines = new Set(candidates.filter(({ health }) => health !== undefined).map(machineOf))
     // New data or a resync would fill a depleted disk completely, which stops its node. A full node sends neither to its current host.
     const wouldOverflow = (member: Placed): boolean =>
@@ -89,7 +99,8 @@ export class ReplicaAssignment {
     const usable = this.#failed.without(
       candidates.filter(member => machineOf(member) !== takenMachine && !wouldOverflow(member)),
     )
-    this.#mustMove ||= candidates.some(member => isHost(member) && wouldOverflow(member))
+    const overflowing = candidates.find(member => isHost(member) && wouldOverflow(member))
+    if (overflowing !== undefined) this.#leaveDepleted(machineOf(overflowing), nowMs)
     // A replica would use up the reserve of a host that is low on space, and might not be promotable there.
     const withSpace = usable.filter(member =>
       isHost(member) ? member.health === undefined : !fullMachines.has(machineOf(member)),
@@ -100,7 +111,6 @@ export class ReplicaAssignment {
         ? chooseReplicaHost(self, preferred, turn)
         : chooseHostBeside(self, otherHost, preferred, turn)
     const present = usable.find(isHost)
-    const nowMs = this.#clock.now()
     if (present !== undefined) this.#hostSeenMs = nowMs
     if (next === undefined || next === present) this.#hostPreferredMs = nowMs
     const isWaitedFor = !isNeeded && nowMs - this.#hostSeenMs < HOST_OFFLINE_MS
@@ -118,6 +128,12 @@ export class ReplicaAssignment {
     this.#mustMove = false
     this.#failed.reset()
     this.#hostSeenMs = this.#hostPreferredMs = nowMs
+  }
+
+  #leaveDepleted(machine: string, nowMs: number): void {
+    const isRepeated = nowMs - (this.#overflows.get(machine)?.atMs ?? -Infinity) < OVERFLOW_WINDOW_MS
+    this.#overflows.set(machine, { atMs: nowMs, retryAtMs: isRepeated ? nowMs + OVERFLOW_RETRY_MS : nowMs })
+    this.#mustMove = true
   }
 
   stop(): void {

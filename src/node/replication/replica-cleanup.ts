@@ -29,6 +29,8 @@ const CHECK_INTERVAL_MS = 60_000
 const SHORTAGE_CHECK_INTERVAL_MS = 5000
 /** Grace period before deletion. A node that drains and stops is normally retired, but may restart soon and reuse its replica. */
 const DELETE_AFTER_MS = 600_000
+/** Applies while a shortage keeps this node drained, which the replica itself may cause. It ends before the next periodic check. */
+const HANDOVER_DELETE_AFTER_MS = CHECK_INTERVAL_MS / 2
 
 export class ReplicaCleanup {
   readonly #context: ReplicaCleanupContext
@@ -62,7 +64,7 @@ export class ReplicaCleanup {
       for (const nodeId of await places.list()) {
         const sinceMs = this.#sinceMs.get(nodeId) ?? clock.now()
         if (!this.#isUnneeded(nodeId)) this.#sinceMs.delete(nodeId)
-        else if (clock.now() - sinceMs < DELETE_AFTER_MS && !this.#isUrgent(nodeId))
+        else if (clock.now() - sinceMs < this.#graceMs && !this.#isUrgent(nodeId))
           this.#sinceMs.set(nodeId, sinceMs)
         else await this.#delete(nodeId)
       }
@@ -73,6 +75,12 @@ export class ReplicaCleanup {
       })
     }
     this.#isChecking = false
+  }
+
+  get #graceMs(): number {
+    const { nodeId, coordinator } = this.#context
+    const self = coordinator.members.find(member => member.nodeId === nodeId)
+    return self?.isHandingOver === true ? HANDOVER_DELETE_AFTER_MS : DELETE_AFTER_MS
   }
 
   /** True if this node is full and `owner` has an in-sync replica elsewhere, so that no grace period applies. */

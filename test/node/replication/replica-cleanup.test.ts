@@ -94,6 +94,16 @@ describe('A hosted replica', () => {
     assert.equal(kept.length, 0)
   })
 
+  it('is deleted within two minutes from a host that a shortage has drained, once its owner has abandoned it', async () => {
+    b.coordinator.presence.describe({ isHandingOver: true })
+    await record(COPY, { at: 'b' })
+    await cluster.advance(180_000)
+    assert.equal(kept.length, 1)
+    await record(undefined, { behindSinceMs: 1 })
+    await cluster.advance(125_000)
+    assert.equal(kept.length, 0)
+  })
+
   it('is kept while the replica record names it, even if its owner announces another host', async () => {
     await record(COPY, { at: 'c' })
     await cluster.advance(LONG_MS)
