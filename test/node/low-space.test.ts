@@ -89,8 +89,8 @@ describe('a cluster with a node that is low on space and cannot hand its session
     })
 
   for (const [when, end] of Object.entries({
-    'has space': () => (world.capacityOf('node-1').level = 'tight'),
-    'can hand over': () => (world.capacityOf('node-2').level = 'ample'),
+    'has space': (): void => void (world.capacityOf('node-1').level = 'tight'),
+    'can hand over': (): void => void (world.capacityOf('node-2').level = 'ample'),
     crashes: () => world.node('node-1').crash('killed'),
   }))
     it(`stops refusing messages for a node that ${when}`, async () => {
