@@ -41,8 +41,10 @@ interface DeadSession {
   readonly note: DeathRecord
 }
 
-/** Interval between passes that run only to count the sessions (`Census`). */
+/** Shortest interval between passes that run only to count the sessions (`Census`). */
 const CENSUS_INTERVAL_MS = 10 * 60_000
+/** While no node dies, the interval grows with the records, so that counting reads at most 500 of them per second on average. */
+const CENSUS_INTERVAL_PER_RECORD_MS = 2
 /** Fixed part of the pause after each bucket, unless `RECOVERY_PAUSE_MS` applies. */
 const PAUSE_MS = 1
 /** Pause per record of a bucket with work due: at most 100,000 records (25 MB) per second, so 10 million take at least 100 s. */
@@ -104,7 +106,9 @@ export class LeaderSweep {
     const name = `${note.key}@${note.modRevision}`
     if (this.#noted.has(name)) return
     this.#noted.add(name)
-    const { deaths, liveness } = this.#context
+    const { deaths, liveness, clock } = this.#context
+    // Even a death that needs no scan leaves keys that only a census cleans up.
+    this.#nextCensusAtMs = Math.min(this.#nextCensusAtMs, clock.now() + CENSUS_INTERVAL_MS)
     if (this.#needsNoScan(note)) return
     const atMs = deaths.graceEndMs(note)
     if (!liveness.isAwaited(note.nodeId)) return this.#wakeAll(atMs)
@@ -162,6 +166,7 @@ export class LeaderSweep {
     }
     if (this.#toCount === 0 && clock.now() >= this.#nextCensusAtMs) {
       this.#toCount = SESSION_BUCKETS
+      this.#nextCensusAtMs = Infinity
       this.#counting = { startedAtMs: timeline.now(), sessions: new Map(), nodes: new Map() }
     }
     return this.#nextDue() ?? (this.#toCount > 0 ? this.#cursor : undefined)
@@ -196,7 +201,9 @@ export class LeaderSweep {
     if (--this.#toCount > 0) return
     const { clock } = this.#context
     this.#census = { startedAtMs, endedAtMs: clock.wallNow(), sessions, sessionsOfNode: nodes }
-    this.#nextCensusAtMs = clock.now() + CENSUS_INTERVAL_MS
+    const records = [...nodes.values()].reduce((sum, count) => sum + count, 0)
+    const dueAtMs = Math.min(this.#nextCensusAtMs, clock.now() + records * CENSUS_INTERVAL_PER_RECORD_MS)
+    this.#nextCensusAtMs = Math.max(dueAtMs, clock.now() + CENSUS_INTERVAL_MS)
   }
 
   async #processBucket(

@@ -479,6 +479,40 @@ describe('LeaderDuties', () => {
       assert.equal(b.duties.census, undefined)
     })
 
+    it('counts many sessions less often, but still cleans up ten minutes after a restart', async () => {
+      const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
+      await cluster.own(a, 'repeated')
+      await cluster.own(b, 'clean')
+      const range = a.store.range.bind(a.store)
+      // The next census finds 450,000 records, for an interval of 15 minutes.
+      const inflate = (): void => {
+        a.store.range = async prefix => {
+          const result = await range(prefix)
+          const entry = result.entries.find(({ key }) => key === cluster.keys.session('repeated'))
+          if (entry === undefined) return result
+          a.store.range = range
+          return { ...result, entries: Array.from({ length: 450_000 }, () => entry) }
+        }
+      }
+      const minutesToCensus = async (): Promise<number> => {
+        const before = a.duties.census?.countedAtMs
+        const sinceMs = cluster.clock.now()
+        while (a.duties.census?.countedAtMs === before) await cluster.clock.advance(1000)
+        return Math.floor((cluster.clock.now() - sinceMs) / MINUTE_MS)
+      }
+      await minutesToCensus()
+      inflate()
+      assert.equal(await minutesToCensus(), 10)
+      inflate()
+      assert.equal(await minutesToCensus(), 15)
+
+      a.awaited.add('b')
+      await b.killAtOnce()
+      await cluster.create('b').join()
+      assert.equal(await minutesToCensus(), 10)
+      assert.deepEqual(clientsOf(cluster), ['repeated'])
+    }).timeout(120_000)
+
     it('compacts old history without resetting watchers that are up to date', async () => {
       const [a] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       const seen: string[] = []
