@@ -243,6 +243,8 @@ export const limits = {
   routeLogBytesMax: 1024 * 1024,
   /** Entries in the interest change log; beyond it a new snapshot is written. A large snapshot allows more. */
   routeLogValuesMax: 512,
+  /** Default quota of a managed etcd, and the largest that etcd recommends. Its own default of 2 GiB is too small for ten million sessions. */
+  managedEtcdQuotaBytes: 8 * 1024 * 1024 * 1024,
   /** The share of the coordination store's quota up to which etcd mode may fill it. Persistent sessions are refused from 0.8. */
   etcdQuotaShareMax: 0.7,
   /** The rates up to which a dry run accepts etcd mode. Each takes about 40 % of a core of etcd: 370 µs per write, 8 µs per event. */

@@ -2,7 +2,7 @@ import type { CoordinationStoreStatus } from '../../core/ports/coordination-stor
 import { ProtobufReader } from './protobuf-reader.ts'
 
 /** etcd's default for `--quota-backend-bytes`. */
-export const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3
+const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3
 
 /**
  * Decodes one member's StatusResponse, including the quota that etcd 3.6 reports and etcd3 does not decode.

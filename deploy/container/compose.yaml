@@ -23,7 +23,7 @@ x-etcd: &etcd
       --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://$$(hostname):2379
       --listen-peer-urls http://0.0.0.0:2380 --initial-advertise-peer-urls http://$$(hostname):2380
       --initial-cluster etcd-0=http://etcd-0:2380,etcd-1=http://etcd-1:2380,etcd-2=http://etcd-2:2380
-      --quota-backend-bytes 8589934592 --auto-compaction-mode periodic --auto-compaction-retention 5m
+      --quota-backend-bytes 8589934592 --snapshot-count 10000
 
 x-node: &node
   build: { context: ../.., dockerfile: deploy/container/Dockerfile }

@@ -2,6 +2,7 @@
 import { isIP } from 'node:net'
 import { z } from 'zod'
 import { isNodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
 import { integer } from '../schemas/schema-values.ts'
 
 export interface Voter {
@@ -61,6 +62,11 @@ export function votersOf({ managed, caFile }: EtcdSection): Voter[] {
       const urls = { clientUrl: `${origin}:${clientPort}`, peerUrl: `${origin}:${peerPort}` }
       return { nodeId, host, clientPort, peerPort, ...urls }
     })
+}
+
+/** Returns the quota of a managed etcd, given `coordination.etcd.quotaBytes`. */
+export function managedQuotaBytes(configured: number | undefined): number {
+  return configured === undefined || configured === 0 ? limits.managedEtcdQuotaBytes : configured
 }
 
 /** Replaces `endpoints` with the voters' client URLs if etcd is managed. */

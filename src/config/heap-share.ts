@@ -5,7 +5,7 @@ import { thisMachine } from './worker-count.ts'
 /** The launcher's heap limit, as a share of the machine's memory. It is set before the configuration is read. */
 const LAUNCHER_SHARE = 3 / 4
 const ETCD_SHARE_MAX = 1 / 4
-/** etcd maps its whole database, so it is given its quota, but at least this much. */
+/** etcd maps its whole database, so it is given a configured quota, but at least this much. Few clusters approach the default quota. */
 const ETCD_BYTES = 2 * 2 ** 30
 
 /** Returns the share of its heap limit that a process of this node may fill. A voter leaves the rest to etcd, unless the operator set the limit. */

@@ -129,7 +129,7 @@ export const configSchema = z.strictObject({
           quotaBytes: integer(0, 2 ** 40)
             .optional()
             .describe(
-              'etcd’s --quota-backend-bytes, which a managed etcd is started with; etcd’s own value applies if this is unset or higher, and 2 GiB if neither is known. etcd mode pauses its writes at 70% of it, and new persistent sessions are refused at 80%; 0 disables both checks',
+              'etcd’s --quota-backend-bytes, which a managed etcd is started with (8 GiB if unset or 0); etcd’s own value applies if this is unset or higher, and 2 GiB if neither is known. etcd mode pauses its writes at 70% of it, and new persistent sessions are refused at 80%; 0 disables both checks',
             ),
           managed: managedEtcdSchema,
         })

@@ -3,7 +3,7 @@ import { resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import type { Voter } from '../config/etcd-voters.ts'
+import { managedQuotaBytes, type Voter } from '../config/etcd-voters.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { etcdEnvironment } from '../system/etcd-environment.ts'
 import { spawnGuarded } from './etcd-program.ts'
@@ -42,9 +42,8 @@ export function etcdCommand(
     'initial-cluster-token': token,
     'strict-reconfig-check': true,
     'pre-vote': true,
-    'auto-compaction-mode': 'periodic',
-    'auto-compaction-retention': '5m',
-    'quota-backend-bytes': quotaBytes,
+    // No auto-compaction: the brokers' leader compacts, and each compaction scans the whole database.
+    'quota-backend-bytes': managedQuotaBytes(quotaBytes),
     'enable-grpc-gateway': false,
     logger: 'zap',
     'log-level': 'warn',

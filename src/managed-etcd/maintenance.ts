@@ -1,14 +1,16 @@
 import type { EtcdAdmin, MemberReport } from '../../coordination/etcd/etcd-admin.ts'
 import { faultReason } from '../../coordination/etcd/etcd-faults.ts'
-import { DEFAULT_QUOTA_BYTES } from '../../coordination/etcd/status-response.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
+import { managedQuotaBytes } from '../config/etcd-voters.ts'
 
 /** Smaller files are not defragmented, unless they take half of the quota. */
 const DEFRAGMENT_BYTES_MIN = 100 * 2 ** 20
 /** A file above this share of the quota keeps only `SHORT_HISTORY_MS` of history. Nodes refuse persistent sessions at 0.8. */
 const SHORT_HISTORY_SHARE = 0.6
 const SHORT_HISTORY_MS = 30_000
+/** Such a file is defragmented once less than this share of the quota is in use, which ends the frequent compactions. */
+const SHRINK_SHARE = 0.45
 /** NOSPACE is disarmed when every file is below this share of the quota. */
 const DISARM_SHARE = 0.9
 const RETRY_MS = 60_000
@@ -27,7 +29,7 @@ export class Maintenance {
 
   constructor(admin: EtcdAdmin, quotaBytes: number | undefined, clock: Clock, logger: Logger) {
     this.#admin = admin
-    this.#quotaBytes = quotaBytes === undefined || quotaBytes === 0 ? DEFAULT_QUOTA_BYTES : quotaBytes
+    this.#quotaBytes = managedQuotaBytes(quotaBytes)
     this.#clock = clock
     this.#logger = logger
   }
@@ -88,6 +90,8 @@ export class Maintenance {
     if (sizeBytes < Math.min(DEFRAGMENT_BYTES_MIN, this.#quotaBytes / 2)) return false
     // etcd 3.6 may not report the space that a compaction has freed until the next write, which a full etcd refuses.
     if (isFull && (this.#defragmentedAt.get(memberId) ?? 0) < this.#compactedRevision) return true
+    const hasShortHistory = sizeBytes >= this.#quotaBytes * SHORT_HISTORY_SHARE
+    if (hasShortHistory && sizeInUseBytes < this.#quotaBytes * SHRINK_SHARE) return true
     // etcd compares the quota with the size of the file, so near the quota a small gain is worthwhile too.
     const freeShareMin = sizeBytes >= this.#quotaBytes * DISARM_SHARE ? 0.1 : 0.5
     return sizeBytes - sizeInUseBytes >= sizeBytes * freeShareMin

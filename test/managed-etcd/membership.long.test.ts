@@ -125,6 +125,26 @@ describe('the members of a managed etcd', function () {
     assert.equal((await cluster.healthy()).length, 3)
   })
 
+  it('shrink a file that would keep the history short, even if less than half of it is free', async () => {
+    const quotaBytes = 16 * 2 ** 20
+    cluster.etcd = { quotaBytes }
+    await cluster.form()
+    const value = Buffer.alloc(60_000)
+    await cluster.withStore('a', async store => {
+      // 40 % of the quota is live data, and 23 % is history.
+      for (let index = 0; index < 175; index++) {
+        const success = [{ type: 'put', key: `/grapevine/${index % 110}`, value }] as const
+        await store.transact({ compare: [], success, failure: [] })
+      }
+    })
+    await eventually(async () => {
+      // etcd reports the space that a compaction has freed only after further writes.
+      await cluster.put('a', { '/grapevine/write': '' })
+      for (const { sizeBytes = Infinity, sizeInUseBytes } of await cluster.healthy())
+        assert(sizeBytes < 0.5 * quotaBytes, `${sizeInUseBytes} of ${sizeBytes} bytes are in use`)
+    })
+  })
+
   it('recover from NOSPACE without an operator', async () => {
     cluster.etcd = { quotaBytes: 4 * 2 ** 20 }
     await cluster.form()

@@ -96,6 +96,13 @@ describe('a managed etcd', function () {
     await eventually(async () => assert.equal((await cluster.status()).members[0]?.state, 'leader'))
   })
 
+  it('has a quota of 8 GiB by default, and leaves compaction to the brokers', async () => {
+    await cluster.request('a', 'init')
+    await cluster.supervise('a')
+    assert.equal((await cluster.withStore('a', store => store.status())).quotaBytes, 8 * 2 ** 30)
+    assert.doesNotMatch(await readFile(`/proc/${cluster.etcdPid('a')}/cmdline`, 'utf8'), /auto-compaction/)
+  })
+
   it('is used once a majority has joined, requires certificates, is founded once, and is not orphaned by kill -9', async () => {
     cluster.etcd = { timeoutMs: 1500 }
     const connect = async (): Promise<void> =>
