@@ -1,5 +1,9 @@
 /** Formats numbers for reports, independently of the machine's locale. */
 
+// Reused, because sizing formats thousands of counts and creating a formatter is slow.
+const WHOLE = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 })
+const THREE_DIGITS = new Intl.NumberFormat('en-US', { maximumSignificantDigits: 3 })
+
 /** Formats bytes with decimal units. */
 export function bytesText(bytes: number): string {
   return scaled(bytes, ['B', 'KB', 'MB', 'GB', 'TB', 'PB'])
@@ -12,8 +16,13 @@ export function bitsPerSecondText(bits: number): string {
 /** Formats a count or rate: as an integer from 100 up (16,667), otherwise with up to 3 significant digits. */
 export function countText(count: number): string {
   if (count === 0) return '0'
-  const digits = Math.abs(count) >= 100 ? { maximumFractionDigits: 0 } : { maximumSignificantDigits: 3 }
-  return count.toLocaleString('en-US', digits)
+  return (Math.abs(count) >= 100 ? WHOLE : THREE_DIGITS).format(count)
+}
+
+/** Formats a count with a noun whose plural ends in s: 1 core, 2.5 cores. */
+export function quantityText(count: number, noun: string): string {
+  const text = countText(count)
+  return `${text} ${noun}${text === '1' ? '' : 's'}`
 }
 
 /** Formats a large count: 10M, 16.8M. */

@@ -23,10 +23,11 @@ export function reportPage({ title, subtitle, sections }: Report): string {
   ].join('\n')
 }
 
-function sectionHtml({ heading, prose, tables = [], charts = [] }: Section, index: number): string {
+function sectionHtml({ heading, prose, code, tables = [], charts = [] }: Section, index: number): string {
   return [
     `<section id="s${index}"><h2>${escapeHtml(heading)}</h2>`,
     ...(prose === undefined ? [] : prose.split('\n').map(paragraph => `<p>${escapeHtml(paragraph)}</p>`)),
+    ...(code === undefined ? [] : [`<pre>${escapeHtml(code)}</pre>`]),
     ...tables.map(tableHtml),
     ...charts.map(chartHtml),
     '</section>',

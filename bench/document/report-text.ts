@@ -8,9 +8,10 @@ export function reportText(report: Report): string {
 /** Maximum width of prose. Tables are not wrapped. */
 const PROSE_COLUMNS = 100
 
-function sectionText({ heading, prose, tables = [] }: Section): string {
+function sectionText({ heading, prose, code, tables = [] }: Section): string {
   const parts = [`── ${heading} ${'─'.repeat(Math.max(0, PROSE_COLUMNS - heading.length - 4))}`]
   if (prose !== undefined) parts.push(...prose.split('\n').map(wrapped))
+  if (code !== undefined) parts.push('', ...code.split('\n').map(printable))
   for (const table of tables) parts.push(tableText(table))
   return parts.join('\n')
 }

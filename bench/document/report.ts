@@ -12,6 +12,8 @@ export interface Report {
 export interface Section {
   readonly heading: string
   readonly prose?: string
+  /** Text for the reader to copy, which keeps its lines and indentation. */
+  readonly code?: string
   readonly tables?: readonly Table[]
   /** Charts appear only in the HTML page, not in the terminal output. */
   readonly charts?: readonly Chart[]

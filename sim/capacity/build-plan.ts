@@ -74,7 +74,7 @@ export function buildPlan(plan: CapacityPlan, constants: Constants): BuildPlan {
   const megabytes = (heap: number): number => Math.ceil((2 * heap) / 1e6) + 256
   return {
     threads: [
-      { tasks: [remote], heapMegabytesMax: megabytes(heaps[0]) },
+      { tasks: nodes === 1 ? [] : [remote], heapMegabytesMax: megabytes(heaps[0]) },
       { tasks: [local, ...filters], heapMegabytesMax: megabytes(heaps[1]) },
     ],
     bytes,

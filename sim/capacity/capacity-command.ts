@@ -16,14 +16,17 @@ import { requiredSettings, type RequiredSetting } from './required-settings.ts'
 import {
   claimsLimit,
   clientsWhenFull,
+  exceeded,
   loadOf,
   retainedRateMax,
   type Load,
   type Resource,
 } from './resources.ts'
 import { sizingOf, type Sizing } from './sizing.ts'
+import { verdictOf, type Verdict } from './verdict.ts'
 
 export interface CapacityResult {
+  readonly verdict: Verdict
   readonly plan: CapacityPlan
   /** False if the run was interrupted before everything was built. */
   readonly isComplete: boolean
@@ -89,8 +92,9 @@ export function assemble(
   const remote = built.find(result => result.kind === 'remote')
   const local = built.find(result => result.kind === 'local')
   const filters = built.filter(result => result.kind === 'filter')
+  const load = loadOf(plan, constants, remote && builtStructures(plan, remote))
   const loads = [
-    loadOf(plan, constants, remote && builtStructures(plan, remote)),
+    load,
     ...plan.sizes.map(clients => {
       const at = { ...plan, workload: { ...plan.workload, clients } }
       const expected = expectedStructures(at.workload)
@@ -100,6 +104,7 @@ export function assemble(
     }),
   ]
   const result: CapacityResult = {
+    verdict: verdictOf(plan, load, constants),
     plan,
     isComplete,
     remote: remote && withoutMeasured(remote),
@@ -109,12 +114,9 @@ export function assemble(
     loads,
     walls: loads.map(({ clients, resources }) => ({
       clients,
-      beyond: resources
-        .filter(({ verdict }) => verdict === 'bad')
-        .sort((a, b) => b.use / b.limit - a.use / a.limit)
-        .map(({ name }) => name),
+      beyond: exceeded(resources).map(({ name }) => name),
     })),
-    fullAt: fullAt(plan, constants, loads[0]?.resources ?? []),
+    fullAt: fullAt(plan, constants, load.resources),
     retainedRateMax: {
       loaded: retainedRateMax(plan, constants),
       alone: retainedRateMax(
@@ -122,7 +124,7 @@ export function assemble(
         constants,
       ),
     },
-    settings: requiredSettings(plan),
+    settings: requiredSettings(plan, load),
     sizing: sizingOf(plan, constants),
   }
   const measured = {

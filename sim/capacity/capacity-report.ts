@@ -1,5 +1,5 @@
-/** Builds the capacity report: the verdict first, then its derivation and assumptions. */
-import { bitsPerSecondText, bytesText, countText, millionsText, percentText } from '../figures.ts'
+/** Builds the detailed capacity report: the verdict first, then its derivation and assumptions. */
+import { bytesText, countText, millionsText, percentText, quantityText } from '../figures.ts'
 import type { Constants } from '../constants/constants.ts'
 import type { BarChart, Cell, Report, Section, Table } from '../../bench/document/report.ts'
 import type { CapacityRun, CapacityResult } from './capacity-command.ts'
@@ -13,7 +13,8 @@ import { CPU_MARGIN, cpuUses } from './node-cpu.ts'
 import type { ProfileLoad } from './profile-load.ts'
 import { sizingSection } from './sizing-section.ts'
 import { tlsSection } from './tls-section.ts'
-import { resourceTitle, type Load, type Resource, type Unit } from './resources.ts'
+import { amountText, resourceTitle, type Load, type Resource } from './resources.ts'
+import { verdictReport } from './verdict-report.ts'
 
 export function capacityReport({ result, measured }: CapacityRun, constants: Constants): Report {
   const { plan } = result
@@ -21,40 +22,37 @@ export function capacityReport({ result, measured }: CapacityRun, constants: Con
   return {
     title: 'Grapevine: capacity',
     subtitle:
-      `${nodes} nodes${workers === 1 ? '' : ` with ${workers} workers each`}, ${millionsText(clients)} clients, ${millionsText(clients * subscriptionsPerClient)} subscriptions` +
+      `${quantityText(nodes, 'node')}${workers === 1 ? '' : ` with ${workers} workers each`}, ${millionsText(clients)} clients, ${millionsText(clients * subscriptionsPerClient)} subscriptions` +
       (result.isComplete ? '' : ' (interrupted: not everything was built)'),
     sections: [
-      verdictSection(result),
+      ...verdictReport(plan, constants, result.loads[0]).sections,
+      resourceSection(result),
       sizingSection(result),
       tlsSection(result, constants),
       bottleneckSection(result),
       memorySection(result),
       profileSection(result),
-      replicationSection(result, constants),
+      ...(nodes === 1 ? [] : [replicationSection(result, constants)]),
       structureSection(result, measured),
-      eventSection(result),
+      ...(nodes === 1 ? [] : [eventSection(result)]),
       assumptionSection(result, constants),
     ],
   }
 }
 
-function verdictSection({ plan, loads, walls, retainedRateMax, settings }: CapacityResult): Section {
+function resourceSection({ plan, loads, walls, retainedRateMax }: CapacityResult): Section {
   const [load] = loads
   const beyond = walls[0]?.beyond.map(resourceTitle) ?? []
   const { nodes } = plan.asked
   return {
-    heading: `Verdict at ${millionsText(plan.workload.clients)} clients`,
+    heading: `Resources at ${millionsText(plan.workload.clients)} clients`,
     prose: [
       beyond.length === 0
         ? 'All resources are within their limits.'
         : `Over the limit: ${beyond.join(', ')}.`,
+      'The verdict excludes the hourly and storm profiles, in which clients reconnect to random machines.',
       `Retained updates: ${countText(retainedUpdatesOf(plan.workload))}/s. The cluster sustains ` +
         `${countText(retainedRateMax.loaded)}/s beside the other messages, and ${countText(retainedRateMax.alone)}/s without them.`,
-      ...settings.map(setting =>
-        setting.default === null
-          ? `Set ${setting.key} to at most ${setting.required}.`
-          : `Raise ${setting.key} from ${setting.default} to at least ${setting.required}.`,
-      ),
       `CPU use is estimated within ±${100 * CPU_MARGIN} %, and the upper end is compared with the limit.`,
       '✓ below 70 % of the limit, ! below the limit, ✗ over the limit.',
     ].join('\n'),
@@ -63,7 +61,7 @@ function verdictSection({ plan, loads, walls, retainedRateMax, settings }: Capac
         columns: [
           { heading: 'Resource' },
           { heading: 'Per node', isNumeric: true },
-          { heading: `${nodes} nodes`, isNumeric: true },
+          { heading: 'Cluster', isNumeric: true },
           { heading: 'Limit', isNumeric: true },
           { heading: 'Status' },
           { heading: 'Notes' },
@@ -71,12 +69,12 @@ function verdictSection({ plan, loads, walls, retainedRateMax, settings }: Capac
         rows: (load?.resources ?? []).map(resource => {
           const { name, scope, use, limit, unit, note } = resource
           const all = scope === 'etcd' ? use : use * nodes
-          const isAdded = unit !== 'filters' && unit !== 'per 100' && unit !== 'thread'
+          const isAdded = unit !== 'filters' && unit !== 'per 100' && unit !== 'thread' && unit !== 'members'
           return [
             resourceTitle(name),
-            scope === 'etcd' ? '' : figure(use, unit),
-            isAdded ? figure(all, unit) : '',
-            figure(limit, unit),
+            scope === 'etcd' ? '' : amountText(use, unit),
+            isAdded ? amountText(all, unit) : '',
+            amountText(limit, unit),
             statusCell(resource),
             note,
           ]
@@ -88,15 +86,6 @@ function verdictSection({ plan, loads, walls, retainedRateMax, settings }: Capac
 
 function statusCell({ use, limit, verdict }: Resource): Cell {
   return { text: percentText(use / limit), verdict }
-}
-
-function figure(value: number, unit: Unit): string {
-  if (unit === 'bytes') return bytesText(value)
-  if (unit === 'bits/s') return bitsPerSecondText(value)
-  if (unit === 'per second') return `${countText(value)}/s`
-  if (unit === 'filters') return millionsText(value)
-  if (unit !== 'cores' && unit !== 'thread') return countText(value)
-  return value === 1 ? '1 core' : `${countText(value)} cores`
 }
 
 function bottleneckSection({ loads, walls, fullAt }: CapacityResult): Section {
@@ -115,12 +104,12 @@ function bottleneckSection({ loads, walls, fullAt }: CapacityResult): Section {
     const at = fullAt[index]?.clients ?? null
     const cells = loads.map(({ resources }): Cell => {
       const there = resources[index]
-      return there === undefined ? '' : { text: figure(there.use, there.unit), verdict: there.verdict }
+      return there === undefined ? '' : { text: amountText(there.use, there.unit), verdict: there.verdict }
     })
     return [
       resourceTitle(resource.name),
       ...cells,
-      figure(resource.limit, resource.unit),
+      amountText(resource.limit, resource.unit),
       at === null ? 'never' : millionsText(at),
     ]
   })
@@ -231,7 +220,8 @@ function profileSection({ loads, plan }: CapacityResult): Section {
   const rate = (name: string, of: (load: ProfileLoad) => number): string[] =>
     row(name, profile => `${countText(of(profile))}/s`)
   const { nodes, workers } = plan.workload
-  const membersIn = ({ profile }: ProfileLoad): number => (profile === 'loss' ? nodes - workers : nodes)
+  const membersIn = ({ profile }: ProfileLoad): number =>
+    profile === 'loss' ? Math.max(workers, nodes - workers) : nodes
   return {
     heading: 'Reconnect profiles',
     prose:

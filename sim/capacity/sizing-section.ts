@@ -1,20 +1,19 @@
 import type { Cell, Section } from '../../bench/document/report.ts'
 import { bytesText, countText } from '../figures.ts'
 import type { CapacityResult } from './capacity-command.ts'
-import { cpuUses } from './node-cpu.ts'
+import { usableOf } from './machine.ts'
 import type { MachineSize } from './sizing.ts'
 
 /** Worker counts shown on each side of the recommended one. */
 const NEIGHBOURS = 3
 
 export function sizingSection({ plan, sizing: { recommended, candidates } }: CapacityResult): Section {
-  const { coresPerNode, memoryPerNodeGb } = plan.limits
+  const usable = usableOf(plan.limits)
   const rated = (text: string, isWithin: boolean): Cell => ({ text, verdict: isWithin ? 'good' : 'bad' })
   return {
     heading: 'Machine size',
     prose:
-      `Recommended: ${sizeText(recommended)}. The workload ${recommended.fits ? 'fits' : 'does not fit'} the given machines.\n` +
-      `The largest CPU cost is ${cpuUses[recommended.largestCost]}, in the ${recommended.profile} profile.\n` +
+      `A storm of ${countText(plan.asked.stormMinutes)} minutes needs ${sizeText(recommended)}.\n` +
       'CPU figures are the upper ends of their ranges, in the most demanding of the profiles sticky, loss and return.',
     tables: [
       {
@@ -26,17 +25,17 @@ export function sizingSection({ plan, sizing: { recommended, candidates } }: Cap
           .filter(({ workers }) => Math.abs(workers - recommended.workers) <= NEIGHBOURS)
           .map(({ workers, cores, mainThread, memoryBytes }) => [
             String(workers),
-            rated(countText(cores), cores <= coresPerNode),
+            rated(countText(cores), cores <= usable.cores),
             rated(countText(mainThread), mainThread <= 1),
-            rated(bytesText(memoryBytes), memoryBytes <= memoryPerNodeGb * 1e9),
+            rated(bytesText(memoryBytes), memoryBytes <= usable.memoryBytes),
           ]),
       },
     ],
   }
 }
 
-export function sizeText({ workers, cores, mainThread, compactionThread, memoryBytes }: MachineSize): string {
-  const size = `node.workers ${workers} on ${Math.ceil(cores)}-core machines with ${Math.ceil(memoryBytes / 1e9)} GB`
+export function sizeText({ workers, machine, mainThread, compactionThread }: MachineSize): string {
+  const size = `node.workers ${workers} on ${machine.coresPerNode}-core machines with ${machine.memoryPerNodeGb} GB`
   const busiest = Math.max(mainThread, compactionThread)
   return busiest <= 1
     ? size

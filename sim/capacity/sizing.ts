@@ -3,13 +3,14 @@ import { limits } from '../../core/limits.ts'
 import type { Constants } from '../constants/constants.ts'
 import { ofMembers, workloadParameters, type CapacityPlan } from './capacity-plan.ts'
 import type { ReconnectProfile } from './coordination-load.ts'
+import { machineFor, type Machine } from './machine.ts'
 import type { CpuUse } from './node-cpu.ts'
-import { expectedStructures, nodeMemory, sumOf } from './node-load.ts'
-import { largestUse, profileLoad } from './profile-load.ts'
+import { largestUse } from './profile-load.ts'
+import { exhaustedSettings } from './required-settings.ts'
+import { exceeded, isSized, loadOf, peakUse, type Load, type Resource } from './resources.ts'
+import { pacesStorm, stormDuration } from './storm-duration.ts'
 
-/** The profiles that a cluster behind sticky load balancers must sustain. */
-const SIZED_PROFILES: readonly ReconnectProfile[] = ['sticky', 'loss', 'return']
-/** Within this factor of the least load on a main thread, more workers cost more than they relieve. */
+/** Within this factor of the best result, more workers cost more than they relieve. */
 const NEAR_LEAST = 1.1
 
 /** The needs of one machine. CPU figures are the upper ends of their ranges, in the most demanding profile. */
@@ -22,7 +23,9 @@ export interface MachineSize {
   readonly memoryBytes: number
   readonly profile: ReconnectProfile
   readonly largestCost: CpuUse
-  /** True if both threads, the cores and the memory are all within the plan's limits. */
+  /** The machine for these needs, with the operating system's part. */
+  readonly machine: Machine
+  /** True if every resource, including etcd's, is within the plan's limits. */
   readonly fits: boolean
 }
 
@@ -34,38 +37,94 @@ export interface Sizing {
 }
 
 export function sizingOf(plan: CapacityPlan, constants: Constants): Sizing {
-  const supported = Math.floor(Math.min(limits.membersMax, plan.asked.clients) / plan.asked.nodes)
-  const length = Math.max(1, Math.min(supported, workloadParameters.workers.to))
-  const candidates = Array.from({ length }, (_, index) => machineSize(plan, index + 1, constants))
-  const least = Math.min(...candidates.map(({ mainThread }) => mainThread))
-  const mainThreadMax = least <= 1 ? 1 : NEAR_LEAST * least
-  const fallback = candidates.find(({ mainThread }) => mainThread <= mainThreadMax) as MachineSize
-  return { recommended: candidates.find(({ fits }) => fits) ?? fallback, candidates }
+  const candidates = workerPlans(plan).map(each => machineSize(each, loadOf(each, constants)))
+  const recommended =
+    candidates.find(({ fits }) => fits) ??
+    candidates.find(({ mainThread }) => mainThread <= 1) ??
+    firstNearLeast(candidates, ({ mainThread }) => mainThread)
+  return { recommended, candidates }
 }
 
-function machineSize(given: CapacityPlan, workers: number, constants: Constants): MachineSize {
-  const asked = { ...given.asked, workers }
-  const plan = { ...given, asked, workload: ofMembers(asked) }
-  const structures = expectedStructures(plan.workload)
-  const loads = SIZED_PROFILES.map(profile => profileLoad(plan, profile, structures, constants))
-  const worst = loads.reduce((most, load) => (load.cores.high > most.cores.high ? load : most))
-  const cores = workers * worst.cores.high
-  const mainThread = Math.max(...loads.map(load => load.mainThread.high))
-  const compactionThread = Math.max(...loads.map(load => load.compactionThread.high))
-  const memoryBytes = workers * sumOf(nodeMemory(plan, structures, constants))
-  const { coresPerNode, memoryPerNodeGb } = plan.limits
-  const fits =
-    Math.max(mainThread, compactionThread) <= 1 &&
-    cores <= coresPerNode &&
-    memoryBytes <= memoryPerNodeGb * 1e9
+/** Returns the fewest workers that fit the plan's machines, or else those with the shortest storm, or else with the least overload. */
+export function bestWorkers(given: CapacityPlan, constants: Constants): number {
+  const candidates = workerPlans(given).map(plan => ({ plan, load: loadOf(plan, constants) }))
+  const fitting = candidates.find(({ plan, load }) => exceededNames(plan, load).length === 0)
+  if (fitting !== undefined) return fitting.plan.asked.workers
+  const usable = candidates.filter(({ plan, load }) => sustains(plan, load))
+  const best =
+    usable.length > 0
+      ? firstNearLeast(usable, ({ plan }) => stormDuration(plan, constants, 'high').minutes)
+      : firstNearLeast(candidates, ({ load }) =>
+          overloads(load).reduce((all, { use, limit }) => (all * use) / limit, 1),
+        )
+  return best.plan.asked.workers
+}
+
+/** Returns the limits that keep the workload from fitting: resources, worst first, and then settings. */
+export function exceededNames(plan: CapacityPlan, load: Load): string[] {
+  return [...overloads(load).map(({ name }) => name), ...exhaustedSettings(plan)]
+}
+
+/** True if the workload fits, given enough time for a storm. */
+export function sustains(plan: CapacityPlan, load: Load): boolean {
+  return overloads(load).every(pacesStorm) && exhaustedSettings(plan).length === 0
+}
+
+/** Prolongs the plan's storm to the duration that its machines achieve, if nothing else keeps the workload from fitting. */
+export function withFeasibleStorm(plan: CapacityPlan, constants: Constants): CapacityPlan {
+  if (!sustains(plan, loadOf(plan, constants))) return plan
+  const stormMinutes = Math.max(plan.asked.stormMinutes, stormDuration(plan, constants, 'high').minutes)
+  const asked = { ...plan.asked, stormMinutes }
+  return { ...plan, asked, workload: ofMembers(asked) }
+}
+
+export function withWorkers(plan: CapacityPlan, workers: number): CapacityPlan {
+  const asked = { ...plan.asked, workers }
+  return { ...plan, asked, workload: ofMembers(asked) }
+}
+
+/** Omits the resources that only prolong a storm if others are exceeded, because those others decide the verdict. */
+function overloads({ resources }: Load): Resource[] {
+  // The two parts of the memory can only be exceeded together with their sum.
+  const all = exceeded(resources).filter(each => isSized(each) && !each.name.startsWith('memory '))
+  return all.every(pacesStorm) ? all : all.filter(each => !pacesStorm(each))
+}
+
+function workerPlans(plan: CapacityPlan): CapacityPlan[] {
+  const supported = Math.floor(Math.min(limits.membersMax, plan.asked.clients) / plan.asked.nodes)
+  const length = Math.max(1, Math.min(supported, workloadParameters.workers.to))
+  return Array.from({ length }, (_, index) => withWorkers(plan, index + 1))
+}
+
+function firstNearLeast<T>(candidates: readonly T[], costOf: (candidate: T) => number): T {
+  const costs = candidates.map(costOf)
+  const least = Math.min(...costs)
+  return candidates[costs.findIndex(cost => cost <= NEAR_LEAST * least)]!
+}
+
+export function neededMachine(load: Load): Machine {
+  return machineFor({
+    cores: peakUse(load, 'CPU'),
+    memoryBytes: peakUse(load, 'memory'),
+    heapBytes: peakUse(load, 'heap'),
+    bitsPerSecond: Math.max(peakUse(load, 'network in'), peakUse(load, 'network out')),
+    diskBytes: peakUse(load, 'disk'),
+  })
+}
+
+function machineSize(plan: CapacityPlan, load: Load): MachineSize {
+  const worst = load.profiles
+    .filter(isSized)
+    .reduce((most, each) => (each.cores.high > most.cores.high ? each : most))
   return {
-    workers,
-    cores,
-    mainThread,
-    compactionThread,
-    memoryBytes,
+    workers: plan.asked.workers,
+    cores: peakUse(load, 'CPU'),
+    mainThread: peakUse(load, 'main thread'),
+    compactionThread: peakUse(load, 'compaction thread'),
+    memoryBytes: peakUse(load, 'memory'),
     profile: worst.profile,
     largestCost: largestUse(worst.processor),
-    fits,
+    machine: neededMachine(load),
+    fits: exceededNames(plan, load).length === 0,
   }
 }

@@ -6,37 +6,55 @@ import { untilInterrupted } from '../../process-handlers.ts'
 import { TEXT } from '../../common-options.ts'
 import { reportOptions, writeReport } from './report-output.ts'
 import { defineCommand } from '../../define-command.ts'
-import { setExitCode } from '../../io.ts'
+import { print, setExitCode } from '../../io.ts'
 
 /** Fraction of the available memory that a run may use if `--memory-max` is 0, its default. */
 const FREE_SHARE = 0.8
+/** Flags that affect only the detailed report, and therefore select it. */
+const DETAIL_FLAGS = ['html', 'seed', 'local-sample', 'memory-max', 'bench-peers']
 
 export const capacityCommand = defineCommand({
   command: 'capacity',
-  describe:
-    'Estimate the node and etcd resources for a workload; routing structures are built at full size, the rest is calculated',
+  describe: 'Estimate the machines and settings for a workload, and the duration of a reconnect storm',
   builder: async yargs => {
     const plan = await import('../../../sim/capacity/capacity-plan.ts')
     const { flagOf } = await import('../../../sim/parameters.ts')
+    const { sizedDefaults } = await import('../../../sim/capacity/sized-plan.ts')
     return yargs
-      .options(parameterOptions(plan.workloadParameters, 'Workload:', flagOf))
+      .options(parameterOptions(plan.workloadParameters, 'Workload:', flagOf, sizedDefaults))
       .options(parameterOptions(plan.deviceParameters, 'Workload:', flagOf))
-      .options(parameterOptions(plan.limitParameters, 'Limits:', flagOf))
+      .options(parameterOptions(plan.limitParameters, 'Limits:', flagOf, sizedDefaults))
       .options(parameterOptions(plan.memoryParameters, 'Memory:', flagOf))
-      .options(parameterOptions(plan.runParameters, 'Run:', flagOf))
+      .options(parameterOptions(plan.runParameters, 'Run (each implies --details):', flagOf))
       .option('sizes', {
         ...TEXT,
-        default: plan.defaultSizes,
-        describe: 'further client counts to check against the limits, comma-separated, or none',
+        defaultDescription: plan.defaultSizes,
+        describe: 'further client counts for the detailed report, comma-separated, or none',
+      })
+      .option('details', {
+        type: 'boolean',
+        default: false,
+        describe:
+          'also print the calculation; like --json and --html, this builds the routing structures at full size',
       })
       .options({ ...constantsOption, ...reportOptions })
   },
   handler: async argv => {
-    const { capacityPlan } = await import('../../../sim/capacity/capacity-plan.ts')
-    const { runCapacity, capacityJson } = await import('../../../sim/capacity/capacity-command.ts')
-    const plan = capacityPlan(givenFlags(argv))
-    const memoryMaxBytes = plan.run.memoryMax * 1e9 || process.availableMemory() * FREE_SHARE
+    const { sizedPlan } = await import('../../../sim/capacity/sized-plan.ts')
+    const given = givenFlags(argv)
     const constants = await constantsOf(argv.constants)
+    const plan = sizedPlan(given, constants)
+    const hasSizes = given.has('sizes') && plan.sizes.length > 0
+    const isDetailed =
+      argv['details'] === true || argv.json || hasSizes || DETAIL_FLAGS.some(flag => given.has(flag))
+    if (!isDetailed) {
+      const { verdictReport } = await import('../../../sim/capacity/verdict-report.ts')
+      const { reportText } = await import('../../../bench/document/report-text.ts')
+      print(reportText(verdictReport(plan, constants)))
+      return
+    }
+    const { runCapacity, capacityJson } = await import('../../../sim/capacity/capacity-command.ts')
+    const memoryMaxBytes = plan.run.memoryMax * 1e9 || process.availableMemory() * FREE_SHARE
     const signal = untilInterrupted()
     const { buildPlan } = await import('../../../sim/capacity/build-plan.ts')
     say(`building needs about ${(buildPlan(plan, constants).bytes / 1e9).toFixed(1)} GB of memory`)

@@ -4,15 +4,21 @@ import { TEXT } from '../../common-options.ts'
 
 /**
  * Turns simulator parameters into command-line options. Values stay strings, so that the command can validate them
- * together.
+ * together. `derivedDefaults` describes, by flag, the defaults that the command calculates.
  */
 export function parameterOptions(
   parameters: Readonly<Record<string, Parameter>>,
   group: string,
   flagOf: (name: string) => string,
+  derivedDefaults: Readonly<Record<string, string>> = {},
 ): Record<string, Options> {
   const options = Object.entries(parameters).map(([name, { value, describe }]) => {
-    const option: Options = { ...TEXT, group, describe, defaultDescription: String(value) }
+    const option: Options = {
+      ...TEXT,
+      group,
+      describe,
+      defaultDescription: derivedDefaults[flagOf(name)] ?? String(value),
+    }
     return [flagOf(name), option] as const
   })
   return Object.fromEntries(options)

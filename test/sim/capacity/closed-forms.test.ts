@@ -239,7 +239,7 @@ describe('capacity arithmetic', () => {
       load?.resources.find(resource => resource.name === name)?.use ?? assert.fail()
     const limit = (load: typeof one, name: string): number =>
       load?.resources.find(resource => resource.name === name)?.limit ?? assert.fail()
-    assert.deepEqual([limit(four, 'main thread (storm)'), limit(four, 'processor (storm)')], [1, 4])
+    assert.deepEqual([limit(four, 'main thread (storm)'), limit(four, 'processor (storm)')], [1, 0.9 * 4])
     near(use(four, 'filters in one index'), use(one, 'filters in one index') / 4)
     // Each worker indexes every retained message.
     assert(use(four, 'memory of retained messages') > 3 * use(one, 'memory of retained messages'))

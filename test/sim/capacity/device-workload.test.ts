@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { capacityPlan } from '../../../sim/capacity/capacity-plan.ts'
 import { DIGESTS_PER_SECOND } from '../../../sim/capacity/mesh-load.ts'
-import { requiredSettings } from '../../../sim/capacity/required-settings.ts'
 import { clientsWhenFull, loadOf, retainedRateMax } from '../../../sim/capacity/resources.ts'
 import type { ConstantName } from '../../../sim/constants/constants.ts'
 import { parseConfig } from '../../../src/config/parse-config.ts'
@@ -156,11 +155,10 @@ describe('the capacity model of a device fleet', () => {
     )
   })
 
-  it('divides the memory of a shared retained index among the workers, and names its setting', () => {
+  it('divides the memory of a shared retained index among the workers', () => {
     const shared = { 'shared-retained-index': '1' }
     const saved = sticky({ 'shared-retained-index': '0' }).memory.retained - sticky(shared).memory.retained
     assert.equal(Math.round(saved / constants.values['node.bytesPerRetained'].value), 7.5e6)
-    assert.equal(requiredSettings(plan(shared)).at(-1)?.key, 'retained.sharedIndexMessagesMin')
   })
 
   it('charges offloaded TLS to the load balancers', () => {
@@ -199,25 +197,6 @@ describe('the capacity model of a device fleet', () => {
     const { mainThread } = sticky({ ...flags, 'retained-updates-per-hour': String(perHour) })
     assert(Math.abs(mainThread.high - 1) < 0.01)
     assert.equal(retainedRateMax(plan({ 'publishes-per-minute': '100' }), constants), 0)
-  })
-
-  it('names the settings to raise, with their real defaults', () => {
-    assert.deepEqual(
-      requiredSettings(plan({ 'shared-retained-index': '0' })).map(({ key }) => key),
-      ['node.workers', 'retained.messagesMax', 'retained.bytesMax'],
-    )
-    const config = parseConfig({ auth: { anonymous: true } }) as unknown as Record<
-      string,
-      Record<string, unknown>
-    >
-    const settings = requiredSettings(
-      plan({ clients: '100000000', 'queued-messages': '1000000', 'shared-retained-index': '0' }),
-    )
-    assert.equal(settings.length, 5)
-    for (const setting of settings) {
-      const [section = '', key = ''] = setting.key.split('.')
-      assert.equal(setting.default, config[section]?.[key], setting.key)
-    }
   })
 
   it('does not report false positives as exhausted while the Bloom filters can still grow', () => {

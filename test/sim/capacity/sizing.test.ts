@@ -7,7 +7,17 @@ import type { Constants } from '../../../sim/constants/constants.ts'
 import { constantsWith } from '../support/constants-with.ts'
 
 const plan = (flags: Record<string, string> = {}) =>
-  capacityPlan(new Map(Object.entries({ 'cores-per-node': '8', 'memory-per-node-gb': '1000', ...flags })))
+  capacityPlan(
+    new Map(
+      Object.entries({
+        'cores-per-node': '8',
+        'memory-per-node-gb': '1000',
+        'claims-per-second': '1000000',
+        'etcd-memory-gb': '1000',
+        ...flags,
+      }),
+    ),
+  )
 
 /** A machine's 833 handshakes per second in the return profile take 5 cores, or 6.5 at the upper end. Nothing else costs CPU time. */
 function handshakesOnly(mainThreadShare: number): Constants {
@@ -26,7 +36,7 @@ describe('machine sizing', () => {
   it('lets the upper end of the range decide, and gives the size that would fit', () => {
     const { recommended } = sizingOf(plan({ 'cores-per-node': '6' }), handshakesOnly(1))
     assert.equal(recommended.fits, false)
-    assert.match(sizeText(recommended), /^node.workers 7 on 7-core machines with \d+ GB$/)
+    assert.match(sizeText(recommended), /^node.workers 7 on 8-core machines with \d+ GB$/)
   })
 
   it('says so if no supported worker count relieves the main thread', () => {

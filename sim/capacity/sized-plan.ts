@@ -1,0 +1,69 @@
+/** Completes a plan with the machines, workers and hardware that the user did not specify. */
+import { limits } from '../../core/limits.ts'
+import type { Constants } from '../constants/constants.ts'
+import { flagOf, readParameters } from '../parameters.ts'
+import { capacityPlan, workloadParameters, type CapacityPlan, type Limits } from './capacity-plan.ts'
+import { memoryGbFor } from './machine.ts'
+import { loadOf, peakUse } from './resources.ts'
+import { bestWorkers, neededMachine, sustains, withFeasibleStorm, withWorkers } from './sizing.ts'
+
+const HARDWARE = [
+  'coresPerNode',
+  'memoryPerNodeGb',
+  'networkPerNodeMbit',
+  'diskPerNodeGb',
+  'etcdMemoryGb',
+] as const
+/** The smallest cluster that survives the loss of a machine. */
+const NODES_MIN = 3
+const CLIENTS_PER_NODE = 500_000
+/** The factor by which a cluster that cannot carry its workload is enlarged. */
+const GROWTH = 1.2
+
+/** The defaults that `sizedPlan` replaces, by flag, as the help describes them. */
+export const sizedDefaults: Readonly<Record<string, string>> = Object.fromEntries(
+  ['nodes', 'workers', ...HARDWARE].map(name => [flagOf(name), 'as needed']),
+)
+
+/** Parses the flag values in `given`, and throws as `capacityPlan` does. */
+export function sizedPlan(given: ReadonlyMap<string, string>, constants: Constants): CapacityPlan {
+  const planFor = (nodes: number): CapacityPlan =>
+    resized(capacityPlan(new Map([['nodes', String(nodes)], ...given])), constants, new Set(given.keys()))
+  const first = planFor(initialNodes(given))
+  if (given.has('nodes')) return first
+  const nodesMax =
+    Math.min(limits.membersMax, first.asked.clients) / (given.has('workers') ? first.asked.workers : 1)
+  let plan = first
+  while (!sustains(plan, loadOf(plan, constants))) {
+    const nodes = Math.ceil(GROWTH * plan.asked.nodes)
+    if (nodes > nodesMax) return first
+    plan = planFor(nodes)
+  }
+  return plan
+}
+
+/** Chooses the workers and the hardware, except for the flags in `fixed`. */
+export function resized(
+  original: CapacityPlan,
+  constants: Constants,
+  fixed: ReadonlySet<string> = new Set(),
+): CapacityPlan {
+  const limitsWith = (valueOf: (name: (typeof HARDWARE)[number]) => number): Limits => ({
+    ...original.limits,
+    ...Object.fromEntries(
+      HARDWARE.filter(name => !fixed.has(flagOf(name))).map(name => [name, valueOf(name)]),
+    ),
+  })
+  const unbounded = { ...original, limits: limitsWith(() => Infinity) }
+  const plan = fixed.has('workers') ? unbounded : withWorkers(unbounded, bestWorkers(unbounded, constants))
+  // If a single thread or a fixed resource prolongs the storm, hardware for a shorter one would stay idle.
+  const machine = neededMachine(loadOf(withFeasibleStorm(plan, constants), constants))
+  const needed = { ...machine, etcdMemoryGb: memoryGbFor(peakUse(loadOf(plan, constants), 'etcd memory')) }
+  return { ...plan, limits: limitsWith(name => needed[name]) }
+}
+
+function initialNodes(given: ReadonlyMap<string, string>): number {
+  const { clients, nodesPerForward } = readParameters(workloadParameters, given, [])
+  const nodes = Math.max(NODES_MIN, clients / CLIENTS_PER_NODE, nodesPerForward + 1)
+  return Math.min(Math.ceil(nodes), workloadParameters.nodes.value)
+}
