@@ -13,7 +13,6 @@ const SMALL_RECORD_BYTES = 256
 const RESERVED_FILES = 4096
 /** etcd's own default quota, and the memory that a voter leaves to a managed etcd unless the quota is set. */
 const ETCD_QUOTA_BYTES = 2 ** 31
-const RECOMMENDED_QUOTA_BYTES = 2 ** 33
 
 export interface RequiredSetting {
   readonly key: string
@@ -47,7 +46,7 @@ export function etcdQuotaNeeded(plan: CapacityPlan, load: Load): number {
   const bytes = Math.max((HEADROOM * peakUse(load, 'etcd size')) / IN_USE_MAX, peakUse(load, 'etcd memory'))
   return bytes <= ETCD_QUOTA_BYTES
     ? 0
-    : Math.max(RECOMMENDED_QUOTA_BYTES, Math.round(plan.limits.etcdQuotaGb * 1e9))
+    : Math.max(limits.managedEtcdQuotaBytes, Math.round(plan.limits.etcdQuotaGb * 1e9))
 }
 
 /** The threshold needs a setting only if `--shared-retained-index` contradicts its default. */
