@@ -75,6 +75,8 @@ export const capabilities = {
   topicQueries: { protocolLevel: 2 },
   /** The member understands NO_SPACE and HAS_SPACE (routing/WIRE.md). */
   backlogReports: { protocolLevel: 2 },
+  /** The member responds to INSPECT (routing/WIRE.md), and places bridges and links only on members with a retained index. */
+  retainedUsage: { protocolLevel: 2 },
 } as const
 
 type Table = typeof capabilities

@@ -9,8 +9,10 @@ export class TenantCounter {
 
   /** Ignores the root namespace. */
   add(tenant: string | undefined, change: number): void {
-    if (tenant === undefined) return
-    const count = this.of(tenant) + change
+    if (tenant !== undefined) this.set(tenant, this.of(tenant) + change)
+  }
+
+  set(tenant: string, count: number): void {
     if (count === 0) this.counts.delete(tenant)
     else this.counts.set(tenant, count)
   }

@@ -1,5 +1,6 @@
 /** The workers of a machine can share the retained index of the first one (PROTOCOL 10.11). */
 import type { Publication } from '../publication.ts'
+import type { LimitUsage, StoredVersion } from '../retained/limit-usage.ts'
 import type { RetainedCursor, RetainedEntry } from './retained.ts'
 import type { LocalSubscription } from './routing.ts'
 
@@ -24,20 +25,30 @@ export interface RemoteCursorListener {
   onLost(): void
 }
 
+/** Another member's index, as far as it decides whether a message is retained. */
+export interface SharedIndexView {
+  /** Up to a second old, but it includes this worker's own messages. Each lookup refreshes it. */
+  readonly usage: LimitUsage
+  /** False while the tenants' usage and the stamps are unknown. A member of release 0.4.0 reports neither. */
+  readonly isDetailed: boolean
+  /** Returns the topic's version. If that is unknown, requests it and returns undefined. */
+  lookUp(topic: string): StoredVersion | undefined
+  /** The time after which to repeat a `lookUp` that returned undefined. */
+  readonly retryDelayMs: number
+}
+
 /** What the MQTT core needs of a worker that may have no index of its own. */
 export interface RetainedSharing {
   /** The size of the shared index, up to a second old; undefined if this member's own index is complete. */
   readonly usage: RetainedUsage | undefined
   /** True if any shared index has space for more messages; undefined if this member's own space decides. */
   readonly hasSpace: boolean | undefined
-  /** Returns the size of the topic's payload in the shared index: 0 if it has none or is not used, undefined while it is looked up. */
-  payloadBytesOf(topic: string): number | undefined
+  /** Undefined if this member's own index is complete. */
+  readonly view: SharedIndexView | undefined
   /** Asks another member for the topic's entry. Returns undefined if this member's own index is complete. */
   findElsewhere(topic: string): Promise<RetainedEntry | undefined> | undefined
-  /** A cheap check that returns false if `retryDelayMs` is 0 for every topic in this topic's namespace. */
-  mayDelay(topic: string, isFromLink: boolean): boolean
-  /** Returns 0 if a retained PUBLISH can be decided now. Otherwise it needs a lookup or a complete index, and must ask again that much later. */
-  retryDelayMs(topic: string, isFromLink: boolean): number
+  /** Asks another member for the messages that match a narrow filter. Resolves to none without a response. See `complete` for payloads. */
+  matchElsewhere(filter: string): Promise<readonly RetainedEntry[]>
   /** Returns undefined if the subscription is to read this member's own index. Call `replayEnded` afterwards in either case. */
   beginReplay(subscription: LocalSubscription, listener: RemoteCursorListener): RemoteCursor | undefined
   replayEnded(cursor: RemoteCursor | undefined): void

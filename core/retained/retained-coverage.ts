@@ -20,6 +20,10 @@ export const IMPORTED_COVERAGE: RetainedCoverage = { ...NO_COVERAGE, joinedMs: I
 /** Marks the store of a worker that keeps no index (PROTOCOL 10.11). To release 0.3.0 it means the same as `NO_COVERAGE`. */
 export const READER_COVERAGE: RetainedCoverage = { ...NO_COVERAGE, joinedMs: 1 }
 
+export function isReaderCoverage({ joinedMs, periods }: RetainedCoverage): boolean {
+  return joinedMs === READER_COVERAGE.joinedMs && periods.length === 0
+}
+
 /** Beyond this many periods, the shortest gap between two of them is closed. */
 const PERIODS_MAX = 64
 /** A node may have missed changes for this long before it noticed a failure and ended its period. */

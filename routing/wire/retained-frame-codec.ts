@@ -2,6 +2,7 @@
 import { ByteReader, malformed } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
 import type { RetainedStamp } from '../../core/publication.ts'
+import type { StoredVersion } from '../../core/retained/limit-usage.ts'
 import {
   decodeCoverage,
   encodeCoverage,
@@ -15,6 +16,8 @@ const kind = {
   ...{ batch: 14, batchAck: 15, compare: 16, checksums: 17, list: 18, rest: 19, scan: 20, page: 21 },
   ...{ time: 22, attach: 23, detach: 24, ping: 25, status: 26, read: 27, found: 28 },
   ...{ lookup: 29, close: 30, changes: 31, store: 32, stored: 33, sizes: 34 },
+  inspect: 35,
+  usage: 36,
 } as const
 const typeOfKind = new Map<number, RetainedFrame['type']>(
   Object.entries(kind).map(([type, byte]) => [byte, type as keyof typeof kind]),
@@ -43,6 +46,12 @@ export interface IndexSummary {
   readonly checksums: Uint32Array
 }
 
+interface TenantUsage {
+  readonly tenant: string
+  readonly count: number
+  readonly byteCount: number
+}
+
 /** The frames with which workers share an index. */
 export type SharingFrame = Readonly<
   | { type: 'time'; time: number }
@@ -58,6 +67,16 @@ export type SharingFrame = Readonly<
   | { type: 'changes'; lastRequest: number; entries: readonly EncodedEntry[] }
   | { type: 'store'; request: number; entries: readonly EncodedEntry[] }
   | { type: 'stored'; request: number; outcomes: Uint8Array }
+  | { type: 'inspect'; request: number; hasAllTenants: boolean; topics: readonly string[] }
+  | {
+      type: 'usage'
+      request: number
+      count: number
+      byteCount: number
+      tenantAbsentBytes: number
+      tenants: readonly TenantUsage[]
+      versions: readonly StoredVersion[]
+    }
 >
 
 export type RetainedFrame =
@@ -199,6 +218,12 @@ function writeBody(writer: ByteWriter, frame: RetainedFrame): ByteWriter {
       return writeEntries(writer.double(frame.request), frame.entries)
     case 'stored':
       return writer.double(frame.request).raw(frame.outcomes)
+    case 'inspect':
+      return writer.double(frame.request).uint8(Number(frame.hasAllTenants)).list(frame.topics, writeTopic)
+    case 'usage':
+      writer.double(frame.request).double(frame.count).double(frame.byteCount).double(frame.tenantAbsentBytes)
+      writer.uint32(frame.tenants.length).list(frame.tenants, writeTenantUsage)
+      return writer.list(frame.versions, writeStoredVersion)
   }
 }
 
@@ -290,6 +315,23 @@ function readFrame(reader: ByteReader): RetainedFrame | undefined {
       return { type, request: reader.integer(0), entries: reader.list(readEntry) }
     case 'stored':
       return { type, request: reader.integer(0), outcomes: reader.rest() }
+    case 'inspect':
+      return {
+        type,
+        request: reader.integer(0),
+        hasAllTenants: reader.uint8() === 1,
+        topics: reader.list(readTopic),
+      }
+    case 'usage':
+      return {
+        type,
+        request: reader.integer(0),
+        count: reader.integer(0),
+        byteCount: reader.integer(0),
+        tenantAbsentBytes: reader.integer(0),
+        tenants: reader.list(readTenantUsage, reader.uint32()),
+        versions: reader.list(readStoredVersion),
+      }
     case undefined:
       return undefined
   }
@@ -307,6 +349,24 @@ function writeSummary(writer: ByteWriter, { second, checksums }: IndexSummary): 
 
 function readSummary(reader: ByteReader): IndexSummary {
   return { second: reader.uint32(), checksums: readWords(reader) }
+}
+
+function writeTenantUsage(writer: ByteWriter, { tenant, count, byteCount }: TenantUsage): ByteWriter {
+  return writer.text(tenant).double(count).double(byteCount)
+}
+
+function readTenantUsage(reader: ByteReader): TenantUsage {
+  return { tenant: reader.text(), count: reader.integer(0), byteCount: reader.integer(0) }
+}
+
+function writeStoredVersion(writer: ByteWriter, version: StoredVersion): ByteWriter {
+  const { stamp, payloadBytes, propertyBytes } = version
+  return writer.double(stamp.time).double(stamp.origin).uint32(payloadBytes).uint32(propertyBytes)
+}
+
+function readStoredVersion(reader: ByteReader): StoredVersion {
+  const stamp = { time: readSigned(reader), origin: readSigned(reader) }
+  return { stamp, payloadBytes: reader.uint32(), propertyBytes: reader.uint32() }
 }
 
 function readRequest(reader: ByteReader): { cursor: number; request: number } {

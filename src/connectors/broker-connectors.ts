@@ -39,8 +39,8 @@ export class BrokerConnectors implements ConnectorControl, Feature {
   readonly #ports: BrokerConnectorPorts
   /** The connector partitions open on this node, by partition name. In a trial, none is running. */
   readonly #partitions = new Map<string, RunningConnector | undefined>()
-  /** The partitions that start when this worker has loaded its retained index. */
-  readonly #awaitingIndex = new Map<string, QueueDispatcher>()
+  /** The partitions of bridges and links, which run only while this worker has a complete retained index. */
+  readonly #needingIndex = new Map<string, QueueDispatcher>()
   /** Finding a requirement compiles the definition's expressions, and placement asks for it repeatedly. */
   readonly #requirements = new WeakMap<ConnectorDefinition, Capability>()
 
@@ -50,12 +50,12 @@ export class BrokerConnectors implements ConnectorControl, Feature {
     queues.onPartitionChanged = (name, dispatcher) => this.#reconcile(name, dispatcher)
     queues.requirementOf = definition => this.#requirementOf(definition)
     ports.sharedIndex.onChanged(() => {
-      for (const [name, dispatcher] of [...this.#awaitingIndex]) this.#reconcile(name, dispatcher)
+      for (const [name, dispatcher] of [...this.#needingIndex]) this.#reconcile(name, dispatcher)
     })
   }
 
   stop(): void {
-    this.#awaitingIndex.clear()
+    this.#needingIndex.clear()
     for (const connector of this.#partitions.values()) connector?.stop()
     this.#partitions.clear()
   }
@@ -175,15 +175,16 @@ export class BrokerConnectors implements ConnectorControl, Feature {
     const declaration = this.#queues.records.parts.get(name)
     const running = this.#partitions.get(name)
     const definition = declaration?.connector
-    if (running !== undefined && running.dispatcher === dispatcher && isSame(running.definition, definition))
-      return
+    const mustWait = readsRetained(definition) && !this.#ports.sharedIndex.hasCompleteIndex
+    const isUnchanged =
+      running !== undefined && running.dispatcher === dispatcher && isSame(running.definition, definition)
+    if (isUnchanged && !mustWait) return
     running?.stop()
     this.#partitions.delete(name)
-    this.#awaitingIndex.delete(name)
+    this.#needingIndex.delete(name)
     if (dispatcher === undefined || declaration === undefined || definition === undefined) return
     const { isTrial = false } = this.#ports.adapters
-    const mustWait = readsRetained(definition) && !this.#ports.sharedIndex.hasCompleteIndex
-    if (mustWait) this.#awaitingIndex.set(name, dispatcher)
+    if (readsRetained(definition)) this.#needingIndex.set(name, dispatcher)
     this.#partitions.set(
       name,
       isTrial || mustWait

@@ -12,7 +12,7 @@ import type { EpochMark } from '../../core/ports/storage/epoch-memory.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
 import { queueNameOf } from '../../core/queues/queue-names.ts'
 import { queueOfPartition } from '../../core/queues/queue-partitions.ts'
-import { IMPORTED_COVERAGE } from '../../core/retained/retained-coverage.ts'
+import { IMPORTED_COVERAGE, isReaderCoverage } from '../../core/retained/retained-coverage.ts'
 import { dataDirId } from '../node/data-dir.ts'
 import { storeJournals } from '../storage/store-journals.ts'
 import { importSettings, planSettings, type SettingsPlan } from '../backup/cluster-settings.ts'
@@ -41,6 +41,8 @@ interface ImportContext extends ClusterContext {
   readonly isStandalone: boolean
   /** True if the data was restored with `--trial`. */
   readonly isTrial?: boolean
+  /** True if all nodes are being restored from one cluster backup. */
+  readonly isClusterRestore?: boolean
   /** Throws if the worker's data directory must not be registered under this member id. */
   checkMember(state: MemberState, worker: WorkerStore): void
 }
@@ -197,7 +199,11 @@ async function importRetainedMessages(context: ImportContext, { store }: WorkerS
   const own = new Set(workers.map(({ member }) => keys.incarnation(member)))
   const { entries } = await context.store.range(keys.incarnations)
   if (entries.every(({ key }) => own.has(key))) return
-  storeJournals(store, logger).retainedJournal.saveCoverage(IMPORTED_COVERAGE)
+  const { retainedJournal } = storeJournals(store, logger)
+  const saved = context.isClusterRestore === true ? await retainedJournal.loadCoverage() : undefined
+  // A reader's coverage vouches for nothing, and keeps the worker from loading a whole index.
+  if (saved !== undefined && isReaderCoverage(saved)) return
+  retainedJournal.saveCoverage(IMPORTED_COVERAGE)
   await store.flush()
 }
 

@@ -115,7 +115,7 @@ async function restoreFrom(
     const isPending = await withRetries(context, RETRY_MS, () =>
       joinClusterRestore(context, id, clusterNodes),
     )
-    const report = await importIntoCluster(importing, plan)
+    const report = await importIntoCluster({ ...importing, isClusterRestore: isPending }, plan)
     const merged = await withRetries(context, RETRY_MS, () =>
       readSettings(context.store, context.keys, [queueSetting]),
     )

@@ -16,6 +16,8 @@ type OnOutcome = (refusal: Refusal | undefined) => void
 const ignore: OnOutcome = () => {}
 const BROKER: PublishOrigin = { source: sources.broker }
 const STOPPED = 'it has been stopped'
+/** How long a will waits for a shared retained index. Its client's next CONNECT waits for the will. */
+const WILL_LOOKUP_MS_MAX = 1000
 
 /** Returns a message from the broker itself, without properties or expiry. */
 export function brokerMessage(topic: string, text: string, qos: QoS, retain: boolean): Publication {
@@ -39,7 +41,7 @@ export class OwnPublications {
 
   /**
    * Resolves when a client would be acknowledged, and at any QoS only after the journal has committed. Calls `onRouted` when this node has
-   * routed or refused the message: at once, unless the hook is asynchronous.
+   * routed or refused the message: at once, unless the hook is asynchronous or a will waits for a shared retained index.
    */
   publishAndWait(
     message: Publication,
@@ -52,9 +54,21 @@ export class OwnPublications {
       resolve(refusal)
     }
     this.#screen(message, origin, onStopped, passed =>
-      onRouted(new PendingPublishes(origin, this.#services).add(passed, true, resolve)),
+      this.#afterLookup(passed, origin, origin.source === sources.will ? WILL_LOOKUP_MS_MAX : 0, () =>
+        onRouted(new PendingPublishes(origin, this.#services).add(passed, true, resolve)),
+      ),
     )
     return promise
+  }
+
+  /** Calls back, synchronously if possible, once the retained limits can be decided or the time is up. */
+  #afterLookup(message: Publication, origin: PublishOrigin, timeoutMs: number, done: () => void): void {
+    const { ingress, clock } = this.#services
+    const mayWait =
+      timeoutMs > 0 && !this.#isStopped && ingress.mayDelay(origin, message.topic, message.retain)
+    const delayMs = mayWait ? ingress.retainDelayMs(origin, message) : 0
+    if (delayMs === 0) done()
+    else clock.schedule(delayMs, () => this.#afterLookup(message, origin, timeoutMs - delayMs, done))
   }
 
   /** Validates a message and passes it through the hook. Calls either `onPassed` or `onStopped`. */

@@ -12,6 +12,7 @@ import type { CompiledRules, RuleOutput } from '../../core/ports/rules.ts'
 import { isReserved, willCopyId, type Publication, type RetainedStamp } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 import { isQueueFilter, topicAckOf } from '../../core/queues/queue-names.ts'
+import { compareStamps } from '../../core/retained/retained-entry.ts'
 import { isReservedTopic, isTooLong, topicNameFault } from '../../core/topic.ts'
 import { isReservedInTenant, tenantOfTopic } from '../../core/directory/tenant-names.ts'
 import type { AcknowledgementSlot } from './connection/acknowledgement-queue.ts'
@@ -96,19 +97,19 @@ export class PublishIngress {
   /** Returns false if `retainDelayMs` would return 0. It takes no message, so that a packet is not copied for it. */
   mayDelay({ source }: PublishOrigin, topic: string, retain: boolean): boolean {
     if (!retain && this.rules === undefined) return false
-    return this.#services.retained.sharing?.mayDelay(topic, source.kind === 'link') === true
+    return this.#services.retained.limits.needsLookup(topic, source.kind === 'link')
   }
 
   /**
-   * Like `RetainedSharing.retryDelayMs`, for everything that `publish` would retain. The publisher asks after the hook, because only it can
+   * Like `RetainedLimits.retryDelayMs`, for everything that `publish` would retain. The publisher asks after the hook, because only it can
    * wait in order.
    */
   retainDelayMs(origin: PublishOrigin, message: Publication): number {
-    const { sharing } = this.#services.retained
+    const { limits } = this.#services.retained
     const known = this.#awaited.get(origin)
     const topics = known?.topic === message.topic ? known.topics : this.#retainedTopicsOf(origin, message)
     const isFromLink = origin.source.kind === 'link'
-    const delayMs = Math.max(0, ...topics.map(topic => sharing?.retryDelayMs(topic, isFromLink) ?? 0))
+    const delayMs = Math.max(0, ...topics.map(topic => limits.retryDelayMs(topic, isFromLink)))
     if (delayMs > 0) this.#awaited.set(origin, { topic: message.topic, topics })
     else this.#awaited.delete(origin)
     return delayMs
@@ -226,12 +227,15 @@ export class PublishIngress {
     const entry: RetainedEntry = { ...message, stamp }
     const hasRoom = retained.limits.hasRoomFor(topic, payload.length, properties?.length ?? 0, true)
     if (!hasRoom) retained.limits.report(topic)
-    const isNewer = hasRoom && retained.apply(entry, true, true)
+    const shared = retained.sharing?.view?.lookUp(topic)
+    const difference = shared === undefined ? 1 : compareStamps(stamp, shared.stamp)
+    const isWanted = isResync ? difference > 0 : difference >= 0
+    const isNewer = hasRoom && isWanted && retained.apply(entry, true, true)
     slot.requireCommitted(journal.appended)
     if (isResync && !isNewer) return undefined
     // A superseded message still reaches the subscribers, but not as the topic's retained value.
     const current = retained.entryOf(topic)?.stamp
-    const isCurrent = current?.time === stamp.time && current.origin === stamp.origin
+    const isCurrent = isWanted && current?.time === stamp.time && current.origin === stamp.origin
     this.#route(origin, isCurrent ? entry : { ...message, retain: false }, slot)
     return undefined
   }

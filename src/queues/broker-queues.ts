@@ -9,6 +9,7 @@ import { connectorFeature } from '../../core/queues/connector-queue.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
+import { readsRetained } from '../../core/ports/bridges.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { Feature } from '../../core/ports/feature.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
@@ -170,6 +171,7 @@ export class BrokerQueues implements QueueControl, Feature {
       sessions: mqtt.sessions,
       queues: this.records,
       candidates: () => this.#candidates(),
+      lacksIndex: (member, declaration) => this.#lacksIndex(member, declaration),
       offer: (clientId, to) => coordinator.ownership.offer(clientId, to),
       ownerOf: async clientId => {
         const owner = await this.#ownerOf(clientId)
@@ -222,6 +224,10 @@ export class BrokerQueues implements QueueControl, Feature {
       queues: () => this.records.all(),
       candidates: () => this.#candidates(),
       canOwn: (member, declaration) => this.#canOwn(member, declaration),
+      misplaced: () =>
+        [...this.records.parts.values()].filter(
+          part => this.#lacksIndex(nodeId, part) && this.statusOf(part.name) !== undefined,
+        ),
       migrate: async (partition, to) => this.#owned?.migrate(partition, to),
     })
     const reclaims = new ReclaimWatch({
@@ -296,8 +302,18 @@ export class BrokerQueues implements QueueControl, Feature {
     return [preferred, ...targets].find(target => this.#canOwn(target, declaration)) ?? preferred
   }
 
-  #canOwn(member: NodeId, { connector }: QueueDeclaration): boolean {
-    return connector === undefined || this.#supports(member, this.requirementOf(connector))
+  #canOwn(member: NodeId, declaration: QueueDeclaration): boolean {
+    const { connector } = declaration
+    if (connector === undefined) return true
+    return this.#supports(member, this.requirementOf(connector)) && !this.#lacksIndex(member, declaration)
+  }
+
+  /** True for a bridge or a link, if the member reads another worker's retained index or is about to. */
+  #lacksIndex(member: NodeId, { connector }: QueueDeclaration): boolean {
+    const { members } = this.#ports.coordinator
+    return (
+      readsRetained(connector) && members.find(({ nodeId }) => nodeId === member)?.retainedRole !== undefined
+    )
   }
 
   async declare(options: QueueOptions): ReturnType<QueueControl['declare']> {

@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict'
 import { PROTOCOL_LEVEL } from '../../core/capabilities.ts'
-import { fullTopic } from '../../core/directory/tenant-names.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
-import { Regions } from '../mqtt/bridges/regions.ts'
 import { A0, A1, B0, B1, C0, C1, SharingStage } from './support/sharing-stage.ts'
 
 const LARGE = 'x'.repeat(5000)
@@ -219,55 +217,6 @@ describe('a shared retained index', function () {
       await stage.untilRole(undefined)
       await stage.pass(15_000)
       for (const worker of [A1, B1, C1]) assert.equal(await stage.valueOn(worker, 't'), 'new')
-    })
-
-    it('only well below the limits, which every worker then enforces', async () => {
-      const stage = await SharingStage.start({ retained: { retainedBytesMax: 64 * 2 ** 20 + 2000 } })
-      for (const topic of ['a', 'b', 'c']) await stage.publish(A1, topic, 'x'.repeat(1000))
-      await stage.untilRole(undefined)
-      assert.equal(stage.broker(C1).mqtt.retained.byteCount, stage.broker(C0).mqtt.retained.byteCount)
-    })
-
-    it('only without tenants, whose first messages wait for an index that enforces the quota', async () => {
-      const stage = await SharingStage.start({
-        users: { acls: [{ judge: () => true, mayReadSome: () => true }] },
-      })
-      const { records } = stage.broker(A0).features.directory!
-      await Promise.all([
-        records.write(() => [{ kind: 'tenants', name: 'acme', record: { retainedMax: 1 } }]),
-        stage.pass(100),
-      ])
-      await stage.publish(A0, fullTopic('acme', 'first'), 'x')
-      const client = await stage.connect(C1, 'c')
-      client.publish(fullTopic('acme', 'second'), 1, { retain: true })
-      await stage.pass(500)
-      assert.equal(client.outstanding, 1)
-      await stage.untilRole(undefined)
-      await stage.pass(3000)
-      assert.equal(client.outstanding, 0)
-      assert.equal(stage.broker(C1).mqtt.stats.publishesDenied, 0)
-      for (const worker of [A0, C1])
-        assert.equal(stage.broker(worker).mqtt.retained.limits.tenantMessages.of('acme'), 1)
-    })
-
-    it('only without links, which send every earlier message', async () => {
-      const regions = new Regions()
-      const [eu, us] = [await regions.add('eu', 3, 1, 2), await regions.add('us')]
-      const publisher = await eu.client()
-      for (let number = 0; number < 40; number++) publisher.publish(`fleet/${number}`, 1, { retain: true })
-      await regions.pass(20)
-      assert.equal(eu.brokers[C1]?.mqtt.retained.entryCount, 0)
-      await regions.link({ partitions: 6 })
-      assert(
-        eu.brokers.every(
-          one =>
-            one.retainedReplication.sharedIndex.hasCompleteIndex ||
-            one.features.connectors.here().length === 0,
-        ),
-      )
-      await regions.pass(5)
-      assert([A1, B1, C1].some(worker => eu.brokers[worker]?.features.connectors.here().length !== 0))
-      assert.equal(us.retained()[0]?.length, 40)
     })
   })
 })

@@ -87,16 +87,15 @@ describe('a worker without a complete retained index', function () {
   })
 
   it('lets neither rules nor in-process publishers exceed a limit', async () => {
-    const retainedMessagesMax = 10_100
+    const retainedMessagesMax = 100
     const stage = await startWithRules({ retainedMessagesMax })
     const client = await stage.connect(C1, 'c')
     for (let number = 0; number < retainedMessagesMax; number++)
       stage.broker(C0).mqtt.publications.publish(brokerMessage(`t/${number}`, 'old', 0, true))
-    await stage.until(() => stage.broker(C1).retainedReplication.sharedIndex.role === 'loading', 5000)
+    await stage.pass(1100)
     const publisher = stage.broker(C1).mqtt.publications.open(sources.embedded)
     for (const topic of ['embedded', 't/0']) void publisher.publish(brokerMessage(topic, 'new', 1, true))
     client.publish('copy/copied', 1)
-    await stage.untilRole(undefined)
     await stage.pass(4000)
     assert.equal(client.outstanding, 0)
     const values = []

@@ -17,16 +17,15 @@ import { detached, inFrames } from './entry-payloads.ts'
 import { LateMessages } from './late-messages.ts'
 import type { MemberRoles } from './member-roles.ts'
 import { PagedCursor, type CursorSource } from './paged-cursor.ts'
-import { PayloadSizes } from './payload-sizes.ts'
 import { RECENT_MS, RecentEntries } from './recent-entries.ts'
 import { NO_SUMMARY, type FrameOf, type SharingContext } from './sharing-context.ts'
 import { SourceSelector } from './source-selector.ts'
+import { SourceView } from './source-view.ts'
 
 export class IndexReader implements CursorSource {
   /** Undefined until a source has responded. */
   usage: RetainedUsage | undefined
-  /** Undefined without a source. */
-  sizes: PayloadSizes | undefined
+  readonly view: SourceView
   readonly late: LateMessages
   readonly #context: SharingContext
   readonly #recent: RecentEntries
@@ -47,6 +46,7 @@ export class IndexReader implements CursorSource {
     this.#context = context
     this.#selector = new SourceSelector(context)
     this.#recent = new RecentEntries(context.clock)
+    this.view = new SourceView(context, this)
     this.late = new LateMessages(context, () => this.usage?.count ?? 0)
   }
 
@@ -60,8 +60,8 @@ export class IndexReader implements CursorSource {
 
   tick(): void {
     this.#recent.evict()
-    this.sizes?.evict()
-    this.#sendUnsent()
+    this.sendUnsent()
+    this.view.tick()
     this.#selector.tick()
   }
 
@@ -71,9 +71,9 @@ export class IndexReader implements CursorSource {
     this.#selector.select(roles)
     if (this.source === previous) return
     previous?.send({ type: 'detach' })
-    this.sizes = undefined
     this.#lookups.clear()
-    if (this.source !== undefined) this.#attach(this.source)
+    if (this.source === undefined) this.view.sourceChanged()
+    else this.#attach(this.source)
     for (const cursor of this.#cursors.values()) cursor.sourceChanged()
   }
 
@@ -82,11 +82,12 @@ export class IndexReader implements CursorSource {
   }
 
   #attach(link: RetainedLink): void {
-    this.sizes = new PayloadSizes(this.#context.clock, this)
     this.#isCatchingUp = true
     this.#recent.sourceChanged()
     const isUnconfirmed = this.#isFuture(this.#unconfirmedUntilMs)
     link.send({ type: 'attach', isUnconfirmed, summary: this.#summary })
+    // Before the ping, whose response lets a new worker serve clients.
+    this.view.sourceChanged()
     this.#selector.ping(link)
   }
 
@@ -104,14 +105,14 @@ export class IndexReader implements CursorSource {
     if (this.source === undefined) return Infinity
     this.#unconfirmedUntilMs = Math.max(this.#unconfirmedUntilMs, routedFromMs)
     const isUnconfirmed = this.#isFuture(routedFromMs)
-    if (this.#recent.mayHaveUnsent(filter)) this.#sendUnsent()
+    if (this.#recent.mayHaveUnsent(filter)) this.sendUnsent()
     this.source.send({ type: 'read', cursor: id, request: ++this.#lastId, isUnconfirmed, filter })
     return this.#lastId
   }
 
   lookUp(topics: readonly string[], done: (sizes: readonly number[]) => void): void {
     if (this.source === undefined) return
-    this.#sendUnsent()
+    this.sendUnsent()
     this.#lookups.set(++this.#lastId, done)
     this.source.send({ type: 'lookup', request: this.#lastId, topics })
   }
@@ -134,6 +135,7 @@ export class IndexReader implements CursorSource {
   /** Call for every retained message that this worker routes to its subscribers. */
   routed(entry: RetainedEntry): void {
     this.#recent.add(this.#inline(entry), false)
+    this.view.routed(entry)
     if (this.#context.hasSubscriber(entry.topic)) this.late.delivered(entry)
   }
 
@@ -144,13 +146,14 @@ export class IndexReader implements CursorSource {
   }
 
   /** Returns false if the frame is invalid. */
-  handle(link: RetainedLink, frame: FrameOf<'status' | 'changes' | 'found' | 'sizes'>): boolean {
+  handle(link: RetainedLink, frame: FrameOf<'status' | 'changes' | 'found' | 'sizes' | 'usage'>): boolean {
     this.#selector.responded(link)
     if (link !== this.source) return true
     if (frame.type === 'status') {
       this.#onStatus(frame)
       return true
     }
+    if (frame.type === 'usage') return this.view.onUsage(frame)
     if (frame.type === 'sizes') {
       this.#lookups.get(frame.request)?.(frame.sizes)
       this.#lookups.delete(frame.request)
@@ -168,6 +171,7 @@ export class IndexReader implements CursorSource {
     replica.hybridClock.follow(time)
     if (Math.abs(wallMsOf(time) - clock.wallNow()) < STAMP_AHEAD_MS_MAX) replica.clockConfirmed()
     this.usage = { count, byteCount }
+    this.view.onStatus(this.usage)
     if (summary.second === 0) return
     this.#summary = summary
     this.#isCatchingUp = false
@@ -241,7 +245,7 @@ export class IndexReader implements CursorSource {
     if (isNew || this.#isRecent(entry)) this.#recent.add(entry, lastRequest !== undefined)
   }
 
-  #sendUnsent(): void {
+  sendUnsent(): void {
     if (this.source === undefined) return
     for (const entries of inFrames(this.#context, this.#recent.takeUnsent()))
       this.source.send({ type: 'store', request: 0, entries })

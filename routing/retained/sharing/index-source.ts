@@ -18,8 +18,12 @@ import { SETTLED_MS } from '../retained-sync.ts'
 import { AttachedReader } from './attached-reader.ts'
 import { detached } from './entry-payloads.ts'
 import { NO_SUMMARY, type FrameOf, type SharingContext } from './sharing-context.ts'
+import { usageReport } from './usage-report.ts'
 
-type Request = Exclude<SharingFrame, { type: 'time' | 'status' | 'changes' | 'found' | 'sizes' | 'stored' }>
+type Request = Exclude<
+  SharingFrame,
+  { type: 'time' | 'status' | 'changes' | 'found' | 'sizes' | 'stored' | 'usage' }
+>
 
 export class IndexSource {
   readonly #context: SharingContext
@@ -90,6 +94,9 @@ export class IndexSource {
         break
       case 'lookup':
         this.#onLookup(link, frame)
+        break
+      case 'inspect':
+        link.send(usageReport(this.#context, frame, this.#awaited))
         break
       case 'close':
         reader?.closeCursor(frame.cursor)

@@ -13,7 +13,6 @@ export class MemberRoles {
   readonly ownSource: NodeId | undefined
   /** The other members that get neither batches nor digests. */
   readonly readers: readonly NodeId[]
-  readonly hasOutdated: boolean
   /** For each other member whose subscriptions read a shared index: the first worker of its machine, unless that is this member. */
   readonly firstWorkerOf = new Map<NodeId, NodeId>()
   /** True if any other member's subscriptions read a shared index. */
@@ -33,7 +32,6 @@ export class MemberRoles {
       .sort((a, b) => rankOf(a) - rankOf(b))
     this.ownSource = this.sources.find(isOwn)?.nodeId
     this.readers = peers.filter(({ retainedRole }) => retainedRole === 'reader').map(member => member.nodeId)
-    this.hasOutdated = peers.some(member => !supports(member, 'sharedRetainedIndex'))
     this.isShared = peers.some(({ retainedRole }) => retainedRole !== undefined)
     const byMachine = new Map(firstWorkers.map(member => [machineOf(member), member.nodeId]))
     for (const member of peers) {

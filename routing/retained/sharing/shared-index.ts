@@ -4,7 +4,6 @@
  *
  * The roles form a cycle: none (own index), `leaving`, `reader`, `loading`, none. `leaving` can also end without a role.
  */
-import { tenantOfTopic } from '../../../core/directory/tenant-names.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { Member, RetainedRole } from '../../../core/ports/membership.ts'
@@ -14,9 +13,11 @@ import type {
   RemoteCursorListener,
   RetainedSharing,
   RetainedUsage,
+  SharedIndexView,
 } from '../../../core/ports/retained-sharing.ts'
 import type { LocalSubscription } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
+import { isTombstone } from '../../../core/retained/retained-entry.ts'
 import type { SharingFrame } from '../../wire/retained-frame-codec.ts'
 import type { BatchSender } from '../batch-sender.ts'
 import { RetainedLinks } from '../retained-links.ts'
@@ -50,7 +51,6 @@ export interface SharingOptions extends PolicyOptions {
 const ROLE_SETTLE_MS = 4000
 /** How long the confirmation of a reader's interest waits for its first worker, which may have failed. */
 const FLUSH_TIMEOUT_MS = 2000
-const LOOKUP_RETRY_MS = 20
 
 export class SharedIndex implements RetainedSharing {
   readonly source: IndexSource
@@ -114,6 +114,10 @@ export class SharedIndex implements RetainedSharing {
     return this.hasCompleteIndex ? undefined : this.#reader?.usage
   }
 
+  get view(): SharedIndexView | undefined {
+    return this.hasCompleteIndex ? undefined : this.#reader?.view
+  }
+
   get hasSpace(): boolean | undefined {
     if (this.#role !== 'reader' || this.#roles.sources.length === 0) return undefined
     return this.#roles.sources.some(({ health }) => health === undefined)
@@ -162,15 +166,11 @@ export class SharedIndex implements RetainedSharing {
     if (!mayHaveRole) return
     if (this.#roles.self?.retainedRole === this.#role)
       this.#announcedAtMs = Math.min(this.#announcedAtMs, this.#context.clock.now())
-    const obstacle = this.#obstacle()
+    const obstacle = this.#policy.obstacle(this.#roles, this.#reader?.usage)
     const role = this.#nextRole(obstacle === undefined)
     if (role !== this.#role) this.#changeRole(role, obstacle)
     this.#reader?.chooseSource(this.#roles)
     this.#handover.update(this.#role === 'reader' ? this.#reader?.source : undefined)
-  }
-
-  #obstacle(): string | undefined {
-    return this.#policy.obstacle(this.#roles, this.#reader?.usage)
   }
 
   #nextRole(mayShare: boolean): RetainedRole | undefined {
@@ -265,6 +265,7 @@ export class SharedIndex implements RetainedSharing {
       case 'changes':
       case 'found':
       case 'sizes':
+      case 'usage':
         return this.#reader?.handle(link, frame) ?? true
       case 'stored': {
         const isValid = this.#handover.onStored(link, frame)
@@ -280,6 +281,7 @@ export class SharedIndex implements RetainedSharing {
   distribute(entry: RetainedEntry, interested: readonly NodeId[]): readonly NodeId[] {
     const { batches } = this.#context
     const { isShared, firstWorkerOf, readers } = this.#roles
+    this.#reader?.view.published(entry)
     this.#reader?.routed(entry)
     this.source.changed(entry)
     if (!isShared) return batches.distribute(entry, interested)
@@ -332,35 +334,22 @@ export class SharedIndex implements RetainedSharing {
 
   findElsewhere(topic: string): Promise<RetainedEntry | undefined> | undefined {
     const isComplete = this.hasCompleteIndex && this.#options.worker !== 'promoted'
-    return isComplete ? undefined : this.#queries.ask(topic, this.#roles.peers)
+    return isComplete ? undefined : this.#query(topic).then(([entry]) => entry)
+  }
+
+  async matchElsewhere(filter: string): Promise<readonly RetainedEntry[]> {
+    return (await this.#query(filter)).filter(entry => !isTombstone(entry))
+  }
+
+  #query(filter: string): Promise<readonly RetainedEntry[]> {
+    const { sources, peers } = this.#roles
+    return this.#queries.ask(filter, this.#role === undefined ? peers : [...sources, ...peers])
   }
 
   storedUnrouted(entry: RetainedEntry): boolean {
     this.source.changed(entry)
     this.#reader?.storedUnrouted(entry)
     return this.#reader !== undefined
-  }
-
-  payloadBytesOf(topic: string): number | undefined {
-    const sizes = this.#reader?.sizes
-    return this.hasCompleteIndex || sizes === undefined ? 0 : sizes.lookUp(topic)
-  }
-
-  mayDelay(topic: string, isFromLink: boolean): boolean {
-    if (this.hasCompleteIndex) return false
-    return this.#needsIndex(topic, isFromLink) || !this.#context.replica.limits.hasSpace
-  }
-
-  retryDelayMs(topic: string, isFromLink: boolean): number {
-    if (this.#needsIndex(topic, isFromLink)) return SHARING_TICK_MS
-    return this.#context.replica.limits.awaitsLookup(topic) ? LOOKUP_RETRY_MS : 0
-  }
-
-  #needsIndex(topic: string, isFromLink: boolean): boolean {
-    const { usage } = this
-    if (usage === undefined) return false
-    const isOfTenant = tenantOfTopic(topic) !== undefined && this.#obstacle() !== undefined
-    return isFromLink || isOfTenant || this.#policy.isAtLimit(usage)
   }
 
   beginReplay(subscription: LocalSubscription, listener: RemoteCursorListener): RemoteCursor | undefined {

@@ -7,6 +7,7 @@ import type { RetainedCursor, RetainedEntry, RetainedReplica } from '../../../co
 import type { LateSource, RetainedUsage } from '../../../core/ports/retained-sharing.ts'
 import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../../core/publication.ts'
+import type { LimitUsage } from '../../../core/retained/limit-usage.ts'
 import type { IndexSummary, SharingFrame } from '../../wire/retained-frame-codec.ts'
 import type { EntrySource } from '../entry-frames.ts'
 import type { RetainedLinks } from '../retained-links.ts'
@@ -17,7 +18,7 @@ import type { ForwardBarrier } from './forward-barrier.ts'
 interface OwnMessages extends RetainedReplica, RetainedUsage {
   /** Returns false if scans have used up this event loop turn, and then calls `resume` in a later one. */
   readonly budget: { take(resume: () => void): boolean }
-  readonly limits: { readonly hasSpace: boolean; awaitsLookup(topic: string): boolean }
+  readonly limits: LimitUsage & { readonly absentBytes: number }
   cursor(filter: string): RetainedCursor
   entries(): Iterator<RetainedEntry | undefined>
   isCurrent(entry: RetainedEntry): boolean
@@ -39,8 +40,8 @@ export interface SharingContext extends EntrySource {
   readonly logger: Logger
   /** Returns the other members that have announced a matching subscription. */
   readonly interestedIn: (publication: Publication) => readonly NodeId[]
-  /** Returns a feature in use that needs an index on every worker, in words for the log. */
-  readonly featureNeedingIndex: () => string | undefined
+  /** True if the cluster has a tenant, a bridge or a link, with which release 0.4.0 cannot share an index. */
+  readonly hasTenantsOrBridges: () => boolean
   readonly hasSubscriber: (topic: string) => boolean
   readonly deliverLate: (entry: RetainedEntry, source: LateSource) => void
 }

@@ -1,4 +1,5 @@
 /** The conditions under which a machine's workers share one retained index (PROTOCOL 10.11). */
+import { supports } from '../../../core/capabilities.ts'
 import type { RetainedRole } from '../../../core/ports/membership.ts'
 import type { RetainedUsage } from '../../../core/ports/retained-sharing.ts'
 import type { MemberRoles } from './member-roles.ts'
@@ -6,25 +7,22 @@ import type { SharingContext } from './sharing-context.ts'
 
 /** With fewer machines, the loss of one would leave a single index. */
 export const SHARING_MACHINES_MIN = 3
-
-/** A worker begins to load its own index when less than this much of a limit is left, because only an index can enforce it. */
-const HEADROOM_SHARE = 0.1
-const HEADROOM_MESSAGES_MIN = 10_000
-const HEADROOM_BYTES_MIN = 64 * 1024 * 1024
+/** The most members that hold one large payload. */
+const HOLDERS_MAX = 3
 
 export interface PolicyOptions {
   /** Undefined turns sharing off. */
   readonly messagesMin: number | undefined
-  readonly limit: RetainedUsage
+  readonly bytesMax: number
+  /** True if the node is not part of a cluster. */
+  readonly isStandalone: boolean
 }
 
-type PolicyContext = Pick<SharingContext, 'replica' | 'featureNeedingIndex'>
+type PolicyContext = Pick<SharingContext, 'replica' | 'hasTenantsOrBridges'>
 
 export class SharingPolicy {
   readonly #context: PolicyContext
   readonly #options: PolicyOptions
-  /** Never reset: more indexes divide the large payloads among more members, so the roles would otherwise alternate forever. */
-  #wasNearLimit = false
 
   constructor(context: PolicyContext, options: PolicyOptions) {
     this.#context = context
@@ -32,16 +30,18 @@ export class SharingPolicy {
   }
 
   /** Returns the reason why this worker needs its own index, if there is one. `usage` is that of its source. */
-  obstacle({ hasOutdated }: MemberRoles, usage: RetainedUsage | undefined): string | undefined {
-    const { replica, featureNeedingIndex } = this.#context
-    const { limit, messagesMin } = this.#options
-    if (messagesMin === undefined) return 'retained.sharedIndexMessagesMin is not set'
-    this.#wasNearLimit ||= usage !== undefined && isNearLimit(usage, limit)
-    if (this.#wasNearLimit || isNearLimit(replica, limit))
-      return 'retained.messagesMax or retained.bytesMax is nearly reached'
+  obstacle({ peers }: MemberRoles, usage: RetainedUsage | undefined): string | undefined {
+    const { messagesMin, isStandalone } = this.#options
+    if (messagesMin === undefined) return 'retained.sharedIndexMessagesMin is off'
+    if (isStandalone) return 'the node is not part of a cluster'
     if (usage !== undefined && usage.count < messagesMin / 2)
       return 'there are far fewer messages than retained.sharedIndexMessagesMin'
-    return hasOutdated ? 'a member runs an older release' : featureNeedingIndex()
+    const outdated = peers.filter(member => !supports(member, 'retainedUsage'))
+    if (outdated.some(member => !supports(member, 'sharedRetainedIndex')))
+      return 'a member runs an older release'
+    return outdated.length > 0 && this.#context.hasTenantsOrBridges()
+      ? 'a member runs release 0.4.0, and the cluster has a tenant, a bridge or a cluster link'
+      : undefined
   }
 
   /** Returns the role with which a worker without an obstacle begins to share; undefined if it is too early. */
@@ -52,18 +52,13 @@ export class SharingPolicy {
       return replica.entryCount === 0 && readers.length > 0 ? 'reader' : undefined
     const healthy = sources.filter(({ state, health }) => state === 'ready' && health === undefined)
     const hasSources = healthy.length >= SHARING_MACHINES_MIN && healthy[0]?.nodeId === ownSource
-    return hasSources && replica.count >= (this.#options.messagesMin ?? Infinity) ? 'leaving' : undefined
+    const isLarge = replica.count >= (this.#options.messagesMin ?? Infinity)
+    return hasSources && isLarge && this.#doLargePayloadsFit(healthy.length) ? 'leaving' : undefined
   }
 
-  isAtLimit(usage: RetainedUsage): boolean {
-    const { limit } = this.#options
-    return usage.count >= limit.count || usage.byteCount >= limit.byteCount
+  /** The first workers take over all large payloads, which must not bring them to `retained.bytesMax`. */
+  #doLargePayloadsFit(sourceCount: number): boolean {
+    const { byteCount, absentBytes } = this.#context.replica.limits
+    return (HOLDERS_MAX * absentBytes) / sourceCount <= Math.max(0, this.#options.bytesMax - byteCount)
   }
-}
-
-function isNearLimit(usage: RetainedUsage, limit: RetainedUsage): boolean {
-  return (
-    limit.count - usage.count < Math.max(HEADROOM_SHARE * limit.count, HEADROOM_MESSAGES_MIN) ||
-    limit.byteCount - usage.byteCount < Math.max(HEADROOM_SHARE * limit.byteCount, HEADROOM_BYTES_MIN)
-  )
 }

@@ -5,6 +5,7 @@
  * other nodes are reachable.
  */
 import type { NodeId } from '../../../core/ids.ts'
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { brokerMessage, type OwnPublications } from '../own-publications.ts'
 import { InterestSummary } from './interest-summary.ts'
@@ -43,6 +44,9 @@ export class ClusterInterest {
   #published: string | undefined
   #publishedAtMs = -Infinity
   #union: string | undefined
+  /** On a worker without a retained index: the latest response of the shared one. */
+  #found: readonly Publication[] | undefined
+  #isQuerying = false
 
   constructor(ports: ClusterInterestPorts, mqtt: InterestBroker) {
     this.#ports = ports
@@ -60,9 +64,11 @@ export class ClusterInterest {
     return (this.#union = union.encode())
   }
 
-  step(): void {
+  /** `needsUnion` is true if a link is connected to this member. */
+  step(needsUnion: boolean): void {
     const { nodeId, clock } = this.#ports
-    const stored = this.#mqtt.retained.match(`${INTEREST_TOPIC}/+`)
+    const stored = this.#stored(needsUnion)
+    if (stored === undefined) return
     const nodeIds = new Set(stored.map(message => this.#read(message)))
     for (const [id, announcement] of this.#announced) {
       if (nodeIds.has(id)) this.#deleteIfRetired(id, announcement)
@@ -84,18 +90,40 @@ export class ClusterInterest {
     this.#publish(this.#ports.nodeId, '')
   }
 
-  #read({ topic, stamp }: Publication): NodeId {
+  /** Returns the retained summaries; undefined until a shared index has responded. If it fails to, the union matches every topic. */
+  #stored(needsUnion: boolean): readonly Publication[] | undefined {
+    const { retained } = this.#mqtt
+    if (retained.sharing?.view === undefined) {
+      this.#found = undefined
+      return retained.match(`${INTEREST_TOPIC}/+`)
+    }
+    if (this.#isQuerying) return this.#found
+    this.#isQuerying = true
+    void retained.sharing
+      .matchElsewhere(`${INTEREST_TOPIC}/${needsUnion ? '+' : this.#ports.nodeId}`)
+      .then(found => {
+        this.#found = found
+        this.#isQuerying = false
+      })
+    return this.#found
+  }
+
+  #read(message: Publication): NodeId {
+    const { topic, stamp } = message
     const nodeId = topic.slice(INTEREST_TOPIC.length + 1)
     const known = this.#announced.get(nodeId)
     if (known !== undefined && known.time === stamp?.time) return nodeId
     // The previous summary stays in use while a large payload is fetched from another node.
     const announcement: Announcement = { time: stamp?.time, summary: known?.summary }
     this.#set(nodeId, announcement)
-    this.#mqtt.retained.complete(topic, whole => {
+    const take = (whole: Publication | undefined): void => {
       if (this.#announced.get(nodeId) !== announcement) return
       // If the fetch failed, the announcement is removed, so that the next step retries.
       this.#set(nodeId, whole && { ...announcement, summary: InterestSummary.decode(whole.payload) })
-    })
+    }
+    const { retained } = this.#mqtt
+    if (retained.sharing?.view === undefined) retained.complete(topic, take)
+    else retained.sharing.complete(message as RetainedEntry, take)
     return nodeId
   }
 

@@ -106,7 +106,7 @@ export class InboundLinks {
   }
 
   #step(interest: ClusterInterest): void {
-    interest.step()
+    interest.step(this.#connections.size > 0)
     for (const connection of this.#connections) {
       if (connection.state === 'closed') this.#connections.delete(connection)
       else connection.link?.sendInterest(interest.encoded)

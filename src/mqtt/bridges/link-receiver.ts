@@ -7,17 +7,14 @@ import { reason } from '../reason-codes.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
 import { INTEREST_TOPIC, splitHeader } from './link-protocol.ts'
 import type { Refusal } from '../publish-refusals.ts'
-import type { InputControl, Responder } from '../connection/connection-roles.ts'
+import type { Responder } from '../connection/connection-roles.ts'
 import type { MqttServices } from '../mqtt-services.ts'
-import type { PublishOrigin } from '../publish-origin.ts'
-import type { PublishIngress } from '../publish-ingress.ts'
+import { LookupQueue, type QueueingConnection } from './lookup-queue.ts'
 
-export interface LinkConnection extends InputControl, Responder, PublishOrigin {
+export interface LinkConnection extends QueueingConnection, Responder {
   link: LinkReceiver | undefined
   readonly pendingBytes: number
-  readonly services: Pick<MqttServices, 'clock' | 'decoder' | 'encoder'> & {
-    readonly ingress: PublishIngress
-  }
+  readonly services: QueueingConnection['services'] & Pick<MqttServices, 'decoder' | 'encoder'>
 }
 
 /** A retained timestamp further ahead of the local clock than this disconnects the sender, once its earlier messages are acknowledged. */
@@ -29,16 +26,19 @@ export class LinkReceiver {
   readonly remoteCluster: string
   /** The value of the link property in CONNACK. */
   readonly greeting: string
+  readonly #queue: LookupQueue
   #sentInterest: string | undefined
 
   constructor(connection: LinkConnection, remoteCluster: string, greeting: string) {
     this.#connection = connection
     this.remoteCluster = remoteCluster
     this.greeting = greeting
+    this.#queue = new LookupQueue(connection, (message, slot) => this.#publishNow(message, slot))
   }
 
   /** Defers the decoded PUBLISH while its retained timestamp is `STAMP_AHEAD_MS_MAX` or more ahead. See `CLOCK_WAIT_MS_MAX` for faults. */
   hold(): 'retry' | PacketFault | undefined {
+    if (this.#queue.isFull) return 'retry'
     const connection = this.#connection
     const { decoder, clock } = connection.services
     const stamp = decoder.retain ? splitHeader(decoder.properties)?.stamp : undefined
@@ -54,6 +54,10 @@ export class LinkReceiver {
 
   /** Publishes a message with the QoS and the retained timestamp from its link header, if it has one. */
   publish(received: Publication, slot: AcknowledgementSlot): Refusal | undefined {
+    return this.#queue.add(received, slot)
+  }
+
+  #publishNow(received: Publication, slot: AcknowledgementSlot): Refusal | undefined {
     const connection = this.#connection
     const { ingress } = connection.services
     const header = splitHeader(received.properties)

@@ -109,6 +109,8 @@ function awaitIndex(
 ): boolean {
   const { clock, decoder, ingress } = connection.services
   if (verdict !== undefined && (verdict === 'disconnect' || !isPublication(verdict))) return false
+  // A link's messages wait in its `LookupQueue` instead.
+  if (connection.link !== undefined && decoder.qos > 0) return false
   if (!ingress.mayDelay(connection, topic, (verdict ?? decoder).retain)) return false
   const message = verdict ?? publicationOf(connection, topic, decoder.payload, decoder.properties)
   const delayMs = ingress.retainDelayMs(connection, message)

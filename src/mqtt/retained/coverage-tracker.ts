@@ -10,6 +10,7 @@ import type { OwnCoverage, RetainedJournal, Reception } from '../../../core/port
 import {
   coverageUntil,
   covers,
+  isReaderCoverage,
   NO_COVERAGE,
   READER_COVERAGE,
   union,
@@ -78,7 +79,7 @@ export class CoverageTracker implements OwnCoverage {
   }
 
   get isOfReader(): boolean {
-    return this.#coverage.joinedMs === READER_COVERAGE.joinedMs && this.#coverage.periods.length === 0
+    return isReaderCoverage(this.#coverage)
   }
 
   reset(isOfReader: boolean): void {

@@ -5,7 +5,13 @@ import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { RetainedEntry, RetainedIndex } from '../../../core/ports/retained.ts'
 import type { RetainedSharing } from '../../../core/ports/retained-sharing.ts'
 import { exceedsShare } from '../../../core/ports/tenants.ts'
-import { isTombstone, payloadBytesOf } from '../../../core/retained/retained-entry.ts'
+import {
+  messageBytesOf,
+  versionOf,
+  type LimitUsage,
+  type StoredVersion,
+} from '../../../core/retained/limit-usage.ts'
+import { isTombstone } from '../../../core/retained/retained-entry.ts'
 import { TenantCounter } from '../../../core/directory/tenant-counter.ts'
 import { tenantOfTopic } from '../../../core/directory/tenant-names.ts'
 import type { MqttServices } from '../mqtt-services.ts'
@@ -15,18 +21,24 @@ export type LimitServices = Pick<MqttServices, 'clock' | 'room' | 'stats' | 'opt
 
 /** While the node's heap or disk is nearly full, a message may exceed the one it replaces by at most this many bytes. */
 const GROWTH_BYTES = 4096
+/**
+ * A worker without an index looks topics up from this many messages before a limit. Until then it counts updates as new topics, and the
+ * margin keeps that error from causing a refusal.
+ */
+const LOOKUP_MARGIN_MESSAGES = 64
 
-export class RetainedLimits {
+/** Its `LimitUsage` describes this member's own store. */
+export class RetainedLimits implements LimitUsage {
+  count = 0
+  /** The payloads that only other nodes store. */
+  absentBytes = 0
+  tenantAbsentBytes = 0
   readonly tenantMessages = new TenantCounter()
-  readonly #tenantBytes = new TenantCounter()
+  readonly tenantBytes = new TenantCounter()
   readonly #index: RetainedIndex
   readonly #services: LimitServices
   readonly #sharing: () => RetainedSharing | undefined
   readonly #log: ThrottledLog
-  /** Unlike the index's size, this excludes the node's own `$SYS` statistics. */
-  #messageCount = 0
-  /** The tenants' payloads that only other nodes store. They count towards a share, or a tenant could fill those nodes through this one. */
-  #absentBytes = 0
 
   constructor(index: RetainedIndex, services: LimitServices, sharing: () => RetainedSharing | undefined) {
     this.#sharing = sharing
@@ -38,6 +50,14 @@ export class RetainedLimits {
         { event: 'retained.limit-reached', topic: printable(topic, limits.loggedNameLengthMax), count },
       ),
     )
+  }
+
+  get byteCount(): number {
+    return this.#index.byteCount
+  }
+
+  get #usage(): LimitUsage {
+    return this.#sharing()?.view?.usage ?? this
   }
 
   /**
@@ -52,78 +72,126 @@ export class RetainedLimits {
     )
       return false
     const { retainedMessagesMax, retainedBytesMax } = this.#services.options
-    const hasBytes = this.#index.byteCount < retainedBytesMax
-    if (hasBytes && this.#messageCount < retainedMessagesMax) return true
-    const known = this.#index.get(topic) as RetainedEntry | undefined
-    if (known === undefined) return false
-    return hasBytes || payloadBytes + propertyBytes <= payloadBytesOf(known) + (known.properties?.length ?? 0)
+    const { count, byteCount } = this.#usage
+    const hasBytes = byteCount < retainedBytesMax
+    if (hasBytes && count < retainedMessagesMax) return true
+    return this.#isUpdate(topic, hasBytes ? 0 : payloadBytes + propertyBytes)
   }
 
   /** True if the heap or disk is nearly full, and the payload would add a topic or enlarge a topic's message by over `GROWTH_BYTES`. */
   exceedsCapacity(topic: string, payloadBytes: number): boolean {
     if (payloadBytes === 0 || this.hasSpace) return false
-    const knownBytes = this.#payloadBytesOf(topic) ?? 0
+    const knownBytes = this.#versionOf(topic)?.payloadBytes ?? 0
     return knownBytes === 0 || payloadBytes > knownBytes + GROWTH_BYTES
   }
 
-  /** True if space is low, and the shared index has not said yet whether it has the topic. */
-  awaitsLookup(topic: string): boolean {
-    return !this.hasSpace && this.#payloadBytesOf(topic) === undefined
+  /** A cheap check that returns false if `retryDelayMs` is 0 for every topic in this topic's namespace. */
+  needsLookup(topic: string, isFromLink: boolean): boolean {
+    const view = this.#sharing()?.view
+    if (view === undefined) return false
+    if (isFromLink || !this.hasSpace) return true
+    const { retainedMessagesMax, retainedBytesMax, packetBytesMax } = this.#services.options
+    const { count, byteCount } = view.usage
+    const marginBytes = 2 * packetBytesMax
+    if (count + LOOKUP_MARGIN_MESSAGES > retainedMessagesMax || byteCount + marginBytes > retainedBytesMax)
+      return true
+    const tenant = this.#activeTenantOf(topic)
+    if (tenant === undefined) return false
+    return (
+      !view.isDetailed ||
+      this.#exceedsTenantCount(tenant, LOOKUP_MARGIN_MESSAGES) ||
+      this.#exceedsTenantBytes(tenant, marginBytes)
+    )
   }
 
-  /** True if a will, which cannot await the lookup, may be left to the members with an index, which store it only as an update. */
+  /** Returns 0 if a retained message can be decided now. Otherwise it waits for the shared index, and must ask again that much later. */
+  retryDelayMs(topic: string, isFromLink: boolean): number {
+    const view = this.#sharing()?.view
+    if (view === undefined || !this.needsLookup(topic, isFromLink)) return 0
+    const lacksDetails = !view.isDetailed && (isFromLink || this.#activeTenantOf(topic) !== undefined)
+    return lacksDetails || view.lookUp(topic) === undefined ? view.retryDelayMs : 0
+  }
+
+  /** True if a will whose lookup is unanswered may be left to the members with an index, which store it only as an update. */
   mayPassOn(topic: string, payloadBytes: number): boolean {
-    return payloadBytes <= GROWTH_BYTES && this.awaitsLookup(topic)
+    return payloadBytes <= GROWTH_BYTES && !this.hasSpace && this.#versionOf(topic) === undefined
   }
 
   get hasSpace(): boolean {
     return this.#sharing()?.hasSpace ?? !this.#services.room.isFull
   }
 
-  /** See `RetainedSharing.payloadBytesOf`. */
-  #payloadBytesOf(topic: string): number | undefined {
-    const known = this.#index.get(topic) as RetainedEntry | undefined
-    if (known !== undefined) return payloadBytesOf(known)
-    const sharing = this.#sharing()
-    return sharing === undefined ? 0 : sharing.payloadBytesOf(topic)
+  /** Returns undefined while the shared index has yet to respond, unless this worker has the topic itself. */
+  #versionOf(topic: string): StoredVersion | undefined {
+    const own = this.#index.get(topic) as RetainedEntry | undefined
+    const view = this.#sharing()?.view
+    return view === undefined ? versionOf(own) : (view.lookUp(topic) ?? (own && versionOf(own)))
+  }
+
+  /**
+   * True if the topic has a message with at least `bytesMin` of payload and properties. An unanswered lookup counts as true, because
+   * exceeding a limit does less harm than keeping an outdated value.
+   */
+  #isUpdate(topic: string, bytesMin = 0): boolean {
+    const known = this.#versionOf(topic)
+    return (
+      known === undefined || (known.payloadBytes > 0 && known.payloadBytes + known.propertyBytes >= bytesMin)
+    )
   }
 
   /** True if the message cannot be retained, and either its topic would keep an older one or its tenant is at its quota. */
   blocksUpdate(topic: string, payloadBytes: number, propertyBytes: number): boolean {
     if (this.hasRoomFor(topic, payloadBytes, propertyBytes)) return false
-    return (
-      this.#index.get(topic) !== undefined || this.#exceedsTenantQuota(topic, payloadBytes + propertyBytes)
-    )
+    return this.#isUpdate(topic) || this.#exceedsTenantQuota(topic, payloadBytes + propertyBytes)
   }
 
   /** Called when a topic's entry changes. */
   changed(topic: string, before: RetainedEntry | undefined, after: RetainedEntry | undefined): void {
     const added = messageCount(after) - messageCount(before)
-    this.#messageCount += added
+    const absentBytes = (after?.absentBytes ?? 0) - (before?.absentBytes ?? 0)
+    this.count += added
+    this.absentBytes += absentBytes
     const tenant = tenantOfTopic(topic)
     if (tenant === undefined) return
     this.tenantMessages.add(tenant, added)
-    this.#tenantBytes.add(tenant, clusterBytes(after) - clusterBytes(before))
-    this.#absentBytes += (after?.absentBytes ?? 0) - (before?.absentBytes ?? 0)
+    this.tenantBytes.add(
+      tenant,
+      messageBytesOf(topic, versionOf(after)) - messageBytesOf(topic, versionOf(before)),
+    )
+    this.tenantAbsentBytes += absentBytes
   }
 
   /** Checks the tenant's `retainedMax` and its share of the configured limits. `bytes` are those of the payload and the properties. */
   #exceedsTenantQuota(topic: string, bytes: number): boolean {
-    const tenant = tenantOfTopic(topic)
+    const tenant = this.#activeTenantOf(topic)
     if (tenant === undefined) return false
-    const quotas = this.#services.access?.policy.rules?.tenants?.active.get(tenant)
-    if (quotas === undefined) return false
-    const { retainedMessagesMax, retainedBytesMax } = this.#services.options
-    const count = this.tenantMessages.of(tenant) + 1
-    const isCountFull =
-      count > (quotas.retainedMax ?? Infinity) ||
-      exceedsShare(count, this.#messageCount + 1, retainedMessagesMax)
-    const size = Buffer.byteLength(topic) + bytes
-    const totalBytes = this.#index.byteCount + this.#absentBytes + size
-    const areBytesFull = exceedsShare(this.#tenantBytes.of(tenant) + size, totalBytes, retainedBytesMax)
-    if (!isCountFull && !areBytesFull) return false
-    const known = this.#index.get(topic) as RetainedEntry | undefined
-    return known === undefined || (areBytesFull && size > clusterBytes(known))
+    if (this.#exceedsTenantBytes(tenant, Buffer.byteLength(topic) + bytes))
+      return !this.#isUpdate(topic, bytes)
+    return this.#exceedsTenantCount(tenant, 1) && !this.#isUpdate(topic)
+  }
+
+  #exceedsTenantCount(tenant: string, added: number): boolean {
+    const { count, tenantMessages } = this.#usage
+    const own = tenantMessages.of(tenant) + added
+    return (
+      own > (this.#tenants?.get(tenant)?.retainedMax ?? Infinity) ||
+      exceedsShare(own, count + added, this.#services.options.retainedMessagesMax)
+    )
+  }
+
+  #exceedsTenantBytes(tenant: string, added: number): boolean {
+    const { byteCount, tenantAbsentBytes, tenantBytes } = this.#usage
+    const total = byteCount + tenantAbsentBytes + added
+    return exceedsShare(tenantBytes.of(tenant) + added, total, this.#services.options.retainedBytesMax)
+  }
+
+  #activeTenantOf(topic: string): string | undefined {
+    const tenant = tenantOfTopic(topic)
+    return tenant !== undefined && this.#tenants?.has(tenant) === true ? tenant : undefined
+  }
+
+  get #tenants() {
+    return this.#services.access?.policy.rules?.tenants?.active
   }
 
   /** Counts and logs a message that was not retained. */
@@ -135,10 +203,4 @@ export class RetainedLimits {
 
 function messageCount(entry: RetainedEntry | undefined): number {
   return entry === undefined || isTombstone(entry) ? 0 : 1
-}
-
-/** Returns the size of a message, wherever its payload is stored. */
-function clusterBytes(entry: RetainedEntry | undefined): number {
-  if (entry === undefined || isTombstone(entry)) return 0
-  return Buffer.byteLength(entry.topic) + payloadBytesOf(entry) + (entry.properties?.length ?? 0)
 }

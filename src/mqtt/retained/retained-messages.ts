@@ -245,9 +245,10 @@ export class RetainedMessages implements RetainedReplica {
     if (difference === 0 && isKeptHere && !isAbsent(entry)) return this.hold(topic, stamp, entry.payload)
     if (difference < 0) this.checksums.superseded(topic, stamp)
     if (difference <= 0) return false
-    // A tombstone for an unknown topic is needed only until it expires.
+    // A tombstone for an unknown topic is needed only until it expires. A link's may concern a message in the shared index.
     if (
       known === undefined &&
+      !(isAdmitted && (this.sharing?.view?.lookUp(topic)?.payloadBytes ?? 0) > 0) &&
       isTombstone(entry) &&
       this.#isExpired(withTombstoneExpiry(this.#services, entry))
     ) {

@@ -46,7 +46,7 @@ export function assembleRetained(
       replica: mqtt.retained,
       hasSubscriber: topic => localIndex.match(topic, false).length > 0,
       deliverLate: (entry, source) => deliverLate(late, entry, source),
-      featureNeedingIndex: () => featureNeedingIndex(ports, options, parts.queues),
+      hasTenantsOrBridges: () => hasTenantsOrBridges(ports, parts.queues),
       announce: retainedRole => coordinator.presence.describe({ retainedRole }),
     },
     {
@@ -55,7 +55,8 @@ export function assembleRetained(
       backupCount: ports.replication?.replicaCount,
       worker: workerKindOf(options),
       messagesMin: options.retained.sharedIndexMessagesMin,
-      limit: { count: options.mqtt.retainedMessagesMax, byteCount: options.mqtt.retainedBytesMax },
+      bytesMax: options.mqtt.retainedBytesMax,
+      isStandalone: options.coordination.store === 'embedded',
     },
   )
 }
@@ -66,15 +67,7 @@ function workerKindOf({ nodeId, configuredId = nodeId, workers, standIn }: Broke
   return workers === undefined || workers[0] === configuredId ? 'first' : 'additional'
 }
 
-/** Tenant quotas, bridges and links look up retained messages synchronously, on any worker. */
-function featureNeedingIndex(
-  { users }: BrokerPorts,
-  { coordination }: BrokerOptions,
-  queues: BrokerQueues,
-): string | undefined {
-  if (coordination.store === 'embedded') return 'the node is not part of a cluster'
-  if (users !== undefined && users.tenants.active.size + users.tenants.deleting.size > 0)
-    return 'the cluster has tenants'
-  const hasBridge = [...queues.records.all()].some(({ connector }) => readsRetained(connector))
-  return hasBridge ? 'the cluster has a bridge or a cluster link' : undefined
+function hasTenantsOrBridges({ users }: BrokerPorts, queues: BrokerQueues): boolean {
+  if (users !== undefined && users.tenants.active.size + users.tenants.deleting.size > 0) return true
+  return [...queues.records.all()].some(({ connector }) => readsRetained(connector))
 }

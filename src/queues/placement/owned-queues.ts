@@ -44,6 +44,8 @@ export interface OwnedQueuesPorts extends OrphanedPartitionsPorts {
   readonly queues: DeclaredQueues
   /** The ready members that support queues. This node is among them only while it is ready. */
   readonly candidates: () => readonly NodeId[]
+  /** True if the partition needs a retained index, and the member has none. */
+  readonly lacksIndex: (member: NodeId, declaration: QueueDeclaration) => boolean
   /** Asks a node to adopt an idle session. */
   readonly offer: (clientId: string, to: NodeId) => Promise<boolean>
   /**
@@ -348,10 +350,12 @@ export class OwnedQueues {
    * True if this node should create the partition. With rendezvous hashing, all ready nodes that see the same `candidates` agree;
    * successive partitions go to successive nodes in the ranking.
    */
-  #isPreferredOwner({ name: own, part }: QueueDeclaration): boolean {
-    const { candidates, nodeId } = this.#ports
+  #isPreferredOwner(declaration: QueueDeclaration): boolean {
+    const { candidates, lacksIndex, nodeId } = this.#ports
+    if (lacksIndex(nodeId, declaration)) return false
+    const { name: own, part } = declaration
     const name = queueOfPartition(own)
-    const nodes = candidates()
+    const nodes = candidates().filter(candidate => !lacksIndex(candidate, declaration))
     const scoreOf = (candidate: NodeId): number => {
       this.#hasher.hash(`${name}\n${candidate}`)
       return mix32(this.#hasher.low) >>> 0

@@ -13,8 +13,10 @@ export interface BalancerPorts {
   readonly queues: () => Iterable<QueueDeclaration>
   /** Ready members that can own queues, including this one if it is ready. */
   readonly candidates: () => readonly NodeId[]
-  /** False if the queue belongs to a connector and the member is not known to support connectors. */
+  /** False if the queue belongs to a connector that the member cannot run. */
   readonly canOwn: (member: NodeId, declaration: QueueDeclaration) => boolean
+  /** The partitions that are open on this member, although it cannot run their connector. */
+  readonly misplaced: () => readonly QueueDeclaration[]
   /** False if the member is full or close to it. */
   readonly hasHeadroom: (member: NodeId) => boolean
   readonly migrate: (partition: string, to: NodeId) => Promise<void>
@@ -29,15 +31,17 @@ export class PartitionBalancer {
   #members = ''
   #sinceMs = 0
   #isMigrating = false
+  #evictionCount = 0
 
   constructor(ports: BalancerPorts) {
     this.#ports = ports
   }
 
-  /** Starts at most one partition migration, once membership is stable. Call periodically. */
+  /** Migrates all misplaced partitions, and at most one other once membership is stable. Call periodically. */
   check(): void {
     const { clock, candidates, queues, canOwn, migrate } = this.#ports
     const members = candidates().toSorted()
+    for (const partition of this.#ports.misplaced()) this.#evict(partition, members)
     if (members.join() !== this.#members) {
       this.#members = members.join()
       this.#sinceMs = clock.now()
@@ -55,6 +59,15 @@ export class PartitionBalancer {
       })
       return
     }
+  }
+
+  /** Takes the targets in turn, so that one that refuses cannot block the partition. */
+  #evict(partition: QueueDeclaration, members: readonly NodeId[]): void {
+    const { nodeId, canOwn, hasHeadroom, migrate } = this.#ports
+    const able = members.filter(member => canOwn(member, partition))
+    const targets = able.some(hasHeadroom) ? able.filter(hasHeadroom) : able
+    const target = targets[(members.indexOf(nodeId) + this.#evictionCount++) % targets.length]
+    if (target !== undefined) void migrate(partition.name, target)
   }
 
   /** Returns a partition to migrate and its target, if the queue is unbalanced and this node owns the most (highest id on a tie). */

@@ -1,0 +1,132 @@
+import assert from 'node:assert/strict'
+import { LEVEL_SHIFT, ownFeatures } from '../../core/capabilities.ts'
+import { fullTopic } from '../../core/directory/tenant-names.ts'
+import { brokerMessage } from '../../src/mqtt/own-publications.ts'
+import { sources } from '../../src/mqtt/publish-origin.ts'
+import { refusals } from '../../src/mqtt/publish-refusals.ts'
+import { A0, A1, B0, B1, C0, C1, SharingStage } from './support/sharing-stage.ts'
+
+const users = { acls: [{ judge: () => true, mayReadSome: () => true }] }
+const ofTenant = (topic: string): string => fullTopic('acme', topic)
+const numbered = (prefix: string, length: number): string[] =>
+  Array.from({ length }, (_, number) => `${prefix}/${number}`)
+
+describe('the limits of a shared retained index', () => {
+  let stage: SharingStage
+
+  /** Publishes a burst like an MQTT 5 client, and returns the number of refusals. */
+  async function burst(worker: number, topics: readonly string[], text = 'new'): Promise<number> {
+    const publisher = stage.broker(worker).mqtt.publications.open(sources.client)
+    const outcomes: unknown[] = []
+    for (const topic of topics)
+      void publisher.publish(brokerMessage(topic, text, 1, true)).then(outcome => outcomes.push(outcome))
+    await stage.until(() => outcomes.length === topics.length, 30_000, 20)
+    return outcomes.filter(outcome => outcome === refusals.retainedFull).length
+  }
+
+  async function setTenant(record: object): Promise<void> {
+    const { records } = stage.broker(A0).features.directory!
+    await Promise.all([records.write(() => [{ kind: 'tenants', name: 'acme', record }]), stage.pass(100)])
+  }
+
+  async function startWithTenant(retainedMax: number, stored: number): Promise<void> {
+    stage = await SharingStage.start({ users })
+    await setTenant({ retainedMax })
+    await burst(A0, numbered(ofTenant('old'), stored), 'old')
+    await stage.pass(1100)
+  }
+
+  async function assertStored(count: number, worker = B0): Promise<void> {
+    await stage.pass(2100)
+    assert.equal(stage.broker(worker).mqtt.retained.limits.count, count)
+    for (const reader of [A1, B1, C1])
+      assert.equal(stage.broker(reader).retainedReplication.sharedIndex.role, 'reader')
+  }
+
+  function publishWill(topic: string): void {
+    const will = brokerMessage(ofTenant(topic), 'offline', 1, true)
+    void stage.broker(C1).mqtt.publications.publishAndWait(will, { source: sources.will })
+  }
+
+  it('let a burst of updates and new topics fill a tenant’s quota exactly', async () => {
+    await startWithTenant(200, 100)
+    assert.equal(await burst(C1, numbered(ofTenant('old'), 100)), 0)
+    assert.equal(await burst(C1, numbered(ofTenant('new'), 130)), 30)
+    await assertStored(200)
+    assert.equal(await burst(B1, [ofTenant('old/0')], ''), 0)
+    assert.equal(await burst(B1, ['old/1', 'fits', 'excess'].map(ofTenant)), 1)
+  })
+
+  it('hold for concurrent publishers, also when their first worker fails', async () => {
+    await startWithTenant(30, 1)
+    for (const prefix of numbered('p', 5)) {
+      const publisher = stage.broker(C1).mqtt.publications.open(sources.client)
+      for (const topic of numbered(ofTenant(prefix), 10))
+        void publisher.publish(brokerMessage(topic, 'x', 1, true))
+    }
+    await stage.until(() => stage.broker(C1).mqtt.retained.limits.count >= 10, 1000)
+    stage.crash(C0)
+    await stage.pass(4000)
+    await assertStored(30)
+  })
+
+  it('let a will update a topic at the quota, but not add one', async () => {
+    await startWithTenant(2, 2)
+    for (const topic of ['old/0', 'excess']) publishWill(topic)
+    await assertStored(2)
+    assert.equal(await stage.valueOn(B0, ofTenant('old/0')), 'offline')
+
+    // Without a response from any index, the will must neither wait nor leave the old value.
+    stage.crash(A0, B0, C0)
+    publishWill('old/1')
+    await stage.pass(1200)
+    assert.equal(await stage.valueOn(C1, ofTenant('old/1')), 'offline')
+  })
+
+  it('free a deleted tenant’s messages, including one that a reader has just published', async () => {
+    await startWithTenant(2, 1)
+    await burst(C1, [ofTenant('young')])
+    await setTenant({ deleting: true })
+    await stage.pass(13_000)
+    await assertStored(0)
+    assert.deepEqual(await stage.read(C1, ofTenant('young')), [])
+  })
+
+  it('allow only updates that are no larger at retained.bytesMax', async () => {
+    stage = await SharingStage.start({ retained: { retainedBytesMax: 20_000 } })
+    await burst(A1, numbered('t', 30), 'x'.repeat(1000))
+    await assertStored(20)
+    assert.equal(await burst(C1, ['t/0'], 'y'.repeat(1000)), 0)
+    assert.equal(await burst(C1, ['t/1'], 'y'.repeat(1001)), 1)
+  })
+
+  it('keep sharing from beginning if the large payloads would not fit on the first workers', async () => {
+    stage = await new SharingStage({ retained: { retainedBytesMax: 100_000 } }).boot(4)
+    for (const topic of numbered('t', 24)) {
+      await stage.publish(A0, topic, 'x'.repeat(5000))
+      await stage.pass(300)
+    }
+    await stage.restart(C0, C1)
+    await stage.pass(2000)
+    assert.equal(stage.broker(A1).retainedReplication.sharedIndex.role, undefined)
+  })
+
+  it('hold with a source of release 0.4.0, with which a tenant needs an index on every worker', async () => {
+    stage = new SharingStage({ users, retained: { retainedMessagesMax: 10 } })
+    stage.world.mesh.features.set(stage.node(C0).nodeId, (ownFeatures % 2 ** LEVEL_SHIFT) + 2 ** LEVEL_SHIFT)
+    await stage.boot()
+    stage.broker(C0).coordinator.presence.describe({ protocolLevel: 1 })
+    await stage.untilRole('reader')
+    await burst(C0, numbered('t', 5), 'old')
+    await stage.pass(1100)
+    await burst(C1, numbered('t', 20))
+    await assertStored(10)
+    assert.equal(await stage.valueOn(B0, 't/0'), 'new')
+
+    await burst(C0, numbered('t', 10), '')
+    await setTenant({ retainedMax: 1 })
+    await burst(C0, [ofTenant('first')])
+    assert.equal(await burst(C1, [ofTenant('second')]), 1)
+    await stage.untilRole(undefined)
+  })
+})
