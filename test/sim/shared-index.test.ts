@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
 import { A0, A1, B0, B1, C0, C1, SharingStage } from './support/sharing-stage.ts'
 
@@ -73,6 +74,30 @@ describe('a retained index that workers share', function () {
       await stage.pass(500)
       for (const topic of topics) assert.deepEqual(stage.received(client, topic), ['stored before'])
     }
+  })
+
+  it('is asked for a client’s filters together', async () => {
+    const topics = Array.from({ length: 8 }, (_, number) => `together/${number}`)
+    for (const topic of topics) await stage.publish(C0, topic, 'x')
+    const client = await stage.connect(C1, 'together')
+    const { source } = stage.broker(C0).retainedReplication.sharedIndex
+    const held = mock.method(source, 'handle', () => true)
+    for (const filter of topics) client.subscribe({ filter, qos: 1, barrier: 'local' })
+    await stage.pass(100)
+    const requests = held.mock.calls.map(call => call.arguments as Parameters<typeof source.handle>)
+    held.mock.restore()
+    for (const request of requests) source.handle(...request)
+    await stage.pass(200)
+    assert.equal(requests.filter(([, { type }]) => type === 'read').length, topics.length)
+    for (const topic of topics) assert.deepEqual(stage.received(client, topic), ['stored x'])
+  })
+
+  it('responds to the queries of its own machine’s workers', async () => {
+    const entryOf = mock.method(stage.broker(C0).mqtt.retained, 'entryOf')
+    void stage.broker(C1).mqtt.retained.sharing?.findElsewhere('queried')
+    await stage.pass(10)
+    assert(entryOf.mock.calls.some(call => call.arguments[0] === 'queried'))
+    entryOf.mock.restore()
   })
 
   it('is read in pages, with large payloads from their holders', async () => {

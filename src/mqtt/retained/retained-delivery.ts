@@ -7,6 +7,8 @@ import { RetainedReplay, type ReplaySource } from './retained-replay.ts'
 
 /** With more unfinished replays than this, a replay is dropped as soon as its subscription is replaced or removed. */
 const REPLAYS_MAX = 100
+/** This many replays request their first page of a shared index together, which saves round trips and bounds the pages in memory. */
+const PREFETCHED_REPLAYS_MAX = 10
 
 /**
  * Sends retained messages to one connection, one subscription after another and at the client's pace, so that a wildcard subscription
@@ -102,7 +104,16 @@ export class RetainedDelivery {
       this.#drop(replay)
       replay.onSent?.()
     }
+    if (this.#replays.size > 1 && this.#session.canTakeRetained) this.#prefetch()
     this.#isPumping = false
+  }
+
+  #prefetch(): void {
+    let count = 0
+    for (const replay of this.#replays) {
+      if (replay.isHeld || ++count > PREFETCHED_REPLAYS_MAX) return
+      replay.awaitFirstBatch()
+    }
   }
 
   close(): void {

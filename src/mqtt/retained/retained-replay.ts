@@ -122,7 +122,7 @@ export class RetainedReplay {
     if (this.#liveBytes > LIVE_BYTES_MAX) this.#moveToCursor(live)
   }
 
-  /** Returns true if `unsubscribe` would come too early, because the first batch is on its way from another member. */
+  /** Requests the first batch of a shared index. Returns true while that is on its way, when `unsubscribe` would come too early. */
   awaitFirstBatch(): boolean {
     return this.#remote?.prefetch() === true
   }
