@@ -2,7 +2,7 @@ import type { Clock } from '../core/ports/clock.ts'
 import type { Gossip } from '../core/ports/gossip.ts'
 import type { InterestRecords } from '../core/ports/interest-records.ts'
 import type { Logger } from '../core/ports/logger.ts'
-import type { PeerTransport } from '../core/ports/peer-transport.ts'
+import type { PeerAddress, PeerTransport } from '../core/ports/peer-transport.ts'
 import type { LocalIndex, RemoteIndex } from '../core/ports/routing.ts'
 import type { OfflineInterestStore } from './offline-interest-records.ts'
 
@@ -23,6 +23,8 @@ export interface InterestExchangeComponents {
   readonly remote: Pick<RemoteIndex, 'node' | 'clear'>
   readonly clock: Clock
   readonly logger: Logger
+  /** Called when the remote index has the peer's changes up to `sequence`, which may be well before they are acknowledged. */
+  readonly onApplied?: (peer: PeerAddress, sequence: number) => void
 }
 
 export interface InterestExchangeOptions {

@@ -323,7 +323,10 @@ export class InterestExchange implements InterestListener, RouteBarrier {
         },
         whenToSendApplied: (send, isRelayed) => (isRelayed ? this.#relayedReports : this.#reports).soon(send),
         onKnownChanged: () => this.#changed(),
-        onApplied: () => this.feeds.onIndexed(nodeId),
+        onApplied: sequence => {
+          this.feeds.onIndexed(nodeId)
+          this.#components.onApplied?.(peer, sequence)
+        },
       },
       inheritsRoutes,
     )

@@ -48,7 +48,7 @@ export interface RemoteInterestComponents {
   readonly whenToSendApplied: (send: () => void, isRelayed: boolean) => void
   readonly onKnownChanged: () => void
   /** Called after a delta or a complete repair has changed `state`. */
-  readonly onApplied: () => void
+  readonly onApplied: (sequence: number) => void
 }
 
 /** The progress of a repair (the response to a pull) that is being received. */
@@ -328,7 +328,7 @@ export class RemoteInterest {
       return undefined
     }
     this.#setKnown(true)
-    this.#components.onApplied()
+    this.#components.onApplied(this.#sequence)
     this.#applyHeld()
     this.#sendAppliedSoon()
     return undefined
@@ -350,7 +350,7 @@ export class RemoteInterest {
     for (const pattern of delta.patterns) this.#setPattern(pattern)
     this.#components.stats.changesApplied += delta.lastSequence - delta.firstSequence + 1
     this.#sequence = delta.lastSequence
-    this.#components.onApplied()
+    this.#components.onApplied(this.#sequence)
     this.#sendAppliedSoon(isRelayed)
     if (this.#exactCount < 0) {
       this.#exactCount = 0

@@ -43,7 +43,7 @@ export function barrierSection(experiment: Experiment): Section {
     prose:
       'A barrier (routing.subackBarrier) delays SUBACK until other nodes know the subscription. After a timeout, ' +
       'settled, the default, still grants it; quorum and all refuse it, and their p99 excludes refusals. A probe is ' +
-      'published on every other node as soon as news of the SUBACK could reach it.',
+      'published on every other node as soon as news of the SUBACK could reach it. At high rates, a sample is probed.',
     tables: [
       { caption: 'SUBACK p99 in ms, median across seeds (timeouts of all seeds)', ...latency },
       { caption: 'Probes that missed the subscription, in % of all seeds’ probes', ...misses },

@@ -6,7 +6,7 @@ import { convergenceReport } from './convergence-report.ts'
 import { constantsDigest, groupRuns, type Experiment, type Software, type Summary } from './experiment.ts'
 import { costsOf, usedConstants, type PointResult, type PointSettings } from './point.ts'
 import { settingsPhrase, variedFields } from './point-labels.ts'
-import { parseScenario, runsOf, type Scenario } from './scenario.ts'
+import { parseScenario, runsOf, type ScenarioField } from './scenario.ts'
 import { sweep, type SweepOptions } from './sweep.ts'
 
 export interface ConvergenceOutcome {
@@ -24,7 +24,7 @@ interface ConvergenceDocument {
   readonly schema: 'grapevine-sim-convergence/1'
   readonly isComplete: boolean
   readonly software: Software
-  readonly scenario: Scenario
+  readonly scenario: Readonly<Record<ScenarioField, unknown>>
   readonly constants: Readonly<Partial<Record<ConstantName, { value: number; origin: string; unit: string }>>>
   readonly constantsDigest: string
   readonly points: readonly (Summary & { readonly settings: PointSettings })[]
@@ -60,6 +60,10 @@ export async function converge(
   }
 }
 
+function unwrapped(values: readonly unknown[]): unknown {
+  return values.length === 1 ? values[0] : values
+}
+
 function documentOf(
   { software, scenario, constants, points }: Experiment,
   isComplete: boolean,
@@ -68,7 +72,12 @@ function documentOf(
     schema: 'grapevine-sim-convergence/1',
     isComplete,
     software,
-    scenario,
+    // In this version of the schema, these two fields are lists only if they are swept.
+    scenario: {
+      ...scenario,
+      gossipLazy: unwrapped(scenario.gossipLazy),
+      floodPublish: unwrapped(scenario.floodPublish),
+    },
     constants: Object.fromEntries(
       usedConstants.map(name => {
         const { value, origin } = constants.values[name]

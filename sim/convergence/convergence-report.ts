@@ -7,36 +7,31 @@ import { cutText, partitionSections } from './partition-section.ts'
 import { placements } from './placed-network.ts'
 import { fieldPhrase } from './point-labels.ts'
 import { usedConstants } from './point.ts'
+import { restartSections } from './restart-section.ts'
 import { runsOf, sweptFields, type Scenario } from './scenario.ts'
 
 export function convergenceReport(experiment: Experiment): Report {
   const sections = [...interruptionSections(experiment)]
   if (experiment.points.length > 0) sections.push(latencySection(experiment))
   if (formedPoints(experiment).length > 0)
-    sections.push(...partitionSections(experiment), barrierSection(experiment), costSection(experiment))
+    sections.push(
+      ...partitionSections(experiment),
+      ...restartSections(experiment),
+      barrierSection(experiment),
+      costSection(experiment),
+    )
   sections.push(assumptionSection(experiment))
   return { title: 'Subscription convergence', subtitle: subtitleOf(experiment.scenario), sections }
 }
 
 function subtitleOf(scenario: Scenario): string {
-  const {
-    seconds,
-    seed,
-    seeds,
-    arrivals,
-    nodesPerCore,
-    filtersPerNode,
-    floodPublish,
-    gossipLazy,
-    partition,
-  } = scenario
+  const { seconds, seed, seeds, arrivals, nodesPerCore, filtersPerNode, warmUpSeconds, partition } = scenario
   return [
     ...sweptFields.map(field => fieldPhrase(field, scenario[field])),
     `${seconds} s of ${arrivals === 'even' ? 'evenly spaced' : 'randomly spaced'} changes`,
-    nodesPerCore === 1 ? 'one core per node' : `${nodesPerCore} nodes per core`,
-    `${filtersPerNode} initial subscriptions per node`,
-    ...(floodPublish ? [] : ['no flood publishing']),
-    ...(gossipLazy === 0 ? [] : [`${gossipLazy} lazy gossip peers per heartbeat`]),
+    ...(warmUpSeconds === 0 ? [] : [`${warmUpSeconds} s of warm-up`]),
+    nodesPerCore === 1 ? 'one core per member' : `${nodesPerCore} members per core`,
+    `${filtersPerNode} initial subscriptions per member`,
     ...(partition === undefined
       ? []
       : [`${cutText(partition.cut)} from ${partition.from} to ${partition.to} s`]),
@@ -57,7 +52,7 @@ function assumptionSection({ scenario, constants, software }: Experiment): Secti
   return {
     heading: 'Assumptions',
     prose: [
-      'Gossipsub, the subscription exchange, the etcd feeds and the routing indexes are production code running in ' +
+      'Gossipsub, the subscription exchange, the relays, the etcd feeds and the routing indexes are production code running in ' +
         'virtual time. The network, the CPUs and the etcd server are models. Confidence intervals cover the ' +
         'variation between seeds, not the error of these models.',
       `Network latencies are assumed, not measured. ${places}.`,

@@ -2,7 +2,7 @@ import type { BarChart, Cell, Section, Table } from '../../bench/document/report
 import { bytesText, countText } from '../figures.ts'
 import { formedPoints, total, type Experiment, type Point } from './experiment.ts'
 import { pointName, pointTable } from './point-labels.ts'
-import type { PointResult } from './point.ts'
+import { memberCount, type PointResult } from './point.ts'
 
 /** CPU utilization above which a core is saturated. */
 const BUSY_SHARE_MAX = 0.9
@@ -19,11 +19,12 @@ export function costSection(experiment: Experiment): Section {
     gossip: point => bytesText(perChange(point, run => run.gossip.bytes)),
     acks: point => countText(perChange(point, run => run.stream.applied)),
     deltas: point => countText(perChange(point, run => run.stream.deltas)),
+    relayed: point => countText(perChange(point, run => run.stream.relayed)),
     streams: point => bytesText(perChange(point, run => run.stream.bytes)),
   })
   const load = pointTable(experiment, points, {
-    'digests/s per node': point =>
-      countText(perSecond(point, run => run.stream.digests) / point.settings.nodes),
+    'digests/s per member': point =>
+      countText(perSecond(point, run => run.stream.digests) / memberCount(point.settings)),
     gaps: point => countText(mean(point, run => run.gaps)),
     repairs: point => countText(mean(point, run => run.repairs)),
     'mean CPU': point => cpuCell(mean(point, run => run.cpu.mean)),
@@ -33,7 +34,8 @@ export function costSection(experiment: Experiment): Section {
     heading: 'Propagation cost',
     prose:
       'Means across seeds. Direct streams carry acknowledgements (acks) for barriers, periodic digests, and deltas ' +
-      'when there are too many for gossip. A gap is a delta that arrived before its predecessor. A repair fetches ' +
+      'when there are too many for gossip. A relayed frame carries many deltas and acks. ' +
+      'A gap is a delta that arrived before its predecessor. A repair fetches ' +
       'subscriptions that a node has missed.',
     tables: [
       { caption: 'Traffic per change, summed over all nodes', ...traffic },

@@ -88,7 +88,7 @@ export class EtcdServer {
     })
   }
 
-  /** Deletes the incarnation's records, as a clean shutdown does. */
+  /** Revokes the incarnation's lease, which deletes its records. */
   deregister({ incarnation }: PeerAddress): void {
     this.#state.revokeLease(String(incarnation))
     this.#notify()

@@ -7,6 +7,8 @@ import { pointsOf, sweptFields, type Scenario } from './scenario.ts'
 
 /** Budget for the p99 of the convergence time. */
 export const BUDGET_MS = 100
+/** Changes per run that a verdict needs. A run with fewer often has none of the rare slow ones, however many seeds repeat it. */
+export const VERDICT_CHANGES_MIN = 500
 
 /** Identifies the code that produced the results. */
 export interface Software {
@@ -42,6 +44,8 @@ export interface Summary {
   /** Percentiles of the convergence time in ms, each estimated across runs. */
   readonly everywhere: Readonly<Record<'p50' | 'p90' | 'p99', Estimate>>
   readonly verdict: Verdict
+  /** The shortest `seconds` with enough changes for a verdict. */
+  readonly verdictSecondsMin: number
 }
 
 /** Groups finished runs by point, in the order of the sweep. */
@@ -89,13 +93,18 @@ function summarize(settings: PointSettings, runs: readonly PointResult[]): Summa
     confidence: intervalRank(runs.length).confidence,
     everywhere,
     verdict: verdictOf(settings, runs, everywhere.p99),
+    verdictSecondsMin: verdictSecondsMin(settings),
   }
+}
+
+function verdictSecondsMin({ changesPerSecond }: PointSettings): number {
+  return Math.ceil(VERDICT_CHANGES_MIN / changesPerSecond)
 }
 
 function verdictOf(settings: PointSettings, runs: readonly PointResult[], p99: Estimate): Verdict {
   if (runs.some(run => !run.converged)) return 'not-converged'
   if (!hasBudget(settings)) return 'not-applicable'
-  if (runs.length < SAMPLES_MIN) return 'inconclusive'
+  if (runs.length < SAMPLES_MIN || settings.seconds < verdictSecondsMin(settings)) return 'inconclusive'
   if (p99.high < BUDGET_MS) return 'met'
   return p99.low >= BUDGET_MS ? 'missed' : 'inconclusive'
 }

@@ -10,6 +10,7 @@ import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Gossip, GossipListener } from '../../core/ports/gossip.ts'
+import { areSiblings } from '../../core/ports/peer-transport.ts'
 import type { Random } from '../../core/ports/random.ts'
 import { GossipsubGossip, gossipsubService } from '../../gossip/gossipsub-adapter.ts'
 import { gossipsubTuning } from '../../gossip/gossipsub-tuning.ts'
@@ -87,7 +88,7 @@ export class GossipsubHost implements Gossip {
     this.#service = gossipsubService(CLUSTER, network.tuning)(components as unknown as GossipSubComponents)
   }
 
-  /** Starts gossipsub, which then uses every link that comes up on the transport. */
+  /** Starts gossipsub, which then uses every link to another machine. Siblings have no libp2p connection. */
   async start(transport: TcpTransport): Promise<void> {
     const { traffic, costs, byPeerId } = this.#network
     await start(this.#service)
@@ -98,8 +99,11 @@ export class GossipsubHost implements Gossip {
       this.#listener?.(message, from)
     })
     transport.addPeerListener({
-      onPeerUp: ({ nodeId, peerId }) =>
-        this.#connect(byPeerId.get(peerId)!, transport.outputTo(nodeId)!, transport.self.nodeId < nodeId),
+      onPeerUp: peer => {
+        if (areSiblings(peer, transport.self)) return
+        const { nodeId, peerId } = peer
+        this.#connect(byPeerId.get(peerId)!, transport.outputTo(nodeId)!, transport.self.nodeId < nodeId)
+      },
       onPeerDown: ({ peerId }) => void this.#topology?.onDisconnect?.(byPeerId.get(peerId)!.peerId),
     })
   }

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../core/ids.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import type { Random } from '../../core/ports/random.ts'
 import { decodeInterestFrame } from '../../gossip/wire/interest-frame-codec.ts'
@@ -8,9 +8,9 @@ import { CpuCore } from '../world/cpu-core.ts'
 import { STORE } from '../world/network-conditions.ts'
 import { EtcdServer } from './etcd-server.ts'
 import { GossipsubNetwork } from './gossipsub-host.ts'
-import { InterestNode, type Machine, type NodeContext } from './interest-node.ts'
+import { InterestNode, type MemberState, type NodeContext } from './interest-node.ts'
 import { PlacedNetwork, placements } from './placed-network.ts'
-import type { PointCosts, PointSettings } from './point.ts'
+import { memberCount, type PointCosts, type PointSettings } from './point.ts'
 import { PropagationLog } from './propagation-log.ts'
 
 /** Approximate fraction of the time for which a simulated process is stalled by random pauses. */
@@ -31,30 +31,42 @@ export class InterestCluster {
   readonly cores: readonly CpuCore[]
   readonly log = new PropagationLog()
   /** Frames sent over direct node-to-node streams (not gossip) since the start, by type, and their total bytes. */
-  readonly frames = { deltas: 0, applied: 0, digests: 0, repairs: 0, bytes: 0 }
+  readonly frames = { deltas: 0, applied: 0, relayed: 0, digests: 0, repairs: 0, bytes: 0 }
   /** The statistics of every incarnation so far. */
   readonly stats: InterestNode['interest']['stats'][] = []
   readonly #nodeIds: readonly NodeId[]
+  /** The incarnations that are registered in etcd, which may have crashed. */
   readonly #members = new Map<NodeId, InterestNode>()
+  /** The latest incarnation of each member to have joined. Its changes can still arrive after it has stopped. */
+  readonly #incarnations = new Map<NodeId, Incarnation>()
   readonly #context: NodeContext
 
   constructor(clock: VirtualClock, settings: PointSettings, costs: PointCosts) {
-    const { seed, nodes, nodesPerCore, profile, latencyMs } = settings
+    const { seed, nodes, nodeWorkers, nodesPerCore, profile, latencyMs } = settings
     const random = (purpose: string): Random => SeededRandom.for(seed, purpose)
     this.clock = clock
-    this.#nodeIds = Array.from({ length: nodes }, (_, index) => `node-${index}`)
+    const machines = Array.from({ length: nodes }, (_, machine) =>
+      Array.from(
+        { length: nodeWorkers },
+        (_, worker) => `node-${machine}${worker === 0 ? '' : `.${worker}`}`,
+      ),
+    )
+    this.#nodeIds = machines.flat()
     this.cores = Array.from(
-      { length: Math.ceil(nodes / nodesPerCore) },
+      { length: Math.ceil(memberCount(settings) / nodesPerCore) },
       () => new CpuCore(clock, costs.wakeMs),
     )
-    this.network = new PlacedNetwork(this.#nodeIds, placements[profile], latencyMs, random('latency'))
+    this.network = new PlacedNetwork(machines, placements[profile], latencyMs, random('latency'))
     this.gossip = new GossipsubNetwork(clock, settings, costs)
     this.etcd = new EtcdServer(clock, this.network, costs, random('etcd'))
     this.#context = {
       ...{ clock, settings, costs, network: this.network, gossip: this.gossip, etcd: this.etcd },
       random: random('links'),
       listening: new Map(),
-      onSent: (from, to, frame, atMs) => this.#onSent(from, to, frame, atMs),
+      onSent: frame => this.#countFrame(frame),
+      onApplied: ({ nodeId, incarnation }, receiver, sequence, atMs) => {
+        if (incarnation === this.#incarnations.get(nodeId)) this.log.applied(nodeId, receiver, sequence, atMs)
+      },
     }
     const pauses = random('pauses')
     for (const core of this.cores) {
@@ -65,30 +77,32 @@ export class InterestCluster {
 
   /** Starts the nodes in the course of one gossip heartbeat, so that their heartbeats are out of phase. Then all join at once. */
   async start(): Promise<void> {
-    const { nodes, nodesPerCore, filtersPerNode, heartbeatMs } = this.#context.settings
-    let starting = nodes
+    const { nodeWorkers, nodesPerCore, filtersPerNode, heartbeatMs } = this.#context.settings
+    let starting = this.#nodeIds.length
     for (const [index, nodeId] of this.#nodeIds.entries()) {
       const host = await this.gossip.createIdentity(this.cores[Math.floor(index / nodesPerCore)]!)
       const filters = new Set(
         Array.from({ length: filtersPerNode }, (_, filter) => `fill/${index}/${filter}`),
       )
-      const node = this.#incarnate({ nodeId, host, filters })
+      const node = this.#incarnate({ nodeId, machine: Math.floor(index / nodeWorkers), host, filters })
       this.nodes.push(node)
       void node.start().then(() => starting--)
-      await this.clock.advance(heartbeatMs / nodes)
+      await this.clock.advance(heartbeatMs / this.#nodeIds.length)
     }
     while (starting > 0) await this.clock.advance(1)
     this.#join(this.nodes)
   }
 
-  /** Stops the node cleanly. It returns as a new incarnation with the same subscriptions. */
+  /** Stops or kills the member. It returns as a new incarnation with the same subscriptions. */
   async restart(node: InterestNode): Promise<void> {
-    await node.stop()
-    this.#members.delete(node.nodeId)
+    const { churnKind } = this.#context.settings
+    await node.stop(churnKind)
     this.log.left(node.nodeId, this.clock.now())
-    this.#announceMembers()
+    if (churnKind === 'stop') this.#deregister(node)
     await new Promise<void>(resolve => this.clock.schedule(DOWNTIME_MS, resolve))
-    const next = this.#incarnate(node.machine)
+    // The lease of a crashed member outlasts the downtime, so its next incarnation revokes it.
+    if (churnKind === 'crash') this.#deregister(node)
+    const next = this.#incarnate(node.member)
     this.nodes[this.nodes.indexOf(node)] = next
     await next.start()
     this.#join([next])
@@ -98,15 +112,16 @@ export class InterestCluster {
   /** Number of ordered pairs of members in which one lacks the other's current interest. */
   get divergentPairs(): number {
     let pairs = 0
-    for (const { interest } of this.#members.values()) {
+    for (const { interest, clock } of this.#members.values()) {
+      if (clock.isDead) continue
       for (const { nodeId, known, sequence } of interest.status())
         if (!known || sequence !== this.#members.get(nodeId)?.interest.sequence) pairs++
     }
     return pairs
   }
 
-  #incarnate(machine: Machine): InterestNode {
-    const node = new InterestNode(machine, this.stats.length + 1, this.#context)
+  #incarnate(member: MemberState): InterestNode {
+    const node = new InterestNode(member, this.stats.length + 1, this.#context)
     this.stats.push(node.interest.stats)
     return node
   }
@@ -114,9 +129,16 @@ export class InterestCluster {
   #join(nodes: readonly InterestNode[]): void {
     for (const node of nodes) {
       this.#members.set(node.nodeId, node)
-      this.log.joined(node.nodeId)
+      this.#incarnations.set(node.nodeId, node.address.incarnation)
+      this.log.joined(node.nodeId, this.clock.now())
     }
     for (const node of nodes) node.join(this.#addresses())
+  }
+
+  #deregister({ address }: InterestNode): void {
+    this.etcd.deregister(address)
+    this.#members.delete(address.nodeId)
+    this.#announceMembers()
   }
 
   /** Tells each member of a membership change after a round trip to etcd, whatever the packet loss or partition. */
@@ -133,14 +155,12 @@ export class InterestCluster {
     return Array.from(this.#members.values(), ({ address }) => address)
   }
 
-  #onSent(from: NodeId, to: NodeId, bytes: Uint8Array, atMs: number): void {
+  #countFrame(bytes: Uint8Array): void {
     const frame = decodeInterestFrame(bytes)
     this.frames.bytes += bytes.length
-    if (frame?.type === 'applied') {
-      this.frames.applied++
-      if (frame.incarnation === this.#members.get(to)?.address.incarnation)
-        this.log.applied(to, from, frame.sequence, atMs)
-    } else if (frame?.type === 'delta') this.frames.deltas++
+    if (frame?.type === 'applied') this.frames.applied++
+    else if (frame?.type === 'envelopes') this.frames.relayed++
+    else if (frame?.type === 'delta') this.frames.deltas++
     else if (frame?.type === 'digest') this.frames.digests++
     else this.frames.repairs++
   }

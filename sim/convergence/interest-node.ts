@@ -13,7 +13,7 @@ import { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
 import { CoreClock } from '../world/cpu-core.ts'
 import type { EtcdServer } from './etcd-server.ts'
 import { GossipsubHost, type GossipsubNetwork, type HostIdentity } from './gossipsub-host.ts'
-import { CLUSTER, type PointSettings } from './point.ts'
+import { CLUSTER, memberCount, type PointSettings } from './point.ts'
 import { TcpTransport, type TransportContext } from './tcp-transport.ts'
 
 /** Shared by all nodes of a run. */
@@ -21,11 +21,14 @@ export interface NodeContext extends TransportContext {
   readonly settings: PointSettings
   readonly gossip: GossipsubNetwork
   readonly etcd: EtcdServer
+  readonly onApplied: (origin: PeerAddress, receiver: NodeId, sequence: number, atMs: number) => void
 }
 
-/** The state of a node that survives a restart. */
-export interface Machine {
+/** The state of a member that survives a restart. */
+export interface MemberState {
   readonly nodeId: NodeId
+  /** The index of its machine. */
+  readonly machine: number
   readonly host: HostIdentity
   /** The subscribed filters, oldest first. */
   readonly filters: Set<string>
@@ -33,7 +36,7 @@ export interface Machine {
 
 export class InterestNode {
   readonly nodeId: NodeId
-  readonly machine: Machine
+  readonly member: MemberState
   readonly address: PeerAddress
   readonly clock: CoreClock
   readonly interest: InterestExchange
@@ -45,15 +48,15 @@ export class InterestNode {
   /** The number of filters that were added while the node's sequence was `sequence`. */
   #lastBatch = { sequence: 0, added: 0 }
 
-  constructor(machine: Machine, incarnation: Incarnation, context: NodeContext) {
-    const { nodeId, host, filters } = machine
+  constructor(member: MemberState, incarnation: Incarnation, context: NodeContext) {
+    const { nodeId, machine, host, filters } = member
     const { mode, batchIntervalMs } = context.settings
     const clock = new CoreClock(context.clock, host.core, error => {
       throw error
     })
     this.nodeId = nodeId
-    this.machine = machine
-    this.address = { nodeId, incarnation, peerId: host.peerId.toString(), addresses: [`/sim/${nodeId}`] }
+    this.member = member
+    this.address = { nodeId, incarnation, peerId: host.peerId.toString(), addresses: [`/sim/${machine}`] }
     this.clock = clock
     this.#context = context
     this.#transport = new TcpTransport(this.address, clock, context)
@@ -64,6 +67,7 @@ export class InterestNode {
         ...(mode === 'etcd' ? { records: context.etcd.register(this.address, clock) } : {}),
         local: { filters: () => [...filters] },
         remote: this.#remoteIndex,
+        onApplied: (origin, sequence) => context.onApplied(origin, nodeId, sequence, clock.now()),
       },
       { cluster: CLUSTER, batchIntervalMs, digestIntervalMs: routingDefaults.digestIntervalMs },
     )
@@ -72,9 +76,9 @@ export class InterestNode {
 
   /** Prepares the node for `join`. Gossipsub would be idle in etcd mode, so it is not started. */
   async start(): Promise<void> {
-    const { mode, nodes } = this.#context.settings
-    if (mode === 'gossip') await this.#gossip.start(this.#transport)
-    await this.interest.load(nodes - 1)
+    const { settings } = this.#context
+    if (settings.mode === 'gossip') await this.#gossip.start(this.#transport)
+    await this.interest.load(memberCount(settings) - 1)
   }
 
   join(members: readonly PeerAddress[]): void {
@@ -93,15 +97,16 @@ export class InterestNode {
     this.#transport.setMembers(peers)
   }
 
-  /** Refuses further clients, finishes the queued work and shuts down cleanly. */
-  async stop(): Promise<void> {
+  /** Refuses further clients, finishes the queued work and ends the process. */
+  async stop(kind: PointSettings['churnKind']): Promise<void> {
     this.#state = 'stopping'
     await new Promise<void>(resolve => this.clock.deliver(resolve))
     this.clock.kill()
+    // The kernel closes the sockets of a killed process, so the frames that it was holding back are lost.
+    if (kind === 'crash') await this.#transport.close()
     this.interest.stop()
     await this.#transport.close()
     await this.#gossip.stop()
-    this.#context.etcd.deregister(this.address)
   }
 
   /** True if the node serves clients: it has exchanged its interest with all members, and is not stopping. */
@@ -115,13 +120,13 @@ export class InterestNode {
   /** Subscribes to a new filter. */
   subscribe(filter: string): void {
     this.#lastBatch = { sequence: this.interest.sequence, added: this.#unannounced + 1 }
-    this.machine.filters.add(filter)
+    this.member.filters.add(filter)
     this.interest.added(filter)
   }
 
   /** Unsubscribes from the oldest filter. Returns false if none has been announced, since peers would then see no change. */
   unsubscribe(): boolean {
-    const { filters } = this.machine
+    const { filters } = this.member
     const [oldest] = filters
     if (oldest === undefined || filters.size === this.#unannounced) return false
     filters.delete(oldest)

@@ -1,8 +1,15 @@
 import type { Cell, Section } from '../../bench/document/report.ts'
 import { counted } from '../../core/plural.ts'
-import { BUDGET_MS, latencies, type Experiment, type Point, type Verdict } from './experiment.ts'
+import {
+  BUDGET_MS,
+  latencies,
+  VERDICT_CHANGES_MIN,
+  type Experiment,
+  type Point,
+  type Verdict,
+} from './experiment.ts'
 import { latencyCharts } from './latency-charts.ts'
-import { SAMPLES_MIN, type Estimate } from './median-interval.ts'
+import { median, SAMPLES_MIN, type Estimate } from './median-interval.ts'
 import { confidenceText, keyTables, msText, pointTable } from './point-labels.ts'
 
 const verdictCells: Record<Verdict, Cell> = {
@@ -23,13 +30,15 @@ export function latencySection(experiment: Experiment): Section {
     p90: ({ summary }) => msText(summary.everywhere.p90.median),
     p99: ({ summary, runs }) => estimateText(summary.everywhere.p99, runs.length),
     max: ({ runs }) => msText(Math.max(...latencies(runs, run => run.everywhere.max))),
+    'SUBACK p99': subackText,
     verdict: verdictCell,
   })
   return {
     heading: 'Convergence time',
     prose: [
-      'Milliseconds from a subscription change until every node has applied and acknowledged it.' +
+      'Milliseconds from a subscription change until every running member routes by it.' +
         (scenario.partition === undefined ? '' : ' This includes the wait for the partition to heal.'),
+      'SUBACK also waits for the members’ acknowledgements, with the default barrier.',
       ...streamingNote(points),
       ...(scenario.seeds === 1 ? [] : [methodText(points)]),
       `The budget is a p99 below ${BUDGET_MS} ms, in one region and without a partition. ` +
@@ -46,11 +55,11 @@ export function latencySection(experiment: Experiment): Section {
 function streamingNote(points: readonly Point[]): string[] {
   const streamed = points
     .flatMap(({ runs }) => runs)
-    .filter(({ settings, stream }) => settings.mode === 'gossip' && stream.deltas > 0)
+    .filter(({ settings, stream }) => settings.mode === 'gossip' && stream.deltas + stream.relayed > 0)
   if (streamed.length === 0) return []
   return [
-    `In ${counted(streamed.length, 'run')}, some changes bypassed gossipsub: at high rates, nodes use direct streams, and ` +
-      'batch their acknowledgements for up to 1 ms per peer. The times include that delay.',
+    `In ${counted(streamed.length, 'run')}, some changes bypassed gossipsub: members use direct streams within a machine, ` +
+      'and direct streams or relays at high rates.',
   ]
 }
 
@@ -67,7 +76,18 @@ function estimateText({ median, low, high }: Estimate, seeds: number): string {
   return seeds === 1 ? msText(median) : `${msText(median)} [${msText(low)}, ${msText(high)}]`
 }
 
-function verdictCell({ summary, runs }: Point): Cell {
+function subackText({ runs }: Point): string {
+  const measured = runs.map(run => run.settledBarrier.suback).filter(({ count }) => count > 0)
+  return measured.length === 0 ? '–' : msText(median(measured.map(({ p99 }) => p99)))
+}
+
+function verdictCell({ settings, summary, runs }: Point): Cell {
+  if (summary.verdict === 'inconclusive' && settings.seconds < summary.verdictSecondsMin)
+    return {
+      text: 'too short',
+      verdict: 'warn',
+      note: `a verdict on p99 needs ${VERDICT_CHANGES_MIN} changes per run: use --seconds ${summary.verdictSecondsMin} or more`,
+    }
   const cell = verdictCells[summary.verdict]
   const failed = summary.unconvergedSeeds.length
   if (failed === 0 || typeof cell === 'string') return cell

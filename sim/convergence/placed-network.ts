@@ -61,24 +61,30 @@ export const placements = {
 
 export type PlacementName = keyof typeof placements
 
-/** The latency and loss of packets between nodes and etcd. There is at most one partition at a time. */
+/**
+ * The latency and loss of packets between members and etcd. There is at most one partition at a time. Members on one machine use Unix
+ * sockets, which have the latency of loopback and lose nothing.
+ */
 export class PlacedNetwork {
   /** Fraction of packets that are dropped, in each direction. */
   lossShare = 0
   readonly #placement: Placement
   readonly #extraMs: number
   readonly #random: Random
-  readonly #zones: Map<Site, number>
+  readonly #machines: ReadonlyMap<Site, number>
   #cutOff: ReadonlySet<Site> = new Set()
 
-  /** `extraMs` is added to the one-way latency between any two sites. */
-  constructor(nodeIds: readonly NodeId[], placement: Placement, extraMs: number, random: Random) {
+  /** `machines` lists the members of each machine. `extraMs` is added to the one-way latency between machines. */
+  constructor(
+    machines: readonly (readonly NodeId[])[],
+    placement: Placement,
+    extraMs: number,
+    random: Random,
+  ) {
     this.#placement = placement
     this.#extraMs = extraMs
     this.#random = random
-    this.#zones = new Map(nodeIds.map((nodeId, index) => [nodeId, index % placement.zones]))
-    // Not in zone 0, which a partition may cut off.
-    this.#zones.set(STORE, 1 % placement.zones)
+    this.#machines = new Map(machines.flatMap((members, index) => members.map(nodeId => [nodeId, index])))
   }
 
   /** Partitions the nodes from the others and from etcd. An empty list heals the partition. */
@@ -87,7 +93,8 @@ export class PlacedNetwork {
   }
 
   zoneOf(site: Site): number {
-    return this.#zones.get(site) ?? 0
+    // etcd is not in zone 0, which a partition may cut off.
+    return (site === STORE ? 1 : this.#machines.get(site)!) % this.#placement.zones
   }
 
   isBlocked(from: Site, to: Site): boolean {
@@ -95,7 +102,7 @@ export class PlacedNetwork {
   }
 
   mayDrop(from: Site, to: Site): boolean {
-    return this.lossShare > 0 || this.isBlocked(from, to)
+    return (this.lossShare > 0 && !this.#shareMachine(from, to)) || this.isBlocked(from, to)
   }
 
   /** Draws whether one packet is lost. */
@@ -106,17 +113,26 @@ export class PlacedNetwork {
   /** Draws a one-way latency in ms. From a node to itself, it is the latency to a nearby client. */
   travelMs(from: Site, to: Site, bytes = 0): number {
     const { baseMs, jitterMs } = this.#distance(from, to)
-    const fixedMs = baseMs + (from === to ? 0 : this.#extraMs) + bytes / this.#placement.bytesPerMs
+    const fixedMs = baseMs + this.#addedMs(from, to) + bytes / this.#placement.bytesPerMs
     return fixedMs - Math.log(1 - this.#random.fraction()) * jitterMs
   }
 
   /** Returns the mean round-trip time in ms. */
   roundTripMs(from: Site, to: Site): number {
     const { baseMs, jitterMs } = this.#distance(from, to)
-    return 2 * (baseMs + jitterMs + this.#extraMs)
+    return 2 * (baseMs + jitterMs + this.#addedMs(from, to))
+  }
+
+  #shareMachine(from: Site, to: Site): boolean {
+    return this.#machines.get(from) === this.#machines.get(to)
+  }
+
+  #addedMs(from: Site, to: Site): number {
+    return this.#shareMachine(from, to) ? 0 : this.#extraMs
   }
 
   #distance(from: Site, to: Site): Distance {
+    if (from !== to && this.#shareMachine(from, to)) return placements['this-machine'].within
     const { within, between } = this.#placement
     const one = this.zoneOf(from)
     const other = this.zoneOf(to)

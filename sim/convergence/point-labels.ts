@@ -17,6 +17,7 @@ export const fieldLabels: Record<SweptField, FieldLabels> = {
   mode: { heading: 'mode', axis: 'mode', phrase: '#' },
   profile: { heading: 'profile', axis: 'network profile', phrase: '#' },
   nodes: { heading: 'nodes', axis: 'nodes', phrase: '# nodes' },
+  nodeWorkers: { heading: 'workers', axis: 'workers per node', phrase: 'workers #' },
   changesPerSecond: { heading: 'changes/s', axis: 'changes per second', phrase: '# changes/s' },
   unsubscribeShare: {
     heading: 'unsub %',
@@ -24,9 +25,12 @@ export const fieldLabels: Record<SweptField, FieldLabels> = {
     phrase: '# % unsubscribes',
     isPercent: true,
   },
-  churnPerMinute: { heading: 'churn/min', axis: 'node restarts per minute', phrase: '# restarts/min' },
+  churnPerMinute: { heading: 'churn/min', axis: 'member restarts per minute', phrase: '# restarts/min' },
+  churnKind: { heading: 'churn', axis: 'kind of restart', phrase: 'restart by #' },
   batchIntervalMs: { heading: 'batch ms', axis: 'batch interval (ms)', phrase: 'batch # ms' },
   gossipDegree: { heading: 'degree', axis: 'gossip degree', phrase: 'degree #' },
+  gossipLazy: { heading: 'lazy', axis: 'IHAVE recipients per heartbeat', phrase: '# lazy peers' },
+  floodPublish: { heading: 'flood', axis: 'flood publishing', phrase: 'flooding #' },
   heartbeatMs: { heading: 'heartbeat ms', axis: 'heartbeat (ms)', phrase: 'heartbeat # ms' },
   latencyMs: { heading: 'latency ms', axis: 'added one-way latency (ms)', phrase: '# ms added latency' },
   loss: { heading: 'loss %', axis: 'packet loss (%)', phrase: '# % loss', isPercent: true },
@@ -42,11 +46,12 @@ export function variedFields(scenario: Scenario): readonly SweptField[] {
 }
 
 /** Converts a value to the unit of its labels. */
-export function shownValue(field: SweptField, value: string | number): string | number {
+export function shownValue(field: SweptField, value: PointSettings[SweptField]): string | number {
+  if (typeof value === 'boolean') return value ? 'on' : 'off'
   return fieldLabels[field].isPercent === true ? Number((Number(value) * 100).toPrecision(12)) : value
 }
 
-export function fieldPhrase(field: SweptField, values: readonly (string | number)[]): string {
+export function fieldPhrase(field: SweptField, values: readonly PointSettings[SweptField][]): string {
   return fieldLabels[field].phrase.replace('#', values.map(value => shownValue(field, value)).join(' · '))
 }
 
@@ -111,7 +116,7 @@ function tableOf(points: readonly Point[], columns: Columns): Table {
   return {
     columns: Object.keys(columns).map(heading => ({
       heading,
-      isNumeric: !['mode', 'profile', 'verdict'].includes(heading),
+      isNumeric: !['mode', 'profile', 'churn', 'flood', 'verdict'].includes(heading),
     })),
     rows: points.map(point => Object.values(columns).map(cellOf => cellOf(point))),
   }

@@ -8,14 +8,21 @@ export interface PointSettings {
   readonly seed: number
   /** Virtual time during which changes are made. The cluster forms before it and settles after it. */
   readonly seconds: number
+  /** Time before `seconds` in which the rate of changes rises from zero. Those changes are not measured. */
+  readonly warmUpSeconds: number
+  /** Number of machines. */
   readonly nodes: number
+  /** Members per machine (`node.workers`). */
+  readonly nodeWorkers: number
   readonly profile: PlacementName
   /** How subscriptions propagate (`routing.mode`). */
   readonly mode: 'gossip' | 'etcd'
-  /** One-way delay added to every link, including those to etcd. */
+  /** One-way delay added to every link between machines, including those to etcd. */
   readonly latencyMs: number
-  /** Node restarts per minute in the whole cluster. */
+  /** Member restarts per minute in the whole cluster. */
   readonly churnPerMinute: number
+  /** Whether a restarting member shuts down cleanly or is killed. */
+  readonly churnKind: 'stop' | 'crash'
   /** Subscription changes per second in the whole cluster. */
   readonly changesPerSecond: number
   /** Fraction of the changes that are unsubscribes. */
@@ -34,6 +41,10 @@ export interface PointSettings {
   /** True if a node sends its own gossip to all nodes, not only to its mesh neighbours. */
   readonly floodPublish: boolean
   readonly partition?: Partition | undefined
+}
+
+export function memberCount({ nodes, nodeWorkers }: Pick<PointSettings, 'nodes' | 'nodeWorkers'>): number {
+  return nodes * nodeWorkers
 }
 
 export interface Partition {
@@ -132,12 +143,16 @@ export interface PointResult {
   readonly restarts: number
   /** Number of (change, node) pairs still not applied at the end of the run. */
   readonly neverApplied: number
-  /** Milliseconds from a change until all other nodes had sent their `applied` acknowledgement for it. */
+  /** Milliseconds from a change until every other running member had applied it to its routing index. */
   readonly everywhere: Percentiles
-  /** Milliseconds from a change until a receiver sent its `applied` acknowledgement, with one sample per change and receiver. */
+  /** Milliseconds from a change until a receiver had applied it, with one sample per change and receiver. */
   readonly perNode: Percentiles
   /** Percentiles 1 to 100 of `everywhere`, in ms. */
   readonly curve: readonly number[]
+  /** Milliseconds from a restarted member's return until it had applied the last change that it missed. */
+  readonly catchUp: Percentiles
+  /** Milliseconds from the end of the partition, if any, until the last change made before then was applied everywhere. */
+  readonly partitionRecoveryMs?: number
   /** The broker's default barrier, `settled`. It sends SUBACK even after a timeout, so `suback` includes the `timedOut` ones. */
   readonly settledBarrier: {
     readonly suback: Percentiles
@@ -168,6 +183,8 @@ export interface PointResult {
   readonly stream: {
     readonly deltas: number
     readonly applied: number
+    /** Frames to, between and from relays. Each carries any number of deltas and acknowledgements. */
+    readonly relayed: number
     readonly digests: number
     readonly repairs: number
     readonly bytes: number

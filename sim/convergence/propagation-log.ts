@@ -3,7 +3,7 @@ import type { Misses, Percentiles } from './point.ts'
 
 interface Change {
   readonly atMs: number
-  /** The lowest acknowledged sequence that includes the change. The caller sets it once the origin has processed the change. */
+  /** The lowest sequence that includes the change. The caller sets it once the origin has processed the change. */
   sequence: number
   /** Number of receivers that have not applied the change. */
   missing: number
@@ -12,19 +12,28 @@ interface Change {
 
 interface Origin {
   readonly changes: Change[]
-  /** For each other member, the index of the first change that it has not applied. Changes are applied in order. */
+  /** For each member that has fetched this origin's interest, the index of the first change that it has not applied. Changes are applied in order. */
   readonly cursors: Map<NodeId, number>
 }
 
+interface CatchUp {
+  readonly sinceMs: number
+  /** The running members whose interest the returning member has not fetched yet. */
+  readonly awaited: Set<NodeId>
+}
+
 /**
- * Records when each change was applied on each node, taken as the time at which that node sends its `applied` frame.
+ * Records when each member applied each change to its routing index.
  *
- * A change must reach the nodes that are members when it is made, unless they stop first. Until then it counts as infinitely late.
+ * A change must reach every running member, unless that member stops first. Until then it counts as infinitely late. A returning member
+ * serves no clients before it has fetched its peers' interest, so the changes that it fetches count towards its catch-up time instead.
  */
 export class PropagationLog {
   readonly #origins = new Map<NodeId, Origin>()
   readonly #members = new Set<NodeId>()
   readonly #perNodeMs: number[] = []
+  readonly #catchUps = new Map<NodeId, CatchUp>()
+  readonly #catchUpMs: number[] = []
   #changes = 0
   #missing = 0
 
@@ -37,25 +46,30 @@ export class PropagationLog {
     return this.#missing
   }
 
-  joined(nodeId: NodeId): void {
-    if (!this.#origins.has(nodeId))
-      this.#origins.set(nodeId, {
-        changes: [],
-        cursors: new Map(Array.from(this.#members, other => [other, 0])),
-      })
+  /** True if every running member has every change. */
+  get isConverged(): boolean {
+    return this.#missing === 0 && this.#catchUps.size === 0
+  }
+
+  joined(nodeId: NodeId, atMs: number): void {
+    const known = this.#origins.get(nodeId)
+    if (known === undefined) this.#origins.set(nodeId, { changes: [], cursors: new Map() })
+    else {
+      this.#catchUps.set(nodeId, { sinceMs: atMs, awaited: new Set(this.#members) })
+      // The member's earlier changes are part of the initial interest of its new incarnation.
+      for (const change of known.changes) change.sequence = 0
+    }
     this.#members.add(nodeId)
-    for (const [origin, { changes, cursors }] of this.#origins)
-      if (origin !== nodeId) cursors.set(nodeId, changes.length)
   }
 
   left(nodeId: NodeId, atMs: number): void {
     this.#members.delete(nodeId)
+    this.#catchUps.delete(nodeId)
+    for (const receiver of this.#catchUps.keys()) this.#stopAwaiting(nodeId, receiver, atMs)
     for (const { changes, cursors } of this.#origins.values()) {
       for (const change of changes.slice(cursors.get(nodeId) ?? Infinity)) this.#removeReceiver(change, atMs)
       cursors.delete(nodeId)
     }
-    // The node's own changes are part of the initial interest of its next incarnation.
-    for (const change of this.#of(nodeId).changes) change.sequence = 0
   }
 
   changed(origin: NodeId, atMs: number): Pick<Change, 'atMs' | 'sequence'> {
@@ -68,11 +82,12 @@ export class PropagationLog {
     return change
   }
 
-  /** Records the receiver's acknowledgement of the origin's current incarnation. */
+  /** Records that the receiver has applied the changes of the origin's current incarnation up to `sequence`. */
   applied(origin: NodeId, receiver: NodeId, sequence: number, atMs: number): void {
+    if (!this.#members.has(receiver)) return
     const { changes, cursors } = this.#of(origin)
     let cursor = cursors.get(receiver)
-    if (cursor === undefined) return
+    if (cursor === undefined) return this.#addReceiver(origin, receiver, sequence, atMs)
     for (
       let change = changes[cursor];
       change !== undefined && change.sequence <= sequence;
@@ -92,6 +107,20 @@ export class PropagationLog {
     return percentilesOf(this.#everywhereMs())
   }
 
+  catchUp(): Percentiles {
+    return percentilesOf([...this.#catchUpMs, ...Array.from(this.#catchUps, () => Infinity)])
+  }
+
+  /** Returns the time from `healedMs` until every running member had all changes made before then. */
+  recoveryMs(healedMs: number): number {
+    let endMs = healedMs
+    for (const { changes } of this.#origins.values()) {
+      for (const { atMs, lastMs, missing } of changes)
+        if (atMs < healedMs) endMs = Math.max(endMs, missing > 0 ? Infinity : lastMs)
+    }
+    return round(endMs - healedMs)
+  }
+
   /** Returns percentiles 1 to 100 of the time until a change is applied on all nodes. */
   curve(): number[] {
     const sorted = Float64Array.from(this.#everywhereMs()).sort()
@@ -103,6 +132,24 @@ export class PropagationLog {
     return [...this.#origins.values()].flatMap(({ changes }) =>
       changes.map(({ atMs, lastMs, missing }) => (missing > 0 ? Infinity : lastMs - atMs)),
     )
+  }
+
+  /** The receiver has fetched the origin's interest up to `sequence`, and must apply every later change. */
+  #addReceiver(origin: NodeId, receiver: NodeId, sequence: number, atMs: number): void {
+    const { changes, cursors } = this.#of(origin)
+    const cursor = changes.findLastIndex(change => change.sequence <= sequence) + 1
+    for (const change of changes.slice(cursor)) change.missing++
+    this.#missing += changes.length - cursor
+    cursors.set(receiver, cursor)
+    this.#stopAwaiting(origin, receiver, atMs)
+  }
+
+  #stopAwaiting(origin: NodeId, receiver: NodeId, atMs: number): void {
+    const catchUp = this.#catchUps.get(receiver)
+    catchUp?.awaited.delete(origin)
+    if (catchUp?.awaited.size !== 0) return
+    this.#catchUps.delete(receiver)
+    this.#catchUpMs.push(atMs - catchUp.sinceMs)
   }
 
   #removeReceiver(change: Change, atMs: number): void {

@@ -72,6 +72,7 @@ class PointRun {
       )
     // Wait two heartbeats for the gossip mesh to form.
     await clock.advance(2 * heartbeatMs)
+    await this.#workload.warmUp()
     const before = this.#counts()
     const beginMs = clock.now()
     this.#workload.start()
@@ -82,11 +83,14 @@ class PointRun {
     }
     const counted = difference(this.#counts(), before)
     for (let waitedMs = 0; waitedMs < SETTLING_MS_MAX; waitedMs += 100) {
-      if (log.missing === 0 && waitedMs >= SETTLING_MS_MIN) break
+      if (log.isConverged && waitedMs >= SETTLING_MS_MIN) break
       await clock.advance(100)
       if (partition !== undefined) this.#noteDivergence(beginMs)
     }
-    return this.#result(formedMs, counted)
+    return {
+      ...this.#result(formedMs, counted),
+      ...(partition && { partitionRecoveryMs: log.recoveryMs(beginMs + partition.to * 1000) }),
+    }
   }
 
   /** Returns the time that all nodes took to synchronize, or undefined on timeout. */
@@ -101,9 +105,9 @@ class PointRun {
 
   /** Estimates how far the cluster has formed: each node fetches the interest of every other. */
   #formedShare(): number {
-    const { nodes } = this.#settings
+    const members = this.#cluster.nodes.length
     const fetched = this.#cluster.stats.reduce((sum, { repairsReceived }) => sum + repairsReceived, 0)
-    return Math.min(1, fetched / (nodes * (nodes - 1)))
+    return Math.min(1, fetched / (members * (members - 1)))
   }
 
   #sampleDivergence(beginMs: number, durationMs: number): void {
@@ -140,12 +144,13 @@ class PointRun {
       ...(fault === undefined ? {} : { fault }),
       settings: this.#settings,
       formedMs,
-      converged: fault === undefined && log.missing === 0,
+      converged: fault === undefined && log.isConverged,
       changes: log.changes,
       neverApplied: log.missing,
       everywhere: log.everywhere(),
       perNode: log.perNode(),
       curve: log.curve(),
+      catchUp: log.catchUp(),
       ...this.#workload.result(),
       gossip,
       stream,

@@ -12,9 +12,9 @@ import { gossipsubTuning } from '../../gossip/gossipsub-tuning.ts'
 import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
 import { SAMPLES_MIN } from './median-interval.ts'
 import { placements, type PlacementName } from './placed-network.ts'
-import type { PointSettings } from './point.ts'
+import { memberCount, type PointSettings } from './point.ts'
 
-const NODES_MAX = 320
+const MEMBERS_MAX = 320
 const SEED_MAX = 2 ** 32 - 1
 const RUNS_MAX = 500
 /** Minimum expected number of changes in a run, because percentiles of fewer samples say little. */
@@ -56,9 +56,10 @@ export const scenarioFields = {
   mode: several(z.enum(['gossip', 'etcd']), 'gossip').describe(
     'routing.mode; etcd ignores the gossipsub settings',
   ),
-  nodes: several(z.int().min(2).max(NODES_MAX), 20).describe('cluster members'),
+  nodes: several(z.int().min(2).max(MEMBERS_MAX), 20).describe('machines'),
+  nodeWorkers: several(z.int().min(1).max(64), 1).describe('cluster members per machine'),
   profile: several(z.enum(profileNames), 'one-rack').describe('network'),
-  latencyMs: several(z.number().min(0).max(2000), 0).describe('one-way delay added to every link'),
+  latencyMs: several(z.number().min(0).max(2000), 0).describe('one-way delay added between machines'),
   loss: several(z.number().min(0).max(0.5), 0).describe('share of packets lost, which TCP retransmits'),
   changesPerSecond: several(z.number().positive().max(10_000), 20).describe(
     'subscription changes in the whole cluster',
@@ -66,7 +67,8 @@ export const scenarioFields = {
   unsubscribeShare: several(z.number().min(0).max(1), 0).describe(
     'share of the changes that are unsubscribes',
   ),
-  churnPerMinute: several(z.number().min(0).max(600), 0).describe('node restarts in the whole cluster'),
+  churnPerMinute: several(z.number().min(0).max(600), 0).describe('member restarts in the whole cluster'),
+  churnKind: several(z.enum(['stop', 'crash']), 'stop').describe('how a restarting member ends'),
   batchIntervalMs: several(z.int().min(1).max(10_000), routingDefaults.batchIntervalMs).describe(
     'minimum time between two deltas of a node',
   ),
@@ -74,11 +76,21 @@ export const scenarioFields = {
     z
       .int()
       .min(1)
-      .max(NODES_MAX - 1),
+      .max(MEMBERS_MAX - 1),
     gossipsubTuning.D,
   ).describe('gossipsub’s D: neighbours in the mesh'),
   heartbeatMs: several(z.int().min(50).max(60_000), gossipsubTuning.heartbeatInterval).describe(
     'gossipsub’s heartbeat interval',
+  ),
+  gossipLazy: several(
+    z
+      .int()
+      .min(0)
+      .max(MEMBERS_MAX - 1),
+    gossipsubTuning.Dlazy,
+  ).describe('gossipsub’s Dlazy: recipients of IHAVE per heartbeat'),
+  floodPublish: several(z.boolean(), gossipsubTuning.floodPublish).describe(
+    'gossipsub publishes to all nodes, not only to its mesh',
   ),
   seeds: z
     .int()
@@ -88,22 +100,18 @@ export const scenarioFields = {
     .describe(`runs per point; a 95 % interval and a verdict need ${SAMPLES_MIN}`),
   seed: z.int().min(0).max(SEED_MAX).default(1).describe('first of the consecutive random seeds'),
   seconds: z.number().min(1).max(3600).default(30).describe('virtual time during which subscriptions change'),
-  gossipLazy: z
-    .int()
+  warmUpSeconds: z
+    .number()
     .min(0)
-    .max(NODES_MAX - 1)
-    .default(gossipsubTuning.Dlazy)
-    .describe('gossipsub’s Dlazy: recipients of IHAVE per heartbeat'),
+    .max(60)
+    .default(0)
+    .describe('unmeasured time in which the rate of changes ramps up'),
   arrivals: z
     .enum(['random', 'even'])
     .default('random')
     .describe('Poisson on random nodes, or evenly spaced round-robin'),
-  nodesPerCore: z.int().min(1).max(NODES_MAX).default(1).describe('nodes that share one core'),
-  filtersPerNode: z.int().min(0).max(1_000_000).default(1000).describe('initial subscriptions per node'),
-  floodPublish: z
-    .boolean()
-    .default(gossipsubTuning.floodPublish)
-    .describe('gossipsub publishes to all nodes, not only to its mesh'),
+  nodesPerCore: z.int().min(1).max(MEMBERS_MAX).default(1).describe('members that share one core'),
+  filtersPerNode: z.int().min(0).max(1_000_000).default(1000).describe('initial subscriptions per member'),
   partition: partition
     .optional()
     .describe(
@@ -119,11 +127,15 @@ export const sweptFields = [
   'mode',
   'profile',
   'nodes',
+  'nodeWorkers',
   'changesPerSecond',
   'unsubscribeShare',
   'churnPerMinute',
+  'churnKind',
   'batchIntervalMs',
+  'floodPublish',
   'gossipDegree',
+  'gossipLazy',
   'heartbeatMs',
   'latencyMs',
   'loss',
@@ -184,14 +196,25 @@ function faultOf(field: string, value: unknown, issue: z.core.$ZodIssue): Scenar
 function contradictions(scenario: Partial<Scenario>): readonly ScenarioFault[] {
   const faults: ScenarioFault[] = []
   const fault = (field: ScenarioField, reason: string): void => void faults.push({ field, reason })
-  const { nodes, profile, changesPerSecond, seconds, gossipDegree, nodesPerCore, batchIntervalMs } = scenario
-  if (nodes !== undefined && gossipDegree !== undefined) {
-    const [degree, most] = [Math.max(...gossipDegree), Math.max(...nodes)]
-    if (degree >= most && degree > gossipsubTuning.D)
-      fault('gossipDegree', `${degree} neighbours need at least ${degree + 1} nodes, there are ${most}`)
+  const { profile, changesPerSecond, seconds, gossipDegree, nodesPerCore, batchIntervalMs } = scenario
+  const members = mostMembers(scenario)
+  if (members !== undefined && members > MEMBERS_MAX)
+    fault(
+      'nodeWorkers',
+      `the largest cluster has ${members} members; the limit is ${MEMBERS_MAX}: use fewer nodes or workers`,
+    )
+  if (members !== undefined && gossipDegree !== undefined) {
+    const degree = Math.max(...gossipDegree)
+    if (degree >= members && degree > gossipsubTuning.D)
+      fault('gossipDegree', `${degree} neighbours need at least ${degree + 1} members, there are ${members}`)
   }
-  if (nodes !== undefined && nodesPerCore !== undefined && nodesPerCore > Math.max(...nodes))
-    fault('nodesPerCore', `${nodesPerCore} nodes per core exceeds the cluster size of ${Math.max(...nodes)}`)
+  if (members !== undefined && nodesPerCore !== undefined && nodesPerCore > members)
+    fault('nodesPerCore', `${nodesPerCore} members per core exceeds the cluster size of ${members}`)
+  if (
+    scenario.churnKind?.includes('crash') === true &&
+    scenario.churnPerMinute?.every(rate => rate === 0) === true
+  )
+    fault('churnKind', 'no member would crash: set churnPerMinute too')
   const apart = profile?.find(name => placements[name].zones > 1)
   if (apart !== undefined && nodesPerCore !== undefined && nodesPerCore > 1)
     fault('nodesPerCore', `nodes of different zones cannot share a core, and profile ${apart} has zones`)
@@ -219,6 +242,10 @@ function contradictions(scenario: Partial<Scenario>): readonly ScenarioFault[] {
     )
   faults.push(...partitionFaults(scenario), ...sizeFaults(scenario))
   return faults
+}
+
+function mostMembers({ nodes, nodeWorkers }: Partial<Scenario>): number | undefined {
+  return nodes && nodeWorkers && Math.max(...nodes) * Math.max(...nodeWorkers)
 }
 
 function partitionFaults({ partition, seconds, profile }: Partial<Scenario>): readonly ScenarioFault[] {
@@ -249,14 +276,15 @@ function partitionFaults({ partition, seconds, profile }: Partial<Scenario>): re
 /** Returns errors for scenarios that would take unreasonable memory or time. */
 function sizeFaults(scenario: Partial<Scenario>): readonly ScenarioFault[] {
   const faults: ScenarioFault[] = []
-  const { nodes, filtersPerNode } = scenario
-  if (nodes !== undefined && filtersPerNode !== undefined) {
-    const bytes = indexBytes(Math.max(...nodes), filtersPerNode)
+  const { filtersPerNode } = scenario
+  const members = mostMembers(scenario)
+  if (members !== undefined && filtersPerNode !== undefined) {
+    const bytes = indexBytes(members, filtersPerNode)
     if (bytes > INDEX_BYTES_MAX)
       faults.push({
         field: 'filtersPerNode',
         reason:
-          `${filtersPerNode} filters on each of ${Math.max(...nodes)} nodes take about ` +
+          `${filtersPerNode} filters on each of ${members} members take about ` +
           `${(bytes / 1024 ** 3).toFixed(1)} GiB of routing tables; the limit is 2 GiB`,
       })
   }
@@ -269,7 +297,7 @@ function sizeFaults(scenario: Partial<Scenario>): readonly ScenarioFault[] {
     return [...faults, { field: seeds > 1 ? 'seeds' : 'nodes', reason }]
   }
   const points = pointsOf(scenario as Scenario)
-  const most = Math.max(...points.map(point => point.seconds * point.changesPerSecond * point.nodes))
+  const most = Math.max(...points.map(point => point.seconds * point.changesPerSecond * memberCount(point)))
   if (most > APPLICATIONS_MAX)
     faults.push({
       field: 'changesPerSecond',
@@ -293,7 +321,9 @@ function indexBytes(nodes: number, filters: number): number {
   return nodes * bloomTableBytes(bloomBitsFor(filters, nodes - 1), nodes)
 }
 
-function eventsOf({ seconds, nodes, changesPerSecond, gossipDegree }: PointSettings): number {
-  const perChange = nodes * (3 * Math.min(gossipDegree + 2, nodes) + 8)
-  return (seconds + 5) * (changesPerSecond * perChange + 12 * nodes * nodes)
+function eventsOf(point: PointSettings): number {
+  const { seconds, warmUpSeconds, changesPerSecond, gossipDegree } = point
+  const members = memberCount(point)
+  const perChange = members * (3 * Math.min(gossipDegree + 2, members) + 8)
+  return (warmUpSeconds / 2 + seconds + 5) * (changesPerSecond * perChange + 12 * members * members)
 }

@@ -1,5 +1,5 @@
 import { SimulationPool } from '../world/simulation-pool.ts'
-import type { PointCosts, PointResult, PointSettings } from './point.ts'
+import { memberCount, type PointCosts, type PointResult, type PointSettings } from './point.ts'
 
 export interface PointRequest {
   readonly settings: PointSettings
@@ -30,9 +30,12 @@ const THREAD_BYTES = 300e6
 const PAIR_BYTES = 40e3
 
 /** Returns how many of the largest run fit in memory at once, and at least 1. */
-export function runsThatFit(points: readonly Pick<PointSettings, 'nodes'>[], availableBytes: number): number {
-  const nodes = Math.max(...points.map(point => point.nodes))
-  return Math.max(1, Math.floor(availableBytes / (THREAD_BYTES + PAIR_BYTES * nodes ** 2)))
+export function runsThatFit(
+  points: readonly Pick<PointSettings, 'nodes' | 'nodeWorkers'>[],
+  availableBytes: number,
+): number {
+  const members = Math.max(...points.map(memberCount))
+  return Math.max(1, Math.floor(availableBytes / (THREAD_BYTES + PAIR_BYTES * members ** 2)))
 }
 
 /** Returns the results in the order of `points`, with undefined for aborted and failed runs. Without `onFailure`, rejects if a run throws. */

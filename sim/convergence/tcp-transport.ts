@@ -33,7 +33,7 @@ export interface TransportContext {
   readonly costs: PointCosts
   /** The transports that have started and are not closed. */
   readonly listening: Map<NodeId, TcpTransport>
-  readonly onSent: (from: NodeId, to: NodeId, frame: Uint8Array, atMs: number) => void
+  readonly onSent: (frame: Uint8Array) => void
 }
 
 /** One node's end of a connection. */
@@ -100,7 +100,7 @@ export class TcpTransport implements PeerTransport {
       remote.#process.core.spend(costMs)
       remote.#frameListeners.get(channel)?.(this.self, copy)
     })
-    onSent(this.self.nodeId, nodeId, copy, this.#process.now())
+    onSent(copy)
     return true
   }
 

@@ -5,13 +5,21 @@ import { routingDefaults } from '../../core/routing-defaults.ts'
 import { SeededRandom } from '../ports/seeded-random.ts'
 import type { InterestCluster } from './interest-cluster.ts'
 import type { InterestNode } from './interest-node.ts'
-import type { Partition, PointCosts, PointResult, PointSettings } from './point.ts'
+import {
+  memberCount,
+  type Partition,
+  type PointCosts,
+  type PointResult,
+  type PointSettings,
+} from './point.ts'
 import { MissCount, percentilesOf } from './propagation-log.ts'
 
 /** Delay from a SUBACK without a barrier to the probes counted in `misses.settled`. A miss this late counts as a false negative. */
 const LATE_PROBE_MS = 100
 /** One in this many changes is a wildcard filter. */
 const WILDCARD_EVERY = 4
+/** Beyond this many (change, member) pairs per second, only a random sample of the subscriptions is probed, to bound the run time. */
+const PROBED_PAIRS_PER_SECOND_MAX = 5000
 
 class BarrierLog {
   readonly subackMs: number[] = []
@@ -26,12 +34,32 @@ export class Workload {
   readonly #barriers = { settled: new BarrierLog(), quorum: new BarrierLog(), all: new BarrierLog() }
   readonly #localMisses = new MissCount()
   readonly #lateMisses = new MissCount()
+  readonly #sampling: Random
   #restarts = 0
 
   constructor(cluster: InterestCluster, settings: PointSettings, costs: PointCosts) {
     this.#cluster = cluster
     this.#settings = settings
     this.#costs = costs
+    this.#sampling = SeededRandom.for(settings.seed, 'probes')
+  }
+
+  /** Makes unmeasured changes for `settings.warmUpSeconds`, at a rate that rises linearly to that of the workload. */
+  async warmUp(): Promise<void> {
+    const { seed, warmUpSeconds, changesPerSecond, unsubscribeShare } = this.#settings
+    const { clock, nodes } = this.#cluster
+    const random = SeededRandom.for(seed, 'warm-up')
+    const changes = (warmUpSeconds * changesPerSecond) / 2
+    for (let number = 0; number < changes; number++) {
+      const node = nodes[random.uint32() % nodes.length]!
+      clock.schedule(1000 * warmUpSeconds * Math.sqrt(number / changes), () =>
+        node.clock.core.run(this.#costs.packetMs, () => {
+          if (random.fraction() >= unsubscribeShare || !node.unsubscribe())
+            node.subscribe(`warm-up/${number}`)
+        }),
+      )
+    }
+    await clock.advance(1000 * warmUpSeconds)
   }
 
   /** Schedules the events of the next `settings.seconds`. Packet loss begins now and lasts until the end of the run. */
@@ -90,11 +118,12 @@ export class Workload {
 
   #schedulePartition({ from, to, cut }: Partition): void {
     const { clock, network, nodes } = this.#cluster
-    const nodeIds = nodes.map(({ nodeId }) => nodeId)
-    const cutOff =
-      cut === 'zone'
-        ? nodeIds.filter(nodeId => network.zoneOf(nodeId) === 0)
-        : nodeIds.slice(0, cut === 'half' ? Math.ceil(nodes.length / 2) : 1)
+    const machines = cut === 'half' ? Math.ceil(this.#settings.nodes / 2) : 1
+    const cutOff = nodes
+      .filter(({ nodeId, member }) =>
+        cut === 'zone' ? network.zoneOf(nodeId) === 0 : member.machine < machines,
+      )
+      .map(({ nodeId }) => nodeId)
     clock.schedule(from * 1000, () => network.cut(cutOff))
     clock.schedule(to * 1000, () => network.cut([]))
   }
@@ -117,8 +146,12 @@ export class Workload {
   #subscribe(node: InterestNode, number: number, arrivedMs: number): void {
     const filter = `change/${number}${number % WILDCARD_EVERY === WILDCARD_EVERY - 1 ? '/+' : ''}`
     node.subscribe(filter)
-    this.#probe(node, filter, this.#localMisses)
-    this.#cluster.clock.schedule(LATE_PROBE_MS, () => this.#probe(node, filter, this.#lateMisses))
+    const pairsPerSecond = this.#settings.changesPerSecond * memberCount(this.#settings)
+    const isProbed = this.#sampling.fraction() < PROBED_PAIRS_PER_SECOND_MAX / pairsPerSecond
+    if (isProbed) {
+      this.#probe(node, filter, this.#localMisses)
+      this.#cluster.clock.schedule(LATE_PROBE_MS, () => this.#probe(node, filter, this.#lateMisses))
+    }
     for (const level of ['settled', 'quorum', 'all'] as const) {
       const barrier = this.#barriers[level]
       const timeoutMs = level === 'settled' ? limits.settledMs : routingDefaults.barrierTimeoutMs
@@ -126,7 +159,7 @@ export class Workload {
         if (!isApplied) barrier.timedOut++
         if (!isApplied && level !== 'settled') return
         barrier.subackMs.push(node.clock.now() - arrivedMs)
-        this.#probe(node, filter, barrier.misses)
+        if (isProbed) this.#probe(node, filter, barrier.misses)
       })
     }
   }
@@ -143,7 +176,7 @@ export class Workload {
       if (other === node) continue
       clock.schedule(nearMs + network.travelMs(node.nodeId, other.nodeId), () =>
         other.clock.core.observe(() => {
-          const isSubscribed = node.isReady && node.machine.filters.has(filter)
+          const isSubscribed = node.isReady && node.member.filters.has(filter)
           if (isSubscribed && other.isReady) misses.count(!other.routesTo(node.nodeId, topic))
         }),
       )

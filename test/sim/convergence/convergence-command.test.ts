@@ -44,6 +44,12 @@ describe('converge', function () {
     assert.match(reportText(report), /interrupted after 0 of 1 runs/)
   })
 
+  it('lists gossipLazy and floodPublish in the JSON scenario only if they are swept', async () => {
+    const options = { software, threads: 1, onProgress: () => undefined, signal: AbortSignal.abort() }
+    const { document } = await converge({ floodPublish: [true, false] }, shippedConstants, options)
+    assert.deepEqual([document.scenario.gossipLazy, document.scenario.floodPublish], [0, [true, false]])
+  })
+
   it('rejects an invalid scenario with all of its errors', async () => {
     await assert.rejects(
       converge({ nodes: 1, loss: 7 }, shippedConstants, {
@@ -59,7 +65,13 @@ describe('converge', function () {
 
 describe('runsThatFit', () => {
   it('runs small clusters in parallel, and the largest one at a time, on a small machine', () => {
-    assert.ok(runsThatFit([{ nodes: 20 }], 2e9) >= 4)
-    assert.equal(runsThatFit([{ nodes: 20 }, { nodes: 320 }], 2e9), 1)
+    assert.ok(runsThatFit([{ nodes: 20, nodeWorkers: 1 }], 2e9) >= 4)
+    assert.equal(
+      runsThatFit(
+        [1, 16].map(nodeWorkers => ({ nodes: 20, nodeWorkers })),
+        2e9,
+      ),
+      1,
+    )
   })
 })

@@ -5,7 +5,6 @@ import { shippedConstants } from '../../../sim/constants/constants.ts'
 import { convergenceCsv } from '../../../sim/convergence/convergence-csv.ts'
 import { convergenceReport } from '../../../sim/convergence/convergence-report.ts'
 import { groupRuns, type Experiment } from '../../../sim/convergence/experiment.ts'
-import { recoverySeconds } from '../../../sim/convergence/partition-section.ts'
 import { costsOf, type PointResult } from '../../../sim/convergence/point.ts'
 import { parseScenario, runsOf, type Scenario } from '../../../sim/convergence/scenario.ts'
 import { sweep } from '../../../sim/convergence/sweep.ts'
@@ -72,7 +71,10 @@ describe('the summary of a convergence experiment', function () {
       const experiment = experimentOf({ nodes: [3, 5] }, [withLatency(5), failure, withLatency(7)])
       const report = convergenceReport(experiment)
       assert.deepEqual(experiment.points[0]?.summary.unconvergedSeeds, [2])
-      assert.match(reportText(report), /7\.00 \[5\.00, never\] +never +✗ not converged[^]*1 of 3 runs/)
+      assert.match(
+        reportText(report),
+        /7\.00 \[5\.00, never\] +never +[\d.]+ +✗ not converged[^]*1 of 3 runs/,
+      )
       assert.match(convergenceCsv(experiment).split('\n')[2] ?? '', /,FALSE,Inf,Inf,/)
       assert.match(reportPage(report), /✕ not converged/)
       const hopeless = convergenceReport(experimentOf({ nodes: [3, 5], loss: [0, 0.1] }, [failure]))
@@ -80,14 +82,12 @@ describe('the summary of a convergence experiment', function () {
     })
   }
 
-  it('reports a recovery time only if the partition raised the divergence and the run converged', () => {
-    const recovery = (pairs: readonly number[], converged = true): number | undefined => {
-      const divergence = pairs.map((count, second) => [second, count] as const)
-      return recoverySeconds({ ...template, converged, divergence }, { from: 1, to: 2, cut: 'half' })
-    }
-    assert.equal(recovery([2, 12, 12, 2]), 1)
-    assert.equal(recovery([12, 12, 12, 2]), undefined)
-    assert.equal(recovery([2, 12, 12, 2], false), Infinity)
+  it('gives no verdict on runs with too few changes, and says how long to run', () => {
+    const outcomes = new Array<number>(40).fill(5).map(withLatency)
+    const short = experimentOf({ seconds: 24 }, outcomes)
+    assert.equal(short.points[0]?.summary.verdict, 'inconclusive')
+    assert.match(reportText(convergenceReport(short)), /use --seconds 25 or more/)
+    assert.equal(experimentOf({ seconds: 25 }, outcomes).points[0]?.summary.verdict, 'met')
   })
 
   it('says how many runs in gossip mode bypassed gossipsub', () => {

@@ -3,7 +3,6 @@ import {
   parseScenario,
   pointsOf,
   runsOf,
-  sweptFields,
   type Scenario,
   type ScenarioFault,
 } from '../../../sim/convergence/scenario.ts'
@@ -48,9 +47,15 @@ describe('parseScenario', () => {
 
   it('rejects billions of combinations without expanding them', () => {
     const values = Array.from({ length: 30 }, (_, index) => 50 + index)
-    const fields = sweptFields.filter(
-      field => !['mode', 'profile', 'loss', 'unsubscribeShare'].includes(field),
-    )
+    const fields = [
+      'nodes',
+      'changesPerSecond',
+      'churnPerMinute',
+      'batchIntervalMs',
+      'gossipDegree',
+      'gossipLazy',
+      'latencyMs',
+    ]
     assert.match(
       faultsOf(Object.fromEntries(fields.map(field => [field, values]))).join(),
       /21870000000 runs/,
@@ -95,6 +100,8 @@ describe('parseScenario', () => {
       { changesPerSecond: 0.1 },
       /^changesPerSecond: 30 s give only 3 changes/,
     ],
+    ['too many members', { nodes: 20, nodeWorkers: [1, 17] }, /^nodeWorkers: .* 340 members/],
+    ['crashes without restarts', { churnKind: 'crash' }, /^churnKind: .*churnPerMinute/],
     ['batches longer than the run', { seconds: 2, batchIntervalMs: 5000 }, /^batchIntervalMs: 5000 ms/],
     [
       'a partition that ends before it begins',

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { RELAY_INTERVAL_MS } from '../../../gossip/relay/machine-relay.ts'
 import type { PointCosts, PointResult, PointSettings } from '../../../sim/convergence/point.ts'
 import { parseScenario, pointsOf, type Scenario } from '../../../sim/convergence/scenario.ts'
 import { sweep, type PointRequest } from '../../../sim/convergence/sweep.ts'
@@ -48,7 +49,81 @@ describe('a simulation of subscription propagation', function () {
       assert.ok(result.misses.all.sent > 0)
       assert.ok(result.stream.repairs > 0, 'restarted nodes fetch their peers’ interest')
     })
+
+    it(`converges in ${mode} mode when workers crash, and reports their catch-up time`, async () => {
+      const settings = { mode, nodes: 2, nodeWorkers: 2, churnPerMinute: 40, latencyMs: 10 }
+      const stopped = await resultOf(settings)
+      const crashed = await resultOf({ ...settings, churnKind: 'crash' })
+      assert.deepEqual([crashed.converged, crashed.catchUp.count, crashed.misses.all.missed], [true, 2, 0])
+      assert.ok(crashed.catchUp.p50 > 150 && crashed.catchUp.max < 1000, JSON.stringify(crashed.catchUp))
+      // A crashed member stays registered, so the barrier `all` waits for it.
+      assert.ok(crashed.suback.all.max > 1500 && stopped.suback.all.max < 1000)
+    })
   }
+
+  describe('with a fixed latency and no loss', () => {
+    const LATENCY_MS = 10
+    const fixed = {
+      profile: 'this-machine',
+      latencyMs: LATENCY_MS,
+      arrivals: 'even',
+      filtersPerNode: 0,
+    } as const
+
+    /** The tolerance covers loopback's own latency, which is about 0.04 ms per hop. */
+    function assertTakes(actualMs: number, expectedMs: number, toleranceMs = 0.2): void {
+      assert.ok(
+        actualMs >= expectedMs && actualMs < expectedMs + toleranceMs,
+        `${actualMs} ms, expected ${expectedMs}`,
+      )
+    }
+
+    it('takes one hop, a send per peer and one receive by gossip, and SUBACK takes a second hop', async () => {
+      const { everywhere, settledBarrier } = await resultOf(fixed, { gossipSendMs: 1, gossipReceiveMs: 2 })
+      assertTakes(everywhere.p50, LATENCY_MS + 3 * 1 + 2)
+      assert.ok(settledBarrier.suback.p50 > everywhere.p50 + LATENCY_MS)
+    })
+
+    it('takes two hops and a commit through etcd', async () => {
+      const { everywhere } = await resultOf({ ...fixed, mode: 'etcd' }, { streamFrameMs: 0 })
+      assertTakes(everywhere.p50, 2 * LATENCY_MS + costs.etcdWriteMsP50)
+    })
+
+    it('takes one hop over direct streams, although their acknowledgements are batched', async () => {
+      const busy = { nodes: 12, changesPerSecond: 200, warmUpSeconds: 2, seconds: 1 }
+      const { everywhere, gossip } = await resultOf({ ...fixed, ...busy })
+      assert.equal(gossip.published, 0)
+      assertTakes(everywhere.p50, LATENCY_MS + (11 + 1) * costs.streamFrameMs)
+    })
+
+    it('adds up to one batch interval if a member’s changes follow each other closely', async () => {
+      const busy = { nodes: 2, changesPerSecond: 4001, batchIntervalMs: 50, warmUpSeconds: 1, seconds: 1 }
+      // A constant number of filters avoids a Bloom filter rebuild, which would send a batch early.
+      const { everywhere } = await resultOf({
+        ...fixed,
+        ...busy,
+        filtersPerNode: 1000,
+        unsubscribeShare: 0.5,
+      })
+      assertTakes(everywhere.p50, LATENCY_MS + 50 / 2 - 0.5, 1)
+      assertTakes(everywhere.max, LATENCY_MS + 50 - 0.5, 1)
+    })
+
+    it('takes one hop between machines and up to two relay intervals in a large, busy cluster', async () => {
+      const large = { nodes: 4, nodeWorkers: 10, changesPerSecond: 400, warmUpSeconds: 1, seconds: 1 }
+      const { everywhere, stream, gossip } = await resultOf({ ...fixed, ...large }, { streamFrameMs: 0 })
+      assert.deepEqual([gossip.published, stream.deltas, stream.relayed > 0], [0, 0, true])
+      assertTakes(everywhere.max, LATENCY_MS + RELAY_INTERVAL_MS, RELAY_INTERVAL_MS + 0.5)
+    }).timeout(120_000)
+
+    it('reaches the workers of the same machine without the network, and partitions whole machines', async () => {
+      const partition = { from: 0, to: 2, cut: 'one-node' } as const
+      const result = await resultOf({ ...fixed, nodes: 2, nodeWorkers: 3, seconds: 2, partition })
+      assert.equal(result.divergence.find(([at]) => at === 1)?.[1], 2 * 3 * 3)
+      assert.equal(result.misses.settled.missed / result.misses.settled.sent, 3 / 5)
+      assert.ok(result.partitionRecoveryMs! >= result.everywhere.max - 2000)
+    })
+  })
 
   it('reports a two-node delay equal to the CPU time at both ends plus the network latency', async () => {
     const { everywhere, changes } = await resultOf(
