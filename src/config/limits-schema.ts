@@ -18,13 +18,13 @@ export const limitsSchema = z.strictObject({
       'action above a publish rate limit: wait throttles the client by reading more slowly; refuse responds to MQTT 5 clients with 0x97 Quota exceeded and drops their QoS 0 messages',
     ),
   userConnectionsMax: most(
-    'maximum concurrent connections per user on this node; further ones are refused with 0x97 Quota exceeded',
+    'maximum concurrent connections per user on each worker; further ones are refused with 0x97 Quota exceeded',
   ),
   userConnectsPerSecond: most(
     'rate limit: connects per second per user; further ones are refused with 0x9F Connection rate exceeded',
   ),
   addressConnectionsMax: most(
-    'maximum concurrent connections per IP address on this node (a site behind NAT shares one address); further ones are closed',
+    'maximum concurrent connections per IP address on each worker (a site behind NAT shares one address); further ones are closed',
   ),
   addressConnectsPerSecond: most(
     'rate limit: connects per second per IP address; further ones are refused with 0x9F Connection rate exceeded',

@@ -83,7 +83,7 @@ export const listenerSchema = z.strictObject({
     .prefault({}),
   connectionsMax: integer(1, 10_000_000)
     .optional()
-    .describe('maximum concurrent connections on this listener; further ones are closed'),
+    .describe('maximum concurrent connections on this listener, per worker; further ones are closed'),
   proxyProtocol: proxies.optional().describe('overrides mqtt.proxyProtocol for this listener'),
   trustedProxies: proxies.optional().describe('overrides mqtt.trustedProxies for this listener'),
 })

@@ -34,7 +34,7 @@ export const mqttSchema = z.strictObject({
     .describe('maximum unacknowledged QoS 1 and 2 messages from one client (Receive Maximum)'),
   connectionsMax: integer(1, 10_000_000)
     .default(1_000_000)
-    .describe('maximum concurrent clients on this node; further ones are refused'),
+    .describe('maximum concurrent clients per worker; further ones are refused'),
   topicAliasMax: integer(0, 65_535)
     .default(16)
     .describe('maximum topic aliases that a client may send; 0 disables them'),

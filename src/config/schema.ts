@@ -255,7 +255,7 @@ export const configSchema = z.strictObject({
       storedWillBytesMax: integer(0, 2 ** 40)
         .default(67_108_864)
         .describe(
-          'maximum bytes of will messages that this node keeps in the coordination store, so that the leader can publish them if the node fails',
+          'maximum bytes of will messages that each worker keeps in the coordination store, so that the leader can publish them if the node fails',
         ),
       onStop: z
         .enum(['drain', 'keep'])
@@ -331,7 +331,7 @@ export const configSchema = z.strictObject({
       bytesMax: integer(0, 2 ** 40)
         .default(1_073_741_824)
         .describe(
-          'maximum bytes of retained messages per node; beyond it, messages on new topics are delivered but not retained, and a topic keeps its message instead of a larger one (MQTT 5 publishers get 0x97 Quota exceeded)',
+          'maximum bytes of retained messages that one worker stores; beyond it, messages on new topics are delivered but not retained, and a topic keeps its message instead of a larger one (MQTT 5 publishers get 0x97 Quota exceeded)',
         ),
       inlineBytesMax: integer(0, limits.packetBytesMax)
         .default(1024)
