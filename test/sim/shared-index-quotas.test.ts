@@ -119,7 +119,7 @@ describe('the limits of a shared retained index', () => {
     await stage.untilRole('reader')
     await burst(C0, numbered('t', 5), 'old')
     await stage.pass(1100)
-    await burst(C1, numbered('t', 20))
+    await burst(C1, [...numbered('new', 20), 't/0'])
     await assertStored(10)
     assert.equal(await stage.valueOn(B0, 't/0'), 'new')
 
