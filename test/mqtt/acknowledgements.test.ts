@@ -114,6 +114,25 @@ describe('the acknowledgement of a PUBLISH', () => {
     assert.ok(!idle.isClosed)
   })
 
+  it('is abandoned after suspendHoldMs even if the message arrives later in the suspension', async () => {
+    const harness = new MqttHarness({ suspendHoldMs: 5000 })
+    const late = await harness.connect('late')
+    const last = await harness.connect('last')
+    harness.ownership.mayAct = false
+    harness.broker.sessions.setSuspended(true)
+    await harness.clock.advance(6000)
+    late.send(publish(1))
+    await harness.clock.advance(4000)
+    assert.ok(!late.isClosed)
+    last.send(publish(1))
+    await harness.clock.advance(3000)
+    assert.equal(late.of('disconnect')[0]?.reasonCode, 0x89)
+    harness.ownership.mayAct = true
+    harness.broker.sessions.setSuspended(false)
+    await harness.clock.advance(6000)
+    assert.deepEqual([last.isClosed, last.of('puback').length], [false, 1])
+  })
+
   it('[MQTT-3.3.4-7] may be outstanding for up to Receive Maximum messages; one more disconnects a v5 client with 0x93', async () => {
     const harness = new MqttHarness({ receiveMax: 2 })
     harness.remote.node('node-1') // a node with unknown interest is sent every message; this one never accepts any

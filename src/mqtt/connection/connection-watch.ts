@@ -6,7 +6,7 @@ import type { ClientConnection } from './client-connection.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'
 
-type Timeout = 'connect' | 'keep-alive' | 'authentication'
+type Timeout = 'connect' | 'keep-alive' | 'authentication' | 'suspension'
 
 export class ConnectionWatch {
   readonly #services: Pick<MqttServices, 'admission' | 'clock' | 'options'>
@@ -14,6 +14,8 @@ export class ConnectionWatch {
   readonly #pauses: PauseDetector
   /** Timed-out connections whose close is being paced. */
   readonly #closing = new Set<ClientConnection>()
+  /** True once the current suspension has lasted `suspendHoldMs`. */
+  #isHoldOver = false
   #suspensionTimer: Timer | undefined
 
   /** The owner calls `check` every `intervalMs`. */
@@ -35,15 +37,16 @@ export class ConnectionWatch {
       if (this.#timeoutOf(connection, nowMs, wallMs) !== undefined) this.#paceClose(connection)
   }
 
-  /** If a suspension lasts `suspendHoldMs`, disconnects the clients whose input is paused. */
+  /** If a suspension lasts `suspendHoldMs`, disconnects the clients whose input is paused. `check` finds those that pause later. */
   setSuspended(isSuspended: boolean): void {
     this.stop()
     for (const connection of this.#connections) connection.isSuspended = isSuspended
     if (!isSuspended) return
     const { clock, options } = this.#services
     this.#suspensionTimer = clock.schedule(options.suspendHoldMs, () => {
+      this.#isHoldOver = true
       for (const connection of [...this.#connections]) {
-        if (!connection.isReading) connection.disconnect(reason.serverBusy, 'the node is suspended')
+        if (!connection.isReading) closeSuspended(connection)
       }
     })
   }
@@ -51,6 +54,7 @@ export class ConnectionWatch {
   stop(): void {
     this.#suspensionTimer?.cancel()
     this.#suspensionTimer = undefined
+    this.#isHoldOver = false
   }
 
   #timeoutOf(connection: ClientConnection, nowMs: number, wallMs: number): Timeout | undefined {
@@ -62,7 +66,14 @@ export class ConnectionWatch {
     const silentMs = nowMs - connection.lastReceivedAtMs
     if (silenceMaxMs > 0 && connection.isReading && this.#pauses.isTimedOut(silentMs, silenceMaxMs))
       return 'keep-alive'
+    if (this.#isHeldTooLong(connection, silentMs)) return 'suspension'
     return (connection.grant?.expiresAtMs ?? Infinity) <= wallMs ? 'authentication' : undefined
+  }
+
+  /** Replaces the keep-alive timeout, which cannot apply to paused input. A rate limit's pause ends by itself. */
+  #isHeldTooLong(connection: ClientConnection, silentMs: number): boolean {
+    if (!this.#isHoldOver || connection.isReading || connection.isLimited) return false
+    return silentMs >= this.#services.options.suspendHoldMs
   }
 
   /** Checks again, because the client may have been heard while its close was paced. */
@@ -72,6 +83,7 @@ export class ConnectionWatch {
     const timeout = this.#timeoutOf(connection, clock.now(), clock.wallNow())
     if (timeout === 'connect') connection.abandon()
     else if (timeout === 'keep-alive') connection.disconnect(reason.keepAliveTimeout, 'keep alive timeout')
+    else if (timeout === 'suspension') closeSuspended(connection)
     else if (timeout === 'authentication')
       connection.disconnect(reason.maximumConnectTime, 'the authentication has expired')
   }
@@ -83,6 +95,10 @@ export class ConnectionWatch {
     this.#closing.add(connection)
     admission.paceClose(() => this.#closeIfTimedOut(connection))
   }
+}
+
+function closeSuspended(connection: ClientConnection): void {
+  connection.disconnect(reason.serverBusy, 'the node is suspended')
 }
 
 /** True while credentials are checked. The CONNECT timeout is postponed so that the client keeps its place in the password hash queue. */
