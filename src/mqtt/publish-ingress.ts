@@ -22,6 +22,7 @@ import { refusals, type Refusal } from './publish-refusals.ts'
 import { reason } from './reason-codes.ts'
 import { isObsolete, stampTimeOf } from './retained/late-wills.ts'
 import { SpaceAdmission, type AdmissionServices } from './space-admission.ts'
+import { DelayedPublishLog } from './unsupported-prefixes.ts'
 import { packetType } from './wire/packet-types.ts'
 import { property, walkProperties } from './wire/properties.ts'
 import { PublishEncoder } from './wire/publish-encoder.ts'
@@ -48,6 +49,7 @@ export class PublishIngress {
   isPaused = false
   readonly #services: IngressServices
   readonly #space: SpaceAdmission
+  readonly #delayed: DelayedPublishLog
   readonly #encoder = new PublishEncoder()
   /** The topics that each waiting publisher's message will retain. They are computed once, because a rule's topic can depend on the time. */
   readonly #awaited = new WeakMap<PublishOrigin, { topic: string; topics: readonly string[] }>()
@@ -55,6 +57,7 @@ export class PublishIngress {
   constructor(services: IngressServices) {
     this.#services = services
     this.#space = new SpaceAdmission(services)
+    this.#delayed = new DelayedPublishLog(services.clock, services.logger)
   }
 
   /** Checks a message that did not arrive as a packet for the faults that decoding would find, then calls `admit`. */
@@ -206,6 +209,7 @@ export class PublishIngress {
     if (message.retain || message.topic.charCodeAt(0) === DOLLAR) {
       const outcome = this.#screen(origin, message, slot)
       if (outcome !== undefined) return outcome === 'handled' ? undefined : outcome
+      this.#delayed.note(message.topic, message.publisher)
       this.#retainAndRoute(origin, message, slot)
     } else this.#route(origin, message, slot)
     return undefined

@@ -79,6 +79,12 @@ export class RefusedRequests {
     this.#note('client.subscription-unreadable', message, client, { filter })
   }
 
+  exclusive(client: Requester, filter: string): void {
+    const message =
+      'exclusive subscriptions are not supported: the filter matches only topics that begin with $exclusive/'
+    this.#note('client.exclusive-subscription-unsupported', message, client, { filter })
+  }
+
   #note(event: LogEvent, message: string, client: Requester, what: Readonly<Record<string, string>>): void {
     const nowMs = this.#clock.now()
     if (nowMs >= this.#endsAtMs) {

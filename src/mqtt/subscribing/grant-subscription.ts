@@ -14,6 +14,7 @@ import type { RetainedDelivery } from '../retained/retained-delivery.ts'
 import type { RetainedReplay } from '../retained/retained-replay.ts'
 import type { Session } from '../session/session.ts'
 import { parseFilter } from '../session/shared-filter.ts'
+import { unsupportedFeatureOf } from '../unsupported-prefixes.ts'
 import type { RequestedSubscription } from '../wire/control-decoder.ts'
 
 /** The Retain Handling value that requests retained messages only if the subscription is new (MQTT 5 section 3.8.3.1). */
@@ -62,6 +63,7 @@ export function grantSubscription(
     services.refused.subscription(subscriber, text, code)
     return code
   }
+  if (unsupportedFeatureOf(text) === 'exclusive') services.refused.exclusive(subscriber, text)
   queues?.unsubscribe(session, text, text)
   const before = session.subscriptions.get(text)
   const subscription = session.subscriptions.add({
