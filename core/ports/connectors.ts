@@ -144,6 +144,8 @@ export interface DriverContext {
   readonly cluster: string
   /** The id of the connector's queue, which is unique across clusters. */
   readonly connectorId: string
+  /** See `QueueDeclaration.formerRemoteFilters`. */
+  readonly formerRemoteFilters?: readonly string[] | undefined
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger

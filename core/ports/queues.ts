@@ -34,6 +34,8 @@ export interface QueueDeclaration {
   readonly partitions?: number | undefined
   /** Present if the queue is the backlog of a connector. Older releases ignore it, and buffer without sending. */
   readonly connector?: ConnectorDefinition | undefined
+  /** Remote filters of earlier bridge definitions with this name, newest last. The remote session may still subscribe to them. */
+  readonly formerRemoteFilters?: readonly string[] | undefined
   /** Number of updates to the options; absent if there were none. */
   readonly revision?: number | undefined
   /** Serial number, unique in the cluster, of the resize that created the current partitions; absent if the queue was never resized. */
@@ -91,7 +93,7 @@ export interface QueuePart {
 
 export type QueueOptions = Omit<
   QueueDeclaration,
-  'id' | 'former' | 'revision' | 'growth' | 'older' | 'part' | 'retired'
+  'id' | 'former' | 'formerRemoteFilters' | 'revision' | 'growth' | 'older' | 'part' | 'retired'
 >
 
 /** New values for some options of a queue. Null removes an optional one. */

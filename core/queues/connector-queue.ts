@@ -1,11 +1,13 @@
 import type { Capability } from '../capabilities.ts'
 import { isBridge } from '../ports/bridges.ts'
-import type { QueueOptions, ConnectorDefinition } from '../ports/queues.ts'
+import type { QueueDeclaration, QueueOptions, ConnectorDefinition } from '../ports/queues.ts'
 
 /** Limit on the queued messages that a connector's sender has in memory. It is reached only by messages that wait behind failing ones. */
 export const SENDER_MESSAGES_MAX = 131_072
 /** The queue's `inflightMax`. It limits only the senders of version 0.2.0. */
 const INFLIGHT_MAX = 8192
+/** Bounds the total length of `formerRemoteFilters`, which is stored with the declaration. The oldest filters are forgotten first. */
+const FORMER_FILTERS_LENGTH_MAX = 65_536
 
 const MAPPING_KEYS = ['where', 'payload', 'columns', 'key', 'format']
 /** Ends the stored type of a connector that version 0.2.0 would run incorrectly. That version then only buffers its messages. */
@@ -55,4 +57,26 @@ export function connectorQueue(connector: ConnectorDefinition): QueueOptions {
     answerMs: 60_000,
     attemptsMax: 1,
   }
+}
+
+/** Returns `formerRemoteFilters` for the record that replaces `current`: a declaration with the definition `next`, or a tombstone. */
+export function formerRemoteFiltersAfter(
+  current: QueueDeclaration,
+  next?: ConnectorDefinition,
+): readonly string[] | undefined {
+  const former = new Set([...(current.formerRemoteFilters ?? []), ...remoteFiltersOf(current.connector)])
+  for (const filter of remoteFiltersOf(next)) former.delete(filter)
+  let length = [...former].reduce((sum, filter) => sum + filter.length, 0)
+  for (const oldest of former) {
+    if (length <= FORMER_FILTERS_LENGTH_MAX) break
+    former.delete(oldest)
+    length -= oldest.length
+  }
+  return former.size === 0 ? undefined : [...former]
+}
+
+function remoteFiltersOf(connector: ConnectorDefinition | undefined): string[] {
+  if (!isBridge(connector)) return []
+  const inbound = connector.topics.filter(({ direction }) => direction !== 'out')
+  return inbound.map(({ remotePrefix, filter }) => remotePrefix + filter)
 }

@@ -1,7 +1,12 @@
 /** Runs the connectors whose partitions this node owns, and applies and tests connector definitions. */
 import type { Coordinator } from '../../coordination/coordinator.ts'
 import type { Capability } from '../../core/capabilities.ts'
-import { connectorFeature, connectorQueue, hasMapping } from '../../core/queues/connector-queue.ts'
+import {
+  connectorFeature,
+  connectorQueue,
+  formerRemoteFiltersAfter,
+  hasMapping,
+} from '../../core/queues/connector-queue.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { isLink, readsRetained, LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
 import type {
@@ -213,7 +218,14 @@ function withDefinition(
     )
   if (older !== undefined && partitions !== definition.partitions) return BUSY
   if (isSame(connector, definition)) return current
-  return { ...current, ...connectorQueue(definition), partitions, revision: revision + 1 }
+  const formerRemoteFilters = formerRemoteFiltersAfter(current, definition)
+  return {
+    ...current,
+    ...connectorQueue(definition),
+    formerRemoteFilters,
+    partitions,
+    revision: revision + 1,
+  }
 }
 
 /** Comparing JSON is sufficient, because the schema fixes the order of the keys. */

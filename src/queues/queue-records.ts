@@ -6,6 +6,7 @@ import type { CoordinationOperation } from '../../core/ports/coordination-store.
 import { limits } from '../../core/limits.ts'
 import type { QueueCounters, QueueDeclaration, QueueOptions } from '../../core/ports/queues.ts'
 import type { Random } from '../../core/ports/random.ts'
+import { formerRemoteFiltersAfter } from '../../core/queues/connector-queue.ts'
 import { partsOf, sumCounters } from '../../core/queues/queue-partitions.ts'
 import { newNonce } from '../../coordination/store/store-calls.ts'
 import { counterOf, queueSetting, RESIZE_COUNTER, type QueueRecord } from './queue-setting.ts'
@@ -103,8 +104,9 @@ export class QueueRecords {
       await this.#follower.write(name, known, 0)
       return 'exists'
     }
-    const former = found === undefined ? {} : { former: found.value.former }
-    const declaration = { ...options, id: newNonce(random), ...former }
+    const { former, formerRemoteFilters } = found?.value ?? {}
+    const inherited = { ...(former && { former }), ...(formerRemoteFilters && { formerRemoteFilters }) }
+    const declaration = { ...options, id: newNonce(random), ...inherited }
     return (await this.#follower.write(name, declaration, found?.revision ?? 0)) ? 'declared' : 'exists'
   }
 
@@ -172,8 +174,9 @@ export class QueueRecords {
       const found = await this.#follower.read(name)
       if (found?.value.id !== undefined) {
         const former = [...(found.value.former ?? []), found.value.id].slice(-FORMER_MAX)
+        const tombstone = { name, former, formerRemoteFilters: formerRemoteFiltersAfter(found.value) }
         const success = this.#tombstoneEviction()
-        if (!(await this.#follower.write(name, { name, former }, found.revision, { success }))) continue
+        if (!(await this.#follower.write(name, tombstone, found.revision, { success }))) continue
       }
       // A declaration that the store has lost must not be written back.
       if (this.#queues.has(name)) this.#follower.adopt(name, undefined)

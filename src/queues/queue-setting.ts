@@ -8,6 +8,8 @@ interface Tombstone {
   readonly name: string
   /** Ids of the deleted queues that had this name, newest last. */
   readonly former: readonly string[]
+  /** A new bridge with this name resumes the remote session of the deleted one. */
+  readonly formerRemoteFilters?: readonly string[] | undefined
   readonly id?: undefined
 }
 

@@ -178,6 +178,42 @@ describe('a bridge to Mosquitto', function () {
     assert.ok(!local.received().includes('state/a=old'))
   })
 
+  for (const [protocolVersion, change] of [
+    ['5', 'updated'],
+    ['3.1.1', 'deleted and created again'],
+  ])
+    it(`unsubscribes from a removed topic and keeps its session when it is ${change} (MQTT ${protocolVersion})`, async () => {
+      const broker = await startMosquitto(['log_dest topic', 'log_type unsubscribe'])
+      const address = `127.0.0.1:${broker.port}`
+      const bridge = (...filters: string[]) => ({
+        ...{ name: 'up', type: 'mqtt', urls: [`mqtt://${address}`], protocolVersion },
+        topics: filters.map(filter => ({ filter, direction: 'in', remotePrefix: 'site/' })),
+      })
+      const { node, untilConnector } = await startNode([bridge('kept', 'restored', 'removed/#')])
+      const url = `${node.adminUrl}/api/v1/connectors/up`
+      const apply = async (definition: object): Promise<void> => {
+        const headers = { 'content-type': 'application/json' }
+        const response = await fetch(url, { method: 'PUT', headers, body: JSON.stringify({ definition }) })
+        assert.ok(response.ok, await response.text())
+      }
+      await untilConnector('up', /"state":"connected"/)
+      const local = await observe(node.mqttAddress, '#')
+      const remote = await observe(address, '$SYS/broker/log/M/unsubscribe')
+
+      if (change !== 'updated') assert.ok((await fetch(url, { method: 'DELETE' })).ok)
+      // The definition that removes the topics never connects, so the next one must still know of them.
+      await apply({ ...bridge('kept'), username: 'plant', passwordFile: 'missing' })
+      await remote.client.publishAsync('site/kept', 'buffered', { qos: 1 })
+      await apply(bridge('kept', 'restored'))
+      await until(() => remote.received().some(line => line.endsWith(' site/removed/#')))
+
+      for (const topic of ['site/removed/a', 'site/restored'])
+        await remote.client.publishAsync(topic, 'new', { qos: 1 })
+      await until(() => local.received().includes('restored=new'))
+      assert.deepEqual(local.received(), ['kept=buffered', 'restored=new'])
+      assert.match(await (await fetch(url)).text(), /"importsDropped":0/)
+    })
+
   it('receives the messages that Mosquitto buffered while the cluster was down', async () => {
     const { port } = await startMosquitto()
     const topics = [{ filter: 'in/#', direction: 'in' }]

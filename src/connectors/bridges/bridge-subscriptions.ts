@@ -29,6 +29,8 @@ export class BridgeSubscriptions {
   readonly #context: DriverContext
   readonly #refusals = new Map<string, Refusal>()
   readonly #disconnects = new Map<string, number>()
+  /** For each URL, the removed filters that its session may still have, with the number of attempts to unsubscribe. */
+  readonly #removed = new Map<string, Map<string, number>>()
   #retryTimer: Timer | undefined
 
   constructor(mappings: readonly Mapping[], isVersion5: boolean, context: DriverContext) {
@@ -79,6 +81,26 @@ export class BridgeSubscriptions {
       Math.max(BACKOFF_MS_MIN, Math.min(...delays)),
       () => void this.subscribe(client, refused).catch(() => undefined),
     )
+  }
+
+  /**
+   * Unsubscribes from the filters that only earlier definitions had. Call it after `subscribe`, so that a topic which both an old and a new
+   * filter match stays subscribed throughout. Rejects if the connection ends.
+   */
+  async unsubscribeRemoved(client: RemoteClient, url: string): Promise<void> {
+    let removed = this.#removed.get(url)
+    if (removed === undefined) {
+      removed = new Map(this.#context.formerRemoteFilters?.map(filter => [filter, 0]))
+      for (const { filter } of this.#mappings) removed.delete(filter)
+      this.#removed.set(url, removed)
+    }
+    if (!client.isSessionPresent) removed.clear()
+    for (const [filter, attempts] of removed) {
+      removed.set(filter, attempts + 1)
+      // A broker that closed the connection for this filter's SUBSCRIBE may do the same for every UNSUBSCRIBE.
+      if (attempts < DISCONNECTS_MAX) await client.unsubscribe(filter)
+      removed.delete(filter)
+    }
   }
 
   /** Cancels the retry on the current connection. */

@@ -106,7 +106,7 @@ export class RetainedReconciliation {
     const canWait = client.isSessionPresent && topics.hasTwoWayTopics && context.backlog().messages > 0
     if (!canWait) await this.#subscribe(client)
     this.#progressAtMs = context.clock.now()
-    this.#run(client).catch((error: unknown) => {
+    this.#run(client, url).catch((error: unknown) => {
       if (!client.isClosed) throw error
     })
   }
@@ -232,13 +232,14 @@ export class RetainedReconciliation {
     return Buffer.compare(propertiesOf(message), propertiesOf(local)) === 0
   }
 
-  async #run(client: RemoteClient): Promise<void> {
-    const { ledger, context, importer } = this.#parts
+  async #run(client: RemoteClient, url: string): Promise<void> {
+    const { ledger, context, importer, subscriptions } = this.#parts
     await this.#flush(client)
     this.#phase = 'reading'
     if (importer !== undefined) await this.#read(client, importer)
     this.#phase = 'resending'
     this.#skipped.clear()
+    await subscriptions.unsubscribeRemoved(client, url)
     // Back off, because the remote broker may be disconnecting for a value at QoS 0 or a subscription of this phase.
     const delayMs = ledger.interruptedResends < 2 ? 0 : QUIET_MS * 4 ** (ledger.interruptedResends - 1)
     const resendAtMs = context.clock.now() + Math.min(delayMs, RESEND_DELAY_MS_MAX)

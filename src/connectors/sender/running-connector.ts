@@ -57,6 +57,7 @@ export class RunningConnector {
     const context = {
       ...ports.context,
       connectorId,
+      formerRemoteFilters: declaration.formerRemoteFilters,
       logger: ports.context.logger.child({ connector: definition.name, partition: label }),
       partition: { index, count, label },
       isTest: false,

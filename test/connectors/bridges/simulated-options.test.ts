@@ -24,6 +24,22 @@ describe('the options of a bridge in a simulated cluster', () => {
     await regions.pass(3)
   }
 
+  it('stops unsubscribing from a removed topic if the connection ends at every attempt', async () => {
+    await start()
+    await bridge(plant, cloud, { topics: [...IN, { filter: 'removed', direction: 'in' }] })
+    let attempts = 0
+    regions.traffic = ''
+    regions.clock.repeat(10, () => {
+      if (!regions.traffic.includes('removed')) return
+      regions.traffic = ''
+      attempts++
+      regions.cut(cloud)()
+    })
+    await bridge(plant, cloud, { topics: IN })
+    await regions.pass(60)
+    assert.deepEqual([attempts, plant.statuses[0]?.state], [3, 'connected'])
+  })
+
   describe('relay', () => {
     for (const relay of [true, undefined])
       it(`${relay ? 'sends' : 'is needed to send'} the messages that another bridge has imported`, async () => {
