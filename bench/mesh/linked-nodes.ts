@@ -37,7 +37,7 @@ export async function startCluster(
   for (const [i, on] of roles.entries())
     nodes.push(await startMember(scope, i, configuration, { on, ...options }))
   for (const node of nodes)
-    await until('the nodes to link', () => isLinked(node, nodes.length * (options.workers ?? 1) - 1))
+    await until('the nodes to link', () => isLinked(node, nodes.length - 1))
   return nodes as [StartedNode, StartedNode]
 }
 

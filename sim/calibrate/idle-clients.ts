@@ -18,12 +18,13 @@ import { settledRss } from './settled-rss.ts'
 const CLIENTS = [8000, 6000] as const
 /** Clients connected to each node before measuring. */
 const WARM_UP_CLIENTS = 2500
-const IDLE_MS = 4000
+const IDLE_MS = 10_000
 const MEMORY: Tolerance = { better: 0.25, worse: 0.6 }
 
 /** The idle-client measurements, one entry per repetition. */
 export type IdleClients = readonly {
   readonly cpuUsIdlePerSecond: number
+  readonly cpuUsPerClientSecond: number
   readonly cpuUsPerConnect: number
   /** Memory growth of each node, in bytes. */
   readonly grown: readonly [number, number]
@@ -52,9 +53,10 @@ export async function idleClients(lab: Lab): Promise<IdleClients> {
       const cpuUsPerConnect = (1e6 * (cpuSecondsOf(nodes[0].pid) - cpuSeconds)) / CLIENTS[0]
       const second = await connect(1, 'idle', CLIENTS[1])
       const after = await settledRss(nodes)
+      const cpuUsPerClientSecond = (2 * ((await idleCost(nodes)) - cpuUsIdlePerSecond)) / (CLIENTS[0] + CLIENTS[1])
       await Promise.all([...early, ...first, ...second].map(connection => connection.close()))
       const grown = (node: 0 | 1): number => (after[node] ?? NaN) - (before[node] ?? NaN)
-      return { cpuUsIdlePerSecond, cpuUsPerConnect, grown: [grown(0), grown(1)] as const }
+      return { cpuUsIdlePerSecond, cpuUsPerClientSecond, cpuUsPerConnect, grown: [grown(0), grown(1)] as const }
     })
   })
 }
@@ -73,6 +75,11 @@ export function readIdleClients(runs: IdleClients): Reading[] {
       name: 'node.cpuUsIdlePerSecond',
       runs: runs.map(({ cpuUsIdlePerSecond }) => cpuUsIdlePerSecond),
       how: `mean of two idle nodes over ${IDLE_MS / 1000} s`,
+    },
+    {
+      name: 'node.cpuUsPerClientSecond',
+      runs: runs.map(({ cpuUsPerClientSecond }) => cpuUsPerClientSecond),
+      how: `the same nodes with ${CLIENTS[0] + CLIENTS[1]} more clients`,
     },
     {
       name: 'node.cpuUsPerConnect',

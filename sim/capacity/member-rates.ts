@@ -21,6 +21,8 @@ export interface MemberRates {
   readonly hostedShare: number
   /** Shares of the clients, by the engine that terminates their TLS. */
   readonly tls: { readonly native: number; readonly node: number }
+  /** Connected clients. */
+  readonly clients: number
   readonly publishes: number
   readonly deliveries: number
   readonly remoteForwards: number

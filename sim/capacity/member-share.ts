@@ -35,6 +35,7 @@ export function memberRates(
     workersPerIndex: workersPerIndex(plan),
     hostedShare: members === workers ? 0 : 1,
     tls: { native: tlsShare * devices.nativeTlsShare, node: tlsShare * (1 - devices.nativeTlsShare) },
+    clients,
     publishes: traffic.publishes,
     deliveries: traffic.deliveries + retainedReads,
     remoteForwards: members === workers ? 0 : traffic.forwards + traffic.wasted - siblingForwards,

@@ -130,7 +130,7 @@ export function operationsOf(rates: MemberRates): Readonly<Record<CpuUse, Operat
     },
     digests: frames(mesh.digests),
     wakeups: turns(rates, total(Object.values(mesh))),
-    idle: { 'node.cpuUsIdlePerSecond': 1 },
+    idle: { 'node.cpuUsIdlePerSecond': 1, 'node.cpuUsPerClientSecond': rates.clients },
   }
 }
 

@@ -32,6 +32,7 @@ export const constantMeanings = {
   'etcd.bytesPerRecordOnDisk': 'bytes of etcd’s database per session record, one revision',
   'node.cpuUsPerWake': 'µs of CPU to wake an idle process, including cold caches',
   'node.cpuUsIdlePerSecond': 'µs of CPU per second of a node without clients, in a process of its own',
+  'node.cpuUsPerClientSecond': 'µs of CPU per second for a silent client, whose timeouts the node checks',
   'node.cpuUsPerPublish':
     'µs of CPU to read, decode and match one QoS 0 PUBLISH of 256 B, with many per socket read',
   'node.cpuUsPerPublishAlone':

@@ -10,7 +10,7 @@ import {
 const names = Object.keys(constantMeanings) as ConstantName[]
 /** Constants that a calibration file may omit, because earlier versions of `sim calibrate` did not measure them. */
 const OPTIONAL =
-  /^((queue|copy|retained|tls|workers|mesh)\.|node\.cpuUsPer(Kept|Reconnect|Turn|ColdTurn|Ping|Will|RepeatedFilter)|node\.bytesPerWill|etcd\.(cpu|bytesPerLoggedClaim))/
+  /^((queue|copy|retained|tls|workers|mesh)\.|node\.cpuUsPer(Kept|Reconnect|Turn|ColdTurn|Ping|Will|RepeatedFilter|ClientSecond)|node\.bytesPerWill|etcd\.(cpu|bytesPerLoggedClaim))/
 
 /**
  * Parses a file written by `sim calibrate`; `source` names it in errors. Throws CONFIG_INVALID listing every missing

@@ -143,6 +143,8 @@ export function memberRatesOf(mix: Mix, hostedReplicas: number): MemberRates {
     workersPerIndex: 1,
     hostedShare: forwarded > 0 ? hostedReplicas / PEERS : 0,
     tls: { native: Number(mix.transport === 'native'), node: Number(mix.transport === 'node') },
+    // The idle cost is measured with about as many clients.
+    clients: 0,
     publishes: unmatched + local + forwarded,
     deliveries: local + forwarded,
     remoteForwards: forwarded,

@@ -40,7 +40,7 @@ describe('calibrate @soak', function () {
     for (const name of names) {
       const { value, origin } = constants.values[name]
       // At a small size, noise can exceed these differences.
-      if (/PerLevel|SharedLookup|LoggedClaim/.test(name) && unmeasured.includes(name)) continue
+      if (/PerLevel|SharedLookup|LoggedClaim|ClientSecond/.test(name) && unmeasured.includes(name)) continue
       // These need the addon, and are small enough to be lost in the steps in which a heap grows.
       if (/Native|bytesPerWill/.test(name) && (typeof loadAddon() === 'string' || unmeasured.includes(name)))
         continue

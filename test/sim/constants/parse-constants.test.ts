@@ -99,6 +99,7 @@ describe('parseConstants', () => {
       'node.cpuUsPerPing',
       'node.cpuUsPerWill',
       'node.bytesPerWill',
+      'node.cpuUsPerClientSecond',
       'node.cpuUsPerRepeatedFilter',
       'etcd.bytesPerLoggedClaim',
       'retained.cpuUsPerRead',
