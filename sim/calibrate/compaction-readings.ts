@@ -8,7 +8,9 @@ import type { RetainedApi } from './processes/retained-process.ts'
 import type { Reading } from './reading.ts'
 
 const LARGE_TOPICS = 2_000_000
-const UPDATES = 500_000
+const UPDATES = 400_000
+/** At a rate that compaction cannot follow, LevelDB merges more files at once and seems cheaper. */
+const UPDATES_PER_SECOND = 12_000
 const READS = 20_000
 
 export async function readCompaction(lab: Lab): Promise<Reading[]> {
@@ -40,7 +42,7 @@ function measure(lab: Lab, topics: number) {
     await store.call('fill')
     // The store was filled in key order, so the first updates compact less than later ones.
     await store.call('update', Math.round(topics / 2))
-    const update = await store.call('update', sized(lab, UPDATES))
+    const update = await store.call('update', sized(lab, UPDATES), UPDATES_PER_SECOND)
     // The first reads make LevelDB compact the files that they pass through.
     await store.call('read', sized(lab, READS))
     return { update, read: await store.call('read', sized(lab, READS)) }

@@ -36,7 +36,8 @@ const payloads = Array.from({ length: 4096 }, () =>
 )
 let time = 0
 
-async function write(count: number, deviceOf: (update: number) => number): Promise<void> {
+async function write(count: number, deviceOf: (update: number) => number, perSecond: number): Promise<void> {
+  const startMs = performance.now()
   for (let update = 0; update < count; update++) {
     const entry = {
       topic: deviceTopic(deviceOf(update), 'state'),
@@ -50,7 +51,10 @@ async function write(count: number, deviceOf: (update: number) => number): Promi
     } as const
     journal.put(entry)
     index.set(inJournal(entry))
-    if (update % UPDATES_PER_COMMIT === 0) await store.flush()
+    if (update % UPDATES_PER_COMMIT > 0) continue
+    await store.flush()
+    const aheadMs = startMs + (1000 * update) / perSecond - performance.now()
+    if (aheadMs > 0) await sleep(aheadMs)
   }
   await store.flush()
 }
@@ -71,8 +75,8 @@ async function costOf(count: number, work: () => Promise<void>) {
 }
 
 const api = {
-  fill: () => write(topics, device => device),
-  update: (count: number) => costOf(count, () => write(count, () => randomInt(topics))),
+  fill: () => write(topics, device => device, Infinity),
+  update: (count: number, perSecond: number = Infinity) => costOf(count, () => write(count, () => randomInt(topics), perSecond)),
   read: (count: number) => costOf(count, () => read(count)),
 }
 export type RetainedApi = typeof api
