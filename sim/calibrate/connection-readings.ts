@@ -12,9 +12,9 @@ import { settledRss } from './settled-rss.ts'
 import { withEtcd } from './store-readings.ts'
 
 /** These clients use up the memory that a process has left free after its start. */
-const WARM_UP_CLIENTS = 6000
+const WARM_UP_CLIENTS = 4000
 /** A heap grows in steps of several MB, so the smaller connections of the native engine need more clients. */
-const CLIENTS = { native: 12_000, node: 4000 }
+const CLIENTS = { native: 10_000, node: 4000 }
 
 export async function readConnections(lab: Lab): Promise<Reading[]> {
   const measure = (engine: 'native' | 'node', hasWill = false) =>

@@ -89,10 +89,9 @@ function replicaLoad(rates: MemberRates): LinkLoad {
 
 /** Each forward, batch, fetch and lookup gets a response. */
 function retainedLoad(rates: MemberRates): LinkLoad {
-  const { forwards, batches, fetches, lookups, lookupLinks, bytes } = retainedTraffic(rates)
+  const { forwards, batches, fetches, lookupWrites, bytes } = retainedTraffic(rates)
   const frames = 2 * (forwards + batches + fetches)
-  const siblingWrites = lookups && lookupLinks * tickedBatches(lookups / lookupLinks, turnMsOf(rates))
-  return { frames, remoteWrites: frames, siblingWrites, bytes }
+  return { frames, remoteWrites: frames, siblingWrites: lookupWrites, bytes }
 }
 
 /** Deltas that travel by gossipsub are not link frames, but their acknowledgements are. */

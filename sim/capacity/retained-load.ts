@@ -1,8 +1,9 @@
 /** Calculates the cost of retained messages (PROTOCOL 10.3, 10.7 and 10.11). */
 import { BATCH_BYTES, BATCH_INTERVAL_MS } from '../../routing/retained/batch-sender.ts'
+import { tickedBatches } from './batching.ts'
 import { workloadParameters, type Workload } from './capacity-plan.ts'
 import { WILL_PAYLOAD } from './filter-names.ts'
-import type { MemberRates } from './member-rates.ts'
+import { turnMsOf, type MemberRates } from './member-rates.ts'
 import { wireBytes } from './wire-sizes.ts'
 
 /** Default of `retained.inlineBytesMax`. Larger payloads are stored on only two nodes. */
@@ -24,8 +25,7 @@ export interface RetainedTraffic {
   readonly fetches: number
   /** Filters that are looked up in another worker's index, or for another worker. */
   readonly lookups: number
-  /** The links between workers that carry `lookups`. */
-  readonly lookupLinks: number
+  readonly lookupWrites: number
   /** Forwards before the PUBACK. */
   readonly forwards: number
   readonly batches: number
@@ -70,7 +70,8 @@ export function retainedTraffic(rates: MemberRates): RetainedTraffic {
     reads: hasIndex ? sharers * rates.retainedReads : 0,
     fetches: weight * meanOverSizes(workload, fetched),
     lookups: lookupLinks * (rates.resubscribes * workload.subscriptionsPerClient + rates.subscribes),
-    lookupLinks,
+    // The lookups of one SUBSCRIBE share a write.
+    lookupWrites: lookupLinks * tickedBatches(rates.resubscribes + rates.subscribes, turnMsOf(rates)),
     forwards: weight * publishes * meanOverUpdates(receiversOf),
     batches: weight * batches,
     bytes:

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { capacityPlan } from '../../../sim/capacity/capacity-plan.ts'
+import { capacityPlan, SHARED_INDEX_MESSAGES_MIN } from '../../../sim/capacity/capacity-plan.ts'
 import { DIGESTS_PER_SECOND } from '../../../sim/capacity/mesh-load.ts'
 import { clientsWhenFull, loadOf, retainedRateMax } from '../../../sim/capacity/resources.ts'
 import type { ConstantName } from '../../../sim/constants/constants.ts'
@@ -123,8 +123,9 @@ describe('the capacity model of a device fleet', () => {
     assert(mesh.forwards.siblingWrites === 0 && mesh.forwards.remoteWrites < 2 / 2.25e-3)
   })
 
-  it('assumes the default digest intervals', () => {
+  it('assumes the default digest intervals and threshold for a shared index', () => {
     const { routing, retained } = parseConfig({ auth: { anonymous: true } })
+    assert.equal(SHARED_INDEX_MESSAGES_MIN, retained.sharedIndexMessagesMin)
     assert.deepEqual(DIGESTS_PER_SECOND, {
       interest: 1000 / routing.digestIntervalMs,
       retained: 1000 / retained.digestIntervalMs,
