@@ -36,8 +36,7 @@ export async function startCluster(
   const nodes: StartedNode[] = []
   for (const [i, on] of roles.entries())
     nodes.push(await startMember(scope, i, configuration, { on, ...options }))
-  for (const node of nodes)
-    await until('the nodes to link', () => isLinked(node, nodes.length - 1))
+  for (const node of nodes) await until('the nodes to link', () => isLinked(node, nodes.length - 1))
   return nodes as [StartedNode, StartedNode]
 }
 

@@ -53,10 +53,16 @@ export async function idleClients(lab: Lab): Promise<IdleClients> {
       const cpuUsPerConnect = (1e6 * (cpuSecondsOf(nodes[0].pid) - cpuSeconds)) / CLIENTS[0]
       const second = await connect(1, 'idle', CLIENTS[1])
       const after = await settledRss(nodes)
-      const cpuUsPerClientSecond = (2 * ((await idleCost(nodes)) - cpuUsIdlePerSecond)) / (CLIENTS[0] + CLIENTS[1])
+      const cpuUsPerClientSecond =
+        (2 * ((await idleCost(nodes)) - cpuUsIdlePerSecond)) / (CLIENTS[0] + CLIENTS[1])
       await Promise.all([...early, ...first, ...second].map(connection => connection.close()))
       const grown = (node: 0 | 1): number => (after[node] ?? NaN) - (before[node] ?? NaN)
-      return { cpuUsIdlePerSecond, cpuUsPerClientSecond, cpuUsPerConnect, grown: [grown(0), grown(1)] as const }
+      return {
+        cpuUsIdlePerSecond,
+        cpuUsPerClientSecond,
+        cpuUsPerConnect,
+        grown: [grown(0), grown(1)] as const,
+      }
     })
   })
 }

@@ -76,7 +76,8 @@ async function costOf(count: number, work: () => Promise<void>) {
 
 const api = {
   fill: () => write(topics, device => device, Infinity),
-  update: (count: number, perSecond: number = Infinity) => costOf(count, () => write(count, () => randomInt(topics), perSecond)),
+  update: (count: number, perSecond: number = Infinity) =>
+    costOf(count, () => write(count, () => randomInt(topics), perSecond)),
   read: (count: number) => costOf(count, () => read(count)),
 }
 export type RetainedApi = typeof api

@@ -21,7 +21,9 @@ describe('calibrationReport', () => {
   it('lists every constant, with the date and machine of the calibration', () => {
     const text = textOf([])
     for (const name of Object.keys(shippedConstants.values)) assert.ok(text.includes(name), name)
-    assert.ok(text.includes(`${shippedConstants.measuredOn}, ${shippedConstants.machine}`))
+    assert.ok(
+      text.replaceAll(/\s+/g, ' ').includes(`${shippedConstants.measuredOn}, ${shippedConstants.machine}`),
+    )
   })
 
   it('shows the model, measurement, error and tolerance, and flags models outside the tolerance', () => {

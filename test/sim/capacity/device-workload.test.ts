@@ -14,6 +14,7 @@ const constants = constantsWith(
     'tls.bytesPerClient': 50_000,
     'tls.cpuUsPerHandshake': 2000,
     'etcd.bytesPerLoggedClaim': 0,
+    'node.cpuUsPerClientSecond': 0.1,
   },
   20,
 )
