@@ -77,6 +77,8 @@ export const capabilities = {
   backlogReports: { protocolLevel: 2 },
   /** The member responds to INSPECT (routing/WIRE.md), and places bridges and links only on members with a retained index. */
   retainedUsage: { protocolLevel: 2 },
+  /** The member responds to `confirm-routes` (coordination/WIRE.md). */
+  routeConfirmation: { protocolLevel: 2 },
 } as const
 
 type Table = typeof capabilities

@@ -1,11 +1,15 @@
 /**
  * Holds back all publishers of a starting node until it routes to the queues and connectors in its configuration. Only a serving node
  * creates partitions, so without this wait the first messages could be acknowledged and miss them.
+ *
+ * If one of them is new, the other members must route to it too, so that a program can publish through any node once this one is ready.
  */
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { Feature } from '../../core/ports/feature.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { ReadinessCheck } from '../../core/ports/operator/node-status.ts'
+import type { QueueControl } from '../../core/ports/queues.ts'
+import type { RouteConfirmation } from './route-confirmation.ts'
 
 const POLL_MS = 20
 /** The wait is bounded, because a queue may be impossible to create, as while a member runs an older release. */
@@ -15,7 +19,8 @@ const POLL_AFTER_TIMEOUT_MS = 1000
 interface ConfiguredQueuesPorts {
   readonly clock: Clock
   readonly logger: Logger
-  readonly queues: { isRouted(name: string): Promise<boolean> }
+  readonly queues: Pick<QueueControl, 'declared'> & { isRouted(name: string): Promise<boolean> }
+  readonly confirmation: RouteConfirmation
 }
 
 export class ConfiguredQueues implements Feature {
@@ -25,6 +30,8 @@ export class ConfiguredQueues implements Feature {
   readonly #ports: ConfiguredQueuesPorts
   readonly #isAnyConfigured: boolean
   readonly #missing: Set<string>
+  /** The queues that were not declared when this node started. */
+  #new: readonly string[] = []
   #pollTimer: Timer | undefined
   #timeoutTimer: Timer | undefined
   #isStopped = false
@@ -40,12 +47,17 @@ export class ConfiguredQueues implements Feature {
     return this.#ready.promise
   }
 
+  start(): void {
+    const declared = new Set(this.#ports.queues.declared().map(({ name }) => name))
+    this.#new = [...this.#missing].filter(name => !declared.has(name))
+  }
+
   serve(): void {
     if (!this.#isAnyConfigured) return this.#open()
     this.#timeoutTimer = this.#ports.clock.schedule(TIMEOUT_MS, () => {
       this.#ports.logger.warn(
         'accepting messages although configured queues or connectors are not available: they miss the messages published until then; see grapevine queues list',
-        { event: 'queue.missing', queues: [...this.#missing] },
+        { event: 'queue.missing', queues: this.#awaited() },
       )
       this.#open()
     })
@@ -62,7 +74,8 @@ export class ConfiguredQueues implements Feature {
   readiness(): ReadinessCheck[] {
     if (!this.#isAnyConfigured) return []
     const missing = [...this.#missing].join(', ')
-    if (!this.isReady) return [{ name: 'queues', ok: false, detail: `waiting for ${missing}` }]
+    if (!this.isReady)
+      return [{ name: 'queues', ok: false, detail: `waiting for ${this.#awaited().join(', ')}` }]
     if (missing === '')
       return [
         { name: 'queues', ok: true, detail: 'the configured queues and connectors were found at startup' },
@@ -71,13 +84,18 @@ export class ConfiguredQueues implements Feature {
     return [{ name: 'queues', ok: true, warns: true, detail }]
   }
 
+  #awaited(): readonly string[] {
+    return this.#missing.size > 0 ? [...this.#missing] : this.#new
+  }
+
   async #poll(): Promise<void> {
-    const { clock, queues } = this.#ports
+    const { clock, queues, confirmation } = this.#ports
     const names = [...this.#missing]
     const routed = await Promise.all(names.map(name => queues.isRouted(name)))
     if (this.#isStopped) return
     for (const [index, name] of names.entries()) if (routed[index] === true) this.#missing.delete(name)
-    if (this.#missing.size === 0) return this.#open()
+    const needsConfirmation = this.#new.length > 0 && !this.isReady
+    if (this.#missing.size === 0 && (!needsConfirmation || confirmation.poll())) return this.#open()
     this.#pollTimer = clock.schedule(this.isReady ? POLL_AFTER_TIMEOUT_MS : POLL_MS, () => void this.#poll())
   }
 

@@ -30,6 +30,39 @@ describe('A starting node with a configured queue', function () {
       )
     })
 
+  describe('that is new to a running cluster', () => {
+    /** Returns when the starting node is ready. The routes of the queue's owner take `delayMs` to reach the third node. */
+    async function start(delayMs: number, isOwnerOlder = false) {
+      const stage = new Stage(1, 3, [])
+      const [starting, owner, third] = stage.world.nodes as [SimNode, SimNode, SimNode]
+      if (isOwnerOlder) stage.world.mesh.features.set(owner.nodeId, featuresWithout('routeConfirmation'))
+      await stage.boot([owner, third])
+      Object.assign(stage.world, { queues: [{ ...defaults, name: 'a', filters: ['jobs/+'] }] })
+      stage.world.conditions.slow(owner.nodeId, third.nodeId, delayMs)
+      starting.boot()
+      let waitedMs = 0
+      for (; !starting.isReady && waitedMs < 10_000; waitedMs += 10) await stage.pass(0.01)
+      assert.equal(stage.ownerOf('a').nodeId, owner.nodeId)
+      return { stage, third, waitedMs }
+    }
+
+    it('is ready as soon as the queue stores the messages of every node', async () => {
+      const { stage, third, waitedMs } = await start(1500)
+      void third.broker?.messages.publish(message)
+      await stage.pass(3)
+      assert.equal(stage.statusOf('a')?.messages, 1)
+      assert.ok(waitedMs < 3000, `waited ${waitedMs} ms`)
+    })
+
+    it('does not wait for a confirmation from an older release', async () => {
+      assert.ok((await start(1500, true)).waitedMs < 1500)
+    })
+
+    it('serves after five seconds without the confirmation', async () => {
+      assert.ok((await start(20_000)).waitedMs < 7000)
+    })
+  })
+
   it('serves after five seconds if the queue cannot be created, and reports it until it exists', async () => {
     const stage = new Stage(1, 2, [])
     const [node, older] = stage.world.nodes as [SimNode, SimNode]

@@ -4,6 +4,7 @@ import { BrokerConnectors, NO_CONNECTORS } from '../../connectors/broker-connect
 import { BrokerDirectory } from '../../directory/broker-directory.ts'
 import { sources } from '../../mqtt/publish-origin.ts'
 import { ConfiguredQueues } from '../../queues/configured-queues.ts'
+import { RouteConfirmation } from '../../queues/route-confirmation.ts'
 import { BrokerRules } from '../../rules/broker-rules.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import type { ClusterParts } from './cluster-parts.ts'
@@ -27,7 +28,12 @@ export function assembleFeatures(
   const { sharedIndex } = parts.retainedReplication
 
   const configured = (options.declared ?? []).map(({ name }) => name)
-  const configuredQueues = new ConfiguredQueues(configured, { clock, logger, queues })
+  const confirmation = new RouteConfirmation({
+    coordinator,
+    transport: ports.transport,
+    barrier: parts.interest,
+  })
+  const configuredQueues = new ConfiguredQueues(configured, { clock, logger, queues, confirmation })
   if (configured.length > 0) void mqtt.sessions.delayConnects(configuredQueues.ready)
 
   const connectors = new BrokerConnectors(queues, {
