@@ -2,7 +2,7 @@
  * Death records (`dead/…`): which incarnations have ended, and when.
  *
  * Every process remembers the members it saw disappear, so a new leader also knows of the old leader's death; other
- * deaths are inferred from records that name an absent incarnation. Invariant: the leader records a death only while the
+ * deaths are inferred from witness lists and session records that name an absent incarnation. Invariant: the leader records a death only while the
  * incarnation has no member key and no peer lease, deletes the record if the incarnation returns, and leaves the incarnation's
  * sessions and their wills alone until `graceEndMs`. A drained node writes its own record, while it is still a member, and a
  * claim may write one too (`PreviousWills`).
@@ -79,6 +79,7 @@ export class LeaderDeaths {
   readonly #ends = new Map<string, { readonly sinceMs: number; readonly modRevision: number }>()
   #watch: CoordinationWatch | undefined
   #isKnown = false
+  #hasReadWitnessLists = false
   #nextFenceWaitMs = 0
 
   constructor(context: DeathsContext) {
@@ -89,6 +90,7 @@ export class LeaderDeaths {
   open(onChanged: () => void): void {
     const { store, keys } = this.#context
     this.#isKnown = false
+    this.#hasReadWitnessLists = false
     this.#notes = new Map()
     this.#watch = store.watch(keys.deathRecords, {
       onReset: entries => {
@@ -161,6 +163,7 @@ export class LeaderDeaths {
   /** Writes pending death records and deletes those of returned incarnations. Throws like `LeaderTerm.write`. */
   async update(term: LeaderTerm): Promise<void> {
     if (!this.#isKnown) return
+    if (!this.#hasReadWitnessLists) await this.#findUnobserved(term)
     for (const [key, ref] of [...this.#missed]) {
       const { nodeId, incarnation } = ref
       const isSettled = this.#notes.has(key) || this.#context.liveness.isLive(nodeId, incarnation)
@@ -173,6 +176,17 @@ export class LeaderDeaths {
       const isBack = !note.isDrained && this.#context.liveness.isLive(note.nodeId, note.incarnation)
       if (isBack) await this.#takeBack(term, note)
     }
+  }
+
+  /** After a crash of the whole cluster, no running node has seen the others disappear. Only a clean stop deletes a witness list. */
+  async #findUnobserved(term: LeaderTerm): Promise<void> {
+    const { store, keys, liveness } = this.#context
+    const { entries } = await term.read(store.range(keys.witnessLists))
+    for (const { key } of entries) {
+      const ref = keys.parseWitnessList(key)
+      if (ref !== undefined && !liveness.isLive(ref.nodeId, ref.incarnation)) this.miss(ref)
+    }
+    this.#hasReadWitnessLists = true
   }
 
   /**

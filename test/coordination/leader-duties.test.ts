@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { encodeOwnership } from '../../coordination/records/session-record.ts'
 import { COMPACTION_INTERVAL_MS, KEPT_HISTORY_MS } from '../../coordination/leader/leader-compaction.ts'
+import { RETURN_GRACE_MS } from '../../coordination/leader/leader-deaths.ts'
 import { LeaderTerm } from '../../coordination/leader/leader-term.ts'
 import { SESSION_BUCKETS } from '../../coordination/records/keys.ts'
 import { StoreRefusal } from '../../coordination/store/store-refusal.ts'
@@ -249,6 +250,15 @@ describe('LeaderDuties', () => {
       await b.killAtOnce()
       while (cluster.firings.length < 5) await cluster.clock.advance(1)
       assert.ok(a.duties.stats.bucketsRead - before <= 5)
+    })
+
+    it('finds the wills of a node that crashed unobserved, without scanning the session records', async () => {
+      const crashed = { nodeId: 'z', incarnation: 1 }
+      await cluster.own(crashed, 'x', { delay: 0 })
+      await cluster.write([{ type: 'put', key: cluster.keys.relies('z', 1), value: Buffer.from('{}') }])
+      await cluster.start('a')
+      await cluster.clock.advance(RETURN_GRACE_MS + 500)
+      assert.equal(cluster.firings.length, 1)
     })
 
     it('counts a will that was too large to store, and does not publish it', async () => {
