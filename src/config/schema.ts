@@ -331,7 +331,7 @@ export const configSchema = z.strictObject({
       bytesMax: integer(0, 2 ** 40)
         .default(1_073_741_824)
         .describe(
-          'maximum bytes of retained messages that one worker stores; beyond it, messages on new topics are delivered but not retained, and a topic keeps its message instead of a larger one (MQTT 5 publishers get 0x97 Quota exceeded)',
+          'maximum bytes of retained messages that one worker stores; beyond it, messages on new topics are delivered but not retained, and a topic keeps its message instead of a larger one of more than 128 bytes (MQTT 5 publishers get 0x97 Quota exceeded)',
         ),
       inlineBytesMax: integer(0, limits.packetBytesMax)
         .default(1024)

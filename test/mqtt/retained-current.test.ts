@@ -100,9 +100,16 @@ describe('a retained update at retained.bytesMax', () => {
     assert.deepEqual([stored(), writer.of('puback').at(-1)?.reasonCode ?? 0, logged()], [['other'], 0, []])
   })
 
+  it('replaces the message with a slightly longer status', async () => {
+    await publish(writer, 'a', 'offline')
+    assert.deepEqual(stored(), ['offline'])
+  })
+
+  const larger = 'x'.repeat(129)
+
   for (const [growth, payload, properties] of [
-    ['payload', 'larger', {}],
-    ['properties', 'other', { contentType: 'text/plain' }],
+    ['payload', larger, {}],
+    ['properties', 'other', { contentType: larger }],
   ] as const) {
     it(`is refused with 0x97 Quota exceeded if its ${growth} would grow, and the topic keeps its message`, async () => {
       await publish(writer, 'a', payload, { properties })
@@ -112,10 +119,10 @@ describe('a retained update at retained.bytesMax', () => {
 
   it('is delivered, counted and logged if the client cannot be refused, and the topic keeps its message', async () => {
     await harness.subscribe(writer, 'a', 0)
-    await publish(await harness.connect('old', {}, 4), 'a', 'larger')
+    await publish(await harness.connect('old', {}, 4), 'a', larger)
     assert.deepEqual(
       writer.of('publish').map(({ payload }) => String(payload)),
-      ['first', 'larger'],
+      ['first', larger],
     )
     assert.deepEqual(
       [stored(), harness.broker.stats.retainedRefused, logged()],

@@ -21,6 +21,8 @@ export type LimitServices = Pick<MqttServices, 'clock' | 'room' | 'stats' | 'opt
 
 /** While the node's heap or disk is nearly full, a message may exceed the one it replaces by at most this many bytes. */
 const GROWTH_BYTES = 4096
+/** At a byte limit, a message may still grow to this size, so that a device's "offline" can replace its shorter "online". */
+const STATUS_BYTES_MAX = 128
 /**
  * A worker without an index looks topics up from this many messages before a limit. Until then it counts updates as new topics, and the
  * margin keeps that error from causing a refusal.
@@ -61,7 +63,7 @@ export class RetainedLimits implements LimitUsage {
   }
 
   /**
-   * True if a message from this node can be retained. The configured limits never prevent a deletion, or an update that is no larger.
+   * True if a message from this node can be retained. The configured limits never prevent a deletion, or an update that is small or no larger.
    * `isAdmitted` skips `exceedsCapacity` for a message that has passed it and will be acknowledged: the heap may have filled up since.
    */
   hasRoomFor(topic: string, payloadBytes: number, propertyBytes: number, isAdmitted = false): boolean {
@@ -129,14 +131,14 @@ export class RetainedLimits implements LimitUsage {
   }
 
   /**
-   * True if the topic has a message with at least `bytesMin` of payload and properties. An unanswered lookup counts as true, because
+   * True if the topic has a message that `bytes` of payload and properties may replace. An unanswered lookup counts as true, because
    * exceeding a limit does less harm than keeping an outdated value.
    */
-  #isUpdate(topic: string, bytesMin = 0): boolean {
+  #isUpdate(topic: string, bytes = 0): boolean {
     const known = this.#versionOf(topic)
-    return (
-      known === undefined || (known.payloadBytes > 0 && known.payloadBytes + known.propertyBytes >= bytesMin)
-    )
+    if (known === undefined) return true
+    const { payloadBytes, propertyBytes } = known
+    return payloadBytes > 0 && bytes <= Math.max(payloadBytes + propertyBytes, STATUS_BYTES_MAX)
   }
 
   /** True if the message cannot be retained, and either its topic would keep an older one or its tenant is at its quota. */
