@@ -22,6 +22,8 @@ export type ReconnectProfile = (typeof reconnectProfiles)[number]
 
 /** Compaction speed of etcd 3.4.23 on one core, in records per second. A compaction scans every record. */
 const COMPACTED_PER_SECOND = 100_000
+/** With two million records, etcd's memory peaked at this multiple of their steady size (docs/operate/ETCD.md). */
+const MAINTENANCE_MEMORY_FACTOR = 3.4
 /** Raft entries in etcd's memory: `--snapshot-count=10000`, and the 5,000 that it keeps for slow followers. */
 export const RAFT_LOG_ENTRIES_MAX = 15_000
 
@@ -40,6 +42,8 @@ export interface CoordinationLoad {
   readonly historyBytes: number
   readonly databaseBytes: number
   readonly memoryBytes: number
+  /** The memory during compaction and defragmentation. */
+  readonly peakMemoryBytes: number
   /** CPU use of a single etcd server for claims, releases, wills and leases. */
   readonly cores: number
 }
@@ -89,6 +93,9 @@ export function coordinationLoad(
           .historyBytesPerHour / 3600
       : 0
   const historyBytes = historyBytesPerSecond * stormSeconds + afterwards * (keptSeconds - stormSeconds)
+  const recordBytes = records * values['etcd.bytesPerRecordInMemory'].value
+  const logBytes =
+    Math.min(records, RAFT_LOG_ENTRIES_MAX * OPERATIONS_MAX) * values['etcd.bytesPerLoggedClaim'].value
   return {
     connectsPerSecond,
     movesPerSecond,
@@ -98,9 +105,8 @@ export function coordinationLoad(
     historyBytesPerHour: historyBytesPerSecond * 3600,
     historyBytes,
     databaseBytes: records * revisionBytes + historyBytes,
-    memoryBytes:
-      records * values['etcd.bytesPerRecordInMemory'].value +
-      Math.min(records, RAFT_LOG_ENTRIES_MAX * OPERATIONS_MAX) * values['etcd.bytesPerLoggedClaim'].value,
+    memoryBytes: recordBytes + logBytes,
+    peakMemoryBytes: Math.max(recordBytes + logBytes, recordBytes * MAINTENANCE_MEMORY_FACTOR),
     cores:
       ((claimsPerSecond + releasesPerSecond) * values['etcd.cpuUsPerClaim'].value +
         nodes * values['etcd.cpuUsPerMemberSecond'].value) /

@@ -265,9 +265,9 @@ function etcdUses(plan: CapacityPlan, { profiles }: Estimates, constants: Consta
     {
       name: 'etcd memory',
       unit: 'bytes',
-      use: Math.max(...profiles.filter(isSized).map(({ coordination }) => coordination.memoryBytes)),
+      use: Math.max(...profiles.filter(isSized).map(({ coordination }) => coordination.peakMemoryBytes)),
       limit: usableMemoryBytes(etcdMemoryGb),
-      note: 'per etcd member',
+      note: 'per etcd member, during compaction and defragmentation',
     },
   ]
 }

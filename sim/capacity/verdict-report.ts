@@ -176,7 +176,7 @@ function costsText({ machine, values }: Constants): string {
   const isPartlyAssumed = Object.values(values).some(({ origin }) => origin === 'assumed')
   // The description of the machine begins with its CPU.
   const cpu = machine.split(',')[0]!
-  return `${isPartlyAssumed ? 'Some costs are assumed; the others' : 'Costs'} were measured on ${cpu}. Run grapevine sim calibrate to measure yours.`
+  return `${isPartlyAssumed ? 'Most costs' : 'Costs'} were measured on ${cpu}. Run grapevine sim calibrate to measure yours.`
 }
 
 function workloadText({ asked, devices }: CapacityPlan, verdict: Verdict): string {

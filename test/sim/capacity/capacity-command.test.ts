@@ -43,9 +43,13 @@ describe('sim capacity', () => {
     ])
     const full = new Map(result.fullAt.map(({ resource, clients }) => [resource, clients]))
     const clients = full.get('etcd memory') ?? 0
-    const { memoryBytes } = coordinationLoad({ ...result.plan.workload, clients }, 'sticky', shippedConstants)
+    const { peakMemoryBytes } = coordinationLoad(
+      { ...result.plan.workload, clients },
+      'sticky',
+      shippedConstants,
+    )
     const { limit } = result.loads[0]?.resources.find(({ name }) => name === 'etcd memory') ?? assert.fail()
-    assert.ok(Math.abs(memoryBytes / limit - 1) < 0.002)
+    assert.ok(Math.abs(peakMemoryBytes / limit - 1) < 0.002)
     assert.equal(full.get('etcd claims (sticky)'), null)
     const text = reportText(capacityReport(run, shippedConstants))
     for (const { name } of result.loads[0]?.resources ?? [])

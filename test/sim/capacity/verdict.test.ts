@@ -43,6 +43,12 @@ function assertNear(actual: number | undefined, expected: number): void {
   assert.ok(Math.abs((actual ?? NaN) / expected - 1) < 0.002, `${actual} instead of ${expected}`)
 }
 
+describe('the size of etcd’s machines', () => {
+  it('covers the peak of 4.7 GB that was measured with two million sessions', () => {
+    assert.ok((estimate({ clients: 2_000_000 }).etcd?.memoryGb ?? 0) > 4.7)
+  })
+})
+
 describe('the capacity verdict', () => {
   let directory: string
   before(async () => {
