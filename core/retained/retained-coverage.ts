@@ -79,6 +79,12 @@ export class MissedDeletions {
         if (covers(holder.periods, fromMs)) this.#sharedMs = Math.min(fromMs, forgottenMs)
       }
     }
+    // If both nodes crashed with batches outstanding, the witness's last deletions are in neither node's periods.
+    const isAfterPeriod = witness.periods.some(
+      ([, toMs]) => toMs < forgottenMs && forgottenMs <= toMs + UNNOTICED_MS,
+    )
+    if (isAfterPeriod && forgottenMs > holder.forgottenMs && !covers(known, forgottenMs))
+      this.untilMs = forgottenMs
   }
 
   /** True if the witness once had the holder's message with this stamp time, so that it was deleted if the witness now lacks it. */
