@@ -11,13 +11,14 @@
  */
 import { isNodeId, type NodeId } from '../../core/ids.ts'
 import { Backoff } from '../../core/backoff.ts'
+import { deathWrite, logDeath } from '../leader/leader-deaths.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { incarnationName } from './peer-lease-grantor.ts'
 import { entryOf, isAtRevision, isPresent } from '../store/store-calls.ts'
 import { encodeRecord } from '../records/json-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
-type WitnessListContext = Omit<CoordinationContext, 'logger'>
+type WitnessListContext = CoordinationContext
 
 const CLEAR_BATCH_MAX = 100
 
@@ -71,14 +72,20 @@ export class WitnessList {
 
   /** Deletes up to `CLEAR_BATCH_MAX` witness lists of this node's incarnations that are proven dead. Never rejects and never retries. */
   async #clear(nodeId: NodeId, isProvenDead: (earlier: IncarnationRef) => boolean): Promise<void> {
-    const { store, keys } = this.#context
+    const { store, keys, clock, logger } = this.#context
     const prefix = keys.witnessListsOf(nodeId)
     const found = await store.range(prefix).catch(() => ({ entries: [] }))
     const ended = found.entries
-      .filter(({ key }) => isProvenDead({ nodeId, incarnation: Number(key.slice(prefix.length)) }))
+      .map(({ key }) => ({ nodeId, incarnation: Number(key.slice(prefix.length)) }))
+      .filter(isProvenDead)
       .slice(0, CLEAR_BATCH_MAX)
-    const success = ended.map(({ key }) => ({ type: 'delete' as const, key }))
-    if (success.length > 0) await store.transact({ compare: [], success, failure: [] })
+    for (const ref of ended) {
+      // Unless another node saw the crash, the list is its only trace, and the leader needs a death record to publish the wills.
+      const { compare, success } = deathWrite(keys, ref, clock.wallNow())
+      const deletion = { type: 'delete', key: keys.relies(nodeId, ref.incarnation) } as const
+      const outcome = await store.transact({ compare, success: [...success, deletion], failure: [deletion] })
+      if (outcome.outcome === 'done' && outcome.result.succeeded) logDeath(logger, ref)
+    }
   }
 
   /** Writes the wanted witnesses to the store, with retries. Never rejects. */

@@ -4,6 +4,8 @@ import { CoordinationKeys, type IncarnationRef } from '../../coordination/record
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { CoordinationStore, CoordinationTransaction } from '../../core/ports/coordination-store.ts'
+import { RecordingLogger } from './support/./recording-logger.ts'
+import { SimLeaders } from './support/sim-leaders.ts'
 
 const refs = (names: string): IncarnationRef[] => Array.from(names, nodeId => ({ nodeId, incarnation: 1 }))
 const namesOf = (witnesses: readonly IncarnationRef[] = []): string =>
@@ -39,7 +41,10 @@ describe('A witness list (the members that may grant a node peer leases) whose w
     }
     const store = { transact, range: () => Promise.resolve({ entries: [] }) } as unknown as CoordinationStore
     const context = { store, clock, random: new SeededRandom(1), keys: new CoordinationKeys('test') }
-    list = new WitnessList({ ...context, nodeId: 'a' }, witnesses => (relied = namesOf(witnesses)))
+    list = new WitnessList(
+      { ...context, nodeId: 'a', logger: new RecordingLogger() },
+      witnesses => (relied = namesOf(witnesses)),
+    )
     list.want(refs('b'))
     list.start({ nodeId: 'a', incarnation: 1 }, () => false)
     await clock.advance(10)
@@ -69,5 +74,18 @@ describe('A witness list (the members that may grant a node peer leases) whose w
     assert.notEqual(delayed.length, 0)
     delayed.forEach(apply)
     assert.deepEqual({ stored, relied }, { stored: 'c', relied: 'c' })
+  })
+})
+
+describe('The witness list of a crashed incarnation', () => {
+  it('is replaced by a death record when its node restarts', async () => {
+    const cluster = new SimLeaders()
+    const { clock, keys } = cluster
+    await cluster.write([{ type: 'put', key: keys.relies('a', 1), value: Buffer.from('{}') }])
+    const { store, logger } = cluster.create('a')
+    const context = { nodeId: 'a', store, logger, clock, keys, random: new SeededRandom(1) }
+    new WitnessList(context, () => undefined).start({ nodeId: 'a', incarnation: 2 }, () => true)
+    await clock.advance(100)
+    assert.deepEqual([cluster.keysWith('/relies/').length, cluster.keysWith('/dead/').length], [0, 1])
   })
 })
