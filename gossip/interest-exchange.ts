@@ -120,7 +120,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
           for (const member of this.#members.values()) if (member.isLinkUp) this.#sendDigest(member)
         },
         batchIntervalMs: () => {
-          const usualMs = this.#spreader.intervalMs(options.batchIntervalMs, this.#local.batchChanges)
+          const usualMs = this.#spreader.batchIntervalMs(options.batchIntervalMs, this.#local.batchChanges)
           this.#churnDelayMs = this.#spreader.churnDelayMs(usualMs)
           return usualMs + this.#churnDelayMs
         },

@@ -2,8 +2,8 @@
  * Sends this node's deltas to its peers: by gossip while changes are rare, and over each peer's link when the cluster
  * sends many deltas or is congested, or this node has sustained churn. Siblings (see `areSiblings`) always receive them over the link.
  *
- * Sending over the links is called streaming. While the cluster sends too many deltas for gossip, the batch interval is at least
- * `streamIntervalMs`, and a large cluster uses its relays instead. Only relayed deltas are retransmitted; digests detect any other loss.
+ * Sending over the links is called streaming. While the cluster sends too many deltas for gossip, the batch interval grows with
+ * its size, and a large cluster uses its relays instead. Only relayed deltas are retransmitted; digests detect any other loss.
  */
 import { limits } from '../../core/limits.ts'
 import type { NodeId } from '../../core/ids.ts'
@@ -39,6 +39,10 @@ const CHURN_INTERVAL_MS_MAX = 100
 /** Minimum batch interval during congestion, when SUBACK is late anyway. Each batch costs every peer a read and a write. */
 const CONGESTED_MS_PER_PEER = 10
 const CONGESTED_INTERVAL_MS_MAX = 200
+/** With a wait at each of two relays, this batch interval lets a change reach every member within 100 ms. */
+export const RELAYED_INTERVAL_MS_MAX = 50
+/** Above this rate in the cluster, `RELAYED_INTERVAL_MS_MAX` does not apply: every member must apply and acknowledge each delta. */
+export const RELAYED_DELTAS_PER_SECOND_MAX = 3000
 /** A larger delta is streamed, which keeps a relay's links below `limits.interestBytesPerSecondMax`. */
 const RELAYED_BYTES_MAX = 8 * 1024
 
@@ -94,6 +98,17 @@ export class DeltaSender {
   intervalMs(leastMs: number, changes: number): number {
     const peers = this.#components.members().size
     return this.isClusterBusy ? Math.max(leastMs, streamIntervalMs(peers, changes)) : leastMs
+  }
+
+  /** Like `intervalMs`, but shorter while the relays have capacity to spare, because a relayed delta does not cost a frame per peer. */
+  batchIntervalMs(leastMs: number, changes: number): number {
+    const streamMs = this.intervalMs(leastMs, changes)
+    const isCapped =
+      this.#components.relay.isActive &&
+      changes <= LARGE_BATCH_CHANGES &&
+      this.#recentChanges < CHURN_CHANGES_PER_SECOND &&
+      this.#recentDeltas < RELAYED_DELTAS_PER_SECOND_MAX
+    return isCapped ? Math.max(leastMs, Math.min(streamMs, RELAYED_INTERVAL_MS_MAX)) : streamMs
   }
 
   /** The longest time for which batching or a failed relay may currently delay a healthy peer's acknowledgement. */

@@ -2,6 +2,8 @@
 import {
   CHURN_CHANGES_PER_SECOND,
   churnIntervalMs,
+  RELAYED_DELTAS_PER_SECOND_MAX,
+  RELAYED_INTERVAL_MS_MAX,
   streamIntervalMs,
 } from '../../gossip/deltas/delta-spreader.ts'
 import { usesRelay } from '../../gossip/relay/machine-relay.ts'
@@ -62,7 +64,14 @@ export function gossipLoad({
   const usualMs = Math.max(workload.batchIntervalMs, streamIntervalMs(peers, 0))
   const streamMs = Math.max(workload.batchIntervalMs, streamIntervalMs(peers, (changes * usualMs) / 1000))
   const intervalMs = churnIntervalMs(streamMs, peers, changes, isClusterBusy)
-  const batches = isByGossip ? gathered : throttledBatches(events, intervalMs)
+  const isRelayed = isClusterBusy && usesRelay(members / (siblings + 1), siblings + 1)
+  // See `DeltaSender.batchIntervalMs`.
+  const cappedMs = Math.max(workload.batchIntervalMs, RELAYED_INTERVAL_MS_MAX)
+  const cappedBatches =
+    isRelayed && changes < CHURN_CHANGES_PER_SECOND
+      ? Math.min(throttledBatches(events, cappedMs), RELAYED_DELTAS_PER_SECOND_MAX / members)
+      : 0
+  const batches = isByGossip ? gathered : Math.max(throttledBatches(events, intervalMs), cappedBatches)
   const copies = isByGossip ? batches * members * Math.min(peers, GOSSIP_COPIES_PER_NODE) : batches * peers
   const batchBytes = wireBytes.delta + (batches && changes / batches) * EXACT_CHANGE_BYTES
   return {
@@ -74,6 +83,6 @@ export function gossipLoad({
     batches,
     batchBytes,
     sharesWrites: isClusterBusy && intervalMs === streamMs,
-    isRelayed: isClusterBusy && usesRelay(members / (siblings + 1), siblings + 1),
+    isRelayed,
   }
 }

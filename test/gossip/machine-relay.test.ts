@@ -236,6 +236,39 @@ describe('Relaying of subscription changes between machines', () => {
     assert.deepEqual([exchange.stats.deltasRelayed, exchange.stats.deltasSent], [7, 1])
   })
 
+  for (const [when, intervalMs, deltasPerPeer, batches] of [
+    ['at a steady load', 50, 1, [1]],
+    ['when the cluster sends very many deltas', 100, 20, [1]],
+    ['under sustained churn', 100, 1, [90, 90, 90, 90, 90]],
+    ['after a large batch', 200, 1, [150]],
+  ] as const) {
+    it(`batches the changes for 200 peers for ${intervalMs} ms ${when}`, async () => {
+      world.alwaysRelays = false
+      await start()
+      const { exchange, gossip } = node('a0')
+      const unlinked = Array.from({ length: 201 - IDS.length }, (_, i) => ({
+        nodeId: `d${i}`,
+        incarnation: 100 + i,
+        peerId: `d${i}`,
+        addresses: ['d'],
+      }))
+      exchange.setMembers([...IDS.filter(id => id !== 'a0').map(id => node(id).address), ...unlinked])
+      for (const { nodeId, incarnation } of unlinked)
+        for (let i = 1; i <= deltasPerPeer; i++)
+          gossip.forge(exactDelta(nodeId, incarnation, i, ['d']), nodeId)
+      const msUntilSent = async (changes: number): Promise<number> => {
+        const { sequence } = exchange
+        const startMs = world.clock.now()
+        for (let i = 0; i < changes; i++) node('a0').subscribe(`x/${sequence + i}`)
+        await world.advance(0)
+        while (exchange.sequence === sequence) await world.advance(1)
+        return world.clock.now() - startMs
+      }
+      for (const changes of batches) await msUntilSent(changes)
+      assert.equal(await msUntilSent(1), intervalMs)
+    })
+  }
+
   it('does not relay in a small cluster, on one machine, or without workers', () => {
     assert.deepEqual(
       [usesRelay(3, 8), usesRelay(1, 64), usesRelay(64, 1), usesRelay(20, 2)],
