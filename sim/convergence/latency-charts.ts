@@ -41,7 +41,7 @@ function sweepChart(experiment: Experiment, x: SweptField, percentile: 'p50' | '
   const nameOf = ({ settings }: Point): string => settingsPhrase(drawn, settings) || percentile
   return {
     kind: 'intervals',
-    title: `Convergence time, ${percentile}${heldText(scenario, held)}`,
+    title: `Convergence time, ${percentile === 'p50' ? 'typical change (p50)' : 'slowest 1 % (p99)'}${heldText(scenario, held)}`,
     xLabel: fieldLabels[x].axis,
     yLabel: estimateLabel(points),
     failureLabel: 'not converged',
@@ -77,8 +77,8 @@ function distributionChart(experiment: Experiment): LineChart {
   return {
     kind: 'lines',
     title: `Distribution of the convergence time${points.length > CURVES_MAX ? `, first ${CURVES_MAX} points` : ''}`,
-    x: { label: 'ms', isLogarithmic: true },
-    y: { label: '% of the changes' },
+    x: { label: 'ms since the change', isLogarithmic: true },
+    y: { label: '% of the changes that have reached every member' },
     series: points.slice(0, CURVES_MAX).map(point => ({
       name:
         pointName(experiment, point) + (point.summary.verdict === 'not-converged' ? ' (not converged)' : ''),
