@@ -36,7 +36,7 @@ export function latencySection(experiment: Experiment): Section {
   return {
     heading: 'Convergence time',
     prose: [
-      'Milliseconds from a subscription change until every running member routes by it.' +
+      'Milliseconds from a subscription change until every running member has updated its routes.' +
         (scenario.partition === undefined ? '' : ' This includes the wait for the partition to heal.'),
       'SUBACK also waits for the members’ acknowledgements, with the default barrier.',
       ...streamingNote(points),
