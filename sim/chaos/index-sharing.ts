@@ -49,17 +49,26 @@ export function watchSharing({ clock, machines }: World): SharingCounts {
 }
 
 /** Waits until only first workers store retained messages, so that the final reads depend on them. Describes the workers that still do. */
-export async function waitForEmptyReaders({ clock, machines }: World): Promise<string[]> {
+export async function waitForEmptyReaders(world: World): Promise<string[]> {
+  const { clock, machines } = world
   const remaining = (): SimNode[] =>
     machines
       .flatMap(workers => workers.slice(1))
       .filter(node => !isReader(node) || node.broker?.mqtt.retained.entryCount !== 0)
+      .filter(node => !mayKeepIndex(world, node))
   for (let waitedMs = 0; waitedMs < READERS_WAIT_MS && remaining().length > 0; waitedMs += SETTLE_STEP_MS)
     await clock.advance(SETTLE_STEP_MS)
   return remaining().map(
     ({ nodeId, broker }) =>
       `${nodeId} still stores ${broker?.mqtt.retained.entryCount} retained entries, in the role ${broker?.retainedReplication.role ?? 'none'}`,
   )
+}
+
+/** A worker does not begin to share if three copies of the large payloads could bring the first workers to `retained.bytesMax`. */
+function mayKeepIndex({ retained, machines }: World, { broker }: SimNode): boolean {
+  if (broker === undefined || broker.retainedReplication.role !== undefined) return false
+  const { byteCount, absentBytes } = broker.mqtt.retained.limits
+  return byteCount + (3 * absentBytes) / machines.length > (retained.retainedBytesMax ?? Infinity)
 }
 
 function isReader({ broker }: SimNode): boolean {
