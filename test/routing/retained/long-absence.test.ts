@@ -13,7 +13,7 @@ import { MemoryStore } from '../../../src/storage/memory-store.ts'
 import { StoreRetainedJournal } from '../../../src/storage/store-retained-journal.ts'
 import { featuresWithout } from '../../support/peer-features.ts'
 import { FaultFreeMesh } from '../../support/simulated/fault-free-mesh.ts'
-import { DIGEST_MS, meet, RetainedNode } from '../support/retained-node.ts'
+import { DIGEST_MS, meet, NOW_MS, RetainedNode } from '../support/retained-node.ts'
 
 const TTL_MS = 30_000
 
@@ -125,6 +125,21 @@ describe('retained messages after an absence that outlasts tombstones', () => {
       assertAllHave({ kept: 'value' })
     })
   }
+
+  it('stay deleted if the peer crashed before its coverage had reached the deletion', async () => {
+    await startWithData('a', 'away')
+    await settle()
+    // Outstanding batches end the coverage of both nodes here.
+    for (const { messages } of running.values()) messages.coverage.limitTo(NOW_MS + clock.now())
+    await kill('away')
+    publish('a', 'deleted', '')
+    await kill('a')
+    await outlastTombstones()
+    await start('a')
+    await outlastTombstones()
+    await start('away')
+    assertAllHave({ kept: 'value' })
+  })
 
   it('stay deleted if the returning node starts first, restarts and takes messages of its own', async () => {
     await startWithData('a', 'away')
