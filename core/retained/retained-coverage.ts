@@ -74,9 +74,7 @@ export class MissedDeletions {
       const gapToMs = known[index + 1]?.[0] ?? Infinity
       for (const period of witness.periods) {
         const [fromMs, toMs] = [Math.max(period[0], gapFromMs), Math.min(period[1], gapToMs)]
-        // The witness need not cover the deletion: a crash ends its period at the last batch, although it has stored later changes.
-        const mayHaveMissed = gapFromMs < forgottenMs || fromMs <= forgottenMs + UNNOTICED_MS
-        if (fromMs >= toMs || !mayHaveMissed) continue
+        if (fromMs >= toMs || fromMs > forgottenMs + UNNOTICED_MS) continue
         this.untilMs = Math.min(toMs, forgottenMs)
         if (covers(holder.periods, fromMs)) this.#sharedMs = Math.min(fromMs, forgottenMs)
       }
