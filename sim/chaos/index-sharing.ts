@@ -64,9 +64,10 @@ export async function waitForEmptyReaders(world: World): Promise<string[]> {
   )
 }
 
-/** A worker does not begin to share if three copies of the large payloads could bring the first workers to `retained.bytesMax`. */
+/** Sharing does not begin if three copies of the large payloads could bring the first workers to `retained.bytesMax`. */
 function mayKeepIndex({ retained, machines }: World, { broker }: SimNode): boolean {
   if (broker === undefined || broker.retainedReplication.role !== undefined) return false
+  if (machines.flat().some(isReader)) return false
   const { byteCount, absentBytes } = broker.mqtt.retained.limits
   return byteCount + (3 * absentBytes) / machines.length > (retained.retainedBytesMax ?? Infinity)
 }

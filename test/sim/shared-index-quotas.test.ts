@@ -100,6 +100,17 @@ describe('the limits of a shared retained index', () => {
     assert.equal(await burst(C1, ['t/1'], 'y'.repeat(1001)), 1)
   })
 
+  it('let a returning worker share if the others already do, even at retained.bytesMax', async () => {
+    stage = await new SharingStage({ retained: { retainedBytesMax: 100_000 } }).boot(4)
+    await stage.publish(B1, 'early', 'x')
+    stage.crash(B1)
+    await stage.restart(C0, C1)
+    await stage.pass(20_000)
+    for (const topic of numbered('t', 24)) await stage.publish(A0, topic, 'x'.repeat(5000))
+    await stage.restart(B1)
+    await stage.untilRole('reader')
+  })
+
   it('keep sharing from beginning if the large payloads would not fit on the first workers', async () => {
     stage = await new SharingStage({ retained: { retainedBytesMax: 100_000 } }).boot(4)
     for (const topic of numbered('t', 24)) {

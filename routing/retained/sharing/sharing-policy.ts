@@ -53,7 +53,9 @@ export class SharingPolicy {
     const healthy = sources.filter(({ state, health }) => state === 'ready' && health === undefined)
     const hasSources = healthy.length >= SHARING_MACHINES_MIN && healthy[0]?.nodeId === ownSource
     const isLarge = replica.count >= (this.#options.messagesMin ?? Infinity)
-    return hasSources && isLarge && this.#doLargePayloadsFit(healthy.length) ? 'leaving' : undefined
+    if (!hasSources || !isLarge) return undefined
+    // Once sharing has begun, the few workers that still have an index would hardly relieve the first workers.
+    return readers.length > 0 || this.#doLargePayloadsFit(healthy.length) ? 'leaving' : undefined
   }
 
   /** The first workers take over all large payloads, which must not bring them to `retained.bytesMax`. */
