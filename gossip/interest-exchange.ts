@@ -390,7 +390,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
 
   #onDelta(member: MemberInterest, delta: InterestDelta, via: DeltaPath): void {
     this.#stats.deltasReceived++
-    this.#spreader.countReceived()
+    this.#spreader.countReceived(delta.lastSequence - delta.firstSequence + 1)
     if (this.feeds.onGossip(delta.nodeId, delta, via === 'gossip' ? via : 'link'))
       member.remote.onDelta(delta, via)
   }

@@ -41,8 +41,8 @@ const CONGESTED_MS_PER_PEER = 10
 const CONGESTED_INTERVAL_MS_MAX = 200
 /** With a wait at each of two relays, this batch interval lets a change reach every member within 100 ms. */
 export const RELAYED_INTERVAL_MS_MAX = 50
-/** Above this rate in the cluster, `RELAYED_INTERVAL_MS_MAX` does not apply: every member must apply and acknowledge each delta. */
-export const RELAYED_DELTAS_PER_SECOND_MAX = 3000
+/** Above this rate in the cluster, `RELAYED_INTERVAL_MS_MAX` does not apply: failovers and reconnect storms need the CPU time. */
+export const RELAYED_CHANGES_PER_SECOND_MAX = 3000
 /** A larger delta is streamed, which keeps a relay's links below `limits.interestBytesPerSecondMax`. */
 const RELAYED_BYTES_MAX = 8 * 1024
 
@@ -86,6 +86,8 @@ export class DeltaSender {
   #recentDeltas = 0
   /** Exponentially decaying count of this node's changes, at most `COUNTED_CHANGES_MAX` per batch. */
   #recentChanges = 0
+  /** Exponentially decaying count of the changes that this node received. */
+  #recentPeerChanges = 0
   #recentAsOfMs: number
 
   constructor(components: DeltaSpreaderComponents) {
@@ -107,7 +109,7 @@ export class DeltaSender {
       this.#components.relay.isActive &&
       changes <= LARGE_BATCH_CHANGES &&
       this.#recentChanges < CHURN_CHANGES_PER_SECOND &&
-      this.#recentDeltas < RELAYED_DELTAS_PER_SECOND_MAX
+      this.#recentChanges + this.#recentPeerChanges < RELAYED_CHANGES_PER_SECOND_MAX
     return isCapped ? Math.max(leastMs, Math.min(streamMs, RELAYED_INTERVAL_MS_MAX)) : streamMs
   }
 
@@ -132,8 +134,9 @@ export class DeltaSender {
   }
 
   /** Counts a delta received from a member, by gossip or over the link. */
-  countReceived(): void {
+  countReceived(changes: number): void {
     this.#age()
+    this.#recentPeerChanges += changes
     this.#recentDeltas++
   }
 
@@ -190,6 +193,7 @@ export class DeltaSender {
     const decay = Math.exp((this.#recentAsOfMs - nowMs) / RATE_WINDOW_MS)
     this.#recentDeltas *= decay
     this.#recentChanges *= decay
+    this.#recentPeerChanges *= decay
     this.#recentAsOfMs = nowMs
   }
 }

@@ -2,7 +2,7 @@
 import {
   CHURN_CHANGES_PER_SECOND,
   churnIntervalMs,
-  RELAYED_DELTAS_PER_SECOND_MAX,
+  RELAYED_CHANGES_PER_SECOND_MAX,
   RELAYED_INTERVAL_MS_MAX,
   streamIntervalMs,
 } from '../../gossip/deltas/delta-spreader.ts'
@@ -67,11 +67,10 @@ export function gossipLoad({
   const isRelayed = isClusterBusy && usesRelay(members / (siblings + 1), siblings + 1)
   // See `DeltaSender.batchIntervalMs`.
   const cappedMs = Math.max(workload.batchIntervalMs, RELAYED_INTERVAL_MS_MAX)
-  const cappedBatches =
-    isRelayed && changes < CHURN_CHANGES_PER_SECOND
-      ? Math.min(throttledBatches(events, cappedMs), RELAYED_DELTAS_PER_SECOND_MAX / members)
-      : 0
-  const batches = isByGossip ? gathered : Math.max(throttledBatches(events, intervalMs), cappedBatches)
+  const isCapped = isRelayed && changes * members < RELAYED_CHANGES_PER_SECOND_MAX
+  const batches = isByGossip
+    ? gathered
+    : throttledBatches(events, isCapped ? Math.min(intervalMs, cappedMs) : intervalMs)
   const copies = isByGossip ? batches * members * Math.min(peers, GOSSIP_COPIES_PER_NODE) : batches * peers
   const batchBytes = wireBytes.delta + (batches && changes / batches) * EXACT_CHANGE_BYTES
   return {

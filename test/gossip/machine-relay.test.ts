@@ -236,9 +236,9 @@ describe('Relaying of subscription changes between machines', () => {
     assert.deepEqual([exchange.stats.deltasRelayed, exchange.stats.deltasSent], [7, 1])
   })
 
-  for (const [when, intervalMs, deltasPerPeer, batches] of [
+  for (const [when, intervalMs, changesPerPeer, batches] of [
     ['at a steady load', 50, 1, [1]],
-    ['when the cluster sends very many deltas', 100, 20, [1]],
+    ['in a reconnect storm', 100, 20, [1]],
     ['under sustained churn', 100, 1, [90, 90, 90, 90, 90]],
     ['after a large batch', 200, 1, [150]],
   ] as const) {
@@ -253,9 +253,9 @@ describe('Relaying of subscription changes between machines', () => {
         addresses: ['d'],
       }))
       exchange.setMembers([...IDS.filter(id => id !== 'a0').map(id => node(id).address), ...unlinked])
+      const filters = Array.from({ length: changesPerPeer }, (_, i) => `d/${i}`)
       for (const { nodeId, incarnation } of unlinked)
-        for (let i = 1; i <= deltasPerPeer; i++)
-          gossip.forge(exactDelta(nodeId, incarnation, i, ['d']), nodeId)
+        gossip.forge(exactDelta(nodeId, incarnation, 1, filters), nodeId)
       const msUntilSent = async (changes: number): Promise<number> => {
         const { sequence } = exchange
         const startMs = world.clock.now()
