@@ -41,7 +41,7 @@ const CONGESTED_MS_PER_PEER = 10
 const CONGESTED_INTERVAL_MS_MAX = 200
 /** With a wait at each of two relays, this batch interval lets a change reach every member within 100 ms. */
 export const RELAYED_INTERVAL_MS_MAX = 50
-/** Above this rate in the cluster, `RELAYED_INTERVAL_MS_MAX` does not apply: failovers and reconnect storms need the CPU time. */
+/** Above this rate in the cluster, `RELAYED_INTERVAL_MS_MAX` does not apply: longer batches then save much more CPU time. */
 export const RELAYED_CHANGES_PER_SECOND_MAX = 3000
 /** A larger delta is streamed, which keeps a relay's links below `limits.interestBytesPerSecondMax`. */
 const RELAYED_BYTES_MAX = 8 * 1024
