@@ -50,8 +50,8 @@ export function readParameters<T extends Table>(
 }
 
 function numberIn(text: string, { from, to, isWhole }: Parameter): number | undefined {
-  if (!(isWhole ? /^\d+$/ : /^\d+(\.\d+)?$/).test(text)) return undefined
-  const value = Number(text)
+  if (!(isWhole ? /^(\d+|[1-9]\d{0,2}(,\d{3})+)$/ : /^\d+(\.\d+)?$/).test(text)) return undefined
+  const value = Number(text.replaceAll(',', ''))
   return value >= from && value <= to ? value : undefined
 }
 

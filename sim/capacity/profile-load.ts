@@ -45,7 +45,7 @@ export function profileLoad(
   structures: Structures,
   constants: Constants,
 ): ProfileLoad {
-  const plan = profile === 'loss' && whole.asked.nodes > 1 ? withoutOneMachine(whole) : whole
+  const plan = profile === 'loss' ? withoutOneMachine(whole) : whole
   const { workload, devices } = plan
   const coordination = coordinationLoad(workload, profile, constants, devices.willShare)
   const statuses = profile === 'return' ? coordination.connectsPerSecond * devices.statusesPerReturn : 0
@@ -93,7 +93,9 @@ function workerLoad(rates: MemberRates, constants: Constants) {
   return { rates, operations, mainThread: coresOf(Object.values(operations), constants).mainThread }
 }
 
-function withoutOneMachine(plan: CapacityPlan): CapacityPlan {
+/** A single machine's plan is returned unchanged. */
+export function withoutOneMachine(plan: CapacityPlan): CapacityPlan {
+  if (plan.asked.nodes === 1) return plan
   const { workload } = plan
   return { ...plan, workload: { ...workload, nodes: workload.nodes - workload.workers } }
 }

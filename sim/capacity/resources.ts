@@ -15,7 +15,7 @@ import {
   type NodeMemory,
   type Structures,
 } from './node-load.ts'
-import { largestUse, profileLoad, type ProfileLoad } from './profile-load.ts'
+import { largestUse, profileLoad, withoutOneMachine, type ProfileLoad } from './profile-load.ts'
 
 /** V8's maximum Map size. The local index keeps non-shared exact filters in a single Map, except those in `PackedSubscriptions`. */
 export const MAP_ENTRIES_MAX = 2 ** 24
@@ -126,7 +126,7 @@ function resourcesOf(plan: CapacityPlan, constants: Constants, load: Estimates):
     ...memoryUses(plan, load),
     ...cpuUsesOf(plan, load),
     ...networkUses(plan, load),
-    ...sizeUses(plan, load),
+    ...sizeUses(plan, load, constants),
   ]
   return [
     // Estimates are per worker, so multiply them by the node's worker count.
@@ -208,14 +208,16 @@ function networkUses({ limits }: CapacityPlan, { profiles }: Estimates): Use[] {
   })
 }
 
-function sizeUses({ workload, limits }: CapacityPlan, { disk, structures }: Estimates): Use[] {
+function sizeUses(plan: CapacityPlan, { disk, structures }: Estimates, constants: Constants): Use[] {
+  const { workload, limits } = plan
+  const diskAfterLoss = nodeDisk(withoutOneMachine(plan).workload, constants, workersPerIndex(plan))
   return [
     {
       name: 'disk',
       unit: 'bytes',
-      use: sumOf(disk),
+      use: Math.max(sumOf(disk), sumOf(diskAfterLoss)),
       limit: usableOf(limits).diskBytes,
-      note: 'sessions, queues, retained',
+      note: 'all data, with one node down',
     },
     {
       name: 'filters in one index',

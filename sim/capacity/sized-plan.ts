@@ -63,7 +63,8 @@ export function resized(
 }
 
 function initialNodes(given: ReadonlyMap<string, string>): number {
-  const { clients, nodesPerForward } = readParameters(workloadParameters, given, [])
+  const { clients, workers, nodesPerForward } = readParameters(workloadParameters, given, [])
   const nodes = Math.max(NODES_MIN, clients / CLIENTS_PER_NODE, nodesPerForward + 1)
-  return Math.min(Math.ceil(nodes), workloadParameters.nodes.value)
+  const nodesMax = Math.max(1, Math.floor(Math.min(limits.membersMax, clients) / workers))
+  return Math.min(Math.ceil(nodes), workloadParameters.nodes.value, nodesMax)
 }

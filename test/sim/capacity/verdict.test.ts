@@ -83,6 +83,22 @@ describe('the capacity verdict', () => {
     assert.ok((await readFile(page, 'utf8')).includes('<pre>node:\n  workers: 2</pre>'))
   }).timeout(60_000)
 
+  it('chooses no more machines than the clients and the member limit allow', () => {
+    assert.equal(estimate({ clients: 1 }).plan.asked.nodes, 1)
+    assert.equal(estimate({ clients: 10_000_000, workers: 32 }).plan.asked.nodes, 10)
+  })
+
+  it('sizes the disk for the payloads that a machine takes over from a lost one', () => {
+    // Each of the two remaining machines stores all 10 GB.
+    const payloads = { clients: 10_000, 'retained-large-share': 1, 'retained-large-bytes': 1_000_000 }
+    assert.ok(peakUse(estimate({ nodes: 3, workers: 2, ...payloads }).load, 'disk') > 10e9)
+  })
+
+  it('accepts a count with thousands separators, as the report prints it', async () => {
+    assert.match((await runCli(['sim', 'capacity', '--clients=50,000'])).stdout, /for 50,000 clients/)
+    assert.equal((await runCli(['sim', 'capacity', '--clients=50,00'])).code, 2)
+  })
+
   it('recommends the smallest machine that fits', () => {
     const { plan, outcome } = estimate({ clients: 100_000 })
     assert.deepEqual([outcome, plan.asked.nodes], ['fits', 3])
