@@ -23,11 +23,11 @@ const REFUSALS: Readonly<
   'not-retained': ['NOT_RETAINED', 'mqtt.retainAvailable is false, so nothing is retained'],
   'no-room': [
     'NO_ROOM',
-    'no space for another retained message; check retained.messagesMax, retained.bytesMax and free disk space',
+    'no space for another retained message; check retained.messagesMax, retained.bytesMax, free disk space and any tenant quota',
   ],
   'no-space': [
     'NO_ROOM',
-    'the node is low on disk space or memory and cannot store the message: see grapevine status',
+    'a node is low on disk space or memory and cannot store the message: see grapevine status',
   ],
   'no-queue': ['NOT_QUEUED', 'the durable queue is full, or not declared: see grapevine queues'],
 }

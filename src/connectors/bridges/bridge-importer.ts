@@ -107,7 +107,7 @@ export class BridgeImporter {
           return this.#lose(
             refusal.isPolicy === true
               ? refusal.detail
-              : 'this node lacks the disk space or memory for an inbound message',
+              : 'this node or a peer lacks the disk space or memory for an inbound message',
           )
         if (refusal === undefined) this.#owner.counters.imported++
         else if (refusal !== refusals.reservedTopic) this.#drop(describe(message, refusal.detail))

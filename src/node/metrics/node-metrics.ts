@@ -111,7 +111,7 @@ export function nodeMetrics(
     ),
     counter(
       'mqtt_publishes_no_space',
-      'QoS 1 and 2 messages refused because this node was low on disk space or memory.',
+      'QoS 1 and 2 messages refused because this node or a peer was low on disk space or memory.',
       () => stats.publishesNoSpace,
     ),
     counter(
