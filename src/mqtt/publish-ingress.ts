@@ -118,6 +118,11 @@ export class PublishIngress {
     return delayMs
   }
 
+  /** True if the last call of `retainDelayMs` for this publisher returned a delay. */
+  wasDelayed(origin: PublishOrigin): boolean {
+    return this.#awaited.has(origin)
+  }
+
   #retainedTopicsOf(origin: PublishOrigin, message: Publication): string[] {
     const rules = passesPipeline(origin, message.topic) ? this.rules : undefined
     return (rules?.preview(origin, message) ?? [message])

@@ -83,6 +83,28 @@ describe('the limits of a shared retained index', () => {
     assert.equal(await stage.valueOn(C1, ofTenant('old/1')), 'offline')
   })
 
+  /** Reconnects a client of C1 to `worker` while its messages and its DISCONNECT wait. Returns the wills that were delivered. */
+  async function reconnectDuringLookups(worker: number): Promise<string[]> {
+    stage = await SharingStage.start({ retained: { retainedMessagesMax: 60 } })
+    const watcher = await stage.subscribe(C1, 'w/device')
+    const device = await stage.connect(C1, 'device', 0)
+    for (const topic of numbered('t', 40)) device.publish(topic, 0, { retain: true })
+    device.disconnect()
+    await stage.pass(10)
+    await stage.connect(worker, 'device')
+    await stage.pass(1000)
+    return stage.received(watcher, 'w/device')
+  }
+
+  it('keep the messages that wait for lookups when their client reconnects', async () => {
+    assert.deepEqual(await reconnectDuringLookups(C1), [])
+    await assertStored(40)
+  })
+
+  it('honour a DISCONNECT that waits for lookups when the client moves to another node', async () => {
+    assert.deepEqual(await reconnectDuringLookups(A1), [])
+  })
+
   it('free a deleted tenant’s messages, including one that a reader has just published', async () => {
     await startWithTenant(2, 1)
     await burst(C1, [ofTenant('young')])
@@ -120,6 +142,8 @@ describe('the limits of a shared retained index', () => {
     await stage.restart(C0, C1)
     await stage.pass(2000)
     assert.equal(stage.broker(A1).retainedReplication.sharedIndex.role, undefined)
+    const warnings = stage.world.trace.lines.filter(line => line.includes('retained.sharing-blocked'))
+    assert.equal(warnings.filter(line => line.includes(` ${stage.node(A1).nodeId} `)).length, 1)
   })
 
   it('hold with a source of release 0.4.0, with which a tenant needs an index on every worker', async () => {

@@ -18,11 +18,12 @@ export interface PolicyOptions {
   readonly isStandalone: boolean
 }
 
-type PolicyContext = Pick<SharingContext, 'replica' | 'hasTenantsOrBridges'>
+type PolicyContext = Pick<SharingContext, 'replica' | 'hasTenantsOrBridges' | 'logger'>
 
 export class SharingPolicy {
   readonly #context: PolicyContext
   readonly #options: PolicyOptions
+  #hasLoggedBlocked = false
 
   constructor(context: PolicyContext, options: PolicyOptions) {
     this.#context = context
@@ -61,6 +62,15 @@ export class SharingPolicy {
   /** The first workers take over all large payloads, which must not bring them to `retained.bytesMax`. */
   #doLargePayloadsFit(sourceCount: number): boolean {
     const { byteCount, absentBytes } = this.#context.replica.limits
-    return (HOLDERS_MAX * absentBytes) / sourceCount <= Math.max(0, this.#options.bytesMax - byteCount)
+    const { bytesMax } = this.#options
+    const neededBytes = byteCount + Math.ceil((HOLDERS_MAX * absentBytes) / sourceCount)
+    const fits = absentBytes === 0 || neededBytes <= bytesMax
+    if (!fits && !this.#hasLoggedBlocked)
+      this.#context.logger.warn(
+        'this worker keeps its own retained index, because the large payloads may not fit on the first workers; raise retained.bytesMax',
+        { event: 'retained.sharing-blocked', neededBytes, bytesMax },
+      )
+    this.#hasLoggedBlocked = !fits
+    return fits
   }
 }

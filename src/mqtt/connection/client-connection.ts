@@ -161,6 +161,10 @@ export class ClientConnection
     return this.throttle?.isExceeded === true
   }
 
+  get awaitsLookup(): boolean {
+    return !this.#isReading && this.services.ingress.wasDelayed(this)
+  }
+
   get hasBufferedPublish(): boolean {
     return this.#framer !== undefined && containsPublish(this.#framer.incomplete, 0)
   }
@@ -416,9 +420,9 @@ export class ClientConnection
     const backlog = this.backlog
     if (this.hookVerdict === 'pending' && backlog?.hasNormalDisconnect === true && this.state !== 'closed')
       return this.leave(false)
-    if (backlog === undefined || this.throttle?.isStopped !== false) return
-    this.throttle.stop()
-    if (mayPublish) this.continueReading()
+    if (backlog === undefined || this.throttle?.isStopped === true) return
+    this.throttle?.stop()
+    if (mayPublish && this.throttle !== undefined) this.continueReading()
     if (backlog.hasNormalDisconnect && this.state !== 'closed') this.leave(false)
   }
 

@@ -29,6 +29,7 @@ export interface PacketOutput {
   readonly username: string | undefined
   readonly claimedUsername: string | undefined
   readonly isLimited: boolean
+  readonly awaitsLookup: boolean
   readonly pendingRetained: SessionClient['pendingRetained']
   readonly version: ProtocolVersion
   readonly packetBytesMax: number
@@ -95,6 +96,10 @@ export class PublishSender implements SessionClient {
   /** False: QoS 1 is sent before the journal commit, since MQTT allows the out-of-order duplicates that a crash causes [MQTT-4.6.0-6]. */
   get requiresCommit(): boolean {
     return false
+  }
+
+  get awaitsLookup(): boolean {
+    return this.#output.awaitsLookup
   }
 
   get isLimited(): boolean {

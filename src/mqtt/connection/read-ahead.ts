@@ -16,17 +16,19 @@ import type { PublishThrottle } from './publish-throttle.ts'
 interface PausedConnection extends AcknowledgingConnection, ClientIdentity {
   readonly throttle: PublishThrottle | undefined
   readonly isLimited: boolean
+  readonly awaitsLookup: boolean
   readonly hookVerdict: unknown
   readonly isHeldBySubscriber: boolean
   readonly isAttached: boolean
   readonly services: Pick<ConnectionServices, 'journal' | 'ownership' | 'slow'>
 }
 
-/** True if the client is throttled, waits for a hook, or waits for a slow subscriber while it has deliveries to acknowledge. */
+/** True if the client is throttled, or waits for a hook, a retained lookup, or a slow subscriber while it has deliveries to acknowledge. */
 export function needsReadAhead(connection: PausedConnection): boolean {
   return (
     connection.isLimited ||
     connection.hookVerdict === 'pending' ||
+    connection.awaitsLookup ||
     (connection.isHeldBySubscriber && (connection.session?.inflightCount ?? 0) > 0)
   )
 }

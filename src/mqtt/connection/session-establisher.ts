@@ -32,6 +32,10 @@ import type { Session } from '../session/session.ts'
 import { SessionRights } from '../session/session-rights.ts'
 import { AutoSubscriptions, sendPendingRetained } from '../subscribing/auto-subscribe.ts'
 
+/** How long a CONNECT waits for the previous connection's retained lookups, because a takeover would discard their messages. */
+const LOOKUP_WAIT_MS_MAX = 1000
+const LOOKUP_POLL_MS = 10
+
 interface EstablisherComponents {
   readonly orphans: Pick<OrphanedMessages, 'takeDenied'>
   readonly claims: ConnectClaims
@@ -65,7 +69,7 @@ export class SessionEstablisher {
   }
 
   /** Finds, claims and attaches the session for a CONNECT, and sends CONNACK, possibly asynchronously. */
-  connect(request: ConnectRequest): void {
+  connect(request: ConnectRequest, waitedMs = 0): void {
     const { clientId, connection } = request
     const { ownership } = this.#services
     connection.state = 'claiming'
@@ -84,6 +88,8 @@ export class SessionEstablisher {
     if (user !== undefined && !this.#checkBinding(request, user)) return
     const earlier = (this.#claims.get(clientId) ?? this.#components.pending.requestOf(clientId))?.connection
     if (earlier?.state === 'claiming' && earlier.hasBufferedPublish) return this.#defer(request)
+    if (waitedMs < LOOKUP_WAIT_MS_MAX && this.#held.get(clientId)?.client?.awaitsLookup === true)
+      return this.#retryAfterLookup(request, waitedMs)
     this.#held.cancelConnect(clientId)
     if (this.#claims.has(clientId)) {
       const rival = this.#claims.get(clientId)
@@ -102,6 +108,12 @@ export class SessionEstablisher {
     if (session?.isClaimed !== true || will !== undefined || isChanged || isUnbound)
       this.#claim(request, user, will)
     else this.#establish(request, session.token, true)
+  }
+
+  #retryAfterLookup(request: ConnectRequest, waitedMs: number): void {
+    this.#services.clock.schedule(LOOKUP_POLL_MS, () => {
+      if (request.connection.state !== 'closed') this.connect(request, waitedMs + LOOKUP_POLL_MS)
+    })
   }
 
   #retryAfterWill(request: ConnectRequest): void {

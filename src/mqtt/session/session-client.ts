@@ -14,6 +14,8 @@ export interface SessionClient {
   readonly topicAliasMax?: number
   /** True if the client has recently exceeded its publish rate limit. */
   readonly isLimited: boolean
+  /** True while the client's input waits for a shared retained index (PROTOCOL 10.11). */
+  readonly awaitsLookup?: boolean
   /** Maximum number of QoS ≥ 1 messages in flight. For a connection it is the lower of the client's and the node's limit. */
   readonly inflightMax: number
   /** True for the dispatcher of a durable queue that has a consumer. */

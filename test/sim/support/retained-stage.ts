@@ -67,14 +67,15 @@ export class RetainedStage {
     return values[0]
   }
 
-  async connect(node: number, clientId: string): Promise<SimClient> {
+  /** With `willDelaySeconds`, the client has a will on `w/CLIENT_ID`. */
+  async connect(node: number, clientId: string, willDelaySeconds?: number): Promise<SimClient> {
     const { clock, trace } = this.world
     const client = new SimClient(
       {
         ...{ clock, trace, history: this.#history, nodeIds: [this.world.nodes[node]?.nodeId as string] },
         dial: (nodeId, listener) => this.world.node(nodeId).dial(listener),
       },
-      { clientId, version: 5, cleanStart: true, expirySeconds: 0, willDelaySeconds: undefined },
+      { clientId, version: 5, cleanStart: true, expirySeconds: 0, willDelaySeconds },
       this.world.random(clientId),
     )
     client.connect()
