@@ -1,14 +1,15 @@
 /**
  * Simulates a cluster's session claims against one store in virtual time, either batched by the production
- * `ClaimBatcher` or as one transaction each. Transactions queue, and each takes the measured service time.
+ * `ClaimBatcher` or as one transaction each. The store is the model of etcd that `sim calibrate` validates.
  */
-import { ClaimBatcher, OPERATIONS_MAX } from '../../coordination/claims/claim-batcher.ts'
+import { ClaimBatcher } from '../../coordination/claims/claim-batcher.ts'
 import { newClaimStats } from '../../coordination/claims/claim-stats.ts'
 import type { CoordinationStore, CoordinationTransaction } from '../../core/ports/coordination-store.ts'
+import { queuedStore, type StoreCosts } from '../calibrate/queued-store.ts'
 import { SeededRandom } from '../ports/seeded-random.ts'
+import { SimCoordinationService } from '../ports/sim-coordination-store.ts'
 import { VirtualClock } from '../ports/virtual-clock.ts'
 import { microtaskDrainer } from '../world/ambient.ts'
-import { QueueStore, type ServiceTime } from './queue-store.ts'
 
 export interface ClaimsTask {
   readonly kind: 'claims'
@@ -18,7 +19,7 @@ export interface ClaimsTask {
   /** Poisson arrival rate for the whole cluster. */
   readonly claimsPerSecond: number
   readonly claims: number
-  readonly service: ServiceTime
+  readonly costs: StoreCosts
 }
 
 export interface ClaimsResult {
@@ -32,12 +33,25 @@ export interface ClaimsResult {
 
 export async function runClaims(task: ClaimsTask): Promise<ClaimsResult> {
   const clock = new VirtualClock(microtaskDrainer())
-  const store = new QueueStore(clock, task.service)
+  const service = new SimCoordinationService(clock)
+  service.state.transact({
+    compare: [],
+    success: [{ type: 'put', key: MEMBER_KEY, value: RECORD }],
+    failure: [],
+  })
+  const queued = queuedStore(service, clock, SeededRandom.for(task.seed, 'store'), task.costs)
+  let transactions = 0
+  const store: CoordinationStore = {
+    ...queued,
+    transact: transaction => {
+      transactions++
+      return queued.transact(transaction)
+    },
+  }
   const random = new SeededRandom(task.seed)
-  const context = { store: store as unknown as CoordinationStore, clock }
   const batchers = Array.from(
     { length: task.nodes },
-    (_, i) => new ClaimBatcher(context, () => `member-${i}`, newClaimStats()),
+    () => new ClaimBatcher({ store, clock }, () => MEMBER_KEY, newClaimStats()),
   )
   const tookMs: number[] = []
   let endMs = 0
@@ -64,24 +78,18 @@ export async function runClaims(task: ClaimsTask): Promise<ClaimsResult> {
     tookMs[Math.min(tookMs.length - 1, Math.floor(tookMs.length * share))] ?? 0
   return {
     claims: task.claims,
-    transactions: store.transactions,
+    transactions,
     seconds: endMs / 1000,
     p50Ms: at(0.5),
     p99Ms: at(0.99),
   }
 }
 
+/** A batch is applied only while its node's member key exists. */
+const MEMBER_KEY = 'member'
 const RECORD = new Uint8Array(150)
 
 function claimOf(client: number): CoordinationTransaction {
   const key = `/grapevine/mesh/sessions/${String(client % 4096).padStart(4, '0')}/client-${client}`
   return { compare: [], success: [{ type: 'put', key, value: RECORD }], failure: [{ type: 'get', key }] }
-}
-
-/** Derives the service time from the measured claims per second, unbatched and batched. Assumes that the measured batches were full. */
-export function serviceTime(singlePerSecond: number, batchedPerSecond: number): ServiceTime {
-  const oneMs = 1000 / singlePerSecond
-  const fullMs = (1000 * OPERATIONS_MAX) / batchedPerSecond
-  const nestedMs = Math.max(0, (fullMs - oneMs) / (OPERATIONS_MAX - 1))
-  return { baseMs: Math.max(0, oneMs - nestedMs), nestedMs }
 }

@@ -2,7 +2,9 @@
  * Implements `grapevine sim compare`: simulates Grapevine, calculates the other architectures and combines both in one
  * matrix. The result of a complete run depends only on the plan and the constants.
  */
+import { storeCosts } from '../calibrate/queued-store.ts'
 import type { Constants } from '../constants/constants.ts'
+import { costsOf } from '../convergence/point.ts'
 import { SimulationPool } from '../world/simulation-pool.ts'
 import {
   isFigure,
@@ -11,7 +13,7 @@ import {
   type PropertyName,
   type PropertyValue,
 } from './architecture.ts'
-import { serviceTime, type ClaimsResult, type ClaimsTask } from './claims-run.ts'
+import type { ClaimsResult, ClaimsTask } from './claims-run.ts'
 import type { ComparePlan } from './compare-plan.ts'
 import { otherArchitectures } from './other-architectures.ts'
 import { ownArchitectures } from './own-architectures.ts'
@@ -85,23 +87,21 @@ async function simulate(plan: ComparePlan, options: CompareOptions): Promise<Sim
 
 function claimsTask(plan: ComparePlan, constants: Constants, isBatched: boolean): ClaimsTask {
   const { workload, compare } = plan
-  const { values } = constants
   const { needed } = sharedCosts(plan, constants, NOT_SIMULATED)
   return {
-    ...{ kind: 'claims', isBatched, seed: compare.seed, nodes: workload.nodes },
+    kind: 'claims',
+    isBatched,
+    seed: compare.seed,
+    nodes: workload.nodes,
     // A workload without claims is compared at one claim per second.
     claimsPerSecond: Math.max(1, needed.claims),
     claims: compare.simulatedClaims,
-    service: serviceTime(
-      values['etcd.claimsPerSecondSingle'].value,
-      values['etcd.claimsPerSecondBatched'].value,
-    ),
+    costs: storeCosts(constants),
   }
 }
 
-function spreadTask({ compare }: ComparePlan, { values }: Constants, mode: SpreadTask['mode']): SpreadTask {
+function spreadTask({ compare }: ComparePlan, constants: Constants, mode: SpreadTask['mode']): SpreadTask {
   const { seed, spreadNodes, spreadChanges, spreadChangesPerSecond } = compare
-  const gossipHopMs = values['gossip.hopMsP50'].value
   return {
     kind: 'spread',
     mode,
@@ -109,7 +109,7 @@ function spreadTask({ compare }: ComparePlan, { values }: Constants, mode: Sprea
     nodes: spreadNodes,
     changes: spreadChanges,
     changesPerSecond: spreadChangesPerSecond,
-    gossipHopMs,
+    costs: costsOf(constants),
   }
 }
 

@@ -21,7 +21,7 @@ export const compareParameters = {
     'fsync latency in the custom Raft and hashing models, ms; the etcd figures already include it',
   ),
   spreadNodes: whole(20, 2, 50, 'nodes in the propagation simulation'),
-  spreadChanges: whole(200, 10, 10_000, 'subscriptions made in the propagation simulation'),
+  spreadChanges: whole(200, 10, 10_000, 'mean number of subscriptions made in the propagation simulation'),
   spreadChangesPerSecond: real(
     20,
     0.1,

@@ -123,8 +123,8 @@ function simulationSection({ simulations }: CompareResult): Section {
     heading: 'Simulations',
     prose:
       'Claims: each node runs the production batcher against one store with the measured transaction times, at ' +
-      'the rate of a reconnect storm. Propagation: complete production nodes in virtual time, in one rack; CPU ' +
-      'time and etcd’s processing time are excluded.',
+      'the rate of a reconnect storm. Propagation: the time until every node routes to a new subscriber, from ' +
+      'sim convergence in one rack.',
     tables: [
       {
         columns: ['Claims', 'Count', 'Transactions', 'Throughput', 'P50', 'P99'].map((heading, i) => ({
@@ -145,7 +145,7 @@ function simulationSection({ simulations }: CompareResult): Section {
         ),
       },
       {
-        columns: ['Subscriptions by', 'Batches', 'Mean', 'P50 ≤', 'P99 ≤', 'Longest'].map((heading, i) => ({
+        columns: ['Subscriptions by', 'Changes', 'Mean', 'P50', 'P99', 'Longest'].map((heading, i) => ({
           heading,
           isNumeric: i > 0,
         })),
@@ -155,10 +155,7 @@ function simulationSection({ simulations }: CompareResult): Section {
             : [
                 name,
                 countText(result.spread),
-                `${countText(result.meanMs)} ms`,
-                bucketText(result.p50Ms),
-                bucketText(result.p99Ms),
-                `${countText(result.maxMs)} ms`,
+                ...[result.meanMs, result.p50Ms, result.p99Ms, result.maxMs].map(convergenceText),
               ],
         ),
       },
@@ -166,8 +163,8 @@ function simulationSection({ simulations }: CompareResult): Section {
   }
 }
 
-function bucketText(bound: number | null): string {
-  return bound === null ? 'later' : `${countText(bound)} ms`
+function convergenceText(ms: number): string {
+  return Number.isFinite(ms) ? `${countText(ms)} ms` : 'never'
 }
 
 function reasonSection({ name, cells }: Architecture): Section {

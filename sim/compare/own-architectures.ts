@@ -116,14 +116,7 @@ function throughEtcd(shared: SharedCosts): Partial<Record<PropertyName, Figure>>
   const interestBytes = (nodes * 2 ** bits) / 8 + nodes * LOG_BYTES + patternsOfNodes * PATTERN_BYTES
   const storm = coordinationLoad(plan.workload, 'storm', constants)
   return {
-    spreadP99: computed(
-      'simulated with an instantaneous etcd, plus the latency of one write',
-      [
-        spreadP99(simulations.etcd, shared, 'records in etcd, watched by every node'),
-        constant(values['etcd.writeMsP99'], 'a write to etcd, P99'),
-      ],
-      (spread, write) => spread + write,
-    ),
+    spreadP99: spreadP99(simulations.etcd, shared, 'records in etcd, watched by every node'),
     changesWall: assumed(
       ETCD_BYTES_PER_SECOND / EXACT_CHANGE_BYTES,
       `etcd accepts ${ETCD_BYTES_PER_SECOND / 1e6} MB/s in values of 10 KB (published: 1,000 such writes per ` +

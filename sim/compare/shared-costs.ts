@@ -116,18 +116,15 @@ export function sharedCosts(plan: ComparePlan, constants: Constants, simulations
 /** LAN defaults of hashicorp/memberlist, and the size of one change including its filter. */
 const MEMBERLIST = { intervalMs: 200, fanOut: 3, packetBytes: 1400, retransmit: 4, changeBytes: 60 } as const
 
-/** Returns the simulated P99 of subscription propagation, or an assumed value if the run was interrupted or P99 exceeds the histogram. */
+/** Returns the simulated P99 of subscription propagation, or an assumed value if the run was interrupted. */
 export function spreadP99(
   result: SpreadResult | undefined,
   { plan }: Pick<SharedCosts, 'plan'>,
   how: string,
 ): Figure {
   const { spreadNodes, spreadChangesPerSecond } = plan.compare
-  if (result === undefined || result.p99Ms === null)
-    return assumed(1000, `${how}: not simulated, or above the last histogram bucket`)
-  const what =
-    `${how}: ${spreadNodes} production nodes in virtual time, ${spreadChangesPerSecond} changes per second, upper ` +
-    'bound of the histogram bucket'
+  if (result === undefined) return assumed(1000, `${how}: not simulated`)
+  const what = `${how}: sim convergence with ${spreadNodes} nodes and ${spreadChangesPerSecond} changes per second`
   return simulated(result.p99Ms, what)
 }
 

@@ -34,6 +34,7 @@ export class InterestCluster {
   readonly frames = { deltas: 0, applied: 0, relayed: 0, digests: 0, repairs: 0, bytes: 0 }
   /** The statistics of every incarnation so far. */
   readonly stats: InterestNode['interest']['stats'][] = []
+  readonly feedStats: InterestNode['interest']['feeds']['stats'][] = []
   readonly #nodeIds: readonly NodeId[]
   /** The incarnations that are registered in etcd, which may have crashed. */
   readonly #members = new Map<NodeId, InterestNode>()
@@ -123,6 +124,7 @@ export class InterestCluster {
   #incarnate(member: MemberState): InterestNode {
     const node = new InterestNode(member, this.stats.length + 1, this.#context)
     this.stats.push(node.interest.stats)
+    this.feedStats.push(node.interest.feeds.stats)
     return node
   }
 

@@ -117,6 +117,7 @@ export function costsOf({ values }: Constants): PointCosts {
 /** In ms. A change that was never applied counts as `Infinity`. */
 export interface Percentiles {
   readonly count: number
+  readonly mean: number
   readonly p50: number
   readonly p90: number
   readonly p95: number
@@ -197,6 +198,8 @@ export interface PointResult {
     readonly bytes: number
     /** Bytes of the keys and values sent to watchers. */
     readonly watchBytes: number
+    /** Deltas that members read from their watches. */
+    readonly deltasRead: number
     /** Bytes of the current keys and values at the end, without history. */
     readonly storedBytes: number
   }

@@ -176,11 +176,12 @@ export class MissCount implements Misses {
   }
 }
 
-/** Returns nearest-rank percentiles, rounded to microseconds; all 0 for empty input. */
+/** Returns the mean and nearest-rank percentiles, rounded to microseconds; all 0 for empty input. */
 export function percentilesOf(values: readonly number[]): Percentiles {
   const sorted = Float64Array.from(values).sort()
   const at = (percentile: number): number => round(atPercentile(sorted, percentile))
-  return { count: sorted.length, p50: at(50), p90: at(90), p95: at(95), p99: at(99), max: at(100) }
+  const mean = round(sorted.reduce((sum, ms) => sum + ms, 0) / Math.max(1, sorted.length))
+  return { count: sorted.length, mean, p50: at(50), p90: at(90), p95: at(95), p99: at(99), max: at(100) }
 }
 
 function atPercentile(sorted: Float64Array, percentile: number): number {

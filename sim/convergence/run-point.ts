@@ -123,13 +123,16 @@ class PointRun {
   }
 
   #counts(): Counts {
-    const { gossip, frames, etcd, stats, cores, clock } = this.#cluster
+    const { gossip, frames, etcd, stats, feedStats, cores, clock } = this.#cluster
     const sum = (key: 'deltasSent' | 'gaps' | 'repairs'): number =>
       stats.reduce((total, counts) => total + counts[key], 0)
     return {
       gossip: { published: sum('deltasSent'), ...gossip.traffic },
       stream: { ...frames },
-      etcd: { ...etcd.traffic },
+      etcd: {
+        ...etcd.traffic,
+        deltasRead: feedStats.reduce((total, feed) => total + feed.recordedDeltas, 0),
+      },
       exchange: { gaps: sum('gaps'), repairs: sum('repairs') },
       busyMs: Object.fromEntries(cores.map((core, index) => [index, core.busyMs])),
       time: { ms: clock.now() },

@@ -10,11 +10,15 @@ import { runCompare, type CompareResult } from '../../../sim/compare/compare-com
 import { comparePlan } from '../../../sim/compare/compare-plan.ts'
 import { compareReport } from '../../../sim/compare/compare-report.ts'
 import { shippedConstants } from '../../../sim/constants/constants.ts'
+import { costsOf } from '../../../sim/convergence/point.ts'
+import { parseScenario, pointsOf, type Scenario } from '../../../sim/convergence/scenario.ts'
+import { sweep } from '../../../sim/convergence/sweep.ts'
 import { reportText } from '../../../bench/document/report-text.ts'
 import { spawnCli } from '../../cli/run-cli.ts'
 
 const flags = ['spread-nodes=3', 'spread-changes=20', 'simulated-claims=2000']
-const plan = comparePlan(new Map(flags.map(flag => flag.split('=') as [string, string])))
+const given = flags.map(flag => flag.split('=') as [string, string])
+const plan = comparePlan(new Map(given))
 const options = {
   constants: shippedConstants,
   threads: 2,
@@ -87,7 +91,25 @@ describe('sim compare', () => {
     assert.ok(gossip !== undefined && etcd !== undefined)
     assert.equal(gossip.recorded, 0)
     assert.ok(etcd.recorded >= etcd.spread)
-    for (const { spread, p99Ms } of [gossip, etcd]) assert.ok(spread > 10 && p99Ms !== null && p99Ms <= 200)
+    for (const { spread, p99Ms } of [gossip, etcd]) assert.ok(spread > 10 && p99Ms <= 200)
+  })
+
+  it('reports the same propagation times as sim convergence', async function () {
+    this.timeout(60_000)
+    const scenario = parseScenario({ mode: ['gossip', 'etcd'], nodes: 3, seconds: 1 }) as Scenario
+    const runs = await sweep(pointsOf(scenario), { ...options, threads: 1, costs: costsOf(shippedConstants) })
+    assert.deepEqual(
+      ['etcd + gossip', '… by etcd'].map(name => figure(named(name), 'spreadP99')),
+      runs.map(run => run?.everywhere.p99),
+    )
+  })
+
+  it('gives a claim on an idle store the calibrated write latency', async function () {
+    this.timeout(60_000)
+    const constants = constantsWith({ 'etcd.writeMsP50': 5, 'etcd.writeMsP99': 5 })
+    const small = comparePlan(new Map([...given, ['clients', '1000'], ['simulated-claims', '100']]))
+    const { simulations } = await runCompare(small, { ...options, constants, threads: 1 })
+    assert.equal(simulations.single?.p50Ms.toFixed(1), '5.0')
   })
 
   it('estimates under 1 GB of routing memory per node for "etcd + gossip", and over 20 GB for "hashing + gossip"', () => {

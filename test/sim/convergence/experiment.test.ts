@@ -16,7 +16,10 @@ function scenarioOf(input: Record<string, unknown>): Scenario {
 }
 
 function withLatency(ms: number): Partial<PointResult> {
-  return { converged: ms < Infinity, everywhere: { count: 100, p50: ms, p90: ms, p95: ms, p99: ms, max: ms } }
+  return {
+    converged: ms < Infinity,
+    everywhere: { count: 100, mean: ms, p50: ms, p90: ms, p95: ms, p99: ms, max: ms },
+  }
 }
 
 describe('the summary of a convergence experiment', function () {

@@ -165,7 +165,7 @@ describe('a simulation of subscription propagation', function () {
       [byGossip, byEtcd].map(({ perNode }) => Math.floor(perNode.p50)),
       [20, 44],
     )
-    assert.deepEqual(byGossip.etcd, { writes: 0, bytes: 0, watchBytes: 0, storedBytes: 0 })
+    assert.deepEqual(byGossip.etcd, { writes: 0, bytes: 0, watchBytes: 0, deltasRead: 0, storedBytes: 0 })
     assert.equal(byEtcd.gossip.bytes + byEtcd.stream.deltas, 0)
     // The last change is written after the workload has ended.
     assert.equal(byEtcd.etcd.writes, byEtcd.changes - 1)
