@@ -7,6 +7,8 @@ export interface PinnedCommand {
   args: readonly string[]
   core: number | null
   stdio?: StdioOptions
+  /** Added to this process's environment. */
+  env?: NodeJS.ProcessEnv | undefined
   /** Aborting the signal kills the program. */
   signal: AbortSignal
 }
@@ -46,8 +48,12 @@ export function pin(pid: number, core: number): void {
 }
 
 /** Spawns the program. taskset execs it, so the child's pid is the program's. */
-export function spawnPinned({ command, args, core, stdio, signal }: PinnedCommand): ChildProcess {
-  const options = { signal, stdio: stdio ?? (['ignore', 'pipe', 'pipe'] as const) }
+export function spawnPinned({ command, args, core, stdio, env, signal }: PinnedCommand): ChildProcess {
+  const options = {
+    signal,
+    env: { ...process.env, ...env },
+    stdio: stdio ?? (['ignore', 'pipe', 'pipe'] as const),
+  }
   return core === null
     ? spawn(command, args, options)
     : spawn('taskset', ['-c', String(core), command, ...args], options)

@@ -1,4 +1,4 @@
-/** Compares `sim convergence` with real brokers; see docs/measure/CONVERGENCE.md. */
+/** Compares `sim convergence` with real brokers under packet loss and delay; see docs/measure/CONVERGENCE.md. */
 import { spawnSync } from 'node:child_process'
 import { accessSync, constants, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
@@ -113,7 +113,7 @@ async function main(): Promise<void> {
   for (const run of runs) rows.push(await compare(run, machine.cores))
   console.log(`${machine.cpu}, ${machine.cores} cores, ${machine.system}, Node.js ${machine.node}`)
   console.log(
-    `Milliseconds until all ${WORKLOAD.nodes} nodes have applied a change; simulated: median of ${SEEDS.length} seeds\n`,
+    `Milliseconds until all ${WORKLOAD.nodes} nodes route to a new subscriber; simulated: median of ${SEEDS.length} seeds\n`,
   )
   console.log(table(rows).join('\n'))
 }

@@ -39,7 +39,7 @@ export interface LoadTarget extends SocketOptions {
 }
 
 /** Returns a client's id. With workers, the id is chosen so that it maps to worker `index % workers`. */
-export function clientIdOf({ workers }: LoadTarget, role: 'pub' | 'sub', index: number): string {
+export function clientIdOf({ workers }: Pick<LoadTarget, 'workers'>, role: string, index: number): string {
   const name = `bench-${role}-${index}`
   if (workers === undefined) return name
   let id = name

@@ -4,6 +4,8 @@ import { connect as connectTls, createSecureContext, type SecureContext } from '
 
 export interface SocketOptions {
   port: number
+  /** A Unix socket to connect to instead of `port`. */
+  path?: string
   /** The broker's self-signed certificate, if `port` is a TLS port. */
   certFile?: string | undefined
   /** The only key exchange that a TLS client offers. Default: those of Node.js. */
@@ -17,10 +19,10 @@ const contexts = new Map<string, SecureContext>()
 
 /** Connects to a broker on loopback, over TLS if the target has a certificate. */
 export function openSocket(
-  { port, certFile, keyExchange, localAddress }: SocketOptions,
+  { port, path, certFile, keyExchange, localAddress }: SocketOptions,
   onread?: OnReadOpts,
 ): Socket {
-  const options = { port, host: '127.0.0.1', localAddress, onread }
+  const options = { port, path, host: '127.0.0.1', localAddress, onread }
   if (certFile === undefined) return connect(options)
   const key = [certFile, keyExchange].join()
   const secureContext =

@@ -32,11 +32,17 @@ export const etcd: BrokerPeer = {
       ['--enable-pprof'], // lets `sim calibrate` size the heap
       ['--log-level', 'error'],
     ].flat()
-    // `launch` takes no environment, so the `env` command sets the variable that etcd needs on an unsupported architecture.
-    const command = 'env'
-    const withEnvironment = [`ETCD_UNSUPPORTED_ARCH=${process.arch}`, 'etcd', ...args]
     const isReady = (): Promise<boolean> => respondsOk(`${url}/health`)
-    return await launch({ name: 'etcd', command, args: withEnvironment, core, port, signal, isReady })
+    return await launch({
+      name: 'etcd',
+      command: 'etcd',
+      args,
+      env: etcdEnvironment(),
+      core,
+      port,
+      signal,
+      isReady,
+    })
   },
 }
 

@@ -33,7 +33,7 @@ export const grapevine: BrokerPeer = {
 export interface NodeStart
   extends
     Pick<StartOptions, 'core' | 'directory' | 'signal' | 'certificate' | 'tlsEngine'>,
-    Pick<LaunchOptions, 'startTimeoutMs' | 'onOutput'> {
+    Pick<LaunchOptions, 'startTimeoutMs' | 'onOutput' | 'env'> {
   id: string
   workers?: number
   /** Configuration sections; each replaces the bench's default section of the same name. */

@@ -13,6 +13,7 @@ export interface LaunchOptions {
   name: string
   command: string
   args: readonly string[]
+  env?: NodeJS.ProcessEnv
   core: number | null
   port: number
   signal: AbortSignal
@@ -27,8 +28,8 @@ export interface LaunchOptions {
 
 /** Starts a broker process and waits until it is ready. On failure, stops it and throws `BrokerStartError`. */
 export async function launch(options: LaunchOptions): Promise<RunningBroker> {
-  const { name, command, args, core, port, signal, startTimeoutMs = 60_000 } = options
-  const child = spawnPinned({ command, args, core, signal })
+  const { name, command, args, env, core, port, signal, startTimeoutMs = 60_000 } = options
+  const child = spawnPinned({ command, args, env, core, signal })
   let output = ''
   const keepTail = (chunk: Buffer) => {
     options.onOutput?.(chunk.toString())

@@ -14,6 +14,11 @@ import { compareGossip, readChanges, readPauses, realGossip } from './compare-go
 import { compareForwards } from './compare-forwards.ts'
 import type { Comparison } from './comparison.ts'
 import { readConnections } from './connection-readings.ts'
+import {
+  compareConvergence,
+  type ConvergenceCase,
+  measureConvergence,
+} from './convergence/compare-convergence.ts'
 import { compareCpu, readCpuCosts } from './cpu/fit-costs.ts'
 import { readReturns } from './cpu/return-readings.ts'
 import { measureSlices, type Slice } from './cpu/slices.ts'
@@ -35,9 +40,11 @@ export interface Calibration {
   readonly unmeasured: readonly ConstantName[]
   /** The raw measurements of the `cpu` part. */
   readonly slices: readonly Slice[]
+  /** The real and simulated percentiles of the `convergence` part. */
+  readonly convergence: readonly ConvergenceCase[]
 }
 
-/** The groups of measurements that `sim calibrate --only` can select, each with its own constants. */
+/** The groups of measurements that `sim calibrate --only` can select. All but `convergence` have their own constants. */
 export const calibrationParts = [
   'gossip',
   'structures',
@@ -49,6 +56,7 @@ export const calibrationParts = [
   'clients',
   'connections',
   'cpu',
+  'convergence',
 ] as const
 
 export type CalibrationPart = (typeof calibrationParts)[number]
@@ -97,15 +105,17 @@ export async function calibrate(lab: Lab, { parts, today }: CalibrationPlan): Pr
     ...(await inPart('cpu', async () => readCpuCosts(slices, messages))),
   ]
   const constants = { ...named, values: valuesOf([...readings, ...fitted]) }
+  const convergence = await inPart('convergence', () => measureConvergence(lab, constants))
   const comparisons = [
     ...(await inPart('gossip', () => compareGossip(lab, constants, gossip))),
     ...(await inPart('etcd', () => compareClaims(lab, constants))),
     ...(await inPart('traffic', () => compareForwards(lab, constants))),
     ...compareCpu(slices, constants),
     ...(await inPart('clients', async () => compareMemory(constants, idle))),
+    ...compareConvergence(convergence),
   ]
   const failed = [...readings, ...fitted].filter(reading => constantOf(reading) === undefined)
-  return { constants, comparisons, unmeasured: failed.map(({ name }) => name), slices }
+  return { constants, comparisons, unmeasured: failed.map(({ name }) => name), slices, convergence }
 }
 
 function valuesOf(readings: readonly Reading[]): Constants['values'] {

@@ -44,7 +44,7 @@ const WINDOWS = [
 const SETTLE_MS = 8000
 
 /** Allowed model error. The per-change CPU cost is fitted to one rate (`readChanges`); at lower rates, cold caches raise the real cost. */
-const TOLERANCES: Readonly<Record<keyof GossipFigures, Tolerance>> = {
+export const TOLERANCES: Readonly<Record<keyof GossipFigures, Tolerance>> = {
   p50: { better: 0.4, worse: 1, floor: 1 },
   p95: { better: 0.4, worse: 1.5, floor: 1 },
   cores: { better: 0.5, worse: 1, floor: 0.02 },
@@ -121,7 +121,7 @@ export async function compareGossip(lab: Lab, constants: Constants, real: RealGo
   const comparisons: Comparison[] = []
   for (const [index, { nodes, changesPerSecond, compared }] of cases.entries()) {
     const model = figuresOf(models[index])
-    const what = `subscription on all of ${nodes} nodes, ${changesPerSecond} per second`
+    const what = `SUBACK with barrier all, ${nodes} nodes, ${changesPerSecond} changes/s`
     for (const figure of compared) {
       comparisons.push({
         subject: 'gossip',

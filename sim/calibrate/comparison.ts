@@ -1,6 +1,6 @@
 /** A model's prediction and the real measurement under the same load. */
 export interface Comparison {
-  readonly subject: 'gossip' | 'etcd' | 'forwarding' | 'memory' | 'cpu'
+  readonly subject: 'gossip' | 'convergence' | 'etcd' | 'forwarding' | 'memory' | 'cpu'
   /** The quantity compared, and the load. */
   readonly what: string
   readonly unit: 'ms' | '/s' | 'cores' | 'MiB'

@@ -41,8 +41,6 @@ export interface LabOptions {
   readonly smallDisks?: Readonly<Record<string, number>>
   /** Path of the checkout that each node runs until `upgrade` is called for it. Default: this repository. */
   readonly software?: string
-  /** Node.js flags of every broker. */
-  readonly nodeArgs?: readonly string[]
   /** Aborts the start and every `until`. */
   readonly signal?: AbortSignal
 }
@@ -140,7 +138,6 @@ export class ClusterLab {
     const node = this.#running(nodeId)
     const child = this.#spawn(nodeId, [
       process.execPath,
-      ...(this.#options.nodeArgs ?? []),
       join(node.software, 'bin/grapevine.js'),
       'start',
       '--config',

@@ -8,7 +8,7 @@ const pairs = process.argv.slice(2)
 for (let i = 0; i + 1 < pairs.length; i += 2) {
   const port = Number(pairs[i + 1])
   const server = createServer({ allowHalfOpen: false }, outside => {
-    const inside = connect(port, '127.0.0.1')
+    const inside = connect(port, '127.0.0.1').setNoDelay()
     const end = (): void => {
       outside.destroy()
       inside.destroy()

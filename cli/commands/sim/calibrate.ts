@@ -21,7 +21,8 @@ export const calibrateCommand = defineCommand({
       .option('repeat', {
         ...TEXT,
         default: '3',
-        describe: 'number of repetitions of each part except compaction and cpu; medians are used',
+        describe:
+          'number of repetitions of each part except compaction, cpu and convergence; medians are used',
       })
       .option('skip', {
         choices: ['etcd'] as const,
@@ -32,7 +33,7 @@ export const calibrateCommand = defineCommand({
       .option('only', {
         ...TEXT,
         describe:
-          'comma-separated parts to measure: gossip, structures, queues, compaction, etcd, traffic, copies, clients, connections, cpu (or retained); the others keep their built-in values',
+          'comma-separated parts to measure: gossip, structures, queues, compaction, etcd, traffic, copies, clients, connections, cpu (or retained), convergence; the others keep their built-in values',
       })
       .conflicts('only', 'skip')
       .option('json', JSON_OPTION),

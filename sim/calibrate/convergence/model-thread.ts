@@ -1,0 +1,2 @@
+import './small-cluster-relays.ts'
+import '../../convergence/point-thread.ts'
