@@ -9,12 +9,12 @@
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import type { Timeline } from '../../core/timeline.ts'
-import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
+import type { IncarnationRef } from '../records/keys.ts'
 import type { LeaderTerm } from './leader-term.ts'
-import { isAbsent, isAtRevision, isPresent } from '../store/store-calls.ts'
-import { encodeRecord, parseRecord } from '../records/json-record.ts'
+import { isAtRevision, isPresent } from '../store/store-calls.ts'
+import { deathWrite, logDeath } from '../records/death-record.ts'
+import { parseRecord } from '../records/json-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { FAILOVER_GRACE_MS } from '../replication/replica-record-watcher.ts'
 
@@ -266,25 +266,4 @@ export function willDueMs(
 ): number {
   const leftMs = dueAtMs === undefined ? delayMs : Math.min(dueAtMs - atMs, delayMs)
   return sinceMs + Math.max(0, leftMs)
-}
-
-/** Returns the write of a death record. It has no effect if the incarnation is registered or already has one. */
-export function deathWrite(keys: CoordinationKeys, { nodeId, incarnation }: IncarnationRef, atMs: number) {
-  const key = keys.dead(nodeId, incarnation)
-  const value = encodeRecord({ atMs, drained: false })
-  const compare = [isAbsent(keys.member(nodeId, incarnation)), isAbsent(key)]
-  return { key, value, compare, success: [{ type: 'put', key, value }] as const }
-}
-
-export function logDeath(logger: Logger, { nodeId, incarnation }: IncarnationRef): void {
-  logger.info('recorded a node as dead: its wills will be published and its sessions will expire when due', {
-    event: 'member.dead',
-    nodeId,
-    incarnation,
-  })
-}
-
-/** Encodes the death record that a drained node writes for itself. */
-export function encodeDrained(atMs: number): Uint8Array {
-  return encodeRecord({ atMs, drained: true })
 }

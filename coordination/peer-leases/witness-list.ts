@@ -11,7 +11,7 @@
  */
 import { isNodeId, type NodeId } from '../../core/ids.ts'
 import { Backoff } from '../../core/backoff.ts'
-import { deathWrite, logDeath } from '../leader/leader-deaths.ts'
+import { deathWrite, logDeath } from '../records/death-record.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { incarnationName } from './peer-lease-grantor.ts'
 import { entryOf, isAtRevision, isPresent } from '../store/store-calls.ts'

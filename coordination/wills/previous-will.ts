@@ -6,7 +6,7 @@
 import type { Incarnation } from '../../core/ids.ts'
 import type { ClaimRequest } from '../../core/ports/session-ownership.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
-import { deathWrite, logDeath } from '../leader/leader-deaths.ts'
+import { deathWrite, logDeath } from '../records/death-record.ts'
 import { decodeWill, markedAtMs } from '../records/will-record.ts'
 import type { ClaimPolicy } from '../claims/claim-policy.ts'
 import type { ClaimKind, PreviousWill, WillDecision } from '../claims/claim-swap.ts'

@@ -5,7 +5,6 @@
 import { bloomBitsFor, falsePositiveRate } from '../../gossip/bloom-sizing.ts'
 import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
 import { limits } from '../../core/limits.ts'
-import { LOADING_GROWTH_PERCENT_MIN } from '../../src/listeners/nursery.ts'
 import { OVERHEAD_BYTES } from '../../src/mqtt/retained/stored-payloads.ts'
 import { writeBufferBytesFor } from '../../src/storage/write-buffer.ts'
 import type { Constants } from '../constants/constants.ts'
@@ -131,7 +130,7 @@ export function nodeMemory(plan: CapacityPlan, structures: Structures, constants
   const promoted = clients * persistentShare * offlineSessionBytes + sumOf(broker) - broker.queued
   // The constants are sizes after a collection. In a storm, the heap grows by this much before the next one.
   const garbage =
-    ((sessions.clients + sessions.wills + sessions.subscriptions) * LOADING_GROWTH_PERCENT_MIN) / 100
+    ((sessions.clients + sessions.wills + sessions.subscriptions) * limits.busyHeapGrowthPercent) / 100
   const survivors = nodes / workers - 1
   return {
     process: memory.processMb * 1e6 + garbage + 2 * (writeBufferBytesFor(retained) - writeBufferBytesFor(0)),

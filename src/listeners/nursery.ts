@@ -1,6 +1,7 @@
 import { constants, PerformanceObserver, type NodeGCPerformanceDetail } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
+import { limits } from '../../core/limits.ts'
 
 /**
  * Growth allowed to a large heap between major collections. By default V8 lets a busy heap grow to four times its live size, and
@@ -13,7 +14,7 @@ const GROWTH_PERCENT_MIN = 20
  */
 const GROWTH_BYTES_MIN = 32 * 1024 * 1024
 /** The same two minimums while sessions load, when a major collection frees almost nothing, and while the node is overloaded. */
-export const LOADING_GROWTH_PERCENT_MIN = 50
+const LOADING_GROWTH_PERCENT_MIN = limits.busyHeapGrowthPercent
 const LOADING_GROWTH_BYTES_MIN = 96 * 1024 * 1024
 
 /** V8's young generation. `empty` runs a minor collection. */
