@@ -76,6 +76,8 @@ export class RetainedPlacement implements RetainedPayloads {
   #nextRoundMs = 0
   #repairs = 0
   #isWaitingForRepairs = false
+  /** Undefined unless this node is draining. False if it remains a holder, for lack of other machines. */
+  #isReplaced: boolean | undefined
 
   constructor(components: PlacementComponents, options: PlacementOptions) {
     this.#components = components
@@ -115,15 +117,26 @@ export class RetainedPlacement implements RetainedPayloads {
     return this.#misplaced.size
   }
 
+  /** During a drain: true until other nodes store the large payloads that they can take from this one. */
+  get hasPayloadsToMove(): boolean {
+    if (this.#isReplaced === undefined) return true
+    return this.#isReplaced && (this.#bucket !== undefined || this.#misplaced.size > 0)
+  }
+
   /** Replaces the members, including this node. */
   setMembers(members: readonly Holder[]): void {
     const rule = holderRuleOf(members)
     this.#possibleHolders.setNodes(eligibleHolders(members, rule.count))
-    if (!this.#holders.setNodes(eligibleHolders(withOwnIndex(members), rule.count), rule)) return
+    const eligible = eligibleHolders(withOwnIndex(members), rule.count)
+    const self = members.find(({ nodeId }) => nodeId === this.#options.nodeId)
+    this.#isReplaced = self?.state === 'draining' ? !eligible.includes(self) : undefined
+    if (!this.#holders.setNodes(eligible, rule)) return
     this.#confirmedBy.clear()
     this.#membersChangedMs = this.#components.clock.now()
     this.#nextRoundMs = 0
-    this.#bucket = undefined
+    // A drain must know at once whether it has payloads to wait for.
+    this.#bucket = this.#isReplaced === true ? 0 : undefined
+    this.#scanBuckets()
   }
 
   /** True if the payload exceeds `inlineBytesMax`, so that anti-entropy sends the entry without it. */

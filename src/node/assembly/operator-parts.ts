@@ -33,6 +33,7 @@ export function assembleOperator(
         interest,
         isServing,
         clients: new ClientDirectory(sessions, timeline, options.mqtt),
+        placement: parts.retainedReplication.placement,
         avoidedTargets: () => (needsDirectory ? coordinator.lacking('directory') : []),
         drainTarget: (...offer) => parts.queues.drainTarget(...offer),
       },

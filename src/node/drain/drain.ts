@@ -67,6 +67,7 @@ export interface DrainPorts {
   readonly member: DrainableMember
   readonly ownership: Pick<ClusterOwnership, 'offer'>
   readonly backlog: () => ForwardBacklog
+  readonly placement: { readonly hasPayloadsToMove: boolean }
   /** Returns the member to offer a session to. It is `preferred` unless the session needs a feature that `preferred` lacks. */
   drainTarget(clientId: ClientId, preferred: NodeId, targets: readonly NodeId[]): NodeId
   /**
@@ -247,6 +248,7 @@ export class Drain {
       const gone = member.promotedNodes()
       if (gone.length > 0) return `the failover of ${gone.join(', ')} to complete on this node`
       if (clients.expectsSessions) return 'sessions that may still arrive'
+      if (this.#awaitsPayloads) return 'members to store the large retained payloads of this node'
       const { messagesForMembers } = backlog()
       if (messagesForMembers === 0) return 'members to confirm that no messages are in flight to this node'
       return `members to accept ${counted(messagesForMembers, 'message')}`
@@ -300,6 +302,10 @@ export class Drain {
     const { clients, member } = this.#ports
     const haveMigrated = this.#stayed === 0 && clients.sessionCount > 0 && !clients.expectsSessions
     return haveMigrated && member.absent().length > 0
+  }
+
+  get #awaitsPayloads(): boolean {
+    return this.#options?.awaitsPayloads === true && this.#ports.placement.hasPayloadsToMove
   }
 
   #dismiss(ratePerSecond: number): void {
@@ -407,7 +413,7 @@ export class Drain {
     const isEmpty = !hasSessions && this.#offered.size === 0 && backlog().messagesForMembers === 0
     if (!isEmpty) this.#confirmation = undefined
     else if (this.#confirmation === undefined) this.#requestConfirmation()
-    const isDrained = this.#confirmation?.isUnneeded === true
+    const isDrained = this.#confirmation?.isUnneeded === true && !this.#awaitsPayloads
     if (isDrained && !this.#isDrained) {
       this.#retries.clear()
       logger.info('drained: all sessions have migrated and the node is safe to stop', {

@@ -62,7 +62,10 @@ import type { Page } from '../../../core/ports/operator/page.ts'
 /** Timeout for the other members to confirm that they no longer route to a drained node; the drain then retries. */
 const CONFIRM_TIMEOUT_MS = 5000
 
-export interface ControlContext extends Pick<DrainPorts, 'clock' | 'logger' | 'shedding' | 'drainTarget'> {
+export interface ControlContext extends Pick<
+  DrainPorts,
+  'clock' | 'logger' | 'shedding' | 'drainTarget' | 'placement'
+> {
   readonly nodeId: NodeId
   readonly cluster: string
   readonly random: Random
@@ -294,7 +297,7 @@ export class BrokerControl implements NodeControl {
   }
 
   drain(options: DrainOptions): DrainAnswer {
-    return this.#drain.start(options)
+    return this.#drain.start({ ...options, awaitsPayloads: !options.isForced })
   }
 
   cancelDrain(): DrainStatus {

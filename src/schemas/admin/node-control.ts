@@ -79,6 +79,8 @@ export interface DrainOptions {
   readonly isForced: boolean
   /** `keep` leaves offline sessions here. `yield` slows their migration while reconnecting clients request sessions. */
   readonly offlineSessions?: 'keep' | 'yield'
+  /** Also wait until other nodes store this node's large retained payloads, because its disk may be deleted. */
+  readonly awaitsPayloads?: boolean
 }
 
 export type DrainAnswer =

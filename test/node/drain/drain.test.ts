@@ -43,6 +43,7 @@ class DrainHarness {
     // eslint-disable-next-line @typescript-eslint/no-this-alias
     const harness = this
     this.drain = new Drain({
+      placement: { hasPayloadsToMove: false },
       clock: this.clock,
       logger: silentLogger,
       drainTarget: (_clientId, preferred) => preferred,
