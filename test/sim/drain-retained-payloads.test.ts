@@ -9,6 +9,7 @@ describe('A drain that an operator requests', function () {
   async function startWith(nodes: number, payload: string): Promise<RetainedStage> {
     const stage = await new RetainedStage({ nodes }).boot()
     for (const topic of topics) await stage.publish(nodes - 1, topic, payload)
+    await stage.pass(20_000)
     for (const { broker } of stage.world.nodes)
       for (const topic of topics) broker?.retainedReplication.placement.cache.delete(topic)
     return stage
