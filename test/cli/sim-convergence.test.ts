@@ -107,6 +107,17 @@ describe('grapevine sim convergence', function () {
     assert.deepEqual(await scenarioFlags({ loss: '2%,.,' }), { loss: ['2%', '.', ''] })
   })
 
+  it('accepts the syntax of flag values in a scenario file', async () => {
+    const file = join(directory, 'like-flags.yaml')
+    await writeFile(file, 'nodes: 3, 4\nmode: gossip,etcd\nloss: [0, 0.01]\npartition: 15-30:half\n')
+    assert.deepEqual(await readScenario(file), {
+      nodes: [3, 4],
+      mode: ['gossip', 'etcd'],
+      loss: [0, 0.01],
+      partition: { from: 15, to: 30, cut: 'half' },
+    })
+  })
+
   it('lists every error of an invalid scenario and exits with 2', async () => {
     const file = join(directory, 'wrong.yaml')
     await writeFile(file, 'nodes: 1\nprofile: moon\npartition: { from: 9, to: 3, cut: half }\n')

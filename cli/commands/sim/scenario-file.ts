@@ -3,6 +3,7 @@ import { readdir } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
 import { readYamlFile } from '../../../src/config/sources/yaml-file.ts'
 import { GrapevineError } from '../../../core/errors.ts'
+import { scenarioValue } from './scenario-options.ts'
 
 const shipped = fileURLToPath(new URL('../../../sim/scenarios/', import.meta.url))
 
@@ -31,5 +32,7 @@ export async function readScenario(nameOrFile: string): Promise<Record<string, u
       'CONFIG_INVALID',
       `${file}: expected a mapping of scenario fields, such as nodes: 20`,
     )
-  return { ...content }
+  return Object.fromEntries(
+    Object.entries(content).map(([field, value]) => [field, scenarioValue(field, value)]),
+  )
 }

@@ -32,7 +32,7 @@ export async function scenarioFlags(
   const input: Record<string, unknown> = {}
   for (const field of Object.keys(scenarioFields)) {
     const given = argv[flagOf(field)] ?? argv[field]
-    if (given !== undefined) input[field] = typeof given === 'string' ? valueOf(field, given) : given
+    if (given !== undefined) input[field] = scenarioValue(field, given)
   }
   return input
 }
@@ -54,15 +54,16 @@ function typeText({ type, enum: choices, minimum, maximum }: ValueSchema): strin
 }
 
 /**
- * Parses a flag as a number, boolean, list or partition (10-20:zone). Anything else stays a string, for the schema to
- * validate.
+ * Parses text from a flag or a file as a number, boolean, list or partition (10-20:zone). Anything else is returned
+ * unchanged, for the schema to validate.
  */
-function valueOf(field: string, text: string): unknown {
+export function scenarioValue(field: string, text: unknown): unknown {
+  if (typeof text !== 'string') return text
   if (field === 'partition') {
     const [, from, to, cut] = /^([\d.]+)-([\d.]+):([a-z-]+)$/.exec(text) ?? []
     return cut === undefined ? text : { from: Number(from), to: Number(to), cut }
   }
-  if (text.includes(',')) return text.split(',').map(part => valueOf(field, part.trim()))
+  if (text.includes(',')) return text.split(',').map(part => scenarioValue(field, part.trim()))
   if (text === 'true' || text === 'false') return text === 'true'
   return /^-?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?$/i.test(text) ? Number(text) : text
 }
