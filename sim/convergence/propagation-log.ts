@@ -16,6 +16,11 @@ interface Origin {
   readonly cursors: Map<NodeId, number>
 }
 
+interface Period {
+  readonly sinceMs: number
+  readonly untilMs: number
+}
+
 interface CatchUp {
   readonly sinceMs: number
   /** The running members whose interest the returning member has not fetched yet. */
@@ -33,7 +38,7 @@ export class PropagationLog {
   readonly #members = new Set<NodeId>()
   readonly #perNodeMs: number[] = []
   readonly #catchUps = new Map<NodeId, CatchUp>()
-  readonly #catchUpMs: number[] = []
+  readonly #finishedCatchUps: Period[] = []
   #changes = 0
   #missing = 0
 
@@ -108,7 +113,7 @@ export class PropagationLog {
   }
 
   catchUp(): Percentiles {
-    return percentilesOf([...this.#catchUpMs, ...Array.from(this.#catchUps, () => Infinity)])
+    return percentilesOf(this.#catchUpPeriods().map(({ sinceMs, untilMs }) => untilMs - sinceMs))
   }
 
   /** Returns the time from `healedMs` until every running member had all changes made before then. */
@@ -118,6 +123,8 @@ export class PropagationLog {
       for (const { atMs, lastMs, missing } of changes)
         if (atMs < healedMs) endMs = Math.max(endMs, missing > 0 ? Infinity : lastMs)
     }
+    for (const { sinceMs, untilMs } of this.#catchUpPeriods())
+      if (sinceMs < healedMs) endMs = Math.max(endMs, untilMs)
     return round(endMs - healedMs)
   }
 
@@ -126,6 +133,11 @@ export class PropagationLog {
     const sorted = Float64Array.from(this.#everywhereMs()).sort()
     if (sorted.length === 0) return []
     return Array.from({ length: 100 }, (_, index) => round(atPercentile(sorted, index + 1)))
+  }
+
+  #catchUpPeriods(): Period[] {
+    const unfinished = Array.from(this.#catchUps.values(), ({ sinceMs }) => ({ sinceMs, untilMs: Infinity }))
+    return [...this.#finishedCatchUps, ...unfinished]
   }
 
   #everywhereMs(): number[] {
@@ -149,7 +161,7 @@ export class PropagationLog {
     catchUp?.awaited.delete(origin)
     if (catchUp?.awaited.size !== 0) return
     this.#catchUps.delete(receiver)
-    this.#catchUpMs.push(atMs - catchUp.sinceMs)
+    this.#finishedCatchUps.push({ sinceMs: catchUp.sinceMs, untilMs: atMs })
   }
 
   #removeReceiver(change: Change, atMs: number): void {

@@ -51,6 +51,16 @@ describe('PropagationLog', () => {
     assert.deepEqual([log.recoveryMs(100), log.recoveryMs(0)], [30, 0])
   })
 
+  it('extends a recovery until a member that returned during the partition has caught up', () => {
+    const log = halfApplied()
+    log.left('c', 8)
+    log.joined('c', 2000)
+    assert.deepEqual([log.recoveryMs(1000), log.recoveryMs(3000)], [0, Infinity])
+    log.applied('b', 'c', 0, 2010)
+    log.applied('a', 'c', 1, 3400)
+    assert.deepEqual([log.recoveryMs(1000), log.recoveryMs(3000)], [0, 400])
+  })
+
   it('keeps the change of a stopped origin pending until its next incarnation is known', () => {
     const log = halfApplied()
     log.left('a', 8)
