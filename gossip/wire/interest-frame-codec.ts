@@ -190,6 +190,11 @@ export function decodeRepairFrame(bytes: Uint8Array): RepairFrame | undefined {
   return decodeInterestFrame(bytes) as RepairFrame | undefined
 }
 
+/** Tests a frame's type without decoding it. */
+export function isFrameOfType(frame: Uint8Array, type: keyof typeof typeBytes): boolean {
+  return frame[1] === typeBytes[type]
+}
+
 /** Undefined when the frame is not well formed. */
 export function decodeInterestFrame(frame: Uint8Array): InterestFrame | undefined {
   return new ByteReader(frame).readAll(decodeBody)

@@ -1,7 +1,7 @@
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import type { Random } from '../../core/ports/random.ts'
-import { decodeInterestFrame } from '../../gossip/wire/interest-frame-codec.ts'
+import { isFrameOfType } from '../../gossip/wire/interest-frame-codec.ts'
 import { SeededRandom } from '../ports/seeded-random.ts'
 import type { VirtualClock } from '../ports/virtual-clock.ts'
 import { CpuCore } from '../world/cpu-core.ts'
@@ -158,12 +158,11 @@ export class InterestCluster {
   }
 
   #countFrame(bytes: Uint8Array): void {
-    const frame = decodeInterestFrame(bytes)
     this.frames.bytes += bytes.length
-    if (frame?.type === 'applied') this.frames.applied++
-    else if (frame?.type === 'envelopes') this.frames.relayed++
-    else if (frame?.type === 'delta') this.frames.deltas++
-    else if (frame?.type === 'digest') this.frames.digests++
+    if (isFrameOfType(bytes, 'applied')) this.frames.applied++
+    else if (isFrameOfType(bytes, 'envelopes')) this.frames.relayed++
+    else if (isFrameOfType(bytes, 'delta')) this.frames.deltas++
+    else if (isFrameOfType(bytes, 'digest')) this.frames.digests++
     else this.frames.repairs++
   }
 
