@@ -2,7 +2,7 @@
 # scenario has one seed; add --seeds 6 for confidence intervals and a verdict.
 mode: [gossip, etcd]
 nodes: 20
-nodeWorkers: 8
+nodeWorkers: 15
 changesPerSecond: 2778
 unsubscribeShare: 0.5
 warmUpSeconds: 2
