@@ -59,7 +59,7 @@ export interface SessionClient {
 export interface QueueDeliveries {
   /** Handles a PUBACK. Returns false if the packet identifier does not belong to a queue message. */
   answered(packetId: number, reasonCode: number): boolean
-  /** Sends queue messages that wait for the in-flight window. Called after each acknowledgement. */
+  /** Sends queue messages that wait for the in-flight window. Called after each acknowledgement, and after a suspension. */
   sendWaiting(): void
   /** Frees the packet identifiers of the queue messages. The session does not retransmit those messages on the next connection. */
   connectionEnded(): void

@@ -20,6 +20,7 @@ import { endOfGap } from '../migration/tail-marks.ts'
 export type SessionServices = Pick<
   MqttServices,
   | 'journal'
+  | 'ownership'
   | 'router'
   | 'index'
   | 'interest'
@@ -125,6 +126,10 @@ export abstract class SessionDelivery {
     const { queueMessagesMax, queueBytesMax } = this.services.options
     const byteCount = this.existingQueue?.byteCount ?? 0
     return this.queuedCount < queueMessagesMax && byteCount + queuedBytes(publication) <= queueBytesMax
+  }
+
+  get isNodeSuspended(): boolean {
+    return !this.services.ownership.mayAcknowledge()
   }
 
   get isDeparting(): boolean {

@@ -316,7 +316,10 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     this.#watch.setSuspended(isSuspended)
     this.wills.setSuspended(isSuspended)
     if (isSuspended) return
-    for (const session of this.held.loaded.values()) session.pump()
+    for (const session of this.held.loaded.values()) {
+      session.queueDeliveries?.sendWaiting()
+      session.pump()
+    }
     this.orphans.wake()
     this.#services.scheduler.wake()
   }

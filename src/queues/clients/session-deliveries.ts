@@ -87,10 +87,12 @@ export class SessionDeliveries implements QueueDeliveries {
     while (this.#waiting[0] !== undefined && this.#send(this.#waiting[0])) this.#waiting.shift()
   }
 
-  /** Returns false if the client is offline or its in-flight window is full. */
+  /** Returns false if the client is offline, its in-flight window is full, or the node is suspended. */
   #send(sent: ClientDelivery): boolean {
     const { client, queue } = this.#session
     if (client === undefined || queue.inflightCount >= client.inflightMax) return false
+    // The message would stay in the connection's output, where a revocation cannot remove it.
+    if (this.#session.isNodeSuspended) return false
     const { publication, owner, delivery } = sent
     const position = queue.skipToFree()
     const message: QueuedMessage = {
