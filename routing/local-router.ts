@@ -23,7 +23,7 @@ import { eligibility, type Eligibility } from '../core/shared-members.ts'
 import { topicMatches } from '../core/topic.ts'
 import { everyGroup, isEveryGroup, isExcluded } from './index/every-group.ts'
 import { isSame, SharedDispatchLog } from './forward/shared-dispatch-log.ts'
-import { DeliveredWills } from './forward/delivered-wills.ts'
+import { DeliveredWills, storableWill } from './forward/delivered-wills.ts'
 import { SeenMessages } from './forward/seen-messages.ts'
 import type { SharedTickets } from './index/shared-tickets.ts'
 import { TracePoint } from './trace/trace-point.ts'
@@ -95,6 +95,7 @@ export class LocalRouter {
   async restore(): Promise<readonly Incarnation[]> {
     const { ids, shared, incarnations } = await this.#seenJournal.load()
     for (const id of ids) this.#seen.add(id, id.isRelayed)
+    for (const { will } of ids) if (will !== undefined) this.wills.add(will, will.stamp)
     for (const key of shared) if (!this.given.restore(key)) this.#seenShared.add(shortened(key))
     return incarnations
   }
@@ -180,7 +181,8 @@ export class LocalRouter {
     this.journal.atomically(() => {
       const before = this.journal.appended
       matchCount = this.#deliverFirst(publication, sender, wasRelayed)
-      if (this.journal.appended > before) this.#seenJournal.remember({ ...id, isRelayed: wasRelayed })
+      if (this.journal.appended > before)
+        this.#seenJournal.remember({ ...id, isRelayed: wasRelayed, will: storableWill(publication) })
     })
     if (matchCount > 0 && isReserved(id) && publication.stamp !== undefined)
       this.wills.add(publication, publication.stamp)

@@ -3,10 +3,18 @@
  * message was acknowledged and cannot be dropped, so the will is repeated after it (PROTOCOL 11.7).
  */
 import { evictOldest } from '../../core/collections/evict-oldest.ts'
+import { tenantOfTopic } from '../../core/directory/tenant-names.ts'
 import { limits } from '../../core/limits.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
-import { queuedBytes, type Publication, type RetainedStamp } from '../../core/publication.ts'
+import { isReserved, queuedBytes, type Publication, type RetainedStamp } from '../../core/publication.ts'
 import { publisherKeyOf } from '../../core/retained/retained-origin.ts'
+
+/** Returns the publication if it is a will to remember across a restart. A tenant's would stay on disk after the tenant's deletion. */
+export function storableWill(publication: Publication): RetainedEntry | undefined {
+  const { id, stamp, topic } = publication
+  if (stamp === undefined || !isReserved(id) || tenantOfTopic(topic) !== undefined) return undefined
+  return queuedBytes(publication) <= limits.deliveredWillBytesMax ? { ...publication, stamp } : undefined
+}
 
 export class DeliveredWills {
   readonly #byTopic = new Map<string, RetainedEntry>()

@@ -1,8 +1,10 @@
 import type { Incarnation } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
+import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { SeenEarlier, SeenId, SeenJournal } from '../../core/ports/storage/seen-journal.ts'
 import type { JournalWriter } from './journal-writer.ts'
-import { allocate, bodyEnd, seal, unseal } from './record-seal.ts'
+import { publicationBytes, readPublication, writePublication } from './publication-codec.ts'
+import { allocate, BODY_AT, bodyEnd, seal, unseal } from './record-seal.ts'
 
 /**
  * Key prefix of the ring buffer of seen message ids, followed by a hexadecimal index. Each id overwrites the one
@@ -24,6 +26,9 @@ const INCARNATIONS_MAX = 16
 const BODY_BYTES = 25
 /** Records of older releases have no relayed flag. */
 const BODY_BYTES_MIN = 24
+/** A will may follow: its stamp's time (8) and origin (8), and the publication. Releases up to 0.4.0 ignore it. */
+const WILL_AT = BODY_AT + BODY_BYTES
+const STAMP_BYTES = 16
 
 export class StoreSeenJournal implements SeenJournal {
   readonly #writer: JournalWriter
@@ -36,14 +41,18 @@ export class StoreSeenJournal implements SeenJournal {
     this.#writer = writer
   }
 
-  remember({ incarnation, number, isRelayed }: SeenId): number {
+  remember({ incarnation, number, isRelayed, will }: SeenId): number {
     const count = ++this.#count
     const key = SEEN_PREFIX + (count % limits.seenIdsKeptMax).toString(16)
-    const bytes = allocate('seen id', BODY_BYTES)
+    const bytes = allocate(
+      'seen id',
+      BODY_BYTES + (will === undefined ? 0 : STAMP_BYTES + publicationBytes(will)),
+    )
     bytes.writeDoubleBE(count, 2)
     bytes.writeDoubleBE(incarnation, 10)
     bytes.writeDoubleBE(number, 18)
     bytes.writeUInt8(Number(isRelayed), 26)
+    if (will !== undefined) writeWill(bytes, will)
     return this.#writer.put(key, seal(key, bytes))
   }
 
@@ -85,7 +94,8 @@ export class StoreSeenJournal implements SeenJournal {
       const bytes = unseal(key, value, 'seen id', BODY_BYTES_MIN)
       const isRelayed = bodyEnd(bytes) > 26 && bytes[26] === 1
       const id = { incarnation: bytes.readDoubleBE(10), number: bytes.readDoubleBE(18), isRelayed }
-      found.push({ count: bytes.readDoubleBE(2), id })
+      const hasWill = bodyEnd(bytes) > WILL_AT
+      found.push({ count: bytes.readDoubleBE(2), id: hasWill ? { ...id, will: readWill(key, bytes) } : id })
     }
     found.sort((a, b) => a.count - b.count)
     this.#count = found.at(-1)?.count ?? 0
@@ -102,4 +112,15 @@ export class StoreSeenJournal implements SeenJournal {
     this.#sharedCount = found.at(-1)?.count ?? 0
     return found.map(({ key }) => key)
   }
+}
+
+function writeWill(bytes: Buffer, will: RetainedEntry): void {
+  bytes.writeDoubleBE(will.stamp.time, WILL_AT)
+  bytes.writeDoubleBE(will.stamp.origin, WILL_AT + 8)
+  writePublication(bytes, WILL_AT + STAMP_BYTES, will)
+}
+
+function readWill(key: string, bytes: Buffer): RetainedEntry {
+  const stamp = { time: bytes.readDoubleBE(WILL_AT), origin: bytes.readDoubleBE(WILL_AT + 8) }
+  return { ...readPublication(key, bytes, WILL_AT + STAMP_BYTES), stamp }
 }

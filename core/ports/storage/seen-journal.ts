@@ -1,9 +1,12 @@
 import type { Incarnation } from '../../ids.ts'
 import type { MessageId } from '../../publication.ts'
+import type { RetainedEntry } from '../retained.ts'
 
 /** `isRelayed`: the message came through a node other than its origin, or is a will, so lower numbers may still be missing. */
 export interface SeenId extends MessageId {
   readonly isRelayed: boolean
+  /** The message itself, if it is a retained will that may have to be repeated (PROTOCOL 11.7). */
+  readonly will?: RetainedEntry | undefined
 }
 
 /** Deduplication state left by earlier incarnations of this node. */

@@ -61,20 +61,26 @@ describe('Will races:', () => {
     assert.equal(world.history.connections.at(-1)?.reasonCode, 0)
   })
 
-  it('a status from a failed node’s outbox does not follow its own will', async () => {
-    await start(1)
-    kill('node-0')
-    await world.clock.advance(100)
-    const device = await world.connect('device', 'node-1', CLEAN)
-    await world.clock.advance(2000)
-    device.disableReconnect()
-    kill('node-1')
-    world.node('node-0').boot()
-    await world.clock.advance(30_000)
-    world.node('node-1').boot()
-    await world.clock.advance(15_000)
-    assertLastSeen('offline')
-  })
+  for (const restarts of [false, true])
+    it(`a status from a failed node’s outbox does not follow its own will${restarts ? ', even after a restart of the subscriber’s node' : ''}`, async () => {
+      await start(1)
+      kill('node-0')
+      await world.clock.advance(100)
+      const device = await world.connect('device', 'node-1', CLEAN)
+      await world.clock.advance(2000)
+      device.disableReconnect()
+      kill('node-1')
+      world.node('node-0').boot()
+      await world.clock.advance(30_000)
+      if (restarts) {
+        kill('node-0')
+        world.node('node-0').boot()
+        await world.clock.advance(15_000)
+      }
+      world.node('node-1').boot()
+      await world.clock.advance(15_000)
+      assertLastSeen('offline')
+    })
 
   it('an overtaken will is not dropped when the status before it was delivered', async () => {
     await start(1)
