@@ -66,7 +66,9 @@ describe('a durable queue whose machine is permanently lost with its disk, repea
     for (let death = 0; death < DEATHS; death++) {
       await progress()
       await replicasInSync(lab, nodeIds)
-      const owner = (await statusOf('jobs'))?.nodeId ?? assert.fail('nobody has the queue')
+      const memberId = (await statusOf('jobs'))?.nodeId ?? assert.fail('nobody has the queue')
+      // A node that returned during its failover has a member id such as n2.2.
+      const owner = memberId.replace(/\.\d+$/, '')
       await lab.kill(owner)
       const diedMs = performance.now()
       await lab.destroyDisk(owner)
