@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -128,13 +129,22 @@ describe('rules and hooks in broker processes', function () {
     cleanups.push(() => etcd.close())
     const coordination = { store: 'etcd', etcd: { endpoints: [etcd.url] } }
     const file = join(directory, 'endless.mjs')
-    await writeFile(file, HOOKS.replace(/onPublish: .*/, 'onPublish: () => new Promise(() => {}),'))
+    const called = join(directory, 'called')
+    const stalledHook = `onPublish: () => new Promise(() => process.getBuiltinModule('fs').writeFileSync('${called}', '')),`
+    await writeFile(file, HOOKS.replace(/onPublish: .*/, stalledHook))
     const packets = await subscribe(await start('a', { hooks, coordination }))
     const victim = await start('b', { hooks: { ...hooks, file }, coordination })
     const will = { topic: 'status', payload: 'x', qos: 1 } as const
     await connect(victim, { clientId: 'c', username: 'alice', will })
-    // The takeover makes the will due. The next client's claim follows its writes to the store.
-    await connect(victim, { clientId: 'c', username: 'alice' })
+    // The takeover makes the will due, and its CONNACK waits for the hook. The next client's claim follows its writes to the store.
+    const takeover = mqtt.connect(`mqtt://127.0.0.1:${victim.mqttPort}`, {
+      clientId: 'c',
+      username: 'alice',
+      reconnectPeriod: 0,
+    })
+    takeover.on('error', () => {})
+    cleanups.push(() => takeover.endAsync(true))
+    await until(() => existsSync(called))
     await connect(victim, { clientId: 'next', username: 'alice' })
     await victim.kill()
     await until(() => packets.length > 0)
