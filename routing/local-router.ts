@@ -23,7 +23,7 @@ import { eligibility, type Eligibility } from '../core/shared-members.ts'
 import { topicMatches } from '../core/topic.ts'
 import { everyGroup, isEveryGroup, isExcluded } from './index/every-group.ts'
 import { isSame, SharedDispatchLog } from './forward/shared-dispatch-log.ts'
-import { DeliveredWills, storableWill } from './forward/delivered-wills.ts'
+import { storableWill, WillOrder } from './forward/will-order.ts'
 import { SeenMessages } from './forward/seen-messages.ts'
 import type { SharedTickets } from './index/shared-tickets.ts'
 import { TracePoint } from './trace/trace-point.ts'
@@ -64,7 +64,7 @@ export class LocalRouter {
   }
   /** The hook through which publications are traced and sampled. */
   readonly point = new TracePoint()
-  readonly wills = new DeliveredWills()
+  readonly wills = new WillOrder()
   /** Shared-subscription members whose sessions are migrating to another node. */
   readonly #leaving = new Set<LocalSubscription & SharedTarget>()
   readonly #index: Pick<LocalIndex, 'match' | 'matchShared'>
@@ -95,7 +95,7 @@ export class LocalRouter {
   async restore(): Promise<readonly Incarnation[]> {
     const { ids, shared, incarnations } = await this.#seenJournal.load()
     for (const id of ids) this.#seen.add(id, id.isRelayed)
-    for (const { will } of ids) if (will !== undefined) this.wills.add(will, will.stamp)
+    for (const { will } of ids) if (will !== undefined) this.wills.noteDelivered(will, will.stamp)
     for (const key of shared) if (!this.given.restore(key)) this.#seenShared.add(shortened(key))
     return incarnations
   }
@@ -185,7 +185,7 @@ export class LocalRouter {
         this.#seenJournal.remember({ ...id, isRelayed: wasRelayed, will: storableWill(publication) })
     })
     if (matchCount > 0 && isReserved(id) && publication.stamp !== undefined)
-      this.wills.add(publication, publication.stamp)
+      this.wills.noteDelivered(publication, publication.stamp)
     return matchCount
   }
 

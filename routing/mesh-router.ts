@@ -80,6 +80,10 @@ export class MeshRouter implements PublishRouter {
     this.#local.start(incarnation)
   }
 
+  get wills(): LocalRouter['wills'] {
+    return this.#local.wills
+  }
+
   reserveId(): MessageId | undefined {
     return this.#ids.reserve()
   }

@@ -16,6 +16,7 @@ import type {
 } from '../../core/ports/storage/session-journal.ts'
 import type { IngressGap } from '../../core/ports/storage/watermark-archive.ts'
 import type { MessageId, Publication } from '../../core/publication.ts'
+import { withQueuedStamp } from '../../core/retained/queued-stamp.ts'
 import { partKind, tailFlag } from './part-kinds.ts'
 
 /** The session's own list of gaps has a one-byte count. */
@@ -140,7 +141,7 @@ export class PartWriter extends ByteWriter {
   }
 
   message(record: QueuedRecord, wasSent: boolean): void {
-    const { position, qos, retain, subscriptionIdentifiers, publication, target } = record
+    const { position, qos, retain, subscriptionIdentifiers, target } = record
     this.uint8(partKind.message)
     this.uint8(qos | (retain ? 4 : 0) | (wasSent ? 8 : 0) | (target === undefined ? 0 : 16))
     this.double(position)
@@ -150,7 +151,7 @@ export class PartWriter extends ByteWriter {
       this.text(target.group)
       this.text(target.filter)
     }
-    this.#publication(publication)
+    this.#publication(withQueuedStamp(record))
   }
 
   #subscription(record: SubscriptionRecord): void {

@@ -1,4 +1,5 @@
 import type { HybridClock } from '../hybrid-clock.ts'
+import type { Incarnation } from '../ids.ts'
 import type { Publication, RetainedStamp } from '../publication.ts'
 import type { RetainedCoverage } from '../retained/retained-coverage.ts'
 
@@ -202,11 +203,23 @@ export interface RetainedPayloads {
 }
 
 /** Receives stamped retained messages from other nodes before routing delivers them. */
-export interface RetainedSink extends Pick<RetainedReplica, 'apply'> {
+export type RetainedSink = Pick<RetainedReplica, 'apply'>
+
+export interface LatestRetained {
   /** Returns the latest known version of the entry's topic. */
   latestOf(entry: RetainedEntry): RetainedEntry | undefined
+  /** Fetches the same client's newer version, with its payload. Returns undefined unless a member without an index may have forgotten one. */
+  findForgotten(entry: RetainedEntry): Promise<RetainedEntry | undefined> | undefined
   /** True if the entry may only seem to be the newer one, because a clock is or was ahead. */
   mayBeAhead(entry: RetainedEntry): boolean
+}
+
+/** Orders a client's retained messages and its will if they arrive by different paths (PROTOCOL 11.7). */
+export interface StatusOrder {
+  /** True for a will that must not be delivered. `sender` forwarded it; omit that for a message that is known to be late. */
+  isSuperseded(message: RetainedEntry, sender?: Incarnation): boolean
+  /** If the delivered message is outdated, calls `repeat`, possibly later, with the will or status that subscribers must end with. */
+  repeatLatest(delivered: RetainedEntry, repeat: (message: Publication) => void, sender?: Incarnation): void
 }
 
 /** Determines whether the coverage of a node advances. */

@@ -2,6 +2,7 @@ import type { ClientId, Incarnation, NodeId } from '../ids.ts'
 import type { MessageId, Publication } from '../publication.ts'
 import type { QoS } from '../qos.ts'
 import type { Eligibility } from '../shared-members.ts'
+import type { StatusOrder } from './retained.ts'
 
 /** Delivery options for one subscriber: its matching subscription, or the merge of several overlapping ones. */
 export interface LocalMatch {
@@ -399,6 +400,7 @@ export interface PublishRouter {
   receivedBeyond(): readonly MessageId[]
   /** Call before a session that has migrated here is activated; see `SeenEarlier.incarnations`. */
   noteArrival(): void
+  readonly wills: StatusOrder
   /**
    * Registers a shared-subscription member that is migrating away. Until `memberGone`, if its group has no other local member, it can still
    * receive the messages that peers forward to all groups here, as they do while they do not know this node's interest.

@@ -43,18 +43,23 @@ export function repeatsWill(entry: RetainedEntry, { payload }: Publication): boo
   return known !== undefined && Buffer.compare(known, payload) === 0
 }
 
-export function isReplacedByOwnClient(will: RetainedStamp, other: RetainedStamp): boolean {
-  return other.time > will.time && publisherKeyOf(other.origin) === publisherKeyOf(will.origin)
+export function isReplacedByOwnClient(stamp: RetainedStamp, other: RetainedStamp): boolean {
+  return other.time > stamp.time && publisherKeyOf(other.origin) === publisherKeyOf(stamp.origin)
 }
 
 /**
  * True if a forwarded will must not be delivered, because its client has replaced it with `current` and that message took another path.
- * `sender` forwarded the will.
+ * `sender` forwarded the will; it is undefined if the will is already known to be out of order.
  */
-export function isOvertaken(will: RetainedEntry, current: RetainedEntry, sender: Incarnation): boolean {
+export function isOvertaken(
+  will: RetainedEntry,
+  current: RetainedEntry,
+  sender: Incarnation | undefined,
+): boolean {
   if (!isReplacedByOwnClient(will.stamp, current.stamp)) return false
   const { origin } = current.stamp
   // Anti-entropy can be ahead of the sender's outbox, from which the newer message then follows in order.
-  const followsInOrder = current.qos > 0 && (origin === will.stamp.origin || mayBeFrom(origin, sender))
+  const followsInOrder =
+    sender !== undefined && current.qos > 0 && (origin === will.stamp.origin || mayBeFrom(origin, sender))
   return !followsInOrder && !repeatsWill(current, will)
 }

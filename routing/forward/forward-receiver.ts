@@ -10,11 +10,10 @@ import type { Capacity } from '../../core/ports/capacity.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { PlainPacketReader } from '../../core/ports/plain-packet-reader.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
-import type { RetainedEntry, RetainedSink } from '../../core/ports/retained.ts'
+import type { RetainedSink } from '../../core/ports/retained.ts'
 import type { BackPressure, PendingForward, HeldPublisher } from '../../core/ports/routing.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
-import { isReserved, type RetainedStamp } from '../../core/publication.ts'
-import { isOvertaken, repeatsWill } from '../../core/retained/late-will.ts'
+import type { Publication } from '../../core/publication.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import {
   decodePublish,
@@ -84,7 +83,7 @@ export class ForwardReceiver {
   /** Back-pressure from local subscribers. If undefined, remote publishers are never paused. */
   backPressure: BackPressure | undefined
   /** Stores forwarded retained messages. By default they are only delivered. */
-  retained: RetainedSink = { apply: () => false, latestOf: () => undefined, mayBeAhead: () => false }
+  retained: RetainedSink = { apply: () => false }
   readonly reporter: BacklogReporter
   readonly #components: ReceiverComponents
   readonly #senders = new Map<NodeId, Source>()
@@ -271,38 +270,25 @@ export class ForwardReceiver {
   #deliver(from: PeerAddress, { publication, target }: ForwardedPublish): number | undefined {
     const { local, journal } = this.#components
     const { id, stamp } = publication
-    if (stamp !== undefined && isReserved(id) && this.#isOvertaken({ ...publication, stamp }, from)) {
+    const entry = stamp && { ...publication, stamp }
+    if (entry !== undefined && local.wills.isSuperseded(entry, from.incarnation)) {
       this.stats.willsSuperseded++
       return journal.appended
     }
     if (target !== undefined) return local.deliverToGroup(publication, target, from)
     // Retain before delivering, so that later subscribers find the message and current ones receive it now.
     const before = journal.appended
-    const isRetained = stamp !== undefined && this.retained.apply({ ...publication, stamp })
+    const isRetained = entry !== undefined && this.retained.apply(entry)
     const matchCount =
       id === undefined ? local.deliverOrdinary(publication, from) : local.deliverOnce(publication, id, from)
     if (matchCount === 0 && stamp === undefined) this.#countUnmatched(from.nodeId)
-    if (matchCount > 0 && stamp !== undefined && !isReserved(id)) this.#repeatWill(publication.topic, stamp)
+    if (matchCount > 0 && entry !== undefined) local.wills.repeatLatest(entry, this.#repeat, from.incarnation)
     // A duplicate waits for the journal too, because its first delivery may not be on disk yet.
     const { appended } = journal
     return isRetained || matchCount === DUPLICATE || appended > before ? appended : 0
   }
 
-  #repeatWill(topic: string, after: RetainedStamp): void {
-    const { local } = this.#components
-    const will = local.wills.following(topic, after)
-    if (will === undefined || this.retained.mayBeAhead(will)) return
-    const latest = this.retained.latestOf(will) ?? will
-    // A will that two nodes have published has two stamps.
-    if (latest.stamp.time <= will.stamp.time || repeatsWill(latest, will)) local.deliverOrdinary(will)
-  }
-
-  #isOvertaken(will: RetainedEntry, { incarnation }: PeerAddress): boolean {
-    const current = this.retained.latestOf(will)
-    return (
-      current !== undefined && isOvertaken(will, current, incarnation) && !this.retained.mayBeAhead(current)
-    )
-  }
+  readonly #repeat = (message: Publication): void => void this.#components.local.deliverOrdinary(message)
 
   /** Counts a forward that matched nothing, by whether the sender has confirmed that it has this node's interest. */
   #countUnmatched(nodeId: NodeId): void {

@@ -26,7 +26,7 @@ type ReplicationComponents = SyncComponents &
     }
     /** Built by the caller, because `replica` depends on it. */
     readonly placement: RetainedPlacement
-    readonly router: Pick<MeshRouter, 'retained' | 'interestedIn'>
+    readonly router: Pick<MeshRouter, 'retained' | 'wills' | 'interestedIn'>
     readonly forwarder: Pick<PeerForwarder, 'retainIn' | 'flushes' | 'peers'>
     readonly interest: { mayConfirm: SharedIndex['flushMatching'] }
   }
@@ -67,6 +67,7 @@ export class RetainedReplication {
     placement.serve(replica)
     replica.sharing = this.sharedIndex
     router.retained = this.sharedIndex
+    router.wills.retained = this.sharedIndex
     forwarder.retainIn(this.sharedIndex)
     interest.mayConfirm = (peer, confirm) => this.sharedIndex.flushMatching(peer, confirm)
   }

@@ -9,6 +9,7 @@ import type {
   SubscriptionRecord,
   WillRecord,
 } from '../../core/ports/storage/session-journal.ts'
+import { withQueuedStamp } from '../../core/retained/queued-stamp.ts'
 import {
   PUBLICATION_BYTES_MIN,
   publicationBytes,
@@ -174,7 +175,8 @@ export function decodeSubscriptionList(key: string, record: Uint8Array): string 
 }
 
 export function encodeQueued(key: string, record: Omit<QueuedRecord, 'position'>): Uint8Array {
-  const { qos, retain, subscriptionIdentifiers, publication, target } = record
+  const { qos, retain, subscriptionIdentifiers, target } = record
+  const publication = withQueuedStamp(record)
   const targetBytes =
     target === undefined ? 0 : 4 + Buffer.byteLength(target.group) + Buffer.byteLength(target.filter)
   const bytes = allocate(

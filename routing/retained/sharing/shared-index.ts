@@ -17,6 +17,7 @@ import type {
 } from '../../../core/ports/retained-sharing.ts'
 import type { LocalSubscription } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
+import { isReplacedByOwnClient } from '../../../core/retained/late-will.ts'
 import { isTombstone } from '../../../core/retained/retained-entry.ts'
 import type { SharingFrame } from '../../wire/retained-frame-codec.ts'
 import type { BatchSender } from '../batch-sender.ts'
@@ -325,6 +326,16 @@ export class SharedIndex implements RetainedSharing {
 
   latestOf(entry: RetainedEntry): RetainedEntry | undefined {
     return this.#reader?.recentAtLeast(entry) ?? this.#context.replica.entryOf(entry.topic)
+  }
+
+  findForgotten(entry: RetainedEntry): Promise<RetainedEntry | undefined> | undefined {
+    if (this.#reader?.isRecent(entry) !== false) return undefined
+    return this.findElsewhere(entry.topic)?.then(found => {
+      if (found === undefined || !isReplacedByOwnClient(entry.stamp, found.stamp)) return undefined
+      return new Promise(resolve =>
+        this.complete(found, whole => resolve(whole && { ...whole, stamp: found.stamp })),
+      )
+    })
   }
 
   mayBeAhead({ stamp }: RetainedEntry): boolean {

@@ -140,7 +140,7 @@ export class SessionArrivals implements ArrivingSessions {
       if (own === undefined && replaced !== undefined) orphans.add(replaced, replaced.orphanedMessages())
       journal.activateStaged(session.record())
       // If the session returned before this node had forwarded all its messages, merge the remaining ones.
-      const places = new TailMerger(session, own)
+      const places = new TailMerger(session, own, this.#services)
       for (const message of replaced?.queue.waitingFrom(own?.position ?? Infinity) ?? []) {
         const { publication } = message
         if (publication !== undefined) places.follow({ ...message, publication })

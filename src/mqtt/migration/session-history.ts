@@ -155,7 +155,7 @@ export class SessionHistory {
   }
 
   /**
-   * A tail has no stamps, so only the direct duplicate of a status shows that the tail put it ahead of an older will (PROTOCOL 11.7).
+   * The direct duplicate of a status can show that the tail put it ahead of an older will (PROTOCOL 11.7).
    * Drops that will if it is still waiting. Otherwise returns true to deliver the status again, except at QoS 2.
    */
   #correctWillOrder(duplicate: Publication, { group, qos }: LocalMatch): boolean {

@@ -21,7 +21,7 @@ import type { Session } from '../session/session.ts'
 import { type ArrivalWaits, releaseHeld } from './arrival-waits.ts'
 import type { SessionArrivals } from './session-arrivals.ts'
 import { withoutWaits, markOf } from './tail-marks.ts'
-import { TailMerger } from './tail-merger.ts'
+import { type MergerServices, TailMerger } from './tail-merger.ts'
 
 interface TailComponents {
   readonly claims: Pick<ConnectClaims, 'has'>
@@ -33,15 +33,17 @@ interface TailComponents {
   readonly commits: CommitWaiters
 }
 
+type TailServices = MergerServices & Pick<MqttServices, 'journal' | 'room'>
+
 type Peer = Pick<Member, 'nodeId' | 'state' | 'isHandingOver'>
 
 export class SessionTails implements ArrivingTails {
-  readonly #services: Pick<MqttServices, 'journal' | 'room'>
+  readonly #services: TailServices
   readonly #components: TailComponents
   #liveIncarnations: ReadonlySet<Incarnation> = new Set()
   #peers: ReadonlyMap<NodeId, Peer> = new Map()
 
-  constructor(services: Pick<MqttServices, 'journal' | 'room'>, components: TailComponents) {
+  constructor(services: TailServices, components: TailComponents) {
     this.#services = services
     this.#components = components
   }
@@ -125,7 +127,7 @@ export class SessionTails implements ArrivingTails {
     if (last === undefined || last.position < mark.position) return mark
     const moved = { ...mark, position: last.position + 1 }
     this.#services.journal.atomically(() => {
-      const places = new TailMerger(session, mark)
+      const places = new TailMerger(session, mark, this.#services)
       for (const entry of entries) if (entry.position >= mark.position) places.follow(entry)
       this.#components.orphans.leave(session, places.left)
       // The tail's final watermarks cover only messages that came directly from their origin, not from its successor or replica.

@@ -12,8 +12,12 @@
 import type { QueuedRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import { isReserved, RESERVED_FROM, type MessageId } from '../../../core/publication.ts'
 import { isReplacedByOwnClient } from '../../../core/retained/late-will.ts'
+import { queuedStampOf } from '../../../core/retained/queued-stamp.ts'
+import type { MqttServices } from '../mqtt-services.ts'
 import type { Session } from '../session/session.ts'
 import { gapFor } from './tail-marks.ts'
+
+export type MergerServices = Pick<MqttServices, 'router' | 'stats' | 'clock'>
 
 export class TailMerger {
   /** Messages from shared subscriptions that the session has since left, or that it may not read; they go to other group members. */
@@ -21,6 +25,7 @@ export class TailMerger {
   /** The ids of the QoS 2 messages for ordinary subscriptions, other than wills. Their publishers may retransmit them at any time. */
   readonly qos2Ids: MessageId[] = []
   readonly #session: Session
+  readonly #services: MergerServices
   readonly #from: number
   readonly #restTo: number
   readonly #gap: number
@@ -37,8 +42,9 @@ export class TailMerger {
    * `mark` describes the previous owner's tail, if there is one; `mark.position` is the position of the tail's next message. An instance is
    * valid for one event loop turn.
    */
-  constructor(session: Session, mark: TailMark | undefined) {
+  constructor(session: Session, mark: TailMark | undefined, services: MergerServices) {
     this.#session = session
+    this.#services = services
     this.#from = mark?.position ?? Infinity
     this.#restTo = mark?.restTo ?? 0
     this.#gap = gapFor(session.tails, mark)
@@ -70,7 +76,7 @@ export class TailMerger {
         this.left.push(entry)
       // A will that was queued before the migration is already among the session's recorded wills.
       else if (wanted !== 'ordinary' || session.recordWill(publication))
-        session.addTail({ ...entry, position: position + this.#shift }, this.#gap, wanted === 'queued')
+        this.#add({ ...entry, position: position + this.#shift }, wanted === 'queued')
       // A message with RETAIN needs no record: the index has it by the time that retained messages are sent.
       if (wanted === 'ordinary' && !publication.retain)
         session.client?.pendingRetained?.afterLive(publication)
@@ -87,6 +93,31 @@ export class TailMerger {
     }
   }
 
+  /** Once delivery has passed a retained message's position, its client's newer will or status may already have been sent. */
+  #add(entry: QueuedRecord, wasQueued: boolean): void {
+    const session = this.#session
+    const { router, stats } = this.#services
+    const { publication, position, target } = entry
+    const stamp = target === undefined ? queuedStampOf(publication) : undefined
+    if (stamp === undefined || session.queue.isOpen(position))
+      return session.addTail(entry, this.#gap, wasQueued)
+    const late = { ...publication, stamp }
+    if (router.wills.isSuperseded(late)) {
+      stats.willsSuperseded++
+      return
+    }
+    session.addTail(entry, this.#gap, wasQueued)
+    router.wills.repeatLatest(late, latest => this.#append({ ...entry, qos: 1, publication: latest }))
+  }
+
+  /** May be called after this turn. */
+  #append(entry: QueuedRecord): void {
+    const session = this.#session
+    if (session.isEnded) return
+    session.addTail({ ...entry, position: session.queue.nextPosition })
+    this.#services.clock.defer(() => session.pump())
+  }
+
   /** A previous owner withholds an overtaken will (PROTOCOL 11.7), so its direct copy would stay behind the message that replaced it. */
   #dropWillsOvertakenBy({ publication: newer }: QueuedRecord): void {
     if (newer.stamp === undefined) return
@@ -98,8 +129,8 @@ export class TailMerger {
   }
 
   /**
-   * A snapshot has no stamps, so it does not show whether a retained message replaces a will that is queued before it. Such a will stays
-   * ahead of the message. If both are from one incarnation, they took the same path, and the tail already has them in order.
+   * A will that is queued before a retained message stays ahead of it. This uses no stamps, so it also holds if a clock is wrong.
+   * If both are from one incarnation, they took the same path, and the tail already has them in order.
    */
   #advanceWillsBefore(copy: QueuedRecord, position: number): void {
     const { topic, retain, id } = copy.publication

@@ -138,6 +138,50 @@ describe('Will races:', () => {
       assert.equal(world.node('node-2').broker?.mqtt.stats.willsSuperseded, isWillSent ? 0 : 1)
     })
 
+  for (const status of ['online', 'offline'])
+    it(`a subscriber ends with the status ${status} if an older one arrives in the tail of a restarted node`, async () => {
+      world = await ClusterWorld.start(1)
+      const watcher = await world.subscribe('watcher', 'node-0', 'status')
+      const { tails } = world.node('node-2').broker?.mqtt.sessions ?? assert.fail()
+      const take = tails.take.bind(tails)
+      tails.take = () => 'later'
+      // The device's node keeps its messages for the subscriber's first owner, and delivers them after the migration.
+      world.conditions.block('node-1', 'node-0')
+      const device = await world.connect('device', 'node-1', CLEAN)
+      if (status === 'online') device.dropConnection(false)
+      watcher.dropConnection(false)
+      await world.clock.advance(200)
+      await world.connect('watcher', 'node-2')
+      world.conditions.unblock('node-1', 'node-0')
+      await world.clock.advance(3000)
+      kill('node-0')
+      tails.take = take
+      if (status === 'online') await world.connect('device', 'node-1', CLEAN)
+      else device.dropConnection(false)
+      await world.clock.advance(25_000)
+      assert.deepEqual(world.receivedBy('watcher').map(statusOf), [status])
+      world.node('node-0').boot()
+      await world.clock.advance(15_000)
+      const expected = status === 'online' ? ['online', 'online'] : ['offline', 'online', 'offline']
+      assert.deepEqual(world.receivedBy('watcher').map(statusOf), expected)
+    })
+
+  it('a subscriber of a worker without an index ends with the newer status if a will arrives a minute late', async () => {
+    world = await ClusterWorld.start(1, { workers: 2 })
+    await world.clock.advance(30_000)
+    assert.equal(world.node('node-0.w1').broker?.retainedReplication.sharedIndex.role, 'reader')
+    await world.subscribe('watcher', 'node-0.w1', 'status')
+    const device = await world.connect('device', 'node-1', CLEAN)
+    world.conditions.block('node-1', 'node-0.w1')
+    device.dropConnection(false)
+    await world.clock.advance(2000)
+    await world.connect('device', 'node-2', CLEAN)
+    await world.clock.advance(60_000)
+    world.conditions.unblock('node-1', 'node-0.w1')
+    await world.clock.advance(15_000)
+    assertLastSeen('online')
+  })
+
   for (const aheadMs of [0, 3_600_000])
     it(`a subscriber that returns with a waiting will ends with the newer status, from a clock ${aheadMs} ms ahead`, async () => {
       world = await ClusterWorld.start(1)

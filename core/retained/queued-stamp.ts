@@ -1,0 +1,28 @@
+/**
+ * Keeps a retained message's stamp while it is in a client's stored or migrating queue, so that a late migration tail can be ordered
+ * against wills (PROTOCOL 11.7).
+ *
+ * The stamp takes the place of `publisher`, which a queued message no longer needs and which every release stores and migrates unchanged.
+ * Format: NUL, which no client id contains [MQTT-1.5.4-2], `@`, and the time and origin in decimal, separated by a comma.
+ */
+import { decimal } from '../decimal.ts'
+import type { QueuedRecord } from '../ports/storage/session-journal.ts'
+import type { Publication, RetainedStamp } from '../publication.ts'
+
+const MARK = '\u0000@'
+
+/** Returns the publication to serialize. Retained replays, which have no id, and shared-subscription messages are unchanged. */
+export function withQueuedStamp({
+  publication,
+  target,
+}: Pick<QueuedRecord, 'publication' | 'target'>): Publication {
+  const { stamp, id } = publication
+  if (stamp === undefined || id === undefined || target !== undefined) return publication
+  return { ...publication, publisher: `${MARK}${decimal(stamp.time)},${decimal(stamp.origin)}` }
+}
+
+export function queuedStampOf({ stamp, publisher }: Publication): RetainedStamp | undefined {
+  if (!publisher.startsWith(MARK)) return stamp
+  const [time = 0, origin = 0] = publisher.slice(MARK.length).split(',').map(Number)
+  return { time, origin }
+}
