@@ -288,6 +288,8 @@ export class Coordinator {
 
   /** Publishes this node's health problems to the other members if they have changed; undefined means healthy. */
   setHealth(shortage: string | undefined, diskStall?: string): void {
+    if (diskStall === undefined) this.leadership.stand('stalled-disk')
+    else this.leadership.resign('stalled-disk')
     const health = diskStall ?? shortage
     if (this.#isJoined && health !== this.#registration.description?.health)
       this.presence.describe({ health, isDiskStalled: diskStall !== undefined })

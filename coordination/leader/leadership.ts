@@ -39,6 +39,9 @@ export interface LeadershipListener {
   onDeposed(): void
 }
 
+/** A promoted replica counts as draining. A leader with a stalled disk could not confirm the wills of failed nodes. */
+type ResignCause = 'drain' | 'stalled-disk'
+
 /** Maximum retry delay for campaigning, and for deleting the leader key after stepping down. */
 const RETRY_MS = 2000
 const PAST_TERMS_MAX = 16
@@ -66,7 +69,7 @@ export class Leadership {
   /** The term this node stepped down from, whose key may still be in the store. */
   #resignedTerm: number | undefined
   #isLeading = false
-  #hasResigned = false
+  readonly #resignedFor = new Set<ResignCause>()
   #isClosed = false
 
   constructor(context: LeadershipContext, listener: LeadershipListener) {
@@ -109,17 +112,16 @@ export class Leadership {
     })
   }
 
-  /** Steps down if leading, and stops campaigning until `stand`. Used by a draining node and by a promoted replica. */
-  resign(): void {
-    this.#hasResigned = true
+  /** Steps down if leading, and stops campaigning until `stand` is called with the same cause. */
+  resign(cause: ResignCause = 'drain'): void {
+    this.#resignedFor.add(cause)
     this.#retry?.cancel()
     if (this.#isLeading || this.#current?.term === this.#resignedTerm) this.#stepDown()
   }
 
   /** Campaigns again after `resign`. */
-  stand(): void {
-    if (!this.#hasResigned) return
-    this.#hasResigned = false
+  stand(cause: ResignCause = 'drain'): void {
+    if (!this.#resignedFor.delete(cause)) return
     if (this.#current === undefined && this.#watch !== undefined) this.#campaign()
   }
 
@@ -128,6 +130,10 @@ export class Leadership {
     this.#watch?.close()
     this.#retry?.cancel()
     if (this.#isLeading) this.#depose()
+  }
+
+  get #hasResigned(): boolean {
+    return this.#resignedFor.size > 0
   }
 
   #observe(entry: CoordinationEntry | undefined): void {

@@ -72,6 +72,18 @@ describe('A node whose disk stalls', function () {
     await until(() => !isReported(), 30_000)
   })
 
+  it('hands over the leadership if it cannot fail over, and is a candidate again once the disk responds', async () => {
+    await start(1)
+    const leads = (node: SimNode): boolean => node.broker?.coordinator.leadership.isLeading === true
+    const first = world.nodes.find(leads)!
+    const second = world.nodes.find(node => node !== first)!
+    first.disk.volume.hang()
+    await until(() => leads(second), 20_000)
+    first.disk.volume.resume()
+    second.disk.volume.hang()
+    await until(() => leads(first), 20_000)
+  })
+
   it('fails over while it is idle', async () => {
     await start(2)
     await world.clock.advance(1000)
