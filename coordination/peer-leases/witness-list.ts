@@ -18,12 +18,10 @@ import { entryOf, isAtRevision, isPresent } from '../store/store-calls.ts'
 import { encodeRecord } from '../records/json-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
-type WitnessListContext = CoordinationContext
-
 const CLEAR_BATCH_MAX = 100
 
 export class WitnessList {
-  readonly #context: WitnessListContext
+  readonly #context: CoordinationContext
   readonly #onChanged: (witnesses: readonly IncarnationRef[]) => void
   #self: IncarnationRef | undefined
   #written: readonly IncarnationRef[] = []
@@ -33,7 +31,7 @@ export class WitnessList {
   #isWriting = false
   #isStopped = false
 
-  constructor(context: WitnessListContext, onChanged: (witnesses: readonly IncarnationRef[]) => void) {
+  constructor(context: CoordinationContext, onChanged: (witnesses: readonly IncarnationRef[]) => void) {
     this.#context = context
     this.#onChanged = onChanged
   }
