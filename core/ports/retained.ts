@@ -208,7 +208,7 @@ export type RetainedSink = Pick<RetainedReplica, 'apply'>
 export interface LatestRetained {
   /** Returns the latest known version of the entry's topic. */
   latestOf(entry: RetainedEntry): RetainedEntry | undefined
-  /** Fetches the same client's newer version, with its payload. Returns undefined unless a member without an index may have forgotten one. */
+  /** Fetches the topic's newer version, with its payload. Returns undefined unless a member without an index may have forgotten one. */
   findForgotten(entry: RetainedEntry): Promise<RetainedEntry | undefined> | undefined
   /** True if the entry may only seem to be the newer one, because a clock is or was ahead. */
   mayBeAhead(entry: RetainedEntry): boolean

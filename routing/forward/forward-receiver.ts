@@ -224,7 +224,7 @@ export class ForwardReceiver {
 
   /** Delivers a pending forward for this node that arrived with its migrating publisher. Returns the journal sequence to await. */
   takePendingForward({ frame, expiresAtMs }: PendingForward, publisher: ClientId): number {
-    const { timeline, local, journal } = this.#components
+    const { timeline } = this.#components
     stampPublish(frame, 1, 0)
     const publication = decodePublish(frame, 0, publisher)?.publication
     if (publication?.id === undefined) return 0
@@ -232,11 +232,7 @@ export class ForwardReceiver {
       this.stats.expired++
       return 0
     }
-    const { id, stamp } = publication
-    const before = journal.appended
-    const isRetained = stamp !== undefined && this.retained.apply({ ...publication, expiresAtMs, stamp })
-    const matchCount = local.deliverOnce({ ...publication, expiresAtMs }, id, NO_SENDER)
-    return isRetained || matchCount === DUPLICATE || journal.appended > before ? journal.appended : 0
+    return this.#deliver(NO_SENDER, { publication: { ...publication, expiresAtMs }, target: undefined }) ?? 0
   }
 
   #isTraced(frame: Uint8Array): boolean {
@@ -267,7 +263,10 @@ export class ForwardReceiver {
   }
 
   /** Returns the journal sequence to await, or undefined if the target group or durable queue cannot take the publication here. */
-  #deliver(from: PeerAddress, { publication, target }: ForwardedPublish): number | undefined {
+  #deliver(
+    from: Sender,
+    { publication, target }: Pick<ForwardedPublish, 'publication' | 'target'>,
+  ): number | undefined {
     const { local, journal } = this.#components
     const { id, stamp } = publication
     const entry = stamp && { ...publication, stamp }
@@ -281,7 +280,8 @@ export class ForwardReceiver {
     const isRetained = entry !== undefined && this.retained.apply(entry)
     const matchCount =
       id === undefined ? local.deliverOrdinary(publication, from) : local.deliverOnce(publication, id, from)
-    if (matchCount === 0 && stamp === undefined) this.#countUnmatched(from.nodeId)
+    if (matchCount === 0 && stamp === undefined && from.nodeId !== undefined)
+      this.#countUnmatched(from.nodeId)
     if (matchCount > 0 && entry !== undefined) local.wills.repeatLatest(entry, this.#repeat, from.incarnation)
     // A duplicate waits for the journal too, because its first delivery may not be on disk yet.
     const { appended } = journal

@@ -18,6 +18,11 @@ export function storableWill(publication: Publication): RetainedEntry | undefine
   return queuedBytes(publication) <= limits.deliveredWillBytesMax ? { ...publication, stamp } : undefined
 }
 
+/** Compares the payloads too, because a will that two nodes have published has two stamps. */
+function isNewerValue(entry: RetainedEntry, will: RetainedEntry): boolean {
+  return entry.stamp.time > will.stamp.time && !repeatsWill(entry, will)
+}
+
 type Repeat = (message: Publication) => void
 
 export class WillOrder implements StatusOrder {
@@ -55,11 +60,13 @@ export class WillOrder implements StatusOrder {
     if (isReserved(delivered.id)) return this.#repeatForgottenStatus(delivered, repeat, sender)
     const will = this.#following(delivered.topic, delivered.stamp)
     if (will === undefined || this.retained.mayBeAhead(will)) return
-    const latest = this.retained.latestOf(will) ?? will
-    // A will that two nodes have published has two stamps.
-    if (latest.stamp.time > will.stamp.time && !repeatsWill(latest, will)) return
-    repeat(will)
-    this.#repeatForgottenStatus(will, repeat)
+    const repeatIfCurrent = (found?: RetainedEntry): void => {
+      const latest = [found, this.retained.latestOf(will)]
+      if (!latest.some(entry => entry !== undefined && isNewerValue(entry, will))) repeat(will)
+    }
+    const query = this.retained.findForgotten(will)
+    if (query === undefined) repeatIfCurrent()
+    else void query.then(repeatIfCurrent)
   }
 
   /** A member without an index finds out only after delivering an old will that its client has replaced it. */
@@ -69,8 +76,8 @@ export class WillOrder implements StatusOrder {
     const kept = { ...will, payload: new Uint8Array(will.payload) }
     void query.then(status => {
       if (status === undefined || status.qos === 2 || !this.#replaces(status, kept, sender)) return
-      const hasDeliveredNewer = (this.retained.latestOf(kept) ?? kept).stamp.time > kept.stamp.time
-      if (!hasDeliveredNewer) repeat(status)
+      const isDeliveredSince = (this.retained.latestOf(status) ?? kept).stamp.time >= status.stamp.time
+      if (!isDeliveredSince) repeat(status)
     })
   }
 

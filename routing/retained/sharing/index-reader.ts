@@ -122,6 +122,11 @@ export class IndexReader implements CursorSource {
     return this.#recent.atLeast(entry)
   }
 
+  /** True if `recentAtLeast` may miss a newer version. A burst of retained messages evicts even recent ones. */
+  mayHaveForgottenNewer(entry: RetainedEntry): boolean {
+    return !this.#isRecent(entry) || this.late.isSuperseded(entry)
+  }
+
   newMarks(): TopicMarks {
     return this.late.versions.newMarks()
   }
@@ -141,7 +146,7 @@ export class IndexReader implements CursorSource {
 
   /** Call for an entry that reached this worker's own store in a batch or through anti-entropy. */
   storedUnrouted(entry: RetainedEntry): void {
-    const isChange = this.#context.role() !== 'loading' || this.isRecent(entry)
+    const isChange = this.#context.role() !== 'loading' || this.#isRecent(entry)
     if (isChange) this.#deliverLate(this.#inline(entry), undefined, true)
   }
 
@@ -210,7 +215,7 @@ export class IndexReader implements CursorSource {
     if (cursor.omits(found.topic)) return undefined
     const { hybridClock } = this.#context.replica
     hybridClock.observe(found.stamp.time)
-    if (this.isRecent(found)) this.#recent.add(found, true)
+    if (this.#isRecent(found)) this.#recent.add(found, true)
     const newest = this.#recent.atLeast(found) ?? found
     const entry = hybridClock.isAhead(newest.stamp.time) ? found : newest
     if (this.late.isSuperseded(entry)) {
@@ -242,7 +247,7 @@ export class IndexReader implements CursorSource {
     const willRead = (subscription: LocalSubscription): boolean =>
       this.#cursorOf.get(subscription)?.willRead(entry.topic, lastRequest ?? this.#lastId) === true
     const isNew = this.late.deliver(entry, willRead, isStored)
-    if (isNew || this.isRecent(entry)) this.#recent.add(entry, lastRequest !== undefined)
+    if (isNew || this.#isRecent(entry)) this.#recent.add(entry, lastRequest !== undefined)
   }
 
   sendUnsent(): void {
@@ -260,7 +265,7 @@ export class IndexReader implements CursorSource {
     return detached(this.#context.placement.isLarge(entry) ? withoutPayload(entry) : entry)
   }
 
-  isRecent({ stamp }: RetainedEntry): boolean {
+  #isRecent({ stamp }: RetainedEntry): boolean {
     return wallMsOf(stamp.time) > this.#context.clock.wallNow() - RECENT_MS
   }
 }

@@ -17,7 +17,6 @@ import type {
 } from '../../../core/ports/retained-sharing.ts'
 import type { LocalSubscription } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
-import { isReplacedByOwnClient } from '../../../core/retained/late-will.ts'
 import { isTombstone } from '../../../core/retained/retained-entry.ts'
 import type { SharingFrame } from '../../wire/retained-frame-codec.ts'
 import type { BatchSender } from '../batch-sender.ts'
@@ -329,9 +328,9 @@ export class SharedIndex implements RetainedSharing {
   }
 
   findForgotten(entry: RetainedEntry): Promise<RetainedEntry | undefined> | undefined {
-    if (this.#reader?.isRecent(entry) !== false) return undefined
+    if (this.#reader?.mayHaveForgottenNewer(entry) !== true) return undefined
     return this.findElsewhere(entry.topic)?.then(found => {
-      if (found === undefined || !isReplacedByOwnClient(entry.stamp, found.stamp)) return undefined
+      if (found === undefined || found.stamp.time <= entry.stamp.time) return undefined
       return new Promise(resolve =>
         this.complete(found, whole => resolve(whole && { ...whole, stamp: found.stamp })),
       )

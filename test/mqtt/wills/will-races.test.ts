@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import { generate } from 'mqtt-packet'
+import { ForwardReceiver } from '../../../routing/forward/forward-receiver.ts'
 import { statusOf } from '../../../sim/checkers/device-status.ts'
 import { STORE } from '../../../sim/world/network-conditions.ts'
 import { ClusterWorld } from '../../node/support/cluster-world.ts'
@@ -81,6 +83,30 @@ describe('Will races:', () => {
       await world.clock.advance(15_000)
       assertLastSeen('offline')
     })
+
+  it('a status that migrates to the subscriber’s node with its session does not follow its own will', async () => {
+    await start(1)
+    kill('node-0')
+    await world.clock.advance(100)
+    const device = await world.connect('device', 'node-1', PERSISTENT)
+    await world.clock.advance(2000)
+    device.disableReconnect()
+    kill('node-1')
+    world.node('node-0').boot()
+    await world.clock.advance(30_000)
+    assertLastSeen('offline')
+    // The session must arrive before the outbox does.
+    const take = mock.method(ForwardReceiver.prototype, 'take', () => true)
+    try {
+      world.node('node-1').boot()
+      await world.clock.advance(8000)
+      void world.node('node-0').broker?.mqtt.sessions.tails.adopt('device', 3600, 'node-1')
+      await world.clock.advance(8000)
+    } finally {
+      take.mock.restore()
+    }
+    assert.deepEqual(world.receivedBy('watcher').map(statusOf), ['offline', 'online', 'offline'])
+  })
 
   it('an overtaken will is not dropped when the status before it was delivered', async () => {
     await start(1)
