@@ -87,8 +87,14 @@ export function decompress(input: Buffer): { readonly bytes: Buffer; readonly is
         : reader.fixed(type === elements.copy ? 2 : 4)
       if (distance === 0 || distance > end || end + length > output.length)
         throw new RangeError('invalid copy')
-      for (const stop = end + length; end < stop; end++) output[end] = output[end - distance] as number
+      repeatBytes(output, end, distance, length)
+      end += length
     }
   })
   return { bytes: output.subarray(0, end), isWhole: isParsed && end === output.length }
+}
+
+/** Copies `length` bytes from `distance` before `at`. If the ranges overlap, the bytes repeat. */
+function repeatBytes(output: Uint8Array, at: number, distance: number, length: number): void {
+  for (let i = at; i < at + length; i++) output[i] = output[i - distance] as number
 }

@@ -26,6 +26,8 @@ export interface TableEntry {
 /** A table file in memory, which may be damaged anywhere. */
 export class Table {
   readonly #bytes: Buffer
+  /** By offset, the contents of intact index blocks. With long keys, one takes hundreds of milliseconds to decompress. */
+  readonly #listed = new Map<number, BlockHandle[]>()
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes
@@ -100,7 +102,11 @@ export class Table {
   }
 
   #listedIn(block: BlockHandle): BlockHandle[] {
-    return this.read(block).entries.map(({ value }) => readHandle(new LevelReader(value)))
+    const handles =
+      this.#listed.get(block.offset) ??
+      this.read(block).entries.map(({ value }) => readHandle(new LevelReader(value)))
+    this.#listed.set(block.offset, handles)
+    return handles
   }
 }
 
