@@ -1,4 +1,4 @@
-import { cpuSecondsOf, reapedCpuSecondsOf } from './load/cpu-meter.ts'
+import { totalCpuSecondsOf } from './load/cpu-meter.ts'
 import type { LoadTiming } from './load/flow-spec.ts'
 import type { ProtocolVersion } from './load/mqtt-packets.ts'
 import { startLoad } from './load-generator.ts'
@@ -63,7 +63,7 @@ export async function withBroker<T>(
  * descendants and the children that it has reaped are not counted.
  */
 function watchOthers(): () => number {
-  const used = () => machineCpuSeconds() - cpuSecondsOf(process.pid) - reapedCpuSecondsOf(process.pid)
+  const used = () => machineCpuSeconds() - totalCpuSecondsOf(process.pid)
   const startedAt = performance.now()
   const before = used()
   return () => Math.max(0, (used() - before) / ((performance.now() - startedAt) / 1000))

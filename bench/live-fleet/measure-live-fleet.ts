@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { openFilesMax } from '../../src/listeners/open-files.ts'
 import { type Helper, startHelper } from '../helper-process.ts'
-import { childrenOf, cpuSecondsOf, reapedCpuSecondsOf, rssKiB } from '../load/cpu-meter.ts'
+import { childrenOf, rssKiB, totalCpuSecondsOf } from '../load/cpu-meter.ts'
 import type { SocketOptions } from '../load/load-socket.ts'
 import type { RunningBroker } from '../peers/broker-peer.ts'
 import { percentile } from '../report/statistics.ts'
@@ -57,8 +57,8 @@ export async function measureLiveFleet(
     sleep(Math.min(SETTLE_MS_MAX, 5 * context.timing.measureMs), undefined, { signal: context.signal })
   const victim = event === 'kill' ? brokers.at(-1) : undefined
   const survivors = brokers.filter(broker => broker !== victim)
-  // A promoted replica runs in a child process, which may exit before the measurement ends.
-  const cpuSeconds = () => sum(survivors.map(({ pid }) => cpuSecondsOf(pid) + reapedCpuSecondsOf(pid)))
+  // Threads, and the child process of a promoted replica, may exit before the measurement ends.
+  const cpuSeconds = () => sum(survivors.map(({ pid }) => totalCpuSecondsOf(pid)))
 
   const generators = await startDevices(context, workload, brokers.map(addressOf))
   const ramp = await untilOnline(context, 'connecting', generators, devices, performance.now())

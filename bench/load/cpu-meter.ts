@@ -19,9 +19,14 @@ export function cpuSecondsOf(pid: number): number {
   }
 }
 
-/** Returns the CPU seconds used by the exited children that a process has reaped, and by those they reaped. NaN without /proc. */
-export function reapedCpuSecondsOf(pid: number): number {
-  return statSeconds(pid, cutimeField)
+/** Like `cpuSecondsOf`, but includes threads and descendants that have exited, and has a resolution of 10 ms per process. */
+export function totalCpuSecondsOf(pid: number): number {
+  const secondsOf = (each: number): number => statSeconds(each, utimeField) + statSeconds(each, cutimeField)
+  try {
+    return childrenOf(pid).reduce((sum, child) => sum + (secondsOf(child) || 0), secondsOf(pid))
+  } catch {
+    return secondsOf(pid)
+  }
 }
 
 /** Returns the CPU time of a process's live threads. Throws if the kernel has no scheduler statistics or a thread has just exited. */
