@@ -2,7 +2,7 @@
 import type { NodeId } from './ids.ts'
 
 /** Announced in the member record and in each link's hello. Releases up to 0.3.0 announce none, which is level 0. */
-export const PROTOCOL_LEVEL = 2
+export const PROTOCOL_LEVEL = 3
 
 /**
  * How a member announces each capability. A new one takes the next release's `protocolLevel`. Releases up to 0.3.0 use a `bit` of the
