@@ -7,7 +7,7 @@
 import type { Capability } from '../core/capabilities.ts'
 import { errorMessage, type GrapevineError } from '../core/errors.ts'
 import type { ClientId, Incarnation, NodeId } from '../core/ids.ts'
-import type { ReplicaLedger } from '../core/ports/replication/replica-ledger.ts'
+import type { InSyncRecord } from '../core/ports/replication/in-sync-record.ts'
 import type { EpochMemory } from '../core/ports/storage/epoch-memory.ts'
 import {
   configuredIdOf,
@@ -252,8 +252,8 @@ export class Coordinator {
   }
 
   /** Opens the record of this node's in-sync replicas; undefined without a data directory. Call after `join`. */
-  openReplicaLedger(): Promise<ReplicaLedger | undefined> {
-    return this.replication.openReplicaLedger(this.#registration)
+  openReplicaRecord(): Promise<InSyncRecord | undefined> {
+    return this.replication.openReplicaRecord(this.#registration)
   }
 
   /** Starts failover monitoring for the replicas hosted here; see `Failover`. */

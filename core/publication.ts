@@ -14,7 +14,7 @@ export interface PlainPacket {
 
 /**
  * Identifies a QoS ≥ 1 publication, or a will at any QoS, across resends, session migrations and outboxes (PROTOCOL 6): the incarnation of
- * the ingress node and a number that counts from 1 in that incarnation, or from `RESERVED_FROM` for wills. A dead-lettered or redriven
+ * the ingress node and a number that counts from 1 in that incarnation, or from `FIRST_WILL_NUMBER` for wills. A dead-lettered or redriven
  * message has a synthetic id, and one that is reassigned to another member of a shared subscription (`reassignShared`) gets a new id.
  */
 export interface MessageId {
@@ -26,10 +26,10 @@ export interface MessageId {
  * Message numbers from this value up are reserved for wills, which any node may publish at any time. At a million
  * messages per second, ordinary numbers would reach it after about nine years.
  */
-export const RESERVED_FROM = 2 ** 48
+export const FIRST_WILL_NUMBER = 2 ** 48
 
-export function isReserved(id: MessageId | undefined): id is MessageId {
-  return id !== undefined && id.number >= RESERVED_FROM
+export function isWillId(id: MessageId | undefined): id is MessageId {
+  return id !== undefined && id.number >= FIRST_WILL_NUMBER
 }
 
 /** Exceeds the number of wills that one incarnation can accept. */
@@ -52,7 +52,7 @@ export interface RetainedStamp {
 
 /**
  * An accepted PUBLISH being routed to subscribers, on the ingress node or on a node it was forwarded to. It is shared by all deliveries and
- * must not be modified once routing has begun, except that the router fills in `id`, `growth` and `publisherKey`.
+ * must not be modified once routing has begun, except that the router fills in `id`, `resizeNumber` and `publisherKey`.
  */
 export interface Publication {
   readonly topic: string
@@ -74,8 +74,8 @@ export interface Publication {
   readonly expiresAtMs: number | undefined
   /** The publisher's client id; empty if there is none or it is unknown. Durable queues keep `MessageMetadata` here. */
   readonly publisher: string
-  /** The latest queue resize number (`QueueDeclaration.growth`) in effect on the node that routed the message. */
-  readonly growth?: number | undefined
+  /** The latest queue resize (`QueueDeclaration.resizeNumber`) in effect on the node that routed the message. */
+  readonly resizeNumber?: number | undefined
   /**
    * A 32-bit hash of the publisher's client id, attached when the message is forwarded to a shared subscription under the `sticky`
    * strategy, because the receiving node is not always sent the id. Under other strategies it is absent or 0.

@@ -18,7 +18,7 @@ import type {
 } from '../core/ports/routing.ts'
 import type { SeenJournal } from '../core/ports/storage/seen-journal.ts'
 import type { SessionJournal } from '../core/ports/storage/session-journal.ts'
-import { isReserved, type MessageId, type Publication } from '../core/publication.ts'
+import { isWillId, type MessageId, type Publication } from '../core/publication.ts'
 import { eligibility, type Eligibility } from '../core/shared-members.ts'
 import { topicMatches } from '../core/topic.ts'
 import { everyGroup, isEveryGroup, isExcluded } from './index/every-group.ts'
@@ -171,11 +171,11 @@ export class LocalRouter {
     if (mayBeRepeated && this.#seen.has(id)) {
       this.stats.duplicateIds++
       this.point.current?.span.event('duplicate')
-      this.deliverLacking(publication, sender)
+      this.deliverIfMissed(publication, sender)
       return DUPLICATE
     }
     this.#seen.add(id, wasRelayed)
-    const isNoted = sender === undefined ? isReserved(id) : wasRelayed || qos === 2
+    const isNoted = sender === undefined ? isWillId(id) : wasRelayed || qos === 2
     if (!isNoted) return this.#deliverFirst(publication, sender, wasRelayed)
     let matchCount = 0
     this.journal.atomically(() => {
@@ -184,27 +184,27 @@ export class LocalRouter {
       if (this.journal.appended > before)
         this.#seenJournal.remember({ ...id, isRelayed: wasRelayed, will: storableWill(publication) })
     })
-    if (matchCount > 0 && isReserved(id) && publication.stamp !== undefined)
+    if (matchCount > 0 && isWillId(id) && publication.stamp !== undefined)
       this.wills.noteDelivered(publication, publication.stamp)
     return matchCount
   }
 
   /**
-   * Delivers a publication whose id is new here. After a queue resize, a relayed QoS 2 publication also goes to `deliverLacking`, because
+   * Delivers a publication whose id is new here. After a queue resize, a relayed QoS 2 publication also goes to `deliverIfMissed`, because
    * it may be a retransmission that now belongs to another partition.
    */
   #deliverFirst(publication: Publication, sender: Sender | undefined, wasRelayed: boolean): number {
     const matchCount = this.deliverOrdinary(publication, sender)
-    if (wasRelayed && publication.qos === 2 && publication.growth !== undefined)
-      this.deliverLacking(publication, sender)
+    if (wasRelayed && publication.qos === 2 && publication.resizeNumber !== undefined)
+      this.deliverIfMissed(publication, sender)
     return matchCount
   }
 
   /** Delivers a retransmitted publication to the matching sessions that may have missed it in a migration or a queue resize. */
-  deliverLacking(publication: Publication, sender?: Sender): void {
+  deliverIfMissed(publication: Publication, sender?: Sender): void {
     for (const match of this.#index.match(publication.topic)) {
       if (match.noLocal && match.subscriber.clientId === publication.publisher) continue
-      match.subscriber.deliverLacking?.(publication, match, sender?.nodeId)
+      match.subscriber.deliverIfMissed?.(publication, match, sender?.nodeId)
     }
   }
 
@@ -344,7 +344,7 @@ export class LocalRouter {
     const key = sharedKey(id, target)
     if (this.#hasShared(id, qos, key, sender)) return this.journal.appended
     if (group === undefined) return undefined
-    const isKept = qos === 2 && (sender !== undefined || isReserved(id))
+    const isKept = qos === 2 && (sender !== undefined || isWillId(id))
     const storeSequence = this.deliverToMember(publication, group, target.among, isKept ? key : undefined)
     // A refused message is not remembered: the sender's next incarnation may resend it when there is a member.
     if (storeSequence !== undefined) this.#rememberShared(key)
@@ -411,5 +411,5 @@ function shortened(key: string): string {
 }
 
 function isRelayed(id: MessageId, sender: Sender | undefined): boolean {
-  return id.incarnation !== sender?.incarnation || isReserved(id)
+  return id.incarnation !== sender?.incarnation || isWillId(id)
 }

@@ -21,7 +21,7 @@ import type {
   SharedGroup,
   SharedTarget,
 } from '../core/ports/routing.ts'
-import { isReserved, type MessageId, type Publication } from '../core/publication.ts'
+import { isWillId, type MessageId, type Publication } from '../core/publication.ts'
 import { eligibility } from '../core/shared-members.ts'
 import { everyGroupBut, isEveryGroup } from './index/every-group.ts'
 import { addsToGroupBacklog, DUPLICATE, type LocalRouter, isForQueue } from './local-router.ts'
@@ -46,7 +46,7 @@ export class MeshRouter implements PublishRouter {
   /** Publication counts by where non-shared subscribers may be: on this node, other nodes, both or none. Excludes `QueueOffers`. */
   readonly stats = { nowhere: 0, here: 0, elsewhere: 0, both: 0 }
   /** The number of the latest queue resize that this node's routing has switched to; attached to publications. It only increases. */
-  resizeGeneration = 0
+  resizeNumber = 0
   /** Chooses the nodes that get a retained message at once. If undefined, all members do. */
   retained: Pick<BatchSender, 'distribute'> | undefined
   readonly #local: LocalRouter
@@ -156,7 +156,7 @@ export class MeshRouter implements PublishRouter {
   #route(publication: Publication, acceptance: Acceptance | undefined): void {
     const given = publication.id
     if (given === undefined && publication.qos > 0) identify(publication, this.#ids.next())
-    if (this.resizeGeneration > 0) setGeneration(publication, this.resizeGeneration)
+    if (this.resizeNumber > 0) setGeneration(publication, this.resizeNumber)
     if (acceptance?.refuse !== undefined) {
       this.#offers.offer(publication, acceptance)
       return
@@ -211,11 +211,11 @@ export class MeshRouter implements PublishRouter {
 
   repeat(publication: Publication, acceptance: Acceptance, isFromElsewhere: boolean): void {
     const { id } = publication
-    if (this.resizeGeneration > 0) setGeneration(publication, this.resizeGeneration)
+    if (this.resizeNumber > 0) setGeneration(publication, this.resizeNumber)
     if (id !== undefined) {
       const before = this.#local.journal.appended
       const isDuplicate = isFromElsewhere && this.#local.deliverRepeated(publication, id) === DUPLICATE
-      if (!isFromElsewhere) this.#local.deliverLacking(publication)
+      if (!isFromElsewhere) this.#local.deliverIfMissed(publication)
       const { appended } = this.#local.journal
       if (appended > before || isDuplicate) acceptance.requireCommitted(appended)
     }
@@ -386,7 +386,7 @@ export class MeshRouter implements PublishRouter {
     const { local } = group
     // Another node may publish the same will (a reserved id), so a will goes through the deduplicating `deliverToGroup`.
     const storeSequence =
-      !isReserved(publication.id) && local !== undefined
+      !isWillId(publication.id) && local !== undefined
         ? this.#local.deliverToMember(publication, local)
         : this.#local.deliverToGroup(publication, target, undefined)
     const isStored = storeSequence !== undefined && storeSequence > 0
@@ -397,7 +397,7 @@ export class MeshRouter implements PublishRouter {
 
   /** Records which node got a QoS 2 shared-subscription message, except a will. `isKept` persists that, for resends after a restart. */
   #noteGiven({ id, qos }: Publication, target: SharedTarget, nodeId: NodeId, isKept: boolean): void {
-    if (qos === 2 && id !== undefined && !isReserved(id)) this.#local.given.note(id, target, nodeId, isKept)
+    if (qos === 2 && id !== undefined && !isWillId(id)) this.#local.given.note(id, target, nodeId, isKept)
   }
 
   #forwardToGroup(
@@ -452,8 +452,8 @@ function without<T extends SharedTarget>(
     : groups.filter(group => !given.some(({ target }) => isSame(target, group)))
 }
 
-function setGeneration(publication: { growth?: number | undefined }, generation: number): void {
-  publication.growth ??= generation
+function setGeneration(publication: { resizeNumber?: number | undefined }, generation: number): void {
+  publication.resizeNumber ??= generation
 }
 
 /** Sets the id in place, to avoid a copy per message. This is safe because the publication has not been delivered or forwarded yet. */

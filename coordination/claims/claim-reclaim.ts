@@ -23,7 +23,7 @@ export interface ReclaimContext extends Pick<
   /** Returns the encoded will of an owned session, or undefined if it has none. */
   willOf(clientId: ClientId, owned: OwnedRecord): Uint8Array | undefined
   /** True if a new owner has reported activating the session. It may have ended on that node, so a missing record is not recreated. */
-  isGiven(clientId: ClientId): boolean
+  isHandedOver(clientId: ClientId): boolean
 }
 
 const CONCURRENCY = 480
@@ -69,7 +69,7 @@ async function reclaimOne(context: ReclaimContext, clientId: ClientId, owned: Ow
     const { owner, modRevision } = toObservation(undefined, found)
     const order = owner === undefined ? -1 : compareTokens(owner.token, owned.token)
     if (order > 0) return false
-    if (owner === undefined && context.isGiven(clientId)) return true
+    if (owner === undefined && context.isHandedOver(clientId)) return true
     const { incarnation } = context.self()
     const isOwn = order === 0 && owner?.node === nodeId && owner.incarnation === incarnation
     const hasOldWill = entryOf(found.results[1]) !== undefined

@@ -270,8 +270,10 @@ export class SessionClaims {
     const willOf = (clientId: ClientId, owned: OwnedRecord): Uint8Array | undefined =>
       this.wills.encodedOf(clientId, owned)
     const leaving = this.#held.leaving()
-    const given = new Set(leaving.flatMap(({ clientId, departure }) => (departure.isGiven ? clientId : [])))
-    const isGiven = (clientId: ClientId): boolean => given.has(clientId)
+    const handedOver = new Set(
+      leaving.flatMap(({ clientId, departure }) => (departure.isHandedOver ? clientId : [])),
+    )
+    const isHandedOver = (clientId: ClientId): boolean => handedOver.has(clientId)
     const kept = this.#unowned([...this.#held.unclaimed(), ...leaving])
     const moving = new Set(leaving.map(({ clientId }) => clientId))
     // Stored sessions with a claim in progress are reclaimed too, because the epoch change may fail that claim. They are not reported as
@@ -279,7 +281,7 @@ export class SessionClaims {
     const begun = new Set(
       [...this.#owned.claiming].filter(clientId => this.#owned.get(clientId) === undefined),
     )
-    const taken = await reclaim({ ...this.#contest, willOf, isGiven }, [...this.#owned.records, ...kept])
+    const taken = await reclaim({ ...this.#contest, willOf, isHandedOver }, [...this.#owned.records, ...kept])
     return taken.filter(clientId => !moving.has(clientId) && !begun.has(clientId))
   }
 

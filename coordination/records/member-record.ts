@@ -14,8 +14,8 @@ const STATES: readonly MemberState[] = ['joining', 'ready', 'draining']
 const ADDRESSES_MAX = 64
 
 /** Encodes a member key's value as JSON, so that it is readable with `etcdctl get`. */
-export function encodeMember(description: MemberDescription): Uint8Array {
-  return encodeRecord(description)
+export function encodeMember({ routedResizeNumber, ...description }: MemberDescription): Uint8Array {
+  return encodeRecord({ ...description, routedGrowth: routedResizeNumber })
 }
 
 /** Returns undefined if the value is malformed. Unknown fields are ignored. */
@@ -68,7 +68,7 @@ export function decodeMember(
     ...(typeof fields['protocolLevel'] === 'number' ? { protocolLevel: fields['protocolLevel'] } : {}),
     ...(typeof failoverVersion === 'number' ? { failoverVersion } : {}),
     ...(typeof fields['journalVersion'] === 'number' ? { journalVersion: fields['journalVersion'] } : {}),
-    ...(typeof fields['routedGrowth'] === 'number' ? { routedGrowth: fields['routedGrowth'] } : {}),
+    ...(typeof fields['routedGrowth'] === 'number' ? { routedResizeNumber: fields['routedGrowth'] } : {}),
     ...(isRetainedRole(fields['retainedRole']) ? { retainedRole: fields['retainedRole'] } : {}),
   }
 }

@@ -6,10 +6,10 @@ export const partKind = {
   received: 4,
   will: 5,
   known: 6,
-  debt: 7,
+  pendingForward: 7,
   identity: 8,
   stamp: 9,
   extraGaps: 10,
 } as const
 
-export const tailFlag = { loose: 1, passed: 2, held: 4 } as const
+export const tailFlag = { ignoresWatermarks: 1, passed: 2, held: 4 } as const

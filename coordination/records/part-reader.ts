@@ -67,19 +67,19 @@ export class PartReader extends ByteReader {
       const position = this.integer()
       const rest = this.#restTo()
       const flags = this.uint8()
-      const owing = this.nodes()
+      const unflushedNodes = this.nodes()
       tails.push({
         from,
         token,
         position,
         ...rest,
-        ...((flags & tailFlag.loose) > 0 ? { isLoose: true } : {}),
+        ...((flags & tailFlag.ignoresWatermarks) > 0 ? { ignoresWatermarks: true } : {}),
         ...((flags & tailFlag.passed) > 0 ? { isPassed: true } : {}),
-        ...(owing.length > 0 ? { owing } : {}),
+        ...(unflushedNodes.length > 0 ? { unflushedNodes } : {}),
         ...((flags & tailFlag.held) > 0 ? { heldAt: this.integer() } : {}),
       })
     }
-    const floors = this.ids()
+    const watermarks = this.ids()
     const beyond = this.ids()
     const basicGaps = this.#gaps(this.uint8())
     const hadWills = this.ids()
@@ -90,7 +90,7 @@ export class PartReader extends ByteReader {
       disconnectedAtMs,
       ...departure,
       ...(tails.length > 0 ? { tails } : {}),
-      ...(floors.length > 0 ? { floors } : {}),
+      ...(watermarks.length > 0 ? { watermarks } : {}),
       ...(beyond.length > 0 ? { beyond } : {}),
       ...(gaps.length > 0 ? { gaps } : {}),
       ...(hadWills.length > 0 ? { hadWills } : {}),
@@ -150,8 +150,8 @@ export class PartReader extends ByteReader {
         return { type: 'will', will: this.#will() }
       case partKind.known:
         return { type: 'known', id: this.#id() }
-      case partKind.debt:
-        return { type: 'debt', debt: this.#debt() }
+      case partKind.pendingForward:
+        return { type: 'pending-forward', forward: this.#pendingForward() }
       default:
         return malformed()
     }
@@ -200,7 +200,7 @@ export class PartReader extends ByteReader {
     return nodeId
   }
 
-  #debt(): PendingForward {
+  #pendingForward(): PendingForward {
     const nodeId = this.#node()
     const expiresAtMs = this.uint8() === 0 ? undefined : this.#nowMs + this.finite()
     return { nodeId, expiresAtMs, frame: this.data() }

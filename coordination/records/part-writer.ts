@@ -43,14 +43,23 @@ export class PartWriter extends ByteWriter {
 
   /** `hasExtraGaps`: the receiver has the capability `extraGaps`. Otherwise it gets only the gaps of the newest incarnations. */
   session(record: SessionRecord, hasExtraGaps = false): void {
-    const { disconnectedAtMs, tails = [], floors = [], beyond = [], gaps = [], hadWills = [] } = record
+    const { disconnectedAtMs, tails = [], watermarks = [], beyond = [], gaps = [], hadWills = [] } = record
     this.text(record.clientId)
     this.uint32(record.expiryIntervalSeconds)
     this.double(disconnectedAtMs === undefined ? 0 : Math.max(0, this.#nowMs - disconnectedAtMs))
     this.double(record.departure?.nextPosition ?? 0)
     this.double(record.departure?.restTo ?? 0)
     this.uint8(tails.length)
-    for (const { from, token, position, restTo, isLoose, isPassed, owing = [], heldAt } of tails) {
+    for (const {
+      from,
+      token,
+      position,
+      restTo,
+      ignoresWatermarks,
+      isPassed,
+      unflushedNodes = [],
+      heldAt,
+    } of tails) {
       this.text(from)
       this.double(token.epoch)
       this.double(token.revision)
@@ -58,14 +67,14 @@ export class PartWriter extends ByteWriter {
       this.double(restTo ?? 0)
       const isHeld = heldAt !== undefined
       this.uint8(
-        (isLoose === true ? tailFlag.loose : 0) |
+        (ignoresWatermarks === true ? tailFlag.ignoresWatermarks : 0) |
           (isPassed === true ? tailFlag.passed : 0) |
           (isHeld ? tailFlag.held : 0),
       )
-      this.nodes(owing)
+      this.nodes(unflushedNodes)
       if (isHeld) this.double(heldAt)
     }
-    this.ids(floors)
+    this.ids(watermarks)
     this.ids(beyond)
     const extra = gaps.toSorted((a, b) => a.incarnation - b.incarnation)
     const basic = extra.splice(-BASIC_GAPS_MAX)
@@ -129,8 +138,8 @@ export class PartWriter extends ByteWriter {
         this.uint8(partKind.known)
         this.#id(part.id)
         break
-      case 'debt':
-        this.#debt(part.debt)
+      case 'pending-forward':
+        this.#pendingForward(part.forward)
         break
       case 'entry':
         if ('isReleased' in part.entry) {
@@ -170,8 +179,8 @@ export class PartWriter extends ByteWriter {
     if (fromPosition !== undefined) this.double(fromPosition)
   }
 
-  #debt({ nodeId, expiresAtMs, frame }: PendingForward): void {
-    this.uint8(partKind.debt)
+  #pendingForward({ nodeId, expiresAtMs, frame }: PendingForward): void {
+    this.uint8(partKind.pendingForward)
     this.text(nodeId)
     this.uint8(expiresAtMs === undefined ? 0 : 1)
     if (expiresAtMs !== undefined) this.double(expiresAtMs - this.#nowMs)

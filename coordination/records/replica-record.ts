@@ -1,5 +1,5 @@
 import { isNodeId, type Incarnation, type NodeId } from '../../core/ids.ts'
-import type { NamedReplica } from '../../core/ports/replication/replica-ledger.ts'
+import type { NamedReplica } from '../../core/ports/replication/in-sync-record.ts'
 import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 import type { PrimaryDiskMark } from '../../core/ports/storage/epoch-memory.ts'
 import { encodeRecord, isFields, parseRecord } from './json-record.ts'

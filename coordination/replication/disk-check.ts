@@ -4,7 +4,7 @@
  * unless an operator asked for that.
  */
 import { pause } from '../../core/backoff.ts'
-import type { NamedReplica } from '../../core/ports/replication/replica-ledger.ts'
+import type { NamedReplica } from '../../core/ports/replication/in-sync-record.ts'
 import { type DiskPosition, isAhead } from '../../core/store-position.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { type EarlierProcessContext, waitForEarlierProcess } from '../members/earlier-process.ts'

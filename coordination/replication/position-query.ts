@@ -2,7 +2,7 @@
 import { pause } from '../../core/backoff.ts'
 import { supports } from '../../core/capabilities.ts'
 import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
-import type { NamedReplica } from '../../core/ports/replication/replica-ledger.ts'
+import type { NamedReplica } from '../../core/ports/replication/in-sync-record.ts'
 import type { HostedReplica } from '../../core/ports/replication/store-replication.ts'
 import { isStorePosition, type StorePosition } from '../../core/store-position.ts'
 import type { CoordinationContext } from '../coordination-context.ts'

@@ -7,7 +7,7 @@
  */
 import { Backoff } from '../../core/backoff.ts'
 import type { NodeId } from '../../core/ids.ts'
-import type { ReplicaLedger, NamedReplica } from '../../core/ports/replication/replica-ledger.ts'
+import type { InSyncRecord, NamedReplica } from '../../core/ports/replication/in-sync-record.ts'
 import type { CoordinationCompare } from '../../core/ports/coordination-store.ts'
 import {
   type ReplicaRecord,
@@ -33,7 +33,7 @@ interface StoredRecord {
   readonly revision: number
 }
 
-export class ReplicaRecordWriter implements ReplicaLedger {
+export class ReplicaRecordWriter implements InSyncRecord {
   readonly #context: ReplicaRecordWriterContext
   readonly #onChanged: (() => void)[] = []
   /** The record as last read or written, ignoring one that shows this incarnation's own failover. */

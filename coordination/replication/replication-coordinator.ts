@@ -53,7 +53,7 @@ export class ReplicationCoordinator {
   }
 
   /** Opens this node's replica record; undefined without a disk. Call once registered. Rejects with COORDINATION_UNAVAILABLE. */
-  async openReplicaLedger(registration: Registration): Promise<ReplicaRecordWriter | undefined> {
+  async openReplicaRecord(registration: Registration): Promise<ReplicaRecordWriter | undefined> {
     if (this.#disk === undefined) return undefined
     const registered = (): ReturnType<Registration['registered']> => registration.registered()
     const promotedOn = registration.description?.standIn

@@ -39,7 +39,7 @@ export class ClusterEpoch {
   #currentAtRevision = 0
   #claimed = 0
   #diskMark: PrimaryDiskMark | undefined
-  #resizeGeneration = 0
+  #resizeNumber = 0
   #replacedMs = -Infinity
   /** Set once the store is known to have lost data, so that `settle` raises the epoch even if it is unchanged. Cleared by `#adopt`. */
   #hasRegressed = false
@@ -107,13 +107,13 @@ export class ClusterEpoch {
     if (this.#current > 0) this.#save()
   }
 
-  /** The latest queue resize number (`QueueDeclaration.growth`) to which this node has switched its routing. Persisted in `EpochMark`. */
-  get resizeGeneration(): number {
-    return this.#resizeGeneration
+  /** The latest queue resize (`QueueDeclaration.resizeNumber`) to which this node has switched its routing. Persisted in `EpochMark`. */
+  get resizeNumber(): number {
+    return this.#resizeNumber
   }
 
   noteResize(generation: number): void {
-    this.#resizeGeneration = Math.max(this.#resizeGeneration, generation)
+    this.#resizeNumber = Math.max(this.#resizeNumber, generation)
     if (this.#current > 0) this.#save()
   }
 
@@ -139,7 +139,7 @@ export class ClusterEpoch {
     this.#context.owners.restore(this.#remembered?.owners ?? [])
     this.#claimed = this.#remembered?.claimedEpoch ?? this.#remembered?.epoch ?? 0
     this.#diskMark = this.#remembered?.title
-    this.#resizeGeneration = this.#remembered?.growth ?? 0
+    this.#resizeNumber = this.#remembered?.resizeNumber ?? 0
   }
 
   /** Reads the epoch, creating or raising it if necessary. Throws COORDINATION_UNAVAILABLE. */
@@ -280,7 +280,7 @@ export class ClusterEpoch {
       claimedEpoch: this.#claimed,
       owners: this.#context.owners.claims(),
       ...(this.#diskMark && { title: this.#diskMark }),
-      ...(this.#resizeGeneration > 0 && { growth: this.#resizeGeneration }),
+      ...(this.#resizeNumber > 0 && { resizeNumber: this.#resizeNumber }),
     }
     const saved = this.#saved
     if (saved !== undefined && mark.revision <= saved.revision && contentOf(mark) === contentOf(saved)) return
@@ -290,8 +290,8 @@ export class ClusterEpoch {
 }
 
 /** Serializes the persisted epoch state without its revision, for comparison. */
-function contentOf({ epoch, claimedEpoch = epoch, owners = [], title, growth = 0 }: EpochMark): string {
-  return JSON.stringify([epoch, claimedEpoch, owners, title?.epoch, title?.generation, growth])
+function contentOf({ epoch, claimedEpoch = epoch, owners = [], title, resizeNumber = 0 }: EpochMark): string {
+  return JSON.stringify([epoch, claimedEpoch, owners, title?.epoch, title?.generation, resizeNumber])
 }
 
 /** Returns 0 if there is no entry. Throws if the value is not an epoch, which means something else uses the key. */

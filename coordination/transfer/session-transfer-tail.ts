@@ -77,7 +77,7 @@ export class TransferTail implements WaitingTail {
    */
   #phase: 'following' | 'flushing' | 'caught-up' | 'withdrawing' | 'ending' = 'following'
   /** The deduplication watermarks from `DepartingSessions.withdraw`; undefined until the routes are withdrawn. */
-  #floors: readonly MessageId[] | undefined
+  #watermarks: readonly MessageId[] | undefined
   /** Down nodes that may still hold messages for this node; undefined until all live nodes have flushed theirs. */
   #unflushed: readonly NodeId[] | undefined
   /** The value of `#unflushed` last sent to the new owner in a `caught-up` frame. */
@@ -161,7 +161,7 @@ export class TransferTail implements WaitingTail {
     writer.double(token.epoch)
     writer.double(token.revision)
     writer.text(clientId)
-    writer.ids(this.#phase === 'ending' ? (this.#floors ?? []) : [])
+    writer.ids(this.#phase === 'ending' ? (this.#watermarks ?? []) : [])
     writer.nodes(this.#unflushed ?? [])
     for (const message of messages) writer.message(message, false)
     if (isAll && this.#phase === 'caught-up') {
@@ -264,11 +264,11 @@ export class TransferTail implements WaitingTail {
     if (this.#unflushed !== undefined && this.#phase === 'flushing') this.#phase = 'caught-up'
     if (this.#unflushed?.length === 0 && this.#phase === 'caught-up') {
       this.#phase = 'withdrawing'
-      this.#departures.withdraw(this.#subject.clientId, floors => {
-        this.#floors = floors
+      this.#departures.withdraw(this.#subject.clientId, watermarks => {
+        this.#watermarks = watermarks
         this.#resume()
       })
-    } else if (this.#phase === 'withdrawing' && this.#floors !== undefined) {
+    } else if (this.#phase === 'withdrawing' && this.#watermarks !== undefined) {
       this.#phase = 'ending'
       return true
     }

@@ -191,11 +191,13 @@ export class SessionTransfer {
       const end = tailEnds[reader.uint8()]
       const token = { epoch: reader.integer(), revision: reader.integer() }
       const clientId = reader.text()
-      const floors = reader.ids()
+      const watermarks = reader.ids()
       const unflushed = reader.nodes()
       const entries: QueuedRecord[] = []
       while (!reader.isAtEnd) entries.push(reader.message())
-      return end === undefined ? undefined : { token, clientId, tail: { end, floors, unflushed, entries } }
+      return end === undefined
+        ? undefined
+        : { token, clientId, tail: { end, watermarks, unflushed, entries } }
     })
     if (read === undefined) return false
     const { token, clientId, tail } = read

@@ -94,8 +94,8 @@ export interface MemberDescription {
   readonly failoverVersion?: number
   /** `JOURNAL_VERSION` of the member's release; absent for releases up to 0.2.0, which count as version 1. */
   readonly journalVersion?: number
-  /** The latest queue resize (`QueueDeclaration.growth`) whose new partitions the member is ready to route to; absent for release 0.1.0. */
-  readonly routedGrowth?: number
+  /** The latest queue resize (`QueueDeclaration.resizeNumber`) whose new partitions the member is ready to route to; absent for release 0.1.0. */
+  readonly routedResizeNumber?: number
   /** Absent if the member uses its own retained index. */
   readonly retainedRole?: RetainedRole | undefined
 }

@@ -39,7 +39,7 @@ export interface QueueDeclaration {
   /** Number of updates to the options; absent if there were none. */
   readonly revision?: number | undefined
   /** Serial number, unique in the cluster, of the resize that created the current partitions; absent if the queue was never resized. */
-  readonly growth?: number | undefined
+  readonly resizeNumber?: number | undefined
   /** The partitions from before the last resize, until all are drained and removed. */
   readonly older?: QueueGeneration | undefined
   /** Present if this declaration describes one partition of a queue that is partitioned or was resized. */
@@ -66,7 +66,7 @@ export interface QueueCounters {
 /** Partitions that a resize has replaced. */
 export interface QueueGeneration {
   readonly partitions: number
-  readonly growth: number
+  readonly resizeNumber: number
   /** Indexes of the partitions that are not drained yet. In an ordered queue, their messages precede those of the new partitions. */
   readonly open: readonly number[]
   /** Indexes of the partitions that still exist: those in `open`, and drained ones that may still receive late messages. */
@@ -81,8 +81,8 @@ export interface QueuePart {
   /** From 0 to `count` - 1. */
   readonly index: number
   readonly count: number
-  readonly growth: number
-  /** The partition takes a message only if the resize number (`growth`) that the publisher's node has switched to is in [`from`, `to`). */
+  readonly resizeNumber: number
+  /** The partition takes a message only if the resize number that the publisher's node has switched to is in [`from`, `to`). */
   readonly from: number
   readonly to: number
   /** True while delivery is paused until the older partitions are drained. */
@@ -93,7 +93,7 @@ export interface QueuePart {
 
 export type QueueOptions = Omit<
   QueueDeclaration,
-  'id' | 'former' | 'formerRemoteFilters' | 'revision' | 'growth' | 'older' | 'part' | 'retired'
+  'id' | 'former' | 'formerRemoteFilters' | 'revision' | 'resizeNumber' | 'older' | 'part' | 'retired'
 >
 
 /** New values for some options of a queue. Null removes an optional one. */
@@ -313,36 +313,36 @@ interface MessageRefs {
   readonly positions: readonly number[]
 }
 
-/** Frames between a consumer's node and a partition's owner. `taker` identifies the attachment; the consumer's node assigns it. */
+/** Frames between a consumer's node and a partition's owner. The consumer's node assigns `attachmentId`. */
 export type QueueFrame =
   | {
       readonly type: 'attach'
       readonly queue: string
-      readonly taker: number
+      readonly attachmentId: number
       readonly clientId: string
       readonly credit: number
       readonly start?: StreamStart | undefined
     }
-  | { readonly type: 'detach'; readonly taker: number }
-  | { readonly type: 'wants'; readonly taker: number; readonly isNeeded: boolean }
+  | { readonly type: 'detach'; readonly attachmentId: number }
+  | { readonly type: 'wants'; readonly attachmentId: number; readonly isNeeded: boolean }
   /** A credit change and its confirmation. */
-  | { readonly type: 'credit' | 'credited'; readonly taker: number; readonly credit: number }
+  | { readonly type: 'credit' | 'credited'; readonly attachmentId: number; readonly credit: number }
   /** `atMs` is `offsetUs` in whole milliseconds, for older releases. */
   | ({
       readonly type: 'give'
-      readonly taker: number
+      readonly attachmentId: number
       readonly atMs?: number | undefined
       readonly isToBeSaid?: boolean | undefined
     } & Omit<Delivery, 'needsTopicAck'>)
-  | ({ readonly type: 'declined'; readonly taker: number } & MessageRef)
-  | { readonly type: 'caught-up'; readonly taker: number; readonly watermarkUs?: number | undefined }
-  | ({ readonly type: 'answer'; readonly taker: number; readonly answer: Outcome } & MessageRef)
+  | ({ readonly type: 'declined'; readonly attachmentId: number } & MessageRef)
+  | { readonly type: 'caught-up'; readonly attachmentId: number; readonly watermarkUs?: number | undefined }
+  | ({ readonly type: 'answer'; readonly attachmentId: number; readonly answer: Outcome } & MessageRef)
   /**
    * The consumer's node repeats acknowledgements with `finished`; the owner replies `confirmed` once they are on disk.
    */
   | ({ readonly type: 'finished' | 'confirmed'; readonly queue: string } & MessageRefs)
   /** The partition is not open on the sender of this frame, or no longer is. */
-  | { readonly type: 'gone'; readonly taker: number }
+  | { readonly type: 'gone'; readonly attachmentId: number }
 
 /** Carries queue frames between nodes, in order while a link stays up. */
 export interface QueueLinks {

@@ -75,7 +75,7 @@ export interface LocalDelivery {
    */
   deliver(publication: Publication, match: LocalMatch, from?: NodeId): void
   /** Delivers a retransmitted publication only if the session may have missed it in a migration or queue resize. */
-  deliverLacking?(publication: Publication, match: LocalMatch, from?: NodeId): void
+  deliverIfMissed?(publication: Publication, match: LocalMatch, from?: NodeId): void
   /** Queues a forward that expired before it arrived, but only if the session is migrating away. */
   deliverExpired?(publication: Publication, match: LocalMatch, from?: NodeId): void
 }
@@ -353,7 +353,12 @@ export interface Forwarder {
   /**
    * Sends the pending forwards from the publisher's old owner, ahead of its new publications. `self` is this node's id.
    */
-  takeOver(self: NodeId, publisher: ClientId, debts: readonly PendingForward[], acceptance: Acceptance): void
+  takeOver(
+    self: NodeId,
+    publisher: ClientId,
+    forwards: readonly PendingForward[],
+    acceptance: Acceptance,
+  ): void
   /**
    * Asks every peer to flush the QoS ≥ 1 publications it holds for this node, including its outbox. Calls back, never synchronously, once
    * each live peer confirms that all were accepted here, rerouted, expired or dropped. `unflushed` lists offline nodes that may return and have
@@ -374,14 +379,14 @@ export interface PublishRouter {
   publish(publication: Publication, acceptance: Acceptance | undefined): void
   /**
    * Routes a publication again under its existing id, because peers may have missed it. Local ordinary subscribers get it only through
-   * `deliverLacking`, unless another node routed it first (`isFromElsewhere`) and its id is new here. Call inside a journal batch.
+   * `deliverIfMissed`, unless another node routed it first (`isFromElsewhere`) and its id is new here. Call inside a journal batch.
    */
   repeat(publication: Publication, acceptance: Acceptance, isFromElsewhere: boolean): void
   /**
    * Sends the pending forwards from the publisher's old owner, with their ids, ahead of the publisher's new publications. The old owner
    * sends them too; receivers deduplicate by id.
    */
-  takeOver(publisher: ClientId, debts: readonly PendingForward[], acceptance: Acceptance): void
+  takeOver(publisher: ClientId, forwards: readonly PendingForward[], acceptance: Acceptance): void
   /**
    * Returns the last id that this incarnation assigned, if any, then the highest id received directly from each other recent incarnation,
    * most recently heard first. Wills and forwards to shared subscriptions do not count as received, nor reserved ids as assigned. Lower

@@ -192,7 +192,7 @@ export interface DepartingSessions {
    * watermarks: per incarnation, the number up to which the session or its tail has every message. There are none if
    * the routes may have been withdrawn before.
    */
-  withdraw(clientId: ClientId, done: (floors: readonly MessageId[]) => void): void
+  withdraw(clientId: ClientId, done: (watermarks: readonly MessageId[]) => void): void
   /** Deletes the session, once the new owner has all of it or no node can need it. */
   forget(clientId: ClientId): void
 }
@@ -220,7 +220,7 @@ export interface TailFrame {
   /** Offline nodes that may still have messages for the session; used only with `caught-up`. */
   readonly unflushed: readonly NodeId[]
   /** The deduplication watermarks returned by `DepartingSessions.withdraw`; used only with `complete`. */
-  readonly floors: readonly MessageId[]
+  readonly watermarks: readonly MessageId[]
 }
 
 /** Receives migration tails from old owners. */

@@ -3,25 +3,25 @@
  * a session with its own name and id, on any node.
  *
  * After a resize the old partitions remain at least until they are empty and every running node has switched to the new ones. Each
- * publication carries the generation (`growth`) that its node was using; that generation selects the old or the new partitions.
+ * publication carries the resize number that its node was using; that number selects the old or the new partitions.
  */
 import type { QueueCounters, QueueDeclaration, QueueGeneration, QueuePart } from '../ports/queues.ts'
 
 const MARK = '#'
-/** An upper bound that is greater than any resize generation (`growth`). JSON cannot encode Infinity. */
+/** An upper bound that is greater than any resize number. JSON cannot encode Infinity. */
 const ALL = Number.MAX_SAFE_INTEGER
 
 /** Returns a queue's partitions, old generation first. A queue that was never partitioned is its own only partition. */
 export function partsOf(declaration: QueueDeclaration): readonly QueueDeclaration[] {
-  const { partitions = 1, growth = 0, older, ordered = false } = declaration
-  const now = { partitions, growth }
+  const { partitions = 1, resizeNumber = 0, older, ordered = false } = declaration
+  const now = { partitions, resizeNumber }
   if (older === undefined) return partitionsIn(declaration, now, { from: 0, to: ALL })
   const isHeld = ordered && older.open.length > 0
   return [
-    ...partitionsIn(declaration, older, { from: 0, to: growth }).filter(
+    ...partitionsIn(declaration, older, { from: 0, to: resizeNumber }).filter(
       ({ part }) => part !== undefined && older.kept.includes(part.index),
     ),
-    ...partitionsIn(declaration, now, { from: growth, to: ALL }, isHeld),
+    ...partitionsIn(declaration, now, { from: resizeNumber, to: ALL }, isHeld),
   ]
 }
 
@@ -29,18 +29,18 @@ function partitionsIn(
   of: QueueDeclaration,
   {
     partitions: count,
-    growth,
+    resizeNumber,
     open,
-  }: Pick<QueueGeneration, 'partitions' | 'growth'> & Partial<QueueGeneration>,
+  }: Pick<QueueGeneration, 'partitions' | 'resizeNumber'> & Partial<QueueGeneration>,
   span: Pick<QueuePart, 'from' | 'to'>,
   isHeld = false,
 ): readonly QueueDeclaration[] {
-  const isPlain = count === 1 && growth === 0
+  const isPlain = count === 1 && resizeNumber === 0
   if (isPlain && span.to === ALL) return [of]
   return Array.from({ length: count }, (_, index) => {
-    const label = growth === 0 ? String(index) : `${growth}.${index}`
+    const label = resizeNumber === 0 ? String(index) : `${resizeNumber}.${index}`
     const isOver = open?.includes(index) === false
-    const part = { of, label, index, count, growth, ...span, isHeld, isOver }
+    const part = { of, label, index, count, resizeNumber, ...span, isHeld, isOver }
     if (isPlain) return { ...of, part }
     return {
       ...of,

@@ -10,7 +10,7 @@
 import type { Incarnation } from '../../core/ids.ts'
 import { evictOldest } from '../../core/collections/evict-oldest.ts'
 import { limits } from '../../core/limits.ts'
-import { RESERVED_FROM, type MessageId } from '../../core/publication.ts'
+import { FIRST_WILL_NUMBER, type MessageId } from '../../core/publication.ts'
 
 const FIRST_CAPACITY = 64
 const UINT32_MAX = 0xffff_ffff
@@ -103,16 +103,16 @@ class SeenNumbers {
   }
 
   relayedAbove(least: number): number[] {
-    return [...(this.#outOfOrder ?? [])].filter(number => number > least && number < RESERVED_FROM)
+    return [...(this.#outOfOrder ?? [])].filter(number => number > least && number < FIRST_WILL_NUMBER)
   }
 
   addRelayed(number: number): void {
-    if (number < RESERVED_FROM) this.#highestRelayed = Math.max(number, this.#highestRelayed)
+    if (number < FIRST_WILL_NUMBER) this.#highestRelayed = Math.max(number, this.#highestRelayed)
     this.#addOutOfOrder(number)
   }
 
   add(number: number): void {
-    if (number <= this.#highest || number >= RESERVED_FROM) {
+    if (number <= this.#highest || number >= FIRST_WILL_NUMBER) {
       this.#addOutOfOrder(number)
       return
     }

@@ -8,13 +8,13 @@ import { tenantOfTopic } from '../../core/directory/tenant-names.ts'
 import type { Incarnation } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { LatestRetained, RetainedEntry, StatusOrder } from '../../core/ports/retained.ts'
-import { isReserved, queuedBytes, type Publication, type RetainedStamp } from '../../core/publication.ts'
+import { isWillId, queuedBytes, type Publication, type RetainedStamp } from '../../core/publication.ts'
 import { isOvertaken, isReplacedByOwnClient, repeatsWill } from '../../core/retained/late-will.ts'
 
 /** Returns the publication if it is a will to remember across a restart. A tenant's would stay on disk after the tenant's deletion. */
 export function storableWill(publication: Publication): RetainedEntry | undefined {
   const { id, stamp, topic } = publication
-  if (stamp === undefined || !isReserved(id) || tenantOfTopic(topic) !== undefined) return undefined
+  if (stamp === undefined || !isWillId(id) || tenantOfTopic(topic) !== undefined) return undefined
   return queuedBytes(publication) <= limits.deliveredWillBytesMax ? { ...publication, stamp } : undefined
 }
 
@@ -53,11 +53,11 @@ export class WillOrder implements StatusOrder {
   }
 
   isSuperseded(message: RetainedEntry, sender?: Incarnation): boolean {
-    return isReserved(message.id) && this.#replaces(this.retained.latestOf(message), message, sender)
+    return isWillId(message.id) && this.#replaces(this.retained.latestOf(message), message, sender)
   }
 
   repeatLatest(delivered: RetainedEntry, repeat: Repeat, sender?: Incarnation): void {
-    if (isReserved(delivered.id)) return this.#repeatForgottenStatus(delivered, repeat, sender)
+    if (isWillId(delivered.id)) return this.#repeatForgottenStatus(delivered, repeat, sender)
     const will = this.#following(delivered.topic, delivered.stamp)
     if (will === undefined || this.retained.mayBeAhead(will)) return
     const repeatIfCurrent = (found?: RetainedEntry): void => {

@@ -12,7 +12,7 @@ import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { Member } from '../../core/ports/membership.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
-import { isReserved, type Publication } from '../../core/publication.ts'
+import { isWillId, type Publication } from '../../core/publication.ts'
 import { retainedHash, secondOf } from '../../core/retained/retained-buckets.ts'
 import { FramePump } from '../wire/frame-pump.ts'
 import { encodeRetainedFrame, type EncodedEntry } from '../wire/retained-frame-codec.ts'
@@ -185,7 +185,7 @@ export class BatchSender {
    */
   #isRecentWill({ id, stamp }: RetainedEntry): boolean {
     const { clock, replica } = this.#components
-    return isReserved(id) && clock.wallNow() - wallMsOf(stamp.time) < replica.tombstoneTtlMs / 2
+    return isWillId(id) && clock.wallNow() - wallMsOf(stamp.time) < replica.tombstoneTtlMs / 2
   }
 
   /** Returns the stream to a full member whose forwards are held up. Through its outbox, publishers would eventually wait for it. */

@@ -44,7 +44,7 @@ const STAMP = 0b0100_0000
 const SHARED = 0b1000_0000
 
 const SEQUENCE_OFFSET = 2
-/** Offset of `Publication.growth`, which identifies the latest resize of a durable queue in effect on the node that routed it. */
+/** Offset of `Publication.resizeNumber`, which identifies the latest resize of a durable queue in effect on the node that routed it. */
 const RESIZE_OFFSET = 10
 const EXPIRY_OFFSET = 12
 const FIXED_BYTES = 18
@@ -96,7 +96,7 @@ export function encodePublish(
     (id === undefined ? 0 : ID) |
     (stamp === undefined ? 0 : STAMP) |
     (target === undefined ? 0 : SHARED)
-  frame.writeUInt16BE(publication.growth ?? 0, RESIZE_OFFSET)
+  frame.writeUInt16BE(publication.resizeNumber ?? 0, RESIZE_OFFSET)
   stampPublish(frame, 0, 0)
   let at = FIXED_BYTES
   if (trace !== undefined) {
@@ -226,7 +226,7 @@ export interface ForwardedPublish {
   readonly target: SharedTarget | undefined
 }
 
-type Optional = 'id' | 'stamp' | 'publisherKey' | 'growth'
+type Optional = 'id' | 'stamp' | 'publisherKey' | 'resizeNumber'
 
 /**
  * Returns undefined if the frame is malformed. `nowMs` is added to the frame's remaining expiry time, if any. At QoS 0, or without
@@ -300,8 +300,8 @@ export function decodePublish(
   if (id !== undefined) publication.id = id
   if (stamp !== undefined) publication.stamp = stamp
   if (publisherKey !== undefined) publication.publisherKey = publisherKey
-  const growth = readUint16(frame, RESIZE_OFFSET)
-  if (growth > 0) publication.growth = growth
+  const resizeNumber = readUint16(frame, RESIZE_OFFSET)
+  if (resizeNumber > 0) publication.resizeNumber = resizeNumber
   return { sequence, publication, target }
 }
 

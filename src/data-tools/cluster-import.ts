@@ -100,9 +100,15 @@ export async function importIntoCluster(context: ImportContext, plan: ImportRepo
 
   const { revision } = await retrying(() => store.get(keys.epoch))
   for (const [index, memory] of memories.entries()) {
-    const { owners = [], growth = 0 } = marks[index] ?? {}
+    const { owners = [], resizeNumber = 0 } = marks[index] ?? {}
     // `owners` makes claims for unknown sessions wait until the other members of a restored cluster have claimed theirs (PROTOCOL 14.2).
-    memory.save({ epoch, revision, claimedEpoch: epoch, growth, owners: context.isStandalone ? [] : owners })
+    memory.save({
+      epoch,
+      revision,
+      claimedEpoch: epoch,
+      resizeNumber,
+      owners: context.isStandalone ? [] : owners,
+    })
   }
   for (const worker of workers) await worker.store.flush()
   return report

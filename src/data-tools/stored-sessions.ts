@@ -31,7 +31,7 @@ export async function* sessionBatches(store: Store): AsyncGenerator<readonly Ses
       if (!SESSION_ROW.test(key)) continue
       const { clientId } = parseKey(key)
       const row = { ...decodeSession(key, value, clientId), key, clientId }
-      if (row.isOver || row.session.departure?.isGiven === true) continue
+      if (row.isOver || row.session.departure?.isHandedOver === true) continue
       if (batch.push(row) < BATCH_SESSIONS) continue
       yield batch
       batch = []
@@ -97,7 +97,7 @@ function detached(key: string, value: Uint8Array): StoreOperation | undefined {
 function detachedSession(key: string, value: Uint8Array): Uint8Array {
   const { session, staged, isOver } = decodeSession(key, value, parseKey(key).clientId)
   const {
-    floors: _floors,
+    watermarks: _watermarks,
     beyond: _beyond,
     gaps: _gaps,
     watermarkGroup: _group,

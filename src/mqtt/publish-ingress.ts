@@ -9,7 +9,7 @@ import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
 import type { PublishHook } from '../../core/ports/publish-hook.ts'
 import type { CompiledRules, RuleOutput } from '../../core/ports/rules.ts'
-import { isReserved, willCopyId, type Publication, type RetainedStamp } from '../../core/publication.ts'
+import { isWillId, willCopyId, type Publication, type RetainedStamp } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 import { isQueueFilter, topicAckOf } from '../../core/queues/queue-names.ts'
 import { compareStamps } from '../../core/retained/retained-entry.ts'
@@ -164,7 +164,7 @@ export class PublishIngress {
     const refusal = message && this.#publishFinal(origin, message, slot)
     if (refusal !== undefined || (slot?.reasonCode ?? 0) !== 0) return refusal
     const { id } = original
-    const identified = isReserved(id)
+    const identified = isWillId(id)
       ? copies.map((copy, index) => ({ ...copy, id: willCopyId(id, index) }))
       : copies
     this.#publishCopies(origin, identified, slot)

@@ -60,7 +60,7 @@ interface QueuePorts extends CoordinationContext {
   readonly mqtt: () => MqttBroker
   readonly barrier: MqttServices['barrier']
   readonly configured: readonly QueueOptions[]
-  readonly growth: Omit<
+  readonly routing: Omit<
     ResizerPorts,
     'clock' | 'incarnations' | 'memory' | 'countersOf' | 'onReady' | 'others' | 'announceRouted'
   > &
@@ -183,7 +183,7 @@ export class BrokerQueues implements QueueControl, Feature {
       isMember: incarnation => coordinator.members.some(member => member.incarnation === incarnation),
       whenFlushed: done => {
         if (coordinator.ownership.awaitedOwners().length > 0) return
-        this.#ports.growth.forwarder.whenFlushed(unflushed => unflushed.length === 0 && done())
+        this.#ports.routing.forwarder.whenFlushed(unflushed => unflushed.length === 0 && done())
       },
       onOpenChanged: (name, dispatcher) => {
         this.partitionConnections.setOpen(name, dispatcher)
@@ -205,14 +205,14 @@ export class BrokerQueues implements QueueControl, Feature {
     const memory = coordinator.epoch
     this.#resizer = new QueueResizer(
       {
-        ...this.#ports.growth,
+        ...this.#ports.routing,
         clock,
         incarnations: () => this.#incarnations(),
         memory,
         countersOf: partition => this.#owned?.countersOf(partition),
         onReady,
         others: () => coordinator.members.filter(member => member.nodeId !== nodeId),
-        announceRouted: routedGrowth => coordinator.presence.describe({ routedGrowth }),
+        announceRouted: routedResizeNumber => coordinator.presence.describe({ routedResizeNumber }),
       },
       this.records,
       mqtt,
@@ -220,7 +220,7 @@ export class BrokerQueues implements QueueControl, Feature {
     const balancer = new PartitionBalancer({
       hasHeadroom: id =>
         coordinator.members.some(member => member.nodeId === id && member.lacksHeadroom !== true),
-      ...{ nodeId, clock, ...this.#ports.growth },
+      ...{ nodeId, clock, ...this.#ports.routing },
       queues: () => this.records.all(),
       candidates: () => this.#candidates(),
       canOwn: (member, declaration) => this.#canOwn(member, declaration),
@@ -261,7 +261,7 @@ export class BrokerQueues implements QueueControl, Feature {
     const queue = this.records.get(name)
     if (queue === undefined) return false
     return hasRoutesTo(queue, {
-      remote: this.#ports.growth.remote,
+      remote: this.#ports.routing.remote,
       sessionOf: clientId => (this.clients.isDisowned(clientId) ? undefined : this.#sessions?.get(clientId)),
       ownerOf: clientId => this.#ownerOf(clientId),
     })

@@ -128,7 +128,7 @@ export class QueueRecords {
 
   /**
    * Changes a queue's partition count; the old partitions are kept until `closed` reports them finished. Resizes of all queues share
-   * one counter (`growth`), so that one number in a forwarded publication identifies every resize that its node has applied.
+   * one counter (`resizeNumber`), so that one number in a forwarded publication identifies every resize that its node has applied.
    */
   async resize(name: string, partitions: number): Promise<'resized' | 'unknown' | 'same' | 'busy'> {
     const key = this.#follower.prefix + RESIZE_COUNTER
@@ -136,17 +136,17 @@ export class QueueRecords {
       const found = await this.#follower.read(name)
       if (found?.value.id === undefined) return 'unknown'
       const declaration = found.value
-      const { partitions: present = 1, growth: before = 0 } = declaration
+      const { partitions: present = 1, resizeNumber: before = 0 } = declaration
       if (present === partitions) return 'same'
       if (declaration.older !== undefined) return 'busy'
       const { entry } = await this.#context.store.get(key)
-      const known = [...this.#queues.values()].map(({ growth = 0 }) => growth)
-      const growth = 1 + Math.max(before, counterOf(entry?.value), ...known)
+      const known = [...this.#queues.values()].map(({ resizeNumber = 0 }) => resizeNumber)
+      const resizeNumber = 1 + Math.max(before, counterOf(entry?.value), ...known)
       const all = Array.from({ length: present }, (_, index) => index)
-      const older = { partitions: present, growth: before, open: all, kept: all }
-      if (growth > RESIZES_MAX) return 'busy'
-      const count = { key, value: Buffer.from(String(growth)), atRevision: entry?.modRevision ?? 0 }
-      const changed = { ...declaration, partitions, growth, older }
+      const older = { partitions: present, resizeNumber: before, open: all, kept: all }
+      if (resizeNumber > RESIZES_MAX) return 'busy'
+      const count = { key, value: Buffer.from(String(resizeNumber)), atRevision: entry?.modRevision ?? 0 }
+      const changed = { ...declaration, partitions, resizeNumber, older }
       if (await this.#follower.write(name, changed, found.revision, allOrNothing([count]))) return 'resized'
     }
   }
@@ -160,7 +160,7 @@ export class QueueRecords {
     const found = await this.#follower.read(part.of.name)
     if (found?.value.id !== part.of.id) return
     const { older, ...declaration } = found.value
-    if (older?.growth !== part.growth) return
+    if (older?.resizeNumber !== part.resizeNumber) return
     const without = (all: readonly number[]): readonly number[] => all.filter(index => index !== part.index)
     const left = { ...older, open: without(older.open), kept: isOver ? without(older.kept) : older.kept }
     if (counters !== undefined && older.kept.includes(part.index))

@@ -3,6 +3,7 @@ import { encodeRecord, isFields, parseRecord, type Fields } from '../../coordina
 import type { FollowedKind } from '../../coordination/settings/setting-kind.ts'
 import type { QueueDeclaration } from '../../core/ports/queues.ts'
 import { fromStoredConnector, toStoredConnector } from '../../core/queues/connector-queue.ts'
+import { declarationFormat } from '../../core/queues/declaration-format.ts'
 
 interface Tombstone {
   readonly name: string
@@ -24,10 +25,12 @@ export const queueSetting: FollowedKind<QueueRecord> = {
   isVersioned: true,
 
   encode(record) {
-    const { partitions = 1, growth = 0, name, connector } = record as Partial<QueueDeclaration>
-    const stored = connector === undefined ? record : { ...record, connector: toStoredConnector(connector) }
+    if (record.id === undefined) return encodeRecord(record)
+    const { partitions = 1, resizeNumber = 0, name, connector } = record
+    const json = declarationFormat.toJson(record)
+    const stored = connector === undefined ? json : { ...json, connector: toStoredConnector(connector) }
     // A node without partition support ignores the wrapper, instead of misreading the declaration.
-    return encodeRecord(partitions > 1 || growth > 0 ? { name, partitioned: stored } : stored)
+    return encodeRecord(partitions > 1 || resizeNumber > 0 ? { name, partitioned: stored } : stored)
   },
 
   decode(bytes, name) {
@@ -35,20 +38,22 @@ export const queueSetting: FollowedKind<QueueRecord> = {
     const record = isFields(outer?.['partitioned']) ? outer['partitioned'] : outer
     if (record?.['name'] !== name) return undefined
     if (!isDeclaration(record)) return isTombstone(record) ? record : undefined
-    const { connector } = record
+    const declaration = declarationFormat.fromJson(record)
+    const { connector } = declaration
     return typeof connector?.type === 'string'
-      ? { ...record, connector: fromStoredConnector(connector) }
-      : record
+      ? { ...declaration, connector: fromStoredConnector(connector) }
+      : declaration
   },
 
-  /** Versions of one queue are ordered by `growth`, then `revision`, so two nodes never undo each other's repairs. */
+  /** Versions of one queue are ordered by `resizeNumber`, then `revision`, so two nodes never undo each other's repairs. */
   supersedes(cached, stored) {
     if (cached.id === undefined) return false
     if (stored === undefined) return true
     if (stored.id !== cached.id)
       return cached.former?.includes(stored.id ?? stored.former.at(-1) ?? '') === true
     return (
-      ((cached.growth ?? 0) - (stored.growth ?? 0) || (cached.revision ?? 0) - (stored.revision ?? 0)) > 0
+      ((cached.resizeNumber ?? 0) - (stored.resizeNumber ?? 0) ||
+        (cached.revision ?? 0) - (stored.revision ?? 0)) > 0
     )
   },
 

@@ -179,7 +179,7 @@ function addQueued(loaded: PartialSession, entry: StoredQueueEntry, wholeMax: nu
   rest.bytes += queuedBytes(publication)
   if (loaded.session.queue !== undefined) rest.last = publication
   if (publication.id === undefined) return
-  const hasMoved = (loaded.session.floors ?? loaded.session.watermarkGroup) !== undefined
+  const hasMoved = (loaded.session.watermarks ?? loaded.session.watermarkGroup) !== undefined
   if (loaded.session.queue !== undefined) {
     rest.ids.push(publication.id)
     if (rest.ids.length >= 2 * limits.queueIdsMax) rest.ids.splice(0, limits.queueIdsMax)

@@ -5,7 +5,6 @@ import type {
   SessionRecord,
   StagedOrigin,
   StoredQueueEntry,
-  StoredSession,
   SubscriptionRecord,
   WillRecord,
 } from '../../core/ports/storage/session-journal.ts'
@@ -20,12 +19,13 @@ import {
   writeText,
 } from './publication-codec.ts'
 import { allocate, bit, BODY_AT, bodyEnd, corrupt, hasBit, isKind, seal, unseal } from './record-seal.ts'
+import { marksFormat, type SessionMarks } from './session-marks.ts'
 
 /*
  * Bodies of the session journal's records (record-seal.ts defines the envelope):
  *
  *   session              flags (1: bit 0 disconnected, 1 has marks), token epoch (8), token revision (8), expiry interval s
- *                        (4), disconnected at (8), `Marks` (the rest, JSON)
+ *                        (4), disconnected at (8), marks (the rest; JSON, session-marks.ts)
  *   subscription         flags (1: bits 0–1 QoS, 2 no local, 3 retain as published, 4 has identifier, 5 has `fromPosition`,
  *                        6 `isLeft`, 7 `isRetainedPending`), identifier (4), `fromPosition` (8) if present
  *   subscription list    UTF-8 (subscription-list.ts)
@@ -41,41 +41,33 @@ import { allocate, bit, BODY_AT, bodyEnd, corrupt, hasBit, isKind, seal, unseal 
  * `GrapevineError` STORE_CORRUPT naming the key.
  */
 
-type Loose<T> = { readonly [K in keyof T]?: T[K] | undefined }
-
 const SESSION_BYTES = 29
-
-/** Fields stored as JSON after the fixed part: the identity, migration and deduplication state, a `QueueMark`, the orphaned-messages flag. */
-type Marks = Pick<
-  SessionRecord,
-  | 'username'
-  | 'grant'
-  | 'stamp'
-  | 'departure'
-  | 'tails'
-  | 'floors'
-  | 'beyond'
-  | 'gaps'
-  | 'watermarkGroup'
-  | 'hadWills'
-  | 'queue'
-> &
-  Pick<StoredSession, 'staged'> & { readonly isOver?: true }
 
 export function encodeSession(
   key: string,
   record: Omit<SessionRecord, 'clientId'>,
-  { staged, isOver }: Pick<Loose<Marks>, 'staged' | 'isOver'> = {},
+  { staged, isOver }: Pick<SessionMarks, 'staged' | 'isOver'> = {},
 ): Uint8Array {
-  const { username, grant, stamp, departure, tails, floors, beyond, gaps, watermarkGroup, hadWills, queue } =
-    record
-  const found: Loose<Marks> = {
+  const {
     username,
     grant,
     stamp,
     departure,
     tails,
-    floors,
+    watermarks,
+    beyond,
+    gaps,
+    watermarkGroup,
+    hadWills,
+    queue,
+  } = record
+  const found: Record<keyof SessionMarks, unknown> = {
+    username,
+    grant,
+    stamp,
+    departure,
+    tails,
+    watermarks,
     beyond,
     gaps,
     watermarkGroup,
@@ -85,7 +77,7 @@ export function encodeSession(
     queue,
   }
   const hasMarks = Object.values(found).some(mark => mark !== undefined)
-  const marks = hasMarks ? JSON.stringify(found) : ''
+  const marks = hasMarks ? JSON.stringify(marksFormat.toJson(found as SessionMarks)) : ''
   const bytes = allocate('session', SESSION_BYTES + Buffer.byteLength(marks))
   bytes.writeUInt8(bit(0, record.disconnectedAtMs !== undefined) | bit(1, hasMarks), 2)
   bytes.writeDoubleBE(record.token.epoch, 3)
@@ -118,9 +110,9 @@ export function decodeSession(
 }
 
 /** Parses the JSON fields. No schema check is needed: the checksum shows that the journal wrote these bytes. */
-function readMarks(key: string, json: string): Marks {
+function readMarks(key: string, json: string): SessionMarks {
   try {
-    return JSON.parse(json) as Marks
+    return marksFormat.fromJson(JSON.parse(json) as object)
   } catch {
     throw corrupt(key, 'its JSON fields cannot be parsed')
   }

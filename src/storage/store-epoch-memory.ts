@@ -1,4 +1,5 @@
 import { errorMessage } from '../../core/errors.ts'
+import { partialFormat } from '../../core/json-format.ts'
 import type { EpochMark, EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Store } from '../../core/ports/storage/store.ts'
@@ -7,6 +8,8 @@ import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal
 const KEY = 'coordination/epoch'
 /** First byte of a record from an early build, which wrote plain JSON without the checksummed envelope. */
 const UNSEALED = '{'.charCodeAt(0)
+
+const markFormat = partialFormat<EpochMark>({ resizeNumber: 'growth' })
 
 /**
  * Stores the `EpochMark` (the coordination store's last known epoch and revision, and related state) as JSON in one checksummed record.
@@ -25,14 +28,14 @@ export class StoreEpochMemory implements EpochMemory {
     const value = await this.#store.get(KEY)
     if (value === undefined) return undefined
     const mark = parse(value[0] === UNSEALED ? value : bodyOf(value))
-    const { epoch, revision, claimedEpoch, owners, title, growth } = mark
+    const { epoch, revision, claimedEpoch, owners, title, resizeNumber } = mark
     const counts = [
       epoch,
       revision,
       claimedEpoch ?? 0,
       title?.epoch ?? 0,
       title?.generation ?? 0,
-      growth ?? 0,
+      resizeNumber ?? 0,
     ]
     const isMark = counts.every(Number.isSafeInteger)
     if (!isMark || epoch === undefined || revision === undefined || !isOwnerClaims(owners ?? [])) {
@@ -44,12 +47,12 @@ export class StoreEpochMemory implements EpochMemory {
       ...(claimedEpoch === undefined ? {} : { claimedEpoch }),
       ...(owners === undefined ? {} : { owners }),
       ...(title === undefined ? {} : { title }),
-      ...(growth === undefined ? {} : { growth }),
+      ...(resizeNumber === undefined ? {} : { resizeNumber }),
     }
   }
 
   save(mark: EpochMark): void {
-    const body = new TextEncoder().encode(JSON.stringify(mark))
+    const body = new TextEncoder().encode(JSON.stringify(markFormat.toJson(mark)))
     const bytes = allocate('coordination mark', body.length)
     bytes.set(body, BODY_AT)
     try {
@@ -84,7 +87,7 @@ function bodyOf(value: Uint8Array): Uint8Array {
 
 function parse(json: Uint8Array): Partial<EpochMark> {
   try {
-    return JSON.parse(new TextDecoder().decode(json)) as Partial<EpochMark>
+    return markFormat.fromJson(JSON.parse(new TextDecoder().decode(json)) as object)
   } catch {
     throw corrupt(KEY, 'it is not a valid coordination epoch record')
   }

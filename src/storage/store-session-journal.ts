@@ -384,7 +384,7 @@ export class StoreSessionJournal implements SessionJournal {
         return this.#putWill(rows, part.will)
       case 'known':
         return this.#putKnown(rows, part)
-      case 'debt':
+      case 'pending-forward':
         return this.appended
       case 'entry':
         if (!('isReleased' in part.entry)) return this.#enqueue(rows, part.entry)

@@ -11,9 +11,9 @@ import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal
  * Keys. Older releases replicate every key that begins with `seen`, and otherwise ignore these.
  *
  *   seen-watermarks/<client id>   a session's `WatermarkRecord`
- *   seen-ceilings/<group>         a group's ceilings, as the `floors` of such a record
+ *   seen-ceilings/<group>         a group's ceilings, as the `watermarks` of such a record
  *
- * The body has three lists, each with a count (4): floors and beyond (incarnation, number), and gaps (node (2 + n), incarnation, above,
+ * The body has three lists, each with a count (4): watermarks and beyond (incarnation, number), and gaps (node (2 + n), incarnation, above,
  * up to). Numbers are doubles.
  */
 const WATERMARKS_PREFIX = 'seen-watermarks/'
@@ -62,7 +62,7 @@ export class StoreWatermarkArchive implements WatermarkArchive {
       const key = ceilingsKey(group)
       const row = await this.#writer.reader.get(key)
       if (row !== undefined)
-        group.ceilings = new Map(decode(key, row).floors.map(id => [id.incarnation, id.number]))
+        group.ceilings = new Map(decode(key, row).watermarks.map(id => [id.incarnation, id.number]))
     }
   }
 
@@ -114,12 +114,12 @@ export class StoreWatermarkArchive implements WatermarkArchive {
     }
   }
 
-  #raiseCeilings(group: Group, { floors = [], beyond = [], gaps = [] }: WatermarkRecord): void {
+  #raiseCeilings(group: Group, { watermarks = [], beyond = [], gaps = [] }: WatermarkRecord): void {
     const { ceilings } = group
     if (ceilings === undefined) return
     const gapEnds = gaps.map(({ incarnation, upTo }) => ({ incarnation, number: upTo }))
     let needsWrite = ceilings.size === 0
-    for (const { incarnation, number } of [...floors, ...beyond, ...gapEnds]) {
+    for (const { incarnation, number } of [...watermarks, ...beyond, ...gapEnds]) {
       if (number <= (ceilings.get(incarnation) ?? 0)) continue
       ceilings.set(incarnation, number)
       needsWrite = true
@@ -127,7 +127,7 @@ export class StoreWatermarkArchive implements WatermarkArchive {
     if (!needsWrite) return
     const key = ceilingsKey(group)
     const ids = Array.from(ceilings, ([incarnation, number]) => ({ incarnation, number }))
-    this.#writer.put(key, encode(key, { floors: ids }))
+    this.#writer.put(key, encode(key, { watermarks: ids }))
   }
 
   /** Fills one group at a time, so that the ceilings of the others fall behind the traffic. Half-empty groups are filled again. */
@@ -159,9 +159,9 @@ function ceilingsKey({ id }: Group): string {
   return `${CEILINGS_PREFIX}${id}`
 }
 
-function encode(key: string, { floors = [], beyond = [], gaps = [] }: WatermarkRecord): Uint8Array {
+function encode(key: string, { watermarks = [], beyond = [], gaps = [] }: WatermarkRecord): Uint8Array {
   const body = new ByteWriter()
-  for (const ids of [floors, beyond]) {
+  for (const ids of [watermarks, beyond]) {
     body.uint32(ids.length)
     for (const { incarnation, number } of ids) body.double(incarnation).double(number)
   }
@@ -178,7 +178,7 @@ function decode(key: string, row: Uint8Array): Required<WatermarkRecord> {
   const list = <T>(read: () => T): T[] => body.list(read, body.uint32())
   const id = (): MessageId => ({ incarnation: body.double(), number: body.double() })
   const record = body.readAll(() => ({
-    floors: list(id),
+    watermarks: list(id),
     beyond: list(id),
     gaps: list(() => ({
       from: body.text(),

@@ -4,7 +4,7 @@ import { decodeReplicaRecord } from '../../coordination/records/replica-record.t
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { limits } from '../../core/limits.ts'
-import type { ReplicaLedger } from '../../core/ports/replication/replica-ledger.ts'
+import type { InSyncRecord } from '../../core/ports/replication/in-sync-record.ts'
 import type { HostedReplica } from '../../core/ports/replication/store-replication.ts'
 import { LEASE_TTL_MS, SimCluster, SimDisk, type SimNode } from './support/sim-cluster.ts'
 
@@ -18,7 +18,7 @@ describe('replica records and failover', () => {
   let a: SimNode
   let b: SimNode
   let diskOfA: SimDisk
-  let ledger: ReplicaLedger
+  let replicaRecord: InSyncRecord
   /** Replicas hosted at `b`. */
   let held: readonly HostedReplica[]
   /** Nodes whose replicas `b` has promoted. */
@@ -32,9 +32,9 @@ describe('replica records and failover', () => {
     await cluster.settled(Promise.all([a.join(), b.join()]))
     await cluster.settled(b.coordinator.ownership.verifyStored([]))
     await cluster.settled(a.coordinator.ownership.verifyStored([]))
-    const opened = await cluster.settled(a.coordinator.openReplicaLedger())
+    const opened = await cluster.settled(a.coordinator.openReplicaRecord())
     assert.ok(opened !== undefined)
-    ledger = opened
+    replicaRecord = opened
     promotedNodes = []
     held = [HELD]
     b.coordinator.startFailover(
@@ -44,7 +44,7 @@ describe('replica records and failover', () => {
         promotedNodes.push(nodeId)
       },
     )
-    ledger.want([COPY])
+    replicaRecord.want([COPY])
     await cluster.advance(200)
   })
 
@@ -54,36 +54,36 @@ describe('replica records and failover', () => {
   }
 
   it('treats a replica as possibly eligible for failover until the store confirms its removal from the replica record', async () => {
-    assert.deepEqual([recorded(), ledger.possible], [['copy-1'], [COPY]])
+    assert.deepEqual([recorded(), replicaRecord.possible], [['copy-1'], [COPY]])
     a.store.setContact('cut')
-    ledger.want([])
+    replicaRecord.want([])
     await cluster.advance(1000)
-    assert.deepEqual([recorded(), ledger.possible], [['copy-1'], [COPY]])
+    assert.deepEqual([recorded(), replicaRecord.possible], [['copy-1'], [COPY]])
     a.store.setContact('open')
     await cluster.advance(5000)
-    assert.deepEqual([recorded(), ledger.possible], [[], []])
+    assert.deepEqual([recorded(), replicaRecord.possible], [[], []])
   })
 
   it('treats the old and the new replica as possibly eligible for failover while the response to the record update is lost', async () => {
     const other = { nodeId: 'c', name: 'copy-2' }
     a.store.setContact('deaf')
-    ledger.want([other])
+    replicaRecord.want([other])
     await cluster.advance(1000)
-    assert.deepEqual([recorded(), ledger.possible], [['copy-2'], [COPY, other]])
+    assert.deepEqual([recorded(), replicaRecord.possible], [['copy-2'], [COPY, other]])
     a.store.setContact('open')
     await cluster.advance(5000)
-    assert.deepEqual([recorded(), ledger.possible], [['copy-2'], [other]])
+    assert.deepEqual([recorded(), replicaRecord.possible], [['copy-2'], [other]])
   })
 
   it('keeps treating a replica as possibly eligible for failover if it was promoted while its removal was pending', async () => {
     a.store.setContact('cut')
     a.setMesh(false)
-    ledger.want([])
+    replicaRecord.want([])
     await cluster.advance(FAILURE_DETECTED_MS)
     assert.deepEqual([promotedNodes, recorded()], [['a'], []])
     a.store.setContact('open')
     await cluster.advance(10_000)
-    assert.deepEqual(ledger.possible, [COPY])
+    assert.deepEqual(replicaRecord.possible, [COPY])
   })
 
   it('promotes the replica once when the node dies, and refuses a restart on the old disk', async () => {
@@ -96,7 +96,7 @@ describe('replica records and failover', () => {
   })
 
   it('leaves the other replica listed, and does not wait for it if the response to the promotion was lost', async () => {
-    ledger.want([COPY, { nodeId: 'c', name: 'copy-2' }])
+    replicaRecord.want([COPY, { nodeId: 'c', name: 'copy-2' }])
     await cluster.advance(200)
     await a.kill()
     await cluster.advance(FAILURE_DETECTED_MS)
@@ -236,7 +236,7 @@ describe('replica records and failover', () => {
   })
 
   it('does not promote a replica that was removed from the record', async () => {
-    ledger.want([])
+    replicaRecord.want([])
     await cluster.advance(200)
     await a.kill()
     await cluster.advance(FAILURE_DETECTED_MS)
@@ -321,7 +321,7 @@ describe('replica records and failover', () => {
 
   it('does not promote a replica listed in a restored store, because the replica may have fallen out of sync', async () => {
     const backup = cluster.backUp()
-    ledger.want([])
+    replicaRecord.want([])
     await cluster.advance(200)
     await a.kill()
     cluster.replaceStore(backup)
@@ -350,8 +350,8 @@ describe('a session whose node is down', () => {
 
   it('cannot be claimed without Clean Start while a member hosts the node’s replica, even if sessions.onOwnerLost is fresh', async () => {
     await begin('fresh')
-    const ledger = await cluster.settled(a.coordinator.openReplicaLedger())
-    ledger?.want([COPY])
+    const replicaRecord = await cluster.settled(a.coordinator.openReplicaRecord())
+    replicaRecord?.want([COPY])
     await cluster.advance(200)
     await a.kill()
     await cluster.advance(2 * FAILURE_DETECTED_MS)
@@ -361,8 +361,8 @@ describe('a session whose node is down', () => {
 
   it('can be claimed after a wait if the node has a replica and restarts', async () => {
     await begin('wait')
-    const ledger = await cluster.settled(a.coordinator.openReplicaLedger())
-    ledger?.want([COPY])
+    const replicaRecord = await cluster.settled(a.coordinator.openReplicaRecord())
+    replicaRecord?.want([COPY])
     await cluster.advance(200)
     await a.kill()
     await cluster.advance(FAILURE_DETECTED_MS / 2)
@@ -378,8 +378,8 @@ describe('a session whose node is down', () => {
 
   it('does not block claims for other sessions, even if more than claimsInFlightMax clients wait for the failover', async () => {
     await begin('wait')
-    const ledger = await cluster.settled(a.coordinator.openReplicaLedger())
-    ledger?.want([COPY])
+    const replicaRecord = await cluster.settled(a.coordinator.openReplicaRecord())
+    replicaRecord?.want([COPY])
     const names = Array.from({ length: limits.claimsInFlightMax + 1 }, (_, i) => `waits-${i}`)
     await cluster.settled(Promise.all(names.map(name => a.claim(name, kept))))
     await a.kill()
@@ -393,8 +393,8 @@ describe('a session whose node is down', () => {
 
   it('is claimed as soon as the promoted replica is reachable', async () => {
     await begin('wait')
-    const ledger = await cluster.settled(a.coordinator.openReplicaLedger())
-    ledger?.want([COPY])
+    const replicaRecord = await cluster.settled(a.coordinator.openReplicaRecord())
+    replicaRecord?.want([COPY])
     await cluster.advance(200)
     await a.kill()
     await cluster.advance(FAILURE_DETECTED_MS)

@@ -475,7 +475,7 @@ describe('SessionClaims', () => {
       const token = await rig.token(a, 'x')
       a.owned.release('x')
       await rig.delete(keys.session('x'))
-      const departure = { to: 'b', nextPosition: 1, isGiven: true } as const
+      const departure = { to: 'b', nextPosition: 1, isHandedOver: true } as const
       a.leaving.push({ clientId: 'x', token, departure }, { clientId: 'y', token, departure })
       assert.ok(compareTokens(token, backup) > 0)
       a.claims.start(100, 2)

@@ -3,7 +3,7 @@ import { TailTurns } from '../../coordination/transfer/tail-turns.ts'
 
 describe('TailTurns (a turn permits sending the remaining messages of one migrated session to a node)', () => {
   const told: string[] = []
-  const taker = (name: string) => ({ onTurn: () => void told.push(name) })
+  const tail = (name: string) => ({ onTurn: () => void told.push(name) })
   let turns: TailTurns
 
   beforeEach(() => {
@@ -12,10 +12,10 @@ describe('TailTurns (a turn permits sending the remaining messages of one migrat
   })
 
   /** Takes every free turn for sending migration tails to `nodeId`, and returns the holders. */
-  function fill(nodeId: string): ReturnType<typeof taker>[] {
+  function fill(nodeId: string): ReturnType<typeof tail>[] {
     const going = []
-    let next = taker('going')
-    for (; turns.take(nodeId, next); next = taker('going')) {
+    let next = tail('going')
+    for (; turns.take(nodeId, next); next = tail('going')) {
       going.push(next)
       assert.ok(going.length < 10, 'it is not bounded')
     }
@@ -26,9 +26,9 @@ describe('TailTurns (a turn permits sending the remaining messages of one migrat
   it('gives a released turn to the migration tail that has waited longest', () => {
     const [first, second] = fill('b')
     assert.ok(first !== undefined && second !== undefined)
-    const early = taker('early')
+    const early = tail('early')
     assert.equal(turns.take('b', early), false)
-    assert.equal(turns.take('b', taker('late')), false)
+    assert.equal(turns.take('b', tail('late')), false)
     turns.release('b', first)
     assert.deepEqual(told, ['early'])
     assert.equal(turns.take('b', early), true) // `early` already holds a turn
@@ -39,15 +39,15 @@ describe('TailTurns (a turn permits sending the remaining messages of one migrat
 
   it('limits concurrent migration tails separately for each destination node', () => {
     fill('b')
-    assert.equal(turns.take('c', taker('other')), true)
+    assert.equal(turns.take('c', tail('other')), true)
   })
 
   it('skips a migration tail that has stopped waiting for a turn', () => {
     const [first] = fill('b')
     assert.ok(first !== undefined)
-    const impatient = taker('impatient')
+    const impatient = tail('impatient')
     turns.take('b', impatient)
-    turns.take('b', taker('patient'))
+    turns.take('b', tail('patient'))
     turns.release('b', impatient)
     turns.release('b', first)
     turns.release('b', first) // returning a turn twice has no effect

@@ -51,7 +51,7 @@ describe('TransferTail (messages that the old owner forwards after a session mig
       tailKept: () => undefined,
       leaveGroups: () => undefined,
       whenFlushed: (heard: (unflushed: readonly string[]) => void) => void flushes.push(heard),
-      withdraw: (_: string, done: (floors: []) => void) => clock.defer(() => done([])),
+      withdraw: (_: string, done: (watermarks: []) => void) => clock.defer(() => done([])),
       forget: () => void (isForgotten = true),
     }
     newTail = () =>

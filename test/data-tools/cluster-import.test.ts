@@ -88,7 +88,7 @@ describe('importing a standalone node into a cluster', () => {
     const fromFirst = { nodeId: 'a', token: tokenAt(500) }
     put(first, 'staged', 500, { departure: departure('a.w1') })
     put(second, 'staged', 500, {}, fromFirst)
-    put(first, 'given', 500, { departure: { ...departure('a.w1'), isGiven: true } })
+    put(first, 'given', 500, { departure: { ...departure('a.w1'), isHandedOver: true } })
     put(second, 'given', 500, {}, fromFirst)
     put(first, 'activated', 500, { departure: departure('a.w1') })
     put(second, 'activated', 600)
@@ -111,14 +111,14 @@ describe('importing a standalone node into a cluster', () => {
   })
 
   it('keeps the cluster epoch, lowers session fencing tokens to below the store revision, and removes deduplication state', async () => {
-    put(first, 'device', 100_003, { floors: [{ incarnation: 3, number: 900 }] })
+    put(first, 'device', 100_003, { watermarks: [{ incarnation: 3, number: 900 }] })
     first.store.append([{ type: 'put', key: 'seen/1', value: Buffer.of(1) }])
     await runImport()
     const { entry, revision } = await store.get(keys.epoch)
     assert.equal(String(Buffer.from(entry!.value)), '1')
     const { session } = await storedSession(first, 'device')
     assert(compareTokens(session.token, tokenAt(revision)) < 0)
-    assert.equal(session.floors, undefined)
+    assert.equal(session.watermarks, undefined)
     assert.equal(await first.store.get('seen/1'), undefined)
   })
 

@@ -45,7 +45,7 @@ class Scene {
   readonly attachment = this.connections.connect('jobs', this.consumer)
 
   give(from: string, position: number): void {
-    this.hear(from, { type: 'give', taker: 1, queueId: 'id', position, attempt: 1, publication })
+    this.hear(from, { type: 'give', attachmentId: 1, queueId: 'id', position, attempt: 1, publication })
   }
 
   sentTo(nodeId: string, type: QueueFrame['type']): QueueFrame[] {
@@ -59,9 +59,9 @@ describe('the consumer of a durable queue that another node owns', () => {
     const requests: boolean[] = []
     scene.consumer.requestCredit = hasPriority => requests.push(hasPriority)
     await scene.clock.advance(1)
-    const give = '{"type":"give","taker":1,"queueId":"id","position":1,"attempt":1,"isToBeSaid":true}'
+    const give = '{"type":"give","attachmentId":1,"queueId":"id","position":1,"attempt":1,"isToBeSaid":true}'
     scene.hear('a', { ...(JSON.parse(give) as QueueFrame), ...{ publication } })
-    scene.hear('a', JSON.parse('{"type":"wants","taker":1,"isNeeded":true}') as QueueFrame)
+    scene.hear('a', JSON.parse('{"type":"wants","attachmentId":1,"isNeeded":true}') as QueueFrame)
     assert.deepEqual([scene.given[0]?.needsTopicAck, requests], [true, [true]])
     scene.connections.stop()
   })

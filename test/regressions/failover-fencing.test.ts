@@ -25,8 +25,8 @@ describe('The replica of a node whose lease has expired is not promoted', () => 
     cluster = new SimCluster(1, 'wait', true)
     isPromoted = false
     owner = await join('owner')
-    const ledger = await cluster.settled(owner.coordinator.openReplicaLedger())
-    ledger?.want([{ nodeId: 'host', name: 'replica' }])
+    const replicaRecord = await cluster.settled(owner.coordinator.openReplicaRecord())
+    replicaRecord?.want([{ nodeId: 'host', name: 'replica' }])
   })
 
   it('by a host that joins while that node still acknowledges under another member’s peer lease', async () => {

@@ -113,7 +113,7 @@ describe('the forward codec', () => {
       expiresAtMs: undefined,
       publisher: '',
     })
-    // Kind, flags (QoS 1), sequence, `growth`, expiry, topic. Sequence and expiry are filled in on sending, but must not hold stale
+    // Kind, flags (QoS 1), sequence, `resizeNumber`, expiry, topic. Sequence and expiry are filled in on sending, but must not hold stale
     // bytes until then, because outboxes and migrations store unsent frames.
     assert.deepEqual(Array.from(frame), [4, 1, ...new Array<number>(16).fill(0), 0, 1, 0x74])
   })

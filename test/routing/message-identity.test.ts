@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../core/limits.ts'
 import { MessageIds } from '../../routing/forward/message-ids.ts'
-import { RESERVED_FROM } from '../../core/publication.ts'
+import { FIRST_WILL_NUMBER } from '../../core/publication.ts'
 import { SeenMessages } from '../../routing/forward/seen-messages.ts'
 import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
@@ -16,9 +16,9 @@ describe('MessageIds', () => {
       [ids.next(), ids.reserve(), ids.next(), ids.reserve()],
       [
         { incarnation: 7, number: 1 },
-        { incarnation: 7, number: RESERVED_FROM },
+        { incarnation: 7, number: FIRST_WILL_NUMBER },
         { incarnation: 7, number: 2 },
-        { incarnation: 7, number: RESERVED_FROM + 1 },
+        { incarnation: 7, number: FIRST_WILL_NUMBER + 1 },
       ],
     )
   })
@@ -35,11 +35,11 @@ describe('SeenMessages', () => {
 
   it('contains exactly the ids added, in any order, per incarnation', () => {
     const seen = new SeenMessages()
-    for (const number of [3, 5, 9, 4, 200, RESERVED_FROM + 3]) seen.add({ incarnation: 1, number })
+    for (const number of [3, 5, 9, 4, 200, FIRST_WILL_NUMBER + 3]) seen.add({ incarnation: 1, number })
     seen.add({ incarnation: 2, number: 7 })
     const known = [1, 2, 3, 4, 5, 6, 7, 9, 200, 201].filter(number => seen.has({ incarnation: 1, number }))
     assert.deepEqual(known, [3, 4, 5, 9, 200])
-    assert.ok(seen.has({ incarnation: 1, number: RESERVED_FROM + 3 }))
+    assert.ok(seen.has({ incarnation: 1, number: FIRST_WILL_NUMBER + 3 }))
     assert.ok(seen.has({ incarnation: 2, number: 7 }))
     assert.ok(!seen.has({ incarnation: 3, number: 7 }))
   })
@@ -55,13 +55,13 @@ describe('SeenMessages', () => {
 
   it('evicts the oldest ids beyond its bounds, but ordinary ids do not evict a reserved id of the same incarnation', () => {
     const seen = new SeenMessages()
-    seen.add({ incarnation: 1, number: RESERVED_FROM })
+    seen.add({ incarnation: 1, number: FIRST_WILL_NUMBER })
     const count = limits.seenNumbersMax + 100
     for (let number = 1; number <= count; number++) seen.add({ incarnation: 1, number })
     assert.ok(!seen.has({ incarnation: 1, number: 100 }))
     assert.ok(seen.has({ incarnation: 1, number: 101 }))
     assert.ok(seen.has({ incarnation: 1, number: count }))
-    assert.ok(seen.has({ incarnation: 1, number: RESERVED_FROM }))
+    assert.ok(seen.has({ incarnation: 1, number: FIRST_WILL_NUMBER }))
     for (let incarnation = 2; incarnation < limits.seenIncarnationsMax + 10; incarnation++) {
       seen.add({ incarnation, number: 1 })
     }

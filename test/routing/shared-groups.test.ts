@@ -3,7 +3,7 @@ import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { LocalSubscription, RemoteGroup, SharedGroup } from '../../core/ports/routing.ts'
 import type { QoS } from '../../core/qos.ts'
-import { RESERVED_FROM } from '../../core/publication.ts'
+import { FIRST_WILL_NUMBER } from '../../core/publication.ts'
 import { frameKind } from '../../routing/wire/forward-codec.ts'
 import { everyGroup } from '../../routing/index/every-group.ts'
 import { SharedGroups } from '../../routing/index/shared-groups.ts'
@@ -84,7 +84,7 @@ describe('SharedGroups', () => {
 
   it('chooses the same node for a will on different ingress nodes, even under random', () => {
     for (let i = 0; i < 10; i++) {
-      const will = { ...publication('x', 1), id: { incarnation: 1, number: RESERVED_FROM + i } }
+      const will = { ...publication('x', 1), id: { incarnation: 1, number: FIRST_WILL_NUMBER + i } }
       const onA = shared('random', 'a').choose({ local: localGroup(1), remote: remoteGroup({ b: 1 }) }, will)
       const onB = shared('random', 'b').choose({ local: localGroup(1), remote: remoteGroup({ a: 1 }) }, will)
       assert.equal(onA, onB)

@@ -71,8 +71,8 @@ class Group {
   async counts(count: number, of: (i: number) => Partial<Publication>): Promise<Map<string, number>> {
     const counts = new Map<string, number>()
     for (let i = 0; i < count; i++) {
-      const taker = (await this.publish(i % 3, of(i))) ?? 'nobody'
-      counts.set(taker, (counts.get(taker) ?? 0) + 1)
+      const receiver = (await this.publish(i % 3, of(i))) ?? 'nobody'
+      counts.set(receiver, (counts.get(receiver) ?? 0) + 1)
     }
     return counts
   }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { wallMsOf } from '../../core/hybrid-clock.ts'
 import { limits } from '../../core/limits.ts'
-import { RESERVED_FROM } from '../../core/publication.ts'
+import { FIRST_WILL_NUMBER } from '../../core/publication.ts'
 import { covers } from '../../core/retained/retained-coverage.ts'
 import { payloadBytesOf } from '../../core/retained/retained-entry.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
@@ -50,7 +50,7 @@ describe('batches of retained messages', function () {
     await startWithPending()
     const { sessions, retained } = stage.broker(0).mqtt
     for (const [topic, ageMs] of Object.entries({ recent: 30_000, old: 0.9 * retained.tombstoneTtlMs })) {
-      const id = { incarnation: retained.incarnation, number: RESERVED_FROM + ageMs }
+      const id = { incarnation: retained.incarnation, number: FIRST_WILL_NUMBER + ageMs }
       const publication = { ...brokerMessage(topic, 'offline', 1, true), publisher: topic, id }
       const endedMs = stage.world.clock.wallNow() - ageMs
       void sessions.wills.publisher.publishStored(

@@ -35,12 +35,13 @@ describe('StoreEpochMemory on a disk', () => {
       claimedEpoch: 2,
       owners: [['b', 3] as const],
       title,
-      growth: 4,
+      resizeNumber: 4,
     }
     memory.save(mark)
     await store.flush()
     await store.close()
     assert.deepEqual(await (await open()).load(), mark)
+    assert.match(Buffer.from((await store.get('coordination/epoch'))!).toString(), /"growth":4/)
   })
 
   const write = async (value: Uint8Array): Promise<void> => {

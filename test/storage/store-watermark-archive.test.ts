@@ -11,7 +11,7 @@ function start() {
   const store = new MemoryStore({ clock })
   const journal = sessionJournal(store)
   const add = (clientId: string, number: number): number => {
-    const watermarkGroup = journal.watermarks.put(clientId, { floors: [id(number)] })
+    const watermarkGroup = journal.watermarks.put(clientId, { watermarks: [id(number)] })
     journal.putSession({ ...session(clientId), watermarkGroup })
     return watermarkGroup
   }
@@ -28,7 +28,7 @@ describe('StoreWatermarkArchive', () => {
   it('reads a record before and after its commit', async () => {
     const { journal, reopen } = start()
     const gaps = [{ from: 'a', incarnation: 2 ** 41, above: 1, upTo: 2 ** 40 }]
-    const record = { floors: [id(5)], beyond: [id(7)], gaps }
+    const record = { watermarks: [id(5)], beyond: [id(7)], gaps }
     const group = journal.watermarks.put('c', record)
     assert.ok(journal.watermarks.mayInclude(group, id(7)))
     assert.deepEqual(journal.watermarks.read('c'), record)
@@ -51,7 +51,7 @@ describe('StoreWatermarkArchive', () => {
     const group = add('c', 5)
     store.append([{ type: 'del', key: `seen-ceilings/${group}` }])
     const archive = await reopen()
-    assert.notEqual(archive.put('d', { floors: [id(1)] }), group)
+    assert.notEqual(archive.put('d', { watermarks: [id(1)] }), group)
     assert.ok(archive.mayInclude(group, id(5)))
   })
 

@@ -1,7 +1,7 @@
 import type { Incarnation, NodeId } from '../../ids.ts'
 import type { HistoryGap, StorePosition } from '../../store-position.ts'
 import type { Member } from '../membership.ts'
-import type { ReplicaLedger } from './replica-ledger.ts'
+import type { InSyncRecord } from './in-sync-record.ts'
 import type { Store } from '../storage/store.ts'
 
 /** A complete replica of another node's store, hosted on this node. */
@@ -44,8 +44,8 @@ export interface StoreReplication {
   rowsCompared(host: NodeId): number
   /** Opens the hosted replicas that are not open yet. Call before links come up; it may be called again later. */
   restore(): Promise<void>
-  /** Makes commits wait for every replica that the ledger may name. Call once, before links come up. */
-  begin(incarnation: Incarnation, ledger: ReplicaLedger, timeline: { now(): number }): void
+  /** Makes commits wait for every replica that the replica record may name. Call once, before links come up. */
+  begin(incarnation: Incarnation, replicaRecord: InSyncRecord, timeline: { now(): number }): void
   /** Sets the host of each of the `replicaCount` replicas. A replica stays on its former host until the new one, if any, has caught up. */
   replicateTo(hosts: readonly (NodeId | undefined)[]): void
   /** While set, commits require an in-sync replica even without `isRequired`. */

@@ -20,8 +20,8 @@ export interface EpochMark {
   readonly owners?: OwnerClaims
   /** The latest replica record that named this disk as the node's primary; absent if unknown. */
   readonly title?: PrimaryDiskMark
-  /** The latest queue resize number (`QueueDeclaration.growth`) to which this node has switched its routing, if any. */
-  readonly growth?: number
+  /** The latest queue resize (`QueueDeclaration.resizeNumber`) to which this node has switched its routing, if any. */
+  readonly resizeNumber?: number
 }
 
 /** Persists the `EpochMark` across restarts. */

@@ -17,7 +17,7 @@ export interface DepartureMark {
    */
   readonly restTo?: number
   /** Set once a new owner has reported activating the session. Until then the migration may be aborted. */
-  readonly isGiven?: true
+  readonly isHandedOver?: true
   /**
    * Set before the routes are withdrawn, so that a restart does not restore them. Otherwise later messages would join the tail and overtake
    * those that, in between, were routed only to the new owner.
@@ -38,10 +38,10 @@ export interface TailMark {
   /** `DepartureMark.restTo` on the previous owner: messages below it were queued before the session left. */
   readonly restTo?: number
   /**
-   * Set if the deduplication watermarks that end this tail must not be added to `SessionRecord.floors`: the session has added
+   * Set if the deduplication watermarks that end this tail must not be added to `SessionRecord.watermarks`: the session has added
    * subscriptions since it left `from`, or it returned to a previous owner whose own tail was unfinished.
    */
-  readonly isLoose?: true
+  readonly ignoresWatermarks?: true
   /**
    * Set when the initial wait of newly routed messages for this tail ends: the tail has caught up, the wait timed out, or `from` was
    * retired. For a later wait, see `heldAt`.
@@ -51,10 +51,10 @@ export interface TailMark {
    * Nodes that were down when this tail caught up and may still hold messages for `from`. Once one of them returns,
    * newly routed messages wait for those older ones.
    */
-  readonly owing?: readonly NodeId[]
+  readonly unflushedNodes?: readonly NodeId[]
   /**
-   * Set if an `owing` node returns after `isPassed` was set: the first queue position reserved for that node's older messages. New messages
-   * wait behind those. Each later tail that the node also owes gets a range too, whether or not `isPassed` is set.
+   * Set if one of `unflushedNodes` returns after `isPassed` was set: the first queue position reserved for that node's older messages. New messages
+   * wait behind those. Each later tail that also lists the node gets a range too, whether or not `isPassed` is set.
    */
   readonly heldAt?: number
   /**
@@ -240,7 +240,7 @@ export type SessionPart =
    * A message published by this client that some node has yet to accept. The new owner does not stage this part on disk,
    * because the old owner keeps its outbox entry.
    */
-  | { readonly type: 'debt'; readonly debt: PendingForward }
+  | { readonly type: 'pending-forward'; readonly forward: PendingForward }
 
 /**
  * A running node changes durable session state through this journal. Each write method appends its change without blocking and returns the

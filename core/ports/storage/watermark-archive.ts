@@ -13,8 +13,8 @@ export interface IngressGap {
 /** The messages that a session received on its previous owners. */
 export interface WatermarkRecord {
   /** Per origin incarnation, the message number up to which the session has received everything, except for `gaps`. */
-  readonly floors?: readonly MessageId[]
-  /** Ids of messages that the session received above its watermarks (`floors`). */
+  readonly watermarks?: readonly MessageId[]
+  /** Ids of messages that the session received above its watermarks. */
   readonly beyond?: readonly MessageId[]
   /** Ranges of message numbers that the session may have missed, even if they are below its watermarks. */
   readonly gaps?: readonly IngressGap[]

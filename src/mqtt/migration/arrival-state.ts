@@ -9,12 +9,7 @@ import type { Incarnation, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { KnownRecord } from '../../../core/ports/storage/session-journal.ts'
-import {
-  isReserved,
-  type MessageId,
-  type Publication,
-  type RetainedStamp,
-} from '../../../core/publication.ts'
+import { isWillId, type MessageId, type Publication, type RetainedStamp } from '../../../core/publication.ts'
 import { isReplacedByOwnClient } from '../../../core/retained/late-will.ts'
 import type { DedupWatermarks } from './dedup-watermarks.ts'
 import type { IngressGaps } from './ingress-gaps.ts'
@@ -31,7 +26,7 @@ export class SessionArrival {
   isAwaitingRoutes = false
   /**
    * If one of these nodes has pending forwards for a previous owner, new messages keep waiting after that owner's tail has caught up.
-   * Filled with nodes that send directly or rejoin (`awaitPendingForwards`), and from `TailMark.owing` on activation or restart.
+   * Filled with nodes that send directly or rejoin (`awaitPendingForwards`), and from `TailMark.unflushedNodes` on activation or restart.
    */
   readonly senders = new Set<NodeId>()
   /** True while `ArrivalWaits` checks periodically whether the wait for tails must end. */
@@ -66,7 +61,7 @@ export class SessionArrival {
   noteDirect({ topic, id, stamp }: Publication): void {
     if (stamp === undefined) return
     // Only remembered ids count, so that their limits also apply here.
-    if (isReserved(id) && this.#ids.get(id.incarnation)?.has(id.number) === true)
+    if (isWillId(id) && this.#ids.get(id.incarnation)?.has(id.number) === true)
       (this.#directWills ??= new Map()).set(topic, { id, stamp })
     else this.forgetDirectWill(topic)
   }
@@ -78,7 +73,7 @@ export class SessionArrival {
   /** Returns the id of the directly received will that this status of the same client replaces, and forgets that will. */
   takeWillReplacedBy({ topic, id, stamp }: Publication): MessageId | undefined {
     const will = this.#directWills?.get(topic)
-    if (will === undefined || stamp === undefined || isReserved(id)) return undefined
+    if (will === undefined || stamp === undefined || isWillId(id)) return undefined
     if (!isReplacedByOwnClient(will.stamp, stamp)) return undefined
     this.forgetDirectWill(topic)
     return will.id
@@ -89,10 +84,10 @@ export class SessionArrival {
       for (const number of numbers) yield { id: { incarnation, number } }
   }
 
-  /** Forgets the remembered ids that are at or below their watermark in `floors` and not inside one of `gaps`. */
-  forgetCovered(floors: DedupWatermarks, gaps: IngressGaps | undefined): void {
+  /** Forgets the remembered ids that are at or below `watermarks` and not inside one of `gaps`. */
+  forgetCovered(watermarks: DedupWatermarks, gaps: IngressGaps | undefined): void {
     for (const [incarnation, numbers] of this.#ids) {
-      const upTo = floors.upTo(incarnation)
+      const upTo = watermarks.upTo(incarnation)
       // Usually all ids are at or below the watermark, so building a new set is cheaper than deleting them.
       const left = new Set<number>()
       for (const number of numbers)

@@ -79,7 +79,8 @@ export class ArrivalWaits {
     if (last === undefined) return
     session.queue.holdFrom = heldFrom(session.tails)
     session.queue.skipTo(directFrom(last))
-    for (const { owing = [] } of session.tails) for (const nodeId of owing) arrival.senders.add(nodeId)
+    for (const { unflushedNodes = [] } of session.tails)
+      for (const nodeId of unflushedNodes) arrival.senders.add(nodeId)
     this.#limitWait(session, arrival)
   }
 
@@ -116,11 +117,11 @@ export class ArrivalWaits {
   }
 
   /** True if the previous owner is a member, and so is one of the nodes whose pending forwards it awaits, if there are any. */
-  #hasLiveHolder({ from, owing }: TailMark): boolean {
+  #hasLiveHolder({ from, unflushedNodes }: TailMark): boolean {
     const { peers } = this
     if (peers === undefined) return true
     const isMember = (nodeId: NodeId): boolean => peers.has(nodeId) || nodeId === this.#services.router.self
-    return peers.has(from) && (owing?.some(isMember) ?? true)
+    return peers.has(from) && (unflushedNodes?.some(isMember) ?? true)
   }
 
   /** Applies `changed` to each of `session.tails`. After the commit, releases the messages that no longer have to wait. */
@@ -150,9 +151,9 @@ export class ArrivalWaits {
    * because duplicates may still arrive directly from other nodes.
    */
   settled(session: Session): void {
-    const { arrival, floors, gaps } = session.history
+    const { arrival, watermarks, gaps } = session.history
     if (arrival === undefined) return
-    if (floors !== undefined) arrival.forgetCovered(floors, gaps)
+    if (watermarks !== undefined) arrival.forgetCovered(watermarks, gaps)
     const end = (): void => {
       arrival.end()
       if (session.arrival !== arrival) return

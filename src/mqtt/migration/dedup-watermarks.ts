@@ -8,7 +8,7 @@
  */
 import type { Incarnation } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
-import { RESERVED_FROM, type MessageId } from '../../../core/publication.ts'
+import { FIRST_WILL_NUMBER, type MessageId } from '../../../core/publication.ts'
 
 export class DedupWatermarks {
   /** The watermark of each incarnation, least recently raised first. */
@@ -17,9 +17,9 @@ export class DedupWatermarks {
   /** Individual ids above the watermarks; the oldest are dropped first. */
   #beyond: readonly MessageId[]
 
-  constructor(floors: readonly MessageId[] = [], beyond: readonly MessageId[] = []) {
+  constructor(watermarks: readonly MessageId[] = [], beyond: readonly MessageId[] = []) {
     this.#beyond = beyond
-    this.raise(floors)
+    this.raise(watermarks)
   }
 
   get isFull(): boolean {
@@ -32,10 +32,10 @@ export class DedupWatermarks {
     if (added.length > 0) this.#beyond = [...this.beyond(), ...added].slice(-limits.idsAboveWatermarksMax)
   }
 
-  /** Raises the watermarks to `floors`, which must list the most recently active incarnation first. */
-  raise(floors: readonly MessageId[]): void {
-    for (const { incarnation, number } of floors.toReversed()) {
-      if (number >= RESERVED_FROM) continue
+  /** Advances to `watermarks`, which must list the most recently active incarnation first. */
+  raise(watermarks: readonly MessageId[]): void {
+    for (const { incarnation, number } of watermarks.toReversed()) {
+      if (number >= FIRST_WILL_NUMBER) continue
       const highest = Math.max(number, this.upTo(incarnation))
       this.#numbers.delete(incarnation)
       this.#numbers.set(incarnation, highest)

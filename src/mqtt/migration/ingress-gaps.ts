@@ -31,9 +31,9 @@ export class IngressGaps {
    * brought from node `from` (`seen`).
    */
   open(from: NodeId, seen: readonly MessageId[], received: readonly MessageId[]): void {
-    const floors = new Map(seen.map(({ incarnation, number }) => [incarnation, number]))
+    const watermarks = new Map(seen.map(({ incarnation, number }) => [incarnation, number]))
     const opened = received.map(({ incarnation, number }) => {
-      return { from, incarnation, above: floors.get(incarnation) ?? 0, upTo: number }
+      return { from, incarnation, above: watermarks.get(incarnation) ?? 0, upTo: number }
     })
     this.#keep([...this.#gaps, ...opened])
   }
@@ -42,9 +42,9 @@ export class IngressGaps {
     this.#keep([...this.#gaps, ...other.#gaps])
   }
 
-  /** Narrows the gaps once previous owner `from` has forwarded everything; `floors` are its final watermarks. */
-  shrink(from: NodeId, floors: readonly MessageId[]): void {
-    const numbers = new Map(floors.map(({ incarnation, number }) => [incarnation, number]))
+  /** Narrows the gaps once previous owner `from` has forwarded everything; `watermarks` are its final ones. */
+  shrink(from: NodeId, watermarks: readonly MessageId[]): void {
+    const numbers = new Map(watermarks.map(({ incarnation, number }) => [incarnation, number]))
     this.#keep(
       this.#gaps.map(gap =>
         gap.from === from ? { ...gap, above: Math.max(gap.above, numbers.get(gap.incarnation) ?? 0) } : gap,

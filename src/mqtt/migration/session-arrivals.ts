@@ -126,9 +126,9 @@ export class SessionArrivals implements ArrivingSessions {
     if (own !== undefined) {
       // The session is returning to this node. Messages routed here before it left may still arrive. Later owners' watermarks may
       // cover them although the session never received them, so the watermarks from before it left apply.
-      session.history.floors = replaced?.history.readWatermarks().floors
-      session.history.loosenTails()
-      if (own.isPassed !== true || own.owing !== undefined) waits.late(clientId, [own])
+      session.history.watermarks = replaced?.history.readWatermarks().watermarks
+      session.history.ignoreTailWatermarks()
+      if (own.isPassed !== true || own.unflushedNodes !== undefined) waits.late(clientId, [own])
     }
     const isRouted = own !== undefined && replaced?.departure?.isWithdrawn !== true
     const seen = isRouted ? undefined : router.seenUpTo()
@@ -168,7 +168,7 @@ export class SessionArrivals implements ArrivingSessions {
     seen: readonly MessageId[] | undefined,
   ): void {
     const gaps = new IngressGaps(record.gaps)
-    if (seen !== undefined) gaps.open(origin.nodeId, record.floors ?? [], seen)
+    if (seen !== undefined) gaps.open(origin.nodeId, record.watermarks ?? [], seen)
     for (const id of record.beyond ?? []) gaps.fill(id)
     session.history.gaps = gaps.isEmpty ? undefined : gaps
     if (seen !== undefined) session.history.trackGapsFrom(seen)

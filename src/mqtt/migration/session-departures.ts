@@ -10,7 +10,7 @@ import { compareTokens, type ClientId, type FencingToken, type NodeId } from '..
 import type { PendingForward } from '../../../core/ports/routing.ts'
 import { limits } from '../../../core/limits.ts'
 import type { DepartureMark, QueuedRecord, SessionPart } from '../../../core/ports/storage/session-journal.ts'
-import { RESERVED_FROM, type MessageId } from '../../../core/publication.ts'
+import { FIRST_WILL_NUMBER, type MessageId } from '../../../core/publication.ts'
 import type {
   DepartingSessions,
   FreezeAnswer,
@@ -162,18 +162,18 @@ export class SessionDepartures implements DepartingSessions {
     const { router } = this.#services
     const { outlived } = session
     session.history.widenGaps()
-    const { floors: seen, gaps } = session.history.readWatermarks()
-    const floors = new DedupWatermarks(seen?.list(), seen?.beyond())
-    floors.raise(router.receivedUpTo())
-    floors.add(router.receivedBeyond().filter(id => gaps?.has(id) !== true))
-    floors.raise(outlived?.map(incarnation => ({ incarnation, number: RESERVED_FROM - 1 })) ?? [])
-    if (floors.isFull || gaps?.isFull === true) this.#logLimit(session.clientId)
+    const { watermarks: seen, gaps } = session.history.readWatermarks()
+    const watermarks = new DedupWatermarks(seen?.list(), seen?.beyond())
+    watermarks.raise(router.receivedUpTo())
+    watermarks.add(router.receivedBeyond().filter(id => gaps?.has(id) !== true))
+    watermarks.raise(outlived?.map(incarnation => ({ incarnation, number: FIRST_WILL_NUMBER - 1 })) ?? [])
+    if (watermarks.isFull || gaps?.isFull === true) this.#logLimit(session.clientId)
     const { watermarkGroup: _group, ...record } = session.record()
     return {
       session: {
         ...record,
-        floors: floors.list(),
-        beyond: floors.beyond(),
+        watermarks: watermarks.list(),
+        beyond: watermarks.beyond(),
         ...(gaps && { gaps: gaps.list() }),
       },
       parts: partsOf(session, nextPosition),
@@ -216,15 +216,15 @@ export class SessionDepartures implements DepartingSessions {
 
   given(clientId: ClientId): void {
     const session = this.#components.held.get(clientId)
-    if (session?.departure === undefined || session.departure.isGiven === true) return
-    session.departure = { ...session.departure, isGiven: true }
+    if (session?.departure === undefined || session.departure.isHandedOver === true) return
+    session.departure = { ...session.departure, isHandedOver: true }
     this.#services.journal.putSession(session.record())
   }
 
   thaw(clientId: ClientId): void {
     const session = this.#components.held.get(clientId)
     if (session?.departure === undefined) return
-    if (session.departure.isGiven === true) {
+    if (session.departure.isHandedOver === true) {
       this.forget(clientId)
       return
     }
@@ -271,7 +271,7 @@ export class SessionDepartures implements DepartingSessions {
     this.#services.forwarder.whenFlushed(onProgress)
   }
 
-  withdraw(clientId: ClientId, done: (floors: readonly MessageId[]) => void): void {
+  withdraw(clientId: ClientId, done: (watermarks: readonly MessageId[]) => void): void {
     const { held, commits } = this.#components
     const session = held.get(clientId)
     if (session?.departure === undefined) return
@@ -322,8 +322,8 @@ function isClaimedAgain(session: Session, token: FencingToken): boolean {
   return session.departure !== undefined && compareTokens(session.token, token) < 0
 }
 
-function partOf(debt: PendingForward): SessionPart {
-  return { type: 'debt', debt }
+function partOf(forward: PendingForward): SessionPart {
+  return { type: 'pending-forward', forward }
 }
 
 /** Returns the session's current state, with the messages below `nextPosition`. */

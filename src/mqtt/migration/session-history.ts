@@ -10,7 +10,7 @@ import { limits } from '../../../core/limits.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { DepartureMark, SessionRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import type { WatermarkRecord } from '../../../core/ports/storage/watermark-archive.ts'
-import { isReserved, type MessageId, type Publication } from '../../../core/publication.ts'
+import { isWillId, type MessageId, type Publication } from '../../../core/publication.ts'
 import type { DeliveryQueue, QueuedMessage } from '../session/delivery-queue.ts'
 import { DedupWatermarks } from './dedup-watermarks.ts'
 import { IngressGaps } from './ingress-gaps.ts'
@@ -20,9 +20,9 @@ import { closeFinishedTails, endOfGap, heldFrom } from './tail-marks.ts'
 
 export type HistoryRecord = WatermarkRecord & Pick<SessionRecord, 'tails' | 'watermarkGroup' | 'hadWills'>
 
-type Watermarks = Pick<SessionHistory, 'floors' | 'gaps'>
+type Watermarks = Pick<SessionHistory, 'watermarks' | 'gaps'>
 
-const NO_WATERMARKS: Watermarks = { floors: undefined, gaps: undefined }
+const NO_WATERMARKS: Watermarks = { watermarks: undefined, gaps: undefined }
 const NONE: readonly never[] = []
 
 interface HistoryOwner {
@@ -41,7 +41,7 @@ export class SessionHistory {
   /** Deduplication state during and shortly after a migration to this node. */
   arrival: SessionArrival | undefined
   /** Deduplication watermarks; undefined if the session never migrated. While they are archived, this and `gaps` are undefined. */
-  floors: DedupWatermarks | undefined
+  watermarks: DedupWatermarks | undefined
   /** Ranges of messages that the session may have missed, even if the watermarks cover them. */
   gaps: IngressGaps | undefined
   /** Set while the watermarks and gaps are in the `WatermarkArchive`, which implies that no tail is pending. */
@@ -92,7 +92,7 @@ export class SessionHistory {
     const { journal } = this.#services
     const { clientId, isClient } = this.#session
     const shouldArchive = journal.watermarks.isEnabled && isClient && this.tails.length === 0
-    if (shouldArchive ? (this.floors ?? this.gaps) === undefined : !this.isArchived) return false
+    if (shouldArchive ? (this.watermarks ?? this.gaps) === undefined : !this.isArchived) return false
     journal.atomically(() => {
       if (shouldArchive) this.#setWatermarks(NO_WATERMARKS, journal.watermarks.put(clientId, recordOf(this)))
       else {
@@ -104,8 +104,8 @@ export class SessionHistory {
     return true
   }
 
-  #setWatermarks({ floors, gaps }: Watermarks, group: number | undefined): void {
-    this.floors = floors
+  #setWatermarks({ watermarks, gaps }: Watermarks, group: number | undefined): void {
+    this.watermarks = watermarks
     this.gaps = gaps
     this.#watermarkGroup = group
   }
@@ -113,8 +113,11 @@ export class SessionHistory {
   /** Returns at least the watermarks and gaps that apply to this id. Reads the archive only for an old message. */
   #watermarksFor(id: MessageId): Watermarks {
     if (!this.#mayBeInArchive(id)) return this
-    const { floors = [], ...others } = this.#services.journal.watermarks.read(this.#session.clientId)
-    return watermarksOf({ ...others, floors: floors.filter(floor => floor.incarnation === id.incarnation) })
+    const { watermarks = [], ...others } = this.#services.journal.watermarks.read(this.#session.clientId)
+    return watermarksOf({
+      ...others,
+      watermarks: watermarks.filter(({ incarnation }) => incarnation === id.incarnation),
+    })
   }
 
   #mayBeInArchive(id: MessageId): boolean {
@@ -132,21 +135,27 @@ export class SessionHistory {
     return id !== undefined && (this.gaps !== undefined || this.#mayBeInArchive(id))
   }
 
-  /** Marks the pending tails so that their final watermarks are not added to `floors` when they complete. */
-  loosenTails(): void {
+  /** Marks the pending tails so that their final watermarks are not added to `watermarks` when they complete. */
+  ignoreTailWatermarks(): void {
     if (this.tails.length === 0) return
-    this.tails = this.tails.map(mark => ({ ...mark, isLoose: true }))
+    this.tails = this.tails.map(mark => ({ ...mark, ignoresWatermarks: true }))
     this.#session.saveRecord()
   }
 
   /**
    * Returns false if a delivery is a duplicate; otherwise may hold it for ordering. `from` is the forwarding node. With
-   * `mayLack`, the watermarks do not count as proof of receipt.
+   * `isPossiblyMissed`, the watermarks do not count as proof of receipt.
    */
-  takes(publication: Publication, match: LocalMatch, from: NodeId | undefined, mayLack = false): boolean {
+  takes(
+    publication: Publication,
+    match: LocalMatch,
+    from: NodeId | undefined,
+    isPossiblyMissed = false,
+  ): boolean {
     // Checked first, so that a republished will does not mark its original, which may still be in a tail, as received.
-    if (isReserved(publication.id) && match.group === undefined && this.#hasWill(publication.id)) return false
-    if (this.#isDuplicate(publication, match, mayLack)) return this.#correctWillOrder(publication, match)
+    if (isWillId(publication.id) && match.group === undefined && this.#hasWill(publication.id)) return false
+    if (this.#isDuplicate(publication, match, isPossiblyMissed))
+      return this.#correctWillOrder(publication, match)
     if (match.group === undefined) this.arrival?.noteDirect(publication)
     // Order across a migration is not guaranteed for shared subscriptions and QoS 0, so those messages start no wait.
     if (this.tails.length === 0 || match.group !== undefined || publication.qos === 0) return true
@@ -219,10 +228,10 @@ export class SessionHistory {
       this.trackGapsFrom(mark.seen)
     }
     this.gaps?.shrink(mark.from, final)
-    if (mark.isLoose !== true) {
+    if (mark.ignoresWatermarks !== true) {
       this.#addGaps((earlier ?? mark).from, [], earlier === undefined ? final.filter(isUnflushed) : final)
-      this.floors ??= new DedupWatermarks()
-      this.floors.raise(final)
+      this.watermarks ??= new DedupWatermarks()
+      this.watermarks.raise(final)
     }
     const { gaps } = this
     if (gaps === undefined) return
@@ -232,31 +241,31 @@ export class SessionHistory {
   }
 
   /**
-   * Adds gaps for the messages between two sets of an owner's watermarks, unless `floors` covers them. A sender that did not know that
+   * Adds gaps for the messages between two sets of an owner's watermarks, unless `watermarks` covers them. A sender that did not know that
    * owner's routes yet may have addressed a message only to an earlier owner, and died before sending it. The watermark then covers a
    * message that never came.
    */
   #addGaps(from: NodeId, above: readonly MessageId[], upTo: readonly MessageId[]): void {
-    const { floors } = this
+    const { watermarks } = this
     const added = new IngressGaps()
     added.open(from, above, upTo)
-    added.shrink(from, floors?.list() ?? [])
-    for (const id of floors?.beyond() ?? []) added.fill(id)
+    added.shrink(from, watermarks?.list() ?? [])
+    for (const id of watermarks?.beyond() ?? []) added.fill(id)
     if (!added.isEmpty) (this.gaps ??= new IngressGaps()).add(added)
   }
 
   /** Records messages of a pending tail as received, even above the watermarks. The caller stores the record. */
   addReceived(ids: readonly MessageId[]): void {
-    if (ids.length > 0) (this.floors ??= new DedupWatermarks()).add(ids)
+    if (ids.length > 0) (this.watermarks ??= new DedupWatermarks()).add(ids)
   }
 
   /** Removes a received message from the ranges that the session may have missed (`gaps`). */
   fillGap(id: MessageId): void {
-    const watermarks = this.readWatermarks()
-    if (watermarks.gaps?.has(id) !== true) return
-    watermarks.gaps.fill(id)
-    if (watermarks.gaps.isEmpty) watermarks.gaps = undefined
-    if (this.isArchived) this.#services.journal.watermarks.put(this.#session.clientId, recordOf(watermarks))
+    const current = this.readWatermarks()
+    if (current.gaps?.has(id) !== true) return
+    current.gaps.fill(id)
+    if (current.gaps.isEmpty) current.gaps = undefined
+    if (this.isArchived) this.#services.journal.watermarks.put(this.#session.clientId, recordOf(current))
     else this.#session.saveRecord()
   }
 
@@ -269,13 +278,13 @@ export class SessionHistory {
   }
 
   /** True if the message has already arrived by another path. */
-  #isDuplicate(publication: Publication, { group }: LocalMatch, mayLack: boolean): boolean {
+  #isDuplicate(publication: Publication, { group }: LocalMatch, isPossiblyMissed: boolean): boolean {
     const { id } = publication
     // Watermarks do not apply to shared subscriptions, whose messages go to one member and in any order.
     if (id === undefined || group !== undefined) return this.arrival?.isRepeated(publication) === true
-    const { floors, gaps } = this.#watermarksFor(id)
+    const { watermarks, gaps } = this.#watermarksFor(id)
     const isMissing = gaps?.has(id) === true
-    if (!isMissing && !mayLack && floors?.covers(id) === true) return true
+    if (!isMissing && !isPossiblyMissed && watermarks?.covers(id) === true) return true
     if (this.arrival?.isRepeated(publication) === true) {
       // Store the id, so that a retransmission is recognized after a restart, when neither tail nor queue has the message.
       if (publication.qos === 2) this.#saveId(id)
@@ -299,11 +308,11 @@ export class SessionHistory {
     // A gap in a departing session would move its tail out of the positions that the new owner has reserved for it.
     if (this.arrival === undefined || departure !== undefined) return
     this.arrival.senders.add(nodeId)
-    const isOwed = ({ owing, heldAt }: TailMark): boolean =>
-      heldAt === undefined && owing?.includes(nodeId) === true
-    const first = this.tails.findIndex(mark => mark.isPassed === true && isOwed(mark))
+    const awaitsNode = ({ unflushedNodes, heldAt }: TailMark): boolean =>
+      heldAt === undefined && unflushedNodes?.includes(nodeId) === true
+    const first = this.tails.findIndex(mark => mark.isPassed === true && awaitsNode(mark))
     if (first < 0) return
-    const awaited = this.tails.slice(first).filter(isOwed)
+    const awaited = this.tails.slice(first).filter(awaitsNode)
     this.tails = this.tails.map(mark => {
       if (!awaited.includes(mark)) return mark
       const heldAt = queue.nextPosition
@@ -318,18 +327,18 @@ export class SessionHistory {
   }
 }
 
-function recordOf({ floors, gaps }: Watermarks): WatermarkRecord {
-  const beyond = floors?.beyond() ?? []
+function recordOf({ watermarks, gaps }: Watermarks): WatermarkRecord {
+  const beyond = watermarks?.beyond() ?? []
   return {
-    ...(floors !== undefined && { floors: floors.list() }),
+    ...(watermarks !== undefined && { watermarks: watermarks.list() }),
     ...(beyond.length > 0 && { beyond }),
     ...(gaps !== undefined && { gaps: gaps.list() }),
   }
 }
 
-function watermarksOf({ floors, beyond, gaps = [] }: WatermarkRecord): Watermarks {
+function watermarksOf({ watermarks, beyond, gaps = [] }: WatermarkRecord): Watermarks {
   return {
-    floors: floors && new DedupWatermarks(floors, beyond),
+    watermarks: watermarks && new DedupWatermarks(watermarks, beyond),
     gaps: gaps.length === 0 ? undefined : new IngressGaps(gaps),
   }
 }

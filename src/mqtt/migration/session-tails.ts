@@ -68,7 +68,11 @@ export class SessionTails implements ArrivingTails {
     }
   }
 
-  take(clientId: ClientId, from: StagedOrigin, { entries, end, unflushed, floors }: TailFrame): TailAnswer {
+  take(
+    clientId: ClientId,
+    from: StagedOrigin,
+    { entries, end, unflushed, watermarks }: TailFrame,
+  ): TailAnswer {
     const { claims, held, arrivals, establisher, waits } = this.#components
     if (claims.has(clientId)) return 'later'
     const expirySeconds = arrivals.expiryOf(clientId)
@@ -90,7 +94,7 @@ export class SessionTails implements ArrivingTails {
     }
     const kept = this.#follow(session, mark, entries)
     if (end === 'caught-up') this.#caughtUp(session, kept, unflushed)
-    else if (end === 'complete') this.#end(session, kept, floors)
+    else if (end === 'complete') this.#end(session, kept, watermarks)
     return { position: kept.position, isRouted }
   }
 
@@ -140,18 +144,18 @@ export class SessionTails implements ArrivingTails {
   }
 
   #caughtUp(session: Session, mark: TailMark, unflushed: readonly NodeId[]): void {
-    if (mark.isPassed === true && unflushed.length === 0 && mark.owing === undefined) return
+    if (mark.isPassed === true && unflushed.length === 0 && mark.unflushedNodes === undefined) return
     const isAwaited = unflushed.some(nodeId => session.arrival?.senders.has(nodeId))
     this.#components.waits.change(session, other => {
       if (other !== mark) return other
-      if (isAwaited) return { ...mark, owing: unflushed }
-      return unflushed.length > 0 ? { ...withoutWaits(mark), owing: unflushed } : withoutWaits(mark)
+      if (isAwaited) return { ...mark, unflushedNodes: unflushed }
+      return unflushed.length > 0 ? { ...withoutWaits(mark), unflushedNodes: unflushed } : withoutWaits(mark)
     })
     if (isAwaited && session.waitsForTails) session.arrival?.onHeld()
   }
 
-  #end(session: Session, mark: TailMark, floors: readonly MessageId[]): void {
-    session.history.endTail(mark, floors, this.#liveIncarnations)
+  #end(session: Session, mark: TailMark, watermarks: readonly MessageId[]): void {
+    session.history.endTail(mark, watermarks, this.#liveIncarnations)
     const isLast = session.tails.length === 0
     if (isLast) this.#components.waits.settled(session) // needs the watermarks in memory
     if (!session.history.convertWatermarks()) session.saveRecord()

@@ -59,10 +59,10 @@ export class StagedSession {
   accepts(part: SessionPart): boolean {
     if (part.type === 'subscription') return parseFilter(part.subscription.filter) !== undefined
     if (part.type === 'received') return part.packetId > 0
-    if (part.type === 'debt')
+    if (part.type === 'pending-forward')
       return (
         this.pendingForwards.length < limits.pendingForwardsMax &&
-        this.#pendingForwardBytes + part.debt.frame.length <= limits.pendingForwardBytesMax
+        this.#pendingForwardBytes + part.forward.frame.length <= limits.pendingForwardBytesMax
       )
     return part.type !== 'entry' || part.entry.position > (this.queue.at(-1)?.position ?? -1)
   }
@@ -82,9 +82,9 @@ export class StagedSession {
       case 'known':
         this.known.push(part)
         break
-      case 'debt':
-        this.pendingForwards.push(part.debt)
-        this.#pendingForwardBytes += part.debt.frame.length
+      case 'pending-forward':
+        this.pendingForwards.push(part.forward)
+        this.#pendingForwardBytes += part.forward.frame.length
         break
       case 'entry':
         this.queue.push(part.entry)

@@ -48,8 +48,8 @@ export function isAwaited({ isPassed, heldAt: gap }: TailMark): boolean {
 }
 
 /** True if the previous owner has sent its backlog, and delivery waits only for other nodes' pending forwards to it. */
-export function awaitsPendingForwards({ isPassed, owing, heldAt: gap }: TailMark): boolean {
-  return gap !== undefined || (isPassed !== true && owing !== undefined)
+export function awaitsPendingForwards({ isPassed, unflushedNodes, heldAt: gap }: TailMark): boolean {
+  return gap !== undefined || (isPassed !== true && unflushedNodes !== undefined)
 }
 
 /** Returns the first queue position reserved for the pending forwards of a returning node, or Infinity. */
@@ -78,7 +78,11 @@ export function endOfGap(position: number): number {
 }
 
 /** Returns a copy of the `TailMark` that no longer delays delivery, either for the previous owner or for pending forwards to it. */
-export function withoutWaits({ owing: _owing, heldAt: _heldAt, ...mark }: TailMark): TailMark {
+export function withoutWaits({
+  unflushedNodes: _unflushedNodes,
+  heldAt: _heldAt,
+  ...mark
+}: TailMark): TailMark {
   return { ...mark, isPassed: true }
 }
 

@@ -10,7 +10,7 @@
  * retained will can be sent earlier.
  */
 import type { QueuedRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
-import { isReserved, RESERVED_FROM, type MessageId } from '../../../core/publication.ts'
+import { isWillId, FIRST_WILL_NUMBER, type MessageId } from '../../../core/publication.ts'
 import { isReplacedByOwnClient } from '../../../core/retained/late-will.ts'
 import { queuedStampOf } from '../../../core/retained/queued-stamp.ts'
 import type { MqttServices } from '../mqtt-services.ts'
@@ -64,11 +64,11 @@ export class TailMerger {
       return
     }
     const isRepeated = session.arrival?.isRepeated(publication) === true
-    if (isReserved(publication.id)) session.arrival?.forgetDirectWill(publication.topic)
+    if (isWillId(publication.id)) session.arrival?.forgetDirectWill(publication.topic)
     // Mark the message as received; otherwise a publisher's retransmission could be delivered again.
     if (publication.id !== undefined && wanted === 'ordinary') {
       session.history.fillGap(publication.id)
-      if (entry.qos === 2 && entry.target === undefined && publication.id.number < RESERVED_FROM)
+      if (entry.qos === 2 && entry.target === undefined && publication.id.number < FIRST_WILL_NUMBER)
         this.qos2Ids.push(publication.id)
     }
     if (!isRepeated) {
@@ -134,7 +134,7 @@ export class TailMerger {
    */
   #advanceWillsBefore(copy: QueuedRecord, position: number): void {
     const { topic, retain, id } = copy.publication
-    if (!retain || isReserved(copy.publication.id)) return
+    if (!retain || isWillId(copy.publication.id)) return
     for (const queued of this.#willsByTopic.get(topic) ?? []) {
       const will = queued.publication
       if (!will.retain || queued.position > copy.position || will.id?.incarnation === id?.incarnation)
@@ -151,7 +151,7 @@ export class TailMerger {
     for (const { publication, ...message } of this.#session.queue.waitingFrom(this.#from)) {
       if (publication?.id !== undefined) this.#waiting.set(idKey(publication.id), { ...message, publication })
     }
-    const wills = [...this.#waiting.values()].filter(({ publication }) => isReserved(publication.id))
+    const wills = [...this.#waiting.values()].filter(({ publication }) => isWillId(publication.id))
     this.#willsByTopic = Map.groupBy(wills, ({ publication }) => publication.topic)
     return this.#waiting
   }

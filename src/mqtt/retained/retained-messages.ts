@@ -23,7 +23,7 @@ import type {
   TopicSet,
 } from '../../../core/ports/retained.ts'
 import type { RetainedSharing, RetainedUsage } from '../../../core/ports/retained-sharing.ts'
-import { isReserved, type Publication, type RetainedStamp } from '../../../core/publication.ts'
+import { isWillId, type Publication, type RetainedStamp } from '../../../core/publication.ts'
 import { RETAINED_BUCKETS } from '../../../core/retained/retained-buckets.ts'
 import { publisherKeyOf, RetainedOrigins } from '../../../core/retained/retained-origin.ts'
 import {
@@ -212,7 +212,7 @@ export class RetainedMessages implements RetainedReplica {
     )
     const mayBeDeleted = stampMs <= forgottenMs && this.entryOf(entry.topic) === undefined
     // A will is cached, so that `repeatsWill` recognizes it.
-    return !(mayBeDeleted && this.coverage.wasOfflineAt(stampMs)) && this.apply(entry, isReserved(entry.id))
+    return !(mayBeDeleted && this.coverage.wasOfflineAt(stampMs)) && this.apply(entry, isWillId(entry.id))
   }
 
   applyUnrouted(entry: RetainedEntry, isFromBatch = false): boolean {

@@ -86,7 +86,8 @@ export class ColdSessions {
     return this.#records
       .filter(record => record !== undefined)
       .filter(
-        ({ watermarkGroup, floors, gaps }) => (areArchived ? watermarkGroup : (floors ?? gaps)) !== undefined,
+        ({ watermarkGroup, watermarks, gaps }) =>
+          (areArchived ? watermarkGroup : (watermarks ?? gaps)) !== undefined,
       )
       .map(({ clientId }) => clientId)
   }

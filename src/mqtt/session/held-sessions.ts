@@ -205,7 +205,7 @@ export class HeldSessions implements SessionHolder {
       this.#wills.report(session, mayBeUnpublished ? 'lost' : 'cancelled')
     }
     this.stopServing(session)
-    if (isFrozen && session.departure?.isGiven !== true) this.#wills.report(session, 'ended')
+    if (isFrozen && session.departure?.isHandedOver !== true) this.#wills.report(session, 'ended')
     this.end(session, 'anew')
   }
 

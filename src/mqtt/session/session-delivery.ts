@@ -8,7 +8,7 @@ import type { ClientId, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { DepartureMark, QueuedRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
-import { isReserved, queuedBytes, type Publication } from '../../../core/publication.ts'
+import { isWillId, queuedBytes, type Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { DeliveryQueue, PACKET_IDS, packetIdOf, type QueuedMessage } from './delivery-queue.ts'
 import type { MqttServices } from '../mqtt-services.ts'
@@ -160,21 +160,31 @@ export abstract class SessionDelivery {
     return (this.existingQueue?.waitingCount ?? 0) === 0
   }
 
-  /** For `mayLack`, see `SessionHistory.takes`. */
-  deliver(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
+  /** For `isPossiblyMissed`, see `SessionHistory.takes`. */
+  deliver(publication: Publication, match: LocalMatch, from?: NodeId, isPossiblyMissed?: boolean): void {
     if (this.existingHistory?.mayBeInGap(publication.id) !== true)
-      this.#deliverIfNew(publication, match, from, mayLack)
-    else this.#deliverAtomically(publication, match, from, mayLack)
+      this.#deliverIfNew(publication, match, from, isPossiblyMissed)
+    else this.#deliverAtomically(publication, match, from, isPossiblyMissed)
   }
 
   /** One write stores the message and removes its id from `history.gaps`. If a crash kept only the removal, a resend would be dropped. */
-  #deliverAtomically(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
-    this.services.journal.atomically(() => this.#deliverIfNew(publication, match, from, mayLack))
+  #deliverAtomically(
+    publication: Publication,
+    match: LocalMatch,
+    from?: NodeId,
+    isPossiblyMissed?: boolean,
+  ): void {
+    this.services.journal.atomically(() => this.#deliverIfNew(publication, match, from, isPossiblyMissed))
   }
 
-  #deliverIfNew(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
+  #deliverIfNew(
+    publication: Publication,
+    match: LocalMatch,
+    from?: NodeId,
+    isPossiblyMissed?: boolean,
+  ): void {
     if (match.qos > 0) {
-      if (this.existingHistory?.takes(publication, match, from, mayLack) === false) return
+      if (this.existingHistory?.takes(publication, match, from, isPossiblyMissed) === false) return
       if (match.group === undefined && !this.recordWill(publication)) return
     }
     const retained =
@@ -191,11 +201,11 @@ export abstract class SessionDelivery {
    * returns true. Must be called in the same journal batch that enqueues the message.
    */
   recordWill({ id, qos }: Publication): boolean {
-    if (!isReserved(id) || qos === 0 || !this.isJournaled || this.isEnded) return true
+    if (!isWillId(id) || qos === 0 || !this.isJournaled || this.isEnded) return true
     return this.history.recordWill(id)
   }
 
-  deliverLacking(publication: Publication, match: LocalMatch, from?: NodeId): void {
+  deliverIfMissed(publication: Publication, match: LocalMatch, from?: NodeId): void {
     const { id } = publication
     if (id !== undefined && match.group === undefined && this.existingHistory?.isInGap(id) === true)
       this.deliver(publication, match, from)

@@ -127,7 +127,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
    */
   get haveMigrated(): boolean {
     if (this.expectsSessions || this.orphans.count > 0 || this.held.cold.size > 0) return false
-    return Array.from(this.held.loaded.values()).every(({ departure }) => departure?.isGiven === true)
+    return Array.from(this.held.loaded.values()).every(({ departure }) => departure?.isHandedOver === true)
   }
 
   /** Live view of all sessions, by client id. */

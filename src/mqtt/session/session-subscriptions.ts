@@ -27,7 +27,7 @@ interface Subscriber extends LocalDelivery {
   readonly isJournaled: boolean
   readonly departure: object | undefined
   readonly tails: readonly TailMark[]
-  readonly history: Pick<SessionHistory, 'loosenTails'>
+  readonly history: Pick<SessionHistory, 'ignoreTailWatermarks'>
   readonly queue: Pick<DeliveryQueue, 'nextPosition'>
 }
 
@@ -185,7 +185,7 @@ export class SessionSubscriptions {
     const session = this.#session
     const before = this.#byFilter.get(wanted.filter)
     const isFollowed = session.tails.length > 0
-    if (before === undefined && isFollowed) session.history.loosenTails()
+    if (before === undefined && isFollowed) session.history.ignoreTailWatermarks()
     // A new subscription must not match messages in a migration tail, which may have been published before it existed.
     const first = isFollowed ? session.queue.nextPosition : undefined
     const fromPosition = before === undefined ? first : before.fromPosition

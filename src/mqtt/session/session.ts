@@ -226,7 +226,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
       disconnectedAtMs,
       departure,
       tails,
-      floors,
+      watermarks,
       gaps,
       watermarkGroup,
       hadWills,
@@ -235,7 +235,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
     this.expiryIntervalSeconds = expiryIntervalSeconds
     this.disconnectedAtMs = disconnectedAtMs
     this.departure = departure
-    if ((tails ?? floors ?? gaps ?? watermarkGroup ?? hadWills) !== undefined)
+    if ((tails ?? watermarks ?? gaps ?? watermarkGroup ?? hadWills) !== undefined)
       this.history.restore(stored.session)
     this.will = stored.will
     if (departure?.isWithdrawn !== true) {

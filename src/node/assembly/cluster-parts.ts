@@ -97,7 +97,7 @@ export function describeMember(
     protocolLevel: PROTOCOL_LEVEL,
     failoverVersion: FAILOVER_VERSION,
     journalVersion: JOURNAL_VERSION,
-    routedGrowth: 0,
+    routedResizeNumber: 0,
     ...(standIn === undefined ? {} : { standIn }),
   }
 }

@@ -33,7 +33,7 @@ export function assembleMqtt(
     mqtt: () => mqtt,
     barrier: interest,
     configured: options.declared ?? [],
-    growth: { router, local: localIndex, remote: remoteIndex, forwarder, offlineIncarnations },
+    routing: { router, local: localIndex, remote: remoteIndex, forwarder, offlineIncarnations },
   })
   const links = new InboundLinks({
     nodeId,

@@ -20,8 +20,8 @@ import { DrainPace } from './drain-pace.ts'
 interface HeldSession {
   readonly clientId: ClientId
   readonly isConnected: boolean
-  /** Set while the session is migrating. `isGiven`: the new owner already serves it. */
-  readonly departure?: { readonly isGiven?: true } | undefined
+  /** Set while the session is migrating. `isHandedOver`: the new owner already serves it. */
+  readonly departure?: { readonly isHandedOver?: true } | undefined
 }
 
 /** `request`: by an operator, a shutdown or a failover. `shortage`: by `ShortageHandover`; the process keeps running. */
@@ -346,7 +346,7 @@ export class Drain {
         continue
       }
       const { clientId, isConnected, departure } = next.value
-      if (departure?.isGiven !== true) this.#staying++
+      if (departure?.isHandedOver !== true) this.#staying++
       // Offering a migrating session could take it from its new owner and disconnect its client there.
       if (
         isConnected ||

@@ -124,7 +124,7 @@ export class OperatorClients implements ClientControl {
     for (const session of this.#context.sessions.sessions.values()) {
       yield undefined
       const { clientId, isConnected: connected } = session
-      if (queueNameOf(clientId) !== undefined || session.departure?.isGiven === true) continue
+      if (queueNameOf(clientId) !== undefined || session.departure?.isHandedOver === true) continue
       // A copy, because the subscriptions may be packed or unpacked between two pages.
       for (const [text, { filter, group, qos }] of [...session.subscriptions])
         yield levelsMatch(filter.split('/'), levels)

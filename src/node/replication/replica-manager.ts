@@ -2,7 +2,7 @@ import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { pause } from '../../../core/backoff.ts'
 import { supports } from '../../../core/capabilities.ts'
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
-import type { ReplicaLedger } from '../../../core/ports/replication/replica-ledger.ts'
+import type { InSyncRecord } from '../../../core/ports/replication/in-sync-record.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import { machineOf, workerNumberOf, type Member, type MemberReplica } from '../../../core/ports/membership.ts'
@@ -38,7 +38,7 @@ export class ReplicaManager {
   readonly #protectsLastReplica: boolean
   #members: readonly Member[] = []
   /** Set by `begin`, if the node is replicated. */
-  #ledger: ReplicaLedger | undefined
+  #replicaRecord: InSyncRecord | undefined
   #assignments: readonly ReplicaAssignment[] = []
   /** True from when a replica stalls until one is in sync. */
   #hasStalled = false
@@ -62,10 +62,10 @@ export class ReplicaManager {
   async begin(incarnation: Incarnation): Promise<void> {
     const { coordinator, replication, promotedReplicas } = this.#ports
     await replication.restore()
-    const ledger = await coordinator.openReplicaLedger()
-    if (ledger === undefined) return
-    if (replication.isReplicated) this.#replicate(incarnation, ledger)
-    else await withdrawReplicas(ledger)
+    const replicaRecord = await coordinator.openReplicaRecord()
+    if (replicaRecord === undefined) return
+    if (replication.isReplicated) this.#replicate(incarnation, replicaRecord)
+    else await withdrawReplicas(replicaRecord)
     if (promotedReplicas === undefined) return
     coordinator.startFailover(
       () => replication.held(),
@@ -82,13 +82,13 @@ export class ReplicaManager {
 
   /** Status of this node's replicas; undefined before `begin`, or if the node is not replicated. */
   get status(): MemberReplica | undefined {
-    return this.#ledger && this.#updateStatus()
+    return this.#replicaRecord && this.#updateStatus()
   }
 
   setMembers(members: readonly Member[]): void {
     this.#members = members
     this.#ports.replication.setMembers(members)
-    if (this.#ledger === undefined) return
+    if (this.#replicaRecord === undefined) return
     this.#choose()
     for (const assignment of this.#assignments)
       if (members.some(({ nodeId, standIn }) => nodeId === assignment.host?.nodeId && standIn !== undefined))
@@ -122,21 +122,22 @@ export class ReplicaManager {
     this.#ports.replication.stop()
   }
 
-  #replicate(incarnation: Incarnation, ledger: ReplicaLedger): void {
+  #replicate(incarnation: Incarnation, replicaRecord: InSyncRecord): void {
     const { clock, timeline, replication } = this.#ports
     const stallMs =
       replication.isRequired || this.#protectsLastReplica ? REQUIRED_HOST_STALL_MS : HOST_OFFLINE_MS
-    this.#ledger = ledger
+    this.#replicaRecord = replicaRecord
     this.#assignments = Array.from(
       { length: replication.replicaCount },
-      (_, index) => new ReplicaAssignment(clock, stallMs / CHECK_INTERVAL_MS, ledger.possible[index]?.nodeId),
+      (_, index) =>
+        new ReplicaAssignment(clock, stallMs / CHECK_INTERVAL_MS, replicaRecord.possible[index]?.nodeId),
     )
     this.#updateStatus()
-    ledger.onChanged(() => {
+    replicaRecord.onChanged(() => {
       this.#updateStatus()
       this.#protectLastReplica()
     })
-    replication.begin(incarnation, ledger, timeline)
+    replication.begin(incarnation, replicaRecord, timeline)
     replication.replicateTo(this.#hosts())
     this.#protectLastReplica()
     this.#checkTimer = clock.repeat(CHECK_INTERVAL_MS, () => {
@@ -243,7 +244,7 @@ export class ReplicaManager {
     if (!this.#protectsLastReplica) return
     const { replication, coordinator } = this.#ports
     if (replication.inSyncHosts.length > 0) this.#hasStalled = false
-    const listed = this.#ledger?.possible.map(({ nodeId }) => nodeId) ?? []
+    const listed = this.#replicaRecord?.possible.map(({ nodeId }) => nodeId) ?? []
     const isHostUp = coordinator.members.some(
       ({ nodeId, standIn }) => standIn === undefined && listed.includes(nodeId),
     )
@@ -252,12 +253,12 @@ export class ReplicaManager {
 }
 
 /** Withdraws an earlier incarnation's replicas, which get no more writes. Resolves when none can be promoted. */
-async function withdrawReplicas(ledger: ReplicaLedger): Promise<void> {
-  if (ledger.possible.length === 0) return
+async function withdrawReplicas(replicaRecord: InSyncRecord): Promise<void> {
+  if (replicaRecord.possible.length === 0) return
   await new Promise<void>(resolve => {
-    ledger.onChanged(() => {
-      if (ledger.possible.length === 0) resolve()
+    replicaRecord.onChanged(() => {
+      if (replicaRecord.possible.length === 0) resolve()
     })
-    ledger.want([])
+    replicaRecord.want([])
   })
 }

@@ -92,7 +92,7 @@ export class PartitionConnections implements PartitionConnector {
       for (const [key, consumer] of this.#remote) {
         if (consumer.queue !== name) continue
         this.#remote.delete(key)
-        this.#ports.links.send(consumer.nodeId, { type: 'gone', taker: consumer.number })
+        this.#ports.links.send(consumer.nodeId, { type: 'gone', attachmentId: consumer.number })
       }
       for (const attachment of this.#attachments.values())
         if (attachment.name === name && attachment.owner === this.nodeId) attachment.reset()
@@ -140,14 +140,14 @@ export class PartitionConnections implements PartitionConnector {
     } else {
       const { clientId, credit, start } = consumer
       this.#sendPendingAcks(name, owner)
-      if (links.send(owner, { type: 'attach', queue: name, taker: number, clientId, credit, start }))
+      if (links.send(owner, { type: 'attach', queue: name, attachmentId: number, clientId, credit, start }))
         attachment.owner = owner
     }
   }
 
   #detach({ number, name, consumer, owner }: Attachment): void {
     if (owner === this.#ports.nodeId) this.#open.get(name)?.detach(consumer)
-    else if (owner !== undefined) this.#ports.links.send(owner, { type: 'detach', taker: number })
+    else if (owner !== undefined) this.#ports.links.send(owner, { type: 'detach', attachmentId: number })
   }
 
   #creditChanged(attachment: Attachment): void {
@@ -157,7 +157,7 @@ export class PartitionConnections implements PartitionConnector {
     const isAsked =
       owner !== undefined &&
       owner !== nodeId &&
-      links.send(owner, { type: 'credit', taker: number, credit: consumer.credit })
+      links.send(owner, { type: 'credit', attachmentId: number, credit: consumer.credit })
     if (isAsked) attachment.unconfirmedCreditCount++
     else attachment.creditConfirmed()
   }
@@ -174,7 +174,7 @@ export class PartitionConnections implements PartitionConnector {
         this.#pendingAcks.add(name, delivery, clock.now())
       const { queueId, position } = delivery
       if (owner !== undefined)
-        links.send(owner, { type: 'answer', taker: number, queueId, position, answer: outcome })
+        links.send(owner, { type: 'answer', attachmentId: number, queueId, position, answer: outcome })
     }
   }
 
@@ -225,12 +225,12 @@ export class PartitionConnections implements PartitionConnector {
   }
 
   #onFrame(from: NodeId, frame: QueueFrame): void {
-    const key = 'taker' in frame ? `${from}/${frame.taker}` : ''
+    const key = 'attachmentId' in frame ? `${from}/${frame.attachmentId}` : ''
     switch (frame.type) {
       case 'attach': {
         const partition = this.#open.get(frame.queue)
         if (partition === undefined) {
-          this.#ports.links.send(from, { type: 'gone', taker: frame.taker })
+          this.#ports.links.send(from, { type: 'gone', attachmentId: frame.attachmentId })
           return
         }
         const consumer = new RemoteConsumer(from, frame, this.#ports)
@@ -275,19 +275,19 @@ export class PartitionConnections implements PartitionConnector {
         break
       }
       case 'credit': {
-        const { taker: number, credit } = frame
+        const { attachmentId: number, credit } = frame
         const consumer = this.#remote.get(key)
         if (consumer === undefined) break
         consumer.credit = credit
         this.#open.get(consumer.queue)?.creditChanged(consumer)
-        this.#ports.links.send(from, { type: 'credited', taker: number, credit })
+        this.#ports.links.send(from, { type: 'credited', attachmentId: number, credit })
         break
       }
       case 'credited':
       case 'wants':
       case 'caught-up':
       case 'gone': {
-        const attachment = this.#attachments.get(frame.taker)
+        const attachment = this.#attachments.get(frame.attachmentId)
         if (attachment?.owner !== from) break
         if (frame.type === 'credited') attachment.creditConfirmed()
         else if (frame.type === 'wants') attachment.consumer.requestCredit?.(frame.isNeeded)
@@ -300,8 +300,8 @@ export class PartitionConnections implements PartitionConnector {
 
   #onDelivery(from: NodeId, frame: Extract<QueueFrame, { readonly type: 'give' }>): void {
     const { links, timeline } = this.#ports
-    const { taker, queueId, position, atMs, isLast } = frame
-    const attachment = this.#attachments.get(taker)
+    const { attachmentId, queueId, position, atMs, isLast } = frame
+    const attachment = this.#attachments.get(attachmentId)
     const offsetUs = frame.offsetUs ?? (atMs === undefined ? undefined : Math.floor(atMs) * 1000)
     const delivery = {
       ...frame,
@@ -310,13 +310,13 @@ export class PartitionConnections implements PartitionConnector {
       publication: shifted(frame.publication, timeline.now()),
     }
     if (attachment?.owner === from && attachment.consumer.deliver(delivery)) return
-    if (isLast === true) links.send(from, { type: 'declined', taker, queueId, position })
-    else links.send(from, { type: 'answer', taker, queueId, position, answer: 'again' })
+    if (isLast === true) links.send(from, { type: 'declined', attachmentId, queueId, position })
+    else links.send(from, { type: 'answer', attachmentId, queueId, position, answer: 'again' })
   }
 }
 
 class Attachment {
-  /** Identifies the attachment in frames, as `taker`. Never reused within an incarnation. */
+  /** Identifies the attachment in frames, as `attachmentId`. Never reused within an incarnation. */
   readonly number: number
   readonly name: string
   readonly consumer: QueueConsumer
@@ -356,12 +356,12 @@ class RemoteConsumer implements QueueConsumer {
 
   constructor(
     nodeId: NodeId,
-    { queue, taker, clientId, credit, start }: Extract<QueueFrame, { readonly type: 'attach' }>,
+    { queue, attachmentId, clientId, credit, start }: Extract<QueueFrame, { readonly type: 'attach' }>,
     ports: Pick<PartitionConnectionsPorts, 'links' | 'timeline'>,
   ) {
     this.nodeId = nodeId
     this.queue = queue
-    this.number = taker
+    this.number = attachmentId
     this.clientId = clientId
     this.credit = credit
     this.start = start
@@ -374,17 +374,17 @@ class RemoteConsumer implements QueueConsumer {
   }
 
   requestCredit(isNeeded: boolean): void {
-    this.#ports.links.send(this.nodeId, { type: 'wants', taker: this.number, isNeeded })
+    this.#ports.links.send(this.nodeId, { type: 'wants', attachmentId: this.number, isNeeded })
   }
 
   caughtUp(watermarkUs: number | undefined): void {
-    this.#ports.links.send(this.nodeId, { type: 'caught-up', taker: this.number, watermarkUs })
+    this.#ports.links.send(this.nodeId, { type: 'caught-up', attachmentId: this.number, watermarkUs })
   }
 
   deliver({ queueId, position, attempt, offsetUs, needsTopicAck, isLast, publication }: Delivery): boolean {
     return this.#ports.links.send(this.nodeId, {
       type: 'give',
-      ...{ taker: this.number, queueId, position, attempt, offsetUs },
+      ...{ attachmentId: this.number, queueId, position, attempt, offsetUs },
       atMs: offsetUs === undefined ? undefined : Math.floor(offsetUs / 1000),
       isToBeSaid: needsTopicAck,
       isLast: isLast === true ? true : undefined,

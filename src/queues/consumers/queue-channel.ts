@@ -4,6 +4,7 @@
  * Messages sent to one node in the same event loop turn are batched into frames, because the number of frames is rate limited per member.
  */
 import type { NodeId } from '../../../core/ids.ts'
+import { objectFormat, partialFormat } from '../../../core/json-format.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
 import type { QueueFrame, QueueLinks } from '../../../core/ports/queues.ts'
@@ -23,6 +24,11 @@ interface Head {
 }
 
 type GiveFrame = Extract<QueueFrame, { readonly type: 'give' }>
+
+const headFormat = objectFormat<Head>({
+  frame: ['frame', partialFormat<Head['frame']>({ attachmentId: 'taker' })],
+  publication: ['publication', partialFormat<NonNullable<Head['publication']>>({ resizeNumber: 'growth' })],
+})
 
 interface QueueChannelPorts {
   readonly channel: SessionChannel
@@ -86,7 +92,7 @@ export class QueueChannel implements QueueLinks {
 /** Layout: length, head length, head as JSON, then the properties and payload if the message carries a publication (type `give`). */
 function encode(frame: QueueFrame): Uint8Array {
   const head: Head = frame.type === 'give' ? headOf(frame) : { frame }
-  const text = Buffer.from(JSON.stringify(head))
+  const text = Buffer.from(JSON.stringify(headFormat.toJson(head)))
   const { properties = EMPTY, payload = EMPTY } = frame.type === 'give' ? frame.publication : {}
   const start = Buffer.alloc(2 * LENGTH_BYTES)
   start.writeUInt32BE(LENGTH_BYTES + text.length + properties.length + payload.length, 0)
@@ -116,13 +122,13 @@ function decodeAll(bytes: Uint8Array): readonly QueueFrame[] | undefined {
 function decode(buffer: Buffer): QueueFrame | undefined {
   if (buffer.length < LENGTH_BYTES) return undefined
   const headEnd = LENGTH_BYTES + buffer.readUInt32BE(0)
-  let head: Partial<Head> | null
+  let head: Partial<Head>
   try {
-    head = JSON.parse(buffer.toString('utf8', LENGTH_BYTES, headEnd)) as Partial<Head> | null
+    head = headFormat.fromJson(JSON.parse(buffer.toString('utf8', LENGTH_BYTES, headEnd)) as object)
   } catch {
     return undefined
   }
-  const { frame, publication } = head ?? {}
+  const { frame, publication } = head
   if (!frame) return undefined
   if (frame.type !== 'give') return frame
   if (publication === undefined) return undefined

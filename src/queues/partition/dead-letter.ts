@@ -48,7 +48,7 @@ export function isTransferred({ id }: Publication): boolean {
 
 function transferOf({ position, publication }: Message, queueId: string, topic: string): Publication {
   const id = transferId(queueId, position)
-  return { ...publication, topic, id, retain: false, publisher: '', growth: undefined }
+  return { ...publication, topic, id, retain: false, publisher: '', resizeNumber: undefined }
 }
 
 /** Readdresses a message from a replaced partition to the queue `from` only, so that it is routed to a current partition. */

@@ -39,8 +39,8 @@ function isInShare({ index, count, isOrdered }: PartitionShare, publication: Pub
 export function isFor(declaration: QueueDeclaration, publication: Publication): boolean {
   const { part } = declaration
   if (part === undefined) return true
-  const { growth = 0 } = publication
-  return growth >= part.from && growth < part.to && isInPartition(declaration, publication)
+  const { resizeNumber = 0 } = publication
+  return resizeNumber >= part.from && resizeNumber < part.to && isInPartition(declaration, publication)
 }
 
 /** True if the message hashes to this partition. Unlike `isFor`, ignores which resize generation it was routed to. */

@@ -154,7 +154,7 @@ export class QueueSession extends Session {
   get migrationPause(): QueuePause | undefined {
     if (this.tails.length === 0 || !this.waitsForTails) return undefined
     const awaited = this.tails.filter(({ isPassed, heldAt }) => isPassed !== true || heldAt !== undefined)
-    const nodeIds = new Set(awaited.flatMap(({ from, owing = [] }) => [from, ...owing]))
+    const nodeIds = new Set(awaited.flatMap(({ from, unflushedNodes = [] }) => [from, ...unflushedNodes]))
     return awaited.length === 0 ? undefined : { reason: 'migration', nodeIds: [...nodeIds] }
   }
 
@@ -308,9 +308,9 @@ export class QueueSession extends Session {
   /** True for an old partition that a resize has removed and whose session has yet to be ended. */
   get #isReplaced(): boolean {
     if (this.declaredAs === undefined || this.#declaration() !== undefined) return false
-    const { part, name, id, growth = 0 } = this.declaredAs
+    const { part, name, id, resizeNumber = 0 } = this.declaredAs
     const now = this.#declarations.get(part?.of.name ?? name)
-    return now?.id === (part?.of.id ?? id) && (now.growth ?? 0) > (part?.growth ?? growth)
+    return now?.id === (part?.of.id ?? id) && (now.resizeNumber ?? 0) > (part?.resizeNumber ?? resizeNumber)
   }
 
   /** True if another node owns the partition of this name, and this session is kept only as an orphan. */
@@ -367,22 +367,27 @@ export class QueueSession extends Session {
 
   /** True if the queue has been resized, so that a repeated message may map to a different partition. */
   get #wasResized(): boolean {
-    return (this.#declaration()?.part?.of.growth ?? 0) > 0
+    return (this.#declaration()?.part?.of.resizeNumber ?? 0) > 0
   }
 
   /**
    * After a resize, a publisher may repeat a message through a node that uses the other set of partitions. The message may then belong
    * here although this node or the partition's previous owner has seen it. `#recentIds` detects duplicates instead of the watermarks.
    */
-  override deliverLacking(publication: Publication, match: LocalMatch, from?: NodeId): void {
+  override deliverIfMissed(publication: Publication, match: LocalMatch, from?: NodeId): void {
     if (this.#wasResized && publication.id !== undefined) this.deliver(publication, match, from, true)
-    else super.deliverLacking(publication, match, from)
+    else super.deliverIfMissed(publication, match, from)
   }
 
-  override deliver(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
+  override deliver(
+    publication: Publication,
+    match: LocalMatch,
+    from?: NodeId,
+    isPossiblyMissed?: boolean,
+  ): void {
     const { id } = publication
     if (isResizeMarkerTopic(publication.topic)) {
-      if (id !== undefined) this.generations.set(id.incarnation, publication.growth ?? 0)
+      if (id !== undefined) this.generations.set(id.incarnation, publication.resizeNumber ?? 0)
       return
     }
     if (topicAckOf(publication.topic) !== undefined || !this.#isForThisPartition(publication)) return
@@ -403,7 +408,7 @@ export class QueueSession extends Session {
       (isQueueFilter(publication.topic) ? !isTransferred(publication) : this.wants?.(publication) === false)
     )
       return
-    this.#store(targeted?.original ?? publication, targeted, match, from, mayLack)
+    this.#store(targeted?.original ?? publication, targeted, match, from, isPossiblyMissed)
   }
 
   /** Enqueues a message without routing it. Returns false, dropping nothing, if it does not fit. */
@@ -419,7 +424,7 @@ export class QueueSession extends Session {
     targeted: TargetedMessage | undefined,
     match: LocalMatch,
     from?: NodeId,
-    mayLack?: boolean,
+    isPossiblyMissed?: boolean,
   ): void {
     const { timeline, room, stats } = this.#queueServices
     const { id } = publication
@@ -462,7 +467,7 @@ export class QueueSession extends Session {
       { topic, payload, qos, retain, properties, expiresAtMs, publisher, id: kept.id },
       match.qos === 1 && !match.retainAsPublished ? match : { ...match, qos: 1, retainAsPublished: false },
       from,
-      mayLack,
+      isPossiblyMissed,
     )
     this.droppedCount += stats.droppedQueueFull - droppedBefore
     if (id === undefined || this.queue.nextPosition === nextPosition) return

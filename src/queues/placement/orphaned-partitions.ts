@@ -127,7 +127,7 @@ export class OrphanedPartitions {
   }
 }
 
-const ONLY_PARTITION = { label: '0', index: 0, count: 1, growth: 0, from: 0, to: 0 }
+const ONLY_PARTITION = { label: '0', index: 0, count: 1, resizeNumber: 0, from: 0, to: 0 }
 
 /** Prefixes a connector's message id with the new queue's id, without which that queue would not trust the message's origin record. */
 function adopted(publication: Publication, queue: QueueDeclaration): Publication {

@@ -76,14 +76,14 @@ export class PartitionBalancer {
     members: readonly NodeId[],
   ): readonly [partition: string, to: NodeId] | undefined {
     const { nodeId, local, remote } = this.#ports
-    const { name, partitions = 1, growth = 0 } = declaration
+    const { name, partitions = 1, resizeNumber = 0 } = declaration
     if (partitions === 1 || members.length < 2) return undefined
     const elsewhere = new Map(
       remote.matchParts(resizeMarkerTopic(name)).map(({ group, members }) => [group, members]),
     )
     const held = new Map(members.map(member => [member, [] as string[]]))
     for (const part of partsOf(declaration)) {
-      if (part.part?.growth !== growth) continue
+      if (part.part?.resizeNumber !== resizeNumber) continue
       const route = partitionRoute(part) ?? ''
       const holders = [...(elsewhere.get(route)?.keys() ?? [])]
       if (local.hasPart(route, resizeMarkerTopic(name))) holders.push(nodeId)

@@ -15,10 +15,10 @@ export interface PartitionRoutesPorts {
 /** Resolves to true if every current partition of the queue exists, and this node routes messages to it. */
 export async function hasRoutesTo(queue: QueueDeclaration, ports: PartitionRoutesPorts): Promise<boolean> {
   const { remote, sessionOf, ownerOf } = ports
-  const { name, growth = 0 } = queue
+  const { name, resizeNumber = 0 } = queue
   const topic = `${queuePrefix(name)}any`
   for (const partition of partsOf(queue)) {
-    if (partition.part !== undefined && partition.part.growth !== growth) continue
+    if (partition.part !== undefined && partition.part.resizeNumber !== resizeNumber) continue
     const clientId = queueClientId(partition.name)
     // A partition that was restored from disk stores messages even before it is opened.
     if (sessionOf(clientId)?.subscriptions.get(`${queuePrefix(name)}#`) !== undefined) continue

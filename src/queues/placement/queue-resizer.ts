@@ -20,18 +20,18 @@ import { QueueSession } from '../partition/queue-session.ts'
 
 export interface ResizerPorts {
   readonly clock: Pick<Clock, 'now' | 'schedule'>
-  readonly router: { resizeGeneration: number }
+  readonly router: { resizeNumber: number }
   readonly local: Pick<LocalIndex, 'hasPart'>
   readonly remote: Pick<RemoteIndex, 'matchParts'>
   readonly forwarder: Pick<Forwarder, 'whenFlushed'>
   /** Incarnations of the nodes that may publish; undefined if some are unknown. */
   readonly incarnations: () => readonly Incarnation[] | undefined
   /** Persists the resize generation that this node has switched to across restarts. */
-  readonly memory: { readonly resizeGeneration: number; noteResize(generation: number): void }
+  readonly memory: { readonly resizeNumber: number; noteResize(generation: number): void }
   /** Last incarnations of the offline nodes, whose outboxes may hold messages for old partitions; 0 if unknown. */
   readonly offlineIncarnations: () => readonly Incarnation[]
   readonly countersOf: (partition: string) => QueueCounters | undefined
-  readonly others: () => readonly Pick<Member, 'state' | 'routedGrowth'>[]
+  readonly others: () => readonly Pick<Member, 'state' | 'routedResizeNumber'>[]
   /** Tells the other members the latest resize generation to whose new partitions this node is ready to switch. */
   readonly announceRouted: (generation: number) => void
   /** Called when `isReady` may have become true. */
@@ -55,7 +55,7 @@ export class QueueResizer {
   readonly #records: QueueRecords
   readonly #mqtt: Pick<MqttBroker, 'sessions' | 'publications'>
   #checks = 0
-  #routedGeneration = 0
+  #routedResizeNumber = 0
   #pollTimer: Timer | undefined
   #startByMs: number | undefined
   /** Ids of old local partitions that are waiting for messages in flight. */
@@ -80,10 +80,10 @@ export class QueueResizer {
     this.#switchGeneration()
     const isDue = this.#checks++ % CHECKS_PER_MARKER === 0
     for (const declaration of resized) {
-      const { older, growth = 0 } = declaration
+      const { older, resizeNumber = 0 } = declaration
       if (older === undefined) continue
-      if (isDue && this.#ports.router.resizeGeneration >= growth) this.#sendMarker(declaration)
-      for (const part of partsOf(declaration)) if (part.part?.to === growth) this.#close(part)
+      if (isDue && this.#ports.router.resizeNumber >= resizeNumber) this.#sendMarker(declaration)
+      for (const part of partsOf(declaration)) if (part.part?.to === resizeNumber) this.#close(part)
     }
   }
 
@@ -102,33 +102,34 @@ export class QueueResizer {
   /** True while this node still publishes to the old partitions of an ordered queue. */
   #isBehind(): boolean {
     return this.#resized().some(
-      ({ ordered, growth = 0 }) => ordered === true && growth > this.#ports.router.resizeGeneration,
+      ({ ordered, resizeNumber = 0 }) => ordered === true && resizeNumber > this.#ports.router.resizeNumber,
     )
   }
 
   /** Returns the queues that have ever been resized, in generation order. */
   #resized(): readonly QueueDeclaration[] {
     return [...this.#records.all()]
-      .filter(({ growth = 0 }) => growth > 0)
-      .sort((a, b) => (a.growth ?? 0) - (b.growth ?? 0))
+      .filter(({ resizeNumber = 0 }) => resizeNumber > 0)
+      .sort((a, b) => (a.resizeNumber ?? 0) - (b.resizeNumber ?? 0))
   }
 
   /** Switches routing to the new partitions, in generation order, so that one number identifies all applied resizes. */
   #switchGeneration(): void {
     const { router, memory } = this.#ports
     for (const declaration of this.#resized()) {
-      const { growth = 0, older, ordered } = declaration
-      if (growth <= router.resizeGeneration) continue
+      const { resizeNumber = 0, older, ordered } = declaration
+      if (resizeNumber <= router.resizeNumber) continue
       // Do not wait for routes if an earlier incarnation has switched, since this one may repeat publications that went to the new
       // partitions. Do not wait either once the old partitions are empty, since they are then being deleted.
-      const mayWait = growth > memory.resizeGeneration && older !== undefined && older.open.length > 0
+      const mayWait = resizeNumber > memory.resizeNumber && older !== undefined && older.open.length > 0
       if (mayWait && !this.#isRouted(declaration)) break
-      if (growth > this.#routedGeneration) this.#ports.announceRouted((this.#routedGeneration = growth))
-      if (mayWait && !this.#areOthersRouted(growth, ordered === true)) break
-      router.resizeGeneration = growth
-      memory.noteResize(growth)
+      if (resizeNumber > this.#routedResizeNumber)
+        this.#ports.announceRouted((this.#routedResizeNumber = resizeNumber))
+      if (mayWait && !this.#areOthersRouted(resizeNumber, ordered === true)) break
+      router.resizeNumber = resizeNumber
+      memory.noteResize(resizeNumber)
     }
-    if (this.#resized().some(({ growth = 0 }) => growth > router.resizeGeneration))
+    if (this.#resized().some(({ resizeNumber = 0 }) => resizeNumber > router.resizeNumber))
       this.#pollTimer ??= this.#ports.clock.schedule(SWITCH_POLL_MS, () => this.#poll())
   }
 
@@ -146,21 +147,21 @@ export class QueueResizer {
     return this.#ports
       .others()
       .every(
-        ({ state, routedGrowth = generation }) =>
-          (isOrdered && state === 'joining') || routedGrowth >= generation,
+        ({ state, routedResizeNumber = generation }) =>
+          (isOrdered && state === 'joining') || routedResizeNumber >= generation,
       )
   }
 
   #isRouted(declaration: QueueDeclaration): boolean {
     const { local, remote } = this.#ports
-    const { name, growth } = declaration
+    const { name, resizeNumber } = declaration
     // A partition subscribes to `resizeMarkerTopic` last, once it is on disk, so its other routes are known if this one is.
     const last = resizeMarkerTopic(name)
     const elsewhere = new Set(
       remote.matchParts(last).flatMap(({ group, filter }) => (filter === last ? [group] : [])),
     )
     return partsOf(declaration)
-      .filter(({ part }) => part?.growth === growth)
+      .filter(({ part }) => part?.resizeNumber === resizeNumber)
       .map(part => partitionRoute(part) ?? '')
       .every(route => elsewhere.has(route) || local.hasPart(route, last))
   }

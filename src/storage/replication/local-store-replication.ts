@@ -1,5 +1,5 @@
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
-import type { ReplicaLedger } from '../../../core/ports/replication/replica-ledger.ts'
+import type { InSyncRecord } from '../../../core/ports/replication/in-sync-record.ts'
 import type { PeerAddress, PeerTransport } from '../../../core/ports/peer-transport.ts'
 import type { Store } from '../../../core/ports/storage/store.ts'
 import type { HostedReplica, StoreReplication } from '../../../core/ports/replication/store-replication.ts'
@@ -15,7 +15,7 @@ import { ReplicaSet, type ReplicaSetContext, type ReplicaSetOptions } from './re
 import { RowFetcher } from './row-fetcher.ts'
 
 type LocalStoreReplicationContext = ReplicaHostContext &
-  Omit<ReplicaSetContext, 'ledger' | 'store' | 'timeline'> & {
+  Omit<ReplicaSetContext, 'replicaRecord' | 'store' | 'timeline'> & {
     readonly transport: PeerTransport
     /** This node's replicated store; undefined if replication is off. */
     readonly store: ReplicatedStore | undefined
@@ -122,13 +122,13 @@ export class LocalStoreReplication implements StoreReplication {
     return this.#host.restore()
   }
 
-  begin(incarnation: Incarnation, ledger: ReplicaLedger, timeline: { now(): number }): void {
+  begin(incarnation: Incarnation, replicaRecord: InSyncRecord, timeline: { now(): number }): void {
     const { store } = this.#context
     if (store === undefined) return
     this.#incarnation = incarnation
     store.position?.begin(incarnation)
     const own = new ReplicaSet(
-      { ...this.#context, store, ledger, timeline },
+      { ...this.#context, store, replicaRecord, timeline },
       { ...this.#options, incarnation },
     )
     this.#own = own

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../core/ids.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
-import type { ReplicaLedger, NamedReplica } from '../../../core/ports/replication/replica-ledger.ts'
+import type { InSyncRecord, NamedReplica } from '../../../core/ports/replication/in-sync-record.ts'
 import type { LoadShedding } from '../../../core/ports/load-shedding.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
@@ -18,7 +18,7 @@ export interface ReplicaSetContext {
   readonly clock: Clock
   readonly logger: Logger
   readonly shedding?: Pick<LoadShedding, 'backgroundTurn'> | undefined
-  readonly ledger: ReplicaLedger
+  readonly replicaRecord: InSyncRecord
   /** This node's persistent monotonic time, which heartbeats carry to the replica hosts. */
   readonly timeline: { now(): number }
 }
@@ -26,9 +26,9 @@ export interface ReplicaSetContext {
 export interface ReplicaSetOptions {
   readonly incarnation: number
   readonly replicaCount: number
-  /** A replica that lags by more than this is out of sync. Commits stop waiting for it once the ledger omits it. */
+  /** A replica that lags by more than this is out of sync. Commits stop waiting for it once the replica record omits it. */
   readonly lagMs: number
-  /** True if commits require a replica. A lagging one then stays in the ledger, and is waited for, until another is in sync. */
+  /** True if commits require a replica. A lagging one then stays in the replica record, and is waited for, until another is in sync. */
   readonly isRequired?: boolean
   /** Maximum size of the groups kept for a lagging replica. Beyond it they are dropped, and a replica that misses any needs a resync. */
   readonly backlogBytesMax: number
@@ -38,12 +38,12 @@ export interface ReplicaSetOptions {
 interface Slot {
   /** The chosen host. */
   host: NodeId | undefined
-  /** The replica that the ledger should list. During a move, it is the one on the former host. */
+  /** The replica that the replica record should list. During a move, it is the one on the former host. */
   listed: NamedReplica | undefined
-  /** A replica that is not in the ledger yet, although commits already wait for it. It is added once it confirms batches up to `from`. */
+  /** A replica that is not in the replica record yet, although commits already wait for it. It is added once it confirms batches up to `from`. */
   joining: { readonly replica: NamedReplica; readonly from: number } | undefined
   /**
-   * The last confirmation from a replica whose removal from the ledger was still being recorded. It is kept so that the replica can rejoin
+   * The last confirmation from a replica whose removal from the replica record was still being recorded. It is kept so that the replica can rejoin
    * afterwards, even if no further write prompts another confirmation.
    */
   confirmedDuringRemoval: { readonly nodeId: NodeId; readonly state: ReplicaState } | undefined
@@ -57,9 +57,9 @@ const PROBE_KEY = 'retained-alive/probe'
 /**
  * Tracks the replicas of this node's store and which of them are in sync.
  *
- * The ledger is the coordination store's record of in-sync replicas. A batch is committed only once its replicated rows are on every
- * replica that the ledger may name. Invariant: a replica is added to the ledger only after it has caught up, and is waited for until the
- * ledger is known not to name it.
+ * The replica record in the coordination store lists the in-sync replicas. A batch is committed only once its replicated rows are on every
+ * replica that the replica record may name. Invariant: a replica is added to the replica record only after it has caught up, and is waited for until the
+ * replica record is known not to name it.
  */
 export class ReplicaSet implements ReplicationTarget {
   readonly #context: ReplicaSetContext
@@ -79,7 +79,7 @@ export class ReplicaSet implements ReplicationTarget {
   #mark: number
   #markedAtMs = 0
   readonly #slots: readonly Slot[]
-  /** Names of the lagging replicas whose removal from the ledger is not confirmed yet. */
+  /** Names of the lagging replicas whose removal from the replica record is not confirmed yet. */
   readonly #removing = new Set<string>()
   #isRequired: boolean
   #lagCheck: Timer | undefined
@@ -89,20 +89,20 @@ export class ReplicaSet implements ReplicationTarget {
 
   /** From construction on, commits wait for replicas. */
   constructor(context: ReplicaSetContext, options: ReplicaSetOptions) {
-    const { store, ledger, transport, clock, timeline } = context
+    const { store, replicaRecord, transport, clock, timeline } = context
     this.#context = context
     this.#options = options
     this.#beganAt = this.#lastGroup = this.#due = this.#mark = store.appended
     this.#isRequired = options.isRequired === true
-    const { possible } = ledger
-    // After the replication factor was lowered, the surplus replica gets no host, and so leaves the ledger as a lagging one.
+    const { possible } = replicaRecord
+    // After the replication factor was lowered, the surplus replica gets no host, and so leaves the replica record as a lagging one.
     this.#slots = Array.from({ length: Math.max(options.replicaCount, possible.length) }, (_, index) => ({
       host: undefined,
       listed: possible[index],
       joining: undefined,
       confirmedDuringRemoval: undefined,
     }))
-    ledger.onChanged(() => this.#ledgerChanged())
+    replicaRecord.onChanged(() => this.#recordChanged())
     transport.onDrain((nodeId, channel) => {
       if (channel === 'copies') this.#feeds.get(nodeId)?.drained()
     })
@@ -115,15 +115,15 @@ export class ReplicaSet implements ReplicationTarget {
 
   get inSyncHosts(): readonly NodeId[] {
     if (this.confirmed < this.#overdue) return []
-    return this.#context.ledger.possible
+    return this.#context.replicaRecord.possible
       .filter(({ name }) => this.#confirmed.has(name) && !this.#removing.has(name))
       .map(({ nodeId }) => nodeId)
   }
 
   /** See `StoreReplication.checkpoint`. */
   get checkpoint(): StorePosition | undefined {
-    const { ledger, store } = this.#context
-    const confirmed = ledger.possible.map(({ name }) => this.#confirmed.get(name) ?? -1)
+    const { replicaRecord, store } = this.#context
+    const confirmed = replicaRecord.possible.map(({ name }) => this.#confirmed.get(name) ?? -1)
     const number = Math.min(store.committed, this.#lastGroup, ...confirmed)
     return confirmed.length === 0 || number < 0
       ? undefined
@@ -132,7 +132,12 @@ export class ReplicaSet implements ReplicationTarget {
 
   /** The hosts that have a replica or are getting one. */
   get hosts(): readonly NodeId[] {
-    return [...new Set([...this.#context.ledger.possible.map(({ nodeId }) => nodeId), ...this.#feeds.keys()])]
+    return [
+      ...new Set([
+        ...this.#context.replicaRecord.possible.map(({ nodeId }) => nodeId),
+        ...this.#feeds.keys(),
+      ]),
+    ]
   }
 
   /** See `ReplicaFeed.flush`. */
@@ -169,11 +174,11 @@ export class ReplicaSet implements ReplicationTarget {
 
   /** See `StoreReplication.probeReplicas`. */
   probe(): boolean {
-    const { store, ledger } = this.#context
+    const { store, replicaRecord } = this.#context
     const isConfirmed = this.#listed().some(
       ({ name }) => (this.#confirmed.get(name) ?? -1) >= this.#lastProbe,
     )
-    if (!isConfirmed || !ledger.hasInSyncReplica) return false
+    if (!isConfirmed || !replicaRecord.hasInSyncReplica) return false
     this.#lastProbe = store.append([{ type: 'del', key: PROBE_KEY }])
     store.pass()
     return true
@@ -216,13 +221,13 @@ export class ReplicaSet implements ReplicationTarget {
   }
 
   get confirmed(): number {
-    const { ledger, store } = this.#context
+    const { replicaRecord, store } = this.#context
     let least = Infinity
     for (const { joining } of this.#slots)
       if (joining !== undefined) least = Math.min(least, this.#confirmedBy(joining.replica.name))
-    if (this.#isRequired && !ledger.hasInSyncReplica)
+    if (this.#isRequired && !replicaRecord.hasInSyncReplica)
       least = Math.min(least, Math.max(this.#beganAt, store.committed))
-    for (const { name } of ledger.possible) least = Math.min(least, this.#confirmedBy(name))
+    for (const { name } of replicaRecord.possible) least = Math.min(least, this.#confirmedBy(name))
     return least >= this.#lastGroup ? Infinity : least
   }
 
@@ -269,7 +274,7 @@ export class ReplicaSet implements ReplicationTarget {
     this.#context.store.settle()
   }
 
-  /** Adds the replica to the ledger, in place of the slot's earlier one, if it has caught up. */
+  /** Adds the replica to the replica record, in place of the slot's earlier one, if it has caught up. */
   #tryJoin(slot: Slot, nodeId: NodeId, state: ReplicaState): void {
     const { name, number } = state
     const isLeaving = this.#mayBeListed(name)
@@ -281,7 +286,7 @@ export class ReplicaSet implements ReplicationTarget {
     if (number < slot.joining.from) return
     slot.listed = slot.joining.replica
     slot.joining = undefined
-    this.#context.ledger.want(this.#listed())
+    this.#context.replicaRecord.want(this.#listed())
   }
 
   #listed(): NamedReplica[] {
@@ -289,10 +294,10 @@ export class ReplicaSet implements ReplicationTarget {
   }
 
   #mayBeListed(name: string): boolean {
-    return this.#context.ledger.possible.some(replica => replica.name === name)
+    return this.#context.replicaRecord.possible.some(replica => replica.name === name)
   }
 
-  #ledgerChanged(): void {
+  #recordChanged(): void {
     for (const name of this.#removing) if (!this.#mayBeListed(name)) this.#removing.delete(name)
     for (const { confirmedDuringRemoval: last } of this.#slots)
       if (last !== undefined && last.state.number >= this.#lastGroup)
@@ -304,7 +309,7 @@ export class ReplicaSet implements ReplicationTarget {
 
   /** Stops replicating to nodes that are neither a chosen replica host nor possibly listed as in sync. */
   #dropFeeds(): void {
-    const { possible } = this.#context.ledger
+    const { possible } = this.#context.replicaRecord
     for (const [nodeId, feed] of this.#feeds) {
       const isChosen = this.#slots.some(({ host }) => host === nodeId)
       if (isChosen || possible.some(replica => replica.nodeId === nodeId)) continue
@@ -379,7 +384,7 @@ export class ReplicaSet implements ReplicationTarget {
   }
 
   #remove(lagging: readonly NamedReplica[]): void {
-    const { ledger, logger } = this.#context
+    const { replicaRecord, logger } = this.#context
     for (const { name } of lagging) this.#removing.add(name)
     for (const slot of this.#slots)
       if (slot.listed !== undefined && lagging.includes(slot.listed)) slot.listed = undefined
@@ -388,6 +393,6 @@ export class ReplicaSet implements ReplicationTarget {
       at: lagging.map(({ nodeId }) => nodeId),
       lagMs: this.#options.lagMs,
     })
-    ledger.want(this.#listed())
+    replicaRecord.want(this.#listed())
   }
 }

@@ -184,9 +184,9 @@ describe('The watermarks of a migrated session', () => {
     const key = 'session/device/0'
     const stored = () => decodeSession(key, owner.disk.entries.get(key) ?? assert.fail(), 'device').session
     const original = stored()
-    assert.deepEqual([original.floors, archiveKeys()], [[{ incarnation: FIRST, number: 1 }], []])
+    assert.deepEqual([original.watermarks, archiveKeys()], [[{ incarnation: FIRST, number: 1 }], []])
     await announce(PROTOCOL_LEVEL)
-    await advanceUntil(world, () => stored().floors === undefined, 500)
+    await advanceUntil(world, () => stored().watermarks === undefined, 500)
     assert.equal(retransmit('node-1', 1), 0)
     await announce(0)
     assert.deepEqual([stored(), archiveKeys()], [original, []])

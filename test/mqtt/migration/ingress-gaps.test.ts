@@ -60,7 +60,7 @@ describe('a migrated session that receives a message it had missed', () => {
     session.history.gaps = new IngressGaps([{ from: 'old', incarnation: 1, above: 0, upTo: 1 }])
     const before = harness.journal.appended
     const message = { topic: 'a', payload: Buffer.from('x'), retain: false, publisher: '', id: at(1, 1) }
-    session.deliverLacking({ ...message, qos: 2, properties: undefined, expiresAtMs: undefined }, match)
+    session.deliverIfMissed({ ...message, qos: 2, properties: undefined, expiresAtMs: undefined }, match)
     assert.deepEqual([session.history.gaps, session.queuedCount], [undefined, 1])
     assert.equal(harness.journal.appended, before + 1)
   })

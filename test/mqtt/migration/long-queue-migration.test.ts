@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../../core/limits.ts'
-import { RESERVED_FROM } from '../../../core/publication.ts'
+import { FIRST_WILL_NUMBER } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { MigrationCluster, textsOf, type MigrationNode } from '../../support/migration-cluster.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'
@@ -63,7 +63,7 @@ describe('A migrating session with a long queue', function () {
   })
 
   it('receives a will at the end of its queue once, even if the will is republished meanwhile', async () => {
-    const id = { incarnation: 3, number: RESERVED_FROM + 1 }
+    const id = { incarnation: 3, number: FIRST_WILL_NUMBER + 1 }
     await queued()
     c.publish('t/will', 'gone', 2, { id })
     await cluster.advance(100)

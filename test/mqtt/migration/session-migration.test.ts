@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { Packet } from 'mqtt-packet'
 import type { QoS } from '../../../core/qos.ts'
 import { limits } from '../../../core/limits.ts'
-import { RESERVED_FROM } from '../../../core/publication.ts'
+import { FIRST_WILL_NUMBER } from '../../../core/publication.ts'
 import {
   ACCEPT_TIMEOUT_MS,
   MigrationCluster,
@@ -337,7 +337,7 @@ describe('Migration and node failure: a session', function () {
       acknowledging(await subscriber(a, 2)).vanish()
       c.gate.hold('a')
       const given = (): unknown[] =>
-        a.broker.sessions.held.leaving().map(({ departure }) => departure.isGiven)
+        a.broker.sessions.held.leaving().map(({ departure }) => departure.isHandedOver)
       acknowledging(b.dial('x'))
       await cluster.advance(1000)
       assert.deepEqual(given(), [true])
@@ -1702,7 +1702,7 @@ describe('Migration and node failure: a session', function () {
   })
 
   describe('after receiving a will message', () => {
-    const id = { incarnation: 3, number: RESERVED_FROM + 1 }
+    const id = { incarnation: 3, number: FIRST_WILL_NUMBER + 1 }
     /** Publishes the will on `node`, always under the same message id. */
     const fire = (node: MigrationNode): void => void node.publish('t/will', 'gone', 2, { id })
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../../core/limits.ts'
 import type { StoreOperation } from '../../../core/ports/storage/store.ts'
-import { RESERVED_FROM } from '../../../core/publication.ts'
+import { FIRST_WILL_NUMBER } from '../../../core/publication.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'
 import { PacedStore } from '../../../src/storage/paced-store.ts'
 import { clientPrefix, queuedKey, receivedKey } from '../../../src/storage/session-keys.ts'
@@ -63,7 +63,7 @@ describe('a message whose copies for offline clients exceed limits.atomicWriteBy
   })
 
   it('is stored for every client if it is a will', async () => {
-    const id = { incarnation: 1, number: RESERVED_FROM }
+    const id = { incarnation: 1, number: FIRST_WILL_NUMBER }
     const message = { topic: 'a', payload, qos: 1, retain: false, publisher: 'gone', id } as const
     const publication = { ...message, properties: undefined, expiresAtMs: undefined }
     const will = { publication, messageExpirySeconds: undefined, delaySeconds: 0 }

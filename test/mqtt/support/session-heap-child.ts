@@ -13,7 +13,7 @@ const SESSIONS = 2000
 /** Every member has sent messages since the previous session migrated, so no two sessions have a watermark in common. */
 function watermarksOf(index: number): WatermarkRecord {
   return {
-    floors: Array.from({ length: 320 }, (_, member) => ({ incarnation: member + 1, number: index + 1 })),
+    watermarks: Array.from({ length: 320 }, (_, member) => ({ incarnation: member + 1, number: index + 1 })),
   }
 }
 

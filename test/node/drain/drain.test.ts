@@ -11,7 +11,7 @@ interface TestSession {
   isConnected: boolean
   /** The session ends with its connection. */
   readonly isClean: boolean
-  readonly departure?: { readonly isGiven?: true }
+  readonly departure?: { readonly isHandedOver?: true }
 }
 
 /** A fake node with sessions in a Map, whose peers accept every offer by default. */
@@ -399,7 +399,7 @@ describe('Drain (an offer asks another member to take an offline session)', () =
     const node = new DrainHarness()
     node.absent = ['c']
     node.add(1)
-    node.add(2, { departure: { isGiven: true } }, 'moved')
+    node.add(2, { departure: { isHandedOver: true } }, 'moved')
     let hasEnded = false
     node.start()
     node.drain.whenEnded(() => (hasEnded = true))

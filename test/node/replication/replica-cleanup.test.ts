@@ -56,8 +56,8 @@ describe('A hosted replica', () => {
 
   /** Sets the replica record of `a` and the replica status that `a` announces. */
   async function record(copy: typeof COPY | undefined, told: MemberReplica): Promise<void> {
-    const ledger = await cluster.settled(a.coordinator.openReplicaLedger())
-    ledger?.want(copy === undefined ? [] : [copy])
+    const replicaRecord = await cluster.settled(a.coordinator.openReplicaRecord())
+    replicaRecord?.want(copy === undefined ? [] : [copy])
     a.coordinator.presence.describe({ copy: told })
     await cluster.advance(200)
   }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { NodeId } from '../../../core/ids.ts'
-import type { ReplicaLedger } from '../../../core/ports/replication/replica-ledger.ts'
+import type { InSyncRecord } from '../../../core/ports/replication/in-sync-record.ts'
 import { FAILOVER_VERSION, type Member } from '../../../core/ports/membership.ts'
 import type { StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 import { ReplicaManager } from '../../../src/node/replication/replica-manager.ts'
@@ -20,10 +20,10 @@ class FakeReplication implements StoreReplication {
   inSyncHosts: NodeId[] = []
   rows = 0
   replicaHost: NodeId | undefined
-  ledger: ReplicaLedger | undefined
+  replicaRecord: InSyncRecord | undefined
 
-  begin(_life: number, ledger: ReplicaLedger): void {
-    this.ledger = ledger
+  begin(_life: number, replicaRecord: InSyncRecord): void {
+    this.replicaRecord = replicaRecord
   }
 
   replicateTo([nodeId]: readonly (NodeId | undefined)[]): void {
@@ -33,7 +33,7 @@ class FakeReplication implements StoreReplication {
   setInSync(inSync: boolean): void {
     const { replicaHost: nodeId = '' } = this
     this.inSyncHosts = inSync ? [nodeId] : []
-    this.ledger?.want(inSync ? [{ nodeId, name: `copy at ${nodeId}` }] : [])
+    this.replicaRecord?.want(inSync ? [{ nodeId, name: `copy at ${nodeId}` }] : [])
   }
 
   rowsCompared = (): number => this.rows

@@ -4,7 +4,7 @@ import type { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { CrashDisk, openingIds } from '../../../sim/world/crash-disk.ts'
 import { ProcessClock } from '../../../sim/world/process-clock.ts'
-import type { ReplicaLedger, NamedReplica } from '../../../core/ports/replication/replica-ledger.ts'
+import type { InSyncRecord, NamedReplica } from '../../../core/ports/replication/in-sync-record.ts'
 import { isReplicated } from '../../../src/storage/replication/replicated-keys.ts'
 import { ReplicatedStore } from '../../../src/storage/replication/replicated-store.ts'
 import {
@@ -52,7 +52,7 @@ interface Owner extends Process {
   readonly store: ReplicatedStore
 }
 
-/** Simulates a store's owner, its replica host (the follower), their network, and the ledger of in-sync replicas. */
+/** Simulates a store's owner, its replica host (the follower), their network, and the record of in-sync replicas. */
 export class ReplicationLab {
   readonly #clock = new VirtualClock(() => setImmediate())
   readonly #network = new FaultFreeMesh(this.#clock)
@@ -64,7 +64,7 @@ export class ReplicationLab {
   #follower!: Process & { readonly replication: LocalStoreReplication }
   #incarnations = 0
   #machineRun = 1
-  /** The replica that the simulated ledger currently lists as in sync, and thus eligible for failover. */
+  /** The replica that the simulated replica record currently lists as in sync, and thus eligible for failover. */
   #record: NamedReplica | undefined
   /** Every state of the owner's replicated rows, in order. An in-sync replica must equal the last committed (`#floor`) or a later one. */
   #states: { readonly incarnation: number; readonly sequence: number; readonly content: string }[] = []
@@ -84,8 +84,8 @@ export class ReplicationLab {
   isHostOld = false
   /** Makes the owner's next process announce no protocol level, like release 0.3.0. */
   isOwnerOld = false
-  /** Extra time that each write to the ledger of in-sync replicas takes. */
-  ledgerDelayMs = 0
+  /** Extra time that each write to the record of in-sync replicas takes. */
+  recordDelayMs = 0
   #ownerBoot = 1
   #writes = 0
 
@@ -225,7 +225,7 @@ export class ReplicationLab {
   }
 
   /**
-   * Asserts that the follower's replica has every committed write, if the ledger names it and it dates from the host's current boot.
+   * Asserts that the follower's replica has every committed write, if the replica record names it and it dates from the host's current boot.
    * One call in ten, at random, also runs `syncFollower`.
    */
   check(when: string): void {
@@ -298,7 +298,7 @@ export class ReplicationLab {
       { store, integrity, places, transport, clock, logger },
       { ...this.#options, machineRun: '' },
     )
-    replication.begin(incarnation, this.#ledger(clock), clock)
+    replication.begin(incarnation, this.#replicaRecord(clock), clock)
     replication.replicateTo(['follower'])
     this.#owner = { ...process, store }
     const rows = [...this.ownerDisk.entries].filter(([key]) => isReplicated(key))
@@ -340,10 +340,10 @@ export class ReplicationLab {
     disk.crash()
   }
 
-  /** Simulates the ledger of in-sync replicas. It writes one value at a time, and learns of each write's success after a delay. */
-  #ledger(clock: ProcessClock): ReplicaLedger {
+  /** Simulates the record of in-sync replicas. It writes one value at a time, and learns of each write's success after a delay. */
+  #replicaRecord(clock: ProcessClock): InSyncRecord {
     const listeners: (() => void)[] = []
-    const ledger = { possible: this.#record === undefined ? [] : [this.#record] }
+    const replicaRecord = { possible: this.#record === undefined ? [] : [this.#record] }
     let written = this.#record
     let wanted = this.#record
     let isWriting = false
@@ -351,12 +351,12 @@ export class ReplicationLab {
       if (isWriting || wanted === written) return
       isWriting = true
       const writing = wanted
-      clock.schedule(this.ledgerDelayMs + this.#random.fraction() * 5, () => {
+      clock.schedule(this.recordDelayMs + this.#random.fraction() * 5, () => {
         this.#record = writing
         clock.schedule(this.#random.fraction() * 50, () => {
           isWriting = false
           written = writing
-          ledger.possible = [writing, wanted].filter(copy => copy !== undefined)
+          replicaRecord.possible = [writing, wanted].filter(copy => copy !== undefined)
           for (const listener of listeners) listener()
           write()
         })
@@ -364,14 +364,14 @@ export class ReplicationLab {
     }
     return {
       get possible() {
-        return ledger.possible
+        return replicaRecord.possible
       },
       get hasInSyncReplica() {
         return written !== undefined
       },
       want: ([copy]) => {
         wanted = copy
-        if (copy !== undefined) ledger.possible = [...ledger.possible, copy]
+        if (copy !== undefined) replicaRecord.possible = [...replicaRecord.possible, copy]
         for (const listener of listeners) listener()
         write()
       },

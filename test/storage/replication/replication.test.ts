@@ -66,9 +66,9 @@ describe('A replica of a node’s store', function () {
     assert.equal(lab.replicaValue('session/a/0'), 'x')
   })
 
-  it('is in sync again without a further write if it catches up while the ledger is recording it as out of sync', async () => {
+  it('is in sync again without a further write if it catches up while it is being recorded as out of sync', async () => {
     const lab = await syncedLab()
-    lab.ledgerDelayMs = 3000
+    lab.recordDelayMs = 3000
     lab.cut()
     lab.put('session/a/0', 'x')
     await lab.advance(1500)
@@ -249,7 +249,7 @@ describe('A replica of a node’s store', function () {
       }
   })
 
-  /** The faults produce a replica ahead of its owner, unconfirmed updates of the in-sync ledger, power loss, and key churn during a resync. */
+  /** The faults produce a replica ahead of its owner, unconfirmed updates of the replica record, power loss, and key churn during a resync. */
   it('contains every committed write whenever it is eligible for failover, under random faults', async () => {
     for (let seed = 1; seed <= 80; seed++) await runAtRandom(seed)
   })

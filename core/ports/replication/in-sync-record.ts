@@ -12,7 +12,7 @@ export interface NamedReplica {
  * `possible` lists every replica that the record might currently name, allowing for writes with an unknown outcome. An
  * acknowledgement must wait for all of them.
  */
-export interface ReplicaLedger {
+export interface InSyncRecord {
   readonly possible: readonly NamedReplica[]
   /** True if the record, as last read or written, names an in-sync replica. */
   readonly hasInSyncReplica: boolean
