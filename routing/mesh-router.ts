@@ -37,7 +37,7 @@ import type { MatchedGroup, SharedGroups } from './index/shared-groups.ts'
 type RouterRemote = Pick<RemoteIndex, 'match' | 'matchParts' | 'matchShared' | 'unknownNodes'>
 type RouterForwarder = Pick<
   Forwarder,
-  'forward' | 'forwardToGroup' | 'members' | 'takeOver' | 'hasQueues' | 'isSpooling'
+  'forward' | 'forwardToGroup' | 'members' | 'takeOver' | 'isLinked' | 'isSpooling'
 > & { readonly backlogs?: PeerBacklogs }
 
 const NO_DISPATCHES: readonly SharedDispatch[] = []

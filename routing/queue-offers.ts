@@ -21,12 +21,12 @@ export function isQueueOffer(frame: Uint8Array): boolean {
 export class QueueOffers {
   readonly #local: Pick<LocalRouter, 'offerToQueue'>
   readonly #interestedIn: (publication: Publication) => readonly NodeId[]
-  readonly #forwarder: Pick<Forwarder, 'forward' | 'forwardToGroup' | 'hasQueues'>
+  readonly #forwarder: Pick<Forwarder, 'forward' | 'forwardToGroup' | 'isLinked'>
 
   constructor(
     local: Pick<LocalRouter, 'offerToQueue'>,
     interestedNodes: (publication: Publication) => readonly NodeId[],
-    forwarder: Pick<Forwarder, 'forward' | 'forwardToGroup' | 'hasQueues'>,
+    forwarder: Pick<Forwarder, 'forward' | 'forwardToGroup' | 'isLinked'>,
   ) {
     this.#local = local
     this.#interestedIn = interestedNodes
@@ -44,7 +44,7 @@ export class QueueOffers {
     const nodes = this.#interestedIn(publication)
     if (nodes.length === 0 && storeSequence === 0) acceptance.refuse?.('unknown')
     for (const nodeId of nodes) {
-      if (this.#forwarder.hasQueues(nodeId))
+      if (this.#forwarder.isLinked(nodeId))
         this.#forwarder.forwardToGroup(nodeId, publication, target, acceptance, 0)
       else this.#forwarder.forward(nodeId, publication, acceptance)
     }

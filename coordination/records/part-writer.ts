@@ -41,8 +41,7 @@ export class PartWriter extends ByteWriter {
     this.uint32(value.length).raw(value)
   }
 
-  /** `hasExtraGaps`: the receiver has the capability `extraGaps`. Otherwise it gets only the gaps of the newest incarnations. */
-  session(record: SessionRecord, hasExtraGaps = false): void {
+  session(record: SessionRecord): void {
     const { disconnectedAtMs, tails = [], watermarks = [], beyond = [], gaps = [], hadWills = [] } = record
     this.text(record.clientId)
     this.uint32(record.expiryIntervalSeconds)
@@ -80,7 +79,7 @@ export class PartWriter extends ByteWriter {
     const basic = extra.splice(-BASIC_GAPS_MAX)
     this.uint8(basic.length).#gaps(basic)
     this.ids(hadWills)
-    if (hasExtraGaps && extra.length > 0) this.uint8(partKind.extraGaps).uint16(extra.length).#gaps(extra)
+    if (extra.length > 0) this.uint8(partKind.extraGaps).uint16(extra.length).#gaps(extra)
   }
 
   #gaps(gaps: readonly IngressGap[]): void {
@@ -92,7 +91,7 @@ export class PartWriter extends ByteWriter {
     }
   }
 
-  /** Writes the identity, if it is known. It must directly follow `session`, and the receiver must have the capability `identity`. */
+  /** Writes the identity, if it is known. It must directly follow `session`. */
   identity({ username, grant }: StoredIdentity): void {
     const name = grant?.username ?? username
     if (name === undefined) return
@@ -101,7 +100,7 @@ export class PartWriter extends ByteWriter {
     this.text(grant?.rules ?? '', 4)
   }
 
-  /** Writes the identity stamp, if any. It must directly follow `identity`, and the receiver must support `identityStamps`. */
+  /** Writes the identity stamp, if any. It must directly follow `identity`. */
   stamp({ stamp }: StoredIdentity): void {
     if (stamp === undefined) return
     this.uint8(partKind.stamp)

@@ -1,6 +1,5 @@
 /** Lets a starting node, which has no links yet, read the positions of its replicas through the coordination store (PROTOCOL 16.15). */
 import { pause } from '../../core/backoff.ts'
-import { supports } from '../../core/capabilities.ts'
 import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import type { NamedReplica } from '../../core/ports/replication/in-sync-record.ts'
 import type { HostedReplica } from '../../core/ports/replication/store-replication.ts'
@@ -13,7 +12,7 @@ import { resultOf } from '../store/store-calls.ts'
 /**
  * A replica's position, or the reason why it is unknown:
  * - `lost`: its host no longer has it.
- * - `untold`: its host can promote it, but runs an older release or cannot tell its position.
+ * - `untold`: its host can promote it, but cannot tell its position.
  * - `silent`: its host is a member, but has not responded.
  * - `down`: its host is not a member.
  */
@@ -59,7 +58,7 @@ async function readReport(
   const [registered] = (await store.range(keys.membersOf(host))).entries
   const member = registered && decodeMember(host, 1, registered.value)
   if (member === undefined || member.standIn !== undefined) return 'down'
-  return supports(member, 'replicaPositions') ? 'silent' : 'untold'
+  return 'silent'
 }
 
 /** Responds to the queries for replicas hosted here. A failed response is not retried, because the node queries again. */

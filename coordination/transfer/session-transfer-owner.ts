@@ -200,9 +200,9 @@ export class TransferOwner {
     move.parts = parts[Symbol.iterator]()
     this.#wait(move, 'sending', limits.transferMs)
     this.#beginFrame(move)
-    move.writer.session(session, this.#transport.capabilities.supports(move.to, 'extraGaps'))
-    if (this.#transport.capabilities.supports(move.to, 'identity')) move.writer.identity(session)
-    if (this.#transport.capabilities.supports(move.to, 'identityStamps')) move.writer.stamp(session)
+    move.writer.session(session)
+    move.writer.identity(session)
+    move.writer.stamp(session)
     this.#send(move)
   }
 

@@ -34,8 +34,8 @@ export interface TailPorts {
   readonly outcomes: SessionOutcomes
   /** Limits how many tails that need several frames send to one node at once; shared by all tails of this node. */
   readonly turns: TailTurns
-  /** True if the node reports unprompted (frame `routed`) when every node routes a migrated session to it. Polling is then only a fallback. */
-  sendsRouted(nodeId: NodeId): boolean
+  /** A linked node reports unprompted (frame `routed`) when every node routes a migrated session to it. Polling is then only a fallback. */
+  isLinked(nodeId: NodeId): boolean
   /** True if this node has seen every member that had joined by that epoch and revision. */
   hasSeen(join: FencingToken): boolean
   done(clientId: ClientId): void
@@ -103,7 +103,7 @@ export class TransferTail implements WaitingTail {
     this.#subject = subject
     this.#position = subject.position
     this.#to = to
-    this.#isPolling = ports.sendsRouted(to) // do not ask yet: the new owner will report when every node routes to it
+    this.#isPolling = ports.isLinked(to) // do not ask yet: the new owner will report when every node routes to it
     if (this.#isPolling && ports.channel.piggybacking.isBusy(to)) this.#pollMs = BUSY_POLL_FIRST_MS
   }
 
@@ -278,7 +278,7 @@ export class TransferTail implements WaitingTail {
   #hasNothingToSend(): boolean {
     const isKnown = this.#phase === 'caught-up' && this.#unflushedConfirmed === this.#unflushed
     const expectsRouted =
-      this.#phase === 'following' && this.#ports.sendsRouted(this.#to) && this.#pollMs < POLL_LAST_MS
+      this.#phase === 'following' && this.#ports.isLinked(this.#to) && this.#pollMs < POLL_LAST_MS
     const isWaiting = this.#phase === 'flushing' || this.#phase === 'withdrawing' || isKnown || expectsRouted
     return isWaiting && this.#isEmpty()
   }

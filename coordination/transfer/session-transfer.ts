@@ -75,7 +75,7 @@ export class SessionTransfer {
         timeline,
         transport,
         outcomes: this.outcomes,
-        sendsRouted: nodeId => transport.capabilities.supports(nodeId, 'routed'),
+        isLinked: nodeId => transport.isUp(nodeId),
         hasSeen: join => context.hasSeen(join),
       },
       owned,
@@ -86,7 +86,7 @@ export class SessionTransfer {
     channel.onType('offer-answer', (from, fields) => this.#onOfferAnswer(from, fields))
     sessions.tails.onRouted((clientId, { nodeId, token: { epoch, revision } }) => {
       const frame = { type: 'routed', clientId, epoch, revision, lastJoin: context.lastJoin() }
-      if (transport.capabilities.supports(nodeId, 'routed')) channel.send(nodeId, frame, true)
+      if (transport.isUp(nodeId)) channel.send(nodeId, frame, true)
     })
     channel.onBytes(TAIL_BYTE, (from, bytes) => this.#onTail(from, bytes))
     transport.addPeerListener({

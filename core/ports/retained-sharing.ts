@@ -29,7 +29,7 @@ export interface RemoteCursorListener {
 export interface SharedIndexView {
   /** Up to a second old, but it includes this worker's own messages. Each lookup refreshes it. */
   readonly usage: LimitUsage
-  /** False while the tenants' usage and the stamps are unknown. A member of release 0.4.0 reports neither. */
+  /** False until the source has first reported the tenants' usage. */
   readonly isDetailed: boolean
   /** Returns the topic's version. If that is unknown, requests it and returns undefined. */
   lookUp(topic: string): StoredVersion | undefined

@@ -342,8 +342,7 @@ export interface Forwarder {
   readonly members: readonly NodeId[]
   /** True if forwards to that node go to its outbox, because it is lagging or offline. */
   isSpooling(nodeId: NodeId): boolean
-  /** True if that node is linked and supports rejecting publications to durable queues. */
-  hasQueues(nodeId: NodeId): boolean
+  isLinked(nodeId: NodeId): boolean
   /**
    * Returns the publisher's messages in the outboxes, except those for shared subscriptions, in publish order per node, or undefined if
    * there are none. Resolves to an empty list beyond `limits.pendingForwardsMax` or `pendingForwardBytesMax`, or if an outbox cannot be

@@ -56,12 +56,11 @@ export class MachineRelay implements ControlRelay {
     const { transport } = components
     transport.addPeerListener({
       onPeerUp: ({ nodeId, incarnation }) => {
-        if (transport.capabilities.supports(nodeId, 'controlRelay')) this.#linked.set(nodeId, incarnation)
+        this.#linked.set(nodeId, incarnation)
         this.#cachedRoutes = undefined
       },
       onPeerDown: ({ nodeId, incarnation }) => {
         if (this.#linked.get(nodeId) === incarnation) this.#linked.delete(nodeId)
-        // The next link may lead to an older release, which would reject the frame.
         this.#pending.delete(nodeId)
         this.#cachedRoutes = undefined
       },

@@ -18,7 +18,7 @@ const RECHECK_INTERVAL_MS = 500
 const NO_PAYLOAD = new Uint8Array(0)
 
 interface ReporterComponents {
-  readonly transport: Pick<PeerTransport, 'send' | 'capabilities' | 'addPeerListener'>
+  readonly transport: Pick<PeerTransport, 'send' | 'isUp' | 'addPeerListener'>
   readonly local: Pick<LocalRouter, 'backlogOfForward'>
   readonly clock: Clock
 }
@@ -56,7 +56,7 @@ export class BacklogReporter {
     target: SharedTarget | undefined,
   ): boolean {
     const { transport, clock } = this.#components
-    if (!this.isNeeded() || !transport.capabilities.supports(nodeId, 'backlogReports')) return false
+    if (!this.isNeeded() || !transport.isUp(nodeId)) return false
     const filter = filterOf(match, publication.topic)
     let report = this.#reports.get(filter)
     if (report === undefined) {

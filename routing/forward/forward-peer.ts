@@ -19,8 +19,6 @@ export class ForwardPeer {
   readonly queue: PeerQueue
   /** True once the peer has said on this link which sequence it last accepted (RESUME). QoS ≥ 1 messages are not sent before that. */
   isResumed = false
-  /** True while a member of release 0.3.0 or older is low on space. It would accept QoS ≥ 1 messages and drop them, so none are sent. */
-  wouldDrop = false
   /** True if this incarnation announced that it is leaving and holds no sessions. */
   isLeaving = false
   /**

@@ -6,10 +6,8 @@
  * messages are redispatched (see `canRedispatch`) or kept, as far as its outbox has space. If more than
  * `limits.offlineNodesMax` nodes are offline, one is forgotten, but only if its outbox is empty.
  */
-import { supports } from '../../core/capabilities.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
-import type { Member } from '../../core/ports/membership.ts'
 import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import { isQueueOffer } from '../queue-offers.ts'
@@ -19,8 +17,6 @@ import type { ForwarderStats, ForwardQueueStatus } from './forwarder-stats.ts'
 import type { OutgoingForward } from './outgoing-forwards.ts'
 import { Outbox } from './outbox.ts'
 import { PeerQueue, type OutboxLimits, type PeerQueueComponents, type Undelivered } from './peer-queue.ts'
-
-export type ForwardMember = PeerAddress & Pick<Member, 'health' | 'protocolLevel'>
 
 interface PeersComponents extends Omit<PeerQueueComponents, 'limits' | 'onSpooling'> {
   readonly outboxJournal: OutboxJournal
@@ -102,19 +98,15 @@ export class ForwardPeers {
   }
 
   /** Replaces the members. A departed one is marked offline, or forgotten if it left holding no sessions and its queue is all in memory. */
-  setMembers(members: readonly ForwardMember[]): void {
+  setMembers(members: readonly PeerAddress[]): void {
     const now = new Set(members.map(({ nodeId }) => nodeId))
     this.#members = [...now]
     for (const peer of this.#byId.values()) {
       if (peer.presence === 'member' && !now.has(peer.nodeId)) this.#onGone(peer)
     }
-    for (const member of members) {
-      const { nodeId, incarnation } = member
+    for (const { nodeId, incarnation } of members) {
       const peer = this.#byId.get(nodeId) ?? this.#add(nodeId, incarnation)
       if (peer.joined(incarnation)) this.#offline.delete(nodeId)
-      const wasWithheld = peer.wouldDrop
-      peer.wouldDrop = member.health !== undefined && !supports(member, 'defersForwards')
-      if (wasWithheld && !peer.wouldDrop) peer.onRefilled()
     }
   }
 

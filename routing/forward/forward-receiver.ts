@@ -33,7 +33,7 @@ import { DUPLICATE, type LocalRouter, type Sender } from '../local-router.ts'
 export interface ReceiverComponents {
   /** True if that node has confirmed on its current link that it has this node's interest. If omitted, all nodes count as confirmed. */
   readonly isKnownTo?: (nodeId: NodeId) => boolean
-  readonly transport: Pick<PeerTransport, 'send' | 'capabilities' | 'addPeerListener'>
+  readonly transport: Pick<PeerTransport, 'send' | 'isUp' | 'addPeerListener'>
   readonly local: LocalRouter
   readonly packets: PlainPacketReader
   readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
@@ -198,7 +198,7 @@ export class ForwardReceiver {
         ? 0
         : this.#deliver(from, decoded)
     if (sequence === 0) return
-    if (this.backPressure?.isDue === true && this.#components.transport.capabilities.supports(nodeId, 'hold'))
+    if (this.backPressure?.isDue === true)
       this.backPressure.hold(new RemotePublisher(this.#components.transport, nodeId, sequence))
     if (storeSequence === undefined) this.#refuse(sender, sequence)
     incoming.delivered(sequence, storeSequence ?? 0, journal.committed)

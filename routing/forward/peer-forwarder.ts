@@ -35,7 +35,7 @@ import {
   stampPublish,
 } from '../wire/forward-codec.ts'
 import type { ForwardPeer } from './forward-peer.ts'
-import { ForwardPeers, type ForwardMember } from './forward-peers.ts'
+import { ForwardPeers } from './forward-peers.ts'
 import { newForwarderStats } from './forwarder-stats.ts'
 import { FlushRounds } from './flush-rounds.ts'
 import { ForwardReceiver, type ReceiverComponents } from './forward-receiver.ts'
@@ -181,7 +181,7 @@ export class PeerForwarder implements Forwarder {
   }
 
   /** Replaces the members (see `ForwardPeers.setMembers`) and sends RESUME to each linked one that has not had it on its current link. */
-  setMembers(members: readonly ForwardMember[]): void {
+  setMembers(members: readonly PeerAddress[]): void {
     this.peers.setMembers(members)
     for (const { nodeId } of members) this.#greet(nodeId)
     this.flushes.changed()
@@ -223,8 +223,8 @@ export class PeerForwarder implements Forwarder {
     return peer !== undefined && peer.presence !== 'forgotten' && peer.queue.isDurable
   }
 
-  hasQueues(nodeId: NodeId): boolean {
-    return this.#components.transport.capabilities.supports(nodeId, 'queues')
+  isLinked(nodeId: NodeId): boolean {
+    return this.#components.transport.isUp(nodeId)
   }
 
   pendingForwardsOf(publisher: ClientId): Promise<readonly PendingForward[]> | undefined {
@@ -332,7 +332,7 @@ export class PeerForwarder implements Forwarder {
   #sendWaiting(peer: ForwardPeer): void {
     if (this.#isStopped) return
     if (peer.presence === 'forgotten') this.peers.empty(peer)
-    else if (peer.isResumed && !peer.wouldDrop) this.#send(peer)
+    else if (peer.isResumed) this.#send(peer)
   }
 
   #send(peer: ForwardPeer): void {
@@ -408,11 +408,7 @@ export class PeerForwarder implements Forwarder {
         : this.#onControl(peer, frame)
     if (isValid) return
     this.stats.rejected++
-    const reason =
-      frame[0] === frameKind.publishWithoutId
-        ? 'peer runs an older version without message ids; upgrade that node'
-        : 'malformed forward frame'
-    this.#components.transport.disconnect(from.nodeId, reason)
+    this.#components.transport.disconnect(from.nodeId, 'malformed forward frame')
   }
 
   #onRelayed({ nodeId, incarnation }: PeerAddress, frame: Uint8Array): void {

@@ -1,8 +1,7 @@
 /**
  * Tells peers which client published the messages that follow on a link, with PUBLISHER frames (WIRE.md).
  *
- * The client id is state of the link, not part of a PUBLISH frame. Outbox records and verbatim packets therefore keep their format,
- * and can still be sent to a node of an older version.
+ * The client id is state of the link, not part of a PUBLISH frame. Outbox records and verbatim packets therefore keep their format.
  */
 import type { ClientId, NodeId } from '../../core/ids.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
@@ -10,7 +9,7 @@ import { decodePublisher, encodePublisher } from '../wire/forward-codec.ts'
 
 export class PublisherNames {
   readonly #transport: Pick<PeerTransport, 'send'>
-  /** The client id last sent on each link whose peer supports PUBLISHER. */
+  /** The client id last sent on each link. */
   readonly #sent = new Map<NodeId, ClientId>()
   readonly #received = new Map<NodeId, ClientId>()
   #isEnabled = false
@@ -22,8 +21,7 @@ export class PublisherNames {
     transport.addPeerListener({
       onPeerUp: ({ nodeId }) => {
         this.#received.delete(nodeId)
-        if (transport.capabilities.supports(nodeId, 'publisher')) this.#sent.set(nodeId, '')
-        else this.#sent.delete(nodeId)
+        this.#sent.set(nodeId, '')
       },
       onPeerDown: ({ nodeId }) => {
         this.#received.delete(nodeId)

@@ -76,7 +76,7 @@ export class BatchSender {
   readonly stats = { batches: 0, messages: 0 }
   readonly #components: SenderComponents
   readonly #nodeId: NodeId
-  /** One per link to a member that supports batches. */
+  /** One per link. */
   readonly #streams = new Map<NodeId, Stream>()
   #members: readonly Member[] = []
   #peers: readonly Member[] = []
@@ -92,7 +92,6 @@ export class BatchSender {
     const { transport } = components
     transport.addPeerListener({
       onPeerUp: peer => {
-        if (!transport.capabilities.supports(peer.nodeId, 'retainedBatches')) return
         const pump = new FramePump(transport, peer.nodeId, 'retained')
         const unused = { sentTime: 0, sentAtMs: 0, usedAtMs: -Infinity, roundTripMs: 0, unacknowledged: [] }
         this.#streams.set(peer.nodeId, { pump, state: 'closed', pending: new Batch(), ...unused })

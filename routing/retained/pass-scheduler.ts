@@ -56,26 +56,22 @@ export class PassScheduler {
       const second = this.settledSecond(peer, digest)
       // A pass with another peer may have removed the difference.
       if (this.agreesBefore(second, digest)) continue
-      if (peer.needsPass || this.#unexplainedPasses.take(1)) this.begin(peer, second)
+      if (peer.needsPass || this.#unexplainedPasses.take(1)) this.#begin(peer, second)
       else this.#sync.stats.postponed++
     }
   }
 
   #mustWait(peer: SyncPeer, peers: readonly SyncPeer[]): boolean {
     if (peer.member.state === 'joining' && !peer.coverage.knowsBetter && peers.some(isServing)) return true
-    // Under constant updates, a pass with a member of an older release may never end.
-    const canNarrow = (other: SyncPeer): boolean => other.supports('retainedBatches')
-    return peers.some(
-      other => other.hasRunningPass(PASS_STALLED_MS) && (canNarrow(other) || !canNarrow(peer)),
-    )
+    return peers.some(other => other.hasRunningPass(PASS_STALLED_MS))
   }
 
-  begin(peer: SyncPeer, second: number): void {
+  #begin(peer: SyncPeer, second: number): void {
     if (!peer.asked.take(1)) return // a later digest retries
     peer.pass?.cancel()
     peer.pass = new SyncPass(this.#context, peer, ++this.#sync.stats.passes, second)
     peer.coverage.beginPass(second === 0 ? Infinity : peer.pass.untilMs - 1)
     peer.pump.add(peer.coverageFrames())
-    peer.pass.begin(peer.supports('retainedBatches'))
+    peer.pass.begin()
   }
 }

@@ -10,7 +10,6 @@ import {
   coverageUntil,
   MissedDeletions,
   NO_COVERAGE,
-  union,
   type RetainedCoverage,
 } from '../../core/retained/retained-coverage.ts'
 
@@ -85,18 +84,4 @@ export class PeerCoverage {
       there: new MissedDeletions(this.#announced, this.#compared),
     })
   }
-}
-
-/**
- * Returns the coverage of a peer whose release announces none. It has received all changes since its start. If it was already running
- * in one of this node's periods before `forgottenMs`, it also has what this node had then. It cannot be told to discard
- * anything, so its messages are accepted like those of an imported node.
- */
-export function assumedCoverage(
-  own: RetainedCoverage,
-  { startedAtMs, nowMs, forgottenMs }: Record<'startedAtMs' | 'nowMs' | 'forgottenMs', number>,
-): RetainedCoverage {
-  const ranTogether = own.periods.some(([, toMs]) => startedAtMs <= toMs && toMs <= forgottenMs)
-  const periods = union(ranTogether ? own.periods : [], startedAtMs <= nowMs ? [[startedAtMs, nowMs]] : [])
-  return { periods, forgottenMs: forgottenMs > startedAtMs ? forgottenMs : 0, joinedMs: Infinity }
 }

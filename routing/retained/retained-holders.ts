@@ -5,7 +5,6 @@
  *
  * The hash uses node ids, so a restarted node holds the same topics. Invariant: nodes with the same member list agree.
  */
-import { supports } from '../../core/capabilities.ts'
 import type { NodeId } from '../../core/ids.ts'
 import { mix32, TopicHasher } from '../../core/interest-hash.ts'
 import { machineOf, type Member } from '../../core/ports/membership.ts'
@@ -19,14 +18,6 @@ interface Candidate {
 
 export const HOLDERS_MIN = 2
 
-interface HolderRule {
-  readonly count: number
-  readonly usesZones: boolean
-}
-
-/** The only rule of releases up to 0.4.0. */
-const TWO_MACHINES: HolderRule = { count: HOLDERS_MIN, usesZones: false }
-
 export class RetainedHolders {
   readonly #self: NodeId
   readonly #hasher: TopicHasher
@@ -39,14 +30,13 @@ export class RetainedHolders {
   }
 
   /** Replaces the candidates. Returns false if every topic keeps its holders. */
-  setNodes(members: readonly Pick<Member, 'nodeId' | 'machine' | 'zone'>[], rule = TWO_MACHINES): boolean {
+  setNodes(members: readonly Pick<Member, 'nodeId' | 'machine' | 'zone'>[], countMax = HOLDERS_MIN): boolean {
     const candidates = members.toSorted(byNodeId).map(member => {
       this.#hasher.hash(member.nodeId)
-      const zone = rule.usesZones ? member.zone : undefined
-      return { nodeId: member.nodeId, machine: machineOf(member), zone, seed: this.#hasher.low }
+      return { nodeId: member.nodeId, machine: machineOf(member), zone: member.zone, seed: this.#hasher.low }
     })
     // A third holder is useful only on a third machine.
-    const count = Math.max(HOLDERS_MIN, Math.min(rule.count, new Set(members.map(machineOf)).size))
+    const count = Math.max(HOLDERS_MIN, Math.min(countMax, new Set(members.map(machineOf)).size))
     const isSame = candidates.every(({ nodeId, machine, zone }, index) => {
       const known = this.#candidates[index]
       return known?.nodeId === nodeId && known.machine === machine && known.zone === zone
@@ -121,19 +111,17 @@ function byNodeId(a: Pick<Member, 'nodeId'>, b: Pick<Member, 'nodeId'>): number 
 
 export type Holder = Pick<
   Member,
-  'nodeId' | 'state' | 'machine' | 'zone' | 'wantsThreeCopies' | 'standIn' | 'retainedRole' | 'protocolLevel'
+  'nodeId' | 'state' | 'machine' | 'zone' | 'wantsThreeCopies' | 'standIn' | 'retainedRole'
 >
 
-/** Depends only on the member records, so that members with different releases or replication factors agree. */
-export function holderRuleOf(members: readonly Holder[]): HolderRule {
-  if (members.some(member => !supports(member, 'zonedHolders'))) return TWO_MACHINES
+/** Depends only on the member records, so that members with different replication factors agree. */
+export function holderCountOf(members: readonly Holder[]): number {
   const hasThird = members.some(({ wantsThreeCopies }) => wantsThreeCopies === true)
-  return { count: hasThird ? 3 : HOLDERS_MIN, usesZones: true }
+  return hasThird ? 3 : HOLDERS_MIN
 }
 
-/** Leaves out the workers that read another member's index, unless an older release, which does not know them, must agree on the holders. */
+/** Leaves out the workers that read another member's index. */
 export function withOwnIndex(members: readonly Holder[]): readonly Holder[] {
-  if (members.some(member => !supports(member, 'sharedRetainedIndex'))) return members
   return members.filter(({ retainedRole }) => retainedRole === undefined)
 }
 

@@ -23,7 +23,7 @@ import {
 } from '../wire/retained-frame-codec.ts'
 import {
   eligibleHolders,
-  holderRuleOf,
+  holderCountOf,
   HOLDERS_MIN,
   RetainedHolders,
   withOwnIndex,
@@ -125,12 +125,12 @@ export class RetainedPlacement implements RetainedPayloads {
 
   /** Replaces the members, including this node. */
   setMembers(members: readonly Holder[]): void {
-    const rule = holderRuleOf(members)
-    this.#possibleHolders.setNodes(eligibleHolders(members, rule.count))
-    const eligible = eligibleHolders(withOwnIndex(members), rule.count)
+    const count = holderCountOf(members)
+    this.#possibleHolders.setNodes(eligibleHolders(members, count))
+    const eligible = eligibleHolders(withOwnIndex(members), count)
     const self = members.find(({ nodeId }) => nodeId === this.#options.nodeId)
     this.#isReplaced = self?.state === 'draining' ? !eligible.includes(self) : undefined
-    if (!this.#holders.setNodes(eligible, rule)) return
+    if (!this.#holders.setNodes(eligible, count)) return
     this.#confirmedBy.clear()
     this.#membersChangedMs = this.#components.clock.now()
     this.#nextRoundMs = 0

@@ -162,7 +162,7 @@ export class RetainedSync {
       const { nodeId, incarnation } = member
       if (this.#peers.has(nodeId)) continue
       const pump = new FramePump(this.#transport, nodeId, 'retained')
-      const peer = new SyncPeer(this.#context, member, pump, this.#transport.capabilities)
+      const peer = new SyncPeer(this.#context, member, pump)
       peer.isLinkUp = this.#links.get(nodeId)?.incarnation === incarnation
       this.#peers.set(nodeId, peer)
       if (peer.isLinkUp) this.#sendDigest(peer)
@@ -247,9 +247,7 @@ export class RetainedSync {
     const { checksum, checksums, entryCount: count } = this.#replica
     const wallMs = this.#clock.wallNow()
     const second = Math.floor((wallMs - SETTLED_MS) / 1000)
-    const settled = peer.supports('retainedBatches')
-      ? { second, checksum: checksums.before(second) }
-      : undefined
+    const settled = { second, checksum: checksums.before(second) }
     const digest = encodeRetainedFrame({ type: 'digest', checksum, count, wallMs, settled })
     for (const frame of [...peer.coverageFrames(), digest])
       if (!this.#transport.send(peer.member.nodeId, 'retained', frame)) return
@@ -265,7 +263,7 @@ export class RetainedSync {
     // The sender has not learned yet that one of the two keeps no index.
     if (peer === undefined) return true
     peer.received(frame)
-    if ((frame.type === 'buckets' || frame.type === 'compare') && !peer.passes.take(1)) {
+    if (frame.type === 'compare' && !peer.passes.take(1)) {
       this.#flooded(from, 'peer exceeded the rate limit for retained message comparisons')
       return true
     }
@@ -294,7 +292,7 @@ export class RetainedSync {
         return true
       case 'have':
         if (peer.pass === undefined || frame.bucket >= this.#replica.bucketCount) return false
-        peer.pass.onHave(frame.bucket, frame.isLast, frame.versions)
+        peer.pass.onHave(frame.versions)
         return true
       case 'rest':
         return peer.pass?.onRest(frame.bucket, frame.checksum) === true
@@ -314,7 +312,6 @@ export class RetainedSync {
         peer.complaintAtMs = this.#clock.now()
         return true
       default: {
-        if (frame.type === 'buckets') peer.assumeCoverage()
         const response = peer.responseTo(frame)
         if (response !== undefined) peer.pump.add(response, byteCount)
         return response !== undefined
@@ -334,7 +331,6 @@ export class RetainedSync {
       this.#replica.clockConfirmed()
       this.#replica.hybridClock.follow(timeOfWallMs(wallMs))
     }
-    peer.assumeCoverage()
     peer.entryCount = count
     peer.differing = undefined
     const isEqual = checksum === this.#replica.checksum
@@ -373,10 +369,6 @@ export class RetainedSync {
     if (step === markStep.areYouDone) {
       pump.add(peer.coverageFrames())
       pump.add([encodeRetainedFrame({ type: 'mark', step: markStep.done })])
-    } else if (step === markStep.listedAll) {
-      pass?.end()
-    } else if (step === markStep.listedSome) {
-      this.#scheduler.begin(peer, 0)
     } else if (step === markStep.done && pass?.isEnding === true) {
       peer.pass = undefined
       this.#logger.debug('retained messages compared', { event: 'retained.compared', peer: nodeId })

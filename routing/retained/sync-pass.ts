@@ -2,8 +2,7 @@
  * One anti-entropy pass that this node requested from a peer (WIRE.md). When it ends, each node has the other's newer entries.
  *
  * It compares the buckets whose checksums differ. If it finds that this node lacks a large part of the peer's entries, it first copies
- * the peer's journal in key order, which costs both nodes far less per entry. A peer without the capability `retainedBatches` supports
- * neither, and lists whole buckets at its own pace.
+ * the peer's journal in key order, which costs both nodes far less per entry.
  */
 import type { Clock } from '../../core/ports/clock.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
@@ -57,7 +56,7 @@ export class SyncPass {
   readonly #second: number
   /** Topics that the peer has listed so far for the current bucket. */
   readonly #named = new Set<string>()
-  #phase: 'checksums' | 'listing' | 'bulk' | 'ending' | 'cancelled' = 'listing'
+  #phase: 'checksums' | 'listing' | 'bulk' | 'ending' | 'cancelled' = 'checksums'
   #comparison: BucketComparison | undefined
   #wantedCount = 0
   #hasCopied = false
@@ -85,9 +84,7 @@ export class SyncPass {
       : `${Math.floor(100 * (this.#comparison?.progress ?? 0))} % compared`
   }
 
-  begin(canNarrow: boolean): void {
-    if (!canNarrow)
-      return this.#send({ type: 'buckets', checksums: this.#context.replica.checksums.ofBuckets(0) })
+  begin(): void {
     this.#phase = 'checksums'
     this.#comparison = undefined
     this.#send({ type: 'compare', pass: this.#id, second: this.#comparedSecond })
@@ -98,7 +95,7 @@ export class SyncPass {
   }
 
   /** Asks the peer to confirm that it has sent everything. */
-  end(): void {
+  #end(): void {
     this.#phase = 'ending'
     this.#send({ type: 'mark', step: markStep.areYouDone })
   }
@@ -116,7 +113,7 @@ export class SyncPass {
     this.#nextRound(this.#comparison)
   }
 
-  onHave(bucket: number, isLast: boolean, versions: readonly RetainedVersion[]): void {
+  onHave(versions: readonly RetainedVersion[]): void {
     if (this.#phase !== 'listing') return
     const { replica } = this.#context
     const { coverage } = this.#peer
@@ -135,7 +132,6 @@ export class SyncPass {
     this.#wantedCount += wanted.length
     if (wanted.length > 0) this.#send({ type: 'want', topics: wanted })
     this.#sendEntries(newerHere)
-    if (isLast) this.#endBucket(replica.topicsOf(bucket))
   }
 
   /** Returns false if the bucket was not requested. */
@@ -156,7 +152,7 @@ export class SyncPass {
     bulk.after = replica.isShort ? '' : (entries.at(-1)?.topic ?? '')
     bulk.count = bulk.after === '' ? 0 : bulk.count + entries.length
     // The pages are not one snapshot, so a comparison follows.
-    if (bulk.after === '') this.begin(true)
+    if (bulk.after === '') this.begin()
     else whenWritable(() => this.#send({ type: 'scan', pass: this.#id, after: bulk.after }))
   }
 
@@ -174,7 +170,7 @@ export class SyncPass {
     }
     const requests = comparison.nextRound()
     for (const request of requests) this.#send(request)
-    if (requests.length === 0) this.end()
+    if (requests.length === 0) this.#end()
   }
 
   /** Extrapolates from the entries that were missing in the buckets compared so far. An interrupted transfer is continued. */

@@ -1,17 +1,16 @@
-import type { Capability, PeerCapabilities } from '../../core/capabilities.ts'
 import { limits } from '../../core/limits.ts'
 import type { Member } from '../../core/ports/membership.ts'
 import { RateLimit } from '../../core/rate-limit.ts'
 import type { FramePump } from '../wire/frame-pump.ts'
-import { encodeRetainedFrame, markStep, type RetainedFrame } from '../wire/retained-frame-codec.ts'
+import { encodeRetainedFrame, type RetainedFrame } from '../wire/retained-frame-codec.ts'
 import { entryFrames } from './entry-frames.ts'
 import { LossEvidence } from './loss-evidence.ts'
-import { assumedCoverage, PeerCoverage } from './peer-coverage.ts'
+import { PeerCoverage } from './peer-coverage.ts'
 import { isInDoubt, type PassContext, type PassPeer, type SyncPass } from './sync-pass.ts'
 import { SyncResponder } from './sync-responder.ts'
 
 export type Digest = Extract<RetainedFrame, { type: 'digest' }>
-type Request = Extract<RetainedFrame, { type: 'buckets' | 'compare' | 'list' | 'scan' | 'want' }>
+type Request = Extract<RetainedFrame, { type: 'compare' | 'list' | 'scan' | 'want' }>
 
 /** With more entries than this, a node runs one pass at a time, because several would transfer the same entries. */
 const CONCURRENT_ENTRIES_MAX = 10_000
@@ -43,20 +42,11 @@ export class SyncPeer implements PassPeer {
   clockAheadMs = 0
   complaintAtMs = 0
   readonly #context: PassContext
-  readonly #capabilities: Pick<PeerCapabilities, 'supports'>
   readonly #responder: SyncResponder
-  /** True while this node is sending the peer its versions in the buckets that differ. */
-  #isAnswering = false
 
-  constructor(
-    context: PassContext,
-    member: Member,
-    pump: FramePump,
-    capabilities: Pick<PeerCapabilities, 'supports'>,
-  ) {
+  constructor(context: PassContext, member: Member, pump: FramePump) {
     const { retainedPassesPerSecondMax: perSecond, retainedPassesBurstMax: burst } = limits
     this.#context = context
-    this.#capabilities = capabilities
     this.member = member
     this.pump = pump
     this.coverage = new PeerCoverage(context.replica.coverage)
@@ -75,25 +65,9 @@ export class SyncPeer implements PassPeer {
     return !this.isCompared || this.coverage.knowsBetter || this.loss.exists
   }
 
-  supports(capability: Capability): boolean {
-    return this.#capabilities.supports(this.member.nodeId, capability)
-  }
-
   /** Yields the frames to send before any frame from which the peer concludes that this node has or lacks an entry. */
   *coverageFrames(): Iterable<Uint8Array> {
-    if (this.supports('retainedCoverage'))
-      yield encodeRetainedFrame({ type: 'coverage', coverage: this.#context.replica.coverage.current() })
-  }
-
-  /** Substitutes for the COVERAGE frame if the peer sends none. */
-  assumeCoverage(): void {
-    if (this.supports('retainedCoverage')) return
-    const { replica, clock } = this.#context
-    const { startedAtMs } = this.member
-    const nowMs = clock.wallNow()
-    const forgottenMs = nowMs - replica.tombstoneTtlMs
-    const assumed = assumedCoverage(replica.coverage.current(), { startedAtMs, nowMs, forgottenMs })
-    this.coverage.announced(assumed, nowMs)
+    yield encodeRetainedFrame({ type: 'coverage', coverage: this.#context.replica.coverage.current() })
   }
 
   /** Records the progress of the running pass, if the frame is a response to it. */
@@ -109,7 +83,7 @@ export class SyncPeer implements PassPeer {
 
   /** Forgets the state that belongs to the peer's link. */
   reset(): void {
-    this.isLinkUp = this.isCompared = this.#isAnswering = false
+    this.isLinkUp = this.isCompared = false
     this.agreedUntilMs = 0
     this.pass?.cancel()
     this.pass = this.differing = undefined
@@ -120,12 +94,6 @@ export class SyncPeer implements PassPeer {
   responseTo(frame: Request): Iterable<Uint8Array | undefined> | undefined {
     const { replica } = this.#context
     switch (frame.type) {
-      case 'buckets':
-        if (frame.checksums.length !== replica.bucketCount) return undefined
-        // Answer one request at a time. A later pass covers a request that is ignored here.
-        if (this.#isAnswering) return []
-        this.#isAnswering = true
-        return this.#answerBuckets(frame.checksums)
       case 'compare':
         return this.#responder.checksums(frame.pass, frame.second)
       case 'list':
@@ -139,13 +107,6 @@ export class SyncPeer implements PassPeer {
         return entryFrames(this.#context, topics, () => this.pump.pump())
       }
     }
-  }
-
-  *#answerBuckets(theirs: Uint32Array): Iterable<Uint8Array | undefined> {
-    const isComplete = yield* this.#responder.differingBuckets(theirs)
-    this.#isAnswering = false
-    if (isComplete) yield* this.coverageFrames()
-    yield encodeRetainedFrame({ type: 'mark', step: isComplete ? markStep.listedAll : markStep.listedSome })
   }
 }
 

@@ -5,7 +5,7 @@ import { encodeRetainedFrame, type RetainedVersion } from '../wire/retained-fram
 import { encodeEntry, type EntrySource } from './entry-frames.ts'
 
 /** Undefined means that the next frame is not ready yet. */
-type Frames<Result = void> = Generator<Uint8Array | undefined, Result>
+type Frames = Generator<Uint8Array | undefined, void>
 
 interface Page {
   readonly frame: Uint8Array
@@ -13,8 +13,6 @@ interface Page {
   readonly lastTopic: string | undefined
 }
 
-/** Maximum buckets listed in response to one BUCKETS frame. The requester's next pass handles the rest. */
-const BUCKETS_PER_PASS = 1024
 const FRAME_BYTES = 32 * 1024
 /** Versions listed before yielding to the event loop for `PAUSE_MS`. */
 const VERSIONS_PER_TURN = 4000
@@ -33,18 +31,6 @@ export class SyncResponder {
     this.#resume = resume
   }
 
-  /** Responds to BUCKETS with all versions in the buckets that differ. Returns false if some buckets remain. */
-  *differingBuckets(theirs: Uint32Array): Frames<boolean> {
-    const { replica } = this.#source
-    let compared = 0
-    for (let bucket = 0; bucket < theirs.length; bucket++) {
-      if (theirs[bucket] === replica.checksumOf(bucket)) continue
-      if (compared++ === BUCKETS_PER_PASS) return false
-      yield* this.#have(bucket, this.#versionsOf(replica.topicsOf(bucket)), true)
-    }
-    return true
-  }
-
   /** Responds to COMPARE. */
   *checksums(pass: number, second: number): Frames {
     const checksums = this.#source.replica.checksums.ofBuckets(second)
@@ -58,7 +44,7 @@ export class SyncResponder {
     let checksum = replica.checksumOf(bucket)
     for (const { topic, stamp } of versions)
       checksum = (checksum - entryChecksum(retainedHash(topic), stamp)) >>> 0
-    yield* this.#have(bucket, versions, false)
+    yield* this.#have(bucket, versions)
     yield encodeRetainedFrame({ type: 'rest', bucket, checksum })
   }
 
@@ -92,18 +78,18 @@ export class SyncResponder {
     )
   }
 
-  *#have(bucket: number, all: readonly RetainedVersion[], isLast: boolean): Frames {
+  *#have(bucket: number, all: readonly RetainedVersion[]): Frames {
     let versions: RetainedVersion[] = []
     let byteCount = 0
     for (const version of all) {
       versions.push(version)
       byteCount += version.topic.length * 3 + 18
       if (byteCount < FRAME_BYTES) continue
-      yield encodeRetainedFrame({ type: 'have', bucket, isLast: false, versions })
+      yield encodeRetainedFrame({ type: 'have', bucket, versions })
       versions = []
       byteCount = 0
     }
-    if (isLast || versions.length > 0) yield encodeRetainedFrame({ type: 'have', bucket, isLast, versions })
+    if (versions.length > 0) yield encodeRetainedFrame({ type: 'have', bucket, versions })
     this.#listedCount += all.length
     if (this.#listedCount < VERSIONS_PER_TURN) return
     this.#source.clock.schedule(PAUSE_MS, () => {

@@ -10,9 +10,8 @@ import type { TraceContext } from '../../core/ports/tracing.ts'
 import type { QoS } from '../../core/qos.ts'
 import { eligibility, type Eligibility } from '../../core/shared-members.ts'
 
-/** `publishWithoutId` is the obsolete PUBLISH without message ids. It is rejected with an explanatory reason. */
+/** Kind 1 is reserved: it was a PUBLISH without message ids. */
 export const frameKind = {
-  publishWithoutId: 1,
   accept: 2,
   resume: 3,
   publish: 4,

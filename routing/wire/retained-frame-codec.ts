@@ -11,7 +11,7 @@ import {
 
 const VERSION = 1
 const kind = {
-  ...{ digest: 1, buckets: 2, have: 3, want: 4, entry: 5, mark: 6, clock: 7 },
+  ...{ digest: 1, have: 3, want: 4, entry: 5, mark: 6, clock: 7 },
   ...{ large: 8, fetch: 9, payload: 10, offer: 11, held: 12, coverage: 13 },
   ...{ batch: 14, batchAck: 15, compare: 16, checksums: 17, list: 18, rest: 19, scan: 20, page: 21 },
   ...{ time: 22, attach: 23, detach: 24, ping: 25, status: 26, read: 27, found: 28 },
@@ -23,7 +23,7 @@ const typeOfKind = new Map<number, RetainedFrame['type']>(
   Object.entries(kind).map(([type, byte]) => [byte, type as keyof typeof kind]),
 )
 
-export const markStep = { listedAll: 1, listedSome: 2, areYouDone: 3, done: 4 } as const
+export const markStep = { areYouDone: 3, done: 4 } as const
 
 export const storeOutcome = { rejected: 0, stored: 1, superseded: 2 } as const
 
@@ -109,11 +109,9 @@ export type RetainedFrame =
   | { readonly type: 'scan'; readonly pass: number; readonly after: string }
   | { readonly type: 'page'; readonly pass: number; readonly entries: readonly EncodedEntry[] }
   | { readonly type: 'coverage'; readonly coverage: RetainedCoverage }
-  | { readonly type: 'buckets'; readonly checksums: Uint32Array }
   | {
       readonly type: 'have'
       readonly bucket: number
-      readonly isLast: boolean
       readonly versions: readonly RetainedVersion[]
     }
   | { readonly type: 'want'; readonly topics: readonly string[] }
@@ -166,10 +164,8 @@ function writeBody(writer: ByteWriter, frame: RetainedFrame): ByteWriter {
       return writeEntries(writer.uint32(frame.pass), frame.entries)
     case 'coverage':
       return writer.raw(encodeCoverage(frame.coverage))
-    case 'buckets':
-      return writer.list(frame.checksums, writeWord)
     case 'have':
-      return writer.uint16(frame.bucket).uint8(Number(frame.isLast)).list(frame.versions, writeVersion)
+      return writer.uint16(frame.bucket).uint8(0).list(frame.versions, writeVersion)
     case 'want':
       return writer.list(frame.topics, writeTopic)
     case 'entry':
@@ -259,15 +255,11 @@ function readFrame(reader: ByteReader): RetainedFrame | undefined {
       return { type, pass: reader.uint32(), entries: reader.list(readEntry) }
     case 'coverage':
       return { type, coverage: decodeCoverage(reader.rest()) ?? malformed() }
-    case 'buckets':
-      return { type, checksums: readWords(reader) }
-    case 'have':
-      return {
-        type,
-        bucket: reader.uint16(),
-        isLast: reader.uint8() === 1,
-        versions: reader.list(readVersion),
-      }
+    case 'have': {
+      const bucket = reader.uint16()
+      reader.uint8() // reserved
+      return { type, bucket, versions: reader.list(readVersion) }
+    }
     case 'want':
       return { type, topics: reader.list(readTopic) }
     case 'entry':

@@ -38,10 +38,8 @@ export interface CurrentAccess {
 export interface WillStorage {
   /** True if other nodes may have been unable to publish or cancel the wills of earlier incarnations. */
   mayBeOnlyHere(): boolean
-  /** True while this node has a replica, and every member would wait for that to publish a persistent session's will. */
+  /** True while this node has a replica, whose promotion would publish a persistent session's will. */
   isJournalSufficient(): boolean
-  /** False while a linked member would publish a will that includes an identity without its client id. */
-  storesIdentity(): boolean
 }
 
 /** Services shared across a node's MQTT layer. Components `Pick` the ones they use. */

@@ -130,11 +130,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#routeRecovery = new RouteRecovery({ ...ports, interest: this.interest, mqtt: this.mqtt })
     this.#replicaManager = assembleReplication(ports, options, cluster)
     this.diskWatchdog = new DiskWatchdog(ports, this.#replicaManager)
-    this.#journalUpgrade = new JournalUpgrade(
-      ports,
-      this.mqtt.sessions.arrivals,
-      options.standIn !== undefined,
-    )
+    this.#journalUpgrade = new JournalUpgrade(ports)
 
     const isServing = (): boolean => this.#phase === 'serving'
     const parts = { ...cluster, ...routing, ...mqtt }
@@ -204,6 +200,8 @@ export class BrokerNode implements NodeStatusSource {
     this.coordinator.mode.serve(this.interest.feeds, () => this.control.etcdModeLoad())
     this.#membersChanged(this.coordinator.members)
     this.coordinator.ownership.resumeMigrations()
+    // A promoted replica's sessions are about to leave, so they are not worth converting.
+    if (standIn === undefined) this.#journalUpgrade.start(sessions.arrivals)
     for (const feature of this.#lifecycles) feature.start?.(() => this.#serveWhenSynchronized())
     this.#serveWhenSynchronized()
     this.#loadReports = clock.repeat(LOAD_INTERVAL_MS, () => this.#reportLoad())
@@ -344,7 +342,6 @@ export class BrokerNode implements NodeStatusSource {
       onKnownNodesChanged: () => {
         if (this.#phase === 'stopping') return
         this.offlineNodes.update()
-        this.#updateJournalLayout()
       },
       onUnseenChanged: () => this.interest.setUnseen(this.coordinator.unseen.list.length),
       onLeaderChanged: leader => {
@@ -408,17 +405,12 @@ export class BrokerNode implements NodeStatusSource {
       peers,
       members.map(({ incarnation }) => incarnation),
     )
-    this.#updateJournalLayout()
     this.#replicaManager?.setMembers(this.coordinator.members)
     this.retainedReplication.setMembers(this.coordinator.members)
     this.offlineNodes.update()
     this.interest.setMembers(peers, this.coordinator.mayAcknowledge())
     this.#ports.transport.setMembers(peers)
     this.#serveWhenSynchronized()
-  }
-
-  #updateJournalLayout(): void {
-    this.#journalUpgrade.update(this.coordinator.members, this.coordinator.knownNodes.retired)
   }
 
   #reportLoad(): void {

@@ -1,7 +1,7 @@
 import type { ClientId } from '../../core/ids.ts'
 import { PositionSet } from '../../core/collections/position-set.ts'
 import { StringSlots } from '../../core/collections/string-slots.ts'
-import type { FilterSource, SubscriptionLayout } from '../../core/ports/storage/session-journal.ts'
+import type { FilterSource } from '../../core/ports/storage/session-journal.ts'
 import type { StoreOperation } from '../../core/ports/storage/store.ts'
 import { listSize } from '../../core/subscription-list.ts'
 import { clientPrefix, queuedKey, receivedKey, sessionKey, willKey, type Slot } from './session-keys.ts'
@@ -141,15 +141,8 @@ export class RowsByClient {
   }
 
   /** A live view of the sessions for which `SubscriptionRows.isConvertible` holds. */
-  *convertible(layout: SubscriptionLayout): Iterable<readonly [ClientId, SessionRows]> {
-    for (const clientId of layout === 'rows' ? this.#untouched.keys() : []) {
-      const rows = this.get(clientId)
-      if (rows?.subscriptions.isConvertible(layout) === true) yield [clientId, rows]
-    }
-    for (const [clientId, held] of this.#held) {
-      const isConvertible =
-        held instanceof SessionRows ? held.subscriptions.isConvertible(layout) : layout === 'rows'
-      if (isConvertible) yield [clientId, this.get(clientId) as SessionRows]
-    }
+  *convertible(): Iterable<readonly [ClientId, SessionRows]> {
+    for (const [clientId, held] of this.#held)
+      if (held instanceof SessionRows && held.subscriptions.isConvertible) yield [clientId, held]
   }
 }

@@ -14,7 +14,6 @@ import type {
   StagedOrigin,
   StoredQueueEntry,
   StoredSession,
-  SubscriptionLayout,
   SubscriptionRecord,
   WillRecord,
 } from '../../core/ports/storage/session-journal.ts'
@@ -74,8 +73,6 @@ export class StoreSessionJournal implements SessionJournal {
   /** By client id, the key slots (see `Slot`) that hold orphaned shared-subscription messages. */
   readonly #orphanSlots = new Map<ClientId, Set<Slot>>()
   #lastOrphanSet: OrphanSetId = 0
-  #layout: SubscriptionLayout = 'list'
-  mayHaveLists = false
 
   /** `secret`: 32 random bits, so that clients cannot choose ids whose hashes collide. */
   constructor(writer: JournalWriter, secret = 0) {
@@ -143,20 +140,15 @@ export class StoreSessionJournal implements SessionJournal {
     this.#rows.get(clientId)?.subscriptions.unshare(source)
   }
 
-  setLayout(layout: SubscriptionLayout): Iterator<void, void> {
-    this.#layout = layout
-    return this.#convertAll(layout)
-  }
-
   /** Staged sessions come first, so that one that is activated meanwhile is not missed. */
-  *#convertAll(layout: SubscriptionLayout): Generator<void, void> {
+  *convertSubscriptions(): Generator<void, void> {
     for (const rows of this.#staged.values()) {
-      if (!rows.subscriptions.isConvertible(layout)) continue
-      this.#writeSubscriptions(rows, rows.subscriptions.convert(rows.prefix, layout))
+      if (!rows.subscriptions.isConvertible) continue
+      this.#writeSubscriptions(rows.subscriptions.convert(rows.prefix))
       yield
     }
-    for (const [clientId, rows] of this.#rows.convertible(layout)) {
-      this.#writeSubscriptions(rows, rows.subscriptions.convert(rows.prefix, layout))
+    for (const [clientId, rows] of this.#rows.convertible()) {
+      this.#writeSubscriptions(rows.subscriptions.convert(rows.prefix))
       this.#rows.setCompact(clientId, rows)
       yield
     }
@@ -217,20 +209,16 @@ export class StoreSessionJournal implements SessionJournal {
   }
 
   #putSubscription(rows: SessionRows, subscription: SubscriptionRecord): number {
-    const batch = rows.subscriptions.change(rows.prefix, subscription.filter, subscription, this.#layout)
-    return this.#writeSubscriptions(rows, batch)
+    const batch = rows.subscriptions.change(rows.prefix, subscription.filter, subscription)
+    return this.#writeSubscriptions(batch)
   }
 
   deleteSubscription(clientId: ClientId, filter: string): number {
     const rows = this.#rows.get(clientId) ?? new SessionRows(clientId, this.#freeSlot(clientId))
-    return this.#writeSubscriptions(
-      rows,
-      rows.subscriptions.change(rows.prefix, filter, undefined, this.#layout),
-    )
+    return this.#writeSubscriptions(rows.subscriptions.change(rows.prefix, filter, undefined))
   }
 
-  #writeSubscriptions(rows: SessionRows, batch: readonly StoreOperation[]): number {
-    this.mayHaveLists ||= rows.subscriptions.isList
+  #writeSubscriptions(batch: readonly StoreOperation[]): number {
     return batch.length === 0 ? this.appended : this.#writer.write(batch)
   }
 
@@ -373,7 +361,7 @@ export class StoreSessionJournal implements SessionJournal {
       if (part.type === 'subscription') subscriptions.push(part.subscription)
       else this.#stagePart(rows, part)
     }
-    return this.#writeSubscriptions(rows, rows.subscriptions.putAll(rows.prefix, subscriptions, this.#layout))
+    return this.#writeSubscriptions(rows.subscriptions.putAll(rows.prefix, subscriptions))
   }
 
   #stagePart(rows: SessionRows, part: Exclude<SessionPart, { type: 'subscription' }>): number {
@@ -422,7 +410,6 @@ export class StoreSessionJournal implements SessionJournal {
 
   #register({ stored, rows, isOver }: LoadedSession): StoredSession {
     const { clientId, watermarkGroup } = stored.session
-    this.mayHaveLists ||= rows.subscriptions.isList
     if (isOver) return { ...stored, orphanSet: this.#addOrphanSet(clientId, rows) }
     const place = stored.staged === undefined ? this.#rows : this.#staged
     if (place.has(clientId)) throw corrupt(sessionKey(rows.prefix), 'the session is stored twice')

@@ -30,7 +30,6 @@ interface Group {
 }
 
 export class StoreWatermarkArchive implements WatermarkArchive {
-  isEnabled = false
   readonly #writer: JournalWriter
   readonly #groups = new Map<number, Group>()
   readonly #groupByClient = new Map<ClientId, Group>()
@@ -43,10 +42,6 @@ export class StoreWatermarkArchive implements WatermarkArchive {
     writer.onCommitted(upTo => {
       for (const [key, { sequence }] of this.#uncommitted) if (sequence <= upTo) this.#uncommitted.delete(key)
     })
-  }
-
-  get sessionCount(): number {
-    return this.#groupByClient.size
   }
 
   /** Registers a stored session. */

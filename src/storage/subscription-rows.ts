@@ -1,8 +1,4 @@
-import type {
-  FilterSource,
-  SubscriptionLayout,
-  SubscriptionRecord,
-} from '../../core/ports/storage/session-journal.ts'
+import type { FilterSource, SubscriptionRecord } from '../../core/ports/storage/session-journal.ts'
 import type { StoreOperation } from '../../core/ports/storage/store.ts'
 import { subscriptionKey, subscriptionListKey } from './session-keys.ts'
 import { encodeSubscription, encodeSubscriptionList } from './session-record-codec.ts'
@@ -31,12 +27,7 @@ export class SubscriptionRows {
   }
 
   /** Adds or replaces the subscription with this filter, or removes it if `subscription` is undefined. */
-  change(
-    prefix: string,
-    filter: string,
-    subscription: SubscriptionRecord | undefined,
-    layout: SubscriptionLayout,
-  ): StoreOperation[] {
+  change(prefix: string, filter: string, subscription: SubscriptionRecord | undefined): StoreOperation[] {
     const content = this.#content
     if (content instanceof Set) {
       if (subscription === undefined) content.delete(filter)
@@ -46,36 +37,30 @@ export class SubscriptionRows {
       const before = recordsOf(content)
       const after = before.filter(other => other.filter !== filter)
       if (subscription !== undefined) after.push(subscription)
-      const batch = this.#rewrite(prefix, before, after, layout)
+      const batch = this.#rewrite(prefix, before, after)
       if (batch.length > 0) return batch
     }
     return [subscription === undefined ? deleteRow(prefix, filter) : putRow(prefix, subscription)]
   }
 
   /** Like `change` for each subscription, but writes a new session's list only once. */
-  putAll(
-    prefix: string,
-    subscriptions: readonly SubscriptionRecord[],
-    layout: SubscriptionLayout,
-  ): StoreOperation[] {
-    if (this.#size > 0)
-      return subscriptions.flatMap(added => this.change(prefix, added.filter, added, layout))
+  putAll(prefix: string, subscriptions: readonly SubscriptionRecord[]): StoreOperation[] {
+    if (this.#size > 0) return subscriptions.flatMap(added => this.change(prefix, added.filter, added))
     const distinct = [...new Map(subscriptions.map(added => [added.filter, added])).values()]
-    const batch = this.#rewrite(prefix, [], distinct, layout)
+    const batch = this.#rewrite(prefix, [], distinct)
     return this.#isList ? batch : distinct.map(added => putRow(prefix, added))
   }
 
-  /** False if the subscriptions have this layout already, or are known not to fit in it. */
-  isConvertible(layout: SubscriptionLayout): boolean {
-    if (layout === 'rows') return this.#isList
+  /** False if the subscriptions are a list already, or are known not to fit in one. */
+  get isConvertible(): boolean {
     return !this.#isList && this.#size > 0 && this.#size <= LIST_ENTRIES_MAX
   }
 
-  convert(prefix: string, layout: SubscriptionLayout): StoreOperation[] {
+  convert(prefix: string): StoreOperation[] {
     const content = this.#content
     if (content instanceof Set) return []
     const subscriptions = recordsOf(content)
-    const batch = this.#rewrite(prefix, subscriptions, subscriptions, layout)
+    const batch = this.#rewrite(prefix, subscriptions, subscriptions)
     this.#content = content // A shared source stays shared.
     return batch
   }
@@ -107,12 +92,11 @@ export class SubscriptionRows {
     prefix: string,
     before: readonly SubscriptionRecord[],
     after: readonly SubscriptionRecord[],
-    layout: SubscriptionLayout,
   ): StoreOperation[] {
     const list = this.#remember(after)
     const key = subscriptionListKey(prefix)
     const wasList = this.#isList
-    if (layout === 'rows' || list === undefined || list === '') {
+    if (list === undefined || list === '') {
       this.#isList = false
       return wasList ? [{ type: 'del', key }, ...after.map(subscription => putRow(prefix, subscription))] : []
     }

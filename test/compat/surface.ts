@@ -13,6 +13,9 @@ import { errorCodes } from '../../core/errors.ts'
 import { logEvents } from '../support/log-events.ts'
 import { describedMetrics } from '../support/metrics-document.ts'
 
+/** Events whose condition cannot occur any more, because it needs a member older than 0.5.0. Their ids must not be reused. */
+const RETIRED_EVENTS = ['node.waiting-for-failover', 'replica.newer']
+
 export interface Surface {
   readonly promises: readonly string[]
   readonly demands: readonly Demand[]
@@ -31,7 +34,7 @@ export async function currentSurface(openApi: OpenApi, metrics: string): Promise
   describeRoutes(lines, openApi)
   describeExports(lines)
   describeMetrics(lines, metrics)
-  for (const event of logEvents()) lines.promise(`log event ${event}`)
+  for (const event of [...logEvents(), ...RETIRED_EVENTS]) lines.promise(`log event ${event}`)
   const values = Object.fromEntries(acceptedKeys().map(key => [key.path, valuesOf(key)]))
   return { promises: lines.promises, demands: lines.demands, values }
 }

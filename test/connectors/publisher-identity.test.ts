@@ -1,17 +1,14 @@
 import assert from 'node:assert/strict'
-import { ownFeatures } from '../../core/capabilities.ts'
 import { SINK_LIMITS } from '../../sim/world/sim-destination.ts'
-import { featuresWithout } from '../support/peer-features.ts'
 import { ConnectorStage } from './connector-stage.ts'
 
 describe('The client id of a publisher that is connected to a node other than the connector owner', function () {
   this.timeout(60_000)
 
   /** Publishes at QoS 0 and 1, and returns the client ids that the destination saw. */
-  async function publishers(needsPublisher: boolean, features = ownFeatures): Promise<unknown[]> {
+  async function publishers(needsPublisher: boolean): Promise<unknown[]> {
     const stage = new ConnectorStage(2, SINK_LIMITS, 1)
     Object.assign(stage.destination, { needsPublisher })
-    for (const { nodeId } of stage.world.nodes) stage.world.mesh.features.set(nodeId, features)
     await stage.start()
     const publisher = await stage.publisher(stage.otherThan(stage.ownerOf('out')))
     publisher.publish('t/a', 0)
@@ -47,9 +44,5 @@ describe('The client id of a publisher that is connected to a node other than th
 
   it('is not forwarded while no connector needs it', async () => {
     assert.deepEqual(await publishers(false), [undefined, undefined])
-  })
-
-  it('is omitted from forwarded messages if the nodes do not support forwarding it', async () => {
-    assert.deepEqual(await publishers(true, featuresWithout('publisher')), [undefined, undefined])
   })
 })

@@ -183,7 +183,7 @@ describe('session part serialization', () => {
     )
   })
 
-  it('sends all gaps of a session, but only the newest 255 to an older release', () => {
+  it('sends all gaps of a session, even more than 255', () => {
     const gaps = Array.from({ length: 700 }, (_, i) => ({ from: 'a', incarnation: i + 1, above: 0, upTo: 1 }))
     const record = {
       clientId: 'c',
@@ -191,11 +191,8 @@ describe('session part serialization', () => {
       expiryIntervalSeconds: 1,
       disconnectedAtMs: 0,
     }
-    const sent = (hasExtraGaps: boolean) => {
-      const writer = new PartWriter(0)
-      writer.session({ ...record, gaps: gaps.toReversed() }, hasExtraGaps)
-      return readAll(writer.bytes(), 0, reader => reader.session())?.gaps
-    }
-    assert.deepEqual([sent(true), sent(false)], [gaps, gaps.slice(-255)])
+    const writer = new PartWriter(0)
+    writer.session({ ...record, gaps: gaps.toReversed() })
+    assert.deepEqual(readAll(writer.bytes(), 0, reader => reader.session())?.gaps, gaps)
   })
 })

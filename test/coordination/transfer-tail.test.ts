@@ -17,7 +17,7 @@ describe('TransferTail (messages that the old owner forwards after a session mig
   let newTail: () => TransferTail
   let hasMore: boolean
   let messages: unknown[]
-  let routedSenders: Set<string>
+  let linkedNodes: Set<string>
   /** Callbacks that wait until the other nodes have flushed their messages for this node. */
   let flushes: ((unflushed: readonly string[]) => void)[]
   /** Store revision up to which this node has seen member joins. */
@@ -30,7 +30,7 @@ describe('TransferTail (messages that the old owner forwards after a session mig
     isForgotten = false
     hasMore = true
     messages = []
-    routedSenders = new Set()
+    linkedNodes = new Set()
     flushes = []
     seenUpTo = 100
     const find = (): Promise<MigrationOutcome> => new Promise(resolve => lookups.push(resolve))
@@ -40,7 +40,7 @@ describe('TransferTail (messages that the old owner forwards after a session mig
       timeline: clock,
       outcomes: { find, settle: find },
       turns: new TailTurns(),
-      sendsRouted: (nodeId: string) => routedSenders.has(nodeId),
+      isLinked: (nodeId: string) => linkedNodes.has(nodeId),
       hasSeen: (join: FencingToken) => seenUpTo >= join.revision,
       done: () => undefined,
     }
@@ -100,9 +100,9 @@ describe('TransferTail (messages that the old owner forwards after a session mig
     assert.deepEqual(askedNodes, ['node-0'])
   })
 
-  it('waits for a `routed` frame (all nodes route to the new owner) if the new owner supports it, and polls after a timeout', async () => {
+  it('waits for a `routed` frame (all nodes route to the new owner) if the new owner is linked, and polls after a timeout', async () => {
     tail.close()
-    routedSenders.add('node-0')
+    linkedNodes.add('node-0')
     askedNodes = []
     hasMore = false
     tail = newTail()
@@ -143,7 +143,7 @@ describe('TransferTail (messages that the old owner forwards after a session mig
 
   it('polls the new owner again when told to retry later, even if the other nodes finished flushing during the first poll', async () => {
     tail.close()
-    routedSenders.add('node-0')
+    linkedNodes.add('node-0')
     hasMore = false
     tail = newTail()
     tail.run()

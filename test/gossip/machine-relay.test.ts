@@ -144,16 +144,6 @@ describe('Relaying of subscription changes between machines', () => {
     })
   }
 
-  it('streams to a member of release 0.3.0, and does not choose it as a relay', async () => {
-    world.network.features.set('b1', 0xffff)
-    await start()
-    assert.deepEqual(await subscribe('a0', 'x'), confirmed)
-    assert.deepEqual(
-      [hopsOf('delta'), hopsOf('envelopes').filter(hop => hop.includes('b1'))],
-      [['a0>b1'], []],
-    )
-  })
-
   it('streams a large delta', async () => {
     await start()
     assert.deepEqual(await subscribe('a0', `${'x'.repeat(65_000)}/#`), confirmed)

@@ -12,7 +12,6 @@ import { sources, type PublishSource } from '../../src/mqtt/publish-origin.ts'
 import { LINK_PROPERTY } from '../../src/mqtt/wire/properties.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
 import { Stage } from '../sim/support/queue-stage.ts'
-import { featuresWithout } from '../support/peer-features.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import { MemoryClient } from './support/memory-stream.ts'
 import { defaultOptions, MqttHarness } from './support/mqtt-harness.ts'
@@ -219,27 +218,19 @@ describe('PublishIngress', function () {
       assert.equal(doneCount, defaultOptions.queueMessagesMax + 1)
     })
 
-  for (const hasOldMember of [false, true])
-    it(
-      hasOldMember
-        ? 'stores wills without their user while a member runs an older release'
-        : 'applies the current ACL to the wills of a failed node',
-      async () => {
-        const cluster = new Stage(1, 2)
-        if (hasOldMember)
-          cluster.world.mesh.features.set(cluster.world.nodes[0]!.nodeId, featuresWithout('identity'))
-        await cluster.boot()
-        const [survivor, failing] = cluster.world.nodes.map(node => node.broker) as [BrokerNode, BrokerNode]
-        failing.mqtt.setAccess({ credentials })
-        const watcher = await connect(cluster, survivor)
-        watcher.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: '#', qos: 0 }] })
-        for (const username of ['allowed', 'revoked'])
-          await connect(cluster, failing, { username, will: { topic: username, payload: 'offline', qos: 1 } })
-        cluster.world.nodes[1]?.cutPower()
-        survivor.mqtt.setAccess({ rules: rulesOf((_, username) => username === 'allowed') })
-        await cluster.pass(40)
-        const topics = watcher.of('publish').map(({ topic }) => topic)
-        assert.deepEqual(topics.sort(), hasOldMember ? ['allowed', 'revoked'] : ['allowed'])
-      },
-    )
+  it('applies the current ACL to the wills of a failed node', async () => {
+    const cluster = new Stage(1, 2)
+    await cluster.boot()
+    const [survivor, failing] = cluster.world.nodes.map(node => node.broker) as [BrokerNode, BrokerNode]
+    failing.mqtt.setAccess({ credentials })
+    const watcher = await connect(cluster, survivor)
+    watcher.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: '#', qos: 0 }] })
+    for (const username of ['allowed', 'revoked'])
+      await connect(cluster, failing, { username, will: { topic: username, payload: 'offline', qos: 1 } })
+    cluster.world.nodes[1]?.cutPower()
+    survivor.mqtt.setAccess({ rules: rulesOf((_, username) => username === 'allowed') })
+    await cluster.pass(40)
+    const topics = watcher.of('publish').map(({ topic }) => topic)
+    assert.deepEqual(topics.sort(), ['allowed'])
+  })
 })

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { LEVEL_SHIFT, ownFeatures } from '../../core/capabilities.ts'
 import type { SimClient } from '../../sim/clients/sim-client.ts'
 import type { WorldOptions } from '../../sim/world/environment.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
@@ -105,23 +104,6 @@ describe('a cluster with a node that is low on space and cannot hand its session
       await publishTwo()
       assert.deepEqual(outcomes(), ['ok', 'ok', 'refused', 'refused', 'ok', 'ok'])
     })
-
-  it('defers the forwards of a sender of release 0.4.0, which cannot be asked to refuse them', async () => {
-    await start()
-    world.mesh.features.set('node-2', (ownFeatures & 0xffff) | (1 << LEVEL_SHIFT))
-    world.node('node-2').crash('killed')
-    world.node('node-2').boot()
-    await settle()
-    publisher = await world.connect('old', 'node-2')
-    const device = await offline('node-1')
-    world.capacityOf('node-1').level = 'depleted'
-    await publishTwo()
-    await publishTwo()
-    assert.equal(queuedOn('node-1'), 0)
-    device.connect()
-    await settle()
-    assert.deepEqual(received(), [1, 2, 3, 4])
-  })
 
   for (const filter of ['a', '$share/group/a']) {
     it(`leaves forwards for ${filter} in the outbox of the sender until there is space`, async () => {

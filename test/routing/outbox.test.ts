@@ -380,17 +380,6 @@ describe('the outbox of a peer', () => {
     assert.equal(a.kept, 0)
   })
 
-  it('spools messages for a member of release 0.3.0 while it reports a shortage, because it would drop them', async () => {
-    await meet()
-    a.forwarder.setMembers([{ ...b.address, health: 'the disk is full' }])
-    publish(a, ['1', '2'])
-    await clock.advance(10_000)
-    assert.deepEqual([b.received, a.kept], [[], 2])
-    a.forwarder.setMembers([b.address])
-    await clock.advance(1000)
-    assert.deepEqual([b.received, a.kept], [['1', '2'], 0])
-  })
-
   it('does not send messages that expired while stored', async () => {
     await meet({ outboxMessagesMax: 100_000 })
     await b.transport.close()

@@ -5,7 +5,6 @@ import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 import { PlainPacketDecoder } from '../../src/mqtt/wire/plain-packet-decoder.ts'
-import { featuresWithout } from '../support/peer-features.ts'
 import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { ForwardingNode, publication } from './support/forwarding-node.ts'
 
@@ -80,17 +79,6 @@ describe('client ids of forwarded publications', () => {
     b = new ForwardingNode({ network, clock, nodeId: 'b', incarnation: 3 })
     await link()
     assert.deepEqual(b.publishers, ['p', 'q'])
-  })
-
-  it('are not sent to a peer that does not announce support for them', async () => {
-    await link()
-    for (const listener of a.transport.peerListeners)
-      listener.onPeerUp(b.address, featuresWithout('publisher'))
-    a.forwarder.publishers.setEnabled(true)
-    forward('p', 1)
-    await clock.advance(50)
-    assert.deepEqual(b.publishers, [''])
-    assert.equal(frameCount, 0)
   })
 
   it('are rejected by the receiver if they are not UTF-8 or exceed 65,535 bytes', async () => {

@@ -5,7 +5,6 @@ import { FIRST_WILL_NUMBER } from '../../core/publication.ts'
 import { covers } from '../../core/retained/retained-coverage.ts'
 import { payloadBytesOf } from '../../core/retained/retained-entry.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
-import { featuresWithout } from '../support/peer-features.ts'
 import { RetainedStage } from './support/retained-stage.ts'
 
 describe('batches of retained messages', function () {
@@ -249,18 +248,6 @@ describe('batches of retained messages', function () {
       for (const node of [0, 1, 2]) assert.equal(await stage.valueOn(node, 'status'), 'online')
     })
   }
-
-  it('are not sent to a member of an older release, which gets every message at once', async () => {
-    stage = new RetainedStage()
-    stage.world.mesh.features.set('node-2', featuresWithout('retainedBatches'))
-    await stage.boot()
-    await stage.beginBatching()
-    await stage.publish(0, 't', 'new')
-    assert.deepEqual(
-      [await stage.valueOn(2, 't'), stage.broker(0).retainedReplication.batches.stats.batches],
-      ['new', 0],
-    )
-  })
 
   it('continue while every member is lagging, also after a pause in publishing', async () => {
     await startWithPending({ nodes: 4 })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { PROTOCOL_LEVEL } from '../../core/capabilities.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
 import { A0, A1, B0, B1, C0, C1, SharingStage } from './support/sharing-stage.ts'
+import { withOwnIndexes } from '../support/own-indexes.ts'
 
 const LARGE = 'x'.repeat(5000)
 
@@ -189,15 +189,11 @@ describe('a shared retained index', function () {
       await assertReadable()
     })
 
-    it('only while all members support it, and subscriptions are current throughout', async () => {
+    it('only while nothing prevents it, and subscriptions are current throughout', async () => {
       const stage = await SharingStage.start()
       await stage.publish(A1, 'kept', 'x')
       let count = 0
-      for (const [protocolLevel, role] of [
-        [0, undefined],
-        [PROTOCOL_LEVEL, 'reader'],
-      ] as const) {
-        stage.broker(B0).coordinator.presence.describe({ protocolLevel })
+      const readUntil = async (role: 'reader' | undefined): Promise<void> => {
         while (stage.broker(C1).retainedReplication.sharedIndex.role !== role) {
           assert(++count < 100)
           await stage.publish(A1, `t/${count}`, 'new')
@@ -206,6 +202,8 @@ describe('a shared retained index', function () {
         }
         assert.deepEqual(await stage.read(C1, 'kept'), ['stored x'])
       }
+      await withOwnIndexes(() => readUntil(undefined))
+      await readUntil('reader')
     })
 
     it('only while it is configured', async () => {

@@ -8,6 +8,7 @@ import { sources } from '../../src/mqtt/publish-origin.ts'
 import { refusals } from '../../src/mqtt/publish-refusals.ts'
 import { compileRules } from '../../src/rules/pipeline/rule-set.ts'
 import { A0, B0, C0, C1, SharingStage } from './support/sharing-stage.ts'
+import { withOwnIndexes } from '../support/own-indexes.ts'
 
 const RULES = [
   { name: 'copy', filters: ['copy/#'], republish: { topic: '${tail(1)}', retain: true } },
@@ -78,11 +79,12 @@ describe('a worker without a complete retained index', function () {
     })
 
     it('takes an update of a topic that it has no space to load', async () => {
-      stage.broker(B0).coordinator.presence.describe({ protocolLevel: 0 })
-      await stage.untilRole('loading')
-      client.publish('loading', 1, { retain: true })
-      await stage.pass(500)
-      await assertUpdated('loading')
+      await withOwnIndexes(async () => {
+        await stage.untilRole('loading')
+        client.publish('loading', 1, { retain: true })
+        await stage.pass(500)
+        await assertUpdated('loading')
+      })
     })
   })
 

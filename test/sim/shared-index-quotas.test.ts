@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { LEVEL_SHIFT, ownFeatures } from '../../core/capabilities.ts'
 import { fullTopic } from '../../core/directory/tenant-names.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
 import { sources } from '../../src/mqtt/publish-origin.ts'
@@ -144,24 +143,5 @@ describe('the limits of a shared retained index', () => {
     assert.equal(stage.broker(A1).retainedReplication.sharedIndex.role, undefined)
     const warnings = stage.world.trace.lines.filter(line => line.includes('retained.sharing-blocked'))
     assert.equal(warnings.filter(line => line.includes(` ${stage.node(A1).nodeId} `)).length, 1)
-  })
-
-  it('hold with a source of release 0.4.0, with which a tenant needs an index on every worker', async () => {
-    stage = new SharingStage({ users, retained: { retainedMessagesMax: 10 } })
-    stage.world.mesh.features.set(stage.node(C0).nodeId, (ownFeatures % 2 ** LEVEL_SHIFT) + 2 ** LEVEL_SHIFT)
-    await stage.boot()
-    stage.broker(C0).coordinator.presence.describe({ protocolLevel: 1 })
-    await stage.untilRole('reader')
-    await burst(C0, numbered('t', 5), 'old')
-    await stage.pass(1100)
-    await burst(C1, [...numbered('new', 20), 't/0'])
-    await assertStored(10)
-    assert.equal(await stage.valueOn(B0, 't/0'), 'new')
-
-    await burst(C0, numbered('t', 10), '')
-    await setTenant({ retainedMax: 1 })
-    await burst(C0, [ofTenant('first')])
-    assert.equal(await burst(C1, [ofTenant('second')]), 1)
-    await stage.untilRole(undefined)
   })
 })

@@ -27,8 +27,9 @@ describe('StoreSessionJournal', function () {
         const store = await openLevelStore(dir)
         try {
           const journal = sessionJournal(store)
-          if (what === 'subscription') journal.setLayout('rows')
           write(journal)
+          // A filter that does not fit in a list gives each subscription its own row.
+          if (what === 'subscription') journal.putSubscription('a/b', subscription('x'.repeat(5000)))
           await store.flush()
           const record = Buffer.from((await store.get(key)) ?? assert.fail(`nothing at ${key}`))
           record[4] = (record[4] ?? 0) ^ 1

@@ -38,8 +38,7 @@ const subscriptions: fc.Arbitrary<SubscriptionRecord> = fc.record(
 const steps = fc.oneof(
   { arbitrary: subscriptions, weight: 2 },
   fc.record({ remove: filters }),
-  fc.record({ layout: fc.constantFrom('list', 'rows'), converts: fc.boolean() }),
-  fc.constantFrom('restart', 'restart with lists', 'share'),
+  fc.constantFrom('restart', 'restart with lists', 'share', 'convert'),
 )
 
 describe('The stored subscriptions of a session', function () {
@@ -58,11 +57,8 @@ describe('The stored subscriptions of a session', function () {
         else if (step === 'restart with lists')
           await (journal = sessionJournal(store)).load(() => undefined, Infinity, true)
         else if (step === 'share') journal.shareFilters('c', (source = { ...source, size: expected.size }))
-        else if ('layout' in step) {
-          const conversion = journal.setLayout(step.layout)
-          if (step.converts) conversion.next()
-          if (step.converts && step.layout === 'rows') assert.ok(!(await keys()).includes('1/##'))
-        } else if ('remove' in step) {
+        else if (step === 'convert') journal.convertSubscriptions().next()
+        else if ('remove' in step) {
           journal.unshareFilters('c', source)
           journal.deleteSubscription('c', step.remove)
           expected.delete(step.remove)
@@ -109,9 +105,8 @@ describe('The stored subscriptions of a session', function () {
 
   it('are staged with one write per snapshot frame', async () => {
     const frames = fc.array(fc.array(subscriptions), { maxLength: 3 })
-    const property = fc.asyncProperty(frames, fc.constantFrom('list', 'rows'), async (sent, layout) => {
+    const property = fc.asyncProperty(frames, async sent => {
       const { journal, store, keys } = open()
-      journal.setLayout(layout)
       const before = journal.beginStaged(session('c'), { nodeId: 'n', token: { epoch: 1, revision: 1 } })
       for (const frame of sent)
         journal.stage(
@@ -130,22 +125,16 @@ describe('The stored subscriptions of a session', function () {
     await fc.assert(property, { numRuns: 60 })
   })
 
-  it('are converted if the session has not been looked up since a restart', async () => {
+  it('are converted to a list if release 0.2.0 stored them, also in a staged session', async () => {
     const { journal, store, keys } = open()
-    journal.putSubscription('c', subscription('a'))
+    journal.beginStaged(session('c'), { nodeId: 'n', token: { epoch: 1, revision: 1 } })
+    for (const key of ['session/c/1/a', 'session/c/~1/a'])
+      store.append([{ type: 'put', key, value: encodeSubscription(key, subscription('a')) }])
     await keys()
     const restarted = sessionJournal(store)
     await restarted.load(() => undefined, Infinity, true)
-    restarted.setLayout('rows').next()
-    assert.deepEqual(await keys(), ['0', '1/a'])
-  })
-
-  it('are converted while the session is staged', async () => {
-    const { journal, keys } = open()
-    journal.beginStaged(session('c'), { nodeId: 'n', token: { epoch: 1, revision: 1 } })
-    journal.stage('c', [{ type: 'subscription', subscription: subscription('a') }])
-    journal.setLayout('rows').next()
-    assert.deepEqual(await keys(), ['0', '~0', '~1/a'])
+    assert.equal([...restarted.convertSubscriptions()].length, 2)
+    assert.deepEqual(await keys(), ['0', '1/##', '~0', '~1/##'])
   })
 
   for (const key of ['session/c/1/#', 'session/c/1/b']) {

@@ -105,7 +105,6 @@ export class MigrationNode {
     const index = new TrieLocalIndex()
     const writer = new JournalWriter(new SimStore({ clock, disk }))
     this.journal = new StoreSessionJournal(writer)
-    this.journal.watermarks.isEnabled = true
     const random = new SeededRandom(incarnation)
     const tickets = new SharedTickets('round-robin', random)
     this.local = new LocalRouter(index, this.journal, new StoreSeenJournal(writer), tickets)
@@ -167,7 +166,6 @@ export class MigrationNode {
         willStorage: {
           mayBeOnlyHere: () => false,
           isJournalSufficient: () => false,
-          storesIdentity: () => true,
         },
         router: this.router,
         ownership: this.#ownership(),

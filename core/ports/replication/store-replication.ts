@@ -55,12 +55,7 @@ export interface StoreReplication {
    * returns true.
    */
   probeReplicas(): boolean
-  /** Sends none of this node's rows over new links to these nodes, until a later call omits them. */
-  withholdFrom(nodeIds: readonly NodeId[]): void
-  /** True if that node, when its link last came up, ran a version that cannot host replicas. */
-  lacksReplication(nodeId: NodeId): boolean
-  /** True if there is a link to that node and, as a replica host, it would honor a restart notice. */
-  honorsRestartNotice(nodeId: NodeId): boolean
+  isLinked(nodeId: NodeId): boolean
   held(): readonly HostedReplica[]
   /** Verifies a hosted replica before its promotion. Never rejects. */
   isDamaged(replica: HostedReplica): Promise<boolean>

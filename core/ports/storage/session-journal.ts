@@ -205,9 +205,6 @@ export interface FilterSource {
   records(): readonly SubscriptionRecord[]
 }
 
-/** How a session's subscriptions are stored: together in one row if they fit, or in one row each, as releases up to 0.2.0 require. */
-export type SubscriptionLayout = 'list' | 'rows'
-
 /** The unloaded part of a long queue. These messages count as unsent, and none came from a shared subscription. */
 export interface UnloadedMessages {
   readonly positions: PositionSet
@@ -263,12 +260,10 @@ export interface SessionJournal {
   shareFilters(clientId: ClientId, source: FilterSource): void
   unshareFilters(clientId: ClientId, source: FilterSource): void
   /**
-   * Sets the layout in which subscriptions are written, initially `list`. Each step of the result converts one stored session atomically.
-   * Other changes may be made between steps. The result of an earlier call must not be used any more.
+   * Converts the subscriptions that releases up to 0.2.0 stored in one row each to lists. Each step converts one session atomically.
+   * Other changes may be made between steps.
    */
-  setLayout(layout: SubscriptionLayout): Iterator<void, void>
-  /** False as long as no subscription list has been loaded or written. */
-  readonly mayHaveLists: boolean
+  convertSubscriptions(): Iterator<void, void>
   /**
    * Like `deleteSession` for an existing session, but keeps the messages at `positions` (at least one) as orphaned
    * messages, which can coexist with a later session of the same client id.

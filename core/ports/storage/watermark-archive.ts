@@ -27,9 +27,6 @@ export interface WatermarkRecord {
  * The session journal deletes a record together with its session.
  */
 export interface WatermarkArchive {
-  /** False while a member could not read the archive after a failover. No session may be added then. */
-  isEnabled: boolean
-  readonly sessionCount: number
   /** Stores or replaces the session's record, and returns its group. Store that as `SessionRecord.watermarkGroup` in the same batch. */
   put(clientId: ClientId, record: WatermarkRecord): number
   delete(clientId: ClientId): void

@@ -176,7 +176,6 @@ export class IndexReader implements CursorSource {
     replica.hybridClock.follow(time)
     if (Math.abs(wallMsOf(time) - clock.wallNow()) < STAMP_AHEAD_MS_MAX) replica.clockConfirmed()
     this.usage = { count, byteCount }
-    this.view.onStatus(this.usage)
     if (summary.second === 0) return
     this.#summary = summary
     this.#isCatchingUp = false

@@ -1,4 +1,3 @@
-import { supports } from '../../../core/capabilities.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import { machineOf, workerNumberOf, type Member } from '../../../core/ports/membership.ts'
 import { retainedHash } from '../../../core/retained/retained-buckets.ts'
@@ -43,15 +42,13 @@ export class MemberRoles {
   /** Returns the members with which a member in this role runs anti-entropy. One that is loading its index counts as joining. */
   syncPartners(role: Member['retainedRole']): readonly Member[] {
     if (role === 'reader') return []
-    // An older release would take the incomplete index for a complete one.
     return this.peers
       .filter(member => member.retainedRole !== 'reader')
-      .filter(member => role !== 'loading' || supports(member, 'sharedRetainedIndex'))
       .map(member => (member.retainedRole === 'loading' ? { ...member, state: 'joining' } : member))
   }
 }
 
 function isFirstWorker(member: Member): boolean {
   const hasIndex = member.retainedRole === undefined && member.standIn === undefined
-  return hasIndex && workerNumberOf(member) === 0 && supports(member, 'sharedRetainedIndex')
+  return hasIndex && workerNumberOf(member) === 0
 }

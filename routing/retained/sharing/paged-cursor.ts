@@ -3,9 +3,13 @@ import type { RemoteCursor, RemoteCursorListener } from '../../../core/ports/ret
 import type { LocalSubscription } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { TopicMarks } from './delivered-versions.ts'
-import type { SizeSource } from './sharing-context.ts'
 
-export interface CursorSource extends SizeSource {
+export interface CursorSource {
+  /**
+   * Calls back with the size of each topic's payload, or 0 if it has no message, before any page arrives that is requested later. Never
+   * calls back if there is no source, or if it changes first.
+   */
+  lookUp(topics: readonly string[], done: (sizes: readonly number[]) => void): void
   /** Requests the next page. Returns the number of the request, or Infinity if there is no source. */
   request(cursor: PagedCursor): number
   newMarks(): TopicMarks

@@ -166,7 +166,7 @@ export class SharedIndex implements RetainedSharing {
     if (!mayHaveRole) return
     if (this.#roles.self?.retainedRole === this.#role)
       this.#announcedAtMs = Math.min(this.#announcedAtMs, this.#context.clock.now())
-    const obstacle = this.#policy.obstacle(this.#roles, this.#reader?.usage)
+    const obstacle = this.#policy.obstacle(this.#reader?.usage)
     const role = this.#nextRole(obstacle === undefined)
     if (role !== this.#role) this.#changeRole(role, obstacle)
     this.#reader?.chooseSource(this.#roles)

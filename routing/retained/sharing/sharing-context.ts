@@ -40,18 +40,8 @@ export interface SharingContext extends EntrySource {
   readonly logger: Logger
   /** Returns the other members that have announced a matching subscription. */
   readonly interestedIn: (publication: Publication) => readonly NodeId[]
-  /** True if the cluster has a tenant, a bridge or a link, with which release 0.4.0 cannot share an index. */
-  readonly hasTenantsOrBridges: () => boolean
   readonly hasSubscriber: (topic: string) => boolean
   readonly deliverLate: (entry: RetainedEntry, source: LateSource) => void
-}
-
-export interface SizeSource {
-  /**
-   * Calls back with the size of each topic's payload, or 0 if it has no message, before any page arrives that is requested later. Never
-   * calls back if there is no source, or if it changes first.
-   */
-  lookUp(topics: readonly string[], done: (sizes: readonly number[]) => void): void
 }
 
 export type FrameOf<Type> = Extract<SharingFrame, { type: Type }>

@@ -1,5 +1,4 @@
 /** The conditions under which a machine's workers share one retained index (PROTOCOL 10.11). */
-import { supports } from '../../../core/capabilities.ts'
 import type { RetainedRole } from '../../../core/ports/membership.ts'
 import type { RetainedUsage } from '../../../core/ports/retained-sharing.ts'
 import type { MemberRoles } from './member-roles.ts'
@@ -18,7 +17,7 @@ export interface PolicyOptions {
   readonly isStandalone: boolean
 }
 
-type PolicyContext = Pick<SharingContext, 'replica' | 'hasTenantsOrBridges' | 'logger'>
+type PolicyContext = Pick<SharingContext, 'replica' | 'logger'>
 
 export class SharingPolicy {
   readonly #context: PolicyContext
@@ -31,18 +30,13 @@ export class SharingPolicy {
   }
 
   /** Returns the reason why this worker needs its own index, if there is one. `usage` is that of its source. */
-  obstacle({ peers }: MemberRoles, usage: RetainedUsage | undefined): string | undefined {
+  obstacle(usage: RetainedUsage | undefined): string | undefined {
     const { messagesMin, isStandalone } = this.#options
     if (messagesMin === undefined) return 'retained.sharedIndexMessagesMin is off'
     if (isStandalone) return 'the node is not part of a cluster'
     if (usage !== undefined && usage.count < messagesMin / 2)
       return 'there are far fewer messages than retained.sharedIndexMessagesMin'
-    const outdated = peers.filter(member => !supports(member, 'retainedUsage'))
-    if (outdated.some(member => !supports(member, 'sharedRetainedIndex')))
-      return 'a member runs an older release'
-    return outdated.length > 0 && this.#context.hasTenantsOrBridges()
-      ? 'a member runs release 0.4.0, and the cluster has a tenant, a bridge or a cluster link'
-      : undefined
+    return undefined
   }
 
   /** Returns the role with which a worker without an obstacle begins to share; undefined if it is too early. */

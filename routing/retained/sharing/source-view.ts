@@ -5,11 +5,11 @@
  * on a topic that was not looked up counts as a new topic. At most one request is outstanding.
  */
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
-import type { RetainedUsage, SharedIndexView } from '../../../core/ports/retained-sharing.ts'
+import type { SharedIndexView } from '../../../core/ports/retained-sharing.ts'
 import { NO_VERSION, UsageTally, versionOf, type StoredVersion } from '../../../core/retained/limit-usage.ts'
 import { compareStamps } from '../../../core/retained/retained-entry.ts'
 import type { RetainedLink } from '../retained-links.ts'
-import { FRAME_BYTES, type FrameOf, type SharingContext, type SizeSource } from './sharing-context.ts'
+import { FRAME_BYTES, type FrameOf, type SharingContext } from './sharing-context.ts'
 
 /** A version is forgotten at the first tick after this time, so it is no staler than an index that waits for a batch. */
 const KEPT_MS = 500
@@ -32,7 +32,7 @@ interface Request {
   readonly publishedSince: UsageTally
 }
 
-interface Reader extends SizeSource {
+interface Reader {
   readonly source: RetainedLink | undefined
   /** Sends the source the recent entries that it may lack. */
   sendUnsent(): void
@@ -104,13 +104,7 @@ export class SourceView implements SharedIndexView {
     this.#byteCount = 0
     this.#unsent = []
     this.#request = undefined
-    if (this.#isSourceOutdated) this.isDetailed = false
     this.tick()
-  }
-
-  /** STATUS has the only usage that a source of release 0.4.0 reports. */
-  onStatus({ count, byteCount }: RetainedUsage): void {
-    if (this.#isSourceOutdated) Object.assign(this.usage, { count, byteCount })
   }
 
   /** Returns false if the frame is invalid. */
@@ -134,35 +128,23 @@ export class SourceView implements SharedIndexView {
     return true
   }
 
-  get #isSourceOutdated(): boolean {
-    const { source } = this.#reader
-    return (
-      source !== undefined && !this.#context.transport.capabilities.supports(source.nodeId, 'retainedUsage')
-    )
-  }
-
   #sendNext(): void {
     const { source } = this.#reader
     if (source === undefined || this.#request !== undefined) return
-    const hasAllTenants = this.#isReportDue && !this.#isSourceOutdated
+    const hasAllTenants = this.#isReportDue
     if (this.#unsent.length === 0 && !hasAllTenants) return
     const lookups = this.#takeUnsent()
     const topics = lookups.map(({ topic }) => topic)
-    const request = {
+    this.#request = {
       lookups,
       hasAllTenants,
       sentAtMs: this.#context.clock.now(),
       publishedSince: new UsageTally(),
     }
-    this.#request = request
     this.#lastRequest++
     this.#isReportDue = false
-    if (this.#isSourceOutdated) {
-      this.#reader.lookUp(topics, sizes => this.#answered(request, sizes.map(unstampedVersion)))
-    } else {
-      this.#reader.sendUnsent()
-      source.send({ type: 'inspect', request: this.#lastRequest, hasAllTenants, topics })
-    }
+    this.#reader.sendUnsent()
+    source.send({ type: 'inspect', request: this.#lastRequest, hasAllTenants, topics })
   }
 
   #takeUnsent(): Lookup[] {
@@ -184,8 +166,4 @@ export class SourceView implements SharedIndexView {
 
 function newerOf(known: StoredVersion, other: StoredVersion): StoredVersion {
   return compareStamps(known.stamp, other.stamp) > 0 ? known : other
-}
-
-function unstampedVersion(payloadBytes: number): StoredVersion {
-  return { ...NO_VERSION, payloadBytes }
 }

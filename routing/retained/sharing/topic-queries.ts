@@ -80,7 +80,7 @@ export class TopicQueries {
     const { transport, links } = this.#context
     const sources = peers.filter(
       ({ nodeId, standIn, retainedRole }) =>
-        (standIn ?? retainedRole) === undefined && transport.capabilities.supports(nodeId, 'topicQueries'),
+        (standIn ?? retainedRole) === undefined && transport.isUp(nodeId),
     )
     const source =
       sources.find(({ nodeId, state }) => state !== 'joining' && !this.#unresponsive.has(nodeId)) ??

@@ -209,10 +209,10 @@ export class SessionArrivals implements ArrivingSessions {
       if (session.departure === undefined) session.outlived = incarnations
   }
 
-  /** Call when `WatermarkArchive.isEnabled` has changed. Each step moves one session's watermarks into or out of the archive. */
+  /** Archives the watermarks that releases up to 0.3.0 stored in session records. Each step converts one session. */
   *convertWatermarks(): Generator<void, void> {
     const { held } = this.#components
-    const cold = held.cold.withWatermarks(!this.#services.journal.watermarks.isEnabled)
+    const cold = held.cold.withWatermarks()
     for (const session of held.loaded.values())
       if (session.existingHistory?.convertWatermarks() === true) yield
     for (const clientId of cold) if (held.get(clientId)?.existingHistory?.convertWatermarks() === true) yield

@@ -85,13 +85,13 @@ export class SessionHistory {
   }
 
   /**
-   * Moves the watermarks into the archive, or back if that is disabled, and stores the record. Returns false if it did neither. Queue
+   * Moves the watermarks into the archive, or back while a tail is pending, and stores the record. Returns false if it did neither. Queue
    * partitions keep theirs in memory, because they are few and receive many messages.
    */
   convertWatermarks(): boolean {
     const { journal } = this.#services
     const { clientId, isClient } = this.#session
-    const shouldArchive = journal.watermarks.isEnabled && isClient && this.tails.length === 0
+    const shouldArchive = isClient && this.tails.length === 0
     if (shouldArchive ? (this.watermarks ?? this.gaps) === undefined : !this.isArchived) return false
     journal.atomically(() => {
       if (shouldArchive) this.#setWatermarks(NO_WATERMARKS, journal.watermarks.put(clientId, recordOf(this)))

@@ -81,14 +81,11 @@ export class ColdSessions {
     return this.#slots?.keys() ?? []
   }
 
-  /** Returns the clients whose watermarks are archived, or else those whose watermarks are in their record. */
-  withWatermarks(areArchived: boolean): ClientId[] {
+  /** Returns the clients whose watermarks are in their record. */
+  withWatermarks(): ClientId[] {
     return this.#records
       .filter(record => record !== undefined)
-      .filter(
-        ({ watermarkGroup, watermarks, gaps }) =>
-          (areArchived ? watermarkGroup : (watermarks ?? gaps)) !== undefined,
-      )
+      .filter(({ watermarks, gaps }) => (watermarks ?? gaps) !== undefined)
       .map(({ clientId }) => clientId)
   }
 

@@ -160,9 +160,7 @@ export class Wills {
   recordOf(will: Will, rights: SessionRights): WillRecord {
     const identity = rights.record()
     const isKnown = (identity.grant ?? identity).username !== undefined
-    return isKnown && this.#services.willStorage.storesIdentity()
-      ? { ...willRecord(will), identity }
-      : willRecord(will)
+    return isKnown ? { ...willRecord(will), identity } : willRecord(will)
   }
 
   /** Returns the session's will if it belongs in the coordination store. */

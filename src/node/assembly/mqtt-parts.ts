@@ -81,7 +81,7 @@ export function assembleMqtt(
   events.presence = mqtt.presence
   coordinator.ownership.serve(mqtt.sessions)
   forwarder.waitFor(mqtt.slow)
-  const parts = { ...clusterParts, ...routing, mqtt, queues, placement }
+  const parts = { ...clusterParts, ...routing, mqtt, placement }
   const retainedReplication = assembleRetained(ports, options, parts)
   return { clientEvents: events, retainedReplication, bans, queues, links, history, mqtt }
 }

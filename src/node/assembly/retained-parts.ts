@@ -1,17 +1,14 @@
 /** Connects the MQTT core's retained messages to the cluster. */
-import { readsRetained } from '../../../core/ports/bridges.ts'
 import { RetainedPlacement } from '../../../routing/retained/retained-placement.ts'
 import { RetainedReplication } from '../../../routing/retained/retained-replication.ts'
 import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
 import { deliverLate } from '../../mqtt/retained/late-delivery.ts'
-import type { BrokerQueues } from '../../queues/broker-queues.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import type { ClusterParts } from './cluster-parts.ts'
 import type { RoutingParts } from './routing-parts.ts'
 
 interface Parts extends ClusterParts, RoutingParts {
   readonly mqtt: MqttBroker
-  readonly queues: BrokerQueues
   readonly placement: RetainedPlacement
 }
 
@@ -46,7 +43,6 @@ export function assembleRetained(
       replica: mqtt.retained,
       hasSubscriber: topic => localIndex.match(topic, false).length > 0,
       deliverLate: (entry, source) => deliverLate(late, entry, source),
-      hasTenantsOrBridges: () => hasTenantsOrBridges(ports, parts.queues),
       announce: retainedRole => coordinator.presence.describe({ retainedRole }),
     },
     {
@@ -65,9 +61,4 @@ function workerKindOf({ nodeId, configuredId = nodeId, workers, standIn }: Broke
   if (standIn !== undefined) return 'promoted'
   if (workers?.length === 1) return 'retiring'
   return workers === undefined || workers[0] === configuredId ? 'first' : 'additional'
-}
-
-function hasTenantsOrBridges({ users }: BrokerPorts, queues: BrokerQueues): boolean {
-  if (users !== undefined && users.tenants.active.size + users.tenants.deleting.size > 0) return true
-  return [...queues.records.all()].some(({ connector }) => readsRetained(connector))
 }

@@ -1,7 +1,6 @@
 /** Connects the MQTT core's wills to the cluster. */
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import type { PublishWill } from '../../../coordination/wills/due-will.ts'
-import { supports } from '../../../core/capabilities.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { RetainedReplication } from '../../../routing/retained/retained-replication.ts'
 import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
@@ -12,15 +11,14 @@ import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 const RECORDING_MS = 2000
 
 export function willStorageOf(
-  { replication, transport }: BrokerPorts,
+  { replication }: BrokerPorts,
   coordinator: Coordinator,
   nodeId: NodeId,
 ): WillStorage {
-  let isJournalSufficient = false
+  let hasReplica = false
   coordinator.addListener({
     onMembersChanged: members => {
-      const hasReplica = members.some(member => member.nodeId === nodeId && member.copy?.at !== undefined)
-      isJournalSufficient = hasReplica && members.every(member => supports(member, 'journalWills'))
+      hasReplica = members.some(member => member.nodeId === nodeId && member.copy?.at !== undefined)
     },
   })
   return {
@@ -29,8 +27,7 @@ export function willStorageOf(
       // A replaced store may have lost an unreplicated node's wills, or the record of a failover in which a replica dealt with them.
       return replication?.isReplicated === true ? !wasStoreReplaced : wasStoreReplaced
     },
-    isJournalSufficient: () => isJournalSufficient,
-    storesIdentity: () => transport.capabilities.outdated('identity').length === 0,
+    isJournalSufficient: () => hasReplica,
   }
 }
 

@@ -16,7 +16,7 @@ export interface RestartContext {
   readonly nodeId: NodeId
   readonly clock: Clock
   readonly control: Pick<BrokerControl, 'drainWithin' | 'drainStatus' | 'unreadyDuring'>
-  readonly replication: Pick<StoreReplication, 'honorsRestartNotice'>
+  readonly replication: Pick<StoreReplication, 'isLinked'>
   readonly restartNotice: Pick<RestartNotice, 'announceStop'>
   replica(): MemberReplica | undefined
 }
@@ -53,7 +53,7 @@ async function awaitReplica(context: RestartContext, patienceMs: number): Promis
   const { clock, replication } = context
   for (const endMs = clock.now() + patienceMs; ; await pause(clock, POLL_MS)) {
     const { at, behindSinceMs } = context.replica() ?? {}
-    if (at === undefined || !replication.honorsRestartNotice(at)) return false
+    if (at === undefined || !replication.isLinked(at)) return false
     if (behindSinceMs === undefined) return true
     if (clock.now() >= endMs) return false
   }

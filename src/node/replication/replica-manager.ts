@@ -1,6 +1,5 @@
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { pause } from '../../../core/backoff.ts'
-import { supports } from '../../../core/capabilities.ts'
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
 import type { InSyncRecord } from '../../../core/ports/replication/in-sync-record.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
@@ -210,23 +209,16 @@ export class ReplicaManager {
     const { replication } = this.#ports
     const health = this.#members.find(({ nodeId }) => nodeId === this.#self.nodeId)?.health
     const self = { ...this.#self, health }
-    const able = this.#members.filter(
-      member =>
-        member.standIn === undefined &&
-        machineOf(member) !== machineOf(self) &&
-        !replication.lacksReplication(member.nodeId),
+    const candidates = this.#members.filter(
+      member => member.standIn === undefined && machineOf(member) !== machineOf(self),
     )
-    const isMixed = !this.#members.every(member => supports(member, 'repeatedFailover'))
-    const candidates = this.#isPromoted && isMixed ? [] : able
     // `turn` spreads a machine's workers over different hosts. A promoted replica adds 1, to avoid the machine that holds the replica
-    // of its own host. Older releases always use 0, so all members do while one of those is in the cluster.
-    const turn = isMixed ? 0 : workerNumberOf(self) + Number(this.#isPromoted)
-    for (const assignment of this.#assignments) assignment.locateHost(able)
+    // of its own host.
+    const turn = workerNumberOf(self) + Number(this.#isPromoted)
+    for (const assignment of this.#assignments) assignment.locateHost(candidates)
     for (const assignment of this.#assignments) {
       const otherHost = this.#assignments.find(other => other !== assignment)?.host
-      const addsSecond = otherHost !== undefined && assignment.host === undefined
-      if (addsSecond && !this.#members.every(member => supports(member, 'twoReplicas'))) continue
-      const isOtherInSync = able.some(
+      const isOtherInSync = candidates.some(
         ({ nodeId }) => nodeId === otherHost?.nodeId && replication.inSyncHosts.includes(nodeId),
       )
       const isNeeded = replication.isRequired && !isOtherInSync

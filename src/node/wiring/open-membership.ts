@@ -93,7 +93,6 @@ export async function openMembership(
         ownDirId,
         lastName,
         diskMark,
-        isWorker: components.worker !== undefined,
       })
   const mayLoseWrites = replicated !== undefined && config.storage.sync !== 'always'
   await saveOpenBootId(dataDir, mayLoseWrites ? boot : undefined)

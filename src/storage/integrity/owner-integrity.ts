@@ -1,6 +1,5 @@
 import { pause } from '../../../core/backoff.ts'
 import type { DamageReport } from '../../../core/damage-report.ts'
-import { GrapevineError } from '../../../core/errors.ts'
 import type { LoadShedding } from '../../../core/ports/load-shedding.ts'
 import type { RecordsInMemory, StoreIntegrity } from '../../../core/ports/storage/store-integrity.ts'
 import type { KeyRange, Store } from '../../../core/ports/storage/store.ts'
@@ -27,8 +26,6 @@ import type { RecoverRow } from '../journal-writer.ts'
 
 interface Replicas {
   copies(): readonly FetchRows[]
-  /** True if a replica is in sync on a host whose release cannot send rows. */
-  needFailover(): boolean
   /** Called when replicated rows are given up. */
   onLoss?(): void
 }
@@ -45,7 +42,7 @@ export class OwnerIntegrity implements StoreIntegrity {
   readonly store: CheckedStore
   readonly report: DamageReport
   readonly settings: ScrubSettings
-  replicas: Replicas = { copies: () => [], needFailover: () => false }
+  replicas: Replicas = { copies: () => [] }
   /** True if loading failed on damage that the next start will handle. */
   shouldRestart = false
   readonly #clock: ScrubContext['clock']
@@ -147,11 +144,6 @@ export class OwnerIntegrity implements StoreIntegrity {
   }
 
   #givesUp(damage: PendingDamage, quality: CopyQuality): boolean {
-    if (this.replicas.needFailover())
-      throw new GrapevineError(
-        'STORE_CORRUPT',
-        'the local store is damaged, and its replica host runs a release that cannot repair it; start this node again to recover by failover',
-      )
     if (quality === 'damaged') return true
     if (damage.waiting.length === 0) return false
     const sinceMs = this.#awaitedSinceMs.get(damage) ?? this.#clock.now()

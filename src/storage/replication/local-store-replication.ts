@@ -5,7 +5,7 @@ import type { Store } from '../../../core/ports/storage/store.ts'
 import type { HostedReplica, StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 import type { Member } from '../../../core/ports/membership.ts'
 import type { ReplicaArchive } from '../../../core/ports/replication/replica-stores.ts'
-import { type HistoryGap, holdsLostWrites, type StorePosition } from '../../../core/store-position.ts'
+import { type HistoryGap, type StorePosition } from '../../../core/store-position.ts'
 import { NewerReplicas } from './newer-replicas.ts'
 import type { ReplicatedStore } from './replicated-store.ts'
 import { decodeReplicationFrame, encodeLoss } from './replication-frames.ts'
@@ -34,10 +34,6 @@ export class LocalStoreReplication implements StoreReplication {
   readonly #links = new Map<NodeId, object>()
   /** The position at which this node last gave up rows. A host that was not `reachable` then may still have them. */
   #loss: (StorePosition & { readonly reachable: ReadonlySet<NodeId> }) | undefined
-  #incarnation: Incarnation = 0
-  #withheld: readonly NodeId[] = []
-  /** Nodes in `#withheld` whose link is up, which `#own` has not been told. */
-  readonly #unusedLinks = new Set<NodeId>()
   #own: ReplicaSet | undefined
 
   constructor(
@@ -51,28 +47,21 @@ export class LocalStoreReplication implements StoreReplication {
     this.#host = new ReplicaHost(context, options, this.#fetcher)
     this.#newer = archive && new NewerReplicas({ ...context, archive, held: () => this.held() })
     // Until `begin`, the replicas are unknown, and a repair must wait for them.
-    if (context.store !== undefined)
-      context.integrity.replicas = { copies: () => [async () => undefined], needFailover: () => false }
+    if (context.store !== undefined) context.integrity.replicas = { copies: () => [async () => undefined] }
     transport.onFrame('copies', (from, bytes) => {
       if (!this.#take(from, bytes))
         transport.disconnect(from.nodeId, 'invalid or unexpected replication frame')
     })
     transport.addPeerListener({
       onPeerUp: peer => {
-        if (!transport.capabilities.supports(peer.nodeId, 'copies')) return
         this.#links.set(peer.nodeId, {})
         this.#fetcher.linkUp(peer.nodeId)
         this.#host.linkUp(peer)
-        if (
-          this.#loss?.reachable.has(peer.nodeId) === false &&
-          transport.capabilities.supports(peer.nodeId, 'rowRepair')
-        )
+        if (this.#loss?.reachable.has(peer.nodeId) === false)
           transport.send(peer.nodeId, 'copies', encodeLoss(this.#loss))
-        if (this.#withheld.includes(peer.nodeId)) this.#unusedLinks.add(peer.nodeId)
-        else this.#own?.linkUp(peer.nodeId)
+        this.#own?.linkUp(peer.nodeId)
       },
       onPeerDown: peer => {
-        this.#unusedLinks.delete(peer.nodeId)
         this.#links.delete(peer.nodeId)
         this.#fetcher.linkDown(peer.nodeId)
         this.#host.linkDown(peer)
@@ -125,7 +114,6 @@ export class LocalStoreReplication implements StoreReplication {
   begin(incarnation: Incarnation, replicaRecord: InSyncRecord, timeline: { now(): number }): void {
     const { store } = this.#context
     if (store === undefined) return
-    this.#incarnation = incarnation
     store.position?.begin(incarnation)
     const own = new ReplicaSet(
       { ...this.#context, store, replicaRecord, timeline },
@@ -138,7 +126,6 @@ export class LocalStoreReplication implements StoreReplication {
           host => (range, isContinued) =>
             this.#fetcher.fetch(host, { ...range, isContinued, isFromOwner: true }, own.flushTo(host)),
         ),
-      needFailover: () => own.inSyncHosts.some(host => this.#fetcher.isTooOld(host)),
       onLoss: () => {
         this.#loss = { incarnation, number: store.appended, reachable: new Set(this.#links.keys()) }
       },
@@ -157,21 +144,8 @@ export class LocalStoreReplication implements StoreReplication {
     return this.#own?.probe() === true
   }
 
-  withholdFrom(nodeIds: readonly NodeId[]): void {
-    this.#withheld = nodeIds
-    for (const nodeId of this.#unusedLinks) {
-      if (nodeIds.includes(nodeId)) continue
-      this.#unusedLinks.delete(nodeId)
-      this.#own?.linkUp(nodeId)
-    }
-  }
-
-  lacksReplication(nodeId: NodeId): boolean {
-    return this.#context.transport.capabilities.lastKnown(nodeId, 'copies') === 'no'
-  }
-
-  honorsRestartNotice(nodeId: NodeId): boolean {
-    return this.#context.transport.capabilities.supports(nodeId, 'restartNotice')
+  isLinked(nodeId: NodeId): boolean {
+    return this.#links.has(nodeId)
   }
 
   held(): readonly HostedReplica[] {
@@ -207,7 +181,7 @@ export class LocalStoreReplication implements StoreReplication {
       case 'ask':
         return this.#onAsk(from)
       case 'state':
-        if (this.#mayResync(from.nodeId, frame)) this.#own?.onState(from.nodeId, frame, frame.origin)
+        this.#own?.onState(from.nodeId, frame, frame.origin)
         return true
       case 'loss':
         this.#newer?.onLoss(from.nodeId, frame)
@@ -240,17 +214,5 @@ export class LocalStoreReplication implements StoreReplication {
       if (this.#links.get(owner.nodeId) === link) this.#onAsk(owner)
     })
     return true
-  }
-
-  /** False, with a logged error, for a replica that is newer than this node's data and whose host cannot set it aside. */
-  #mayResync(host: NodeId, replica: StorePosition): boolean {
-    if (replica.incarnation === this.#incarnation) return true
-    if (this.#context.transport.capabilities.supports(host, 'replicaPositions')) return true
-    if (!holdsLostWrites(replica, { incarnation: this.#incarnation, gaps: this.gaps })) return true
-    this.#context.logger.error(
-      'the replica is newer than the disk that this node started from, so acknowledged messages may be missing, and it is not resynced; upgrade its host, which then sets it aside',
-      { event: 'replica.newer', at: host },
-    )
-    return false
   }
 }

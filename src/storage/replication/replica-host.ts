@@ -240,7 +240,7 @@ export class ReplicaHost {
 
   /** A replica never gives up rows by itself. Its owner or, after a failover, the promoted replica reports a loss. */
   #startScrubber(nodeId: NodeId, replica: Replica, scrubber: Scrubber): void {
-    const { transport, shedding } = this.#context
+    const { shedding } = this.#context
     const fetch: FetchRows = (range, isContinued) =>
       this.#fetcher.fetch(
         nodeId,
@@ -251,13 +251,7 @@ export class ReplicaHost {
     scrubber.start({
       shedding,
       copies: () => [fetch],
-      givesUp: () => {
-        if (!this.#fetcher.isTooOld(nodeId)) return false
-        // An owner of release 0.3.0 or earlier sends rows only in a resync.
-        replica.distrust()
-        transport.disconnect(nodeId, 'its replica is corrupt')
-        return true
-      },
+      givesUp: () => false,
       onUnrecoverable: range => {
         if (replicatedPartsOf(range).length > 0) scrubber.log.discarded(range)
       },

@@ -17,29 +17,24 @@ export interface FetchTarget {
 /** Exchanges `fetch` and `fetched` frames, with which an owner and its replica repair each other. */
 export class RowFetcher {
   readonly #clock: Pick<Clock, 'schedule'>
-  readonly #transport: Pick<PeerTransport, 'send' | 'capabilities'>
-  /** The requests in progress by id, for each linked node that supports them. */
+  readonly #transport: Pick<PeerTransport, 'send'>
+  /** The requests in progress by id, for each linked node. */
   readonly #links = new Map<NodeId, Map<number, (rows?: FetchedRows) => void>>()
   #lastId = 0
 
-  constructor(clock: Pick<Clock, 'schedule'>, transport: Pick<PeerTransport, 'send' | 'capabilities'>) {
+  constructor(clock: Pick<Clock, 'schedule'>, transport: Pick<PeerTransport, 'send'>) {
     this.#clock = clock
     this.#transport = transport
   }
 
   linkUp(nodeId: NodeId): void {
     this.linkDown(nodeId)
-    if (this.#transport.capabilities.supports(nodeId, 'rowRepair')) this.#links.set(nodeId, new Map())
+    this.#links.set(nodeId, new Map())
   }
 
   linkDown(nodeId: NodeId): void {
     for (const settle of this.#links.get(nodeId)?.values() ?? []) settle()
     this.#links.delete(nodeId)
-  }
-
-  /** True if the node is linked, and runs a release without these frames. */
-  isTooOld(nodeId: NodeId): boolean {
-    return this.#transport.capabilities.outdated('rowRepair').includes(nodeId)
   }
 
   /** `isCurrent`: false if this side already knows that the copies differ. Resolves with undefined if there is no response. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { PROTOCOL_LEVEL } from '../../../core/capabilities.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
 import { Regions, type Region } from '../../mqtt/bridges/regions.ts'
+import { withOwnIndexes } from '../../support/own-indexes.ts'
 
 const RETAIN = { retain: true }
 
@@ -92,19 +92,19 @@ describe('bridges and links of a cluster with a shared retained index', () => {
   })
 
   it('leave the workers that give up their index, with their backlog', async () => {
-    const { presence } = eu.brokers[0]!.coordinator
-    presence.describe({ protocolLevel: 0 })
-    await regions.until(() =>
-      eu.brokers.every(({ retainedReplication }) => retainedReplication.sharedIndex.role === undefined),
-    )
-    await regions.pass(0.1)
-    const restoreLink = regions.cut(us)
-    const topics = [{ filter: 'fleet/#', direction: 'out' }]
-    await eu.apply({ name: 'up', type: 'mqtt', urls: us.urls, topics, partitions: 6 })
-    const [here, there] = [await eu.client(), await us.client('fleet/#')]
-    assert.equal(partitionsOnReaders(), 3)
-    for (let number = 0; number < 40; number++) here.publish(`fleet/${number}`, 1)
-    presence.describe({ protocolLevel: PROTOCOL_LEVEL })
+    const { there, restoreLink } = await withOwnIndexes(async () => {
+      await regions.until(() =>
+        eu.brokers.every(({ retainedReplication }) => retainedReplication.sharedIndex.role === undefined),
+      )
+      await regions.pass(0.1)
+      const restore = regions.cut(us)
+      const topics = [{ filter: 'fleet/#', direction: 'out' }]
+      await eu.apply({ name: 'up', type: 'mqtt', urls: us.urls, topics, partitions: 6 })
+      const [here, subscriber] = [await eu.client(), await us.client('fleet/#')]
+      assert.equal(partitionsOnReaders(), 3)
+      for (let number = 0; number < 40; number++) here.publish(`fleet/${number}`, 1)
+      return { there: subscriber, restoreLink: restore }
+    })
     await regions.until(isShared, 20)
     assert.equal(partitionsOnReaders(), 0)
     restoreLink()

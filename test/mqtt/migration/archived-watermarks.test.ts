@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
-import { PROTOCOL_LEVEL } from '../../../core/capabilities.ts'
+import { mock } from 'node:test'
 import { limits } from '../../../core/limits.ts'
 import type { MessageId } from '../../../core/publication.ts'
 import { isReplicated } from '../../../src/storage/replication/replicated-keys.ts'
 import { decodeSession } from '../../../src/storage/session-record-codec.ts'
 import { ClusterWorld } from '../../node/support/cluster-world.ts'
 import { advanceUntil, brokerOf } from '../../regressions/support.ts'
+import { SessionHistory } from '../../../src/mqtt/migration/session-history.ts'
 
 /** 320 members before and after a rolling restart, and a promoted replica of each. */
 const ORIGINS = Array.from({ length: 3 * 320 }, (_, index) => 10_000_000 + index)
@@ -25,13 +26,8 @@ function forward(world: ClusterWorld, nodeId: string, topic: string, id: Message
  * Migrates a session from node-0 to node-1. Of each origin's messages, number 1 has reached only node-0, and number 2 only node-1. The
  * session must therefore drop a retransmission of the first, and receive one of the second.
  */
-async function migrated(origins = [FIRST], copies = 1, protocolLevel = PROTOCOL_LEVEL) {
+async function migrated(origins = [FIRST], copies = 1) {
   const world = await ClusterWorld.start(copies)
-  const announce = async (level: number): Promise<void> => {
-    brokerOf(world.node('node-2')).coordinator.presence.describe({ protocolLevel: level })
-    await world.clock.advance(500)
-  }
-  await announce(protocolLevel)
   const device = await world.subscribe('device', 'node-0', 'commands')
   device.disconnect()
   for (const incarnation of origins) {
@@ -60,7 +56,7 @@ async function migrated(origins = [FIRST], copies = 1, protocolLevel = PROTOCOL_
   const archiveKeys = () =>
     [...owner.disk.entries.keys()].filter(key => /^seen-(watermarks|ceilings)/.test(key))
   await visit('node-1')
-  return { world, device, owner, announce, visit, retransmit, restart, archiveKeys }
+  return { world, device, owner, visit, retransmit, restart, archiveKeys }
 }
 
 function nodesThatLoggedLimit({ trace }: ClusterWorld): (string | undefined)[] {
@@ -179,16 +175,17 @@ describe('The watermarks of a migrated session', () => {
     assert.deepEqual(archiveKeys(), [])
   })
 
-  it('are in the session record whenever a member of an older release could promote the replica', async () => {
-    const { world, owner, announce, retransmit, archiveKeys } = await migrated([FIRST], 1, 0)
+  it('are archived after a start if they are in the session record, as in release 0.3.0', async () => {
+    const archiving = mock.method(SessionHistory.prototype, 'convertWatermarks', () => false)
+    const { world, owner, restart, retransmit, archiveKeys } = await migrated().finally(() =>
+      archiving.mock.restore(),
+    )
     const key = 'session/device/0'
     const stored = () => decodeSession(key, owner.disk.entries.get(key) ?? assert.fail(), 'device').session
     const original = stored()
     assert.deepEqual([original.watermarks, archiveKeys()], [[{ incarnation: FIRST, number: 1 }], []])
-    await announce(PROTOCOL_LEVEL)
+    await restart()
     await advanceUntil(world, () => stored().watermarks === undefined, 500)
     assert.equal(retransmit('node-1', 1), 0)
-    await announce(0)
-    assert.deepEqual([stored(), archiveKeys()], [original, []])
   })
 })

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import { ClientAcl } from '../../../src/auth/client-acl.ts'
 import { ClientRules } from '../../../src/auth/client-rules.ts'
 import type { AccessPolicy, Grant } from '../../../core/ports/access-policy.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { MigrationCluster, textsOf, type MigrationNode } from '../../support/migration-cluster.ts'
-import { featuresWithout } from '../../support/peer-features.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'
+import { PartWriter } from '../../../coordination/records/part-writer.ts'
 
 const GROUP = '$share/g/#'
 const TOPICS = ['open/1', 'own/1', 'secret/1']
@@ -68,13 +69,10 @@ describe('the ACL of an offline session', () => {
     assert.equal(cluster.recordOf(clientId)?.node, to.nodeId)
   }
 
-  /** Makes `from` treat `to` as a node of release 0.2.0. */
-  function withoutIdentityFeature(from: MigrationNode, to: MigrationNode): void {
-    const peer = { nodeId: to.nodeId, incarnation: to.incarnation, ...to.transport.self }
-    for (const listener of from.transport.peerListeners) {
-      listener.onPeerDown(peer)
-      listener.onPeerUp(peer, featuresWithout('identity'))
-    }
+  /** Migrates a session as if release 0.2.0 had stored it, without its client's identity. */
+  async function migrateWithoutIdentity(from: MigrationNode, to: MigrationNode): Promise<void> {
+    const identity = mock.method(PartWriter.prototype, 'identity', () => undefined)
+    await migrate(from, to).finally(() => identity.mock.restore())
   }
 
   const queuedOn = (node: MigrationNode, clientId: string): number | undefined =>
@@ -128,11 +126,10 @@ describe('the ACL of an offline session', () => {
     assert.deepEqual(textsOf(await connect(b, 'y', 'reader')), TEXTS)
   })
 
-  it('is not sent to a node of release 0.2.0, and a member without identity is chosen last', async () => {
+  it('may be unknown, and such a member is chosen last', async () => {
     await subscribeAndLeave(a, 'x', 'guest', GROUP)
     await subscribeAndLeave(b, 'y', 'reader', GROUP)
-    withoutIdentityFeature(a, b)
-    await migrate(a, b)
+    await migrateWithoutIdentity(a, b)
     assert.deepEqual(b.broker.sessions.sessions.get('x')?.rights.record(), {})
     await publishSecrets(b)
     assert.deepEqual([queuedOn(b, 'x'), queuedOn(b, 'y')], [0, TEXTS.length])
@@ -140,8 +137,7 @@ describe('the ACL of an offline session', () => {
 
   it('returns the messages that a member without identity took to the group, once its client turns out to be denied', async () => {
     await subscribeAndLeave(a, 'x', 'guest', GROUP)
-    withoutIdentityFeature(a, b)
-    await migrate(a, b)
+    await migrateWithoutIdentity(a, b)
     await publishSecrets(b)
     await subscribeAndLeave(b, 'y', 'reader', GROUP)
     assert.deepEqual(textsOf(await connect(b, 'x', 'guest')), [])

@@ -133,7 +133,7 @@ export class SteeredForwarder implements Forwarder {
     return false
   }
 
-  hasQueues(): boolean {
+  isLinked(): boolean {
     return true
   }
 
@@ -242,7 +242,6 @@ export class MqttHarness {
         willStorage: {
           mayBeOnlyHere: () => false,
           isJournalSufficient: () => false,
-          storesIdentity: () => true,
         },
         router: new MeshRouter(
           new LocalRouter(local, this.journal, new StoreSeenJournal(writer), tickets),

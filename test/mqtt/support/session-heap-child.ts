@@ -43,7 +43,6 @@ async function heapPerSession(recordOf: (index: number) => WatermarkRecord): Pro
     const harness = new MqttHarness({}, new MemoryStore({ clock, entries }), false)
     await harness.broker.restore()
     assert.ok(harness.broker.sessions.held.cold.size > 0)
-    harness.journal.watermarks.isEnabled = true
     Array.from(harness.broker.sessions.arrivals.convertWatermarks())
     Array.from(harness.broker.sessions.held.values())
     await clock.advance(1)

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { LEVEL_SHIFT, ownFeatures } from '../../../core/capabilities.ts'
 import { payloadOf } from '../../../sim/clients/history.ts'
 import type { SimClient } from '../../../sim/clients/sim-client.ts'
 import type { DiskSnapshot, SimNode } from '../../../sim/world/sim-node.ts'
@@ -101,16 +100,6 @@ describe('A replicated node that restarts', function () {
   it('recovers from the second replica if the host of the first is down', async () => {
     await start(3)
     await rollBackWithoutHost()
-    assert.deepEqual(await received(), [BEFORE, AFTER])
-  })
-
-  it('requests a failover from a host of release 0.3.0, which reports no position', async () => {
-    await start()
-    host.broker?.coordinator.presence.describe({ protocolLevel: 0 })
-    host.setWatching(false)
-    owner.rollBack(snapshot)
-    await until(() => logged('failover.requested'))
-    host.setWatching(true)
     assert.deepEqual(await received(), [BEFORE, AFTER])
   })
 
@@ -255,14 +244,6 @@ describe('A replicated node that restarts', function () {
       archive.add = add
       await until(() => !hasSecondMessage(host.replicaDisks.of(owner.nodeId)?.entries))
       assert.deepEqual([...host.replicaDisks.setAside.values()].map(hasSecondMessage), [true])
-    })
-
-    it('does not resync the replica on a host of release 0.3.0', async () => {
-      world.mesh.features.set(host.nodeId, ownFeatures % 2 ** LEVEL_SHIFT)
-      host.boot()
-      await until(() => logged('replica.newer'))
-      await world.clock.advance(3000)
-      assert.ok(hasSecondMessage(host.replicaDisks.of(owner.nodeId)?.entries))
     })
   })
 })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { NodeId } from '../../../core/ids.ts'
 import type { InSyncRecord } from '../../../core/ports/replication/in-sync-record.ts'
-import { FAILOVER_VERSION, type Member } from '../../../core/ports/membership.ts'
+import { type Member } from '../../../core/ports/membership.ts'
 import type { StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 import { ReplicaManager } from '../../../src/node/replication/replica-manager.ts'
 import { SimCluster, SimDisk, type SimNode } from '../../coordination/support/sim-cluster.ts'
@@ -41,9 +41,7 @@ class FakeReplication implements StoreReplication {
   probeReplicas = (): boolean => false
   restore = (): Promise<void> => Promise.resolve()
   setMembers(): void {}
-  withholdFrom = (): void => undefined
-  lacksReplication = (): boolean => false
-  honorsRestartNotice = (): boolean => true
+  isLinked = (): boolean => true
   held = (): [] => []
   release = (): undefined => undefined
   stop = (): void => undefined
@@ -143,7 +141,7 @@ describe('The replica of a node', () => {
     assert.equal(replication.replicaHost, 'c')
   })
 
-  it('that is itself a promoted replica is placed on another machine, and only once no member runs an older release', async () => {
+  it('that is itself a promoted replica is placed on another machine', async () => {
     const { clock } = cluster
     replication = new FakeReplication()
     const ports = {
@@ -157,15 +155,14 @@ describe('The replica of a node', () => {
     copies.stop()
     copies = new ReplicaManager(ports, { nodeId: 'b' }, { nodeId: 'c.w1', machine: 'c' })
     await cluster.settled(copies.begin(b.coordinator.incarnation))
-    const current = { failoverVersion: FAILOVER_VERSION }
-    const host = ['c', 'c.w1'].map(nodeId => member(nodeId, { ...current, machine: 'c' }))
-    copies.setMembers([...host, member('d')])
+    const host = ['c', 'c.w1'].map(nodeId => member(nodeId, { machine: 'c' }))
+    copies.setMembers(host)
     assert.equal(replication.replicaHost, undefined)
-    copies.setMembers([...host, member('d', current)])
+    copies.setMembers([...host, member('d')])
     assert.equal(replication.replicaHost, 'd')
   })
 
-  it('moves to a machine chosen per worker, instead of per node, only once all members support per-worker placement', async () => {
+  it('moves to a machine chosen per worker, instead of per node', async () => {
     const { clock } = cluster
     replication = new FakeReplication()
     const ports = {
@@ -179,11 +176,10 @@ describe('The replica of a node', () => {
     copies.stop()
     copies = new ReplicaManager(ports, { nodeId: 'b.w1', machine: 'b', zone: 'east' })
     await cluster.settled(copies.begin(b.coordinator.incarnation))
-    const current = { failoverVersion: FAILOVER_VERSION }
-    copies.setMembers([member('c', current), member('d')])
+    copies.setMembers([member('c')])
     assert.equal(replication.replicaHost, 'c')
     replication.setInSync(true)
-    copies.setMembers([member('c', current), member('d', current)])
+    copies.setMembers([member('c'), member('d')])
     await cluster.advance(10.5 * MINUTE_MS)
     assert.equal(replication.replicaHost, 'd')
   })

@@ -143,19 +143,6 @@ describe('A node with a replication factor of 3 and a minimum of 2 in sync', fun
     assert.equal(detail(), `warning: only the replica on ${second.nodeId} is in sync`)
   })
 
-  it('gets its second replica only once every member supports it', async () => {
-    world = await ClusterWorld.start(2)
-    home = world.node('node-0')
-    const older = world.node('node-2').broker?.coordinator.presence
-    older?.describe({ failoverVersion: 2 })
-    Object.assign(world, { copies: 3, copiesMin: 2 })
-    home.crash('restarted by the test')
-    await world.clock.advance(8000)
-    assert.deepEqual([listed().length, home.broker?.copy?.replicas?.length], [1, 2])
-    world.node('node-2').crash('upgraded by the test')
-    await until(() => listed().length === 2, 8000)
-  })
-
   it('replaces a lost replica host', async () => {
     await start(5)
     lose(first)

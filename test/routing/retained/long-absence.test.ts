@@ -11,7 +11,6 @@ import {
 import { JournalWriter } from '../../../src/storage/journal-writer.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'
 import { StoreRetainedJournal } from '../../../src/storage/store-retained-journal.ts'
-import { featuresWithout } from '../../support/peer-features.ts'
 import { FaultFreeMesh } from '../../support/simulated/fault-free-mesh.ts'
 import { DIGEST_MS, meet, NOW_MS, RetainedNode } from '../support/retained-node.ts'
 
@@ -37,12 +36,11 @@ describe('retained messages after an absence that outlasts tombstones', () => {
   const node = (name: string): RetainedNode => running.get(name) as RetainedNode
   const settle = (): Promise<void> => clock.advance(4 * DIGEST_MS)
 
-  /** Starts the nodes together, each on its previous disk if it has one. A name that begins with `old` announces no coverage. */
+  /** Starts the nodes together, each on its previous disk if it has one. */
   async function start(...names: string[]): Promise<void> {
     for (const name of names) {
       const options = { retainedTombstoneTtlMs: TTL_MS }
       const started = new RetainedNode(clock, network, name, ++incarnation, disks.get(name), options)
-      if (name.startsWith('old')) network.features.set(name, featuresWithout('retainedCoverage'))
       await Promise.all([started.restore(), clock.advance(10)])
       disks.set(name, started.disk)
       running.set(name, started)
@@ -101,30 +99,26 @@ describe('retained messages after an absence that outlasts tombstones', () => {
     }
   })
 
-  for (const empty of ['new', 'old-empty']) {
-    it(`survive if an empty node (${empty}) starts first, runs alone and forgets deletions of its own`, async () => {
-      await startWithData('a', 'b')
-      await kill('a', 'b')
-      await start(empty)
-      publish(empty, 'own', 'value')
-      publish(empty, 'brief', 'value')
-      publish(empty, 'brief', '')
-      await outlastTombstones()
-      await start('a', 'b')
-      assertAllHave({ deleted: 'value', kept: 'value', own: 'value' })
-    })
-  }
+  it('survive if an empty node starts first, runs alone and forgets deletions of its own', async () => {
+    await startWithData('a', 'b')
+    await kill('a', 'b')
+    await start('new')
+    publish('new', 'own', 'value')
+    publish('new', 'brief', 'value')
+    publish('new', 'brief', '')
+    await outlastTombstones()
+    await start('a', 'b')
+    assertAllHave({ deleted: 'value', kept: 'value', own: 'value' })
+  })
 
-  for (const peer of ['a', 'old']) {
-    it(`stay deleted when a node returns to a running peer (${peer})`, async () => {
-      await startWithData(peer, 'away')
-      await kill('away')
-      publish(peer, 'deleted', '')
-      await outlastTombstones()
-      await start('away')
-      assertAllHave({ kept: 'value' })
-    })
-  }
+  it('stay deleted when a node returns to a running peer', async () => {
+    await startWithData('a', 'away')
+    await kill('away')
+    publish('a', 'deleted', '')
+    await outlastTombstones()
+    await start('away')
+    assertAllHave({ kept: 'value' })
+  })
 
   it('stay deleted if the peer crashed before its coverage had reached the deletion', async () => {
     await startWithData('a', 'away')

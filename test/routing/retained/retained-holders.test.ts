@@ -50,7 +50,7 @@ describe('the nodes that hold the payload of a large retained message', () => {
   it('do not change when the first node is given a zone', () => {
     const [before, after] = [holdersOf('node-0', nodeIds), holdersOf('node-0', [])]
     const members = nodeIds.map((nodeId, index) => (index === 0 ? { nodeId, zone: 'east' } : { nodeId }))
-    after.setNodes(members, { count: 2, usesZones: true })
+    after.setNodes(members)
     for (const topic of topics) assert.deepEqual(after.of(topic), before.of(topic))
   })
 

@@ -4,7 +4,6 @@ import { encodeRetainedFrame } from '../../../routing/wire/retained-frame-codec.
 import { RetainedHolders, type Holder } from '../../../routing/retained/retained-holders.ts'
 import { FaultFreeMesh } from '../../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import { PROTOCOL_LEVEL } from '../../../core/capabilities.ts'
 import { limits } from '../../../core/limits.ts'
 import { withoutPayload } from '../../../core/retained/retained-entry.ts'
 import { until } from '../../contract/harness.ts'
@@ -98,7 +97,6 @@ describe('payloads of large retained messages', () => {
       const members = nodes.map(({ nodeId }, index): Holder => ({
         nodeId,
         state: 'ready',
-        protocolLevel: PROTOCOL_LEVEL,
         ...fieldsOf(index),
       }))
       for (const { placement } of nodes) placement.setMembers(members)
@@ -111,21 +109,6 @@ describe('payloads of large retained messages', () => {
       for (const topic of topics) assert.equal(storing(topic).length, 2)
       kill(...nodes.slice(0, 2))
       for (const topic of topics) assert(storing(topic).length > 0, topic)
-    })
-
-    it('keep the holders of release 0.4.0 until its last member is upgraded', async () => {
-      const upgraded = (index: number) => ({ zone: zoneOf(index), wantsThreeCopies: true })
-      describeMembers(index => (index === 0 ? { zone: 'east', protocolLevel: 1 } : upgraded(index)))
-      for (const topic of topics) publish(nodes[1]!, topic, LARGE)
-      await settle()
-      for (const topic of topics)
-        assert(
-          storing(topic).every(node => holdersOf(topic).includes(node)),
-          topic,
-        )
-      describeMembers(upgraded)
-      await settle()
-      for (const topic of topics) assert.equal(storing(topic).length, 3)
     })
 
     it('stay on the node where they were published until the third holder has them', async () => {

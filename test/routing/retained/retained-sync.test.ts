@@ -3,7 +3,6 @@ import fc from 'fast-check'
 import { FramePump } from '../../../routing/wire/frame-pump.ts'
 import { decodeRetainedFrame, encodeRetainedFrame } from '../../../routing/wire/retained-frame-codec.ts'
 import type { RetainedFrame } from '../../../routing/wire/retained-frame-codec.ts'
-import { featuresWithout } from '../../support/peer-features.ts'
 import { FaultFreeMesh } from '../../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { limits } from '../../../core/limits.ts'
@@ -254,17 +253,6 @@ describe('retained message synchronization', () => {
     assert.equal(joiner.messages.count, 5000)
   })
 
-  it('exchanges messages in both directions with a member that can only list whole buckets', async () => {
-    const [a, b] = ['a', 'b'].map(name => new Node(clock, network, name, 1)) as [Node, Node]
-    for (const { transport } of [a, b])
-      network.features.set(transport.nodeId, featuresWithout('retainedBatches'))
-    for (let i = 0; i < 5000; i++) a.publish(`topic/${i}`, 'x')
-    b.publish('only/b', 'x')
-    meet([a, b])
-    await until({ advance }, 'synchronized', () => a.sync.isSynchronized && b.sync.isSynchronized)
-    assert.deepEqual([a.messages.count, b.messages.count], [5001, 5001])
-  })
-
   it('neither stores nor serves an expired message on a node that joins later', async () => {
     const [a] = start(1) as [Node]
     a.publish('x', 'short', NOW_MS + 2000)
@@ -300,10 +288,10 @@ describe('frames of the retained channel', () => {
     fc.assert(
       fc.property(
         fc.nat(4095),
-        fc.boolean(),
+
         fc.array(fc.record({ topic, stamp }, { noNullPrototype: true })),
-        (bucket, isLast, versions) => {
-          const frame = { type: 'have', bucket, isLast, versions } as const
+        (bucket, versions) => {
+          const frame = { type: 'have', bucket, versions } as const
           assert.deepEqual(decodeRetainedFrame(encodeRetainedFrame(frame)), frame)
         },
       ),
@@ -365,7 +353,6 @@ describe('frames of the retained channel', () => {
     const frame = encodeRetainedFrame({
       type: 'have',
       bucket: 1,
-      isLast: true,
       versions: [{ topic: 'a/b', stamp: { time: 1, origin: 2 } }],
     })
     for (let length = 0; length < frame.length; length++) decodeRetainedFrame(frame.subarray(0, length))
@@ -414,25 +401,12 @@ describe('RetainedSync with a peer that floods it with requests', () => {
     await clock.advance(1)
   }
 
-  const buckets = (): Uint8Array => {
-    const checksums = new Uint32Array(victim.messages.bucketCount).fill(1)
-    return encodeRetainedFrame({ type: 'buckets', checksums })
-  }
-
-  it('runs one anti-entropy comparison at a time, however often the peer asks', async () => {
-    await flood(buckets(), 50)
-    isReading = true
-    for (const listener of victim.transport.drainListeners) listener('flooder', 'retained')
-    assert.equal(sent.filter(({ type }) => type === 'mark').length, 1)
-    await flood(buckets(), 1)
-    assert.equal(sent.filter(({ type }) => type === 'mark').length, 2, 'and another when that is over')
-    assert(victim.transport.isUp('flooder'))
-  })
+  const compare = encodeRetainedFrame({ type: 'compare', pass: 1, second: 0 })
 
   it('closes the link when the peer exceeds the rate limit for anti-entropy comparisons', async () => {
-    await flood(buckets(), limits.retainedPassesBurstMax - 2)
+    await flood(compare, limits.retainedPassesBurstMax - 2)
     assert(victim.transport.isUp('flooder'))
-    await flood(buckets(), 9)
+    await flood(compare, 9)
     assert(!victim.transport.isUp('flooder'))
     assert(victim.sync.stats.flooded > 0)
   })

@@ -19,7 +19,6 @@ import { allocate, bodyEnd, seal } from '../../../src/storage/record-seal.ts'
 import { silentLogger as logger } from '../../support/silent-logger.ts'
 import { FaultFreeMesh, type MeshTransport } from '../../support/simulated/fault-free-mesh.ts'
 import { openIntegrity } from '../../../sim/world/sim-startup.ts'
-import { LEVEL_SHIFT, ownFeatures } from '../../../core/capabilities.ts'
 
 /** Issues an id each time a disk is opened. All labs share it, so that ids stay unique when a test copies rows between labs. */
 const nextOpening = openingIds()
@@ -82,8 +81,6 @@ export class ReplicationLab {
   sent: ReplicationFrame[] = []
   /** If true, the replica host sends its state in the format of releases that have no change log. */
   isHostOld = false
-  /** Makes the owner's next process announce no protocol level, like release 0.3.0. */
-  isOwnerOld = false
   /** Extra time that each write to the record of in-sync replicas takes. */
   recordDelayMs = 0
   #ownerBoot = 1
@@ -279,8 +276,6 @@ export class ReplicationLab {
         heard(from, frame)
       })
     const send = transport.send.bind(transport)
-    if (this.isOwnerOld) this.#network.features.set('owner', ownFeatures % 2 ** LEVEL_SHIFT)
-    else this.#network.features.delete('owner')
     this.sent = []
     transport.send = (peer, channel, frame) => {
       this.sent.push(decodeReplicationFrame(frame) as ReplicationFrame)

@@ -117,17 +117,6 @@ describe('The resync of a replica after its owner restarts', () => {
       await lab.restartOwner()
     })
 
-    comparesAfter(
-      'once the host has found a corrupt row in the replica of an owner that cannot send single rows',
-      async lab => {
-        lab.isOwnerOld = true
-        lab.followerDisk.entries.set('session/1/0', sealed('session/2/0', 'misplaced'))
-        await lab.restartOwner()
-        await lab.advance(11_000)
-        await lab.link()
-      },
-    )
-
     it('if the replica has writes that the owner lost, and its host has restarted since', async () => {
       const lab = await aheadLab()
       await lab.restartOwner({ whileDown: () => lab.closeFollower() })
