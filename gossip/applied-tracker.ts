@@ -132,11 +132,12 @@ export class AppliedTracker {
     else wait.timer = this.#clock.schedule(graceMs, startTimeout)
   }
 
-  /** True if every sent batch whose first change was made by `timeMs` has reached level `all` (see `RouteBarrier.whenApplied`). */
-  isAppliedUpTo(timeMs: number): boolean {
-    const byAll = this.#appliedBy('all')
-    const missing = this.#batches.find(({ sequence }) => sequence > byAll)
-    return missing === undefined || missing.changedAtMs > timeMs
+  /** Implements `RouteBarrier.isAppliedUpTo`. `unsentSinceMs` is the time of the first change that is in no batch yet, or Infinity. */
+  isAppliedUpTo(timeMs: number, level: AppliedLevel, unsentSinceMs: number): boolean {
+    const applied = this.#appliedBy(level)
+    if (applied === Infinity) return true
+    const missing = this.#batches.find(({ sequence }) => sequence > applied)
+    return (missing?.changedAtMs ?? unsentSinceMs) > timeMs
   }
 
   /** Coalesces all acknowledgements of an event loop turn into one `#advance`. */

@@ -203,8 +203,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     return this.#local.migrating(step)
   }
 
-  isAppliedUpTo(timeMs: number): boolean {
-    return this.#local.pendingSinceMs > timeMs && this.#tracker.isAppliedUpTo(timeMs)
+  isAppliedUpTo(timeMs: number, level: AppliedLevel = 'all'): boolean {
+    return this.#tracker.isAppliedUpTo(timeMs, level, this.#local.pendingSinceMs)
   }
 
   /**

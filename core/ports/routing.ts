@@ -437,10 +437,10 @@ export interface RouteBarrier {
    */
   whenApplied(level: AppliedLevel, timeoutMs: number, done: (isApplied: boolean) => void): void
   /**
-   * True if every interest change made up to `timeMs` on this node's clock has reached level `all` of `whenApplied`. It may stay true when
+   * True if every interest change made up to `timeMs` on this node's clock has reached `level`, by default `all`. It may stay true when
    * a member joins later and has applied nothing yet.
    */
-  isAppliedUpTo(timeMs: number): boolean
+  isAppliedUpTo(timeMs: number, level?: AppliedLevel): boolean
   /**
    * Runs a step of a migration that changes this node's interest. While many sessions migrate, these changes may wait for a later batch,
    * because the old owner routes to the session meanwhile. Any other change or `whenApplied` call ends the wait.

@@ -160,7 +160,8 @@ export interface DepartingSessions {
   ): FreezeAnswer
   /**
    * True if the session may migrate to `to`, which read `token` from the ownership record. False if it is migrating to
-   * a third node or has been claimed again since; `to` learns of either case when it rereads the record.
+   * a third node or has been claimed again since; `to` learns of either case when it rereads the record. Also false briefly while
+   * the client has a PUBLISH that waits for a barrier (PROTOCOL 1.13).
    */
   mayBeGiven(clientId: ClientId, token: FencingToken, to: NodeId): boolean
   /** True if the session is still migrating under that token. A claim by this node may have ended the migration. */

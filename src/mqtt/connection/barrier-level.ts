@@ -1,17 +1,32 @@
+import { limits } from '../../../core/limits.ts'
 import type { AppliedLevel } from '../../../core/ports/routing.ts'
+import type { SubscribePacket } from '../wire/control-decoder.ts'
+import { packetType } from '../wire/packet-types.ts'
+import { userPropertiesNamed } from '../wire/properties.ts'
 
 /** How far a subscription must have propagated before SUBACK is sent (PROTOCOL 1.4). */
 export type BarrierLevel = 'local' | AppliedLevel
 
 const LEVELS: readonly string[] = ['local', 'settled', 'quorum', 'all'] satisfies BarrierLevel[]
 /** The SUBSCRIBE user property that selects the barrier level. */
-export const BARRIER_PROPERTY = 'suback-barrier'
+const BARRIER_PROPERTY = 'suback-barrier'
 
-/** Returns the level that the user property values request, `configured` if none, or undefined if invalid. */
-export function barrierLevelOf(asked: readonly string[], configured: BarrierLevel): BarrierLevel | undefined {
+/** Returns the level that the packet requests, `configured` if none, or undefined if invalid. */
+export function barrierLevelOf(
+  { properties }: SubscribePacket,
+  configured: BarrierLevel,
+): BarrierLevel | undefined {
+  const asked = userPropertiesNamed(BARRIER_PROPERTY, properties, packetType.subscribe)
   const [first] = asked
   if (first === undefined) return configured
   return asked.length === 1 && isLevel(first) ? first : undefined
+}
+
+export function barrierTimeoutOf(
+  level: AppliedLevel,
+  options: { readonly barrierTimeoutMs: number },
+): number {
+  return level === 'settled' ? limits.settledMs : options.barrierTimeoutMs
 }
 
 function isLevel(value: string): value is BarrierLevel {

@@ -19,15 +19,16 @@ import type { AcknowledgementSlot } from './acknowledgement-queue.ts'
 import type { ClientAuthentication } from './client-authentication.ts'
 import { faultBeforeConnect } from '../handlers/before-connect.ts'
 import { foreignProtocolOf } from './foreign-protocol.ts'
-import { InputBacklog } from './input-backlog.ts'
+import type { InputBacklog } from './input-backlog.ts'
 import { handlePacket } from '../handlers/packet.ts'
 import type { ConnectionServices } from './connection-services.ts'
+import type { PublishGate } from './publish-gate.ts'
 import { PublishThrottle } from './publish-throttle.ts'
 import { PublishSender, type PacketOutput } from './publish-sender.ts'
-import { needsReadAhead, readAhead } from './read-ahead.ts'
+import { flushActionFor, needsReadAhead, newBacklog, readAhead } from './read-ahead.ts'
 import { endCauseOf, reason } from '../reason-codes.ts'
 import type { Session } from '../session/session.ts'
-import { encodeDisconnect, encodeFaultConnack, pingresp } from '../wire/control-encoder.ts'
+import { encodeDisconnect, encodeFaultConnack } from '../wire/control-encoder.ts'
 import { PacketFramer, type PacketSink, type SinkAction } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
 import { sources, type PublishOrigin, type PublishSource } from '../publish-origin.ts'
@@ -100,6 +101,8 @@ export class ClientConnection
   topicAliases: Map<number, string> | undefined
   /** Set only if publish rate limits are configured and the client is not in-process. */
   throttle: PublishThrottle | undefined
+  /** Set while a SUBSCRIBE's barrier delays later PUBLISH packets. */
+  publishGate: PublishGate | undefined
   /** The outcome of an asynchronous `onPublish` call, for the PUBLISH at which processing is paused. */
   hookVerdict: HookVerdict | 'pending' | undefined
   /** Input that was read ahead while processing was paused (read-ahead.ts). Dropped once processing has caught up. */
@@ -197,11 +200,12 @@ export class ClientConnection
 
   onPacket(bytes: Uint8Array, start: number, bodyStart: number, end: number): SinkAction {
     const { throttle } = this
-    const throttled = throttle?.actionFor(bytes[start] as number)
-    const answer = throttled ?? handlePacket(this, bytes, start, bodyStart, end)
+    const first = bytes[start] as number
+    const action = this.backlog?.isFlushing === true ? flushActionFor(first) : throttle?.actionFor(first)
+    const answer = action ?? handlePacket(this, bytes, start, bodyStart, end)
     if (answer !== 'retry') {
       this.services.stats.packetsReceived++
-      throttle?.taken(bytes[start] as number, end - start)
+      throttle?.taken(first, end - start)
     }
     if (answer === 'pause' || answer === 'retry') this.#stopReading()
     return answer
@@ -288,7 +292,7 @@ export class ClientConnection
   }
 
   takeOver(detail: string): void {
-    this.#flushBacklog(this.throttle?.mayFlush === true)
+    this.#flushBacklog(this.throttle?.mayFlush !== false)
     if (this.state !== 'closed') this.services.stats.sessionsTakenOver++
     // A suspended node also loses sessions to the leader's cleanup, in which case no other connection replaces this one.
     this.disconnect(reason.sessionTakenOver, detail, { isTemporary: this.isSuspended })
@@ -373,7 +377,7 @@ export class ClientConnection
     if (this.state !== 'connected') return this.#readAheadBeforeConnack()
     if (this.backlog === undefined) {
       if (!needsReadAhead(this)) return
-      this.backlog = new InputBacklog(this.services.connectLimits.backlogTotal, () => this.send(pingresp))
+      this.backlog = newBacklog(this)
       if (this.#framer !== undefined) this.backlog.scan(this.#framer.incomplete)
     }
     readAhead(this, this.backlog)
@@ -395,7 +399,7 @@ export class ClientConnection
 
   #drainBacklog(backlog: InputBacklog): void {
     for (let byteCount = 0; this.#isReading && this.state !== 'closed';) {
-      if (byteCount >= BACKLOG_BYTES_PER_TURN && this.throttle?.isStopped !== true) {
+      if (byteCount >= BACKLOG_BYTES_PER_TURN && !backlog.isFlushing) {
         this.#stopReading()
         this.services.clock.defer(() => this.continueReading())
         return
@@ -412,17 +416,19 @@ export class ClientConnection
   }
 
   /**
-   * Publishes the throttled messages at once, before a takeover or shutdown would discard them. The session may already
-   * belong to another connection or node, so packets that change it are skipped. The flush ends at a QoS 2 PUBLISH, which is
-   * left for the client to retransmit, or when back-pressure or a suspension pauses processing.
+   * Publishes the messages that wait for a rate limit or a barrier at once, before a takeover or shutdown would discard them. The flush
+   * ends early if back-pressure or a suspension pauses processing.
    */
   #flushBacklog(mayPublish: boolean): void {
     const backlog = this.backlog
     if (this.hookVerdict === 'pending' && backlog?.hasNormalDisconnect === true && this.state !== 'closed')
       return this.leave(false)
-    if (backlog === undefined || this.throttle?.isStopped === true) return
+    if (backlog === undefined || backlog.isFlushing) return
+    const isDelayed = this.throttle !== undefined || this.publishGate?.isBlocking === true
+    backlog.isFlushing = true
+    this.publishGate = undefined
     this.throttle?.stop()
-    if (mayPublish && this.throttle !== undefined) this.continueReading()
+    if (mayPublish && isDelayed) this.continueReading()
     if (backlog.hasNormalDisconnect && this.state !== 'closed') this.leave(false)
   }
 

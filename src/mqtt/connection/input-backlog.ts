@@ -2,10 +2,11 @@
  * Input of a paused client that has been read from the stream but not processed yet (read-ahead.ts).
  *
  * Reading ahead lets the connection answer a PINGREQ that is queued behind paused PUBLISH packets; otherwise the client's keep-alive
- * would expire. It also finds the client's acknowledgements. Only fixed headers, packet identifiers and reason codes are parsed here; each
- * packet is validated when its turn comes.
+ * would expire. It also finds the client's acknowledgements and SUBSCRIBE packets. Only fixed headers, packet identifiers and reason codes
+ * are parsed here; each packet is validated when its turn comes.
  */
 import { limits } from '../../../core/limits.ts'
+import type { EarlyRoutes } from '../subscribing/early-routes.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { acknowledgesDelivery, EarlyAcknowledgements } from './early-acknowledgements.ts'
 
@@ -23,7 +24,10 @@ export interface BacklogTotal {
 export class InputBacklog {
   /** True if the scanned input contains a DISCONNECT that discards the will. */
   hasNormalDisconnect = false
+  /** True once the connection is closing, and publishes the backlog without further delay; see `flushActionFor`. */
+  isFlushing = false
   readonly acknowledgements = new EarlyAcknowledgements()
+  readonly routes: EarlyRoutes | undefined
   readonly #total: BacklogTotal
   readonly #onPing: () => void
   /** The oldest chunks, in reverse order, and then the newer ones. `Array.shift` takes linear time on a long array. */
@@ -39,9 +43,12 @@ export class InputBacklog {
   /** The first bytes of an acknowledgement's body, as a big-endian integer padded with zeros, and how many have been scanned. */
   #head = 0
   #headBytes = 0
+  /** The scanned parts of a SUBSCRIBE's body. */
+  #subscribeParts: Uint8Array[] = []
 
   /** `onPing` is called for each PINGREQ found and must answer it. */
-  constructor(total: BacklogTotal, onPing: () => void) {
+  constructor(total: BacklogTotal, onPing: () => void, routes?: EarlyRoutes) {
+    this.routes = routes
     this.#total = total
     this.#onPing = onPing
   }
@@ -75,6 +82,8 @@ export class InputBacklog {
   }
 
   clear(): void {
+    this.#part = 'done'
+    this.routes?.clear()
     this.#older = []
     this.#newer = []
     this.#account(-this.#bytes)
@@ -110,6 +119,8 @@ export class InputBacklog {
         if (acknowledgesDelivery(this.#firstByte >> 4) && this.#headBytes < ACKNOWLEDGEMENT_HEAD_BYTES)
           this.#head |= byte << (8 * (ACKNOWLEDGEMENT_HEAD_BYTES - ++this.#headBytes))
         else step = Math.min(this.#remaining, bytes.length - at)
+        if (this.#firstByte >> 4 === packetType.subscribe)
+          this.#subscribeParts.push(bytes.subarray(at, at + step))
         this.#remaining -= step
         if (this.#remaining === 0) this.#endBody()
       }
@@ -134,7 +145,10 @@ export class InputBacklog {
 
   #endBody(): void {
     this.#part = 'type'
-    if (this.#headBytes >= 2)
+    if (this.#subscribeParts.length > 0) {
+      const body = Buffer.concat(this.#subscribeParts.splice(0))
+      this.routes?.add(body)
+    } else if (this.#headBytes >= 2)
       this.acknowledgements.add(this.#firstByte >> 4, this.#head >> 8, this.#head & 0xff)
   }
 

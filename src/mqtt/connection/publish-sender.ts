@@ -9,6 +9,7 @@ import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { PlainPacket, Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { packetIdOf, type QueuedMessage } from '../session/delivery-queue.ts'
+import type { PublishGate } from './publish-gate.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { ProtocolVersion } from '../wire/packet-types.ts'
 import type { EncodedPublish } from '../wire/publish-encoder.ts'
@@ -30,6 +31,7 @@ export interface PacketOutput {
   readonly claimedUsername: string | undefined
   readonly isLimited: boolean
   readonly awaitsLookup: boolean
+  readonly publishGate: PublishGate | undefined
   readonly pendingRetained: SessionClient['pendingRetained']
   readonly version: ProtocolVersion
   readonly packetBytesMax: number
@@ -198,6 +200,10 @@ export class PublishSender implements SessionClient {
     const { version, packetBytesMax } = this.#output
     if (isVersion5 !== (version === 5) || end - start > packetBytesMax) return false
     return this.topicAliasMax === 0 && subscriptionIdentifiers.length === 0
+  }
+
+  delaysTakeover(): boolean {
+    return this.#output.publishGate?.delaysTakeover() === true
   }
 
   takeOver(detail: string): void {

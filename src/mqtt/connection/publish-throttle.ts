@@ -21,8 +21,6 @@ interface ThrottledConnection extends ClientIdentity {
   >
 }
 
-/** The bit that marks QoS 2 in the first byte of PUBLISH. */
-const QOS_2_FLAG = 0x04
 /** Minimum pause, so that a high rate limit does not start a timer for every message. */
 const PAUSE_MS_MIN = 20
 /** How long a client is reported as rate-limited after exceeding the limit. */
@@ -30,7 +28,7 @@ const REPORTED_AS_LIMITED_MS = 10_000
 
 export class PublishThrottle {
   /** True once the connection is closing: nothing is throttled any more. */
-  isStopped = false
+  #isStopped = false
   readonly #connection: ThrottledConnection
   readonly #allowances: PublishAllowances
   readonly #messages: RateLimit | undefined
@@ -79,11 +77,7 @@ export class PublishThrottle {
 
   /** Applies the limit to the packet that starts with byte `first`. Returns undefined to handle it now. */
   actionFor(first: number): SinkAction | undefined {
-    const type = first >> 4
-    if (!this.isStopped) return type === packetType.publish && this.#holds() ? 'retry' : undefined
-    // While the backlog is flushed, only QoS 0 and 1 publishes are handled; a QoS 2 PUBLISH or a DISCONNECT ends the flush.
-    if (type === packetType.publish) return (first & QOS_2_FLAG) === 0 ? undefined : 'retry'
-    return type === packetType.disconnect ? 'retry' : 'continue'
+    return first >> 4 === packetType.publish && this.#holds() ? 'retry' : undefined
   }
 
   /** True if a PUBLISH must wait. In that case a timer resumes reading. */
@@ -103,7 +97,7 @@ export class PublishThrottle {
   taken(first: number, byteCount: number): void {
     if (first >> 4 !== packetType.publish || this.isRefusing) return
     this.#spend(1, byteCount)
-    if (!this.isStopped) return
+    if (!this.#isStopped) return
     const { clientId = '' } = this.#connection
     this.#allowances.flushed(clientId, byteCount)
   }
@@ -119,7 +113,7 @@ export class PublishThrottle {
 
   /** Ends the throttling, and leaves the buckets to the client's next connection. */
   stop(): void {
-    this.isStopped = true
+    this.#isStopped = true
     this.#pause?.cancel()
     const { clientId = '' } = this.#connection
     this.#allowances.keep(clientId, { messages: this.#messages, bytes: this.#bytes })

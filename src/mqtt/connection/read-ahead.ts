@@ -8,29 +8,55 @@
  */
 import { applyAcknowledgement, type AcknowledgingConnection } from '../handlers/acknowledgement.ts'
 import { isAcknowledgementCode } from '../wire/acknowledgement-codec.ts'
-import type { InputBacklog } from './input-backlog.ts'
+import { EarlyRoutes, type EarlySubscriber } from '../subscribing/early-routes.ts'
+import { pingresp } from '../wire/control-encoder.ts'
+import type { SinkAction } from '../wire/packet-framer.ts'
+import { packetType } from '../wire/packet-types.ts'
+import { InputBacklog } from './input-backlog.ts'
 import type { ClientIdentity } from './connection-roles.ts'
 import type { ConnectionServices } from './connection-services.ts'
-import type { PublishThrottle } from './publish-throttle.ts'
+import type { PublishGate } from './publish-gate.ts'
+
+/** The bit that marks QoS 2 in the first byte of PUBLISH. */
+const QOS_2_FLAG = 0x04
 
 interface PausedConnection extends AcknowledgingConnection, ClientIdentity {
-  readonly throttle: PublishThrottle | undefined
+  readonly publishGate: PublishGate | undefined
   readonly isLimited: boolean
   readonly awaitsLookup: boolean
   readonly hookVerdict: unknown
   readonly isHeldBySubscriber: boolean
   readonly isAttached: boolean
-  readonly services: Pick<ConnectionServices, 'journal' | 'ownership' | 'slow'>
+  readonly services: EarlySubscriber['services'] &
+    Pick<ConnectionServices, 'connectLimits' | 'journal' | 'ownership' | 'slow'>
 }
 
-/** True if the client is throttled, or waits for a hook, a retained lookup, or a slow subscriber while it has deliveries to acknowledge. */
+/** True if the client is throttled, or waits for a barrier, a hook, a retained lookup, or a slow subscriber while it has deliveries to acknowledge. */
 export function needsReadAhead(connection: PausedConnection): boolean {
   return (
     connection.isLimited ||
+    connection.publishGate?.isBlocking === true ||
     connection.hookVerdict === 'pending' ||
     connection.awaitsLookup ||
     (connection.isHeldBySubscriber && (connection.session?.inflightCount ?? 0) > 0)
   )
+}
+
+export function newBacklog(connection: PausedConnection): InputBacklog {
+  const { session, services } = connection
+  const routes = session && new EarlyRoutes(connection, session)
+  return new InputBacklog(services.connectLimits.backlogTotal, () => connection.send(pingresp), routes)
+}
+
+/**
+ * Decides what a flush does with the packet that starts with byte `first`; undefined handles it. The session may already belong to another
+ * connection or node, so packets that change it are skipped. A DISCONNECT ends the flush, as does a QoS 2 PUBLISH, which is left for the
+ * client to retransmit.
+ */
+export function flushActionFor(first: number): SinkAction | undefined {
+  const type = first >> 4
+  if (type === packetType.publish) return (first & QOS_2_FLAG) === 0 ? undefined : 'retry'
+  return type === packetType.disconnect ? 'retry' : 'continue'
 }
 
 /** Applies the acknowledgements in `backlog`, and keeps the stream flowing unless the backlog is full. */
@@ -47,9 +73,9 @@ export function readAhead(connection: PausedConnection, backlog: InputBacklog): 
 }
 
 function applyEarly(connection: PausedConnection, backlog: InputBacklog): void {
-  const { session, services, throttle } = connection
+  const { session, services } = connection
   // During a takeover the session may already belong to another connection or node.
-  if (session === undefined || !connection.isAttached || throttle?.isStopped === true) return
+  if (session === undefined || !connection.isAttached || backlog.isFlushing) return
   if (!services.ownership.mayAcknowledge()) {
     connection.awaitWake()
     return

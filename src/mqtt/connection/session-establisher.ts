@@ -32,7 +32,7 @@ import type { Session } from '../session/session.ts'
 import { SessionRights } from '../session/session-rights.ts'
 import { AutoSubscriptions, sendPendingRetained } from '../subscribing/auto-subscribe.ts'
 
-/** How long a CONNECT waits for the previous connection's retained lookups, because a takeover would discard their messages. */
+/** How long a CONNECT waits for the previous connection's retained lookups and barriers, because a takeover would discard their messages. */
 const LOOKUP_WAIT_MS_MAX = 1000
 const LOOKUP_POLL_MS = 10
 
@@ -88,7 +88,11 @@ export class SessionEstablisher {
     if (user !== undefined && !this.#checkBinding(request, user)) return
     const earlier = (this.#claims.get(clientId) ?? this.#components.pending.requestOf(clientId))?.connection
     if (earlier?.state === 'claiming' && earlier.hasBufferedPublish) return this.#defer(request)
-    if (waitedMs < LOOKUP_WAIT_MS_MAX && this.#held.get(clientId)?.client?.awaitsLookup === true)
+    const previous = this.#held.get(clientId)?.client
+    if (
+      waitedMs < LOOKUP_WAIT_MS_MAX &&
+      (previous?.awaitsLookup === true || previous?.delaysTakeover?.() === true)
+    )
       return this.#retryAfterLookup(request, waitedMs)
     this.#held.cancelConnect(clientId)
     if (this.#claims.has(clientId)) {

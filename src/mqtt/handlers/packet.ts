@@ -65,6 +65,7 @@ export function handlePacket(
   const type = (bytes[start] as number) >> 4
   if (type === packetType.publish && connection.state === 'connected') {
     if (connection.version === 5 && isPadded(bytes, start, bodyStart)) return fail(connection, paddedLength)
+    if (connection.publishGate?.blocksPublish() === true) return 'retry'
     return settle(connection, handlePublish(connection, bytes, start, bodyStart, end))
   }
   if (connection.state === 'authenticating' && type !== packetType.auth && type !== packetType.disconnect) {

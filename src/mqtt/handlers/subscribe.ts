@@ -1,10 +1,13 @@
 import { limits } from '../../../core/limits.ts'
-import type { LocalSubscription } from '../../../core/ports/routing.ts'
+import type { AppliedLevel, LocalSubscription } from '../../../core/ports/routing.ts'
 import type { SubscriptionRecord } from '../../../core/ports/storage/session-journal.ts'
 import { isQueueFilter } from '../../../core/queues/queue-names.ts'
 import { fullFilter } from '../../../core/directory/tenant-names.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
-import { BARRIER_PROPERTY, barrierLevelOf, type BarrierLevel } from '../connection/barrier-level.ts'
+import { barrierLevelOf, barrierTimeoutOf } from '../connection/barrier-level.ts'
+import type { InputBacklog } from '../connection/input-backlog.ts'
+import { PublishGate } from '../connection/publish-gate.ts'
+import type { EarlyBarrier } from '../subscribing/early-routes.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
 import type { RetainedReplay } from '../retained/retained-replay.ts'
 import type { Session } from '../session/session.ts'
@@ -20,8 +23,7 @@ import {
 import type { SubscribePacket, UnsubscribePacket } from '../wire/control-decoder.ts'
 import { encodeSuback, encodeUnsuback, subackBytes } from '../wire/control-encoder.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
-import { packetType, type PacketFault } from '../wire/packet-types.ts'
-import { userPropertiesNamed } from '../wire/properties.ts'
+import type { PacketFault } from '../wire/packet-types.ts'
 import type { ClientIdentity, SessionConnection } from '../connection/connection-roles.ts'
 import type { ConnectionServices } from '../connection/connection-services.ts'
 import type { RetainedDelivery } from '../retained/retained-delivery.ts'
@@ -31,6 +33,8 @@ const FIRST_BATCH_RETRY_MS = 10
 
 export interface SubscribingConnection extends SessionConnection, ClientIdentity {
   readonly isBridge: boolean
+  readonly backlog: InputBacklog | undefined
+  publishGate: PublishGate | undefined
   readonly pendingRetained: RetainedDelivery | undefined
   retainedDelivery(session: Session): RetainedDelivery
   readonly services: Subscriber['services'] & Pick<ConnectionServices, 'journal' | 'ownership'>
@@ -63,7 +67,7 @@ export function handleSubscribe(
     connection.awaitWake()
     return 'retry'
   }
-  const { properties, subscriptionIdentifier, messageId: packetId } = packet
+  const { subscriptionIdentifier, messageId: packetId } = packet
   const fault = faultOfFilters(
     connection,
     packet.subscriptions.map(({ topic }) => topic),
@@ -80,8 +84,7 @@ export function handleSubscribe(
   if (subscriptions.some(({ topic, nl }) => nl && topic.startsWith('$share/'))) {
     return protocolError('No Local on a shared subscription') // [MQTT-3.8.3-4]
   }
-  const asked = userPropertiesNamed(BARRIER_PROPERTY, properties, packetType.subscribe)
-  const barrier = barrierLevelOf(asked, services.options.subackBarrier)
+  const barrier = barrierLevelOf(packet, services.options.subackBarrier)
   const startConsumers = queues?.holdConsumers(session)
   const retained: RetainedReplay[] = []
   const created: CreatedSubscription[] = []
@@ -96,6 +99,7 @@ export function handleSubscribe(
     if (granted.sendsRetained) retained.push(connection.retainedDelivery(session).hold(granted.subscription))
     return granted.qos
   })
+  const early = connection.backlog?.routes?.take()
   const slot = connection.openSlot(0, packetId, encodeSuback(connection.version, packetId, codes))
   if (session.isJournaled) slot.requireCommitted(services.journal.appended)
   const startRetained = retainedStarter(connection, session, connection.pendingRetained, retained)
@@ -105,7 +109,7 @@ export function handleSubscribe(
   }
   slot.afterwards = begin
   if (barrier === undefined || barrier === 'local' || created.length === 0) connection.slotReady()
-  else awaitBarrier(connection, session, barrier, { slot, codes, created, begin })
+  else awaitBarrier(connection, session, barrier, { slot, codes, created, begin }, early)
   return 'continue'
 }
 
@@ -119,38 +123,57 @@ function faultOfFilters(
   return connection.oversizeFault(subackBytes(filters.length))
 }
 
-/**
- * Holds SUBACK until the subscriptions have propagated to `level`. On timeout, `settled` grants them anyway; the other
- * levels roll them back and report 0x80 Unspecified error (PROTOCOL 1.4).
- */
+/** Holds SUBACK, and the connection's next PUBLISH, until the subscriptions have propagated to `level`. */
 function awaitBarrier(
   connection: SubscribingConnection,
   session: Session,
-  level: Exclude<BarrierLevel, 'local'>,
+  level: AppliedLevel,
+  subscribed: Subscribed,
+  early: EarlyBarrier | undefined,
+): void {
+  const { barrier, clock, options } = connection.services
+  const { slot, created } = subscribed
+  // A shared subscription's route also changes when its member connects.
+  const isShared = created.some(({ subscription }) => subscription.group !== undefined)
+  const isRouted = barrier.isAppliedUpTo(isShared ? clock.now() : session.subscriptions.addedAtMs, level)
+  const gate = isRouted ? undefined : (connection.publishGate ??= new PublishGate(connection))
+  gate?.barrierStarted()
+  slot.expect()
+  const onEnded = (isApplied: boolean): void => {
+    if (!isApplied) onBarrierTimeout(connection, session, level, subscribed)
+    slot.settle()
+    gate?.barrierEnded()
+  }
+  if (early === undefined || !created.every(({ text }) => early.filters.has(text)))
+    barrier.whenApplied(level, barrierTimeoutOf(level, options), onEnded)
+  else if (early.isApplied === undefined) early.onEnded = onEnded
+  else onEnded(early.isApplied)
+}
+
+/** `settled` grants the subscriptions anyway; the other levels roll them back and report 0x80 Unspecified error (PROTOCOL 1.4). */
+function onBarrierTimeout(
+  connection: SubscribingConnection,
+  session: Session,
+  level: AppliedLevel,
   { slot, codes, created, begin }: Subscribed,
 ): void {
   const { services, version } = connection
-  slot.expect()
-  const timeoutMs = level === 'settled' ? limits.settledMs : services.options.barrierTimeoutMs
-  services.barrier.whenApplied(level, timeoutMs, isApplied => {
-    if (!isApplied && level === 'settled') {
-      services.stats.subacksUnsettled++
-    } else if (!isApplied) {
-      services.stats.barriersMissed++
-      for (const { index, text, subscription, before } of created) {
-        codes[index] = reason.unspecifiedError
-        // Skip a subscription that has since been replaced or removed.
-        if (session.subscriptions.get(text) !== subscription) continue
-        if (before === undefined) session.subscriptions.remove(text)
-        else session.subscriptions.add(recordOf(text, before))
-        emitChange(connection, session, text, before?.qos)
-      }
-      slot.bytes = encodeSuback(version, slot.packetId, codes)
-      slot.afterwards = () => begin(false)
-      if (session.isJournaled) slot.requireCommitted(services.journal.appended)
-    }
-    slot.settle()
-  })
+  if (level === 'settled') {
+    services.stats.subacksUnsettled++
+    return
+  }
+  services.stats.barriersMissed++
+  for (const { index, text, subscription, before } of created) {
+    codes[index] = reason.unspecifiedError
+    // Skip a subscription that has since been replaced or removed.
+    if (session.subscriptions.get(text) !== subscription) continue
+    if (before === undefined) session.subscriptions.remove(text)
+    else session.subscriptions.add(recordOf(text, before))
+    emitChange(connection, session, text, before?.qos)
+  }
+  slot.bytes = encodeSuback(version, slot.packetId, codes)
+  slot.afterwards = () => begin(false)
+  if (session.isJournaled) slot.requireCommitted(services.journal.appended)
 }
 
 function recordOf(text: string, subscription: LocalSubscription): SubscriptionRecord {

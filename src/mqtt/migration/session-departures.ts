@@ -206,7 +206,8 @@ export class SessionDepartures implements DepartingSessions {
   mayBeGiven(clientId: ClientId, token: FencingToken, to: NodeId): boolean {
     const session = this.#components.held.get(clientId)
     if (session === undefined) return true
-    return (session.departure?.to ?? to) === to && compareTokens(session.token, token) <= 0
+    if ((session.departure?.to ?? to) !== to || compareTokens(session.token, token) > 0) return false
+    return session.client?.delaysTakeover?.() !== true
   }
 
   isLeaving(clientId: ClientId, token: FencingToken): boolean {

@@ -49,6 +49,8 @@ export interface SessionClient {
   awaitStore(): void
   /** Called when the session begins to hold its publishers, which then depend on the client's acknowledgements. */
   onQueueFull?(): void
+  /** Returns true, for a limited time, if a takeover should be retried because a PUBLISH waits for a barrier (PROTOCOL 1.13). */
+  delaysTakeover?(): boolean
   /** Closes the connection with 0x8E Session taken over, because another connection or node has taken over the session [MQTT-3.1.4-3]. */
   takeOver(detail: string): void
   /** Closes the connection without a will, because the will has already been published. */

@@ -375,7 +375,7 @@ function hasSameOptions(current: LocalSubscription, wanted: SubscriptionRecord):
  * Returns the number of filter levels from the first `+` on, or 0. This bounds the extra tree nodes that the filter
  * adds to a match: before the first `+`, the topic determines a single path.
  */
-function levelsBehindPlus(filter: string): number {
+export function levelsBehindPlus(filter: string): number {
   const first = filter.indexOf('+')
   if (first === -1) return 0
   let levels = 1

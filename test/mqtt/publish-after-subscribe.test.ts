@@ -1,0 +1,197 @@
+import assert from 'node:assert/strict'
+import { generate, type IConnectPacket, type Packet } from 'mqtt-packet'
+import type { QoS } from '../../core/qos.ts'
+import { ClusterWorld } from '../node/support/cluster-world.ts'
+import { MemoryClient } from './support/memory-stream.ts'
+import { MqttHarness } from './support/mqtt-harness.ts'
+
+const subscribe = (topic: string, messageId = 1000): Packet => ({
+  cmd: 'subscribe',
+  messageId,
+  subscriptions: [{ topic, qos: 1 }],
+})
+const publish = (topic: string, payload: string, qos: QoS = 0, messageId = 1): Packet => ({
+  cmd: 'publish',
+  topic,
+  payload,
+  qos,
+  messageId,
+  dup: false,
+  retain: false,
+})
+const payloadsOf = (client: MemoryClient): string[] =>
+  client.of('publish').map(({ payload }) => String(payload))
+const will = { topic: 'request', payload: Buffer.from('will') }
+
+function sendTogether(client: MemoryClient, ...packets: Packet[]): void {
+  client.sendBytes(
+    Buffer.concat(packets.map(packet => generate(packet, { protocolVersion: client.version }))),
+  )
+}
+
+describe('a PUBLISH that follows SUBSCRIBE', () => {
+  describe('in a cluster', () => {
+    let world: ClusterWorld
+
+    function open(nodeIndex: number, clientId: string, version: 4 | 5 = 4): MemoryClient {
+      const client = new MemoryClient(version)
+      world.nodes[nodeIndex]?.broker?.accept(client.stream)
+      client.send({ cmd: 'connect', clientId, protocolVersion: version, clean: false, keepalive: 0 })
+      return client
+    }
+
+    /** Connects a device that responds to each request on the topic in its payload. */
+    async function startDevice(qos: QoS): Promise<MemoryClient> {
+      const device = open(1, 'device')
+      device.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'request', qos: 0 }] })
+      device.onReceived = packet => {
+        if (packet.cmd !== 'publish') return
+        const topic = String(packet.payload)
+        world.clock.defer(() => device.send(publish(topic, topic, qos)))
+      }
+      await world.clock.advance(500)
+      return device
+    }
+
+    /** Makes the node's next route change wait for the batch interval. */
+    async function startBatch(client: MemoryClient): Promise<void> {
+      client.send(subscribe('unrelated'))
+      await world.clock.advance(1)
+    }
+
+    for (const [mode, version, qos] of [
+      ['gossip', 4, 0],
+      ['gossip', 5, 2],
+      ['etcd', 5, 1],
+    ] as const) {
+      it(`gets all responses within one barrier (${mode}, protocol level ${version}, QoS ${qos})`, async () => {
+        world = await ClusterWorld.start(1, { mode })
+        const service = open(0, 'service', version)
+        await startDevice(0)
+        await startBatch(service)
+        const topics = Array.from({ length: 30 }, (_, i) => `response/${i}`)
+        for (const [i, topic] of topics.entries())
+          sendTogether(service, subscribe(topic, 100 + i), publish('request', topic, qos, 1 + i))
+        await world.clock.advance(150)
+        assert.deepEqual(payloadsOf(service), topics)
+      })
+    }
+
+    for (const [where, nodeIndex] of [
+      ['the same', 0],
+      ['another', 2],
+    ] as const) {
+      it(`gets its response if the client reconnects at once to ${where} node`, async () => {
+        world = await ClusterWorld.start(1)
+        const service = open(0, 'service')
+        await startDevice(1)
+        await startBatch(service)
+        sendTogether(service, subscribe('response'), publish('request', 'response', 2), { cmd: 'disconnect' })
+        service.vanish()
+        const next = open(nodeIndex, 'service')
+        await world.clock.advance(2000)
+        assert.deepEqual(payloadsOf(next), ['response'])
+      })
+    }
+
+    it('does not wait for other clients’ routes if its subscription is already in effect', async () => {
+      world = await ClusterWorld.start(1)
+      const [service, other] = [open(0, 'service'), open(0, 'other')]
+      service.send(subscribe('response'))
+      await startDevice(0)
+      await startBatch(other)
+      other.send(subscribe('pending'))
+      sendTogether(service, subscribe('response'), publish('request', 'response'))
+      await world.clock.advance(5)
+      assert.deepEqual(payloadsOf(service), ['response'])
+    })
+  })
+
+  describe('while the barrier is pending', () => {
+    let harness: MqttHarness
+    let observer: MemoryClient
+
+    beforeEach(async () => {
+      harness = new MqttHarness({ subackBarrier: 'settled', subscriptionsMax: 4 })
+      observer = await harness.connect('observer')
+      await harness.subscribe(observer, 'request')
+      harness.barrier.isHeld = true
+    })
+
+    async function request(connect: Partial<IConnectPacket>, ...rest: Packet[]): Promise<MemoryClient> {
+      const client = await harness.connect('c', connect)
+      sendTogether(client, subscribe('response'), publish('request', 'first'), ...rest)
+      await harness.settle()
+      assert.deepEqual(payloadsOf(observer), [])
+      return client
+    }
+
+    async function endBarriers(isApplied = true): Promise<void> {
+      for (const barrier of harness.barrier.asked.splice(0)) barrier.settle(isApplied)
+      await harness.settle()
+    }
+
+    it('is published when the barrier times out', async () => {
+      await request({})
+      await endBarriers(false)
+      assert.deepEqual(payloadsOf(observer), ['first'])
+    })
+
+    it('survives DISCONNECT and a closed socket, without a will', async () => {
+      const client = await request({ will }, { cmd: 'disconnect' })
+      client.vanish()
+      await endBarriers()
+      assert.deepEqual(payloadsOf(observer), ['first'])
+    })
+
+    it('precedes the will of a lost connection', async () => {
+      const client = await request({ will })
+      client.vanish()
+      await endBarriers()
+      assert.deepEqual(payloadsOf(observer), ['first', 'will'])
+    })
+
+    it('is published by a takeover that cannot wait any longer', async () => {
+      await request({ will }, subscribe('later'), publish('request', 'second', 1), { cmd: 'disconnect' })
+      const next = await harness.connect('c')
+      await harness.clock.advance(1100)
+      assert.equal(next.of('connack').length, 1)
+      assert.deepEqual(payloadsOf(observer), ['first', 'second'])
+      assert.deepEqual([...harness.local.filters()], ['request'])
+    })
+
+    it('keeps its order with later SUBSCRIBE and UNSUBSCRIBE packets', async () => {
+      const unsubscribe: Packet = { cmd: 'unsubscribe', messageId: 2, unsubscriptions: ['t'] }
+      const client = await request(
+        {},
+        publish('t', 'before'),
+        subscribe('t'),
+        publish('t', 'first'),
+        unsubscribe,
+        publish('t', 'between'),
+        subscribe('t'),
+        publish('t', 'second'),
+        unsubscribe,
+      )
+      await endBarriers()
+      assert.deepEqual(payloadsOf(client), ['first', 'second'])
+      assert.deepEqual([...harness.local.filters()].sort(), ['request', 'response'])
+    })
+
+    it('announces a later SUBSCRIBE that arrives in fragments', async () => {
+      const client = await request({})
+      for (const byte of generate(subscribe('later'), { protocolVersion: 5 }))
+        client.sendBytes(Uint8Array.of(byte))
+      client.send(publish('request', 'second'))
+      await endBarriers()
+      assert.deepEqual(payloadsOf(observer), ['first', 'second'])
+    })
+
+    it('announces only valid filters early, up to the session’s limit', async () => {
+      await request({}, ...['#/x', '$share/g/s', 'a', 'b', 'c', 'd', 'e'].map(filter => subscribe(filter)))
+      assert.deepEqual([...harness.local.filters()].sort(), ['a', 'b', 'c', 'd', 'request', 'response'])
+      await endBarriers()
+      assert.deepEqual([...harness.local.filters()], ['request'])
+    })
+  })
+})
