@@ -4,7 +4,7 @@ import { cp, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { RawClient } from '../support/raw-client.ts'
-import { clusterDirectories } from './released.ts'
+import { clusterDirectories, releasesSince } from './released.ts'
 import {
   backupFile,
   queueDepths,
@@ -18,11 +18,13 @@ import { checkConnectors } from './stored-connectors.ts'
 import { resume } from './expected-data.ts'
 import { eventually } from '../support/polling.ts'
 import type { BrokerProcess } from '../support/broker-process.ts'
+import { checkDevice } from './stored-device.ts'
 
 for (const release of readdirSync(clusterDirectories)) {
   const fixture = join(clusterDirectories, release)
   // Backups and connectors were released together.
   const hasBackups = existsSync(backupFile(fixture, 'a'))
+  const hasDevice = releasesSince('d5cbae2').includes(release)
 
   describe(`a cluster started on data written by release ${release}, with queues, workers and replicas`, function () {
     this.timeout(180_000)
@@ -46,6 +48,7 @@ for (const release of readdirSync(clusterDirectories)) {
       await checkSessions(b, storedSessions.b)
       await checkQueues(b)
       if (hasBackups) await checkConnectors(b)
+      if (hasDevice) await checkDevice(b)
     })
 
     it('fails over to the stored replicas when the node with two workers is permanently lost', async () => {
@@ -55,6 +58,7 @@ for (const release of readdirSync(clusterDirectories)) {
       await checkSessions(b, [...storedSessions.a, ...storedSessions.b])
       await checkQueues(b)
       if (hasBackups) await checkConnectors(b)
+      if (hasDevice) await checkDevice(b)
     })
 
     if (!hasBackups) return

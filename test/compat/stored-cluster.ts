@@ -1,6 +1,6 @@
 /**
  * A fixture of an etcd cluster: node `a` with two workers and node `b` with one, which host each other's replicas. It holds
- * offline sessions, the queues of `storedQueues` and what stored-connectors.ts adds, and nothing in it expires. The nodes are killed rather
+ * offline sessions, the queues of `storedQueues` and what stored-connectors.ts and stored-device.ts add, and nothing in it expires. The nodes are killed rather
  * than stopped, so that the replicas remain eligible for failover. A backup file of each node lies beside its data directory.
  */
 import assert from 'node:assert/strict'
@@ -18,6 +18,7 @@ import { removeLogs } from './stored-mesh.ts'
 import { eventually } from '../support/polling.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { processTree, untilGone } from '../support/process-tree.ts'
+import { writeDevice } from './stored-device.ts'
 
 const WORKERS = { a: 2, b: 1 }
 type NodeName = keyof typeof WORKERS
@@ -182,6 +183,7 @@ export async function writeStoredCluster(directory: string): Promise<void> {
     for (const payload of storedQueues.readings.payloads) await publish(`readings/${payload}`, payload)
     await untilQueuesAreWhole(a)
     await writeConnectors(a)
+    await writeDevice(a)
     // Publish these last. Every worker stores some of them and replicates in order, so their PUBACKs confirm that
     // all earlier writes are replicated too, unless a worker lags and its messages go through an outbox.
     for (const clientId of Object.values(storedSessions).flat())
