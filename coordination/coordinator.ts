@@ -4,7 +4,7 @@
  * This file wires the components in dependency order, drives the node's lifecycle and fans out shared events. It does
  * not open links (an `onMembersChanged` listener updates the transport) and closes neither the store nor the transport.
  */
-import type { Capability } from '../core/capabilities.ts'
+import { PROTOCOL_LEVEL, type Capability } from '../core/capabilities.ts'
 import { errorMessage, type GrapevineError } from '../core/errors.ts'
 import type { ClientId, Incarnation, NodeId } from '../core/ids.ts'
 import type { InSyncRecord } from '../core/ports/replication/in-sync-record.ts'
@@ -33,6 +33,7 @@ import { Presence } from './members/presence.ts'
 import { leftMeanwhile, Registration } from './members/registration.ts'
 import { RouteRecords } from './members/route-records.ts'
 import { UnseenIncarnations } from './members/unseen-incarnations.ts'
+import { clusterTooOld } from './members/unsupported-members.ts'
 import { ModeDriver } from './mode/mode-driver.ts'
 import { ModeFollower } from './mode/mode-follower.ts'
 import { PeerLeases } from './peer-leases/peer-leases.ts'
@@ -218,12 +219,15 @@ export class Coordinator {
     await this.epoch.load()
     await withRetries(this.#ports, this.#options.leaseTtlMs, () => this.epoch.settle())
     const { current, claimed } = this.epoch
-    const described = { ...description, claimedEpoch: claimed }
+    const described = { protocolLevel: PROTOCOL_LEVEL, ...description, claimedEpoch: claimed }
     await this.presence.join(described, current, this.#options.leaseTtlMs)
     this.ownership.claims.start(this.incarnation, this.epoch.current)
     this.peerLeases.start(this.incarnation)
     this.epoch.start()
     await this.#membership.start(this.#store, this.#registration.key)
+    // Members of an unsupported release may have become ready since `checkMemberReleases`.
+    const serving = this.refusedMembers.filter(({ state }) => state === 'ready')
+    if (serving.length > 0 && description.standIn === undefined) throw clusterTooOld(serving)
     // Known nodes are read after the members, so a node that joins between the two reads may briefly count as absent.
     if (!this.#hasLeft) await this.knownNodes.start()
     if (!this.#hasLeft) await this.mode.start()
@@ -234,6 +238,7 @@ export class Coordinator {
       nodeId: this.#options.nodeId,
       memberKey: this.#registration.key,
       leaseId: () => this.presence.activeLeaseId,
+      isRefused: id => this.refusedMembers.some(({ nodeId }) => nodeId === id),
     })
     this.#isJoined = true
     this.unseen.start()
@@ -325,6 +330,10 @@ export class Coordinator {
     if (description === undefined || this.incarnation === 0) return others
     const self = { nodeId, incarnation: this.incarnation, ...description }
     return others.toSpliced(others.findLastIndex(other => other.nodeId < nodeId) + 1, 0, self)
+  }
+
+  get refusedMembers(): readonly Member[] {
+    return this.#membership.refused()
   }
 
   /** Returns the other members that are not known to have the capability, including those that were never linked. */

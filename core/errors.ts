@@ -22,6 +22,7 @@ export const errorCodes = {
   BACKUP_INVALID: 'a backup file is unreadable, truncated, corrupt or from another node',
   CLUSTER_TOKEN_INVALID: 'the cluster token is unreadable, truncated, or from another cluster',
   SETUP_FAILED: 'grapevine init or join cannot write its files, or would overwrite others',
+  CLUSTER_TOO_OLD: 'running members are too old to share a cluster with this version',
   CLUSTER_CONFLICT: 'a setup, migration, restore or etcd command conflicts with the state of the cluster',
   ETCD_UNREACHABLE: 'no configured etcd endpoint responded in time',
   ETCD_FILES_UNUSABLE: 'a file needed to connect to etcd is missing, unreadable or invalid',

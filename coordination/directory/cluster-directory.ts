@@ -1,13 +1,7 @@
 /** Writes to the directory. Each write changes its records and replaces the head by compare-and-swap, in one transaction. */
 import { Backoff } from '../../core/backoff.ts'
 import { GrapevineError } from '../../core/errors.ts'
-import {
-  DirectoryRefusal,
-  type Directory,
-  type DirectoryChange,
-  type DirectoryHead,
-} from '../../core/ports/directory.ts'
-import type { NodeId } from '../../core/ids.ts'
+import { type Directory, type DirectoryChange, type DirectoryHead } from '../../core/ports/directory.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { encodeRecord } from '../records/json-record.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
@@ -18,10 +12,6 @@ import { decodeHead, readDirectory, recordOperation, rewriteDirectory } from './
 
 interface DirectoryContext extends Omit<CoordinationContext, 'nodeId'> {
   readonly epoch: Pick<ClusterEpoch, 'current' | 'isCurrent' | 'isSettling' | 'awaited'>
-  /** The linked members whose release has no directory. An unreachable member does not block writes, so that revocation still works. */
-  readonly outdated: () => readonly NodeId[]
-  /** Throws a `DirectoryRefusal` if a member could not apply the changes. */
-  readonly assertSupported?: (changes: readonly DirectoryChange[]) => void
 }
 
 /** How long a write may wait for earlier writes, and retry after conflicts with other members. */
@@ -65,12 +55,6 @@ export class ClusterDirectory implements Directory {
     deadlineMs: number,
   ): Promise<DirectoryHead | undefined> {
     const { clock, random, epoch } = this.#context
-    const outdated = this.#context.outdated()
-    if (outdated.length > 0)
-      throw new DirectoryRefusal(
-        'unsupported',
-        `these members are too old for the directory: ${outdated.join(', ')}; upgrade or stop them`,
-      )
     for (
       const backoff = new Backoff(clock, random, 5, 200);
       clock.now() < deadlineMs;
@@ -83,7 +67,6 @@ export class ClusterDirectory implements Directory {
       const changes = plan().map(change => this.#withCreationTime(change))
       if (changes.length === 0) return this.cache.head
       this.cache.assertFits(changes)
-      this.#context.assertSupported?.(changes)
       const head = await this.#commit(changes, headRevision)
       if (head !== undefined) return head
     }

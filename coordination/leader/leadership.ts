@@ -18,6 +18,8 @@ interface Candidate {
   readonly memberKey: string
   /** The lease to campaign on; undefined while the node has none or is suspended. */
   leaseId(): string | undefined
+  /** True for a member of an unsupported release. It can win an election, but would publish no wills, so it is deposed. */
+  isRefused?(nodeId: NodeId): boolean
 }
 
 /** A leadership term as observed by this node. */
@@ -122,7 +124,7 @@ export class Leadership {
   /** Campaigns again after `resign`. */
   stand(cause: ResignCause = 'drain'): void {
     if (!this.#resignedFor.delete(cause)) return
-    if (this.#current === undefined && this.#watch !== undefined) this.#campaign()
+    if (this.#isVacant && this.#watch !== undefined) this.#campaign()
   }
 
   close(): void {
@@ -130,6 +132,10 @@ export class Leadership {
     this.#watch?.close()
     this.#retry?.cancel()
     if (this.#isLeading) this.#depose()
+  }
+
+  get #isVacant(): boolean {
+    return this.#current === undefined || this.#candidate?.isRefused?.(this.#current.leader) === true
   }
 
   get #hasResigned(): boolean {
@@ -140,7 +146,7 @@ export class Leadership {
     if (this.#isClosed) return
     this.#retry?.cancel()
     if (entry?.modRevision !== this.#current?.term) this.#change(entry)
-    if (entry === undefined) this.#campaign()
+    if (entry === undefined || this.#isVacant) this.#campaign()
     // Step down if a campaign won after the node resigned, or if a resigned term's key still exists.
     else if ((this.#isLeading && this.#hasResigned) || entry.modRevision === this.#resignedTerm)
       this.#stepDown()
@@ -215,9 +221,12 @@ export class Leadership {
   async #run({ nodeId, memberKey }: Candidate, leaseId: string): Promise<void> {
     const { store, keys } = this.#context
     this.stats.campaigns++
+    const refusedTerm = this.#isVacant ? this.#current?.term : undefined
+    const isVacant =
+      refusedTerm === undefined ? isAbsent(keys.leader) : isAtRevision(keys.leader, refusedTerm)
     const value = new TextEncoder().encode(nodeId)
     const outcome = await store.transact({
-      compare: [isAbsent(keys.leader), isPresent(memberKey)],
+      compare: [isVacant, isPresent(memberKey)],
       success: [{ type: 'put', key: keys.leader, value, leaseId }],
       failure: [],
     })

@@ -5,6 +5,7 @@
  * its key until `dropLapsed`. Invariants: only the newest incarnation of a node is listed, and the listener is notified
  * of every change except load updates, which are frequent and serve only status reports.
  */
+import { isSupportedRelease } from '../../core/capabilities.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type {
   CoordinationEntry,
@@ -16,6 +17,7 @@ import type { Logger } from '../../core/ports/logger.ts'
 import type { Member } from '../../core/ports/membership.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import { decodeMember } from '../records/member-record.ts'
+import { describeRefused } from './unsupported-members.ts'
 
 export interface MembershipListener {
   onChanged(): void
@@ -83,7 +85,7 @@ export class Membership {
     return this.#gaps
   }
 
-  /** Live members sorted by node id. */
+  /** Live members sorted by node id, except the refused ones. */
   list(): readonly Member[] {
     if (this.#sorted !== undefined) return this.#sorted
     const newest = new Map<NodeId, Member>()
@@ -91,8 +93,15 @@ export class Membership {
       const other = newest.get(member.nodeId)
       if (other === undefined || other.incarnation < member.incarnation) newest.set(member.nodeId, member)
     }
-    this.#sorted = [...newest.values()].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1))
+    this.#sorted = [...newest.values()]
+      .filter(isSupportedRelease)
+      .sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1))
     return this.#sorted
+  }
+
+  /** Registered members of an unsupported release. They get no link, so they cannot become ready or host a replica. */
+  refused(): readonly Member[] {
+    return [...this.#members.values()].filter(member => !isSupportedRelease(member))
   }
 
   /** Removes the unregistered members whose peer leases have expired. */
@@ -165,6 +174,8 @@ export class Membership {
     }
     this.#lastJoinAt = Math.max(this.#lastJoinAt, createRevision)
     const before = this.#members.get(key)
+    if (before === undefined && !isSupportedRelease(member))
+      this.#logger.error(describeRefused([member]), { event: 'member.refused', peer: member.nodeId })
     this.#members.set(key, member)
     this.#kept.delete(key)
     this.#sorted = undefined

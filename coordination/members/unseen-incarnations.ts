@@ -23,7 +23,7 @@ interface UnseenIncarnationsContext extends Pick<CoordinationContext, 'clock' | 
   readonly store: Pick<CoordinationStore, 'range' | 'transact'>
   /** Maximum peer lease duration. */
   readonly peerLeaseMs: number
-  readonly membership: Pick<Membership, 'list' | 'gaps'>
+  readonly membership: Pick<Membership, 'list' | 'gaps' | 'refused'>
   /** True if sessions and wills may be taken from this unregistered incarnation. Poll again after false. */
   mayTakeFrom(nodeId: NodeId, incarnation: number): boolean
 }
@@ -151,6 +151,8 @@ export class UnseenIncarnations {
     const { clock, nodeId, peerLeaseMs } = this.#context
     const key = incarnationName(ref)
     if (ref.nodeId === nodeId || this.#members.has(key) || this.#over.has(key)) return false
+    // A refused member serves no clients, so it has no routes to wait for.
+    if (this.#context.membership.refused().some(member => incarnationName(member) === key)) return false
     const witnesses = decodeWitnesses(witnessList)
     const isWitness = (witness: IncarnationRef): boolean =>
       witness.nodeId === nodeId || this.#members.has(incarnationName(witness))

@@ -1,5 +1,6 @@
 /** Lets a starting node, which has no links yet, read the positions of its replicas through the coordination store (PROTOCOL 16.15). */
 import { pause } from '../../core/backoff.ts'
+import { isSupportedRelease } from '../../core/capabilities.ts'
 import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import type { NamedReplica } from '../../core/ports/replication/in-sync-record.ts'
 import type { HostedReplica } from '../../core/ports/replication/store-replication.ts'
@@ -14,7 +15,7 @@ import { resultOf } from '../store/store-calls.ts'
  * - `lost`: its host no longer has it.
  * - `untold`: its host can promote it, but cannot tell its position.
  * - `silent`: its host is a member, but has not responded.
- * - `down`: its host is not a member.
+ * - `down`: its host is not a member, or is refused.
  */
 export type PositionReport = StorePosition | 'lost' | 'untold' | 'silent' | 'down'
 
@@ -58,7 +59,7 @@ async function readReport(
   const [registered] = (await store.range(keys.membersOf(host))).entries
   const member = registered && decodeMember(host, 1, registered.value)
   if (member === undefined || member.standIn !== undefined) return 'down'
-  return 'silent'
+  return isSupportedRelease(member) ? 'silent' : 'down'
 }
 
 /** Responds to the queries for replicas hosted here. A failed response is not retried, because the node queries again. */

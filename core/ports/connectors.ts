@@ -174,8 +174,6 @@ export interface DriverContext {
 export interface ConnectorType<Definition extends ConnectorDefinition = ConnectorDefinition> {
   /** True if the driver uses `ConnectorMessage.publisher`. Nodes forward client ids only while such a connector exists. */
   readonly needsPublisher?: boolean
-  /** True if a member needs the capability `extendedSyntax` to compile the definition's expressions. */
-  hasExtendedSyntax?(definition: Definition): boolean
   /** Imports the driver's module on demand. Must not connect. */
   createDriver(definition: Definition, context: DriverContext): Promise<ConnectorDriver>
 }
@@ -214,10 +212,10 @@ export interface ConnectorStatus extends Omit<SenderStatus, 'state'>, Readonly<I
 
 /**
  * `conflict`: the name cannot be used, or the type or revision does not match the stored connector. `busy`: an earlier resize is draining.
- * `full`: the cluster has `limits.queuesMax` queues and connectors. `unsupported`: a member is too old, or not yet linked to this node.
+ * `full`: the cluster has `limits.queuesMax` queues and connectors.
  */
 export interface ConnectorRefusal {
-  readonly refusal: 'conflict' | 'busy' | 'full' | 'unsupported'
+  readonly refusal: 'conflict' | 'busy' | 'full'
   readonly message: string
 }
 

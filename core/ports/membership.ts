@@ -100,7 +100,7 @@ export interface MemberDescription {
   readonly retainedRole?: RetainedRole | undefined
 }
 
-/** Version of the failover protocol; see core/capabilities.ts. */
+/** Version of the failover protocol. Release 0.5.0 checks it, and `JOURNAL_VERSION`, in every member record. */
 export const FAILOVER_VERSION = 3
 
 /** True if the member reports `host` as the current or intended host of one of its replicas. */

@@ -102,9 +102,9 @@ export type QueueChanges = {
     QueueOptions[Name] | (undefined extends QueueOptions[Name] ? null : undefined)
 }
 
-/** `fixed`: the option is immutable. `unsupported`: a member is not known to support the change. `invalid`: the options would conflict. */
+/** `fixed`: the option is immutable. `invalid`: the options would conflict. */
 export interface QueueUpdateRefusal {
-  readonly refusal: 'fixed' | 'unsupported' | 'invalid'
+  readonly refusal: 'fixed' | 'invalid'
   readonly message: string
 }
 
@@ -170,18 +170,14 @@ export interface QueueControl {
   /** The queues and partitions that are open on this node. */
   here(): readonly QueueStatus[]
   /**
-   * Creates a queue. Refusals: `exists` (a queue has that name), `full` (`limits.queuesMax` is reached), `no-tenant`, or the list of
-   * members that are not known to support the partitions or connector that it needs.
+   * Creates a queue. Refusals: `exists` (a queue has that name), `full` (`limits.queuesMax` is reached) or `no-tenant`.
    */
-  declare(options: QueueOptions): Promise<'declared' | 'exists' | 'full' | 'no-tenant' | readonly NodeId[]>
+  declare(options: QueueOptions): Promise<'declared' | 'exists' | 'full' | 'no-tenant'>
   /**
    * Changes the number of partitions; the old ones remain until they are drained. Returns `same` if the number is unchanged, `busy`
-   * if an earlier resize is still draining or the cluster's resize numbers are used up, or a list of members as `declare` does.
+   * if an earlier resize is still draining or the cluster's resize numbers are used up.
    */
-  resize(
-    name: string,
-    partitions: number,
-  ): Promise<'resized' | 'unknown' | 'same' | 'busy' | readonly NodeId[]>
+  resize(name: string, partitions: number): Promise<'resized' | 'unknown' | 'same' | 'busy'>
   /** Changes options and keeps the messages. Either all changes are made, or none. */
   update(name: string, changes: QueueChanges): Promise<'updated' | 'unknown' | QueueUpdateRefusal>
   /** Deletes the queue and its messages. Returns false if it does not exist. */

@@ -89,8 +89,6 @@ export interface CompiledRules {
   readonly counters: readonly RuleCounters[]
   /** The parts of the rules that have no effect, such as a misspelt keyword in a schema. */
   readonly warnings: readonly string[]
-  /** Returns the names of the rules that need the capability `extendedSyntax`. */
-  withExtendedSyntax(): readonly string[]
   /** Returns undefined, without allocating, if no rule matches the topic. Does not modify `message`. */
   run(origin: MessageOrigin, message: Publication): RuleOutput | Refusal | undefined
   /** Returns the messages that `run` would publish. Changes no counter. */
@@ -118,9 +116,9 @@ export type CompileRules = (
   previous?: CompiledRules,
 ) => CompiledRules
 
-/** `conflict`: the revision differs. `unsupported`: a member is too old or unreachable. `unknown`: there is no such rule. */
+/** `conflict`: the revision differs. `unknown`: there is no such rule. */
 export interface RuleRefusal {
-  readonly refusal: 'conflict' | 'unsupported' | 'unknown'
+  readonly refusal: 'conflict' | 'unknown'
   readonly message: string
 }
 

@@ -1,4 +1,3 @@
-import type { Capability } from '../capabilities.ts'
 import { isBridge } from '../ports/bridges.ts'
 import type { QueueDeclaration, QueueOptions, ConnectorDefinition } from '../ports/queues.ts'
 
@@ -35,15 +34,6 @@ export function toStoredConnector(connector: ConnectorDefinition): ConnectorDefi
 
 export function fromStoredConnector(stored: ConnectorDefinition): ConnectorDefinition {
   return { ...stored, type: stored.type.replace(MAPPED_SUFFIX, '') }
-}
-
-/** Returns the capability that a node needs to run the connector as it is defined. */
-export function connectorFeature(connector: ConnectorDefinition): Capability {
-  if (needsPipeline(connector) || connector.type === 'kafka-source') return 'pipeline'
-  if (!isBridge(connector)) return 'connectors'
-  const { relay, queueWhileOffline, preferFirstUrl, notifications } = connector
-  const hasOptions = [relay, queueWhileOffline, preferFirstUrl, notifications].some(key => key !== undefined)
-  return hasOptions ? 'bridgeOptions' : 'connectors'
 }
 
 export function connectorQueue(connector: ConnectorDefinition): QueueOptions {

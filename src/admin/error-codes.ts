@@ -16,7 +16,7 @@ export const adminErrorCodes = {
   BAN_UNKNOWN: [404, 'There is no such ban.', 'List the bans; it may have expired.'],
   CONNECTORS_UNSUPPORTED: [
     409,
-    'A member is unreachable, or too old for connectors.',
+    'Only from releases up to 0.5.0: a member is unreachable or too old.',
     'Reconnect or upgrade it.',
   ],
   CONNECTOR_CONFLICT: [
@@ -40,7 +40,7 @@ export const adminErrorCodes = {
     'The directory has reached its maximum size or number of records.',
     'Delete some, or keep the users in PostgreSQL.',
   ],
-  DIRECTORY_UNSUPPORTED: [409, 'A member is too old for the directory.', 'Upgrade or stop it.'],
+  DIRECTORY_UNSUPPORTED: [409, 'Tenants are off, or a member may not isolate them.', 'Follow the message.'],
   DRAIN_REFUSED: [
     409,
     'The node is starting or stopping, or no other member is ready to take its sessions.',
@@ -95,7 +95,7 @@ export const adminErrorCodes = {
   PAGE_UNKNOWN: [404, 'The page of the listing no longer exists.', 'Start a new listing.'],
   PARTITIONS_UNKNOWN: [
     409,
-    'A member is unreachable, or too old for partitioned queues.',
+    'Only from releases up to 0.5.0: a member is unreachable or too old.',
     'Reconnect or upgrade the members that the message names.',
   ],
   QUEUES_MAX: [409, 'The cluster has the maximum number of queues.', 'Delete some.'],
@@ -117,7 +117,7 @@ export const adminErrorCodes = {
   ],
   QUEUE_UPDATE_UNSUPPORTED: [
     409,
-    'A member is unreachable, or too old to apply that change.',
+    'Only from releases up to 0.5.0: a member is unreachable or too old.',
     'Start or upgrade it, then retry.',
   ],
   QUEUE_UNKNOWN: [
@@ -127,7 +127,7 @@ export const adminErrorCodes = {
   ],
   REBALANCE_REFUSED: [409, 'The member or the target node is not ready.', 'Check `grapevine nodes`.'],
   RULES_CONFLICT: [409, 'The rules have another revision.', 'Review `grapevine rules`, and try again.'],
-  RULES_UNSUPPORTED: [409, 'A member is unreachable, or too old for rules.', 'Reconnect or upgrade it.'],
+  RULES_UNSUPPORTED: [409, 'Only from releases up to 0.5.0: a member is unreachable or too old.', 'Reconnect or upgrade it.'],
   RULE_UNKNOWN: [404, 'There is no such rule.', 'Check `grapevine rules`.'],
   RETAINED_UNKNOWN: [
     404,

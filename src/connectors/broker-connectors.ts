@@ -1,12 +1,5 @@
 /** Runs the connectors whose partitions this node owns, and applies and tests connector definitions. */
-import type { Coordinator } from '../../coordination/coordinator.ts'
-import type { Capability } from '../../core/capabilities.ts'
-import {
-  connectorFeature,
-  connectorQueue,
-  formerRemoteFiltersAfter,
-  hasMapping,
-} from '../../core/queues/connector-queue.ts'
+import { connectorQueue, formerRemoteFiltersAfter, hasMapping } from '../../core/queues/connector-queue.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { isLink, readsRetained, LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
 import type {
@@ -35,7 +28,6 @@ export const NO_CONNECTORS: ConnectorAdapters = {
 }
 
 type BrokerConnectorPorts = ConnectorPorts & {
-  readonly coordinator: Pick<Coordinator, 'lacking'>
   readonly sharedIndex: { readonly hasCompleteIndex: boolean; onChanged(listener: () => void): void }
 }
 
@@ -46,14 +38,11 @@ export class BrokerConnectors implements ConnectorControl, Feature {
   readonly #partitions = new Map<string, RunningConnector | undefined>()
   /** The partitions of bridges and links, which run only while this worker has a complete retained index. */
   readonly #needingIndex = new Map<string, QueueDispatcher>()
-  /** Finding a requirement compiles the definition's expressions, and placement asks for it repeatedly. */
-  readonly #requirements = new WeakMap<ConnectorDefinition, Capability>()
 
   constructor(queues: BrokerQueues, ports: BrokerConnectorPorts) {
     this.#queues = queues
     this.#ports = ports
     queues.onPartitionChanged = (name, dispatcher) => this.#reconcile(name, dispatcher)
-    queues.requirementOf = definition => this.#requirementOf(definition)
     ports.sharedIndex.onChanged(() => {
       for (const [name, dispatcher] of [...this.#needingIndex]) this.#reconcile(name, dispatcher)
     })
@@ -100,8 +89,6 @@ export class BrokerConnectors implements ConnectorControl, Feature {
   ): ReturnType<ConnectorControl['apply']> {
     const { name, partitions } = definition
     if (isLink(definition) && name === this.#ports.context.cluster) return conflict(LINK_TO_ITSELF)
-    const older = this.#ports.coordinator.lacking(this.#requirementOf(definition))
-    if (older.length > 0) return unsupported(older)
     let isChanged = false
     const outcome = await this.#queues.change<ConnectorRefusal>(name, current => {
       const changed = withDefinition(current, definition, revision, id)
@@ -112,7 +99,6 @@ export class BrokerConnectors implements ConnectorControl, Feature {
     if (outcome !== 'updated') return outcome
     // If the resize fails, applying the same definition again retries it.
     const resized = await this.#queues.resize(name, partitions)
-    if (typeof resized !== 'string') return unsupported(resized)
     if (resized === 'busy') return BUSY
     return (isChanged as boolean) || resized === 'resized' ? 'updated' : 'unchanged'
   }
@@ -156,23 +142,12 @@ export class BrokerConnectors implements ConnectorControl, Feature {
     return drivers.length
   }
 
-  #requirementOf(definition: ConnectorDefinition): Capability {
-    let requirement = this.#requirements.get(definition)
-    if (requirement === undefined) {
-      const isExtended = this.#ports.adapters.types.get(definition.type)?.hasExtendedSyntax?.(definition)
-      requirement = isExtended === true ? 'extendedSyntax' : connectorFeature(definition)
-      this.#requirements.set(definition, requirement)
-    }
-    return requirement
-  }
-
   async #create(definition: ConnectorDefinition, revision?: number): ReturnType<ConnectorControl['apply']> {
     if (revision !== undefined)
       return conflict('the connector does not exist; omit the revision to create it')
     const outcome = await this.#queues.declare(connectorQueue(definition))
     if (outcome === 'declared') return 'created'
     if (outcome === 'exists') return conflict('another request has just created this name; try again')
-    if (typeof outcome !== 'string') return unsupported(outcome)
     return { refusal: 'full', message: 'there are too many queues and connectors; delete some first' }
   }
 
@@ -242,11 +217,4 @@ const BUSY: ConnectorRefusal = {
 
 function conflict(message: string): ConnectorRefusal {
   return { refusal: 'conflict', message }
-}
-
-function unsupported(members: readonly string[]): ConnectorRefusal {
-  return {
-    refusal: 'unsupported',
-    message: `connectors cannot be created or changed while a member is unreachable or runs an older release (${members.join(', ')}); reconnect or upgrade it first`,
-  }
 }

@@ -15,7 +15,6 @@ import { MissedDeletions } from './tenants/missed-deletions.ts'
 import { RetainedPurge } from './tenants/retained-purge.ts'
 import type { PurgeContext } from './tenants/tenant-purge.ts'
 import { DirectoryRequests, type RequestContext } from './directory-requests.ts'
-import { assertRolesSupported } from './supported-roles.ts'
 
 type Parts = PurgeContext['broker']
 
@@ -52,15 +51,7 @@ export class BrokerDirectory implements Feature {
     this.#users = users
     this.#coordinator = coordinator
     this.#context = ports
-    this.records = new ClusterDirectory(
-      {
-        ...ports,
-        epoch: coordinator.epoch,
-        outdated: () => ports.transport.capabilities.outdated('directory'),
-        assertSupported: changes => assertRolesSupported(changes, coordinator.members),
-      },
-      users.cache,
-    )
+    this.records = new ClusterDirectory({ ...ports, epoch: coordinator.epoch }, users.cache)
     this.deletions = new MissedDeletions(ports.timelineMemory, users.cache, ports.clock)
     this.#orphans = broker.mqtt.sessions.orphans
     this.#retainedPurge = new RetainedPurge(ports.clock, broker.mqtt.retained, users.tenants)

@@ -93,10 +93,7 @@ function underReplicatedWarnings(
 ): HealthWarning[] {
   return replicas.flatMap(({ at, behindSinceMs }) => {
     if (behindSinceMs === null) return []
-    const reason =
-      at === null
-        ? 'the second needs a third machine, and every member on 0.3.0 or later'
-        : `the replica on ${at} is lagging`
+    const reason = at === null ? 'the second needs a third machine' : `the replica on ${at} is lagging`
     const message = `${nodeId} has had only one in-sync replica since ${dateTime(behindSinceMs)} UTC: ${reason}`
     return warningOf('under-replicated', [nodeId], message)
   })

@@ -1,4 +1,3 @@
-import { helloSupports } from '../../core/capabilities.ts'
 import type { PeerAddress, PeerChannel } from '../../core/ports/peer-transport.ts'
 import type { ChannelStream } from './channel-stream.ts'
 import { encodeReady, decodeHello, isReady, peerChannels } from './hello-codec.ts'
@@ -22,7 +21,7 @@ export interface PeerLinkOptions {
   /** Returns why the peer's hello is refused, or undefined to accept it. */
   verify(hello: Hello): string | undefined
   readonly listener: PeerLinkListener
-  /** Called on the opening end if the peer supports `optionalChannel`, to open and add that stream. */
+  /** Called on the opening end once the other streams are open, to open and add that of `optionalChannel`. */
   readonly openOptional?: () => void
 }
 
@@ -181,17 +180,13 @@ export class PeerLink {
     this.features = hello?.features ?? 0
     if (fault !== undefined) return this.close(fault)
     if (++this.#helloCount < this.#streamsNeeded) return
-    if (this.#streams.size === peerChannels.length && this.#hasOptionalChannel()) {
+    if (this.#streams.size === peerChannels.length && this.#options.openOptional !== undefined) {
       this.#streamsNeeded++
-      this.#options.openOptional?.()
+      this.#options.openOptional()
     } else {
       this.#broadcast(encodeReady())
       this.#goUp()
     }
-  }
-
-  #hasOptionalChannel(): boolean {
-    return this.#options.openOptional !== undefined && helloSupports(this.features, 'copies')
   }
 
   #onReady(frame: Uint8Array): void {

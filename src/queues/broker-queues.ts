@@ -4,8 +4,6 @@ import type { Coordinator } from '../../coordination/coordinator.ts'
 import type { CoordinationContext } from '../../coordination/coordination-context.ts'
 import { decodeOwnership, type StoredOwnership } from '../../coordination/records/session-record.ts'
 import { QueueChannel } from './consumers/queue-channel.ts'
-import type { Capability } from '../../core/capabilities.ts'
-import { connectorFeature } from '../../core/queues/connector-queue.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
@@ -26,7 +24,7 @@ import type {
 } from '../../core/ports/queues.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../core/publication.ts'
-import { isGroupName, queueBase, queueClientId, queueNameOf } from '../../core/queues/queue-names.ts'
+import { queueClientId, queueNameOf } from '../../core/queues/queue-names.ts'
 import { sumCounters } from '../../core/queues/queue-partitions.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import type { MqttServices } from '../mqtt/mqtt-services.ts'
@@ -77,8 +75,6 @@ export class BrokerQueues implements QueueControl, Feature {
   readonly clients: ClientQueues
   /** Called when a partition opens here or is updated, and without a dispatcher when it closes other than by `stop`. */
   onPartitionChanged: (name: string, dispatcher: QueueDispatcher | undefined) => void = () => undefined
-  /** Returns the capability that a member needs to run a connector. */
-  requirementOf: (connector: NonNullable<QueueOptions['connector']>) => Capability = connectorFeature
   readonly #ports: QueuePorts
   #owned: OwnedQueues | undefined
   #resizer: QueueResizer | undefined
@@ -223,7 +219,7 @@ export class BrokerQueues implements QueueControl, Feature {
       ...{ nodeId, clock, ...this.#ports.routing },
       queues: () => this.records.all(),
       candidates: () => this.#candidates(),
-      canOwn: (member, declaration) => this.#canOwn(member, declaration),
+      canOwn: (member, declaration) => !this.#lacksIndex(member, declaration),
       misplaced: () =>
         [...this.records.parts.values()].filter(
           part => this.#lacksIndex(nodeId, part) && this.statusOf(part.name) !== undefined,
@@ -299,13 +295,7 @@ export class BrokerQueues implements QueueControl, Feature {
   drainTarget(clientId: string, preferred: NodeId, targets: readonly NodeId[]): NodeId {
     const declaration = this.records.parts.get(queueNameOf(clientId) ?? '')
     if (declaration === undefined) return preferred
-    return [preferred, ...targets].find(target => this.#canOwn(target, declaration)) ?? preferred
-  }
-
-  #canOwn(member: NodeId, declaration: QueueDeclaration): boolean {
-    const { connector } = declaration
-    if (connector === undefined) return true
-    return this.#supports(member, this.requirementOf(connector)) && !this.#lacksIndex(member, declaration)
+    return [preferred, ...targets].find(target => !this.#lacksIndex(target, declaration)) ?? preferred
   }
 
   /** True for a bridge or a link, if the member reads another worker's retained index or is about to. */
@@ -320,8 +310,6 @@ export class BrokerQueues implements QueueControl, Feature {
     const tenant = tenantOfName(options.name)
     if (tenant !== undefined && this.#mqtt?.access.rules?.tenants?.active.has(tenant) !== true)
       return 'no-tenant'
-    const unable = this.#incompatibleMembers(options)
-    if (unable.length > 0) return unable
     const outcome = await this.#declare(options)
     this.#changed()
     return outcome
@@ -342,17 +330,13 @@ export class BrokerQueues implements QueueControl, Feature {
   }
 
   async resize(name: string, partitions: number): ReturnType<QueueControl['resize']> {
-    const unable = this.#ports.coordinator.lacking('partitions')
-    if (unable.length > 0) return unable
     const outcome = await this.records.resize(name, partitions)
     this.#changed()
     return outcome
   }
 
   update(name: string, changes: QueueChanges): ReturnType<QueueControl['update']> {
-    return this.change<QueueUpdateRefusal>(name, current =>
-      updatedDeclaration(current, changes, this.#ports.coordinator.lacking('queueUpdates')),
-    )
+    return this.change<QueueUpdateRefusal>(name, current => updatedDeclaration(current, changes))
   }
 
   /** Applies `change` to the queue's stored declaration (see `QueueRecords.update`), then reconciles the local queues. */
@@ -371,21 +355,11 @@ export class BrokerQueues implements QueueControl, Feature {
     return isDeleted
   }
 
-  #incompatibleMembers({ name, partitions = 1, connector }: QueueOptions): readonly NodeId[] {
-    // An older owner would subscribe a tenant's queue to topics of the root namespace.
-    if (tenantOfName(name) !== undefined) return this.#ports.coordinator.lacking('directory')
-    if (connector !== undefined) return this.#ports.coordinator.lacking(this.requirementOf(connector))
-    return partitions === 1 ? [] : this.#ports.coordinator.lacking('partitions')
-  }
-
-  #supports(member: NodeId, capability: Capability): boolean {
-    const { nodeId, transport } = this.#ports
-    return member === nodeId || transport.capabilities.lastKnown(member, capability) === 'yes'
-  }
-
   #candidates(): readonly NodeId[] {
-    return this.#ports.coordinator.members
-      .filter(member => member.state === 'ready' && this.#supports(member.nodeId, 'queues'))
+    const { coordinator, transport, nodeId } = this.#ports
+    return coordinator.members
+      .filter(member => member.state === 'ready')
+      .filter(member => member.nodeId === nodeId || transport.capabilities.wasLinked(member.nodeId))
       .map(member => member.nodeId)
   }
 
@@ -411,9 +385,8 @@ export class BrokerQueues implements QueueControl, Feature {
       this.#ports.logger.error(message, { event: 'connector.name-conflict', queue: name })
     }
     const missing = this.#missing.filter(({ name }) => this.records.get(name) === undefined)
-    this.#missing = missing.filter(queue => this.#incompatibleMembers(queue).length > 0)
+    this.#missing = []
     for (const queue of missing) {
-      if (this.#missing.includes(queue)) continue
       void this.#declare(queue).then(
         outcome => {
           if (outcome !== 'full') return
@@ -435,18 +408,11 @@ export class BrokerQueues implements QueueControl, Feature {
   }
 
   republish(name: string, count: number): Promise<number> {
-    // An older node's bridges would skip their loop check for a message with such an id.
-    const hasStableIds = this.#ports.transport.capabilities.outdated('pipeline').length === 0
-    return republish(name, count, hasStableIds, this.#redrivePorts)
+    return republish(name, count, this.#redrivePorts)
   }
 
   redrive(name: string, count: number, available: ReadonlySet<string>): Promise<RedriveResult> {
-    const groups = [...this.records.all()].filter(queue => isGroupName(queue.name))
-    // On an older node, a consumer group would also receive a message redriven to its base queue, so skip those queues.
-    const isMixed = this.#ports.coordinator.lacking('redrive').length > 0
-    const ambiguous = new Set(isMixed ? groups.map(group => queueBase(group.name)) : [])
-    const isReachable = (source: string): boolean => available.has(source) && !ambiguous.has(source)
-    return redrive(name, count, isReachable, this.#redrivePorts)
+    return redrive(name, count, source => available.has(source), this.#redrivePorts)
   }
 
   get #redrivePorts(): RedrivePorts {
@@ -458,7 +424,7 @@ export class BrokerQueues implements QueueControl, Feature {
     if (!this.records.parts.has(name)) return undefined
     const owner = await this.#ownerOf(queueClientId(name))
     if (owner === undefined || owner === nodeId) return owner
-    return transport.capabilities.supports(owner, 'queues') ? owner : undefined
+    return transport.isUp(owner) ? owner : undefined
   }
 
   async #ownerOf(clientId: string): Promise<NodeId | undefined> {

@@ -12,7 +12,7 @@ import type { QueueControl } from '../../core/ports/queues.ts'
 import type { RouteConfirmation } from './route-confirmation.ts'
 
 const POLL_MS = 20
-/** The wait is bounded, because a queue may be impossible to create, as while a member runs an older release. */
+/** The wait is bounded, because a queue may be impossible to create, as when the cluster has too many. */
 const TIMEOUT_MS = 5000
 const POLL_AFTER_TIMEOUT_MS = 1000
 
@@ -70,7 +70,7 @@ export class ConfiguredQueues implements Feature {
     this.#timeoutTimer?.cancel()
   }
 
-  /** After the timeout the check only warns, so that it cannot block the rolling upgrade that the queue may be waiting for. */
+  /** After the timeout the check only warns, so that it cannot block a rolling restart. */
   readiness(): ReadinessCheck[] {
     if (!this.#isAnyConfigured) return []
     const missing = [...this.#missing].join(', ')

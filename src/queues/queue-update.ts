@@ -1,5 +1,4 @@
 /** Decides which changes to an existing queue are safe. */
-import type { NodeId } from '../../core/ids.ts'
 import type { QueueChanges, QueueDeclaration, QueueUpdateRefusal } from '../../core/ports/queues.ts'
 import { tenantOfName } from '../../core/directory/tenant-names.ts'
 
@@ -14,19 +13,12 @@ const FIXED: Partial<Record<Option, string>> = {
     'ackTopics cannot be changed, because consumers would go on acknowledging in the old way; create another queue',
 }
 
-/** The only options that may change while a member runs release 0.1.0, which applies them to an open queue. */
-const APPLIED_BY_OLDER: readonly Option[] = ['maxBytes', 'maxAgeMs', 'answerMs', 'attemptsMax']
-
 const DEFAULTS = { partitions: 1, ordered: false, ackTopics: false }
 
-/**
- * Returns the declaration with the changes applied, `current` itself if they change nothing, or a refusal.
- * `olderMembers` are the members that are not known to support updates.
- */
+/** Returns the declaration with the changes applied, `current` itself if they change nothing, or a refusal. */
 export function updatedDeclaration(
   current: QueueDeclaration,
   changes: QueueChanges,
-  olderMembers: readonly NodeId[],
 ): QueueDeclaration | QueueUpdateRefusal {
   const before = { ...DEFAULTS, ...current }
   const changed = (Object.keys(changes) as Option[]).filter(
@@ -46,11 +38,5 @@ export function updatedDeclaration(
     return { refusal: 'invalid', message: 'deadLetters: must belong to the same tenant as the queue' }
   if (updated.deliveriesMax !== undefined && updated.deadLetters === undefined)
     return { refusal: 'invalid', message: 'deliveriesMax requires deadLetters; set both, or remove both' }
-
-  const unsupported = changed.filter(option => !APPLIED_BY_OLDER.includes(option))
-  if (unsupported.length === 0 || olderMembers.length === 0) return updated
-  return {
-    refusal: 'unsupported',
-    message: `${unsupported.join(', ')} cannot be changed while a member is unreachable or runs an older release (${olderMembers.join(', ')}); reconnect or upgrade it first`,
-  }
+  return updated
 }

@@ -11,7 +11,7 @@ const BARRIER_TIMEOUT_MS = 5000
 
 interface RouteConfirmationPorts {
   readonly coordinator: Pick<Coordinator, 'channel' | 'members'>
-  readonly transport: Pick<PeerTransport, 'isUp' | 'capabilities'>
+  readonly transport: Pick<PeerTransport, 'isUp'>
   readonly barrier: Pick<RouteBarrier, 'whenApplied'>
 }
 
@@ -44,9 +44,9 @@ export class RouteConfirmation {
     const { coordinator, transport } = this.#ports
     this.#whenApplied(() => (this.#areOwnRoutesApplied = true))
     const members = coordinator.members.map(({ nodeId }) => nodeId)
-    const capable = members.filter(nodeId => transport.capabilities.supports(nodeId, 'routeConfirmation'))
-    for (const nodeId of capable) coordinator.channel.send(nodeId, { type: 'confirm-routes' })
-    return new Set(capable)
+    const linked = members.filter(nodeId => transport.isUp(nodeId))
+    for (const nodeId of linked) coordinator.channel.send(nodeId, { type: 'confirm-routes' })
+    return new Set(linked)
   }
 
   #whenApplied(done: () => void): void {

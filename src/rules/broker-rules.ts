@@ -1,13 +1,11 @@
 /** Keeps this node's compiled rules equal to the cluster's, and stores the configured ones if the cluster has never had any. */
 import type { CoordinationContext } from '../../coordination/coordination-context.ts'
-import type { Coordinator } from '../../coordination/coordinator.ts'
 import { SettingFollower } from '../../coordination/settings/setting-follower.ts'
 import { withRetries } from '../../coordination/store/store-calls.ts'
 import { ruleSetting } from './rule-setting.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { Feature } from '../../core/ports/feature.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
-import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type {
   CompiledRules,
   CompileRules,
@@ -36,10 +34,8 @@ interface RuleOptions {
 }
 
 interface RulePorts extends CoordinationContext {
-  readonly transport: PeerTransport
   readonly compileRules: CompileRules
   readonly ingress: PublishIngress
-  readonly coordinator: Pick<Coordinator, 'lacking'>
 }
 
 export class BrokerRules implements RuleControl, Feature {
@@ -86,18 +82,7 @@ export class BrokerRules implements RuleControl, Feature {
     this.#follower.close()
   }
 
-  async apply(rules: readonly RuleDefinition[], revision?: number): Promise<RuleList | RuleRefusal> {
-    const members = this.#ports.coordinator.lacking('pipeline')
-    if (members.length > 0 && rules.length > 0) {
-      const message = `rules cannot be applied while a member is unreachable or runs an older release (${members.join(', ')}); reconnect or upgrade it first`
-      return { refusal: 'unsupported', message }
-    }
-    const older = this.#ports.coordinator.lacking('extendedSyntax')
-    const extended = older.length === 0 ? [] : this.compile(rules).withExtendedSyntax()
-    if (extended.length > 0) {
-      const message = `these rules need version 0.4.0 on every member: ${extended.join(', ')}; upgrade ${older.join(', ')} first`
-      return { refusal: 'unsupported', message }
-    }
+  apply(rules: readonly RuleDefinition[], revision?: number): Promise<RuleList | RuleRefusal> {
     return this.#update(() => {
       if (revision === undefined || revision === this.list.revision) return rules
       const message = `the rules have revision ${this.list.revision}, not ${revision}; review them and try again`
@@ -119,15 +104,7 @@ export class BrokerRules implements RuleControl, Feature {
   }
 
   warnings(): string[] {
-    const { capabilities } = this.#ports.transport
-    const older = this.list.rules.length === 0 ? [] : capabilities.outdated('pipeline')
-    const warnings = older.map(member => `${member} runs an older release and applies no rules; upgrade it`)
-    for (const member of capabilities.outdated('extendedSyntax').filter(one => !older.includes(one))) {
-      const names = this.compiled.withExtendedSyntax().join(', ')
-      if (names !== '')
-        warnings.push(`${member} runs an older release and cannot compile these rules: ${names}; upgrade it`)
-    }
-    return this.#hasDrift === true ? [DRIFT, ...warnings] : warnings
+    return this.#hasDrift === true ? [DRIFT] : []
   }
 
   metrics(): Metric[] {
@@ -173,10 +150,7 @@ export class BrokerRules implements RuleControl, Feature {
 
   compile(rules: readonly RuleDefinition[]): CompiledRules {
     const { clock, logger, compileRules } = this.#ports
-    // `#seed` retries the current list every second.
-    return rules === this.list.rules
-      ? this.compiled
-      : compileRules(rules, { clock, logger, limits: this.#options.mqtt })
+    return compileRules(rules, { clock, logger, limits: this.#options.mqtt })
   }
 
   #install(previous: CompiledRules | undefined): CompiledRules {

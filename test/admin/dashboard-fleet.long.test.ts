@@ -4,7 +4,6 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { chromium, type Browser, type Page } from 'playwright-core'
-import { releasedSoftware } from '../compat/released-software.ts'
 import { BrokerProcess, strictBarrierFlags } from '../support/broker-process.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { RawClient } from '../support/raw-client.ts'
@@ -119,21 +118,6 @@ describe('the dashboard of a fleet', function () {
     await page.getByRole('button', { name: 'Previous page' }).click()
     await firstRowHas('device-73411')
     assert.equal(await page.locator('[data-label=backlog]').first().innerText(), '40')
-  })
-
-  it('lists the clients of a 0.3.0 node, which has neither long charts nor drop counts', async () => {
-    const old = await start('old', 1, {
-      program: join(await releasedSoftware('54f231db'), 'bin/grapevine.js'),
-    })
-    await open('Cluster')
-    await shows('Connections are charted once all nodes are upgraded.')
-    await page.getByLabel('Time range').selectOption('24 hours')
-    await shows('An older version of Grapevine runs on old.')
-    await (await RawClient.open(old.mqttPort, 4)).connect({ clientId: 'a-veteran', clean: false })
-    await open('Clients')
-    await firstRowHas('a-veteran')
-    await page.getByLabel('Sort by').selectOption('Most dropped')
-    await shows('An older version of Grapevine runs on old. The list is incomplete.')
   })
 
   it('counts a node that is down, and says that its sessions are missing', async () => {

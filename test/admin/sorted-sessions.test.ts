@@ -49,35 +49,6 @@ describe('the sorted session listing', function () {
       assert.equal((await request(query)).status, 400, query)
   })
 
-  it('includes a node that has only the unsorted listing', async () => {
-    const source = new FakeNode()
-    const status = await clusterStatus()
-    source.clusterStatus = () => status
-    const members = new FakeMembers()
-    members.of('node-1').serve(async question => {
-      const { url } = JSON.parse(Buffer.from(question).toString()) as { url: string }
-      const response = await fetch(
-        mesh.node(1).adminUrl + url.replace('sorted', 'unknown').replace(/limit=\d+/, 'limit=2'),
-      )
-      return Buffer.from(JSON.stringify({ status: response.status, body: await response.text() }))
-    })
-    const server = await createAdminServer(adminOptions({ source, others: members.of('node-0') }))
-    try {
-      for (const [query, ...expected] of [
-        ['sort=queued&after=b&afterValue=3', 'de', 1, 3, []],
-        ['sort=dropped&connected=false', 'bd', 0, 2, ['node-1']],
-      ] as const) {
-        const response = await request(`node=node-1&${query}`, server.url)
-        const { sessions, offset, total, outdated } = (await response.json()) as SortedSessionsView
-        assert.deepEqual(
-          [sessions.map(({ clientId }) => clientId).join(''), offset, total, outdated],
-          expected,
-        )
-      }
-    } finally {
-      await server.close()
-    }
-  })
 
   it('names the nodes that are down or failing over', async () => {
     const { members } = await clusterStatus()

@@ -66,26 +66,24 @@ describe('retained messages on real nodes that were offline for longer than reta
     })
   }
 
-  it('survive a full shutdown of release 0.2.0, after which an empty node and both versions start', async () => {
+  it('survive a full shutdown of release 0.2.0, after which an empty node starts before the upgraded ones', async () => {
     await Promise.all([start('a', released), start('b', released)])
     await retain('a', { one: '1', two: '2' })
     await stop('a', 'b')
     await delay(2 * TTL_MS)
     await start('empty')
-    await Promise.all([start('a'), start('b', released)])
+    await Promise.all([start('a'), start('b')])
     await untilAllHave(['one', 'two'])
   })
 
-  for (const version of ['0.2.0', 'this version']) {
-    it(`stay deleted when a node returns to a peer that runs ${version}`, async () => {
-      await Promise.all([start('peer', version === '0.2.0' ? released : undefined), start('away')])
-      await retain('away', { deleted: '1', kept: '2' })
-      await stop('away')
-      await retain('peer', { deleted: '' })
-      await delay(SWEPT_MS)
-      await start('away')
-      await untilAllHave(['kept'])
-      assert.match(nodes.get('away')?.stderr ?? '', /"event":"retained.resyncing"/)
-    })
-  }
+  it('stay deleted when a node returns to a running peer', async () => {
+    await Promise.all([start('peer'), start('away')])
+    await retain('away', { deleted: '1', kept: '2' })
+    await stop('away')
+    await retain('peer', { deleted: '' })
+    await delay(SWEPT_MS)
+    await start('away')
+    await untilAllHave(['kept'])
+    assert.match(nodes.get('away')?.stderr ?? '', /"event":"retained.resyncing"/)
+  })
 })

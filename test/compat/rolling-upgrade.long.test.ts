@@ -8,6 +8,13 @@ import { NetworkLab } from '../support/network-lab.ts'
 import { releasedSoftware } from './released-software.ts'
 import { readRelease } from './released.ts'
 
+interface Upgrade {
+  readonly from: string
+  readonly to: string
+  /** The directory of the new version, unless that is this tree. */
+  readonly software?: string
+}
+
 const own = (client: number): string => `n${client % 3}`
 const avoiding =
   (nodeId: string) =>
@@ -16,7 +23,7 @@ const avoiding =
 
 /**
  * Every node has publishers at QoS 1 and 2, a durable subscriber and a member of a shared subscription, so that messages flow
- * between old and new nodes in both directions while versions are mixed. n0 and n2 are stopped with SIGTERM; n1 crashes.
+ * between old and new nodes in both directions while versions are mixed. Nodes are stopped with SIGTERM, unless a test crashes n1.
  */
 describe('a rolling upgrade under load', function () {
   this.timeout(600_000)
@@ -33,69 +40,69 @@ describe('a rolling upgrade under load', function () {
     await cluster?.close(this.currentTest?.state === 'failed')
   })
 
-  it('from b931cbb loses nothing, with a crashed node that restarts on its own data', async () => {
-    cluster = await LoadedCluster.start({ software: await softwareOf('b931cbb') })
-    await upgradeAll('0.1.0', async () => {
+  it('from 0.5.0 loses nothing, with a failover while versions are mixed @ci', async () => {
+    await start('d5cbae2')
+    await upgradeAll({ from: '0.5.0', to: packageVersion() }, async () => {
+      await replicasInSync(cluster.lab, cluster.nodeIds)
       await cluster.kill('n1')
-      await cluster.progress(100, cluster.publishers.slice(4))
+      await cluster.lab.destroyDisk('n1')
+      await cluster.connectAll(avoiding('n1'))
+      await cluster.progress()
+      await replicasInSync(cluster.lab, ['n0', 'n2'])
     })
+    await assertNothingLost()
   })
 
-  for (const [release, version, tag] of [
-    ['cd82b21', '0.1.0', ''],
-    ['114a115', '0.2.0', ''],
-    ['54f231d', '0.3.0', ''],
-    ['7f2782d', '0.4.0', ' @ci'],
-  ] as const) {
-    it(`from ${release} loses nothing, with a failover while versions are mixed${tag}`, async () => {
-      cluster = await LoadedCluster.start({ software: await softwareOf(release) }, DEFAULT_SETTINGS)
-      cluster.pace(900)
-      await upgradeAll(version, async () => {
-        await replicasInSync(cluster.lab, cluster.nodeIds)
-        await cluster.kill('n1')
-        await cluster.lab.destroyDisk('n1')
-        await cluster.connectAll(avoiding('n1'))
-        await cluster.progress()
-        await replicasInSync(cluster.lab, ['n0', 'n2'])
-      })
-    })
-  }
+  it('from 0.4.0 through 0.5.0 loses nothing', async () => {
+    await start('7f2782d')
+    await upgradeAll({ from: '0.4.0', to: '0.5.0', software: await softwareOf('d5cbae2') })
+    await upgradeAll({ from: '0.5.0', to: packageVersion() })
+    await assertNothingLost()
+  })
 
   async function softwareOf(release: string): Promise<string> {
     return releasedSoftware((await readRelease(release)).commit)
   }
 
-  async function upgradeAll(oldVersion: string, crashN1: () => Promise<void>): Promise<void> {
-    const { lab, nodeIds } = cluster
+  async function start(release: string): Promise<void> {
+    cluster = await LoadedCluster.start({ software: await softwareOf(release) }, DEFAULT_SETTINGS)
+    cluster.pace(900)
     cluster.formGroup()
     await cluster.connectAll()
     await cluster.progress()
     await assertRetainedOnAllNodes('before')
+  }
+
+  async function upgradeAll(upgrade: Upgrade, crashN1?: () => Promise<void>): Promise<void> {
+    const { lab, nodeIds } = cluster
     for (const [index, nodeId] of nodeIds.entries()) {
       await underRetainedUpdates(own(index + 1), async () => {
-        if (nodeId === 'n1') await crashN1()
+        if (nodeId === 'n1' && crashN1 !== undefined) await crashN1()
         else {
           const stopped = lab.stop(nodeId)
           await cluster.connectAll(avoiding(nodeId))
           assert.equal(await stopped, 0)
         }
-        lab.upgrade(nodeId)
+        lab.upgrade(nodeId, upgrade.software)
         await lab.startNode(nodeId)
         await cluster.connectAll()
         await cluster.progress()
       })
-      await assertRetainedOnAllNodes(`with ${nodeId} upgraded`)
-      await statusShowsVersions(oldVersion, index + 1)
+      await assertRetainedOnAllNodes(`with ${nodeId} on ${upgrade.to}`)
+      await statusShowsVersions(upgrade, index + 1)
     }
+  }
+
+  async function assertNothingLost(): Promise<void> {
     await cluster.assertDeliveries({ isOrderKept: false })
     await cluster.routesAgree()
   }
 
   /** Waits until every node reports the new version for the first `upgraded` members, and the old one for the rest. */
-  async function statusShowsVersions(oldVersion: string, upgraded: number): Promise<void> {
+  async function statusShowsVersions({ from, to }: Upgrade, upgraded: number): Promise<void> {
     const { lab, nodeIds } = cluster
-    assert.notEqual(packageVersion(), oldVersion)
-    const expected = nodeIds.map((id, index) => `${id} ${index < upgraded ? packageVersion() : oldVersion}`)
+    assert.notEqual(from, to)
+    const expected = nodeIds.map((id, index) => `${id} ${index < upgraded ? to : from}`)
     for (const nodeId of nodeIds) {
       await lab.until(`the status of ${nodeId} shows ${expected.join(', ')}`, async () => {
         const { status, body } = await lab.get(nodeId, '/api/v1/status')

@@ -18,7 +18,7 @@ type NodeId = keyof typeof ZONES
 const LARGE_BYTES = 20_000
 const WRITE_INTERVAL_MS = 100
 
-describe('a rolling upgrade from 7f2782d with a shared retained index', function () {
+describe('a rolling upgrade from d5cbae2 with a shared retained index', function () {
   this.timeout(900_000)
   let directory: string
   let etcd: PrivateEtcd
@@ -114,8 +114,8 @@ describe('a rolling upgrade from 7f2782d with a shared retained index', function
     })
   }
 
-  it('loses no value, moves large payloads into both zones, and can then turn sharing off', async () => {
-    const released = join(await releasedSoftware((await readRelease('7f2782d')).commit), 'bin/grapevine.js')
+  it('loses no value, keeps large payloads in both zones, and can then turn sharing off', async () => {
+    const released = join(await releasedSoftware((await readRelease('d5cbae2')).commit), 'bin/grapevine.js')
     await Promise.all([start('a', released), start('b', released), start('c', released)])
     await withClient('a', 1, async client => {
       while (writeCount < 200) await writeNext(client)

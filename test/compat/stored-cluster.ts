@@ -68,6 +68,10 @@ export class StoredCluster {
     return cluster
   }
 
+  get etcdUrl(): string {
+    return this.#etcd.url
+  }
+
   start(name: NodeName, flags: Readonly<Record<string, string>> = {}): Promise<BrokerProcess> {
     const node = BrokerProcess.withFlags(join(this.#directory, name), { ...this.#flagsOf(name), ...flags })
     this.#nodes.push(node)
@@ -183,7 +187,7 @@ export async function writeStoredCluster(directory: string): Promise<void> {
     for (const payload of storedQueues.readings.payloads) await publish(`readings/${payload}`, payload)
     await untilQueuesAreWhole(a)
     await writeConnectors(a)
-    await writeDevice(a)
+    await writeDevice(a, cluster.etcdUrl)
     // Publish these last. Every worker stores some of them and replicates in order, so their PUBACKs confirm that
     // all earlier writes are replicated too, unless a worker lags and its messages go through an outbox.
     for (const clientId of Object.values(storedSessions).flat())

@@ -7,7 +7,7 @@ import { releasedSoftware } from './released-software.ts'
 import { readRelease } from './released.ts'
 import { eventually } from '../support/polling.ts'
 
-const [NEW, OLD] = ['n0', 'n1']
+const [OWNER, HOST] = ['n0', 'n1']
 const TOPICS = ['a', 'b', 'c']
 
 describe('subscriptions that release 114a1152 stored', function () {
@@ -35,28 +35,25 @@ describe('subscriptions that release 114a1152 stored', function () {
     return client
   }
 
-  const untilConverted = (layout: string): Promise<void> =>
-    lab.until(`the layout is ${layout}`, () => new RegExp(`layout\\W+${layout}`).test(lab.output))
-
-  it('become a list after the upgrade, and rows again for a replica host of that release, which can fail over', async () => {
-    const device = await connect(NEW, 'device')
+  it('become a list after an upgrade by a full stop, and survive a failover', async () => {
+    const device = await connect(OWNER, 'device')
     for (const topic of TOPICS) await device.subscribe(topic)
     device.end()
-    await lab.stop(OLD)
-    await lab.stop(NEW)
-    lab.upgrade(NEW)
-    await lab.startNode(NEW)
-    await untilConverted('list')
+    await lab.stop(HOST)
+    await lab.stop(OWNER)
+    lab.upgrade(OWNER)
+    await lab.startNode(OWNER)
+    await lab.until('the subscriptions are converted', () => lab.output.includes('storage.converted'))
 
-    await lab.startNode(OLD)
-    await untilConverted('rows')
-    await replicasInSync(lab, [NEW, OLD])
-    await lab.kill(NEW)
-    await lab.destroyDisk(NEW)
+    lab.upgrade(HOST)
+    await lab.startNode(HOST)
+    await replicasInSync(lab, [OWNER, HOST])
+    await lab.kill(OWNER)
+    await lab.destroyDisk(OWNER)
     // CONNECT is refused until the failover has begun.
     let resumed!: LabClient
-    await eventually(async () => void (resumed = await connect(OLD, 'device')))
-    const publisher = await connect(OLD, 'publisher')
+    await eventually(async () => void (resumed = await connect(HOST, 'device')))
+    const publisher = await connect(HOST, 'publisher')
     for (const topic of TOPICS) publisher.publish(topic, topic)
     await lab.until('all messages arrive', () => resumed.received.length >= TOPICS.length)
     assert.deepEqual(resumed.received, TOPICS)

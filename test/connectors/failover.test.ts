@@ -3,7 +3,6 @@ import type { SimNode } from '../../sim/world/sim-node.ts'
 import { SINK_LIMITS } from '../../sim/world/sim-destination.ts'
 import { connectorQueue } from '../../core/queues/connector-queue.ts'
 import { defaults } from '../sim/support/queue-stage.ts'
-import { featuresWithout } from '../support/peer-features.ts'
 import { ConnectorStage, out, upTo } from './connector-stage.ts'
 
 describe('A connector in a simulated cluster', function () {
@@ -103,19 +102,5 @@ describe('A connector in a simulated cluster', function () {
     assert.equal(errors.length, 1)
     assert.match(errors.join(), /a queue has its name.*jobs/)
     assert.equal(stage.ownerOf('jobs').broker?.features.queues.records.get('jobs')?.connector, undefined)
-  })
-
-  it('refuses updates while a node lacks connector support, and does not migrate to that node during a drain', async () => {
-    stage = await new ConnectorStage(3).start()
-    const owner = stage.ownerOf('out')
-    const [old, current] = stage.world.nodes.filter(node => node !== owner) as [SimNode, SimNode]
-    stage.world.mesh.features.set(old.nodeId, featuresWithout('connectors'))
-    old.crash('downgrade')
-    await stage.pass(8)
-    const outcome = await owner.broker?.features.connectors.apply({ ...out, timeoutMs: 1000 })
-    assert.match(JSON.stringify(outcome), new RegExp(`unsupported.*${old.nodeId}`))
-    owner.drain()
-    await stage.pass(5)
-    assert.equal(stage.status.queue.nodeId, current.nodeId)
   })
 })

@@ -10,7 +10,6 @@ import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { directoryLimits, type DirectoryEvent, type UserRecord } from '../../core/ports/directory.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
-import { assertRolesSupported } from '../../src/directory/supported-roles.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { silentLogger as logger } from '../support/silent-logger.ts'
 import { CutOffStore } from './support/cut-off-store.ts'
@@ -42,8 +41,6 @@ describe('ClusterDirectory', () => {
         random,
         logger,
         epoch,
-        outdated: () => [],
-        assertSupported: changes => assertRolesSupported(changes, [{ nodeId: 'old' }]),
       },
       new DirectoryCache(),
     )
@@ -51,17 +48,6 @@ describe('ClusterDirectory', () => {
     if (isDeaf) store.silenceWatches()
     return member
   }
-
-  it('refuses a role with dynsec rules while a member cannot read them', async () => {
-    const member = await join()
-    const write = (action: string) =>
-      member.write(() => [
-        { kind: 'roles', name: action, record: { acl: [{ permission: 'allow', action, topic: 'a' }] } },
-      ])
-    await settled(write('subscribe'))
-    await settled(assert.rejects(write('subscribePattern'), /too old for dynsec rules: old/))
-    assert.deepEqual(member.cache.names('roles'), ['subscribe'])
-  })
 
   it('orders the concurrent writes of several members', async () => {
     const members = [await join(), await join(), await join()]

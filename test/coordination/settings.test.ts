@@ -61,7 +61,7 @@ settingContract('rules', async context => {
 
 settingContract('directory', async context => {
   const epoch = { current: 1, isCurrent: () => Promise.resolve(true), isSettling: () => false, awaited: [] }
-  const directory = new ClusterDirectory({ ...context, epoch, outdated: () => [] }, new DirectoryCache())
+  const directory = new ClusterDirectory({ ...context, epoch }, new DirectoryCache())
   await directory.follower.start()
   return {
     add: name => directory.write(() => [{ kind: 'users', name, record: {} }]),

@@ -5,7 +5,7 @@ import { polling } from '../support/polling.ts'
 import { ProcessCluster } from './process-cluster.ts'
 import { StatusFleet } from './status-fleet.ts'
 
-const RELEASE = '7f2782d4'
+const RELEASE = 'd5cbae20'
 const VERSIONS = ['old', 'new'] as const
 const { eventually } = polling({ timeoutMs: 180_000, intervalMs: 500 })
 
@@ -48,7 +48,6 @@ describe(`A cluster mixed with ${RELEASE} publishes every will and leaves no wil
           await fleet.verify(cluster.runningPorts, 'before the devices connect')
           fleet.addMqttJs(cluster.node(1).mqttPort, 20, 'leaver')
           await fleet.verify(cluster.runningPorts, 'before the crash')
-          assert.notDeepEqual(await willKeys(), [])
           await eventually(async () =>
             assert.partialDeepStrictEqual(await cluster.node(1).ask('/cluster/status'), {
               leader: 'node-0',

@@ -6,8 +6,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { chromium, type Page } from 'playwright-core'
 import { runCli, spawnCli } from '../cli/run-cli.ts'
-import { readRelease } from '../compat/released.ts'
-import { releasedSoftware } from '../compat/released-software.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import {
   addUser,
@@ -73,11 +71,6 @@ describe('the directory with broker processes', function () {
     )
     nodes.push(node)
     return node.untilReady()
-  }
-
-  async function startOld(flags = {}): Promise<BrokerProcess> {
-    const program = join(await releasedSoftware((await readRelease('114a115')).commit), 'bin/grapevine.js')
-    return start('old', flags, { program })
   }
 
   it('creates and revokes a user on three nodes with workers, by command and in the browser', async () => {
@@ -172,49 +165,5 @@ describe('the directory with broker processes', function () {
     await until(async () => (await localCounts(b)).queued > 0)
     assert.equal(await loginCode(b, 'root', { clientId: 'ann' }), 0x85)
     assert.equal((await (await login(b, 'ann', PERSISTENT)).take('publish')).topic, 'allowed')
-  })
-
-  it('refuses writes while a member of release 0.2.0 is linked, warns of it, and does not drain to it', async () => {
-    const [a, b] = await Promise.all([start('a'), start('b')])
-    const names = ['ann', 'bob', 'cay', 'dan']
-    for (const name of names) {
-      await addUser(a, name)
-      await leaveSession(a, name, '#')
-    }
-    const old = await startOld()
-    assert.match(JSON.stringify(await api(a, 'PUT', 'users/new', {})), /DIRECTORY_UNSUPPORTED.*: old;/)
-    assert.match(JSON.stringify(await api(a, 'GET', 'status')), /"accessDiffers":true/)
-    assert.match(
-      (await runCli(['status', '--admin', a.adminUrl])).stdout,
-      /directory: sequence 4 on all members except old \(unknown\)/,
-    )
-    await inBrowser(a, async page => {
-      await page.getByRole('link', { name: 'Clients' }).click()
-      await page.getByLabel('User', { exact: true }).fill('ann')
-      await page.getByRole('button', { name: 'Search' }).click()
-      await page.getByText('An older version of Grapevine runs on old.').waitFor()
-    })
-    await api(a, 'POST', 'drain', {})
-    await until(async () => (await api(a, 'GET', 'drain'))['state'] === 'drained')
-    assert.equal((await localCounts(b)).sessions, names.length)
-    await old.stop()
-    await until(async () => (await api(b, 'PUT', 'users/new', {})).status === 200)
-  })
-
-  it('lets a leader of release 0.2.0 publish a will that was stored with an identity', async () => {
-    const unreplicated = { 'sessions.copies': '1' }
-    const a = await start('a', { ...unreplicated, 'auth.directory': 'true' })
-    await addUser(a, 'ann', { acl: [allow('#')] })
-    const properties = { contentType: 'text/plain' }
-    await login(a, 'ann', { will: { topic: 'status', payload: Buffer.from('offline'), properties } })
-    const watcher = await login(await startOld(unreplicated), '')
-    await watcher.subscribe('status')
-    await a.stop('SIGKILL')
-    await until(async () => {
-      const [will] = await watcher.drain()
-      if (will?.cmd !== 'publish') return false
-      assert.deepEqual([String(will.payload), will.properties], ['offline', properties])
-      return true
-    })
   })
 })

@@ -67,7 +67,9 @@ describe('docs/reference/ERRORS.md', () => {
 
   it('lists only admin API codes that are in use', () => {
     const source = globSync('src/admin/**/*.ts', { cwd: root }).map(read).join('\n')
-    for (const code of Object.keys(adminErrorCodes)) assert.ok(source.includes(`'${code}'`), code)
+    // In a mixed cluster, a node of the previous release still sends the codes that this one has retired.
+    for (const [code, [, meaning]] of Object.entries(adminErrorCodes))
+      if (!meaning.startsWith('Only from releases')) assert.ok(source.includes(`'${code}'`), code)
   })
 
   // `refuse` needs no check, because it takes the status from `adminErrorCodes`.

@@ -129,9 +129,9 @@ export class ClusterLab {
     await this.ready(nodeId)
   }
 
-  /** Makes the node run this repository's version from its next start. */
-  upgrade(nodeId: string): void {
-    this.#running(nodeId).software = here
+  /** Makes the node run that checkout, by default this repository, from its next start. */
+  upgrade(nodeId: string, software = here): void {
+    this.#running(nodeId).software = software
   }
 
   launch(nodeId: string): void {

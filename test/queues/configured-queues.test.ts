@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { defaults, Stage } from '../sim/support/queue-stage.ts'
-import { featuresWithout } from '../support/peer-features.ts'
+import { QueueRecords } from '../../src/queues/queue-records.ts'
 
 describe('A starting node with a configured queue', function () {
   this.timeout(60_000)
@@ -32,10 +33,9 @@ describe('A starting node with a configured queue', function () {
 
   describe('that is new to a running cluster', () => {
     /** Returns when the starting node is ready. The routes of the queue's owner take `delayMs` to reach the third node. */
-    async function start(delayMs: number, isOwnerOlder = false) {
+    async function start(delayMs: number) {
       const stage = new Stage(1, 3, [])
       const [starting, owner, third] = stage.world.nodes as [SimNode, SimNode, SimNode]
-      if (isOwnerOlder) stage.world.mesh.features.set(owner.nodeId, featuresWithout('routeConfirmation'))
       await stage.boot([owner, third])
       Object.assign(stage.world, { queues: [{ ...defaults, name: 'a', filters: ['jobs/+'] }] })
       stage.world.conditions.slow(owner.nodeId, third.nodeId, delayMs)
@@ -54,10 +54,6 @@ describe('A starting node with a configured queue', function () {
       assert.ok(waitedMs < 3000, `waited ${waitedMs} ms`)
     })
 
-    it('does not wait for a confirmation from an older release', async () => {
-      assert.ok((await start(1500, true)).waitedMs < 1500)
-    })
-
     it('serves after five seconds without the confirmation', async () => {
       assert.ok((await start(20_000)).waitedMs < 7000)
     })
@@ -65,18 +61,20 @@ describe('A starting node with a configured queue', function () {
 
   it('serves after five seconds if the queue cannot be created, and reports it until it exists', async () => {
     const stage = new Stage(1, 2, [])
-    const [node, older] = stage.world.nodes as [SimNode, SimNode]
-    stage.world.mesh.features.set(older.nodeId, featuresWithout('partitions'))
-    await stage.boot([older])
+    const [node, other] = stage.world.nodes as [SimNode, SimNode]
+    await stage.boot([other])
     Object.assign(stage.world, { queues: [{ ...defaults, name: 'jobs', partitions: 2 }] })
-    node.boot()
-    await stage.pass(4)
-    assert.deepEqual([node.isReady, checkOf(node)?.detail], [false, 'waiting for jobs'])
-    await stage.pass(4)
-    assert.deepEqual([node.isReady, checkOf(node)?.warns], [true, true])
-    assert.match(checkOf(node)?.detail ?? '', /not available.*: jobs$/)
-    stage.world.mesh.features.delete(older.nodeId)
-    older.crash('killed')
+    const declare = mock.method(QueueRecords.prototype, 'declare', () => Promise.reject(new Error('refused')))
+    try {
+      node.boot()
+      await stage.pass(4)
+      assert.deepEqual([node.isReady, checkOf(node)?.detail], [false, 'waiting for jobs'])
+      await stage.pass(4)
+      assert.deepEqual([node.isReady, checkOf(node)?.warns], [true, true])
+      assert.match(checkOf(node)?.detail ?? '', /not available.*: jobs$/)
+    } finally {
+      declare.mock.restore()
+    }
     await stage.pass(20)
     assert.deepEqual([node.isReady, checkOf(node)?.warns], [true, undefined])
   })

@@ -61,13 +61,6 @@ describe('a durable queue on simulated nodes', function () {
     assert.deepEqual(got.toSorted((a, b) => a.offsetUs - b.offsetUs), got) // prettier-ignore
   })
 
-  it('does not return dead letters (redrive) to a queue with consumer groups while a member on an older release could deliver them to the groups too', async () => {
-    assert.deepEqual(await play('a redrive with an older member'), {
-      mixed: { redriven: 0, remaining: 1 },
-      upgraded: { redriven: 1, remaining: 0 },
-    })
-  })
-
   describe('that is ordered', () => {
     it('keeps delivering when its owner is drained while a third node is down, and after the third node returns', async () => {
       const { whileDown, got } = await play('an ordered queue is drained while a third node is down')

@@ -102,10 +102,6 @@ describe('a message of a durable queue', function () {
     assert.deepEqual([after.toSorted(), got], [['node-0', 'node-1'], 9]) // prettier-ignore
   })
 
-  it('cannot go to a new partitioned queue while a member lacks partition support, because declaring such a queue is refused', async () => {
-    assert.deepEqual(await play('partitions with an older node'), { before: ['node-1'], after: 'declared' })
-  })
-
   it('is delivered again as a first attempt when its consumer reconnects to another node', async () => {
     const { left, got } = await play('a consumer goes to another node')
     assert.equal(left, 0)

@@ -50,13 +50,6 @@ describe('an update of a durable queue on simulated nodes', function () {
     assert.match(outcome, /have not restored their queues in it yet: node-[12], node-[12];/)
   })
 
-  it('is refused as a whole if a member on an older release would not apply one of its changes', async () => {
-    const { refused, accepted, declaration } = await play('an update with an older member')
-    assert.match(JSON.stringify(refused), /"unsupported".*filters cannot be changed .*\(node-1\)/)
-    assert.equal(accepted, 'updated')
-    assert.deepEqual([declaration?.answerMs, declaration?.attemptsMax, declaration?.filters], [9000, 5, []])
-  })
-
   it('does not overwrite a concurrent update of another option', async () => {
     const { outcomes, known } = await play('three nodes update a queue at once')
     assert.deepEqual(outcomes, ['updated', 'updated', 'updated'])

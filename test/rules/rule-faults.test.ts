@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
-import { LEVEL_SHIFT, ownFeatures } from '../../core/capabilities.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { compileRules } from '../../src/rules/pipeline/rule-set.ts'
 import { ruleSetting } from '../../src/rules/rule-setting.ts'
 import { Stage } from '../sim/support/queue-stage.ts'
-import { featuresWithout } from '../support/peer-features.ts'
 
 const RULES = [
   { name: 'move', filters: ['old/#'], rewrite: 'new/${tail(1)}' },
@@ -86,30 +84,4 @@ describe('rules in a simulated cluster', function () {
       assert.deepEqual(JSON.parse(new TextDecoder().decode((await read).entry?.value)), latest)
       assert.deepEqual(first.broker?.features.rules?.list, latest)
     })
-
-  it('are refused while a member runs 0.3.0 only if that version cannot compile them', async () => {
-    const extended = [{ name: 'seconds', filters: ['a'], stamp: { at: '${int(timestamp(time))}' } }]
-    assert.partialDeepStrictEqual(await apply(extended), { revision: 2 })
-    stage.world.mesh.features.set(first.nodeId, ownFeatures % 2 ** LEVEL_SHIFT)
-    first.crash('downgrade')
-    await stage.pass(15)
-    assert.match(String(second.broker?.features.rules?.warnings()), /cannot compile these rules: seconds/)
-    assert.partialDeepStrictEqual(await apply(), { revision: 3 })
-    assert.deepEqual(await apply([...RULES, ...extended]), {
-      refusal: 'unsupported',
-      message: `these rules need version 0.4.0 on every member: seconds; upgrade ${first.nodeId} first`,
-    })
-    assert.deepEqual(second.broker?.features.rules?.warnings(), [])
-  })
-
-  it('cannot be applied while an older node is a member, and a warning names it', async () => {
-    stage.world.mesh.features.set(first.nodeId, featuresWithout('pipeline'))
-    first.crash('downgrade')
-    await stage.pass(15)
-    assert.partialDeepStrictEqual(await apply(), { refusal: 'unsupported' })
-    assert.match(
-      String(second.broker?.features.rules?.warnings()),
-      new RegExp(`${first.nodeId} runs an older release`),
-    )
-  })
 })

@@ -2,7 +2,5 @@ import { capabilities, LEVEL_SHIFT, ownFeatures, type Capability } from '../../c
 
 /** Returns the `features` of a hello from a release that lacks the capability. */
 export function featuresWithout(capability: Capability): number {
-  const needed = capabilities[capability]
-  if ('bit' in needed) return ownFeatures & ~(1 << needed.bit)
-  return (ownFeatures % 2 ** LEVEL_SHIFT) | ((needed.protocolLevel - 1) << LEVEL_SHIFT)
+  return (ownFeatures % 2 ** LEVEL_SHIFT) | ((capabilities[capability].protocolLevel - 1) << LEVEL_SHIFT)
 }

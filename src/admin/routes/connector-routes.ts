@@ -33,7 +33,6 @@ const REFUSALS = {
   conflict: 'CONNECTOR_CONFLICT',
   busy: 'QUEUE_BUSY',
   full: 'QUEUES_MAX',
-  unsupported: 'CONNECTORS_UNSUPPORTED',
 } as const
 
 interface Ports {

@@ -1,9 +1,7 @@
 import type { ManagedEtcdStatus } from '../../../core/ports/managed-etcd.ts'
 import type { QueueControl } from '../../../core/ports/queues.ts'
 import { clusterWarnings } from '../../health/cluster-warnings.ts'
-import { reportOf } from '../../health/health-report.ts'
 import { healthOps, type HealthReport } from '../../schemas/admin/health.ts'
-import { statusOps } from '../../schemas/admin/status.ts'
 import type { AdminApi } from '../admin-api.ts'
 import type { AskMembers } from '../ask-members.ts'
 import { redactedView } from './connector-redaction.ts'
@@ -40,16 +38,8 @@ export function addHealthRoutes(api: AdminApi, ports: Ports): void {
   })
 }
 
-/** Asks every node over the mesh, which does not need etcd. For releases up to 0.4.0, it derives the report from their status. */
+/** Asks every node over the mesh, which does not need etcd. */
 async function collectReports(ask: AskMembers): Promise<{ reports: HealthReport[]; silent: string[] }> {
-  const current = await ask(healthOps.here, {})
-  const older = await ask(statusOps.show, {}, current.outdated)
-  const derived = older.views.map(({ cluster, checks }) => ({
-    ...reportOf(cluster, checks),
-    silent: cluster.silent,
-  }))
-  return {
-    reports: [...current.views, ...derived],
-    silent: [...current.silent, ...older.silent, ...derived.flatMap(({ silent = [] }) => silent)],
-  }
+  const { views, silent } = await ask(healthOps.here, {})
+  return { reports: views, silent }
 }

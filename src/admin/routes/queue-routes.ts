@@ -15,7 +15,6 @@ const PEEK_MAX = 50
 const UPDATE_REFUSALS = {
   invalid: 'BAD_REQUEST',
   fixed: 'QUEUE_OPTION_FIXED',
-  unsupported: 'QUEUE_UPDATE_UNSUPPORTED',
 } as const
 
 const REFUSALS = {
@@ -111,7 +110,7 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: Ports): void {
     async resize({ name, partitions }, { ask }) {
       checkChangeable(name)
       const outcome = await queues.resize(name, partitions)
-      if (outcome === 'busy' || outcome === 'unknown' || typeof outcome !== 'string') fail(outcome)
+      if (outcome === 'busy' || outcome === 'unknown') fail(outcome)
       return whenRouted(name, ask, 'unknown')
     },
     messagesHere: ({ name }) => ({
@@ -146,9 +145,6 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: Ports): void {
   })
 }
 
-/** A list names the members that may not support partitions. */
-function fail(reason: keyof typeof REFUSALS | readonly string[]): never {
-  if (typeof reason === 'string') refuse(REFUSALS[reason][0], REFUSALS[reason][1])
-  const fault = 'unreachable, or too old for partitioned queues; reconnect or upgrade these nodes first'
-  refuse('PARTITIONS_UNKNOWN', `${reason.join(', ')}: ${fault}`)
+function fail(reason: keyof typeof REFUSALS): never {
+  refuse(REFUSALS[reason][0], REFUSALS[reason][1])
 }

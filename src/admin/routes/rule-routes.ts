@@ -19,7 +19,6 @@ const PROPAGATION_TIMEOUT_MS = 2000
 const POLL_MS = 50
 const REFUSALS = {
   conflict: 'RULES_CONFLICT',
-  unsupported: 'RULES_UNSUPPORTED',
   unknown: 'RULE_UNKNOWN',
 } as const
 

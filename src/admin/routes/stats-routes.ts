@@ -24,12 +24,9 @@ export function addStatsRoutes(api: AdminApi, { source, stats, historyBackups }:
     async show({ range }, { ask }) {
       const { views, silent, outdated } = await ask(statsOps.here, { range })
       const { intervalMs } = stats.ranges[range]
-      // Releases before 0.4.0 ignore the range.
-      const usable = views.filter(view => view.intervalMs === intervalMs)
-      outdated.push(...views.filter(view => !usable.includes(view)).map(({ nodeId }) => nodeId))
-      const nodes = usable.flatMap(view => view.nodes)
-      const offered = usable.flatMap(({ backups = [] }) => backups)
-      const history = mergeHistories([...usable, ...historyBackups.select(offered, silent)])
+      const nodes = views.flatMap(view => view.nodes)
+      const offered = views.flatMap(({ backups = [] }) => backups)
+      const history = mergeHistories([...views, ...historyBackups.select(offered, silent)])
       return { nodes, intervalMs, history, silent, outdated }
     },
   })

@@ -8,7 +8,6 @@ import type {
   SendResult,
   SendVerdict,
 } from '../../../core/ports/connectors.ts'
-import { needsExtendedSyntax } from '../../rules/pipeline/expression.ts'
 import { Mapping, type MappedDefinition, type MappedMessage } from './mapping.ts'
 
 export function withMapping(definition: MappedDefinition, driver: ConnectorDriver): ConnectorDriver {
@@ -22,10 +21,6 @@ export function withMapping(definition: MappedDefinition, driver: ConnectorDrive
     return { ...destination, send: batch => sendMapped(mapping, destination, batch) }
   }
   return driver
-}
-
-export function hasExtendedSyntax(definition: MappedDefinition): boolean {
-  return needsExtendedSyntax(() => new Mapping(definition).compiler)
 }
 
 async function sendMapped(

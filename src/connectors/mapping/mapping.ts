@@ -56,7 +56,6 @@ class MappingScope extends MessageScope<ConnectorMessage> {
 }
 
 export class Mapping {
-  readonly compiler = new Compiler(VARIABLES)
   readonly #definition: MappedDefinition
   readonly #where: Evaluate<boolean> | undefined
   readonly #whereReadsPayload: boolean
@@ -69,7 +68,7 @@ export class Mapping {
 
   constructor(definition: MappedDefinition) {
     const { where, columns, payload, topic, key, format, url = '' } = definition
-    const { compiler } = this
+    const compiler = new Compiler(VARIABLES)
     this.#definition = definition
     if (where !== undefined) this.#where = compiler.condition(where)
     this.#whereReadsPayload = compiler.readsPayload

@@ -5,7 +5,7 @@ import type { QoS } from '../../../core/qos.ts'
 import { brokerMessage } from '../../mqtt/own-publications.ts'
 import { withUserProperties } from '../../mqtt/wire/properties.ts'
 import { isMqttString } from '../../mqtt/wire/utf8.ts'
-import { Compiler, needsExtendedSyntax } from '../../rules/pipeline/expression.ts'
+import { Compiler } from '../../rules/pipeline/expression.ts'
 import { PAYLOAD_VARIABLES, PayloadScope } from '../../rules/pipeline/scope.ts'
 import { checkTopic, topicTemplate } from '../../rules/pipeline/template.ts'
 
@@ -62,14 +62,6 @@ export function recordMapper(
     const properties = withUserProperties(undefined, scope.textHeaders)
     return { ...brokerMessage(topic, '', qos as QoS, retain), payload: record.value ?? EMPTY, properties }
   }
-}
-
-export function hasExtendedTopicSyntax({ mqttTopic }: { readonly mqttTopic: string }): boolean {
-  return needsExtendedSyntax(() => {
-    const compiler = new Compiler(RECORD_VARIABLES)
-    topicTemplate(compiler, mqttTopic)
-    return compiler
-  })
 }
 
 function fitsProperty(bytes: Buffer): boolean {

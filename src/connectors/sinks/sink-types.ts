@@ -6,8 +6,7 @@ import type {
   DriverContext,
 } from '../../../core/ports/connectors.ts'
 import { defineConnectorType } from '../types/common-keys.ts'
-import { hasExtendedSyntax, withMapping } from '../mapping/mapped-driver.ts'
-import { hasExtendedTopicSyntax } from '../mapping/source-mapping.ts'
+import { withMapping } from '../mapping/mapped-driver.ts'
 import {
   kafkaSchema,
   kafkaSourceSchema,
@@ -35,7 +34,6 @@ export const sinkTypes = [
     sink(() => import('./http-sink.ts')),
   ),
   defineConnectorType(kafkaSourceSchema, {
-    hasExtendedSyntax: hasExtendedTopicSyntax,
     async createDriver(definition, context) {
       checkKafkaRuntime()
       return new (await import('./kafka-source.ts')).KafkaSource(definition, context)
@@ -52,7 +50,6 @@ function sink<Definition extends KafkaSink | PostgresSink | HttpSink>(
 ): ConnectorType<Definition> {
   return {
     needsPublisher: true,
-    hasExtendedSyntax,
     async createDriver(definition, context) {
       const driver = await load()
       return withMapping(definition, { open: events => driver.open(definition, context, events) })

@@ -4,7 +4,7 @@ import { limits } from '../../../core/limits.ts'
 import { bridgeStateTopic, type BridgeTopic, type Dial } from '../../../core/ports/bridges.ts'
 import { hasWildcard, isReservedTopic, topicFilterFault, topicNameFault } from '../../../core/topic.ts'
 import { commonKeys, defineConnectorType, passwordFile, tlsFiles } from './common-keys.ts'
-import { hasExtendedSyntax, withMapping } from '../mapping/mapped-driver.ts'
+import { withMapping } from '../mapping/mapped-driver.ts'
 import { mappingKeys } from '../mapping/mapping.ts'
 
 const mqttString = z
@@ -213,7 +213,6 @@ function outboundFilters(topics: readonly BridgeTopic[]): string[] {
 const dial: Dial = async (...args) => (await import('./dial.ts')).dial(...args)
 
 export const bridgeType = defineConnectorType(bridgeSchema, {
-  hasExtendedSyntax,
   createDriver: async (definition, context) =>
     withMapping(definition, new (await import('../bridges/bridge.ts')).Bridge(definition, context, dial)),
 })

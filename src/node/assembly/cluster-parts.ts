@@ -1,7 +1,6 @@
 /** First phase of a broker's assembly: its cluster membership. Replication depends only on this phase. */
 import { Coordinator } from '../../../coordination/coordinator.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
-import { PROTOCOL_LEVEL } from '../../../core/capabilities.ts'
 import {
   FAILOVER_VERSION,
   JOURNAL_VERSION,
@@ -94,7 +93,6 @@ export function describeMember(
     ...placeOf(options),
     ...(replication?.replicaCount === 2 ? { wantsThreeCopies: true } : {}),
     gaps: replication?.gaps ?? [],
-    protocolLevel: PROTOCOL_LEVEL,
     failoverVersion: FAILOVER_VERSION,
     journalVersion: JOURNAL_VERSION,
     routedResizeNumber: 0,

@@ -38,7 +38,6 @@ export function assembleFeatures(
 
   const connectors = new BrokerConnectors(queues, {
     adapters: ports.connectors ?? NO_CONNECTORS,
-    coordinator,
     sharedIndex,
     timeline,
     context: {
@@ -54,7 +53,6 @@ export function assembleFeatures(
   })
   queues.onKnown(() => {
     forwarder.publishers.setEnabled(connectors.needsPublishers)
-    sharedIndex.update()
     links.declarationsChanged()
   })
 

@@ -21,7 +21,6 @@ export function assembleOperator(
   const { nodeId, cluster } = options
   const { coordinator, timeline, forwarder, interest, localIndex, remoteIndex, sharedGroups } = parts
   const { sessions, retained, publications } = parts.mqtt
-  const needsDirectory = (ports.access.rules?.users ?? ports.access.userTag) !== undefined
   return {
     control: new BrokerControl(
       {
@@ -34,7 +33,6 @@ export function assembleOperator(
         isServing,
         clients: new ClientDirectory(sessions, timeline, options.mqtt),
         placement: parts.retainedReplication.placement,
-        avoidedTargets: () => (needsDirectory ? coordinator.lacking('directory') : []),
         drainTarget: (...offer) => parts.queues.drainTarget(...offer),
       },
       new OperatorClients({ ...ports, nodeId, cluster, sessions, events: parts.clientEvents }),

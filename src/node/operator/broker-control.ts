@@ -83,8 +83,6 @@ export interface ControlContext extends Pick<
     whenFlushed(heard: () => void): void
   }
   readonly interest: Pick<InterestExchange, 'feedLoad' | 'recordedBytes' | 'setDraining' | 'whenApplied'>
-  /** Returns the members that would not enforce this node's access control. They get sessions only if no other member is ready. */
-  avoidedTargets?(): readonly NodeId[]
   /** True once the node serves clients, until it begins to stop. */
   isServing(): boolean
 }
@@ -160,15 +158,13 @@ export class BrokerControl implements NodeControl {
           transport.isUp(member.nodeId),
       )
       .map(member => member.nodeId)
-    const avoided = this.#context.avoidedTargets?.() ?? []
-    const preferred = ready.filter(target => !avoided.includes(target))
-    if (cause === 'request') return preferred.length > 0 ? preferred : ready
+    if (cause === 'request') return ready
     // Without the coordination store, a disconnected client could not claim its session on another node.
     const canMigrate =
       coordinator.mayAcknowledge() &&
       !coordinator.presence.isOnPeerLeases &&
       storeRefusal.reason === undefined
-    return canMigrate ? withHealthyNode(preferred, coordinator.members) : []
+    return canMigrate ? withHealthyNode(ready, coordinator.members) : []
   }
 
   readiness(): ReadinessCheck {

@@ -1,4 +1,5 @@
 import type { Coordinator } from '../../../coordination/coordinator.ts'
+import { describeRefused } from '../../../coordination/members/unsupported-members.ts'
 import { memberLimitWarning } from '../../../core/member-limit.ts'
 import type { Finding } from '../../health/health-report.ts'
 import type { BrokerPorts } from '../broker-ports.ts'
@@ -23,5 +24,8 @@ export function brokerFindings(
   else if (shedding?.isSaturated === true) findings.push({ kind: 'overload', detail: SATURATED })
   const tooLarge = memberLimitWarning(coordinator.members)
   if (tooLarge !== undefined) findings.push({ kind: 'configuration', detail: tooLarge })
+  const { refusedMembers } = coordinator
+  if (refusedMembers.length > 0)
+    findings.push({ kind: 'configuration', detail: describeRefused(refusedMembers) })
   return findings
 }

@@ -22,7 +22,7 @@ import { parseProxyHeader } from '../../listeners/proxy-header.ts'
 import { createLogger } from '../../observability/logger.ts'
 import { keepingAlive } from '../../system/keep-alive.ts'
 import { SystemRandom } from '../../system/system-random.ts'
-import { saveJoinedName, setDiscardsReplica } from '../data-dir.ts'
+import { claimDataDir, saveJoinedName, setDiscardsReplica } from '../data-dir.ts'
 import { FileReload } from '../file-reload.ts'
 import type { GrapevineNode } from '../grapevine-node.ts'
 import { RunningNode } from '../running-node.ts'
@@ -41,6 +41,7 @@ import { watchWarnings } from './node-warnings.ts'
 import { openBroker, type OpenBroker } from './open-broker.ts'
 import { managedEtcdStatus } from './open-coordination.ts'
 import { openConfigReload } from './open-config-reload.ts'
+import { openEtcd } from './open-etcd.ts'
 import { openMembership, type NodeMembership } from './open-membership.ts'
 import { openStorage, type NodeStorage } from './open-storage.ts'
 import { PublishedSettings } from './published-settings.ts'
@@ -88,8 +89,13 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const published = PublishedSettings.open(startup)
     await Promise.resolve(config).then(checkTlsEngine).catch(failEarly)
     const certificate = await AdminCertificate.load(config, ports).catch(failEarly)
+    const { id, cluster, dataDir } = config.node
+    await claimDataDir(dataDir, { cluster, node: id, coordination: config.coordination.store }).catch(
+      failEarly,
+    )
+    const etcdConnection = await openEtcd(startup)
     storage = await openStorage(startup).catch(failEarly)
-    membership = await openMembership(startup, storage)
+    membership = await openMembership(startup, storage, etcdConnection)
     const etcd = await EtcdMonitor.open(startup)
     const metrics = [...etcd.metrics, ...certificate.metrics]
     const opened = await openBroker(startup, access, storage, membership, stores, metrics)

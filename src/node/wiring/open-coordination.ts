@@ -11,7 +11,7 @@ import type { Closers } from './closers.ts'
 import { openNodeCoordination } from './node-coordination.ts'
 import type { SharedCoordination } from './shared-coordination.ts'
 
-type OpenedCoordination = SharedCoordination & { readonly leaseStandby?: LeaseStandby }
+export type OpenedCoordination = SharedCoordination & { readonly leaseStandby?: LeaseStandby }
 
 /** How often the certificates are read for the lease renewal thread, which connects while the event loop cannot read them. */
 const REFRESH_INTERVAL_MS = 10_000

@@ -15,7 +15,8 @@ import {
   wasLeftOpen,
 } from '../data-dir.ts'
 import { joiningName } from './joining-name.ts'
-import { guardCoordination, openCoordination } from './open-coordination.ts'
+import { openNodeCoordination } from './node-coordination.ts'
+import { guardCoordination, type OpenedCoordination } from './open-coordination.ts'
 import type { NodeStorage } from './open-storage.ts'
 import type { Startup } from './startup.ts'
 import { startsAsTrial } from './trial.ts'
@@ -38,19 +39,18 @@ export interface NodeMembership {
   }
 }
 
-/** Connects to the coordination store, postpones failover while the node starts, checks the disk, and determines the member id to join under. */
+/** Opens an embedded store if needed, postpones failover while the node starts, checks the disk, and determines the member id to join under. */
 export async function openMembership(
   { config, components, ports, closers }: Startup,
   { disk, integrity, replicated, journals, boot }: NodeStorage,
+  etcd: OpenedCoordination | undefined,
 ): Promise<NodeMembership> {
   const { id, cluster, dataDir } = config.node
-  let { coordinationStore } = components
+  let { coordinationStore } = etcd ?? components
   const isStandalone = coordinationStore === undefined && config.coordination.store === 'embedded'
-  let leaseStandby: LeaseStandby | undefined
   if (coordinationStore === undefined) {
-    const own = await openCoordination(config, journals.store, ports)
+    const own = await openNodeCoordination(dataDir, journals.store, ports)
     coordinationStore = own.coordinationStore
-    leaseStandby = own.leaseStandby
     closers.add(() => own.close())
   }
   const coordination = guardCoordination(coordinationStore, cluster, ports, closers)
@@ -97,5 +97,5 @@ export async function openMembership(
   const mayLoseWrites = replicated !== undefined && config.storage.sync !== 'always'
   await saveOpenBootId(dataDir, mayLoseWrites ? boot : undefined)
   const identity = { nodeId, configuredId, ...held, isRenamed: nodeId !== lastName }
-  return { isStandalone, isTrial, coordination, leaseStandby, restartNotice, identity }
+  return { isStandalone, isTrial, coordination, leaseStandby: etcd?.leaseStandby, restartNotice, identity }
 }

@@ -11,7 +11,7 @@ import { writeBufferBytesFor } from '../../storage/write-buffer.ts'
 import { bootId, machineRun } from '../../system/boot-id.ts'
 import { heapShare } from '../../config/heap-share.ts'
 import { SystemResources } from '../../system/system-resources.ts'
-import { claimDataDir, markIncomplete, saveOpenBootId, wasLeftOpen } from '../data-dir.ts'
+import { markIncomplete, saveOpenBootId, wasLeftOpen } from '../data-dir.ts'
 import { ResourceMonitor } from '../resource-monitor.ts'
 import type { Startup } from './startup.ts'
 import { DamageReport } from '../../../core/damage-report.ts'
@@ -30,11 +30,10 @@ export interface NodeStorage {
   readonly boot: Awaited<ReturnType<typeof bootId>>
 }
 
-/** Creates the data directory or checks that it is this node's, starts monitoring heap and disk, and opens the local store. */
+/** Starts monitoring heap and disk, and opens the local store in the claimed data directory. */
 export async function openStorage({ config, components, ports, closers }: Startup): Promise<NodeStorage> {
   const { clock, logger } = ports
-  const { id: node, cluster, dataDir } = config.node
-  await claimDataDir(dataDir, { cluster, node, coordination: config.coordination.store })
+  const { id: node, dataDir } = config.node
   const room = new ResourceMonitor(
     { resources: new SystemResources(dataDir, heapShare(config)), clock, logger },
     config.storage.freeBytesMin,

@@ -50,19 +50,14 @@ export async function redrive(
 }
 
 /**
- * Consumes up to `count` messages and republishes each to its original topic. Resolves to the number republished. With `hasStableIds`,
- * queues detect a message that an interrupted call has already given them.
+ * Consumes up to `count` messages and republishes each to its original topic. Resolves to the number republished.
+ * Queues detect a message that an interrupted call has already given them.
  */
-export function republish(
-  name: string,
-  count: number,
-  hasStableIds: boolean,
-  ports: RedrivePorts,
-): Promise<number> {
+export function republish(name: string, count: number, ports: RedrivePorts): Promise<number> {
   const { consumer, finish } = mover('put-back', count, ports, async message => {
     const { queueId, position, publication } = message
     const topic = deliveredTopic(publication.topic, { name })
-    const copy = { ...republishOf(message, queueId, topic), ...(!hasStableIds && { id: undefined }) }
+    const copy = republishOf(message, queueId, topic)
     // The publisher of a direct message chose this topic, so it must not lead into a tenant.
     const isStored =
       tenantOfTopic(topic) === tenantOfName(name) &&

@@ -19,8 +19,8 @@ export function environmentOf(variables: Variables): Cel.Environment {
   return environment
 }
 
-/** Returns an environment with the library's own conversions, as in version 0.3.0. */
-export function baseEnvironment(variables: Variables): Cel.Environment {
+/** Returns an environment with the library's own conversions. */
+function baseEnvironment(variables: Variables): Cel.Environment {
   const environment = new (cel().Environment)({
     enableOptionalTypes: true,
     homogeneousAggregateLiterals: false,

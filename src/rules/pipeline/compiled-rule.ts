@@ -4,10 +4,9 @@ import { printable } from '../../../core/logging/printable.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { Refusal } from '../../../core/ports/local-publisher.ts'
 import type { PipelineContext, RuleCounters, RuleDefinition, RuleStep } from '../../../core/ports/rules.ts'
-import { isBaselineSchema } from './baseline-syntax.ts'
 import { Compiler, type Evaluate } from './expression.ts'
 import { compileAction, ruleRefusal, type Action, type RuleScope } from './rule-actions.ts'
-import { actionOf, RULE_VARIABLES, ruleSchema, type Rule } from './rule-schema.ts'
+import { actionOf, RULE_VARIABLES, ruleSchema } from './rule-schema.ts'
 import { isDeletion } from './scope.ts'
 
 const DETAIL_LENGTH_MAX = 400
@@ -23,9 +22,6 @@ export class CompiledRule {
   readonly #context: PipelineContext
   readonly #condition: Evaluate<boolean> | undefined
   readonly #act: Action
-  readonly #compiler = new Compiler(RULE_VARIABLES)
-  readonly #schema: Rule['schema']
-  #isBaseline: boolean | undefined
   readonly #readsPayload: boolean = false
   readonly #skipsErrors: boolean = false
   readonly #errorLog: ThrottledLog
@@ -58,8 +54,7 @@ export class CompiledRule {
       }
       return
     }
-    const compiler = this.#compiler
-    this.#schema = rule.schema
+    const compiler = new Compiler(RULE_VARIABLES)
     this.where = rule.where
     if (rule.where !== undefined) this.#condition = compiler.condition(rule.where)
     this.#act = compileAction(rule, compiler, context.limits)
@@ -73,12 +68,6 @@ export class CompiledRule {
     return (this.#act.warnings ?? []).map(
       warning => `rule ${this.name}: ${printable(warning, DETAIL_LENGTH_MAX)}`,
     )
-  }
-
-  /** True if version 0.3.0 can compile the rule. */
-  isBaseline(): boolean {
-    return (this.#isBaseline ??=
-      this.#compiler.isBaseline() && (this.#schema === undefined || isBaselineSchema(this.#schema)))
   }
 
   /** `tenant` is empty for the root namespace. */

@@ -2,7 +2,6 @@
 import type { ASTNode } from '@marcbachmann/cel-js'
 import { errorMessage } from '../../../core/errors.ts'
 import { printable } from '../../../core/logging/printable.ts'
-import { isBaselineExpression } from './baseline-syntax.ts'
 import { environmentOf } from './cel-environment.ts'
 import { nodesOf } from './cel-library.ts'
 import { compareExactly, relaxTypes } from './cel-operators.ts'
@@ -51,7 +50,6 @@ export class Compiler {
   /** The variables that the expressions compiled so far read. */
   readonly reads = new Set<string>()
   readonly #variables: Variables
-  readonly #sources = new Set<string>()
 
   constructor(variables: Variables) {
     this.#variables = variables
@@ -59,11 +57,6 @@ export class Compiler {
 
   get readsPayload(): boolean {
     return this.reads.has('json') || this.reads.has('text') || this.reads.has('payload')
-  }
-
-  /** True if version 0.3.0 can compile all the expressions compiled so far. */
-  isBaseline(): boolean {
-    return [...this.#sources].every(source => isBaselineExpression(source, this.#variables))
   }
 
   expression(source: string): Evaluate<unknown> {
@@ -93,7 +86,6 @@ export class Compiler {
       const { error, type = 'dyn' } = parsed.check()
       if (error !== undefined) throw error
       nodes.forEach(compareExactly)
-      this.#sources.add(source)
       const evaluate: Evaluate<unknown> = scope => {
         try {
           return parsed(scope) as unknown
@@ -105,15 +97,6 @@ export class Compiler {
     } catch (cause) {
       throw new Error(summaryOf(cause), { cause })
     }
-  }
-}
-
-/** True unless version 0.3.0 can compile the expressions. `compile` throws for a stored definition from a later version. */
-export function needsExtendedSyntax(compile: () => Compiler): boolean {
-  try {
-    return !compile().isBaseline()
-  } catch {
-    return true
   }
 }
 

@@ -76,12 +76,12 @@ export function compileSchema(given: Schema): CompiledSchema {
   }
 }
 
-export function ajvLibrary(): typeof Ajv {
+function ajvLibrary(): typeof Ajv {
   return require('ajv/dist/2020.js') as typeof Ajv
 }
 
 /** Throws unless the schema is valid in draft 2020-12. */
-export function checkKeywords(schema: Schema, path: string): void {
+function checkKeywords(schema: Schema, path: string): void {
   metaValidator ??= new (ajvLibrary().Ajv2020)()
   if (metaValidator.validateSchema(schema) === true) return
   throw new Error(

@@ -48,10 +48,6 @@ class RuleSet implements CompiledRules {
     return this.#rules.flatMap(rule => rule.warnings)
   }
 
-  withExtendedSyntax(): string[] {
-    return this.#rules.filter(rule => !rule.isBaseline()).map(({ name }) => name)
-  }
-
   run(origin: MessageOrigin, message: Publication, steps?: RuleStep[]): RuleOutput | Refusal | undefined {
     const tenant = tenantOfTopic(message.topic)
     const first = this.#next(localTopicOf(tenant, message.topic), tenant ?? '', 0)

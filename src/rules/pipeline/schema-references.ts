@@ -7,7 +7,7 @@ export type Schema = Readonly<Record<string, unknown>>
 /** Keywords whose values are subschemas by name. */
 export const SCHEMA_MAPS = /^(properties|patternProperties|dependentSchemas|dependencies|\$defs|definitions)$/
 /** Keywords whose values are data, even if they look like schemas. */
-export const DATA = /^(const|enum|default|examples)$/
+const DATA = /^(const|enum|default|examples)$/
 const DEFAULT_BASE = 'schema:/'
 /** Stands for `$recursiveAnchor`, which is a dynamic anchor without a name. */
 const RECURSIVE = ''

@@ -1,9 +1,6 @@
 import assert from 'node:assert/strict'
-import type { SimNode } from '../../../sim/world/sim-node.ts'
-import { connectorSchema } from '../../../src/connectors/types/connector-types.ts'
 import { wholeOf } from '../../../core/retained/retained-entry.ts'
 import { Regions, type Region } from '../../mqtt/bridges/regions.ts'
-import { featuresWithout } from '../../support/peer-features.ts'
 
 const OUT = [{ filter: 'fleet/#' }]
 const IN = [{ filter: 'fleet/#', direction: 'in' }]
@@ -167,28 +164,6 @@ describe('the options of a bridge in a simulated cluster', () => {
       await regions.pass(3)
       assert.deepEqual(statesOf('state'), ['1', '1'])
     })
-  })
-
-  it('are refused while a member would ignore them, unlike a bridge without them', async () => {
-    await start(2)
-    const [current, old] = plant.world.nodes as [SimNode, SimNode]
-    plant.world.mesh.features.set(old.nodeId, featuresWithout('bridgeOptions'))
-    old.crash('downgrade')
-    await regions.pass(10)
-    const apply = (options: object): Promise<unknown> => {
-      const definition = connectorSchema.parse({
-        name: 'up',
-        type: 'mqtt',
-        urls: cloud.urls,
-        topics: OUT,
-        ...options,
-      })
-      return regions.settled(
-        current.broker?.features.connectors.apply(definition) ?? assert.fail('the node is down'),
-      )
-    }
-    assert.equal(await apply({}), 'created')
-    assert.partialDeepStrictEqual(await apply({ relay: true }), { refusal: 'unsupported' })
   })
 
   it('sends topics that begin with $', async () => {

@@ -288,7 +288,6 @@ describe('frames of the retained channel', () => {
     fc.assert(
       fc.property(
         fc.nat(4095),
-
         fc.array(fc.record({ topic, stamp }, { noNullPrototype: true })),
         (bucket, versions) => {
           const frame = { type: 'have', bucket, versions } as const

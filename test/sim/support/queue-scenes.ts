@@ -1,10 +1,9 @@
 /** Short scenarios for durable queues on simulated nodes; each returns its observations for a test to check. */
-import { capabilities } from '../../../core/capabilities.ts'
 import { queueClientId } from '../../../core/queues/queue-names.ts'
 import { isolated } from '../../../sim/world/ambient.ts'
 import { STORE } from '../../../sim/world/network-conditions.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
-import { type Answer, defaults, Stage } from './queue-stage.ts'
+import { type Answer, Stage } from './queue-stage.ts'
 import { type Disruption, stateScenes } from './queue-state-scenes.ts'
 import { updateScenes } from './queue-update-scenes.ts'
 
@@ -255,21 +254,6 @@ const scenes = {
     owner.crash('killed')
     await stage.pass(40)
     return { got: stage.got('w').map(([payload]) => payload) }
-  },
-
-  /** One node first announces no support for queue partitions, and then restarts with all features. */
-  async 'partitions with an older node'(stage: Stage) {
-    const [one, other] = stage.world.nodes as [SimNode, SimNode]
-    const again = async (features: number | undefined): Promise<unknown> => {
-      other.crash('killed')
-      if (features === undefined) stage.world.mesh.features.delete(other.nodeId)
-      else stage.world.mesh.features.set(other.nodeId, features)
-      await stage.pass(20)
-      const outcome = one.broker?.features.queues.declare({ ...defaults, name: 'jobs', partitions: 2 })
-      await stage.pass(3)
-      return outcome
-    }
-    return { before: await again(1 << capabilities.queues.bit), after: await again(undefined) }
   },
 
   /** The old owner's traffic to the new owner is blocked during a migration, until the new owner has enqueued more and restarted. */

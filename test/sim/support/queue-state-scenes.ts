@@ -1,10 +1,8 @@
 /** Scenarios on three simulated nodes for expiry, stream offsets, dead letters and ordering, mostly while a node fails or drains. */
-import { ownFeatures } from '../../../core/capabilities.ts'
 import type { Delivery, QueueAttachment } from '../../../core/ports/queues.ts'
 import { queueClientId } from '../../../core/queues/queue-names.ts'
 import type { SimClient } from '../../../sim/clients/sim-client.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
-import { featuresWithout } from '../../support/peer-features.ts'
 import type { Stage } from './queue-stage.ts'
 
 export type Disruption = 'restart' | 'migration' | 'failover'
@@ -179,30 +177,6 @@ export const stateScenes = {
     const [node] = stage.world.nodes as [SimNode]
     await publish(stage, await connected(stage, 'p', node), queue, 12)
     return outcome(stage, queue, await crashingConsumers(stage, queue, node, 6))
-  },
-
-  /** The source queue has a consumer group, and one node restarts first without the redrive feature and then with it. */
-  async 'a redrive with an older member'(stage: Stage) {
-    const [node, older] = stage.world.nodes as [SimNode, SimNode]
-    await stage.declare({ name: 'dead' })
-    await stage.declare({ name: 'jobs', deadLetters: 'dead' })
-    await stage.declare({ name: 'jobs@audit' })
-    const worker = stage.client('w', () => ({ ...refused, reasonCode: 0x99 }), 'jobs')
-    worker.connect(node.nodeId)
-    await publish(stage, await connected(stage, 'p', node), 'jobs', 1)
-    await stage.pass(2)
-    worker.disconnect()
-    const redriveWith = async (features: number) => {
-      stage.world.mesh.features.set(older.nodeId, features)
-      await disrupt(stage, older, 'restart')
-      const result = node.broker?.features.queues.redrive('dead', 1, new Set(['jobs']))
-      await stage.pass(5)
-      return result
-    }
-    return {
-      mixed: await redriveWith(featuresWithout('redrive')),
-      upgraded: await redriveWith(ownFeatures),
-    }
   },
 
   async 'an ordered queue is drained while a third node is down'(stage: Stage) {

@@ -2,7 +2,6 @@
 import { errorMessage } from '../../../core/errors.ts'
 import type { SimClient } from '../../../sim/clients/sim-client.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
-import { featuresWithout } from '../../support/peer-features.ts'
 import type { Stage } from './queue-stage.ts'
 import { connected, disrupt, type Disruption } from './queue-state-scenes.ts'
 
@@ -121,18 +120,6 @@ export const updateScenes = {
     for (const node of others) node.boot()
     await stage.pass(40)
     return { outcome, left: stage.statusOf(queue)?.messages }
-  },
-
-  async 'an update with an older member'(stage: Stage) {
-    const queue = await stage.declare()
-    const older = stage.world.node('node-1')
-    stage.world.mesh.features.set(older.nodeId, featuresWithout('queueUpdates'))
-    await disrupt(stage, older, 'restart')
-    return {
-      refused: await stage.update(queue, { filters: ['a'], attemptsMax: 9 }),
-      accepted: await stage.update(queue, { filters: [], answerMs: 9000 }),
-      declaration: older.broker?.features.queues.declared()[0],
-    }
   },
 
   async 'three nodes update a queue at once'(stage: Stage) {
