@@ -17,8 +17,8 @@ x-node: &node
   configs: [{ source: node, target: /etc/grapevine/node.yaml }]
   environment:
     GRAPEVINE_ADMIN__TOKEN: ${ADMIN_TOKEN:?set it in deploy/container/.env; see the top of compose.managed.yaml}
-  # A drain takes up to 30 s (sessions.drainTimeoutMs), and stopping etcd up to 10 s.
-  stop_grace_period: 55s
+  # A node hands over its clients for up to ten minutes, unless sessions.drainTimeoutMs is set. Closing and stopping etcd take up to 30 s more.
+  stop_grace_period: 630s
 
 services:
   certs:

@@ -32,8 +32,8 @@ x-node: &node
   configs: [{ source: node, target: /etc/grapevine/node.yaml }]
   environment:
     GRAPEVINE_ADMIN__TOKEN: ${ADMIN_TOKEN:?set it in deploy/container/.env; see the top of compose.yaml}
-  # A node without an in-sync replica drains for up to 30 s before it stops (sessions.drainTimeoutMs).
-  stop_grace_period: 45s
+  # A node hands over its clients for up to ten minutes, unless sessions.drainTimeoutMs is set. Closing takes up to 20 s more.
+  stop_grace_period: 620s
   depends_on: [etcd-0, etcd-1, etcd-2]
 
 services:

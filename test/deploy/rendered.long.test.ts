@@ -162,8 +162,8 @@ describe('the Helm chart @soak', function () {
       ['config.sessions.drainTimeoutMs:=1200000', 1520],
       ['config.sessions.drainTimeoutMs:="120000"', 440],
       ['config.sessions.drainTimeoutMs=0', 320],
-      ['config.sessions.drainTimeoutMs=null', 350],
-      ['drain.seconds=600', 630],
+      ['config.sessions.drainTimeoutMs=null', 920],
+      ['drain.seconds=600', 1220],
     ] as const)
       assert.equal((await podWith(value)).terminationGracePeriodSeconds, seconds, value)
     for (const text of ['1M', '10 parsecs', '1h30', 'soon'])

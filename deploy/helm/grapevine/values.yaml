@@ -30,8 +30,8 @@ config:
   mesh: { port: 7883 }
   # The kubelet's probes use this port. Only /health, /ready and the dashboard's static files need no token.
   admin: { host: 0.0.0.0, port: 8080 }
-  # A restarted pod keeps its offline sessions on its volume. A node without an in-sync replica drains instead, for `drainTimeoutMs`.
-  sessions: { onStop: keep, drainTimeoutMs: 10000 }
+  # A restarted pod keeps its offline sessions on its volume. A node without an in-sync replica drains instead.
+  sessions: { onStop: keep }
 
 # Secrets that hold the files named in `config`. Each is mounted as a directory, so the certificate in the secret `mqtt-tls` is
 # `mqtt.tls.certFile: /etc/grapevine/secrets/mqtt-tls/tls.crt`.
@@ -45,7 +45,7 @@ adminTokenSecret: ''
 # example, /etc/grapevine/secrets/admin-tls/ca.crt. The certificate must include the IP address 127.0.0.1.
 adminCaFile: ''
 
-# On scale-in, a pod migrates its clients and sessions to the other nodes, at this rate and for at most this long. The rest stays on its
+# On scale-in, a pod migrates its clients and sessions to the other nodes, at up to this rate and for at most this long. The rest stays on its
 # volume. Allow one second per `ratePerSecond` clients of a node, plus 30 seconds. `seconds` also accepts a duration, such as 10m.
 drain:
   ratePerSecond: 100

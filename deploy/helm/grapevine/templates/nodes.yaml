@@ -18,8 +18,9 @@
 {{- end }}
 {{- $isOnePerHost := eq .Values.podAntiAffinity "required" }}
 {{- $drainSeconds := include "grapevine.seconds" (list "drain.seconds" .Values.drain.seconds 1000) }}
-{{- /* 30000 is the node's own default, which applies if the value is set to null. */}}
-{{- $stopSeconds := include "grapevine.seconds" (list "config.sessions.drainTimeoutMs" (dig "sessions" "drainTimeoutMs" 30000 .Values.config) 1) }}
+{{- /* If the value is absent or null, a node drains for up to ten minutes. */}}
+{{- $stopMs := dig "sessions" "drainTimeoutMs" nil .Values.config }}
+{{- $stopSeconds := include "grapevine.seconds" (list "config.sessions.drainTimeoutMs" (kindIs "invalid" $stopMs | ternary 600000 $stopMs) 1) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
