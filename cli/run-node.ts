@@ -5,6 +5,7 @@ import type { Logger } from '../core/ports/logger.ts'
 import type { GrapevineNode } from '../src/node/grapevine-node.ts'
 import type { NodeComponents } from '../src/node/wiring/startup.ts'
 import { writeEarlyRestartNotice } from '../src/node/wiring/early-restart-notice.ts'
+import { awaitOtherWorkers } from './await-other-workers.ts'
 import { say } from './errors.ts'
 import { withProgress, settledWithin, stopInTime } from './waiting.ts'
 import { untilStopped, type StopRequest } from './process-handlers.ts'
@@ -66,7 +67,9 @@ export async function runNode(
   const end = await Promise.race([stopRequest, node.stopped])
   if (end === undefined || !('fault' in end))
     throw end ?? new Error(`node ${node.nodeId} stopped unexpectedly`)
-  if (await prepareStop(node, config.sessions, end)) events.onDrained?.()
+  const preparing = prepareStop(node, config.sessions, end)
+  if (components.worker !== undefined) await awaitOtherWorkers(node, preparing, end)
+  if (await preparing) events.onDrained?.()
   // A primary process stops its workers with a signal, so a closed IPC channel means that it has crashed.
   const isCrash = end.fault !== undefined || (components.worker !== undefined && !end.isGraceful)
   const stopping = node.stop(isCrash ? new Error('the node has crashed', { cause: end.fault }) : undefined)
@@ -119,13 +122,12 @@ async function prepareStop(
   { onStop, drainTimeoutMs: timeoutMs }: NodeConfig['sessions'],
   stop: StopRequest,
 ): Promise<boolean> {
-  const isAble = node.readiness().every(({ ok, name }) => ok || name === 'drain' || name === 'queues')
+  const isAble = node.readiness().every(({ ok, name }) => ok || ['drain', 'queues', 'workers'].includes(name))
   if (timeoutMs === 0 || !stop.isGraceful || !isAble) return false
-  const endMs = performance.now() + timeoutMs
+  const startedAtMs = performance.now()
   if (onStop === 'keep') {
     const isPrepared = await withProgress(
-      () =>
-        `${node.nodeId} to have an in-sync replica and disconnect its clients; a second signal stops it at once`,
+      () => restartWait(node),
       Promise.race([node.prepareRestart({ timeoutMs }), stop.forced, node.stopped]),
     )
     if (isPrepared !== false) return false
@@ -134,11 +136,16 @@ async function prepareStop(
         `${node.nodeId} drains despite sessions.onStop: keep: it has no in-sync replica on a host of version 0.2 or later`,
       )
   }
-  return drain(node, Math.max(0, endMs - performance.now()), stop)
+  const elapsedMs = performance.now() - startedAtMs
+  return drain(node, timeoutMs === undefined ? undefined : Math.max(0, timeoutMs - elapsedMs), stop)
 }
 
 /** Migrates clients and sessions to the other nodes. Returns true if the drain completed. */
-async function drain(node: GrapevineNode, timeoutMs: number, stop: StopRequest): Promise<boolean> {
+async function drain(
+  node: GrapevineNode,
+  timeoutMs: number | undefined,
+  stop: StopRequest,
+): Promise<boolean> {
   const draining = node.drain({ timeoutMs })
   if (node.drainStatus().state === 'idle') {
     if (node.clusterStatus().members.length > 1)
@@ -159,8 +166,20 @@ function drainWait(node: GrapevineNode): string {
   const { connections, sessions, waitingFor } = node.drainStatus()
   return (
     `${node.nodeId} to hand over ${connections} clients and ${sessions} sessions` +
-    `${waitingFor === undefined ? '' : ` (waiting for ${waitingFor})`}; a second signal stops it at once`
+    `${waitingFor === undefined ? '' : ` (waiting for ${waitingFor})`}; ${timeLeft(node)}`
   )
+}
+
+function restartWait(node: GrapevineNode): string {
+  const { state, connections } = node.drainStatus()
+  const task = state === 'idle' ? 'have an in-sync replica' : `hand over ${connections} clients`
+  return `${node.nodeId} to ${task}; ${timeLeft(node)}`
+}
+
+function timeLeft(node: GrapevineNode): string {
+  const { timeLeftMs } = node.drainStatus()
+  const limit = timeLeftMs === undefined ? '' : `at most ${Math.ceil(timeLeftMs / 1000)} s left; `
+  return `${limit}a second signal stops it at once`
 }
 
 function startWait({ node, coordination: { store, etcd } }: NodeConfig): string {

@@ -1,4 +1,5 @@
 import { flushCompileCache } from 'node:module'
+import { limits } from '../core/limits.ts'
 import type { NodeConfig } from '../src/config/schema.ts'
 import { workerCount } from '../src/config/worker-count.ts'
 import { SystemClock } from '../src/system/system-clock.ts'
@@ -29,7 +30,7 @@ export async function runWorkers(
   try {
     const { fault, forced: forcedStop } = await Promise.race([stopRequest, run(), node.failed])
     void forcedStop.then(() => node.abandonDrain())
-    const deadlineMs = STOP_DEADLINE_MS + config.sessions.drainTimeoutMs
+    const deadlineMs = STOP_DEADLINE_MS + (config.sessions.drainTimeoutMs ?? limits.stopDrainMsMax)
     return (await stopInTime(what, node.stop(), deadlineMs)) || (fault === undefined ? 0 : 1)
   } catch (error) {
     await stopInTime(what, node.stop())

@@ -5,7 +5,7 @@ import { say } from './errors.ts'
 const SILENCE_MS = 2000
 const REPEAT_MS = 10_000
 const CHECK_INTERVAL_MS = 250
-/** Time allowed for a clean stop before the process exits anyway. `runWorkers` adds `sessions.drainTimeoutMs` to it. */
+/** Time allowed for a clean stop before the process exits anyway. `runWorkers` adds the longest drain to it. */
 export const STOP_DEADLINE_MS = 20_000
 
 /**

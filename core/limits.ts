@@ -328,6 +328,8 @@ export const limits = {
   handoffsInFlightMax: 64,
   /** Concurrent migration offers of a draining node, and consecutive offers to the same member. */
   drainOffersInFlightMax: 256,
+  /** The longest drain of a stopping node, unless `sessions.drainTimeoutMs` is set. */
+  stopDrainMsMax: 600_000,
   /** Sessions that one rebalance request migrates, or clients that it disconnects. */
   rebalanceStepMax: 500,
   /** Sessions or retained messages scanned for one page of a listing; the page may then be short, and the next one continues. */

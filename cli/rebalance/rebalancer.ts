@@ -1,5 +1,5 @@
 /**
- * Runs a rebalance in rounds: count, plan, execute at the given rate, wait for disconnected clients, count again. A round
+ * Runs a rebalance in rounds: count, plan, execute at up to the given rate, wait for disconnected clients, count again. A round
  * is limited in size, so that a rebalance that has no effect stops before it has disturbed many clients.
  */
 import { errorMessage } from '../../core/errors.ts'

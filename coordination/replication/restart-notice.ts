@@ -2,7 +2,8 @@
  * The `restarting/<node>` key, with which a node that is not a member asks its replica host to postpone failover (PROTOCOL 16.10).
  *
  * It is written at a planned stop and before the journal is loaded, on a lease of its own that lasts `sessions.restartGraceMs` and is
- * renewed only while loading makes progress. It counts the starts since the node last served, so that a crash loop cannot postpone failover
+ * renewed while the node drains or loading makes progress.
+ * It counts the starts since the node last served, so that a crash loop cannot postpone failover
  * forever. The key is advisory: without it, failover only begins sooner. No method rejects. At process start, `writeEarlyRestartNotice`
  * creates the key if it is absent, with a TTL that may be shorter.
  */
@@ -17,9 +18,17 @@ import type { CoordinationContext } from '../coordination-context.ts'
 
 type RestartNoticeContext = Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'>
 
+interface WrittenNotice {
+  /** Undefined until a write has succeeded. */
+  leaseId: string | undefined
+  readonly renewals: Timer
+}
+
 /** The notice is ignored once it counts more than this many starts that never reached serving. */
 const STARTS_MAX = 3
 const RENEWALS_PER_GRACE = 5
+/** Short, so that nearly the whole grace period remains whenever the process ends. */
+const STOP_RENEWAL_INTERVAL_MS = 1000
 
 /** True if the `restarting/<node>` entry obliges the replica host to wait. */
 export function postponesFailover(entry: CoordinationEntry | undefined): boolean {
@@ -33,17 +42,33 @@ export function encodeRestartNotice(starts: number): Uint8Array {
 export class RestartNotice {
   readonly #context: RestartNoticeContext
   readonly #graceMs: number
-  /** The lease and renewal timer of the notice that `announceStart` wrote, until `stopRenewing` or `withdraw`. */
-  #written: { readonly leaseId: string; readonly renewals: Timer } | undefined
+  /** The lease and renewal timer of the current notice, until `stopRenewing` or `withdraw`. */
+  #written: WrittenNotice | undefined
 
   constructor(context: RestartNoticeContext, graceMs: number) {
     this.#context = context
     this.#graceMs = graceMs
   }
 
-  /** Writes the notice for a planned stop. Call just before leaving the cluster with sessions on disk. */
-  async announceStop(nodeId: NodeId): Promise<void> {
-    await this.#attempt(() => this.#put(nodeId, 0))
+  /** Writes the notice for a planned stop, and renews it until `stopRenewing`. Withdraws it if `isStopping` becomes false. */
+  async announceStop(nodeId: NodeId, isStopping: () => boolean): Promise<void> {
+    const { store, clock } = this.#context
+    let isWriting = true
+    const write = async (): Promise<void> => {
+      if (written.leaseId === undefined || (await store.keepAlive(written.leaseId)) === 'expired')
+        written.leaseId = await this.#put(nodeId, 0)
+    }
+    const renew = async (): Promise<void> => {
+      if (isWriting) return
+      isWriting = true
+      await (isStopping() ? write().catch(() => undefined) : this.withdraw())
+      isWriting = false
+    }
+    this.stopRenewing()
+    const renewals = clock.repeat(STOP_RENEWAL_INTERVAL_MS, () => void renew())
+    const written: WrittenNotice = (this.#written = { leaseId: undefined, renewals })
+    await this.#attempt(write)
+    isWriting = false
   }
 
   /** Writes the notice at startup if this disk is current and has a replica. Renews it while `progress()` changes. */
@@ -87,7 +112,7 @@ export class RestartNotice {
     })
   }
 
-  /** Deletes the notice that `announceStart` wrote. Call once the node serves clients. */
+  /** Deletes the notice that this process wrote. Call once the node serves clients. */
   async withdraw(): Promise<void> {
     const leaseId = this.#written?.leaseId
     this.stopRenewing()

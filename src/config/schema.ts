@@ -269,9 +269,9 @@ export const configSchema = z.strictObject({
           'time that a replicated node has to return before failover, after stopping with onStop: keep or since its last progress in loading its data',
         ),
       drainTimeoutMs: integer(0, MS_MAX)
-        .default(30_000)
+        .optional()
         .describe(
-          'maximum time that a stopping node spends migrating its clients and sessions to other nodes; 0 disables the drain',
+          'maximum time that a stopping node spends migrating its clients and sessions to other nodes; 0 disables the drain. If unset: 30 s, extended to at most ten minutes while connected clients keep moving',
         ),
       serverReference: z
         .string()

@@ -308,6 +308,7 @@ export class BrokerNode implements NodeStatusSource {
     if (this.#phase === 'stopping') return
     const hadJoined = this.#phase !== 'new'
     this.#phase = 'stopping'
+    this.#ports.restartNotice?.stopRenewing()
     this.control.stop()
     for (const feature of this.#lifecycles.toReversed()) feature.stop()
     this.#links.stop()

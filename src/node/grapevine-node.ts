@@ -5,9 +5,15 @@ import type { NodeEventSource } from '../embedding/event-api.ts'
 import type { Messaging } from '../embedding/messaging-api.ts'
 
 export interface NodeDrainOptions {
-  /** How long to wait for the drain, which continues after the timeout. */
-  readonly timeoutMs: number
-  /** Clients disconnected per second. Default: enough to disconnect all in half the timeout or 1 s, whichever is longer; at least 100. */
+  /**
+   * How long to wait for the drain, which continues after the timeout. Default: 30 s, extended to at most ten minutes while connected
+   * clients keep moving.
+   */
+  readonly timeoutMs?: number | undefined
+  /**
+   * The most clients to disconnect per second; the node slows down if the cluster takes fewer. Default: enough to disconnect all in half
+   * the timeout (15 s without one) or 1 s, whichever is longer; at least 100.
+   */
   readonly ratePerSecond?: number | undefined
 }
 
@@ -32,13 +38,13 @@ export interface GrapevineNode extends Omit<NodeStatusSource, 'healthReport'>, M
    * Once the drain has started, the node does not accept clients again, unless an operator cancels the drain. Resolves at once, without
    * draining, if the node does not serve clients yet or no other node is ready.
    */
-  drain(options: NodeDrainOptions): Promise<DrainStatus>
+  drain(options?: NodeDrainOptions): Promise<DrainStatus>
   /**
    * The alternative to `drain` before a restart: disconnects the clients gradually, leaves offline sessions on disk, and gives the node
-   * `sessions.restartGraceMs` to return before failover. Call `stop` next. Resolves with false, having changed nothing, if the node has no
+   * `sessions.restartGraceMs` to return before failover. Call `stop` next. Resolves with false, having disconnected no client, if the node has no
    * in-sync replica on a host that supports this, or is already draining.
    */
-  prepareRestart(options: NodeDrainOptions): Promise<boolean>
+  prepareRestart(options?: NodeDrainOptions): Promise<boolean>
   /** Returns the progress of the current drain, however it was started. */
   drainStatus(): DrainStatus
   /**

@@ -5,6 +5,7 @@ import type { NodeEventListener, NodeEventName, NodeEventSource } from '../embed
 import type { MessageHandler, Messaging, SubscribeOptions, Subscription } from '../embedding/messaging-api.ts'
 import type { OutgoingMessage } from '../mqtt/in-process/messages.ts'
 import type { BrokerNode } from './broker-node.ts'
+import { BASE_TIMEOUT_MS } from './drain/drain-deadline.ts'
 import type { FileReload } from './file-reload.ts'
 import type { GrapevineNode, NodeDrainOptions } from './grapevine-node.ts'
 
@@ -80,16 +81,16 @@ export class RunningNode implements GrapevineNode {
     return this.#stop(fault instanceof Error ? fault : undefined)
   }
 
-  drain(options: NodeDrainOptions): Promise<DrainStatus> {
+  drain(options: NodeDrainOptions = {}): Promise<DrainStatus> {
     const drain = { ratePerSecond: this.#rateFor(options), isForced: false }
     return this.#broker.control.drainWithin(drain, options.timeoutMs)
   }
 
-  prepareRestart(options: NodeDrainOptions): Promise<boolean> {
+  prepareRestart(options: NodeDrainOptions = {}): Promise<boolean> {
     return this.#broker.prepareRestart({ ...options, ratePerSecond: this.#rateFor(options) })
   }
 
-  #rateFor({ timeoutMs, ratePerSecond }: NodeDrainOptions): number {
+  #rateFor({ timeoutMs = BASE_TIMEOUT_MS, ratePerSecond }: NodeDrainOptions): number {
     const { connections } = this.clusterStatus().local
     const inHalfTheTime = Math.ceil(connections / Math.max(1, timeoutMs / 2000))
     return ratePerSecond ?? Math.max(RATE_PER_SECOND_MIN, inHalfTheTime)

@@ -7,12 +7,15 @@ import { writeEarlyRestartNotice } from '../node/wiring/early-restart-notice.ts'
 import { onChildExit } from '../system/child-exit.ts'
 import { heapFlags } from '../system/heap-flags.ts'
 import { tlsFlags } from '../listeners/tls-policy.ts'
-import type { FromNodeProcess, ToNodeProcess } from './node-protocol.ts'
+import type { FromNodeProcess, StopRelease, ToNodeProcess } from './node-protocol.ts'
 import type { NodeEndpoints, RunningNodes } from './running-nodes.ts'
+import { StopBarrier, type StoppingWorker } from './stop-barrier.ts'
 import { SupervisedProcess, type ProcessHandle } from './supervised-process.ts'
 
 const STOP_GRACE_MS = 8000
 const STDERR = 2
+
+type NodeMessage = Exclude<FromNodeProcess, { type: 'stopping' }>
 
 export interface NodeProcessesOptions {
   readonly orders: readonly ToNodeProcess[]
@@ -33,6 +36,7 @@ export interface NodeProcessesOptions {
 /** Starts and supervises one process per node. Returns immediately; `onListening` reports progress. */
 export function startNodeProcesses(options: NodeProcessesOptions): RunningNodes {
   const { drainTimeoutMs } = options
+  const barrier = drainTimeoutMs === undefined ? undefined : new StopBarrier(options.clock)
   const nodes = new Map<string, NodeEndpoints>()
   const { promise: failed, reject: fail } = Promise.withResolvers<never>()
   let reloaded: NodeConfig | undefined
@@ -41,7 +45,7 @@ export function startNodeProcesses(options: NodeProcessesOptions): RunningNodes 
     const logger = options.logger.child({ node: nodeId })
     let current = order
     let wasReady = false
-    const onMessage = (message: FromNodeProcess, child: ChildProcess): void => {
+    const onMessage = (message: NodeMessage, child: ChildProcess): void => {
       if (message.type === 'ready') {
         wasReady = true
         options.onReady?.(nodeId)
@@ -74,12 +78,7 @@ export function startNodeProcesses(options: NodeProcessesOptions): RunningNodes 
     }
     const start = (): ProcessHandle => {
       const configOrigin = order.configOrigin && { ...order.configOrigin, reloaded }
-      return spawnNode(
-        { ...current, configOrigin },
-        onMessage,
-        drainTimeoutMs !== undefined,
-        options.orders.length,
-      )
+      return spawnNode({ ...current, configOrigin }, onMessage, barrier, options.orders.length)
     }
     const supervisor = new SupervisedProcess(options.clock, start, {
       onDied: (how, pid, restartInMs) => {
@@ -106,12 +105,12 @@ export function startNodeProcesses(options: NodeProcessesOptions): RunningNodes 
 
 /**
  * Spawns a node in its own process group, so that Ctrl-C reaches only the parent, which then stops its children
- * itself. The child stops when the IPC channel closes, so it ends soon after the parent.
+ * itself. The child stops when the IPC channel closes, so it ends soon after the parent. Without a `barrier`, it stops without a drain.
  */
 function spawnNode(
   order: ToNodeProcess,
-  onMessage: (message: FromNodeProcess, child: ChildProcess) => void,
-  shouldDrain: boolean,
+  onMessage: (message: NodeMessage, child: ChildProcess) => void,
+  barrier: StopBarrier | undefined,
   processes: number,
 ): ProcessHandle {
   const flags = [...heapFlags(processes), ...tlsFlags()]
@@ -120,13 +119,22 @@ function spawnNode(
     stdio: ['ignore', STDERR, STDERR, 'ipc'],
     serialization: 'advanced',
   })
-  child.on('message', message => onMessage(message as FromNodeProcess, child))
+  const worker: StoppingWorker = {
+    release: () => void child.send({ mayExit: true } satisfies StopRelease, () => undefined),
+    kill: () => void child.kill('SIGKILL'),
+  }
+  child.on('message', (message: FromNodeProcess) => {
+    if (message.type === 'stopping') barrier?.report(worker, message.isPrepared)
+    else onMessage(message, child)
+  })
+  child.once('close', () => barrier?.noteExit(worker))
   // A send error is ignored: the exit event reports a child that died early.
   child.send(order, () => undefined)
   return {
     pid: child.pid,
     requestStop: () => {
-      if (shouldDrain) child.kill('SIGTERM')
+      barrier?.report(worker, false)
+      if (barrier !== undefined) child.kill('SIGTERM')
       else if (child.connected) child.disconnect()
     },
     kill: () => child.kill('SIGKILL'),

@@ -40,6 +40,11 @@ export interface FormerWorkersUpdate {
   readonly awaitedWorkers: readonly NodeId[]
 }
 
+/** The IPC message that lets a stopping worker exit; see `StopBarrier`. */
+export interface StopRelease {
+  readonly mayExit: true
+}
+
 /** IPC messages from a node or worker process to its parent. */
 export type FromNodeProcess =
   | { readonly type: 'listening'; readonly listeners: readonly string[]; readonly adminUrl: string }
@@ -50,5 +55,7 @@ export type FromNodeProcess =
   | { readonly type: 'config-reloaded'; readonly config: NodeConfig }
   /** The process is stopping and has migrated all its sessions. */
   | { readonly type: 'drained' }
+  /** Sent periodically by a stopping worker until its `StopRelease`. `isPrepared`: its drain has ended. */
+  | { readonly type: 'stopping'; readonly isPrepared: boolean }
   /** The process is exiting. `code` is set if the error is a `GrapevineError`. */
   | { readonly type: 'failed'; readonly code: ErrorCode | undefined; readonly message: string }

@@ -6,6 +6,7 @@ import type { ChildProcess } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import type { NodeConfig } from '../config/schema.ts'
 import { thisMachine, workerCount } from '../config/worker-count.ts'
+import { limits } from '../../core/limits.ts'
 import { ConnectionEndLog } from '../../core/logging/connection-end-log.ts'
 import { openFilesMax } from '../listeners/open-files.ts'
 import { claimDataDir } from '../node/data-dir.ts'
@@ -94,7 +95,7 @@ export async function startWorkers(
       })),
       clock,
       logger,
-      drainTimeoutMs: sessions.drainTimeoutMs,
+      drainTimeoutMs: sessions.drainTimeoutMs ?? limits.stopDrainMsMax,
       onListening: ({ nodeId }, child) => {
         send(child, tickets)
         send(child, { awaitedWorkers })

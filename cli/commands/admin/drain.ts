@@ -21,7 +21,7 @@ export const drainCommand = defineCommand({
   builder: yargs =>
     addAdminOptions(yargs)
       .positional('node', { type: 'string', describe: 'node to drain (default: the one at --admin)' })
-      .option('rate', { ...TEXT, default: '100', describe: 'clients to disconnect per second' })
+      .option('rate', { ...TEXT, default: '100', describe: 'maximum clients to disconnect per second' })
       .option('force', {
         type: 'boolean',
         default: false,

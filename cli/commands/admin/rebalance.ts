@@ -19,7 +19,7 @@ export const rebalanceCommand = defineCommand({
       .option('rate', {
         ...TEXT,
         default: '100',
-        describe: 'sessions migrated or clients disconnected per second, in the whole cluster',
+        describe: 'maximum sessions migrated or clients disconnected per second, in the whole cluster',
       })
       .option('dry-run', { type: 'boolean', default: false, describe: 'show the plan and change nothing' }),
   handler: async argv => {

@@ -20,7 +20,7 @@ export type RebalanceAnswer =
   /** Sessions migrated or clients disconnected; at most the requested count. */
   { readonly done: number } | { readonly refusal: 'source-not-ready' | 'target-not-ready' }
 
-/** The member's side of `grapevine rebalance`. The command plans and paces; a member only executes single steps. */
+/** The member's side of `grapevine rebalance`. The command plans and limits the rate; a member executes single steps. */
 export interface Rebalancing {
   load(): RebalanceLoad
   /** Resolves within two seconds. Migrations still in progress at that point continue and count as done. */

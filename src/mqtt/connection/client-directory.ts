@@ -55,6 +55,12 @@ export class ClientDirectory {
     return this.#registry.expectsSessions
   }
 
+  /** Takes time in proportion to the loaded sessions. */
+  get hasDepartures(): boolean {
+    for (const { departure } of this.#registry.held.loaded.values()) if (departure !== undefined) return true
+    return false
+  }
+
   /** Number of orphaned shared-subscription messages that are still to be redistributed. */
   get orphanedCount(): number {
     return this.#registry.orphans.count
@@ -71,6 +77,14 @@ export class ClientDirectory {
 
   holds(clientId: ClientId): boolean {
     return this.#registry.sessions.has(clientId)
+  }
+
+  /** `gone`: the session has ended, is ending with its connection, or is served by its new owner. Does not load a cold session. */
+  stateOf(clientId: ClientId): 'connected' | 'offline' | 'gone' {
+    const session = this.#registry.held.loaded.get(clientId)
+    if (session === undefined) return this.holds(clientId) ? 'offline' : 'gone'
+    if (session.isConnected) return 'connected'
+    return session.expiryIntervalSeconds === 0 || session.departure?.isGiven === true ? 'gone' : 'offline'
   }
 
   /** Returns the session for inspection; the caller must not change it. */
@@ -147,7 +161,8 @@ export class ClientDirectory {
   }
 
   /** While draining, CONNECTs are refused. MQTT 5 network clients are redirected if `serverReference` is set. */
-  setDraining(isDraining: boolean, keepsInProcess = false): void {
+  setDraining(isDraining: boolean, keepsInProcess = false, keepsSessions = false): void {
+    this.#registry.drainKeepsSessions = keepsSessions
     this.#registry.isDraining = isDraining
     this.#registry.drainsInProcess = isDraining && !keepsInProcess
   }

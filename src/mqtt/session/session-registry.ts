@@ -61,6 +61,8 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   isDraining = false
   /** True if the drain also applies to in-process clients and publishers, which cannot move to another node. */
   drainsInProcess = false
+  /** True if the drain leaves offline sessions and queue partitions on this node. */
+  drainKeepsSessions = false
   connectionCountMax = 0
   #isStopped = false
   #areConnectsDelayed = false

@@ -1,5 +1,7 @@
 /**
- * Empties a node before it stops: refuses new clients, disconnects the connected ones at a set rate, and migrates the remaining sessions.
+ * Empties a node before it stops: refuses new clients, disconnects the connected ones as fast as the cluster takes them back, and
+ * migrates the remaining sessions.
+ *
  * The node is drained when it has no sessions and runs no promoted replica, the current members have accepted all its forwards, and they
  * have flushed theirs to it. Outboxes for offline nodes may remain.
  *
@@ -16,6 +18,7 @@ import type { DrainAnswer, DrainOptions, DrainStatus } from '../../schemas/admin
 import { counted } from '../../../core/plural.ts'
 import type { ClusterOwnership } from '../../../coordination/cluster-ownership.ts'
 import { DrainPace } from './drain-pace.ts'
+import type { ReconnectTracker } from './reconnect-tracker.ts'
 
 interface HeldSession {
   readonly clientId: ClientId
@@ -32,10 +35,12 @@ export interface DrainableClients {
   readonly sessionCount: number
   /** True if this node may still gain a session, because a claim is pending or an incoming session is stored but not yet active. */
   readonly expectsSessions: boolean
+  /** True while a session is migrating away. */
+  readonly hasDepartures: boolean
   /** Iterates over the sessions. The iterator can be resumed later, and skips sessions that have left. */
   held(): Iterator<HeldSession, unknown>
   holds(clientId: ClientId): boolean
-  setDraining(isDraining: boolean, keepsInProcess?: boolean): void
+  setDraining(isDraining: boolean, keepsInProcess?: boolean, keepsSessions?: boolean): void
   /** Disconnects up to `count` clients and returns their ids. */
   dismiss(count: number): readonly ClientId[]
 }
@@ -64,6 +69,7 @@ export interface DrainPorts {
   readonly logger: Logger
   readonly shedding?: Pick<LoadShedding, 'noteUrgentWork'> | undefined
   readonly clients: DrainableClients
+  readonly reconnects: ReconnectTracker
   readonly member: DrainableMember
   readonly ownership: Pick<ClusterOwnership, 'offer'>
   readonly backlog: () => ForwardBacklog
@@ -90,8 +96,8 @@ const BUSY_DELAY_MS = 100
 const SLOW_OFFER_MS = 750
 /** With `offlineSessions: 'yield'`, offers stay slowed this long after a session request, to span the gaps between bursts of requests. */
 const YIELD_MS = 1000
-/** Time for a disconnected client to reconnect to another node, which then fetches the session without an offer. */
-const RECONNECT_GRACE_MS = 3000
+/** Time for a migration to finish after the new owner has taken the session. */
+const TAIL_MS = 3000
 const RETRY_MS_MIN = 1000
 const RETRY_MS_MAX = 30_000
 /** A drain stalls after this long with no ready target, or with only offline nodes to wait for, unless it is forced and has clients. */
@@ -146,9 +152,9 @@ export class Drain {
     if (!options.isForced && member.targets(cause).length === 0) return { isStarted: false, refusal: 'alone' }
     const isFirst = this.#options === undefined
     this.#options = options
+    clients.setDraining(true, cause === 'shortage', options.offlineSessions === 'keep')
     if (isFirst || cause !== this.#cause) {
       this.#cause = cause
-      clients.setDraining(true, this.isHandover)
       member.setState('draining', this.isHandover)
     }
     if (isFirst) {
@@ -198,6 +204,7 @@ export class Drain {
     this.#stalledSinceMs = undefined
     this.#staying = 0
     this.#stayed = Infinity
+    this.#ports.reconnects.reset()
     this.#notBeforeMs.clear()
     this.#retries.clear()
     this.#end()
@@ -205,8 +212,8 @@ export class Drain {
 
   /**
    * Calls back once, asynchronously, when the drain completes, is cancelled or stopped, or stalls (no ready target, or waiting for offline
-   * nodes). With `offlineSessions: 'keep'`, it calls back once no connection is left and any client that the drain disconnected has had
-   * `RECONNECT_GRACE_MS` to reconnect.
+   * nodes). With `offlineSessions: 'keep'`, it calls back once no connection is left and the disconnected clients have taken their
+   * sessions to other nodes or are overdue.
    */
   whenEnded(listener: () => void): void {
     this.#onEnded.push(listener)
@@ -265,7 +272,7 @@ export class Drain {
     const options = this.#options
     if (options === undefined) return
     const targets = this.#ports.member.targets(this.#cause)
-    if (targets.length > 0 || options.isForced) this.#dismiss(options.ratePerSecond)
+    if (targets.length > 0 || options.isForced) this.#dismiss(options, targets.length > 0)
     if (options.offlineSessions === 'keep') return this.#awaitClients()
     this.#adjustPace(options)
     if (targets.length > 0) this.#offerSome(targets)
@@ -276,9 +283,9 @@ export class Drain {
 
   /** Calls the `whenEnded` listeners once all clients are disconnected and have had time to take their sessions to another node. */
   #awaitClients(): void {
-    const { clock, clients } = this.#ports
-    this.#expirePostponed(clock.now())
-    if (clients.connectionCount === 0 && this.#notBeforeMs.size === 0) this.#end()
+    const { clock, clients, reconnects } = this.#ports
+    if (clients.connectionCount > 0 || reconnects.reconnecting > 0) return
+    if (clock.now() - reconnects.activeAtMs >= TAIL_MS || !clients.hasDepartures) this.#end()
   }
 
   #adjustPace({ offlineSessions }: DrainOptions): void {
@@ -308,20 +315,31 @@ export class Drain {
     return this.#options?.awaitsPayloads === true && this.#ports.placement.hasPayloadsToMove
   }
 
-  #dismiss(ratePerSecond: number): void {
-    const { clients } = this.#ports
+  /** Without a target no client can return, so only the rate applies. */
+  #dismiss({ ratePerSecond, disconnectByMs = Infinity }: DrainOptions, hasTarget: boolean): void {
+    const { clock, clients, reconnects } = this.#ports
     const allowance = this.#allowance + (ratePerSecond * TICK_MS) / 1000
     const count = Math.floor(allowance + 1e-9) // sums of fractions can fall just short of an integer
-    const dismissed = count === 0 ? [] : clients.dismiss(count)
+    const ticksLeft = Math.max(1, Math.floor((disconnectByMs - clock.now()) / TICK_MS))
+    const perTick = clients.connectionCount / ticksLeft
+    const dueForDeadline = perTick < 1 ? 0 : Math.ceil(perTick)
+    const paced = hasTarget ? Math.min(count, Math.max(reconnects.available, dueForDeadline)) : count
+    const dismissed = paced === 0 ? [] : clients.dismiss(paced)
     // Only the fraction carries over; other unused allowance is discarded, so that there are no bursts.
     this.#allowance = Math.max(0, allowance - count)
     this.#clientsAsked += dismissed.length
-    for (const clientId of dismissed) this.#postpone(clientId)
+    reconnects.add(dismissed)
+  }
+
+  /** An offer before the client's return would migrate the session twice, and hide the return from the pacing of the remaining clients. */
+  #awaitsClient(clientId: ClientId): boolean {
+    const { clients, reconnects } = this.#ports
+    return clients.connectionCount > 0 ? reconnects.tracks(clientId) : reconnects.expects(clientId)
   }
 
   #postpone(clientId: ClientId): void {
     this.#notBeforeMs.delete(clientId) // moves it to the end of the map
-    this.#notBeforeMs.set(clientId, this.#ports.clock.now() + RECONNECT_GRACE_MS)
+    this.#notBeforeMs.set(clientId, this.#ports.clock.now() + TAIL_MS)
   }
 
   /**
@@ -352,7 +370,8 @@ export class Drain {
         isConnected ||
         departure !== undefined ||
         this.#offered.has(clientId) ||
-        this.#notBeforeMs.has(clientId)
+        this.#notBeforeMs.has(clientId) ||
+        this.#awaitsClient(clientId)
       )
         continue
       if ((this.#retries.get(clientId)?.dueMs ?? 0) > nowMs) continue
@@ -377,6 +396,7 @@ export class Drain {
 
   async #offer(clientId: ClientId, target: NodeId): Promise<void> {
     this.#offered.set(clientId, this.#ports.clock.now())
+    this.#ports.reconnects.forget(clientId)
     let isTaken = false
     try {
       isTaken = await this.#ports.ownership.offer(clientId, target)

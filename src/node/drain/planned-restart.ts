@@ -11,11 +11,12 @@ import type { Clock } from '../../../core/ports/clock.ts'
 import type { MemberReplica } from '../../../core/ports/membership.ts'
 import type { StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 import type { BrokerControl } from '../operator/broker-control.ts'
+import { REPLICA_WAIT_MS } from './drain-deadline.ts'
 
 export interface RestartContext {
   readonly nodeId: NodeId
   readonly clock: Clock
-  readonly control: Pick<BrokerControl, 'drainWithin' | 'drainStatus' | 'unreadyDuring'>
+  readonly control: Pick<BrokerControl, 'drainWithin' | 'drainStatus' | 'unreadyDuring' | 'readiness'>
   readonly replication: Pick<StoreReplication, 'isLinked'>
   readonly restartNotice: Pick<RestartNotice, 'announceStop'>
   replica(): MemberReplica | undefined
@@ -23,28 +24,33 @@ export interface RestartContext {
 
 export interface RestartOptions {
   readonly ratePerSecond: number
-  readonly timeoutMs: number
+  /** See `DrainDeadline`. */
+  readonly timeoutMs?: number | undefined
 }
 
 const POLL_MS = 100
 
 /**
- * Disconnects the clients gradually and postpones failover; the node must be stopped next. Returns false, having changed nothing, if there
- * is no in-sync replica on a host that honors the restart notice, or if the node is already draining.
+ * Disconnects the clients gradually and postpones failover; the node must be stopped next. Returns false if there is no in-sync replica on
+ * a host that honors the restart notice, or if the node is already draining. If the caller then drains the node, the notice stays.
  */
 export async function prepareRestart(
   context: RestartContext,
   { ratePerSecond, timeoutMs }: RestartOptions,
 ): Promise<boolean> {
   const { nodeId, clock, control, restartNotice } = context
-  const endMs = clock.now() + timeoutMs
+  const startedAtMs = clock.now()
   const isDraining = (): boolean => control.drainStatus().state !== 'idle'
-  if (isDraining()) return false
+  if (isDraining() || context.replica() === undefined) return false
+  // The notice comes first, because a supervisor may kill the process before the drain has ended.
+  const announced = restartNotice.announceStop(nodeId, () => !control.readiness().ok)
+  const patienceMs = timeoutMs === undefined ? REPLICA_WAIT_MS : timeoutMs / 2
   // The node's other workers may already be disconnecting their clients, and the first worker answers `/ready` for all.
-  const hasReplica = await control.unreadyDuring(awaitReplica(context, timeoutMs / 2))
+  const hasReplica = await control.unreadyDuring(awaitReplica(context, patienceMs))
   if (!hasReplica || isDraining()) return false
-  await control.drainWithin({ ratePerSecond, isForced: true, offlineSessions: 'keep' }, endMs - clock.now())
-  await restartNotice.announceStop(nodeId)
+  const leftMs = timeoutMs === undefined ? undefined : startedAtMs + timeoutMs - clock.now()
+  await control.drainWithin({ ratePerSecond, isForced: true, offlineSessions: 'keep' }, leftMs)
+  await announced
   return true
 }
 

@@ -106,7 +106,8 @@ export class ShortageHandover {
     if (state !== 'idle' || clock.now() < this.#notBeforeMs) return
     const ratePerSecond = Math.max(RATE_PER_SECOND_MIN, Math.ceil(connections / DISCONNECT_WITHIN_SECONDS))
     const { shortage } = room
-    if (drain.start({ ratePerSecond, isForced: false }, 'shortage').isStarted) {
+    const disconnectByMs = clock.now() + DISCONNECT_WITHIN_SECONDS * 1000
+    if (drain.start({ ratePerSecond, disconnectByMs, isForced: false }, 'shortage').isStarted) {
       this.#notBeforeMs = clock.now() + RETRY_AFTER_MS
       logger.warn(
         'critical shortage: moving clients and sessions to other nodes until there is space again',

@@ -44,6 +44,9 @@ import type {
 } from '../../../core/ports/subscription-mode.ts'
 import type { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
 import { Drain, type DrainCause, type DrainPorts, type ForwardBacklog } from '../drain/drain.ts'
+import { ClusterProbes } from '../drain/cluster-probes.ts'
+import { DrainDeadline } from '../drain/drain-deadline.ts'
+import { ReconnectTracker } from '../drain/reconnect-tracker.ts'
 import { ShortageHandover, withHealthyNode } from '../drain/shortage-handover.ts'
 import {
   nodeOfMember,
@@ -92,6 +95,9 @@ export class BrokerControl implements NodeControl {
   readonly rebalancing: MemberRebalancing
   readonly handover: ShortageHandover
   readonly #drain: Drain
+  readonly #reconnects: ReconnectTracker
+  /** Set while `drainWithin` waits. */
+  #deadline: DrainDeadline | undefined
   #isPreparingDrain = false
   readonly #context: ControlContext
   readonly #keys: CoordinationKeys
@@ -105,8 +111,11 @@ export class BrokerControl implements NodeControl {
     this.#listings = new SessionListings(context.clients, context.random)
     this.#sorter = new SessionSorter(context.clients, context.clock)
     const { coordinator } = context
+    const probes = new ClusterProbes({ ...context, keys: this.#keys })
+    const reconnects = (this.#reconnects = new ReconnectTracker({ ...context, probes }))
     this.#drain = new Drain({
       ...context,
+      reconnects,
       ownership: coordinator.ownership,
       backlog: () => backlogOf(context.forwarder.peers.queues(), context.clients.orphanedCount),
       confirmNoTraffic: heard =>
@@ -135,6 +144,7 @@ export class BrokerControl implements NodeControl {
     })
     this.rebalancing = new MemberRebalancing({
       ...context,
+      reconnects,
       ownership: coordinator.ownership,
       members: () => coordinator.members,
       targets: () => this.#drain.status().targets,
@@ -191,20 +201,22 @@ export class BrokerControl implements NodeControl {
   }
 
   /**
-   * Starts a drain. Resolves with its status when `Drain.whenEnded` calls back or `timeoutMs` has passed, and at once if the drain is
+   * Starts a drain. Resolves with its status when `Drain.whenEnded` calls back or at the `DrainDeadline`, and at once if the drain is
    * refused. A started drain continues after that, and the node does not accept clients again, unless `cancelDrain` is called.
    */
-  drainWithin(options: DrainOptions, timeoutMs: number): Promise<DrainStatus> {
+  drainWithin(options: DrainOptions, timeoutMs: number | undefined): Promise<DrainStatus> {
+    const { clock } = this.#context
+    const deadline = new DrainDeadline(clock, this.#reconnects, timeoutMs)
+    if (!this.#drain.start({ ...options, disconnectByMs: deadline.disconnectByMs }).isStarted)
+      return Promise.resolve(this.#drain.status())
+    this.#deadline = deadline
     return new Promise(resolve => {
-      if (!this.#drain.start(options).isStarted) {
-        resolve(this.#drain.status())
-        return
-      }
       const end = (): void => {
-        timer.cancel()
+        deadline.cancel()
+        if (this.#deadline === deadline) this.#deadline = undefined
         resolve(this.#drain.status())
       }
-      const timer = this.#context.clock.schedule(timeoutMs, end)
+      deadline.whenPassed(end)
       this.#drain.whenEnded(end)
     })
   }
@@ -301,7 +313,7 @@ export class BrokerControl implements NodeControl {
   }
 
   drainStatus(): DrainStatus {
-    return this.#drain.status()
+    return { ...this.#drain.status(), ...(this.#deadline && { timeLeftMs: this.#deadline.timeLeftMs }) }
   }
 
   mode(): ModeStatus {

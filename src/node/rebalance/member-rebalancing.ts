@@ -1,5 +1,6 @@
 /** Executes the steps of a rebalance on one member, with the session offers and disconnects that a drain uses. */
 import type { ClusterOwnership } from '../../../coordination/cluster-ownership.ts'
+import { pause } from '../../../core/backoff.ts'
 import type { ClientId, NodeId } from '../../../core/ids.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import { configuredIdOf, machineOf, workerNumberOf, type Member } from '../../../core/ports/membership.ts'
@@ -12,15 +13,18 @@ import type {
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import type { ClientDirectory, HeldSession } from '../../mqtt/connection/client-directory.ts'
 import { preferredWorker } from '../../../core/preferred-worker.ts'
+import type { ReconnectTracker } from '../drain/reconnect-tracker.ts'
 
 /** Longest duration of a step. It is below the timeouts of the member proxy and of the command's requests. */
 const STEP_TIMEOUT_MS = 2000
+const WINDOW_POLL_MS = 100
 const CONCURRENT_OFFERS_MAX = 64
 
 export interface RebalancingPorts {
   readonly nodeId: NodeId
   readonly clock: Clock
   readonly clients: Pick<ClientDirectory, 'held' | 'dismiss'>
+  readonly reconnects: ReconnectTracker
   readonly ownership: Pick<ClusterOwnership, 'offer'>
   members(): readonly Member[]
   /** Ready, reachable members of other nodes. */
@@ -61,8 +65,24 @@ export class MemberRebalancing implements Rebalancing {
       .map(({ nodeId }) => nodeId)
       .filter(worker => ready.includes(worker))
     if (targets.length === 0) return { refusal: 'target-not-ready' }
-    if (kind === 'connected') return { done: this.#ports.clients.dismiss(count, 'rebalance').length }
+    if (kind === 'connected') return { done: await this.#disconnect(count) }
     return { done: await this.#migrate(count, targets) }
+  }
+
+  /** Disconnects clients as the reconnect window allows, but at least one: the command takes 0 to mean that no client is left. */
+  async #disconnect(count: number): Promise<number> {
+    const { clock, clients, reconnects } = this.#ports
+    const lastPollAtMs = clock.now() + STEP_TIMEOUT_MS - WINDOW_POLL_MS
+    let done = 0
+    while (this.#ports.isReady()) {
+      const allowed = Math.min(count - done, Math.max(reconnects.available, done === 0 ? 1 : 0))
+      const dismissed = clients.dismiss(allowed, 'rebalance')
+      reconnects.add(dismissed)
+      done += dismissed.length
+      if (done === count || dismissed.length < allowed || clock.now() >= lastPollAtMs) break
+      await pause(clock, WINDOW_POLL_MS)
+    }
+    return done
   }
 
   async #migrate(count: number, targets: readonly NodeId[]): Promise<number> {
@@ -80,6 +100,7 @@ export class MemberRebalancing implements Rebalancing {
         left--
         migrated++
         this.#offered.add(clientId)
+        this.#ports.reconnects.forget(clientId)
         // A client that returns through the target's plain MQTT acceptor normally reaches the same worker, which saves a second migration.
         const worker = targets[preferredWorker(clientId, targets.length)] as NodeId
         if (!(await ownership.offer(clientId, worker).catch(() => false))) migrated--

@@ -177,7 +177,7 @@ export class OwnedQueues {
       }
       this.#orphans.close(name)
       if (isOver) sessions.held.endOwned(session, 'anew')
-      else if (sessions.isDraining) this.#detach(name, session)
+      else if (sessions.isDraining && !sessions.drainKeepsSessions) this.#detach(name, session)
       else if (!session.isClaimed) this.#claim(name)
       else if (open !== undefined && this.#open.get(name) === open) this.#update(open, declaration)
       else if (!this.#open.has(name) && !this.#leaving.has(name)) this.#serve(session, declaration)

@@ -27,6 +27,10 @@ const drainStatusSchema = z
       .describe('Messages received here that other members have not accepted yet.'),
     messagesForGone: z.number().describe('Messages stored on this node for offline nodes.'),
     waitingFor: z.string().nullable().describe('Human-readable reason why the drain is blocked.'),
+    timeLeftMs: z
+      .number()
+      .optional()
+      .describe('The longest time for which a stopping node continues the drain.'),
     silent: silentWorkersSchema,
   })
   .describe('The progress of a drain.')
@@ -37,7 +41,7 @@ const drainRequestSchema = z.strictObject({
     .min(1)
     .max(RATE_MAX)
     .default(RATE_DEFAULT)
-    .describe('Clients asked to reconnect elsewhere per second.'),
+    .describe('The most clients to disconnect per second. The node slows down if the cluster takes fewer.'),
   force: z
     .boolean()
     .default(false)
@@ -67,8 +71,10 @@ function mergeDrain(views: WorkerViews<DrainStatusView>, silent: string[]): Drai
   const isAll = (state: DrainStatusView['state']): boolean => views.every(view => view.state === state)
   const isComplete = silent.length === 0
   const waitingFor = views.find(view => view.waitingFor !== null)?.waitingFor ?? null
+  const timesLeftMs = views.flatMap(view => view.timeLeftMs ?? [])
   return {
     ...views[0],
+    ...(timesLeftMs.length > 0 && { timeLeftMs: Math.max(...timesLeftMs) }),
     ...totals(views, 'connections', 'sessions', 'clientsAsked', 'sessionsMoved', 'offersRefused'),
     ...totals(views, 'messagesForMembers', 'messagesForGone'),
     state: isAll('drained') && isComplete ? 'drained' : isAll('idle') ? 'idle' : 'draining',

@@ -73,8 +73,10 @@ export interface SessionDetails {
 }
 
 export interface DrainOptions {
-  /** Clients to disconnect per second, ≥ 1. */
+  /** The most clients to disconnect per second, ≥ 1. */
   readonly ratePerSecond: number
+  /** Monotonic time by which to disconnect all clients, as far as `ratePerSecond` allows, even if the cluster cannot take them that fast. */
+  readonly disconnectByMs?: number
   /** Drain even if no other node is ready to take the sessions; persistent sessions then stay on this node's disk. */
   readonly isForced: boolean
   /** `keep` leaves offline sessions here. `yield` slows their migration while reconnecting clients request sessions. */

@@ -4,6 +4,7 @@ import type { ClientId, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { DrainOptions } from '../../../src/schemas/admin/node-control.ts'
 import { Drain } from '../../../src/node/drain/drain.ts'
+import { ReconnectTracker } from '../../../src/node/drain/reconnect-tracker.ts'
 import { silentLogger } from '../../support/silent-logger.ts'
 
 interface TestSession {
@@ -46,6 +47,11 @@ class DrainHarness {
       placement: { hasPayloadsToMove: false },
       clock: this.clock,
       logger: silentLogger,
+      reconnects: new ReconnectTracker({
+        clock: this.clock,
+        clients: { stateOf: clientId => (sessions.has(clientId) ? 'offline' : 'gone') },
+        probes: { ownedElsewhere: () => Promise.resolve([]), arePeersSlow: () => false },
+      }),
       drainTarget: (_clientId, preferred) => preferred,
       clients: {
         get connectionCount() {
@@ -57,6 +63,7 @@ class DrainHarness {
         get expectsSessions() {
           return harness.expectsSessions
         },
+        hasDepartures: false,
         held: () => sessions.values(),
         holds: clientId => sessions.has(clientId),
         setDraining: isDraining => (this.refusesConnects = isDraining),

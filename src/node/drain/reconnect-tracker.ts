@@ -1,0 +1,175 @@
+/**
+ * Follows the clients that a drain or a rebalance has disconnected, and says how many more may be disconnected (PROTOCOL 5.9).
+ *
+ * A persistent session shows its client's return by migrating. A clean session ends with its connection, so the ownership records of a
+ * sample are polled instead. Neither needs support from the other members.
+ */
+import type { ClientId } from '../../../core/ids.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import type { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
+import { ReconnectWindow } from './reconnect-window.ts'
+
+export interface ReconnectPorts {
+  readonly clock: Clock
+  readonly clients: Pick<ClientDirectory, 'stateOf'>
+  readonly probes: {
+    /** Returns the clients whose sessions another member owns; none if the coordination store is unavailable. Never rejects. */
+    ownedElsewhere(clientIds: readonly ClientId[]): Promise<readonly ClientId[]>
+    /** True if a round trip to the other members takes too long. Call periodically. */
+    arePeersSlow(): boolean
+  }
+}
+
+interface Absence {
+  readonly sinceMs: number
+  /** See `Reconnect`. */
+  readonly load: number
+  weight: number
+  /** Monotonic time at which to read the ownership record next; undefined for a persistent session. */
+  lookupAtMs: number | undefined
+  /** The client no longer occupies the window, but its return is still measured. */
+  isOverdue: boolean
+}
+
+const TICK_MS = 100
+/** A client that has not returned after this long is forgotten. */
+const TRACKED_MS = 45_000
+/** Slow peers may be the reason why clients have not returned, so those keep their places for longer. */
+const PATIENCE_WITH_SLOW_PEERS_MS = 10_000
+const CLEAN_SAMPLES_PER_WINDOW = 150
+/** Fits into one transaction. */
+const LOOKUPS_PER_TICK_MAX = 100
+/** The interval between lookups, as a fraction of the time that the client has been away. */
+const LOOKUP_BACKOFF = 0.2
+
+export class ReconnectTracker {
+  readonly #ports: ReconnectPorts
+  readonly #absences = new Map<ClientId, Absence>()
+  #window = new ReconnectWindow()
+  #tick: Timer | undefined
+  #reconnecting = 0
+  #activeAtMs = -Infinity
+  #isLookingUp = false
+  #arePeersSlow = false
+
+  constructor(ports: ReconnectPorts) {
+    this.#ports = ports
+  }
+
+  /** The number of disconnected clients that have not returned and are not overdue. */
+  get reconnecting(): number {
+    return this.#reconnecting
+  }
+
+  /** Monotonic time at which a disconnected client was last reconnecting, or its session moved. */
+  get activeAtMs(): number {
+    return this.#activeAtMs
+  }
+
+  /** The number of clients that may be disconnected now. */
+  get available(): number {
+    return Math.max(0, this.#window.size - this.#reconnecting)
+  }
+
+  /** True if the client was disconnected recently and has not returned. */
+  tracks(clientId: ClientId): boolean {
+    return this.#absences.has(clientId)
+  }
+
+  /** Like `tracks`, but false once the client is overdue. */
+  expects(clientId: ClientId): boolean {
+    return this.#absences.get(clientId)?.isOverdue === false
+  }
+
+  /** Call before a session migrates without its client, which would look like a return. */
+  forget(clientId: ClientId): void {
+    const absence = this.#absences.get(clientId)
+    if (absence === undefined) return
+    this.#activeAtMs = this.#ports.clock.now()
+    if (!absence.isOverdue) this.#reconnecting -= absence.weight
+    this.#absences.delete(clientId)
+  }
+
+  /** Call right after disconnecting the clients. */
+  add(clientIds: readonly ClientId[]): void {
+    if (clientIds.length === 0) return
+    const { clock, clients } = this.#ports
+    const sinceMs = (this.#activeAtMs = clock.now())
+    this.#tick ??= clock.repeat(TICK_MS, () => this.#check())
+    let sample: Absence | undefined
+    for (const clientId of clientIds) {
+      this.#noteReturn(clientId) // it may have returned to this member since the last check
+      const load = this.#reconnecting++
+      const isClean = clients.stateOf(clientId) === 'gone'
+      if (isClean && sample !== undefined && sample.weight < load / CLEAN_SAMPLES_PER_WINDOW) {
+        sample.weight++
+        continue
+      }
+      const absence = {
+        sinceMs,
+        load,
+        weight: 1,
+        lookupAtMs: isClean ? sinceMs : undefined,
+        isOverdue: false,
+      }
+      this.#absences.set(clientId, absence)
+      if (isClean) sample = absence
+    }
+  }
+
+  /** Forgets all clients and measurements. */
+  reset(): void {
+    this.#tick?.cancel()
+    this.#tick = undefined
+    this.#absences.clear()
+    this.#reconnecting = 0
+    this.#window = new ReconnectWindow()
+  }
+
+  #check(): void {
+    const { clock, clients, probes } = this.#ports
+    const nowMs = clock.now()
+    if (this.#reconnecting > 0) this.#activeAtMs = nowMs
+    if (nowMs - this.#activeAtMs > TRACKED_MS) return this.reset()
+    if (this.#absences.size === 0) return
+    this.#arePeersSlow = probes.arePeersSlow()
+    const patienceMs = Math.max(this.#window.patienceMs, this.#arePeersSlow ? PATIENCE_WITH_SLOW_PEERS_MS : 0)
+    for (const [clientId, absence] of this.#absences) {
+      const state = clients.stateOf(clientId)
+      const hasMigrated = state === 'gone' && absence.lookupAtMs === undefined
+      const awayMs = nowMs - absence.sinceMs
+      if (hasMigrated || state === 'connected') this.#noteReturn(clientId)
+      else if (awayMs >= Math.min(patienceMs, TRACKED_MS)) this.#noteOverdue(absence)
+      if (awayMs >= TRACKED_MS) this.#absences.delete(clientId)
+    }
+    if (!this.#isLookingUp) void this.#lookUp(nowMs)
+  }
+
+  async #lookUp(nowMs: number): Promise<void> {
+    const due = [...this.#absences]
+      .filter(([, { lookupAtMs = Infinity }]) => lookupAtMs <= nowMs)
+      .sort(([, a], [, b]) => (a.lookupAtMs ?? 0) - (b.lookupAtMs ?? 0))
+      .slice(0, LOOKUPS_PER_TICK_MAX)
+    if (due.length === 0) return
+    for (const [, absence] of due) absence.lookupAtMs = nowMs + (nowMs - absence.sinceMs) * LOOKUP_BACKOFF
+    this.#isLookingUp = true
+    const returned = await this.#ports.probes.ownedElsewhere(due.map(([clientId]) => clientId))
+    this.#isLookingUp = false
+    for (const clientId of returned) this.#noteReturn(clientId)
+  }
+
+  #noteOverdue(absence: Absence): void {
+    if (absence.isOverdue) return
+    absence.isOverdue = true
+    this.#reconnecting -= absence.weight
+    this.#window.noteOverdue(absence.weight)
+  }
+
+  #noteReturn(clientId: ClientId): void {
+    const absence = this.#absences.get(clientId)
+    if (absence === undefined) return
+    const { sinceMs, load, weight } = absence
+    this.forget(clientId)
+    this.#window.noteReturn({ outageMs: this.#ports.clock.now() - sinceMs, load, weight }, this.#arePeersSlow)
+  }
+}
