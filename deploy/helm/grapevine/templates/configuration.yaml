@@ -11,7 +11,10 @@ metadata:
   labels: {{- include "grapevine.labels" . | nindent 4 }}
 data:
   node.yaml: |
-    {{- toYaml .Values.config | nindent 4 }}
+    {{- /* Helm removes a null only if the chart has a default for it, and the node refuses null. */}}
+    {{- $config := deepCopy .Values.config }}
+    {{- if kindIs "invalid" (dig "sessions" "drainTimeoutMs" 0 $config) }}{{ $_ := unset $config.sessions "drainTimeoutMs" }}{{ end }}
+    {{- toYaml $config | nindent 4 }}
   will-return.mjs: |
     {{- .Files.Get "files/will-return.mjs" | nindent 4 }}
 {{- if not .Values.adminTokenSecret }}
