@@ -1,8 +1,8 @@
 /**
  * Prepares a stop that leaves offline sessions on this node's disk (`sessions.onStop: keep`).
  *
- * That requires an in-sync replica, so that failover can run if the node never returns. The replica host must honor the `RestartNotice`,
- * so that it postpones failover during the restart.
+ * That requires an in-sync replica, so that failover can run if the node never returns. The `RestartNotice` postpones failover
+ * during the restart.
  */
 import type { RestartNotice } from '../../../coordination/replication/restart-notice.ts'
 import { pause } from '../../../core/backoff.ts'
@@ -32,7 +32,7 @@ const POLL_MS = 100
 
 /**
  * Disconnects the clients gradually and postpones failover; the node must be stopped next. Returns false if there is no in-sync replica on
- * a host that honors the restart notice, or if the node is already draining. If the caller then drains the node, the notice stays.
+ * a linked host, or if the node is already draining. If the caller then drains the node, the notice stays.
  */
 export async function prepareRestart(
   context: RestartContext,
