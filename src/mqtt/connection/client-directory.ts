@@ -84,7 +84,9 @@ export class ClientDirectory {
     const session = this.#registry.held.loaded.get(clientId)
     if (session === undefined) return this.holds(clientId) ? 'offline' : 'gone'
     if (session.isConnected) return 'connected'
-    return session.expiryIntervalSeconds === 0 || session.departure?.isGiven === true ? 'gone' : 'offline'
+    return session.expiryIntervalSeconds === 0 || session.departure?.isHandedOver === true
+      ? 'gone'
+      : 'offline'
   }
 
   /** Returns the session for inspection; the caller must not change it. */
