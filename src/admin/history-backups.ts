@@ -11,7 +11,7 @@ import type { HistoryBackup, StatsView } from '../schemas/admin/stats.ts'
 const FETCH_INTERVAL_MS = 10_000
 const BACKUPS_MAX = 128
 /**
- * Has the form of a forwarded admin request, to which releases up to 0.4.0 respond with 404. It bypasses the HTTP server, so that an
+ * Has the form of a forwarded admin request. It bypasses the HTTP server, so that an
  * unobserved node never loads the schema compiler.
  */
 const REQUEST = Buffer.from(

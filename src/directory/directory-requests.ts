@@ -1,4 +1,4 @@
-/** The directory's requests between members. They have the form of forwarded admin requests (src/mesh/WIRE.md), as release 0.3.0 expects. */
+/** The directory's requests between members. They have the form of forwarded admin requests (src/mesh/WIRE.md). */
 import type { NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'

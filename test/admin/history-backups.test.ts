@@ -57,7 +57,7 @@ describe('The backups of chart histories', () => {
     assert.equal(a.select([...offered, ...offered], []).length, 2)
   })
 
-  it('ignore the response of an older release', async () => {
+  it('ignore an error response', async () => {
     mesh.of('b').serve(async () => Buffer.from('{"status":404,"body":""}'))
     await a.fetch('a', 0)
     members = [A]

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { AdminClient } from '../../cli/admin/admin-client.ts'
 import { fetchHealth } from '../../cli/admin/fetch-health.ts'
 import { createAdminServer, type AdminServer, type AdminServerOptions } from '../../src/admin/admin-server.ts'
-import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import { clusterWarnings } from '../../src/health/cluster-warnings.ts'
 import { LoadShedder } from '../../src/node/load-shedder.ts'
 import { brokerFindings } from '../../src/node/operator/broker-findings.ts'
@@ -80,19 +79,6 @@ describe('GET /api/v1/health', () => {
     a.checks = b.checks = [NO_LEASE]
     worker.checks = [NO_LEASE, STALLED]
     assert.deepEqual(await listed(), ['etcd-unreachable a,b', 'disk-stalled b'])
-  })
-
-  it('uses the status of a node that lacks the route', async () => {
-    const link = mesh.of('b')
-    const others: MemberRequests = {
-      ...link,
-      serve: handler =>
-        link.serve(request => handler(Buffer.from(String(request).replace('/health', '/absent')))),
-    }
-    await start('a')
-    await start('b', { others, warnings: () => [{ name: 'admin certificate', detail: 'expires' }] })
-    assert.deepEqual(await listed(), ['certificate b'])
-    assert.equal((await health()).nodes.length, 2)
   })
 
   it('names a silent node, with the shortage that it last reported', async () => {

@@ -83,14 +83,6 @@ describe('a publisher whose message goes to a slow subscriber on another node', 
     assert.equal(publisher.held, 0)
   })
 
-  it('is not paused if its own node does not support HOLD frames, which request the pause', async () => {
-    for (const listener of b.transport.peerListeners) listener.onPeerUp(a.address, 0)
-    a.forwarder.forward('b', publication('1', 1), publisher)
-    await clock.advance(100)
-    assert.deepEqual([publisher.outstanding, publisher.held], [0, 0])
-    assert.equal(a.forwarder.stats.rejected, 0)
-  })
-
   it('is not paused for messages in an outbox; the replay of the outbox is paused instead', async () => {
     await b.kill()
     a.know()

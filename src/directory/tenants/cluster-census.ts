@@ -66,7 +66,6 @@ export class ClusterCensus implements TenantCensus {
   async #round(ask: AskForReport): Promise<void> {
     const { coordinator, forwarder } = this.#context.broker
     const before = coordinator.members
-    // A promoted replica of release 0.3.0 serves no requests.
     const members = before.filter(({ standIn }) => standIn === undefined).map(({ nodeId }) => nodeId)
     const totals = new TenantCounter()
     for (const member of members)
