@@ -12,6 +12,8 @@ const OLDEST_PEER_LEVEL = 2
 export const capabilities = {
   /** The member refuses members that are older than release 0.5.0 (PROTOCOL 2.4). */
   releaseCheck: { protocolLevel: 3 },
+  /** The member responds to ASK_DEMAND (routing/WIRE.md). */
+  sharedDemand: { protocolLevel: 3 },
 } as const
 
 export type Capability = keyof typeof capabilities

@@ -2,6 +2,7 @@ import type { Acceptance } from './ports/routing.ts'
 
 /** An `Acceptance` that waits only for other nodes. Its user must order its own action after the local journal writes. */
 export class CountingAcceptance implements Acceptance {
+  sendAfter = 0
   #outstanding = 1
   #onSettled: () => void = () => undefined
 

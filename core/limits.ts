@@ -315,6 +315,14 @@ export const limits = {
   orphanedMessagesPerTurnMax: 256,
   /** Shared-subscription messages of one ended session that are redistributed before waiting for their acceptance. */
   orphanedPageMessagesMax: 64,
+  /** Time without an acknowledgement, or without reading, after which a member of a shared subscription is skipped. */
+  sharedStallMs: 2000,
+  /** Like `sharedStallMs`, under `sticky` and `hash-topic`, where skipping a member costs the order of its keys. */
+  sharedKeyedStallMs: 5000,
+  /** Time for a disconnected member to return before its QoS 1 messages in flight move to another member. */
+  sharedGraceMs: 5000,
+  /** Unread output above which a member of a shared subscription counts as busy. */
+  sharedReadyBytesMax: 256 * 1024,
   /** Ids of received wills that a session keeps for deduplication. Older wills may be repeated. */
   recentWillIdsMax: 128,
   /** Wills of a node's own clients that await confirmation. Further ones wait for their turn, unless their client returns. */

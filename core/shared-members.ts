@@ -4,9 +4,9 @@
 export const eligibility = {
   /** Connected members that can be sent the message immediately. */
   ready: 1,
-  /** Connected members with space in their queue. */
+  /** Connected members that have space in their queue and are not stalled. */
   connected: 2,
-  /** Connected or offline members whose session has space to store the message. */
+  /** Connected, stalled or offline members whose session has space to store the message. */
   keeping: 3,
   /** All members that may read the topic, even those that would drop the message. */
   any: 4,
@@ -30,7 +30,7 @@ export function announcedMembers(count: number): number {
 /** Prefix of `offlineFilter`. No topic contains U+0000 [MQTT-1.5.4-2], so older nodes never match such a filter. */
 const OFFLINE_MARK = '\0/'
 
-/** Returns the filter under which a node announces the member count of a shared subscription whose members are all offline. */
+/** Returns the filter under which a node announces the member count of a shared subscription whose members are all offline or stalled. */
 export function offlineFilter(filter: string): string {
   return OFFLINE_MARK + filter
 }
@@ -38,4 +38,17 @@ export function offlineFilter(filter: string): string {
 /** Inverse of `offlineFilter`. Returns undefined for an ordinary filter. */
 export function filterOfOffline(filter: string): string | undefined {
   return filter.startsWith(OFFLINE_MARK) ? filter.slice(OFFLINE_MARK.length) : undefined
+}
+
+/** Starts with U+0000, which no client id contains [MQTT-1.5.4-2]. */
+const KEY_MARK = '\0#'
+
+/** Returns the `publisher` under which a queued message keeps its `publisherKey` on disk and in a migration. */
+export function publisherForKey(publisherKey: number): string {
+  return KEY_MARK + publisherKey.toString(16)
+}
+
+/** Inverse of `publisherForKey`. Returns undefined for a client id. */
+export function keyInPublisher(publisher: string): number | undefined {
+  return publisher.startsWith(KEY_MARK) ? Number.parseInt(publisher.slice(KEY_MARK.length), 16) : undefined
 }

@@ -184,8 +184,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#local.setDraining(isDraining)
   }
 
-  groupChanged(group: string, filter: string, members: number, connected: number): void {
-    for (const pattern of groupPatterns({ group, filter, members, connected }))
+  groupChanged(group: string, filter: string, members: number, connected: number, isStalled?: boolean): void {
+    for (const pattern of groupPatterns({ group, filter, members, connected, isStalled }))
       this.#local.changePattern(pattern.group, pattern.filter, pattern.members)
   }
 

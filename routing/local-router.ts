@@ -70,7 +70,7 @@ export class LocalRouter {
   readonly #index: Pick<LocalIndex, 'match' | 'matchShared'>
   /** The session journal. What a delivery appends must be committed before the publication is acknowledged. */
   readonly journal: RouterJournal
-  readonly #tickets: SharedTickets
+  readonly tickets: SharedTickets
   readonly #seenJournal: SeenJournal
   readonly #seen = new SeenMessages()
   /** The `shortened` key of each recent delivery to a member by `deliverToGroup`, for deduplication. The oldest are evicted. */
@@ -87,7 +87,7 @@ export class LocalRouter {
     this.#index = index
     this.journal = journal
     this.#seenJournal = seenJournal
-    this.#tickets = tickets
+    this.tickets = tickets
     this.given = new SharedDispatchLog(seenJournal)
   }
 
@@ -274,7 +274,7 @@ export class LocalRouter {
     key?: string,
   ): number | undefined {
     const before = this.journal.appended
-    const member = group.next(this.#tickets.draw(publication), among, publication)
+    const member = group.next(this.tickets.draw(publication), among, publication, this.tickets.isKeyed)
     if (member === undefined) return undefined
     if (key === undefined) member.subscriber.deliver(publication, member)
     else {

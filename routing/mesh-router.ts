@@ -28,17 +28,19 @@ import { addsToGroupBacklog, DUPLICATE, type LocalRouter, isForQueue } from './l
 import { interestedIn, type IsForPart } from './interested-nodes.ts'
 import { isSame, type SharedDispatch } from './forward/shared-dispatch-log.ts'
 import { CountingAcceptance } from '../core/counting-acceptance.ts'
+import type { DemandQueries } from './forward/demand-queries.ts'
 import { MessageIds } from './forward/message-ids.ts'
 import type { PeerBacklogs } from './forward/peer-backlogs.ts'
 import type { BatchSender } from './retained/batch-sender.ts'
 import { QueueOffers } from './queue-offers.ts'
+import { SharedMovePlanner } from './shared-move-planner.ts'
 import type { MatchedGroup, SharedGroups } from './index/shared-groups.ts'
 
 type RouterRemote = Pick<RemoteIndex, 'match' | 'matchParts' | 'matchShared' | 'unknownNodes'>
 type RouterForwarder = Pick<
   Forwarder,
   'forward' | 'forwardToGroup' | 'members' | 'takeOver' | 'isLinked' | 'isSpooling'
-> & { readonly backlogs?: PeerBacklogs }
+> & { readonly backlogs?: PeerBacklogs; readonly demand?: DemandQueries }
 
 const NO_DISPATCHES: readonly SharedDispatch[] = []
 
@@ -49,6 +51,7 @@ export class MeshRouter implements PublishRouter {
   resizeNumber = 0
   /** Chooses the nodes that get a retained message at once. If undefined, all members do. */
   retained: Pick<BatchSender, 'distribute'> | undefined
+  readonly moves: SharedMovePlanner
   readonly #local: LocalRouter
   readonly #remote: RouterRemote
   readonly #forwarder: RouterForwarder
@@ -72,6 +75,8 @@ export class MeshRouter implements PublishRouter {
     this.#shared = shared
     this.interestedIn = publication => interestedIn(remote, publication, isForPart)
     this.#offers = new QueueOffers(local, this.interestedIn, forwarder)
+    const match = this.#matched.bind(this)
+    this.moves = new SharedMovePlanner({ local, shared, match, queries: forwarder.demand })
   }
 
   /** Called when the node has joined. Publications get ids from then on. */
@@ -287,6 +292,7 @@ export class MeshRouter implements PublishRouter {
     const group = this.#matched(publication.topic, target)
     const isLast = attempt >= offersMax
     const among = target.among ?? eligibility.any
+    if (wasRefused && among > eligibility.ready) this.#forwarder.demand?.noteRefusal(nodeId)
     const known = wasRefused
       ? this.#shared.chooseAfterRefusal(group, publication, nodeId, among, isLast)
       : this.#shared.choose(group, publication, undefined, isLast)
@@ -299,20 +305,29 @@ export class MeshRouter implements PublishRouter {
       return
     }
     this.#shared.stats.redispatched++
-    this.#give(chosen, publication, group, target, acceptance, attempt)
+    this.#local.journal.atomically(() => this.#give(chosen, publication, group, target, acceptance, attempt))
   }
 
-  reassignShared(publication: Publication, target: SharedTarget, acceptance: Acceptance): void {
+  reassignShared(publication: Publication, target: SharedTarget, acceptance: Acceptance, to?: NodeId): void {
+    const { id, topic } = publication
+    const begun = id && this.#local.given.restoredMove(id, target)
+    if (begun?.nodeId === this.self) return
     // Use a new id: the old one could be dropped as a duplicate on a node where a member has had the message.
-    const again = { ...publication, id: this.#ids.next() }
-    const group = this.#matched(again.topic, target)
-    const chosen = this.#shared.choose(group, again) ?? this.#unknownBut(this.#shared.self)
+    const again = { ...publication, id: begun?.id ?? this.#ids.next() }
+    if (begun !== undefined && this.#mayStillHave(begun, topic))
+      return this.#forwardToGroup(begun.nodeId, again, target, acceptance, 0)
+    const group = this.#matched(topic, target)
+    const chosen = this.#shared.choosePlanned(group, again, to) ?? this.#unknownBut(this.self)
     if (chosen === undefined) {
       this.#shared.stats.nobody++
       return
     }
     this.#shared.stats.redispatched++
-    this.#give(chosen, again, group, target, acceptance, 0)
+    this.#local.journal.atomically(() => {
+      if (again.qos === 2 && again.id !== undefined)
+        this.#local.given.note(again.id, target, chosen, true, id)
+      this.#give(chosen, again, group, target, acceptance, 0)
+    })
   }
 
   #matched(topic: string, target: SharedTarget): MatchedGroup {
@@ -378,11 +393,18 @@ export class MeshRouter implements PublishRouter {
     if (nodeId !== this.#shared.self) {
       this.#shared.stats.forwarded++
       this.#noteGiven(publication, target, nodeId, mayBeResent)
+      const isRerouted = attempt > 0 || acceptance instanceof CountingAcceptance
+      // The new choice is committed first. Otherwise a restart could send the message to a second node.
+      if (isRerouted && mayBeResent && publication.qos === 2 && acceptance !== undefined)
+        acceptance.sendAfter = Math.max(acceptance.sendAfter ?? 0, this.#local.journal.appended)
       const asked = this.#shared.targetOf(group, target, publication)
       this.#forwardToGroup(nodeId, publication, asked, acceptance, attempt)
       return
     }
     this.#shared.stats.local++
+    // A redispatch is recorded first, so that even a session without a journal waits for that commit before it sends the message.
+    if (attempt > 0 && acceptance instanceof CountingAcceptance)
+      this.#noteGiven(publication, target, nodeId, true)
     const { local } = group
     // Another node may publish the same will (a reserved id), so a will goes through the deduplicating `deliverToGroup`.
     const storeSequence =

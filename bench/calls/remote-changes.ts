@@ -1,5 +1,5 @@
 import { TopicHasher } from '../../core/interest-hash.ts'
-import type { RemoteNodeInterest } from '../../core/ports/routing.ts'
+import type { RemoteNodeInterest } from '../../core/ports/remote-node-interest.ts'
 import { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
 import { bloomBitsFor } from '../../gossip/bloom-sizing.ts'
 import { CountingBloom } from '../../gossip/counting-bloom.ts'

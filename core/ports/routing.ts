@@ -2,6 +2,7 @@ import type { ClientId, Incarnation, NodeId } from '../ids.ts'
 import type { MessageId, Publication } from '../publication.ts'
 import type { QoS } from '../qos.ts'
 import type { Eligibility } from '../shared-members.ts'
+import type { RemoteNodeInterest } from './remote-node-interest.ts'
 import type { StatusOrder } from './retained.ts'
 
 /** Delivery options for one subscriber: its matching subscription, or the merge of several overlapping ones. */
@@ -53,6 +54,14 @@ export interface LocalDelivery {
   readonly partitionRoute?: string | undefined
   /** True if a shared subscription message can be sent immediately: the client is connected and keeping up. */
   readonly canTakeShared: boolean
+  /** The number of QoS ≥ 1 messages that can be sent immediately. */
+  readonly freeWindow?: number
+  /** True if the connected client has stopped acknowledging or reading (PROTOCOL 12.5). Report changes with `LocalIndex.connectionChanged`. */
+  readonly isStalled?: boolean
+  /** True if the client has so much unread output that QoS 0 messages will soon be dropped. */
+  readonly isCongested?: boolean
+  /** True if the queue is less than half full, and the node is not short of space. */
+  readonly canHoldMore?: boolean
   /**
    * True if the session can queue this QoS ≥ 1 publication without dropping another. A durable queue also returns true for a publication
    * that it must not refuse, such as one for another partition.
@@ -85,14 +94,46 @@ export interface SharedGroup {
   readonly filter: string
   readonly size: number
   readonly connected: number
+  /** True if members are connected, and all of those are stalled. */
+  readonly isStalled: boolean
   /**
-   * Selects the member for the next message: round robin or, with a `ticket` (an integer ≥ 0), searching from the member at that index
-   * modulo `size`. Members are preferred in the order of the `eligibility` levels. Returns undefined if no member is both eligible under
-   * `among` and allowed to read the topic. Without `publication`, neither queue space nor the ACL is checked.
+   * Selects the member for the next message: round robin or, with a `ticket` (an integer ≥ 0), searching from the connected member that it
+   * selects. Members are preferred in the order of the `eligibility` levels, but with `isKeyed` a busy member counts as ready. Returns
+   * undefined if no member is both eligible under `among` and allowed to read the topic. Without `publication`, neither queue space nor the
+   * ACL is checked.
    */
-  next(ticket?: number, among?: Eligibility, publication?: Publication): LocalMatch | undefined
+  next(
+    ticket?: number,
+    among?: Eligibility,
+    publication?: Publication,
+    isKeyed?: boolean,
+  ): LocalMatch | undefined
   /** Returns the member that `next` would select, without advancing the rotation. */
-  peek(ticket?: number, among?: Eligibility, publication?: Publication): LocalMatch | undefined
+  peek(
+    ticket?: number,
+    among?: Eligibility,
+    publication?: Publication,
+    isKeyed?: boolean,
+  ): LocalMatch | undefined
+  /** Returns the member to which a key belongs, even if its queue is full. It is connected, is not stalled, and may read the topic. */
+  ownerOf(ticket: number, topic: string): LocalDelivery | undefined
+  /** Returns the members that can be sent a message immediately. */
+  readyMembers(): LocalDelivery[]
+}
+
+/** The decision on a waiting shared-subscription message: move it to a node, skip it, or ask again soon because the members are busy. */
+export type MoveDecision = { readonly nodeId: NodeId } | 'stay' | 'wait'
+
+/** Finds other members for the messages that wait in a member's session (PROTOCOL 12.6). */
+export interface MovePlanner {
+  /** True under the `sticky` and `hash-topic` strategies. */
+  readonly isKeyed: boolean
+  /** Resolves with one decision per publication, of which there must be at least one. Never rejects. */
+  plan(
+    source: LocalDelivery,
+    target: SharedTarget,
+    publications: readonly Publication[],
+  ): Promise<readonly MoveDecision[]>
 }
 
 /** Member counts of a shared subscription on this node. */
@@ -102,6 +143,8 @@ export interface LocalGroup {
   /** Number of local members, connected or not; at least 1. */
   readonly members: number
   readonly connected: number
+  /** See `SharedGroup.isStalled`. */
+  readonly isStalled?: boolean | undefined
 }
 
 /** Index of the subscriptions of this node's clients. */
@@ -143,10 +186,13 @@ export interface LocalIndex {
   /** Reverses `pack`, frees the slot, and returns the subscriptions. */
   unpack(slot: number): readonly LocalSubscription[]
   /** Returns the shared subscription's local member counts, or undefined if it has no members here. */
-  sharedGroup(group: string, filter: string): Pick<SharedGroup, 'size' | 'connected'> | undefined
+  sharedGroup(
+    group: string,
+    filter: string,
+  ): Pick<SharedGroup, 'size' | 'connected' | 'isStalled'> | undefined
   /** True if a local queue partition has this `partitionRoute` and filter. */
   hasPart(partitionRoute: string, filter: string): boolean
-  /** Called when a group member connects or disconnects. Peers must be notified. */
+  /** Called when a group member connects, disconnects, stalls or recovers. Peers must be notified. */
   connectionChanged(group: string, filter: string, subscriber: LocalDelivery): void
   /**
    * Returns one match per subscriber that has a matching ordinary subscription and may read the topic. The index owns the result: it is
@@ -186,7 +232,7 @@ export interface InterestListener {
    * Called with a shared subscription's new local member counts. `members` is 0 after the last one leaves. A queue partition's filter is
    * announced the same way, with its `partitionRoute` as `group`.
    */
-  groupChanged(group: string, filter: string, members: number, connected: number): void
+  groupChanged(group: string, filter: string, members: number, connected: number, isStalled?: boolean): void
   /** True if the subscription may need a new pattern, and the tenant has used its share of `limits.interestPatternsMax`. */
   exceedsShare?(tenant: string, filter: string, group: string | undefined): boolean
 }
@@ -195,43 +241,10 @@ export interface InterestListener {
 export interface RemoteGroup {
   readonly group: string
   readonly filter: string
-  /** Connected members per node (rounded by `announcedMembers`), or 1 for a node whose members are all offline. */
+  /** Connected members per node (rounded by `announcedMembers`), plus 1 for a node that is in `offline`. */
   readonly members: ReadonlyMap<NodeId, number>
-  /** Rounded member counts of the nodes whose members are all offline; absent if no such node is known. */
+  /** Rounded member counts of the nodes whose members are all offline or stalled; absent if no such node is known. */
   readonly offline?: ReadonlyMap<NodeId, number> | undefined
-}
-
-/**
- * The known interest of one peer. Exact filters, and the wildcard filters that the peer hashes (PROTOCOL 8.5), are held in a Bloom filter
- * of 2^bits positions. The rest ("patterns") is held exactly: other wildcard filters, summaries of the hashed ones, shared subscriptions
- * and queue partition filters. The interest exchange is the writer and is responsible for ordering. See core/interest-hash.ts for
- * hashes, positions, segments and checksums.
- */
-export interface RemoteNodeInterest {
-  /** While a peer's interest is unknown, every topic matches it (PROTOCOL 1.3). New nodes start as unknown. */
-  setKnown(known: boolean): void
-  /** Replaces the Bloom filter with an empty one of 2^bits positions, and marks the node unknown. */
-  begin(bits: number): void
-  /** Overwrites one segment of the Bloom filter with 1,024 words of 32 bits, lowest position first. */
-  writeSegment(index: number, words: Uint32Array): void
-  /** Sets the positions of a topic filter, given its hash. */
-  addExact(low: number, high: number): void
-  /** Clears the i-th position of a removed filter if bit i of `fallen` is set, meaning no other filter uses it. */
-  removeExact(low: number, high: number, fallen: number): void
-  /** Checksum of the set positions per segment. Owned by the index; must not be modified. */
-  readonly checksums: Uint32Array
-  /** Sum of `checksums`, modulo 2^32. */
-  readonly checksum: number
-  /**
-   * Sets a pattern's member count and returns the previous count; 0 removes the pattern. For an ordinary wildcard
-   * filter, `group` is empty and `members` is 0 or 1.
-   */
-  setPattern(group: string, filter: string, members: number): number
-  clearPatterns(): void
-  /** Returns a copy of a segment's current contents. Call only while the interest is known. */
-  segment(index: number): Uint32Array
-  /** All patterns, unordered. Valid until the next change. */
-  readonly patterns: Iterable<{ readonly group: string; readonly filter: string; readonly members: number }>
 }
 
 /** Index of the other nodes' interest. */
@@ -269,7 +282,7 @@ export interface Acceptance {
    * Journal sequence that must be committed before this publication, or any queued after it, is sent to a peer.
    * Infinity until it is known, which is before the end of the current turn. 0 or absent means no wait.
    */
-  readonly sendAfter?: number
+  sendAfter?: number
   /** Rejects a publish to a full or unknown queue, before `settle`. Set only if the topic is a queue's and the publisher can be told. */
   readonly refuse?: ((why: 'full' | 'unknown') => void) | undefined
   /** Called after the acknowledgement has been written, if it ever is. */
@@ -414,10 +427,17 @@ export interface PublishRouter {
   memberGone(subscriber: LocalDelivery): void
   readonly self: NodeId
   /**
-   * Reroutes a message whose member unsubscribed or whose session ended, under a new id, to another member of the shared subscription on
-   * any node. If no member is left, the message is dropped and counted.
+   * Reroutes a message that has left its member's session, under a new id, to another member of the shared subscription: on `nodeId` if
+   * given, and otherwise on any node. If no member is left, the message is dropped and counted. A QoS 2 message that an earlier incarnation
+   * rerouted is sent to the same node under the same id, so that it is delivered once.
    */
-  reassignShared(publication: Publication, target: SharedTarget, acceptance: Acceptance): void
+  reassignShared(
+    publication: Publication,
+    target: SharedTarget,
+    acceptance: Acceptance,
+    nodeId?: NodeId,
+  ): void
+  readonly moves: MovePlanner
   /** Reserves an id for a will, which any node may publish later. Returns undefined before the node has joined. */
   reserveId(): MessageId | undefined
   /** Routes one of the broker's own messages to local subscribers only. */

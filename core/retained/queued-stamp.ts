@@ -8,15 +8,18 @@
 import { decimal } from '../decimal.ts'
 import type { QueuedRecord } from '../ports/storage/session-journal.ts'
 import type { Publication, RetainedStamp } from '../publication.ts'
+import { publisherForKey } from '../shared-members.ts'
 
 const MARK = '\u0000@'
 
-/** Returns the publication to serialize. Retained replays, which have no id, and shared-subscription messages are unchanged. */
+/** Returns the publication to serialize. A retained replay has no id and is unchanged. A shared-subscription message keeps its `sticky` key instead. */
 export function withQueuedStamp({
   publication,
   target,
 }: Pick<QueuedRecord, 'publication' | 'target'>): Publication {
-  const { stamp, id } = publication
+  const { stamp, id, publisher, publisherKey = 0 } = publication
+  if (target !== undefined && publisher === '' && publisherKey !== 0)
+    return { ...publication, publisher: publisherForKey(publisherKey) }
   if (stamp === undefined || id === undefined || target !== undefined) return publication
   return { ...publication, publisher: `${MARK}${decimal(stamp.time)},${decimal(stamp.origin)}` }
 }

@@ -1,6 +1,6 @@
 import { limits } from '../../core/limits.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
-import type { RemoteNodeInterest } from '../../core/ports/routing.ts'
+import type { RemoteNodeInterest } from '../../core/ports/remote-node-interest.ts'
 import { ByteReader } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
 import { decodePatterns, encodePattern, patternBytesMax } from './pattern-codec.ts'

@@ -14,13 +14,19 @@ export interface Pattern {
 
 /**
  * Returns the two patterns that announce a shared subscription or queue partition filter (WIRE.md). The first has the number of connected
- * members, or 1 if all are offline. The second, under `offlineFilter`, has the number of members if all are offline, and otherwise 0.
- * Large numbers are rounded down.
+ * members. If all members are offline or stalled, that number is raised by 1, and the second, under `offlineFilter`, has the number of
+ * members instead of 0. Large numbers are rounded down.
  */
-export function groupPatterns({ group, filter, members, connected }: LocalGroup): readonly Pattern[] {
-  const isOffline = members > 0 && connected === 0
+export function groupPatterns({
+  group,
+  filter,
+  members,
+  connected,
+  isStalled,
+}: LocalGroup): readonly Pattern[] {
+  const isOffline = members > 0 && (connected === 0 || isStalled === true)
   return [
-    { group, filter, members: isOffline ? 1 : announcedMembers(connected) },
+    { group, filter, members: announcedMembers(connected) + (isOffline ? 1 : 0) },
     { group, filter: offlineFilter(filter), members: isOffline ? announcedMembers(members) : 0 },
   ]
 }

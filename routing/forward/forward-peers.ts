@@ -72,6 +72,11 @@ export class ForwardPeers {
     return this.#byId.get(nodeId)?.presence === 'member'
   }
 
+  isLinked(nodeId: NodeId): boolean {
+    const peer = this.#byId.get(nodeId)
+    return peer?.presence === 'member' && peer.isResumed
+  }
+
   /** True if the node is a member, its link is up and it is not lagging. */
   isResponsive(nodeId: NodeId): boolean {
     const peer = this.#byId.get(nodeId)

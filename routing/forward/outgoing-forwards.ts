@@ -13,7 +13,7 @@ export interface OutgoingForward {
   sequence: number
   frame: Uint8Array
   /** Expiry time on the node's timeline; undefined if the publication never expires. */
-  readonly expiresAtMs: number | undefined
+  expiresAtMs: number | undefined
   /** Monotonic time at which the entry was added to this in-memory list. */
   readonly atMs: number
   /** Settled when the peer accepts. Undefined if nothing waits for that, as when the entry is in the outbox or was refused. */

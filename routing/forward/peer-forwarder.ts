@@ -34,6 +34,7 @@ import {
   isPublish,
   stampPublish,
 } from '../wire/forward-codec.ts'
+import { DemandQueries } from './demand-queries.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 import { ForwardPeers } from './forward-peers.ts'
 import { newForwarderStats } from './forwarder-stats.ts'
@@ -71,6 +72,7 @@ export class PeerForwarder implements Forwarder {
   readonly peers: ForwardPeers
   readonly publishers: PublisherNames
   readonly backlogs: PeerBacklogs
+  readonly demand: DemandQueries
   readonly flushes: FlushRounds
   /** `peers.byId`, cached because every publication reads it. */
   readonly #byId: ReadonlyMap<NodeId, ForwardPeer>
@@ -95,6 +97,7 @@ export class PeerForwarder implements Forwarder {
     this.#point = components.local.point
     this.publishers = new PublisherNames(transport)
     this.backlogs = new PeerBacklogs(transport, components.secret)
+    this.demand = new DemandQueries(components)
     this.#receiver = new ForwardReceiver(components)
     this.receiverStats = this.#receiver.stats
     this.peers = new ForwardPeers(
@@ -421,6 +424,7 @@ export class PeerForwarder implements Forwarder {
   #onControl(peer: ForwardPeer, frame: Uint8Array): boolean {
     const kind = frame[0]
     if (kind === frameKind.trace) return this.#onTrace(peer.nodeId, frame)
+    if (kind === frameKind.askDemand || kind === frameKind.demand) return this.demand.take(peer.nodeId, frame)
     if (kind === frameKind.forget) {
       peer.isLeaving = true
       return frame.length === 1

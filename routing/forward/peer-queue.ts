@@ -17,7 +17,7 @@ import type { Acceptance } from '../../core/ports/routing.ts'
 import type { MessageId } from '../../core/publication.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import { isQueueOffer } from '../queue-offers.ts'
-import { isForGroup, withoutTarget } from '../wire/forward-codec.ts'
+import { isForGroup, qosOf, withExpiry, withoutTarget } from '../wire/forward-codec.ts'
 import type { ForwarderStats } from './forwarder-stats.ts'
 import { CountingAcceptance } from '../../core/counting-acceptance.ts'
 import type { LatencyHistogram } from '../../core/latency-histogram.ts'
@@ -215,7 +215,11 @@ export class PeerQueue {
     entry.isRefused = true
     const { frame, expiresAtMs, acceptance, attempt, publisher } = entry
     entry.acceptance = undefined
-    // Keep the outbox record until the redispatch completes, because a crash could otherwise lose the message.
+    if (qosOf(frame) === 2 && !isQueueOffer(frame)) {
+      // The entry is resent until its ACCEPT arrives. A restarted peer has forgotten its refusal, but delivers no expired message.
+      entry.frame = withExpiry(frame)
+      entry.expiresAtMs = this.#components.timeline.now()
+    }
     // The outbox record stays until the redispatch has settled. The redispatch's journal writes precede its deletion, so they commit first.
     if (entry.position > 0) entry.handover = new CountingAcceptance()
     return { frame, expiresAtMs, acceptance: entry.handover ?? acceptance, attempt, publisher }

@@ -1,6 +1,7 @@
 /**
  * Records which node was chosen for each QoS 2 publication of a shared subscription, except wills, so that the publisher's
  * retransmission is routed to the same node instead of a second member, even after this node restarts (PROTOCOL 12.2).
+ * It also records the new id of each QoS 2 message that moves to another member, so that a restart repeats the same move (12.7).
  *
  * Invariant: if the first choice of node is persisted, it is committed together with the session's record of receiving the PUBLISH. A
  * later choice (redispatch), if persisted, is written separately. The oldest entries are evicted.
@@ -27,6 +28,8 @@ export class SharedDispatchLog {
   readonly #shares = new Map<string, SharedDispatch | SharedDispatch[]>()
   /** Recent records by content. Publications that went to the same group and node share one record, to save memory. */
   readonly #interned = new Map<string, SharedDispatch>()
+  /** The new ids of the messages that earlier incarnations moved, by `moveKey`. */
+  readonly #restoredMoves = new Map<string, MessageId>()
 
   constructor(journal: Pick<SeenJournal, 'rememberShared'>) {
     this.#journal = journal
@@ -34,18 +37,42 @@ export class SharedDispatchLog {
 
   /** Restores an entry that an earlier incarnation persisted. Returns false if the key is of another kind. */
   restore(key: string): boolean {
-    const [name, group, filter, nodeId] = key.split(SEPARATOR)
+    const [name, group, filter, nodeId, movedFrom] = key.split(SEPARATOR)
     if (name === undefined || group === undefined || filter === undefined || nodeId === undefined)
       return false
     this.#put(name, this.#intern(group, filter, nodeId))
+    if (movedFrom !== undefined) this.#restoredMoves.set(moveKey(movedFrom, { group, filter }), idOf(name))
     return true
   }
 
-  /** Records that the publication was dispatched to `nodeId` for this group. With `isKept`, the entry survives a restart. */
-  note(id: MessageId, { group, filter }: SharedTarget, nodeId: NodeId, isKept: boolean): void {
+  /**
+   * Records that the publication was dispatched to `nodeId` for this group. With `isKept`, the entry survives a restart. `movedFrom` is the
+   * id that the publication had in its previous member's session.
+   */
+  note(
+    id: MessageId,
+    { group, filter }: SharedTarget,
+    nodeId: NodeId,
+    isKept: boolean,
+    movedFrom?: MessageId,
+  ): void {
     const name = nameOf(id)
     this.#put(name, this.#intern(group, filter, nodeId))
-    if (isKept) this.#journal.rememberShared([name, group, filter, nodeId].join(SEPARATOR))
+    if (!isKept) return
+    const fields = [name, group, filter, nodeId]
+    if (movedFrom !== undefined) fields.push(nameOf(movedFrom))
+    this.#journal.rememberShared(fields.join(SEPARATOR))
+  }
+
+  /** Returns the new id and the latest node of a message that an earlier incarnation began to move. */
+  restoredMove(
+    movedFrom: MessageId,
+    target: SharedTarget,
+  ): (SharedDispatch & { readonly id: MessageId }) | undefined {
+    const id = this.#restoredMoves.get(moveKey(nameOf(movedFrom), target))
+    if (id === undefined) return undefined
+    const dispatch = this.of(id).find(found => isSame(found.target, target))
+    return dispatch && { ...dispatch, id }
   }
 
   of(id: MessageId): readonly SharedDispatch[] {
@@ -77,4 +104,13 @@ export function isSame(one: SharedTarget, other: SharedTarget): boolean {
 
 function nameOf({ incarnation, number }: MessageId): string {
   return [incarnation, number].join('/') // one flat string; a template would also keep its parts
+}
+
+function idOf(name: string): MessageId {
+  const [incarnation = 0, number = 0] = name.split('/').map(Number)
+  return { incarnation, number }
+}
+
+function moveKey(name: string, { group, filter }: SharedTarget): string {
+  return [name, group, filter].join(SEPARATOR)
 }

@@ -6,8 +6,9 @@ import { eligibility, type Eligibility } from '../../core/shared-members.ts'
 /**
  * The local members of one shared subscription, sorted by client id. The search for a recipient starts at the
  * round-robin position, or at the caller's `ticket` (see `SharedTickets`). A message goes to the first member that can receive it now,
- * else to a connected one with queue space, else to one whose session can store it, else to any that may read it. A member
- * that `isUnverified` is chosen only if every other one would drop the message. Invariant: `#connected` reflects each member's state at its first `put` or latest `refresh`.
+ * else to a busy one with queue space, else to a stalled or, after that, an offline one whose session can store it, else to any that may
+ * read it. A member that `isUnverified` is chosen only if every other one would drop the message. Invariant: `#connected` reflects each
+ * member's state at its first `put` or latest `refresh`.
  */
 export class GroupMembers implements SharedGroup {
   readonly group: string
@@ -33,6 +34,23 @@ export class GroupMembers implements SharedGroup {
 
   get connected(): number {
     return this.#connected.length
+  }
+
+  get isStalled(): boolean {
+    return this.#connected.length > 0 && this.#connected.every(({ subscriber }) => subscriber.isStalled)
+  }
+
+  readyMembers(): LocalDelivery[] {
+    return this.#connected.map(({ subscriber }) => subscriber).filter(({ canTakeShared }) => canTakeShared)
+  }
+
+  ownerOf(ticket: number, topic: string): LocalDelivery | undefined {
+    const count = this.#connected.length
+    for (let step = 0; step < count; step++) {
+      const member = this.#connected[keyedIndex(ticket, step, count)] as LocalSubscription
+      if (member.subscriber.isStalled !== true && mayRead(member, topic)) return member.subscriber
+    }
+    return undefined
   }
 
   /** Adds a member or replaces its subscription. Returns true if it is new. */
@@ -77,8 +95,9 @@ export class GroupMembers implements SharedGroup {
     ticket?: number,
     among: Eligibility = eligibility.any,
     publication?: Publication,
+    isKeyed = false,
   ): LocalSubscription | undefined {
-    const index = this.#nextIndex(ticket ?? this.#turn, among, publication)
+    const index = this.#nextIndex(ticket, among, publication, isKeyed)
     if (index === -1) return undefined
     if (ticket === undefined) this.#turn = (index + 1) % this.#members.length
     this.#given[index] = (this.#given[index] as number) + 1
@@ -105,16 +124,22 @@ export class GroupMembers implements SharedGroup {
     ticket?: number,
     among: Eligibility = eligibility.any,
     publication?: Publication,
+    isKeyed = false,
   ): LocalSubscription | undefined {
-    return this.#members[this.#nextIndex(ticket ?? this.#turn, among, publication)]
+    return this.#members[this.#nextIndex(ticket, among, publication, isKeyed)]
   }
 
-  /** Returns the index of the best eligible member, searching from `from`, or -1. */
-  #nextIndex(from: number, among: Eligibility, publication: Publication | undefined): number {
+  /** Returns the index of the best eligible member, or -1. */
+  #nextIndex(
+    ticket: number | undefined,
+    among: Eligibility,
+    publication: Publication | undefined,
+    isKeyed: boolean,
+  ): number {
     const count = this.#members.length
     if (count === 0) return -1
-    const first = from % count
-    const connected = this.#nextConnected(first, among, publication)
+    const first = (ticket ?? this.#turn) % count
+    const connected = this.#nextConnected(ticket ?? this.#connectedFrom(first), among, publication, isKeyed)
     if (connected !== undefined) return indexOf(this.#members, connected.subscriber)
     if (among < eligibility.keeping) return -1
     let unverified = -1
@@ -134,26 +159,31 @@ export class GroupMembers implements SharedGroup {
     return -1
   }
 
+  /** Converts an index of `#members` to that of the next member in `#connected`. */
+  #connectedFrom(index: number): number {
+    if (this.#connected.length === this.#members.length) return index
+    return lowerBound(this.#connected, (this.#members[index] as LocalSubscription).subscriber.clientId)
+  }
+
   #nextConnected(
-    first: number,
+    start: number,
     among: Eligibility,
     publication: Publication | undefined,
+    isKeyed: boolean,
   ): LocalSubscription | undefined {
-    const connected = this.#connected
-    const count = connected.length
-    if (count === 0) return undefined
-    const { clientId } = (this.#members[first] as LocalSubscription).subscriber
-    const start = count === this.#members.length ? first : lowerBound(connected, clientId)
-    let waiting: LocalSubscription | undefined
-    for (let i = 0; i < count; i++) {
-      const member = connected[(start + i) % count] as LocalSubscription
-      const isReady = member.subscriber.canTakeShared
-      if (!isReady && (among === eligibility.ready || waiting !== undefined)) continue
-      if (!hasRoom(member, publication)) continue
-      if (isReady) return member
-      waiting = member
+    const count = this.#connected.length
+    let best: LocalSubscription | undefined
+    let levelMax: number = among
+    for (let step = 0; step < count; step++) {
+      const index = isKeyed ? keyedIndex(start, step, count) : (start + step) % count
+      const member = this.#connected[index] as LocalSubscription
+      const level = levelOf(member.subscriber, isKeyed, member.qos === 0 || publication?.qos === 0)
+      if (level > levelMax || !hasRoom(member, publication)) continue
+      if (level === eligibility.ready) return member
+      best = member
+      levelMax = level - 1
     }
-    return waiting
+    return best
   }
 
   /** Halves the counts, so that recent messages dominate. */
@@ -170,6 +200,19 @@ export class GroupMembers implements SharedGroup {
     this.#given.fill(0)
     this.#givenTotal = 0
   }
+}
+
+/** Returns the strictest `Eligibility` of a connected member, apart from its queue space. */
+function levelOf(subscriber: LocalDelivery, isKeyed: boolean, isQos0: boolean): Eligibility {
+  if (subscriber.canTakeShared) return eligibility.ready
+  if (subscriber.isStalled === true || (isQos0 && subscriber.isCongested === true)) return eligibility.keeping
+  return isKeyed ? eligibility.ready : eligibility.connected
+}
+
+/** Returns a key's choice number `step` among `count` members. Second choices vary, so that a skipped member's keys spread evenly. */
+function keyedIndex(ticket: number, step: number, count: number): number {
+  const offset = step === 0 ? 0 : 1 + ((Math.floor(ticket / count) + step) % (count - 1))
+  return (ticket + offset) % count
 }
 
 /** True if the member may read the message and has queue space for it or, for a delivery at QoS 0, is connected. */

@@ -6,7 +6,8 @@
  * latest `keep` call is in the index, because `clear` ignores those nodes.
  */
 import type { NodeId } from '../../core/ids.ts'
-import type { RemoteIndex, RemoteNodeInterest } from '../../core/ports/routing.ts'
+import type { RemoteNodeInterest } from '../../core/ports/remote-node-interest.ts'
+import type { RemoteIndex } from '../../core/ports/routing.ts'
 
 export class KeptInterest implements Pick<RemoteIndex, 'node' | 'clear'> {
   readonly #index: RemoteIndex

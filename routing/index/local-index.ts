@@ -90,7 +90,13 @@ export class TrieLocalIndex implements LocalIndex {
   *groups(): Iterable<LocalGroup> {
     for (const filter of this.#shared.filters()) {
       for (const [group, members] of this.#shared.get(filter) ?? []) {
-        yield { group, filter, members: members.size, connected: members.connected }
+        yield {
+          group,
+          filter,
+          members: members.size,
+          connected: members.connected,
+          ...(members.isStalled && { isStalled: true }),
+        }
       }
     }
     for (const [group, filters] of this.#parts)

@@ -12,7 +12,7 @@ import {
   SEGMENT_BITS,
   SEGMENT_POSITIONS,
 } from '../../core/interest-hash.ts'
-import type { RemoteNodeInterest } from '../../core/ports/routing.ts'
+import type { RemoteNodeInterest } from '../../core/ports/remote-node-interest.ts'
 import { filterOfOffline, offlineFilter } from '../../core/shared-members.ts'
 import { hasWildcard } from '../../core/topic.ts'
 import { BloomTable } from './bloom-table.ts'

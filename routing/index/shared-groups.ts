@@ -5,6 +5,7 @@
  * Members that can receive the message now come first, then connected members with queue space, then sessions that can
  * store it. Nodes are weighted by their announced member counts. Remote member counts may be stale, so a node refuses a
  * QoS ≥ 1 message that no eligible member can take, and is then skipped for a while. Offline nodes are the last resort.
+ * Under `sticky` and `hash-topic`, a message first goes to the home node of its key, however busy that node is.
  * Invariant: `choose` returns only a node that has a member as far as is known here, and never the excluded remote node.
  */
 import type { NodeId } from '../../core/ids.ts'
@@ -14,7 +15,7 @@ import type { Random } from '../../core/ports/random.ts'
 import type { Acceptance, RemoteGroup, SharedGroup, SharedTarget } from '../../core/ports/routing.ts'
 import { FIRST_WILL_NUMBER, type Publication } from '../../core/publication.ts'
 import { announcedMembers, eligibility, type Eligibility } from '../../core/shared-members.ts'
-import type { SharedStrategy, SharedTickets } from './shared-tickets.ts'
+import { fallbackNode, type SharedStrategy, type SharedTickets } from './shared-tickets.ts'
 
 /**
  * Called when `nodeId` refused or did not acknowledge a shared-subscription publication or a queue offer (`QueueOffers`). `attempt` is the
@@ -60,6 +61,8 @@ export interface SharedGroupsComponents {
   readonly isLive: (nodeId: NodeId) => boolean
   /** True if the node's link is up and it is not lagging. */
   readonly isResponsive: (nodeId: NodeId) => boolean
+  /** True if the node's link is up. */
+  readonly isLinked: (nodeId: NodeId) => boolean
 }
 
 /** Nodes that recently refused a message, with the least strict `Eligibility` for which they had no member. */
@@ -107,10 +110,74 @@ export class SharedGroups {
    * `except` is never chosen. With `isLast`, any member is acceptable, whatever its `Eligibility`.
    */
   choose(group: MatchedGroup, publication: Publication, except?: NodeId, isLast = false): NodeId | undefined {
+    const home = isLast ? undefined : this.#usableHome(group, publication)
+    return home !== undefined && home !== except ? home : this.#chooseBest(group, publication, except, isLast)
+  }
+
+  /** Like `choose`, but returns the node of a `MoveDecision` if it is still a candidate. */
+  choosePlanned(
+    group: MatchedGroup,
+    publication: Publication,
+    planned: NodeId | undefined,
+  ): NodeId | undefined {
+    if (planned !== undefined && this.#offerTo(planned, group, publication)) return planned
+    return this.choose(group, publication)
+  }
+
+  /** Sets `among` to the connected members. Returns false if the node is known to have none for the message. */
+  #offerTo(nodeId: NodeId, group: MatchedGroup, publication: Publication): boolean {
+    this.among = eligibility.connected
+    if (nodeId !== this.self) return this.#isActive(group, nodeId)
+    return group.local?.peek(undefined, this.among, publication) !== undefined
+  }
+
+  /** Returns the node to which a key belongs. It depends only on the numbers of connected members, so that all nodes agree. */
+  homeOf(group: MatchedGroup, ticket: number): NodeId | undefined {
+    const total = this.#gatherConnected(group)
+    return total === 0 ? undefined : this.#pick(placeOf(ticket, total))
+  }
+
+  /** Returns the nodes, possibly including this one, that are linked and have a connected member that is not stalled. */
+  activeNodes(group: MatchedGroup): NodeId[] {
+    this.#gatherConnected(group)
+    return this.#candidates.filter(nodeId => this.#isActive(group, nodeId))
+  }
+
+  #isActive({ local, remote }: MatchedGroup, nodeId: NodeId): boolean {
+    if (nodeId === this.self) return local?.isStalled === false
+    return (
+      remote?.members.has(nodeId) === true &&
+      remote.offline?.has(nodeId) !== true &&
+      this.#components.isLinked(nodeId)
+    )
+  }
+
+  /** Earlier refusals are ignored, because they may concern other keys. */
+  #usableHome(group: MatchedGroup, publication: Publication): NodeId | undefined {
+    const key = this.#keyOf(publication)
+    const home = key === undefined ? undefined : this.homeOf(group, key)
+    return home !== undefined && this.#offerTo(home, group, publication) ? home : undefined
+  }
+
+  /** Returns the ticket under a keyed strategy. */
+  #keyOf(publication: Publication): number | undefined {
+    return this.tickets.isKeyed ? this.tickets.predict(publication) : undefined
+  }
+
+  #chooseBest(
+    group: MatchedGroup,
+    publication: Publication,
+    except: NodeId | undefined,
+    isLast: boolean,
+  ): NodeId | undefined {
     const total = this.#gatherBest(group, publication, except, isLast)
     if (total === 0) return undefined
     if (this.#prefersSelf()) return this.self
-    return this.#pick(this.#place(group, publication, total))
+    const key = this.#keyOf(publication)
+    if (key === undefined) return this.#pick(this.#place(group, publication, total))
+    const candidates = [...this.#candidates]
+    const home = this.homeOf(group, key)
+    return home !== undefined && candidates.includes(home) ? home : fallbackNode(key, candidates)
   }
 
   /** If `choose` found no available connected member, returns the first responsive node in `unknown` (nodes with unknown interest). */
@@ -134,14 +201,15 @@ export class SharedGroups {
     }
     for (const [nodeId, count] of remote?.members ?? []) {
       const offline = remote?.offline?.get(nodeId)
-      const isConnected = offline === undefined
+      const connected = connectedOf(count, offline)
       const isLive = this.#components.isLive(nodeId)
-      members.push({ nodeId, members: offline ?? count, isConnected, isLive })
+      members.push({ nodeId, members: connected || (offline ?? 0), isConnected: connected > 0, isLive })
     }
-    const { strategy } = this.tickets
+    const { strategy, isKeyed } = this.tickets
+    if (isKeyed) return { members, strategy, node: this.choose(group, publication) }
     const total = this.#gatherBest(group, publication, undefined, false)
     if (total > 0 && this.#prefersSelf()) return { members, strategy, node: this.self }
-    const place = total === 0 ? undefined : this.#predictPlace(group, publication, total)
+    const place = total === 0 ? undefined : this.#predictPlace(group, total)
     return { members, strategy, node: place === undefined ? this.#onlyCandidate() : this.#pick(place) }
   }
 
@@ -154,7 +222,7 @@ export class SharedGroups {
     isLast = false,
   ): NodeId | undefined {
     this.#refused(group, tried, among)
-    return this.choose(group, publication, among === eligibility.any ? tried : undefined, isLast)
+    return this.#chooseBest(group, publication, among === eligibility.any ? tried : undefined, isLast)
   }
 
   /** Returns the forwarding target for the latest choice. At QoS ≥ 1 it carries `among`, unless that is `any`. */
@@ -198,7 +266,8 @@ export class SharedGroups {
     if (!isLast) {
       total =
         this.#gatherReady(group, publication, except) ||
-        this.#gather(group, publication, except, eligibility.connected)
+        this.#gather(group, publication, except, eligibility.connected) ||
+        this.#gather(group, publication, except, eligibility.keeping, true)
       // QoS 0 messages are not stored for offline members.
       if (total === 0 && publication.qos > 0)
         total = this.#gather(group, publication, except, eligibility.keeping)
@@ -212,22 +281,24 @@ export class SharedGroups {
 
   /** Gathers nodes that may have ready members. If only one node has connected members, messages queue there to preserve their order. */
   #gatherReady(group: MatchedGroup, publication: Publication, except: NodeId | undefined): number {
+    if (this.tickets.isKeyed) return 0
     const total = this.#gather(group, publication, except, eligibility.ready)
     if (this.#candidates.length !== 1 || group.remote === undefined) return total
     const all = this.#gather(group, publication, except, eligibility.connected)
     return this.#candidates.length === 1 ? all : this.#gather(group, publication, except, eligibility.ready)
   }
 
-  /** Gathers candidates, sorted so that all nodes agree on the order. Returns their total member count. */
+  /** Gathers candidates, sorted so that all nodes agree on the order. Returns their total member count. `isStalledOnly` omits offline members. */
   #gather(
     { local, remote }: MatchedGroup,
     publication: Publication,
     except: NodeId | undefined,
     among: Eligibility,
+    isStalledOnly = false,
   ): number {
+    const isConnected = isStalledOnly || among <= eligibility.connected
     this.among = among
     this.#candidates.length = this.#weights.length = 0
-    const isConnected = among <= eligibility.connected
     let total = 0
     if (local !== undefined && local.peek(undefined, among, publication) !== undefined)
       total += this.#insert(this.self, announcedMembers(isConnected ? local.connected : local.size))
@@ -236,11 +307,23 @@ export class SharedGroups {
     const refusals = this.#states.get(remote)?.refusals
     for (const [nodeId, members] of remote.members) {
       const offline = remote.offline?.get(nodeId)
-      if (nodeId === except || (isConnected && offline !== undefined)) continue
+      if (nodeId === except || (among <= eligibility.connected && offline !== undefined)) continue
+      if (isStalledOnly && offline === undefined) continue
       if (!(among === eligibility.any ? isLive(nodeId) : isResponsive(nodeId))) continue
       if (refusals !== undefined && this.#isSkipped(refusals, nodeId, among)) continue
-      total += this.#insert(nodeId, offline ?? members)
+      total += this.#insert(nodeId, isConnected ? connectedOf(members, offline) : (offline ?? members))
     }
+    return total
+  }
+
+  /** Gathers the live nodes that have connected members, stalled or not. */
+  #gatherConnected({ local, remote }: MatchedGroup): number {
+    this.#candidates.length = this.#weights.length = 0
+    let total = this.#insert(this.self, announcedMembers(local?.connected ?? 0))
+    if (remote === undefined) return total
+    for (const [nodeId, members] of remote.members)
+      if (this.#components.isLive(nodeId))
+        total += this.#insert(nodeId, connectedOf(members, remote.offline?.get(nodeId)))
     return total
   }
 
@@ -254,6 +337,7 @@ export class SharedGroups {
   }
 
   #insert(candidate: NodeId, weight: number): number {
+    if (weight === 0) return 0
     let at = this.#candidates.length
     while (at > 0 && (this.#candidates[at - 1] as NodeId) > candidate) {
       this.#candidates[at] = this.#candidates[at - 1] as NodeId
@@ -292,10 +376,8 @@ export class SharedGroups {
   }
 
   /** Returns undefined if the index depends on a random draw. */
-  #predictPlace(group: MatchedGroup, publication: Publication, total: number): number | undefined {
+  #predictPlace(group: MatchedGroup, total: number): number | undefined {
     if (this.tickets.strategy === 'random') return undefined
-    const ticket = this.tickets.predict(publication)
-    if (ticket !== undefined) return placeOf(ticket, total)
     const { turn } = this.#stateOf(group)
     return turn === undefined ? undefined : turn % total
   }
@@ -318,6 +400,11 @@ export class SharedGroups {
     }
     return state
   }
+}
+
+/** Returns a remote node's connected members, including stalled ones, from its entries in a `RemoteGroup`. */
+function connectedOf(members: number, offline: number | undefined): number {
+  return offline === undefined ? members : members - 1
 }
 
 /** Scales a ticket in [0, 2^32) to `total`. When `total` changes by one, this usually moves fewer tickets between nodes than modulo. */

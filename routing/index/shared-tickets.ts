@@ -4,17 +4,22 @@
  * Invariant: with the `sticky` and `hash-topic` strategies, every node computes the same ticket, so nodes that see the same
  * available members make the same choice.
  */
+import type { NodeId } from '../../core/ids.ts'
 import type { Random } from '../../core/ports/random.ts'
 import type { Publication } from '../../core/publication.ts'
+import { keyInPublisher } from '../../core/shared-members.ts'
 
 export type SharedStrategy = 'round-robin' | 'random' | 'local-first' | 'sticky' | 'hash-topic'
 
 export class SharedTickets {
   readonly strategy: SharedStrategy
+  /** True for `sticky` and `hash-topic`, under which a ticket stands for a key that should stay with one member. */
+  readonly isKeyed: boolean
   readonly #random: Random
 
   constructor(strategy: SharedStrategy, random: Random) {
     this.strategy = strategy
+    this.isKeyed = strategy === 'sticky' || strategy === 'hash-topic'
     this.#random = random
   }
 
@@ -25,19 +30,29 @@ export class SharedTickets {
 
   /** Like `draw`, but also returns undefined for the `random` strategy. */
   predict({ topic, publisher, publisherKey }: Publication): number | undefined {
-    if (this.strategy === 'sticky') return publisherKey ?? keyOf(publisher)
+    if (this.strategy === 'sticky') return publisherKey ?? keyOfPublisher(publisher)
     return this.strategy === 'hash-topic' ? keyOf(topic) : undefined
   }
 
   /** For `sticky`, attaches the hash of the client id, because the receiving node is not always sent the id itself. */
   prepare(publication: { readonly publisher: string; publisherKey?: number | undefined }): void {
-    if (this.strategy === 'sticky') publication.publisherKey ??= keyOf(publication.publisher)
+    if (this.strategy === 'sticky') publication.publisherKey ??= keyOfPublisher(publication.publisher)
   }
 }
 
+/** Chooses a node for a key whose own node cannot take it. Removing a candidate moves only that candidate's keys (rendezvous hashing). */
+export function fallbackNode(ticket: number, candidates: readonly NodeId[]): NodeId | undefined {
+  const scores = candidates.map(nodeId => keyOf(nodeId, ticket))
+  return candidates[scores.indexOf(Math.max(...scores))]
+}
+
+function keyOfPublisher(publisher: string): number {
+  return keyInPublisher(publisher) ?? keyOf(publisher)
+}
+
 /** A 32-bit hash: FNV-1a over UTF-16 units, then the MurmurHash3 finalizer to mix the low bits, which select the member by modulo. */
-function keyOf(text: string): number {
-  let value = 0x811c9dc5
+function keyOf(text: string, seed = 0x811c9dc5): number {
+  let value = seed
   for (let i = 0; i < text.length; i++) value = Math.imul(value ^ text.charCodeAt(i), 0x01000193)
   value = Math.imul(value ^ (value >>> 16), 0x85ebca6b)
   value = Math.imul(value ^ (value >>> 13), 0xc2b2ae35)

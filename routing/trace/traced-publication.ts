@@ -73,6 +73,10 @@ export class TracedAcceptance implements Acceptance {
     return this.#acceptance?.sendAfter ?? 0
   }
 
+  set sendAfter(sequence: number) {
+    if (this.#acceptance !== undefined) this.#acceptance.sendAfter = sequence
+  }
+
   get refuse(): Acceptance['refuse'] {
     return this.#acceptance?.refuse
   }

@@ -32,6 +32,9 @@ export const frameKind = {
   /** Asks the peer to refuse new messages for a subscription. A `hasSpace` frame withdraws the request. */
   noSpace: 16,
   hasSpace: 17,
+  /** Asks which waiting messages of a shared subscription the members on the peer could take. A `demand` frame responds. */
+  askDemand: 18,
+  demand: 19,
 } as const
 
 const QOS_MASK = 0b0000_0011
@@ -176,6 +179,13 @@ export function withoutTarget(frame: Uint8Array): Uint8Array {
   const end = textEnd(frame, textEnd(frame, start))
   const copy = Buffer.concat([frame.subarray(0, start), frame.subarray(end)])
   copy[1] = (frame[1] as number) & ~SHARED
+  return copy
+}
+
+/** Returns a copy of a PUBLISH frame whose expiry time, which `stampPublish` writes, is in effect. */
+export function withExpiry(frame: Uint8Array): Uint8Array {
+  const copy = Buffer.from(frame)
+  copy[1] = (frame[1] as number) | EXPIRY
   return copy
 }
 

@@ -13,7 +13,7 @@ import { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
 import type { NodeId } from '../../core/ids.ts'
 import { TopicHasher, BLOOM_BITS_MIN, HASH_POSITIONS } from '../../core/interest-hash.ts'
 import { limits } from '../../core/limits.ts'
-import type { RemoteNodeInterest } from '../../core/ports/routing.ts'
+import type { RemoteNodeInterest } from '../../core/ports/remote-node-interest.ts'
 import { SeededRandom } from '../ports/seeded-random.ts'
 import type { FilterResult, FilterTask, Meter, OnProgress, RemoteResult, RemoteTask } from './build-result.ts'
 import {

@@ -5,6 +5,7 @@
  * Invariant: the seed determines everything. Each purpose has its own random generator, so extra draws for one purpose
  * do not shift the sequence of another.
  */
+import type { SharedStrategy } from '../../routing/index/shared-tickets.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { RuleSource } from '../../core/ports/access-policy.ts'
 import type { CompileRules } from '../../core/ports/rules.ts'
@@ -53,6 +54,8 @@ export interface WorldOptions {
   readonly autoSubscribe?: AutoSubscribe
   /** Default: `refuse`, whose CONNACK lets the checkers tell a refused CONNECT from an accepted one whose response was lost. */
   readonly onUnavailable?: 'close' | 'refuse'
+  /** Default: round-robin. */
+  readonly sharedStrategy?: SharedStrategy | undefined
   readonly presenceEvents?: boolean
   readonly retained?: RetainedSettings
   /** See `MqttOptions.verificationStep`. */
@@ -121,6 +124,7 @@ export abstract class Environment {
   readonly presenceEvents: boolean
   readonly retained: RetainedSettings
   readonly verificationStep: number | undefined
+  readonly sharedStrategy: SharedStrategy | undefined
   readonly outboxMessagesMax: number | undefined
   /** True for even seeds with workers. Few runs are large and busy enough to relay by themselves (PROTOCOL 8.8). */
   readonly alwaysRelays: boolean
@@ -152,6 +156,7 @@ export abstract class Environment {
     retained = {},
     verificationStep,
     outboxMessagesMax,
+    sharedStrategy,
     hasAtomicWrites,
     cluster = 'sim',
     clock = new VirtualClock(microtaskDrainer(), eventsMax),
@@ -166,6 +171,7 @@ export abstract class Environment {
     this.presenceEvents = presenceEvents
     this.retained = retained
     this.verificationStep = verificationStep
+    this.sharedStrategy = sharedStrategy
     this.outboxMessagesMax = outboxMessagesMax
     this.newVolume = () => new Volume(hasAtomicWrites)
     this.mode = mode ?? 'gossip'

@@ -1,3 +1,4 @@
+import type { SharedStrategy } from '../../routing/index/shared-tickets.ts'
 import type { BrokerOptions } from '../../src/node/broker-ports.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
@@ -30,6 +31,7 @@ interface NodeSettings {
   readonly verificationStep: number | undefined
   readonly autoSubscribe: AutoSubscribe
   readonly onUnavailable: 'close' | 'refuse'
+  readonly sharedStrategy?: SharedStrategy | undefined
   readonly alwaysRelays?: boolean
   readonly outboxMessagesMax?: number | undefined
 }
@@ -45,6 +47,7 @@ export function nodeOptions(
     autoSubscribe,
     onUnavailable,
     alwaysRelays = false,
+    sharedStrategy = 'round-robin',
     outboxMessagesMax = 1_000_000,
   }: NodeSettings,
 ): BrokerOptions {
@@ -66,7 +69,7 @@ export function nodeOptions(
       batchIntervalMs: 20,
       digestIntervalMs: 1000,
       alwaysRelays,
-      sharedStrategy: 'round-robin',
+      sharedStrategy,
       verbatimWildcardsPerShapeMax: 0, // forces wildcard summaries, which small runs would otherwise never exercise
     },
     // Workers share an index of any size, because simulated workloads have few topics.

@@ -185,7 +185,7 @@ export const configSchema = z.strictObject({
         .enum(['round-robin', 'random', 'local-first', 'sticky', 'hash-topic'])
         .default('round-robin')
         .describe(
-          'load balancing for shared subscriptions: in turn (round-robin), at random, preferring members on this node (local-first), by publisher (sticky) or by topic (hash-topic); a busy member is skipped if a member on any node can take the message',
+          'load balancing for shared subscriptions: in turn (round-robin), at random, preferring members on this node (local-first), by publisher (sticky) or by topic (hash-topic); the first three skip a busy member, and the last two keep a key with its member unless that member stalls or its queue is full',
         ),
       acceptTimeoutMs: milliseconds
         .default(1000)

@@ -91,7 +91,16 @@ export class MqttBroker {
     this.slow = new SlowSubscribers(ports)
     this.#reader = new QueueReader(ports)
     const { stats, ended, slow } = this
-    const shared = { ...rest, options, stats, ended, slow, access: this.#access, scheduler: this.#scheduler }
+    const shared = {
+      ...rest,
+      options,
+      stats,
+      ended,
+      slow,
+      sharedRecipients: new Set<string>(),
+      access: this.#access,
+      scheduler: this.#scheduler,
+    }
     this.retained = new RetainedMessages(retainedIndex, retainedJournal, retainedPayloads, shared)
     const ingress = (this.ingress = new PublishIngress({ ...shared, retained: this.retained }))
     this.publications = new OwnPublications({

@@ -69,6 +69,8 @@ export interface MqttServices {
   readonly encoder: PublishEncoder
   readonly stats: MqttStats
   readonly slow: SlowSubscribers
+  /** The sessions that have been given a shared-subscription message since the last check of `SharedMemberMonitor`. */
+  readonly sharedRecipients: Set<string>
   readonly ended: ConnectionEndLog
   /** Absent if nothing consumes client events. */
   readonly events?: ClientEvents | undefined

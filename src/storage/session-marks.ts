@@ -71,6 +71,7 @@ export const marksFormat = objectFormat<SessionMarks>({
   gaps: ['gaps', listFormat(gap)],
   watermarkGroup: 'watermarkGroup',
   hadWills: ['hadWills', ids],
+  unsentFrom: 'unsentFrom',
   staged: ['staged', staged],
   isOver: 'isOver',
   queue: ['queue', queue],

@@ -72,6 +72,7 @@ export function encodeSession(
     gaps,
     watermarkGroup,
     hadWills,
+    unsentFrom: record.unsentFrom,
     staged,
     isOver,
     queue,

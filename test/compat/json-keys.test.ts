@@ -15,7 +15,7 @@ const QUEUE_FIELDS = `
   "retired": {"done": 1, "refused": 2, "deadLetters": 3, "dropped": 4, "expired": 5}`
 
 const SESSION_JSON = `{
-  "username": "u", "grant": {"username": "g", "rules": "any"}, "stamp": "s",
+  "username": "u", "grant": {"username": "g", "rules": "any"}, "stamp": "s", "unsentFrom": 16,
   "departure": {"to": "b", "nextPosition": 3, "restTo": 4, "isGiven": true, "isWithdrawn": true},
   "tails": [{
     "from": "a", "token": {"epoch": 1, "revision": 2}, "position": 5, "restTo": 6, "isLoose": true, "isPassed": true, "owing": ["c"],
@@ -87,6 +87,7 @@ const session: Required<SessionRecord> = {
   gaps: [{ from: 'a', incarnation: 1, above: 2, upTo: 3 }],
   watermarkGroup: 11,
   hadWills: ids(12),
+  unsentFrom: 16,
   queue: {
     positionsTo: 13,
     looks: [[14, 15]],

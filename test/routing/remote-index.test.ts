@@ -6,7 +6,7 @@ import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
 import { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
 import { TopicHasher } from '../../core/interest-hash.ts'
 import { limits } from '../../core/limits.ts'
-import type { RemoteNodeInterest } from '../../core/ports/routing.ts'
+import type { RemoteNodeInterest } from '../../core/ports/remote-node-interest.ts'
 import { hasWildcard, topicMatches } from '../../core/topic.ts'
 
 const hasher = new TopicHasher('test')

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { LEVEL_SHIFT } from '../../core/capabilities.ts'
+import { CountingAcceptance } from '../../core/counting-acceptance.ts'
 import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { LocalSubscription, RemoteGroup, SharedGroup } from '../../core/ports/routing.ts'
@@ -26,7 +28,17 @@ function remoteGroup(members: Record<NodeId, number>, offline: Record<NodeId, nu
 
 function localGroup(size: number): SharedGroup {
   const member = { qos: 1 } as LocalSubscription
-  return { group: 'g', filter: 't', size, connected: size, next: () => member, peek: () => member }
+  return {
+    group: 'g',
+    filter: 't',
+    size,
+    connected: size,
+    next: () => member,
+    peek: () => member,
+    isStalled: false,
+    ownerOf: () => undefined,
+    readyMembers: () => [],
+  }
 }
 
 describe('SharedGroups', () => {
@@ -41,6 +53,7 @@ describe('SharedGroups', () => {
       clock: new VirtualClock(),
       isLive,
       isResponsive: isLive,
+      isLinked: isLive,
     })
   }
   beforeEach(() => gone.clear())
@@ -294,6 +307,48 @@ describe('a shared subscription across nodes', () => {
     assert.deepEqual([one.outstanding, two.outstanding, a.kept], [0, 0, waiting.length])
   })
 
+  describe('with a backlog', () => {
+    /** Returns the planned node, or the other decision, for each of three messages that wait on node a. */
+    async function plan(): Promise<string[]> {
+      setState(a, { canTakeShared: false })
+      const waiting = numbers(1, 3).map(i => publication(`${i}`, 1))
+      const decisions = a.router.moves.plan(member(a).subscriber, { group: 'g', filter: 't' }, waiting)
+      await clock.advance(1100)
+      return (await decisions).map(each => (typeof each === 'string' ? each : each.nodeId))
+    }
+
+    it('moves no more messages than the idle members can be sent', async () => {
+      assert.deepEqual(await plan(), ['b', 'c', 'wait'])
+    })
+
+    it('skips messages that the idle members may not read', async () => {
+      for (const node of [b, c]) node.index.groupsFor('t')[0]!.peek()!.subscriber.mayRead = () => false
+      assert.deepEqual(await plan(), ['stay', 'stay', 'stay'])
+    })
+
+    it('moves messages to the other nodes while one does not respond', async () => {
+      b.forwarder.stop()
+      assert.deepEqual(await plan(), ['c', 'wait', 'wait'])
+    })
+
+    it('uses a node of release 0.5.0 without asking it, but only as a last resort and until it refuses', async () => {
+      a.transport.capabilities.onPeerUp(b.address, 2 << LEVEL_SHIFT)
+      setState(b, { hasRoom: false })
+      assert.deepEqual(await plan(), ['c', 'wait', 'wait'])
+      a.index.remove('t', 'g', a.index.groupsFor('t')[0]!.peek()!.subscriber)
+      a.sharedElsewhere = [remoteGroup({ b: 1 })]
+      assert.deepEqual(await plan(), ['b', 'b', 'b'])
+      publish(a, 1, 1, 1)
+      await clock.advance(50)
+      assert.deepEqual(await plan(), ['wait', 'wait', 'wait'])
+    })
+
+    it('rejects truncated demand frames', () => {
+      for (const kind of [frameKind.askDemand, frameKind.demand])
+        assert.equal(a.forwarder.demand.take('b', Uint8Array.of(kind, 0)), false)
+    })
+  })
+
   describe('[MQTT-4.8.2-5] at QoS 2', () => {
     for (const isRestarted of [false, true]) {
       const whom = isRestarted ? 'its restarted node' : 'its node'
@@ -345,9 +400,38 @@ describe('a shared subscription across nodes', () => {
       await again.local.restore()
       c.know(again)
       await clock.advance(200)
+      acceptance.sendAfter = 1 // journal sequences start again after a restart
       again.router.repeat(message, acceptance, false)
       await clock.advance(50)
       assert.deepEqual([got.get('c'), got.get('d'), acceptance.outstanding], [['1'], [], 0])
+    })
+
+    it('receives no duplicate if a node restarts between its refusal of a message and the ACCEPT', async () => {
+      const { transport } = b
+      const send = transport.send.bind(transport)
+      transport.send = (nodeId, channel, frame) =>
+        frame[0] === frameKind.accept || send(nodeId, channel, frame)
+      setState(b, { canTakeShared: false })
+      publish(a, 1, 6, 2)
+      await clock.advance(50)
+      await b.kill()
+      states.clear()
+      const again = new ForwardingNode({ network, clock, nodeId: 'b', incarnation: 99, disk: b.disk })
+      again.index.add(member(again))
+      again.know(a, c)
+      a.know(again, c)
+      await clock.advance(3000)
+      assert.deepEqual([all(), a.forwarder.areQueuesEmpty], [numbers(1, 6), true])
+    })
+
+    it('receives a moved message only after the choice of node is committed', async () => {
+      a.isHeld = true
+      a.router.reassignShared(publication('1', 2), { group: 'g', filter: 't' }, new CountingAcceptance(), 'b')
+      await clock.advance(50)
+      assert.deepEqual(all(), [])
+      a.commit()
+      await clock.advance(50)
+      assert.deepEqual(got.get('b'), ['1'])
     })
 
     it('gives a retransmitted message to another member when the node chosen first has left permanently', async () => {

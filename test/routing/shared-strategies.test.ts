@@ -15,7 +15,9 @@ class Group {
   readonly clock = new VirtualClock()
   /** The member that received each payload. */
   readonly receivers = new Map<string, string>()
-  /** Members that cannot take a message now. */
+  /** Members without queue space. */
+  readonly full = new Set<string>()
+  /** Stalled members. */
   readonly away = new Set<string>()
   readonly nodes: readonly ForwardingNode[]
   #count = 0
@@ -37,8 +39,8 @@ class Group {
     }
   }
 
-  join(node: ForwardingNode, clientId: string): void {
-    const { away, receivers } = this
+  join(node: ForwardingNode, clientId: string, isConnected = true): void {
+    const { away, full, receivers } = this
     node.index.add({
       filter: 't/+',
       qos: 2,
@@ -48,10 +50,13 @@ class Group {
       subscriptionIdentifiers: [],
       subscriber: {
         clientId,
-        isConnected: true,
-        hasRoomFor: () => true,
+        isConnected,
+        hasRoomFor: () => !full.has(clientId),
         get canTakeShared() {
           return !away.has(clientId)
+        },
+        get isStalled() {
+          return away.has(clientId)
         },
         deliver: ({ payload }) => void receivers.set(Buffer.from(payload).toString(), clientId),
       },
@@ -112,6 +117,27 @@ describe('member selection in a shared subscription', () => {
       for (const count of counts.values()) assert.ok(count > 60 && count < 140, [...counts.values()].join())
     })
 
+    it(`${strategy} gives offline members no part of the hash range`, async () => {
+      const group = await started(strategy)
+      const before = await group.counts(60, by)
+      for (let i = 0; i < 10; i++) group.join(group.nodes[0]!, `a0-old-${i}`, false)
+      assert.deepEqual(await group.counts(60, by), before)
+    })
+
+    for (const state of ['away', 'full'] as const) {
+      it(`${strategy} moves only the keys of members that are ${state === 'away' ? 'stalled' : state}`, async () => {
+        const group = await started(strategy)
+        const owners: string[] = []
+        for (let key = 0; key < 30; key++) owners.push((await group.publish(2, by(key)))!)
+        for (const member of ['a0', 'a1', 'a2', 'b0']) group[state].add(member)
+        for (const [key, owner] of owners.entries()) {
+          const receiver = await group.publish(key % 3, by(key))
+          if (group[state].has(owner)) assert.match(receiver ?? '', /b[12]/)
+          else assert.equal(receiver, owner)
+        }
+      })
+    }
+
     it(`${strategy} does not depend on the order in which members joined`, async () => {
       const [one, other] = [await started(strategy), await started(strategy, [2, 0, 1])]
       for (let key = 0; key < 20; key++)
@@ -133,6 +159,11 @@ describe('member selection in a shared subscription', () => {
     const elsewhere = (await group.publish(1, { topic: 't/x' })) ?? ''
     assert.notEqual(elsewhere[0], chosen[0], 'a member of another node can take it')
     for (const name of ['a', 'b']) for (let i = 0; i < MEMBERS_PER_NODE; i++) group.away.add(`${name}${i}`)
+    const stalled = {
+      members: new Map([['a', MEMBERS_PER_NODE + 1]]),
+      offline: new Map([['a', MEMBERS_PER_NODE]]),
+    }
+    group.nodes[1]!.sharedElsewhere = [{ group: 'g', filter: 't/+', ...stalled }]
     await group.clock.advance(limits.sharedRefusalMs)
     assert.equal(await group.publish(1, { topic: 't/x' }), chosen, 'it waits there')
   })

@@ -131,6 +131,7 @@ export class MigrationNode {
       clock,
       isLive: peer => peers.isMember(peer),
       isResponsive: peer => peers.isResponsive(peer),
+      isLinked: peer => peers.isLinked(peer),
     })
     const routes = {
       match: (topic: string) => cluster.interested(nodeId, topic),

@@ -42,8 +42,8 @@ export class InboundLinks {
         next.removed(filter, mayReturn)
         this.#running?.interest.own?.removed()
       },
-      groupChanged: (group, filter, members, connected) => {
-        next.groupChanged(group, filter, members, connected)
+      groupChanged: (group, filter, members, connected, isStalled) => {
+        next.groupChanged(group, filter, members, connected, isStalled)
         this.#running?.interest.own?.groupChanged(group, filter, members)
       },
     }

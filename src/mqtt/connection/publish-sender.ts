@@ -57,6 +57,7 @@ export interface PacketOutput {
 
 export class PublishSender implements SessionClient {
   liveTopics: SessionClient['liveTopics']
+  isStalled = false
   readonly #output: PacketOutput
   readonly #services: Pick<MqttServices, 'timeline' | 'encoder' | 'ownership' | 'stats'>
   readonly inflightMax: number
@@ -108,10 +109,13 @@ export class PublishSender implements SessionClient {
     return this.#output.isLimited
   }
 
+  get unreadBytes(): number {
+    if (this.#output.outputLength === 0) this.#pendingBytes = this.#output.pendingBytes
+    return this.#pendingBytes
+  }
+
   #isCongested(): boolean {
-    const { outputLength } = this.#output
-    if (outputLength === 0) this.#pendingBytes = this.#output.pendingBytes
-    return outputLength + this.#pendingBytes > limits.clientOutputBytesMax
+    return this.#output.outputLength + this.unreadBytes > limits.clientOutputBytesMax
   }
 
   /** Called when the stream drains. Resamples even if output is buffered: a stale sample would stall queued messages, as no drain may follow. */

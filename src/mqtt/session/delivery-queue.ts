@@ -25,6 +25,8 @@ export class DeliveryQueue extends WaitingMessages {
   #inflight = NONE_IN_FLIGHT
   /** Messages from this position on are not sent yet, because earlier ones are still to arrive after a migration. */
   holdFrom = Infinity
+  /** Set whenever an exchange advances. `SharedMemberMonitor` clears it. */
+  hasProgressed = false
 
   /** Positions that are equal modulo this cannot be in flight together. For a client it is the number of packet identifiers. */
   readonly #span: number
@@ -118,6 +120,7 @@ export class DeliveryQueue extends WaitingMessages {
 
   /** Discards the content of an in-flight message after PUBREC. Its position and identifier stay until `complete`. */
   release(message: QueuedMessage): void {
+    this.hasProgressed = true
     this.inflightBytes -= bytesOf(message)
     this.countBytes(message, -1)
     message.publication = undefined
@@ -125,6 +128,7 @@ export class DeliveryQueue extends WaitingMessages {
 
   /** Removes an in-flight message whose exchange has finished. */
   complete(message: QueuedMessage): void {
+    this.hasProgressed = true
     this.#inflight.delete(this.#keyOf(message.position))
     this.inflightBytes -= bytesOf(message)
     this.count(message, -1)

@@ -1,14 +1,16 @@
 /**
- * Redistributes orphaned shared-subscription messages, of an ended session, of a migration tail (`leave`) or that the ACL denies
- * (`takeDenied`), to the other group members, local or remote, in their original order (PROTOCOL 12). The messages of an `OrphanSet` come from one session.
+ * Redistributes orphaned shared-subscription messages to the other group members, local or remote, in their original order (PROTOCOL 12).
+ * They come from an ended session, a migration tail (`leave`), a session whose ACL denies them (`takeDenied`), or a backlog that other
+ * members can take (`move`). The messages of an `OrphanSet` come from one session.
  *
  * One page per set is in flight at a time, which bounds the work per turn and lets the receiver set the pace. The
  * router picks the member, and drops the message if the group is empty. A message can be orphaned any number of times,
  * until it expires. Invariant: a journaled message stays in the journal until its receiver has accepted it as durably as a
- * normal publish. A crash therefore loses no journaled message, but the page in flight is sent again and may be delivered twice,
- * even at QoS 2. A deleted tenant's messages are dropped, because their group may now belong to a new tenant of that name.
+ * normal publish. A crash therefore loses no journaled message, but the page in flight is sent again, and may be delivered twice
+ * at QoS 1. A deleted tenant's messages are dropped, because their group may now belong to a new tenant of that name.
  */
 import { CountingAcceptance } from '../../../core/counting-acceptance.ts'
+import type { NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { OrphanSetId, QueuedRecord, StoredSession } from '../../../core/ports/storage/session-journal.ts'
 import { CommitWaiters } from './commit-waiters.ts'
@@ -21,6 +23,9 @@ interface OrphanSet {
   readonly messages: readonly OrphanedMessage[]
   /** Number of messages redistributed so far. */
   given: number
+  /** For a `move`: the planned node of each message, by position. */
+  readonly nodes?: ReadonlyMap<number, NodeId>
+  readonly onDone?: () => void
 }
 
 type OrphanServices = Pick<MqttServices, 'journal' | 'router' | 'ownership' | 'clock' | 'timeline' | 'stats'>
@@ -68,13 +73,34 @@ export class OrphanedMessages {
   leave(session: Session, entries: readonly QueuedRecord[]): void {
     const messages = entries.filter(isOrphaned)
     if (messages.length === 0 || session.isTenantDeleted) return
+    this.#enter(this.#store(session, messages))
+  }
+
+  #store(session: Session, messages: readonly (QueuedRecord & OrphanedMessage)[]): OrphanSet {
     const { clientId, token, expiryIntervalSeconds, disconnectedAtMs, isJournaled } = session
     const record = { clientId, token, expiryIntervalSeconds, disconnectedAtMs }
-    this.#enter({
+    return {
       id: isJournaled ? this.#services.journal.leave(record, messages) : undefined,
       messages,
       given: 0,
+    }
+  }
+
+  /**
+   * Moves messages that were taken from the session's queue, at least one, to `nodes`, which is keyed by position. Resolves when all are
+   * accepted, or never if the node stops first.
+   */
+  move(session: Session, taken: readonly QueuedRecord[], nodes: ReadonlyMap<number, NodeId>): Promise<void> {
+    const { journal } = this.#services
+    const { promise, resolve } = Promise.withResolvers<void>()
+    journal.atomically(() => {
+      const orphanSet = { ...this.#store(session, taken.filter(isOrphaned)), nodes, onDone: resolve }
+      if (session.isJournaled) for (const { position } of taken) journal.dequeue(session.clientId, position)
+      this.#count += taken.length
+      this.#redistributePage(orphanSet, taken.length)
     })
+    session.pump()
+    return promise
   }
 
   /**
@@ -154,20 +180,20 @@ export class OrphanedMessages {
     for (const orphanSet of this.#waiting) {
       if (left <= 0) break
       this.#waiting.delete(orphanSet)
-      left -= this.#redistributePage(orphanSet)
+      left -= this.#redistributePage(orphanSet, limits.orphanedPageMessagesMax)
     }
     this.wake()
   }
 
-  #redistributePage(orphanSet: OrphanSet): number {
+  #redistributePage(orphanSet: OrphanSet, size: number): number {
     const { router, timeline, stats } = this.#services
-    const page = orphanSet.messages.slice(orphanSet.given, orphanSet.given + limits.orphanedPageMessagesMax)
+    const page = orphanSet.messages.slice(orphanSet.given, orphanSet.given + size)
     const handover = new CountingAcceptance()
     handover.whenSettled(() => this.#commits.whenCommitted(() => this.#onPageAccepted(orphanSet, page)))
     const nowMs = timeline.now()
-    for (const { publication, target } of page) {
+    for (const { position, publication, target } of page) {
       if (publication.expiresAtMs !== undefined && publication.expiresAtMs <= nowMs) stats.droppedExpired++
-      else router.reassignShared(publication, target, handover)
+      else router.reassignShared(publication, target, handover, orphanSet.nodes?.get(position))
     }
     handover.settle()
     return page.length
@@ -183,7 +209,7 @@ export class OrphanedMessages {
         id,
         page.map(({ position }) => position),
       )
-    if (orphanSet.given === messages.length) return
+    if (orphanSet.given === messages.length) return orphanSet.onDone?.()
     this.#waiting.add(orphanSet)
     this.wake()
   }

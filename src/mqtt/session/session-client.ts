@@ -18,6 +18,10 @@ export interface SessionClient {
   readonly awaitsLookup?: boolean
   /** Maximum number of QoS ≥ 1 messages in flight. For a connection it is the lower of the client's and the node's limit. */
   readonly inflightMax: number
+  /** Bytes of output that have not reached the operating system. */
+  readonly unreadBytes?: number
+  /** See `LocalDelivery.isStalled`. Only `SharedMemberMonitor` sets it. */
+  isStalled?: boolean
   /** True for the dispatcher of a durable queue that has a consumer. */
   readonly hasConsumers?: boolean
   /**

@@ -30,6 +30,7 @@ export type SessionServices = Pick<
   | 'clock'
   | 'timeline'
   | 'slow'
+  | 'sharedRecipients'
   | 'reader'
   | 'access'
   | 'queues'
@@ -99,10 +100,6 @@ export abstract class SessionDelivery {
   /** Queue positions that are equal modulo this cannot be in flight together. For a client it is the number of packet identifiers. */
   protected get positionsInFlight(): number {
     return PACKET_IDS
-  }
-
-  get canTakeShared(): boolean {
-    return this.attachedClient !== undefined && this.queuedCount < this.attachedClient.inflightMax
   }
 
   /** True if another retained message can be sent without overrunning the client or its queue. */
@@ -183,6 +180,7 @@ export abstract class SessionDelivery {
     from?: NodeId,
     isPossiblyMissed?: boolean,
   ): void {
+    if (match.group !== undefined) this.services.sharedRecipients.add(this.clientId)
     if (match.qos > 0) {
       if (this.existingHistory?.takes(publication, match, from, isPossiblyMissed) === false) return
       if (match.group === undefined && !this.recordWill(publication)) return
@@ -472,6 +470,7 @@ export abstract class SessionDelivery {
     this.reauthorizeBelow = Math.max(this.reauthorizeBelow, record.position + 1) // the message was authorized on another node
     const storeSequence = this.isJournaled ? this.services.journal.enqueue(this.clientId, record) : 0
     const { position, target, publication } = record
+    if (target !== undefined) this.services.sharedRecipients.add(this.clientId)
     const queue = this.queue
     // A single tail arrives in order, so none of its later messages has to be inserted among those left on disk.
     if (this.isJournaled && target === undefined && this.tails.length <= 1 && queue.isBeyondWindow(position))

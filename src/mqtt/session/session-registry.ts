@@ -30,6 +30,7 @@ import { DeferredVerification } from './deferred-verification.ts'
 import { HeldSessions } from './held-sessions.ts'
 import { makeSession } from '../queue-port.ts'
 import type { Session } from './session.ts'
+import { SharedMemberMonitor } from './shared-member-monitor.ts'
 import { Wills } from '../wills/wills.ts'
 import { Reauthorization } from './reauthorization.ts'
 import { subscribeForOperator } from '../subscribing/operator-subscribe.ts'
@@ -56,6 +57,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   readonly #waits: ArrivalWaits
   readonly #sweepTimer: Timer
   readonly #watch: ConnectionWatch
+  readonly #sharedMembers: SharedMemberMonitor
   readonly #reauthorization: Reauthorization
   /** While true, network clients are refused. MQTT 5 clients are redirected if `serverReference` is set. */
   isDraining = false
@@ -91,6 +93,8 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
       connections: this.#connections,
       redistributeDenied: session => this.#redistributeDenied(session),
     })
+    const mayMove = (): boolean => held.mayExpire && !this.departures.isVerifying
+    this.#sharedMembers = new SharedMemberMonitor(shared, held, orphans, mayMove)
     this.#sweepTimer = shared.clock.repeat(SWEEP_INTERVAL_MS, () => this.#sweep())
     shared.journal.onCommitted(() => {
       shared.scheduler.onCommitted()
@@ -333,6 +337,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     this.held.stop()
     this.verification.stop()
     this.#watch.stop()
+    this.#sharedMembers.stop()
     this.#reauthorization.stop()
     for (const connection of [...this.#connections]) {
       connection.disconnect(reason.serverShuttingDown, 'the node is stopping')

@@ -248,9 +248,18 @@ export class SessionSubscriptions {
    * Called on connect and disconnect. Updates queue consumers and the connected-member counts of shared subscriptions.
    */
   connectionChanged(): void {
-    const { queueFilterCount = 0, sharedCount = 0 } = this.#unpacked ?? {}
-    if (queueFilterCount > 0) this.#services.queues?.subscriptionsChanged(this.#session.clientId)
-    if (sharedCount === 0) return
+    if ((this.#unpacked?.queueFilterCount ?? 0) > 0)
+      this.#services.queues?.subscriptionsChanged(this.#session.clientId)
+    this.refreshGroups()
+  }
+
+  get hasShared(): boolean {
+    return (this.#unpacked?.sharedCount ?? 0) > 0
+  }
+
+  /** Tells the session's shared subscriptions that its client has connected, disconnected, stalled or recovered. */
+  refreshGroups(): void {
+    if (!this.hasShared) return
     for (const [, { group, filter }] of this.#byFilter) {
       if (group === undefined) continue
       this.#services.index.connectionChanged(group, filter, this.#session)
@@ -348,8 +357,8 @@ export class SessionSubscriptions {
 
   #announceMembers(group: string, filter: string): void {
     const { index, interest } = this.#services
-    const { size = 0, connected = 0 } = index.sharedGroup(group, filter) ?? {}
-    interest.groupChanged(group, filter, size, connected)
+    const { size = 0, connected = 0, isStalled } = index.sharedGroup(group, filter) ?? {}
+    interest.groupChanged(group, filter, size, connected, isStalled)
   }
 }
 

@@ -5,6 +5,7 @@
  */
 import type { ClientId, FencingToken, Incarnation } from '../../../core/ids.ts'
 import { STAMP_AHEAD_MS_MAX } from '../../../core/hybrid-clock.ts'
+import { limits } from '../../../core/limits.ts'
 import type { Grant, IdentityStamps } from '../../../core/ports/access-policy.ts'
 import type { LocalDelivery, LocalSubscription, SharedTarget } from '../../../core/ports/routing.ts'
 import type {
@@ -184,6 +185,28 @@ export class Session extends SessionDelivery implements LocalDelivery {
     return this.attachedClient !== undefined
   }
 
+  get canTakeShared(): boolean {
+    return this.freeWindow > 0
+  }
+
+  get freeWindow(): number {
+    const client = this.attachedClient
+    if (client === undefined || client.isStalled === true) return 0
+    if ((client.unreadBytes ?? 0) > limits.sharedReadyBytesMax) return 0
+    const queue = this.existingQueue
+    if (queue === undefined) return client.inflightMax
+    if (queue.nextPosition >= queue.holdFrom) return 0
+    return Math.max(0, client.inflightMax - queue.inflightCount - queue.waitingCount)
+  }
+
+  get isStalled(): boolean {
+    return this.attachedClient?.isStalled === true
+  }
+
+  get isCongested(): boolean {
+    return (this.attachedClient?.unreadBytes ?? 0) > limits.clientOutputBytesMax / 2
+  }
+
   /** True if, after a migration, messages routed directly to this node wait without a timeout for the previous owners' backlog. */
   get waitsForTails(): boolean {
     return false
@@ -209,6 +232,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
       expiryIntervalSeconds: this.expiryIntervalSeconds,
       disconnectedAtMs: this.disconnectedAtMs,
       ...this.rights.record(),
+      ...(this.disconnectedAtMs !== undefined &&
+        this.subscriptions.hasShared && { unsentFrom: this.existingQueue?.unsentFrom ?? 0 }),
       ...(this.departure === undefined ? {} : { departure: this.departure }),
       ...this.existingHistory?.record(),
     }
@@ -246,10 +271,14 @@ export class Session extends SessionDelivery implements LocalDelivery {
     const held = stored.queue.length === 0 ? Infinity : heldFrom(this.tails)
     // The journal has no sent flags. Without `sent`, assume that the first `inflightMax` messages were sent, except those held for a tail.
     for (const entry of stored.queue) {
-      const mayBeSent = this.queuedCount < inflightMax && entry.position < held
+      const mayBeSent =
+        this.queuedCount < inflightMax &&
+        entry.position < Math.min(held, stored.session.unsentFrom ?? Infinity)
       this.queue.restore(entry, sent?.has(entry.position) ?? mayBeSent)
+      if ('target' in entry && entry.target !== undefined) this.services.sharedRecipients.add(this.clientId)
     }
     if (stored.rest !== undefined) this.queue.restoreRest(stored.rest)
+    if (stored.session.unsentFrom !== undefined) this.queue.skipTo(stored.session.unsentFrom)
     if (stored.received.length > 0) this.publications.restore(stored.received)
     // In a migration tail, a subscription matches only the positions from its `fromPosition` on, so new messages must not get lower ones.
     for (const { fromPosition } of stored.subscriptions)

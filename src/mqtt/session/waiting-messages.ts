@@ -237,6 +237,11 @@ export abstract class WaitingMessages {
     this.#passed = Math.max(this.#passed, position)
   }
 
+  /** No message from this position on has been sent. */
+  get unsentFrom(): number {
+    return this.#passed + 1
+  }
+
   /** Whether a message can still be put at this position with `insert`. */
   isOpen(position: number): boolean {
     if (position <= this.#passed || this.#stored?.has(position) === true) return false
@@ -267,6 +272,13 @@ export abstract class WaitingMessages {
     return this.#waiting.slice(start, start + max)
   }
 
+  /** Yields the messages that wait in memory at positions in [start, end). The queue must not change meanwhile. */
+  *waitingBetween(start: number, end: number): Iterable<QueuedMessage> {
+    const endIndex = this.#indexOf(end)
+    for (let index = this.#indexOf(start); index < endIndex; index++)
+      yield this.#waiting[index] as QueuedMessage
+  }
+
   /** Removes the message that waits in memory at this position. Throws if there is none. */
   take(position: number): void {
     const [message] = this.#waiting.splice(this.#indexOf(position), 1)
@@ -274,14 +286,18 @@ export abstract class WaitingMessages {
     this.count(message, -1)
   }
 
-  /** Removes and returns the messages that wait in memory and satisfy `isTaken`. */
-  takeWhere(isTaken: (message: QueuedMessage) => boolean): readonly QueuedMessage[] {
-    const taken = new Set(this.waitingFrom(0).filter(isTaken))
-    if (taken.size === 0) return []
-    this.#waiting = this.waitingFrom(0).filter(message => !taken.has(message))
-    this.#head = 0
+  /** Removes and returns the messages that wait in memory below the position `end` and satisfy `isTaken`. Later ones cost no time. */
+  takeWhere(isTaken: (message: QueuedMessage) => boolean, end = Infinity): readonly QueuedMessage[] {
+    const taken: QueuedMessage[] = []
+    for (let index = this.#indexOf(end) - 1; index >= this.#head; index--) {
+      const message = this.#waiting[index] as QueuedMessage
+      if (isTaken(message)) taken.push(message)
+      else this.#waiting[index + taken.length] = message
+    }
+    this.#head += taken.length
+    this.freeConsumed()
     for (const message of taken) this.count(message, -1)
-    return [...taken]
+    return taken.reverse()
   }
 
   /** Removes and returns the messages that wait in memory below `position`. */

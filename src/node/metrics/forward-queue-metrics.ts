@@ -85,7 +85,7 @@ export function forwardQueueMetrics(
     counter(
       'routing_shared_redispatched',
       'Shared-subscription messages redispatched to another member because the first node had no available member or failed, or ' +
-        'because the member’s session ended before acknowledging them.',
+        'because their member was offline, stalled or slow, or its session ended.',
       () => shared.stats.redispatched,
     ),
     counter(

@@ -249,7 +249,10 @@ export class RoutingInspector implements RoutingControl {
       }))
       const chosenNode = isComplete ? (prediction.node ?? null) : null
       const ticket = sharedGroups.tickets.predict(publication)
-      const next = prediction.strategy === 'random' ? undefined : local?.peek(ticket, undefined, publication)
+      const next =
+        prediction.strategy === 'random'
+          ? undefined
+          : local?.peek(ticket, undefined, publication, ticket !== undefined)
       const clientHere = next?.subscriber.clientId ?? null
       const chosenClient = chosenNode === this.#node.nodeId ? clientHere : null
       const { group: name, filter } = (local ?? remote) as SharedGroup | RemoteGroup

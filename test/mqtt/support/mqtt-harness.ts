@@ -253,6 +253,7 @@ export class MqttHarness {
             clock: this.clock,
             isLive: () => true,
             isResponsive: () => true,
+            isLinked: () => true,
           }),
         ),
         ownership: this.ownership,

@@ -10,7 +10,8 @@ import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { TopicHasher } from '../../../core/interest-hash.ts'
 import { limits } from '../../../core/limits.ts'
-import type { LocalSubscription, RemoteNodeInterest } from '../../../core/ports/routing.ts'
+import type { RemoteNodeInterest } from '../../../core/ports/remote-node-interest.ts'
+import type { LocalSubscription } from '../../../core/ports/routing.ts'
 import type { RouteReason } from '../../../src/schemas/admin/routing-control.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
@@ -33,7 +34,14 @@ class Inspected {
     const random = new SeededRandom(1)
     const tickets = new SharedTickets(strategy, random)
     const clock = new VirtualClock()
-    this.sharedGroups = new SharedGroups('self', { tickets, random, clock, isLive, isResponsive: isLive })
+    this.sharedGroups = new SharedGroups('self', {
+      tickets,
+      random,
+      clock,
+      isLive,
+      isResponsive: isLive,
+      isLinked: isLive,
+    })
     this.routing = new RoutingInspector({
       timeline: { wallAt: atMs => atMs },
       nodeId: 'self',

@@ -188,6 +188,7 @@ export class ForwardingNode {
       clock,
       isLive: peer => peers.isMember(peer),
       isResponsive: peer => peers.isResponsive(peer),
+      isLinked: peer => peers.isLinked(peer),
     })
     this.router = new MeshRouter(
       this.local,

@@ -1,0 +1,110 @@
+/** Asks other nodes which waiting messages of a shared subscription their members could take, and responds to them (PROTOCOL 12.6). */
+import type { NodeId } from '../../core/ids.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { LocalDelivery } from '../../core/ports/routing.ts'
+import type { LocalRouter } from '../local-router.ts'
+import {
+  decodeDemand,
+  decodeDemandQuery,
+  encodeDemand,
+  encodeDemandQuery,
+  type Demand,
+  type DemandQuery,
+  type Verdict,
+} from '../wire/demand-codec.ts'
+import { frameKind } from '../wire/forward-codec.ts'
+import { isSame } from './shared-dispatch-log.ts'
+
+const RESPONSE_TIMEOUT_MS = 1000
+/** How long a node is not asked after a timeout, so that it does not delay every move to the others. A late response ends the pause. */
+const PAUSE_MS = 5000
+
+interface DemandComponents {
+  readonly transport: Pick<PeerTransport, 'send' | 'capabilities'>
+  readonly local: LocalRouter
+  readonly clock: Clock
+}
+
+export class DemandQueries {
+  readonly #components: DemandComponents
+  readonly #pending = new Map<number, (demand: Demand | undefined) => void>()
+  readonly #pausedUntilMs = new Map<NodeId, number>()
+  #lastId = 0
+
+  constructor(components: DemandComponents) {
+    this.#components = components
+  }
+
+  /** True for a node of release 0.5.0 or earlier, which cannot be asked. */
+  isOutdated(nodeId: NodeId): boolean {
+    return !this.#components.transport.capabilities.supports(nodeId, 'sharedDemand')
+  }
+
+  /** Resolves with undefined if the node does not respond. An outdated node is assumed to take everything until it refuses a message. */
+  async ask(nodeId: NodeId, query: DemandQuery): Promise<Demand | undefined> {
+    const { transport, clock } = this.#components
+    if (clock.now() < (this.#pausedUntilMs.get(nodeId) ?? -Infinity)) return undefined
+    if (this.isOutdated(nodeId))
+      return { credit: query.messages.length, verdicts: query.messages.map(() => 'yes') }
+    const id = ++this.#lastId
+    if (!transport.send(nodeId, 'forward', encodeDemandQuery(id, query))) return undefined
+    const { promise, resolve } = Promise.withResolvers<Demand | undefined>()
+    const timer = clock.schedule(RESPONSE_TIMEOUT_MS, () => resolve(undefined))
+    this.#pending.set(id, resolve)
+    const demand = await promise
+    this.#pending.delete(id)
+    timer.cancel()
+    if (demand === undefined) this.#pause(nodeId)
+    return demand
+  }
+
+  /** Call when a node has no connected member for a message. */
+  noteRefusal(nodeId: NodeId): void {
+    if (this.isOutdated(nodeId)) this.#pause(nodeId)
+  }
+
+  /** Handles ASK_DEMAND or DEMAND. Returns false if the frame is malformed. */
+  take(nodeId: NodeId, frame: Uint8Array): boolean {
+    const { transport, local } = this.#components
+    if (frame[0] === frameKind.askDemand) {
+      const query = decodeDemandQuery(frame)
+      if (query !== undefined)
+        transport.send(nodeId, 'forward', encodeDemand(query.id, localDemand(local, query)))
+      return query !== undefined
+    }
+    const demand = decodeDemand(frame)
+    if (demand === undefined) return false
+    this.#pausedUntilMs.delete(nodeId)
+    this.#pending.get(demand.id)?.(demand)
+    return true
+  }
+
+  #pause(nodeId: NodeId): void {
+    this.#pausedUntilMs.set(nodeId, this.#components.clock.now() + PAUSE_MS)
+  }
+}
+
+/** Returns the demand of this node's members: the free windows of the idle ones or, under a keyed strategy, the space of each key's owner. */
+export function localDemand(local: LocalRouter, query: DemandQuery): Demand {
+  const { messages } = query
+  const group = messages[0] && local.groups(messages[0].topic).find(found => isSame(found, query))
+  if (local.tickets.isKeyed) {
+    const verdicts = messages.map(({ ticket, topic }) => verdictOf(group?.ownerOf(ticket, topic)))
+    return { credit: messages.length, verdicts }
+  }
+  const ready = group?.readyMembers() ?? []
+  if (ready.length === 0) return { credit: 0, verdicts: messages.map(() => 'later') }
+  const mayRead = (member: LocalDelivery, topic: string): boolean =>
+    member.mayRead?.(topic, query.group) ?? true
+  const readers = ready.filter(member => messages.some(({ topic }) => mayRead(member, topic)))
+  return {
+    credit: readers.reduce((sum, { freeWindow = 1 }) => sum + freeWindow, 0),
+    verdicts: messages.map(({ topic }) => (readers.some(member => mayRead(member, topic)) ? 'yes' : 'no')),
+  }
+}
+
+function verdictOf(owner: LocalDelivery | undefined): Verdict {
+  if (owner === undefined) return 'no'
+  return owner.canTakeShared || (owner.canHoldMore === true && owner.isCongested !== true) ? 'yes' : 'later'
+}

@@ -1,0 +1,114 @@
+/**
+ * Decides where the shared-subscription messages that wait in a member's session should move (PROTOCOL 12.6).
+ *
+ * Invariant: a message is assigned only to a node that has demand for it, so nothing moves while all members are busy.
+ */
+import type { NodeId } from '../core/ids.ts'
+import type { LocalDelivery, MoveDecision, MovePlanner, SharedTarget } from '../core/ports/routing.ts'
+import type { Publication } from '../core/publication.ts'
+import { localDemand, type DemandQueries } from './forward/demand-queries.ts'
+import type { MatchedGroup, SharedGroups } from './index/shared-groups.ts'
+import { fallbackNode } from './index/shared-tickets.ts'
+import type { LocalRouter } from './local-router.ts'
+import type { Demand, DemandQuery, Verdict } from './wire/demand-codec.ts'
+
+interface PlannerComponents {
+  readonly local: LocalRouter
+  readonly shared: SharedGroups
+  readonly queries: DemandQueries | undefined
+  readonly match: (topic: string, target: SharedTarget) => MatchedGroup
+}
+
+interface NodeDemand extends Demand {
+  readonly nodeId: NodeId
+}
+
+export class SharedMovePlanner implements MovePlanner {
+  readonly #components: PlannerComponents
+
+  constructor(components: PlannerComponents) {
+    this.#components = components
+  }
+
+  get isKeyed(): boolean {
+    return this.#components.shared.tickets.isKeyed
+  }
+
+  async plan(
+    source: LocalDelivery,
+    target: SharedTarget,
+    publications: readonly Publication[],
+  ): Promise<readonly MoveDecision[]> {
+    const { shared, match, queries } = this.#components
+    const messages = publications.map(each => ({
+      ticket: shared.tickets.predict(each) ?? 0,
+      topic: each.topic,
+    }))
+    const query = { ...target, messages }
+    const group = match(messages[0]!.topic, target)
+    const active = shared.activeNodes(group)
+    if (active.length === 0) return messages.map(() => 'wait')
+    if (this.isKeyed) return this.#planByKey(source, group, query, active)
+    // An outdated node is the last resort, because its members may be busy, and it never passes messages on.
+    const current = active.filter(nodeId => nodeId === shared.self || queries?.isOutdated(nodeId) !== true)
+    const demands = await this.#ask(current.length > 0 ? current : active, query)
+    return messages.map((_, index) => takeCredit(demands, index))
+  }
+
+  /** Moves each message to the member that would get it if it were published now. */
+  async #planByKey(
+    source: LocalDelivery,
+    group: MatchedGroup,
+    query: DemandQuery,
+    active: readonly NodeId[],
+  ): Promise<MoveDecision[]> {
+    const { shared } = this.#components
+    const keys = query.messages.map(({ ticket, topic }) => ({
+      ticket,
+      home: shared.homeOf(group, ticket),
+      isSourceLocalOwner: group.local?.ownerOf(ticket, topic) === source,
+    }))
+    const demands = await this.#ask(
+      keys.every(key => key.home === shared.self && key.isSourceLocalOwner) ? [shared.self] : active,
+      query,
+    )
+    let isBlocked = false
+    return keys.map(({ ticket, home, isSourceLocalOwner }, index) => {
+      const able = demands.filter(demand => verdictAt(demand, index) !== 'no').map(({ nodeId }) => nodeId)
+      const nodeId = home !== undefined && able.includes(home) ? home : fallbackNode(ticket, able)
+      const demand = demands.find(each => each.nodeId === nodeId)
+      if (demand === undefined || (nodeId === shared.self && isSourceLocalOwner)) return 'stay'
+      // Later messages wait too, so that none overtakes an earlier one of its key.
+      isBlocked ||= verdictAt(demand, index) === 'later'
+      return isBlocked ? 'wait' : demand
+    })
+  }
+
+  /** The local demand is read last, so that it is current. */
+  async #ask(nodeIds: readonly NodeId[], query: DemandQuery): Promise<NodeDemand[]> {
+    const { local, shared, queries } = this.#components
+    const demands: NodeDemand[] = await Promise.all(
+      nodeIds
+        .filter(nodeId => nodeId !== shared.self)
+        .map(async nodeId => ({ nodeId, credit: 0, verdicts: [], ...(await queries?.ask(nodeId, query)) })),
+    )
+    if (nodeIds.includes(shared.self)) demands.unshift({ nodeId: shared.self, ...localDemand(local, query) })
+    return demands
+  }
+}
+
+/** A node that did not respond counts as busy. */
+function verdictAt({ verdicts }: Demand, index: number): Verdict {
+  return verdicts[index] ?? 'later'
+}
+
+/** Assigns a message to the node with the most credit left. The message is skipped if there are idle members, and none may read it. */
+function takeCredit(demands: readonly NodeDemand[], index: number): MoveDecision {
+  const [best] = demands
+    .filter(demand => verdictAt(demand, index) === 'yes')
+    .sort((a, b) => b.credit - a.credit)
+  if (best === undefined) return demands.some(demand => verdictAt(demand, index) === 'no') ? 'stay' : 'wait'
+  if (best.credit === 0) return 'wait'
+  best.credit--
+  return best
+}

@@ -1,0 +1,50 @@
+/** The ASK_DEMAND and DEMAND frames (WIRE.md). Decoders return undefined for a malformed frame. */
+import { ByteReader, malformed } from '../../core/byte-reader.ts'
+import { ByteWriter } from '../../core/byte-writer.ts'
+import type { SharedTarget } from '../../core/ports/routing.ts'
+import { frameKind } from './forward-codec.ts'
+
+/** Describes waiting messages of one shared subscription. `ticket` is 0 unless the strategy is keyed. */
+export interface DemandQuery extends SharedTarget {
+  readonly messages: readonly { readonly ticket: number; readonly topic: string }[]
+}
+
+/** In the order of their codes. `later` means that the members which the message could go to are busy. */
+const VERDICTS = ['no', 'later', 'yes'] as const
+export type Verdict = (typeof VERDICTS)[number]
+
+/** A node's response to a `DemandQuery`. */
+export interface Demand {
+  /** How many of the messages the node can take in total. */
+  credit: number
+  readonly verdicts: readonly Verdict[]
+}
+
+export function encodeDemandQuery(id: number, { group, filter, messages }: DemandQuery): Uint8Array {
+  const writer = new ByteWriter().uint8(frameKind.askDemand).uint64(id).text(group).text(filter)
+  for (const { ticket, topic } of messages) writer.uint32(ticket).text(topic)
+  return writer.bytes()
+}
+
+export function decodeDemandQuery(frame: Uint8Array): (DemandQuery & { readonly id: number }) | undefined {
+  return new ByteReader(frame.subarray(1)).readAll(reader => ({
+    id: reader.uint64(),
+    group: reader.text(),
+    filter: reader.text(),
+    messages: reader.list(() => ({ ticket: reader.uint32(), topic: reader.text() })),
+  }))
+}
+
+export function encodeDemand(id: number, { credit, verdicts }: Demand): Uint8Array {
+  const writer = new ByteWriter().uint8(frameKind.demand).uint64(id).uint32(credit)
+  for (const verdict of verdicts) writer.uint8(VERDICTS.indexOf(verdict))
+  return writer.bytes()
+}
+
+export function decodeDemand(frame: Uint8Array): (Demand & { readonly id: number }) | undefined {
+  return new ByteReader(frame.subarray(1)).readAll(reader => ({
+    id: reader.uint64(),
+    credit: reader.uint32(),
+    verdicts: reader.list(() => VERDICTS[reader.uint8()] ?? malformed()),
+  }))
+}
