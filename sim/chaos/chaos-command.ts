@@ -198,6 +198,7 @@ function failureOf(
     ...(plan.hasConnectors === true ? ['--connectors'] : []),
     ...(plan.hasRetained === true ? ['--retained'] : []),
     ...(plan.hasDevices === true ? ['--devices'] : []),
+    ...(plan.hasConsumers === true ? ['--consumers'] : []),
     ...(plan.hasDeviceStatus === true ? ['--device-status'] : []),
     ...(plan.hasSharedIndex === true ? ['--shared-index'] : []),
     ...(plan.hasUsers === true ? ['--users'] : []),

@@ -16,6 +16,7 @@ import type { LatencyProfile } from '../world/network-conditions.ts'
 import type { SimNode } from '../world/sim-node.ts'
 import { World } from '../world/world.ts'
 import { ConnectorWorkload, simulatedConnectors } from './connector-workload.ts'
+import { ConsumerWorkload } from './consumer-workload.ts'
 import {
   type DiskFaultMode,
   isDiskFault,
@@ -66,6 +67,8 @@ export interface ChaosOptions {
   readonly hasDevices?: boolean | undefined
   /** Adds devices that report their status with a retained message and a retained will. */
   readonly hasDeviceStatus?: boolean | undefined
+  /** Adds a `ConsumerWorkload`. The seed then selects the strategy of all shared subscriptions. */
+  readonly hasConsumers?: boolean | undefined
   /** Makes workers share their retained index in every seed instead of half of them, and adds crashes of first workers. */
   readonly hasSharedIndex?: boolean | undefined
   /** Adds users and tenants, whose access an operator revokes and restores. */
@@ -116,6 +119,7 @@ const RECOVERY_MS = 8000
 const CLOG_BACKLOG_FACTOR = 3
 /** Event budget per node and virtual minute, well above normal use. Each run gets one more minute's budget for settling. */
 const EVENTS_PER_NODE_MINUTE_MAX = 300_000
+const STRATEGIES = ['round-robin', 'random', 'local-first', 'sticky', 'hash-topic'] as const
 const MEAN_GAPS_MS = [4000, 10_000, 25_000] as const
 
 const latencies: readonly LatencyProfile[] = [
@@ -154,6 +158,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
   const retainedWork = options.hasRetained === true ? new RetainedWorkload(world) : undefined
   const statusWork =
     options.hasDeviceStatus === true ? new StatusWorkload(world, options.isRoaming) : undefined
+  const consumers = options.hasConsumers === true ? new ConsumerWorkload(world) : undefined
   const namespaces =
     options.hasUsers === true
       ? NAMESPACES.map(tenant => new UserWorkload(world, tenant, options.isRoaming))
@@ -172,6 +177,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
   connectorWork?.start()
   retainedWork?.start()
   statusWork?.start()
+  consumers?.start()
   probes?.start(faults)
   for (const namespace of namespaces) namespace.start()
   const { unsettled, retained } = await withinEventBudget(async () => {
@@ -186,16 +192,18 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     connectorWork?.windDown()
     retainedWork?.windDown()
     statusWork?.windDown()
+    consumers?.windDown()
     probes?.windDown()
     for (const namespace of namespaces) namespace.windDown()
     let unsettled = await waitForQuiescence(
       world,
-      [workload, queueWork, connectorWork, retainedWork, statusWork, probes, ...namespaces],
+      [workload, queueWork, connectorWork, retainedWork, statusWork, consumers, probes, ...namespaces],
       [
         history,
         work?.history,
         retainedWork?.history,
         statusWork?.history,
+        consumers?.history,
         probes?.history,
         ...namespaces.map(namespace => namespace.history),
       ],
@@ -232,6 +240,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     connectors: connectorWork?.outcome,
     longLived,
     deviceStatus,
+    consumers: consumers?.history,
     availability: probes && { ...probes.outcome(faults), warnings },
     namespaces,
     uncaughtErrors: world.uncaughtErrors,
@@ -343,6 +352,7 @@ function makeWorld({
   hasRetained = false,
   hasDevices = false,
   hasDeviceStatus = false,
+  hasConsumers = false,
   hasSharedIndex = false,
   hasUsers = false,
   diskFaults,
@@ -362,6 +372,7 @@ function makeWorld({
     retained: { ...(hasRetained && retainedSettings(seed)), isIndexShared: hasSharedIndex || seed % 4 < 2 },
     autoSubscribe: hasDevices ? deviceAutoSubscribe : [],
     onUnavailable: hasDeviceStatus ? 'close' : 'refuse',
+    sharedStrategy: hasConsumers ? STRATEGIES[seed % STRATEGIES.length] : undefined,
     verificationStep: hasDevices ? 1 : undefined,
     latency: latencies[seed % latencies.length] as LatencyProfile,
     gossip: { lost: seed % 4 === 0 ? 0.3 : 0.02, doubled: 0.05, delayMs: 10 },

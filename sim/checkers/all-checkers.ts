@@ -18,6 +18,7 @@ import { oneOwner } from './one-owner.ts'
 import { inOrder } from './order.ts'
 import { pauseEvictsNobody } from './pause-evicts-nobody.ts'
 import { isRegistered } from './registered.ts'
+import { replacedConsumersReceive } from './replaced-consumers.ts'
 import { retainedConverges } from './retained-converges.ts'
 import { retainedInOrder, retainedSurvives } from './retained-values.ts'
 import { sessionPresentIsTrue } from './session-present.ts'
@@ -42,6 +43,7 @@ const checkers: Readonly<Record<string, Checker>> = {
   wills: willsFire,
   'device-status': deviceStatusIsCorrect,
   'shared-groups': sharedGroupsServe,
+  'replaced-consumers': replacedConsumersReceive,
   'flow-control': flowControlHolds,
   expiry: expires,
   'fences-itself': fencesItself,

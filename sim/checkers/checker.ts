@@ -115,6 +115,8 @@ export interface Outcome {
   readonly longLived?: RetainedOutcome | undefined
   /** The outcome of the device status workload; absent if the run has none. */
   readonly deviceStatus?: Pick<RetainedOutcome, 'history' | 'values'> | undefined
+  /** The history of the consumers that hang and are replaced, and of their publishers. */
+  readonly consumers?: History | undefined
   readonly availability?: AvailabilityOutcome | undefined
   /** Uncaught exceptions and unhandled rejections. */
   readonly uncaughtErrors: readonly string[]

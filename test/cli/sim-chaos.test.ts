@@ -77,6 +77,7 @@ describe('the options of a simulated run', () => {
     retained: false,
     devices: false,
     'device-status': false,
+    consumers: false,
     'shared-index': false,
     'power-cuts': false,
     'machine-faults': false,

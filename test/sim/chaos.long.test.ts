@@ -32,6 +32,7 @@ const plans: Record<string, Partial<ChaosPlan>> = {
   'a replication factor of 3': { ...operated, hasQueues: true, nodes: 5, copies: 3, copiesMin: 2 },
   connectors: { ...operated, hasConnectors: true },
   'long-lived retained messages': retained,
+  'replaced consumers': { ...operated, hasConsumers: true },
   'device status': { ...operated, hasDeviceStatus: true },
   'device status without replication': { ...operated, hasDeviceStatus: true, copies: 1, hasPowerCuts: false },
   'mostly offline devices': { ...operated, hasDevices: true },

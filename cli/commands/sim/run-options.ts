@@ -62,6 +62,11 @@ export const runOptions = {
     default: false,
     describe: 'add devices with a retained "online" message and a retained "offline" will',
   },
+  consumers: {
+    type: 'boolean',
+    default: false,
+    describe: 'add shared subscriptions whose consumers hang and are replaced under new client ids',
+  },
   'shared-index': {
     type: 'boolean',
     default: false,
@@ -129,6 +134,7 @@ export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosO
     hasRetained: argv.retained,
     hasDevices: argv.devices,
     hasDeviceStatus: argv['device-status'],
+    hasConsumers: argv.consumers,
     hasSharedIndex: argv['shared-index'],
     hasUsers: argv.users,
     hasPowerCuts,
