@@ -27,6 +27,7 @@ export function assembleOperator(
         ...ports,
         nodeId,
         cluster,
+        workerCount: Math.max(1, options.workers?.length ?? 1),
         coordinator,
         forwarder,
         interest,

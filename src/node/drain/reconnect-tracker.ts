@@ -11,6 +11,8 @@ import { ReconnectWindow } from './reconnect-window.ts'
 
 export interface ReconnectPorts {
   readonly clock: Clock
+  /** The number of workers of this member's node. */
+  readonly workerCount: number
   readonly clients: Pick<ClientDirectory, 'stateOf'>
   readonly probes: {
     /** Returns the clients whose sessions another member owns; none if the coordination store is unavailable. Never rejects. */
@@ -45,7 +47,7 @@ const LOOKUP_BACKOFF = 0.2
 export class ReconnectTracker {
   readonly #ports: ReconnectPorts
   readonly #absences = new Map<ClientId, Absence>()
-  #window = new ReconnectWindow()
+  #window: ReconnectWindow
   #tick: Timer | undefined
   #reconnecting = 0
   #activeAtMs = -Infinity
@@ -54,6 +56,7 @@ export class ReconnectTracker {
 
   constructor(ports: ReconnectPorts) {
     this.#ports = ports
+    this.#window = new ReconnectWindow(ports.workerCount)
   }
 
   /** The number of disconnected clients that have not returned and are not overdue. */
@@ -123,7 +126,7 @@ export class ReconnectTracker {
     this.#tick = undefined
     this.#absences.clear()
     this.#reconnecting = 0
-    this.#window = new ReconnectWindow()
+    this.#window = new ReconnectWindow(this.#ports.workerCount)
   }
 
   #check(): void {

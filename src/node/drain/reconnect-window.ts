@@ -5,12 +5,14 @@
  * the clients that were disconnected under the lowest load. The window grows while outages stay close to it, and shrinks otherwise.
  */
 
-/** With `PATIENCE_MS_MIN`, this allows 100 disconnects per second while no client is seen to return. */
-const SIZE_INITIAL = 300
+/** Shared by the workers of a node, which all begin before any feedback arrives. */
+const NODE_SIZE_INITIAL = 300
+/** Applies while no client is seen to return. With `PATIENCE_MS_MIN`, it allows 100 disconnects per second. */
+const SIZE_WITHOUT_FEEDBACK = 300
 /** So few reconnecting clients count as no load. A window that has shrunk to this size therefore measures the retry delay again. */
 const SIZE_MIN = 32
-/** Slow peers shrink the window no further, because they may be slow for other reasons. */
-const SIZE_MIN_WITH_SLOW_PEERS = 128
+/** A worker starts with at least this size. Slow peers shrink the window no further, because they may be slow for other reasons. */
+const SIZE_LOW = 64
 const STEP_WITH_SLOW_PEERS = -0.5
 const BASELINE_SAMPLES = 32
 const TOLERANCE_MS_MIN = 250
@@ -28,11 +30,15 @@ export interface Reconnect {
 }
 
 export class ReconnectWindow {
-  #size = SIZE_INITIAL
+  #size: number
   /** The reconnects with the lowest load, in ascending order of load; among equals, the newest first. */
   readonly #baseline: Reconnect[] = []
   #retryDelayMs = 0
   #overdueSinceReturn = 0
+
+  constructor(workerCount: number) {
+    this.#size = Math.max(SIZE_LOW, NODE_SIZE_INITIAL / workerCount)
+  }
 
   get size(): number {
     return Math.floor(this.#size)
@@ -44,7 +50,8 @@ export class ReconnectWindow {
   }
 
   noteOverdue(count: number): void {
-    this.#overdueSinceReturn += count
+    if (this.#baseline.length > 0) this.#overdueSinceReturn += count
+    else this.#size = Math.min(SIZE_WITHOUT_FEEDBACK, this.#size + count)
   }
 
   /** Over one window of returns, the size changes by the fraction by which the mean outage misses its target. */
@@ -53,12 +60,12 @@ export class ReconnectWindow {
     this.#updateBaseline({ ...reconnect, load: Math.max(SIZE_MIN, load) })
     const toleranceMs = Math.min(TOLERANCE_MS_MAX, TOLERANCE_MS_MIN + this.#retryDelayMs / 4)
     let step = Math.max(-1, 1 - outageMs / (this.#retryDelayMs + toleranceMs))
-    if (arePeersSlow && this.#size > SIZE_MIN_WITH_SLOW_PEERS) step = Math.min(step, STEP_WITH_SLOW_PEERS)
+    if (arePeersSlow && this.#size > SIZE_LOW) step = Math.min(step, STEP_WITH_SLOW_PEERS)
     // Overdue clients count too, or the window would hardly adapt to a fleet of which few return.
     const clients = weight + Math.min(this.#overdueSinceReturn, weight * OVERDUE_PER_RETURN_MAX)
     this.#overdueSinceReturn = 0
     // A window that was mostly unused says nothing about a larger one.
-    const sizeMax = Math.max(this.#size, SIZE_INITIAL, 2 * load)
+    const sizeMax = Math.max(this.#size, NODE_SIZE_INITIAL, 2 * load)
     this.#size = Math.max(SIZE_MIN, Math.min(sizeMax, this.#size + step * clients))
   }
 

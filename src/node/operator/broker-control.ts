@@ -71,6 +71,7 @@ export interface ControlContext extends Pick<
 > {
   readonly nodeId: NodeId
   readonly cluster: string
+  readonly workerCount: number
   readonly random: Random
   readonly room: Capacity
   readonly storeSize: Pick<StoreSizeReader, 'status'>

@@ -49,6 +49,7 @@ class DrainHarness {
       logger: silentLogger,
       reconnects: new ReconnectTracker({
         clock: this.clock,
+        workerCount: 1,
         clients: { stateOf: clientId => (sessions.has(clientId) ? 'offline' : 'gone') },
         probes: { ownedElsewhere: () => Promise.resolve([]), arePeersSlow: () => false },
       }),

@@ -9,6 +9,8 @@ interface Fleet {
   readonly capacity: number
   /** Infinity for a client that never returns. `fraction` is random, from 0 to 1. */
   readonly retryMs: (fraction: number, index: number) => number
+  /** The fleet is that of one of so many workers. */
+  readonly workerCount?: number
   readonly isClean?: boolean
   /** The round trip to the peers shows their backlog. */
   readonly showsBacklog?: boolean
@@ -17,7 +19,8 @@ interface Fleet {
 const oneToFiveSeconds = (fraction: number): number => 1000 + 4000 * fraction
 
 /** Disconnects a fleet as fast as the tracker allows. Returns the duration, and the 99th percentile of the wait for the cluster. */
-async function disconnect({ clients, capacity, retryMs, isClean = false, showsBacklog = false }: Fleet) {
+async function disconnect(fleet: Fleet) {
+  const { clients, capacity, retryMs, workerCount = 1, isClean = false, showsBacklog = false } = fleet
   const clock = new VirtualClock()
   const random = new SeededRandom(1)
   const backAtMs = new Float64Array(clients).fill(Infinity)
@@ -26,6 +29,7 @@ async function disconnect({ clients, capacity, retryMs, isClean = false, showsBa
   let busyUntilMs = 0
   const tracker = new ReconnectTracker({
     clock,
+    workerCount,
     clients: { stateOf: clientId => (isClean || isBack(clientId) ? 'gone' : 'offline') },
     probes: {
       ownedElsewhere: clientIds => Promise.resolve(clientIds.filter(isBack)),
@@ -60,7 +64,18 @@ describe('The pacing of planned disconnects', function () {
     ['follows the capacity of the cluster', {}, 75, 2500],
     ['avoids a backlog that delays established clients', { showsBacklog: true }, 85, 1000],
     ['slows down for a weak cluster', { clients: 3000, capacity: 40 }, 85, 6000],
-    ['speeds up for a large node with strong peers', { clients: 62_500, capacity: 2000 }, 90, 2500],
+    [
+      'starts more slowly on a node with several workers',
+      { clients: 1500, capacity: 30, workerCount: 2 },
+      60,
+      4000,
+    ],
+    [
+      'speeds up for a large node with strong peers',
+      { clients: 62_500, capacity: 2000, workerCount: 8 },
+      90,
+      2500,
+    ],
     ['paces clients that retry at once', { retryMs: () => 0 }, 65, 2000],
     ['does not mistake a long retry delay for overload', { retryMs: () => 10_000 }, 180, 3000],
     [
@@ -69,7 +84,12 @@ describe('The pacing of planned disconnects', function () {
       100,
       3000,
     ],
-    ['continues at 100 clients per second if none returns', { retryMs: () => Infinity }, 115, 0],
+    [
+      'continues at 100 clients per second if none returns',
+      { retryMs: () => Infinity, workerCount: 8 },
+      115,
+      0,
+    ],
     [
       'is not stalled if only one client in ten returns',
       { retryMs: (fraction, index) => (index % 10 === 0 ? oneToFiveSeconds(fraction) : Infinity) },
