@@ -10,6 +10,8 @@ const RESPONSE_TIMEOUT_MS = 30_000
 export interface FleetClientOptions extends Omit<SocketOptions, 'port'> {
   /** By default, the session is persistent. */
   cleanSession?: boolean
+  /** Also receives the messages that arrive together with CONNACK. */
+  onMessage?: FleetClient['onMessage'] | undefined
 }
 
 /** An MQTT 5 client that publishes at QoS 1, and sends one request or batch at a time. No method rejects. */
@@ -17,6 +19,7 @@ export class FleetClient {
   isSessionPresent = false
   /** By default, keeps the payload for `receive`. */
   onMessage = (_topic: string, payload: string): void => this.#payloads.put(payload)
+  readonly closed: Promise<unknown>
   readonly #socket: Socket
   readonly #responses = new Mailbox<Packet>()
   readonly #payloads = new Mailbox<string>()
@@ -28,6 +31,7 @@ export class FleetClient {
       .on('data', chunk => packets.parse(chunk))
       .on('error', () => undefined) // `close` follows
       .on('close', () => [this.#responses, this.#payloads].forEach(mailbox => mailbox.close()))
+    this.closed = new Promise(resolve => this.#socket.once('close', resolve))
     packets.on('packet', packet => {
       if (packet.cmd !== 'publish') return this.#responses.put(packet)
       if (packet.qos > 0) this.#send({ cmd: 'puback', messageId: packet.messageId ?? 0 })
@@ -39,9 +43,10 @@ export class FleetClient {
   static async connect(
     port: number,
     clientId: string,
-    { cleanSession: clean = false, ...socket }: FleetClientOptions = {},
+    { cleanSession: clean = false, onMessage, ...socket }: FleetClientOptions = {},
   ): Promise<FleetClient | undefined> {
     const client = new FleetClient({ ...socket, port })
+    if (onMessage !== undefined) client.onMessage = onMessage
     const properties = { sessionExpiryInterval: clean ? 0 : SESSION_EXPIRY_SECONDS }
     const connack = await client.#request({ cmd: 'connect', ...V5, clientId, clean, properties })
     if (connack?.cmd !== 'connack' || connack.reasonCode !== 0) return void client.#socket.destroy()
@@ -66,7 +71,7 @@ export class FleetClient {
 
   /** Sends the messages in one write, and resolves with true once the broker has acknowledged them all. */
   async publishBatch(
-    messages: readonly { topic: string; payload: string; retain: boolean }[],
+    messages: readonly { topic: string; payload: string | Buffer; retain: boolean }[],
   ): Promise<boolean> {
     this.#socket.cork()
     for (const [i, message] of messages.entries())

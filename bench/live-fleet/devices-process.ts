@@ -1,6 +1,6 @@
 /** A helper process that runs a part of the fleet. */
 import { serve } from '../helper-process.ts'
-import { LiveDevices, type LiveDevicesSpec } from './live-devices.ts'
+import { type Interruption, LiveDevices, type LiveDevicesSpec } from './live-devices.ts'
 
 let devices: LiveDevices
 
@@ -9,8 +9,10 @@ const api = {
     devices = new LiveDevices(spec)
   },
   counts: () => devices.counts,
-  dropAll: (overMs: number) => devices.dropAll(overMs),
-  expectLoss: (port: number) => devices.expectLoss(port),
+  interrupt: (interruption: Interruption) => devices.interrupt(interruption),
+  outagesMs: () => devices.outagesMs,
+  acknowledgedReports: () => devices.acknowledgedReports,
+  receivedCommands: () => devices.receivedCommands,
 }
 
 export type DevicesApi = typeof api

@@ -6,14 +6,17 @@ import { readBuffer, readView } from '../load/load-connection.ts'
 import { deviceAddress, openSocket, type SocketOptions } from '../load/load-socket.ts'
 import { encodeConnect, encodeSubscribe } from '../load/mqtt-packets.ts'
 import { PacketScanner, type PacketSink } from '../load/packet-scanner.ts'
+import { stampBytes } from '../load/publish-batch.ts'
+import { type EventCounts, EventTally } from './event-tally.ts'
 
 const CONNACK_TIMEOUT_MS = 10_000
 const RETRY_MS_MIN = 1000
 const RETRY_MS_MAX = 5000
 const REPORT_INTERVAL_MS = 60_000
 const KEEP_ALIVE_SECONDS = 120
-const REPORT = 'x'.repeat(90)
-const packetIds = { status: 2, report: 3 }
+const REPORT_BYTES = 90
+/** SUBSCRIBE has the packet id 1. A device's reports take the ids after this one, and are identified by them. */
+const STATUS_PACKET_ID = 2
 
 export interface LiveDevicesSpec {
   /** The number of the first device. */
@@ -25,117 +28,144 @@ export interface LiveDevicesSpec {
   concurrent: number
 }
 
-/** All counts but `online` begin at the last interruption. */
-export interface DeviceCounts {
+export interface Interruption {
+  /** The brokers that devices may connect to from now on, as a load balancer's health check would decide. */
+  brokers: readonly SocketOptions[]
+  /** If set, every connection is dropped without DISCONNECT, evenly over this time. */
+  dropOverMs?: number
+  /** If true, every attempt goes to a random broker. */
+  isRoaming?: boolean
+}
+
+export interface DeviceCounts extends EventCounts {
   /** Connected devices whose status has been acknowledged. */
   online: number
-  attempts: number
-  /** Connections that ended while their device was online. */
-  disconnects: number
 }
 
 interface Device {
   readonly number: number
   broker: SocketOptions
   hasBeenOnline: boolean
+  lastPacketId: number
 }
 
 export class LiveDevices {
+  readonly acknowledgedReports: string[] = []
+  readonly receivedCommands: number[] = []
   readonly #spec: LiveDevicesSpec
   readonly #online = new Map<Device, Socket>()
   #started = 0
-  #attempts = 0
-  #disconnects = 0
+  #routing: Pick<Interruption, 'brokers' | 'isRoaming'>
+  #tally = new EventTally()
 
   constructor(spec: LiveDevicesSpec) {
     this.#spec = spec
+    this.#routing = spec
     for (let i = 0; i < spec.concurrent; i++) this.#startNext()
   }
 
   get counts(): DeviceCounts {
-    return { online: this.#online.size, attempts: this.#attempts, disconnects: this.#disconnects }
+    return { ...this.#tally.counts, online: this.#online.size }
   }
 
-  /** Drops every connection without DISCONNECT, evenly over `overMs`, and returns their number. They all count as offline at once. */
-  dropAll(overMs: number): number {
-    const sockets = this.#interrupt(() => true)
-    for (const [index, socket] of sockets.entries()) {
-      if (overMs === 0) drop(socket)
-      else setTimeout(drop, (overMs * index) / sockets.length, socket)
+  get outagesMs(): number[] {
+    return this.#tally.outagesMs(performance.now())
+  }
+
+  /** Begins an event. Returns the number of devices that are dropped, or whose broker is no longer listed. */
+  interrupt({ dropOverMs, ...routing }: Interruption): number {
+    this.#routing = routing
+    this.#tally = new EventTally()
+    const devices = [...this.#online.keys()]
+    if (dropOverMs === undefined) return devices.filter(({ broker }) => !this.#isListed(broker)).length
+    for (const [index, device] of devices.entries()) {
+      if (dropOverMs === 0) this.#drop(device)
+      else setTimeout(() => this.#drop(device), (dropOverMs * index) / devices.length)
     }
-    return sockets.length
+    return devices.length
   }
 
-  /** Call before the broker on `port` is killed. Returns the number of its devices, which no longer count as online. */
-  expectLoss(port: number): number {
-    return this.#interrupt(({ broker }) => broker.port === port).length
+  #isListed(broker: SocketOptions): boolean {
+    return this.#routing.brokers.some(({ port }) => port === broker.port)
   }
 
-  #interrupt(isAffected: (device: Device) => boolean): Socket[] {
-    this.#attempts = this.#disconnects = 0
-    const affected = [...this.#online].filter(([device]) => isAffected(device))
-    for (const [device] of affected) this.#online.delete(device)
-    return affected.map(([, socket]) => socket)
+  #drop(device: Device): void {
+    const socket = this.#online.get(device)
+    if (socket === undefined) return
+    this.#online.delete(device)
+    // Node.js cannot reset a TLS socket.
+    if ('encrypted' in socket) socket.destroy()
+    else socket.resetAndDestroy()
   }
 
   #startNext(): void {
     const { first, count, brokers } = this.#spec
     if (this.#started === count) return
     const number = first + this.#started++
-    this.#connect({ number, broker: brokers[number % brokers.length]!, hasBeenOnline: false })
+    this.#connect({
+      number,
+      broker: brokers[number % brokers.length]!,
+      hasBeenOnline: false,
+      lastPacketId: STATUS_PACKET_ID,
+    })
   }
 
   #connect(device: Device): void {
-    const { brokers, cleanSession } = this.#spec
+    const { cleanSession } = this.#spec
+    const { brokers, isRoaming = false } = this.#routing
+    if (isRoaming || !this.#isListed(device.broker))
+      device.broker = brokers[Math.floor(Math.random() * brokers.length)]!
     const clientId = `d${device.number}`
     const will = { topic: `status/${clientId}`, payload: 'offline', retain: true }
-    let timer = setTimeout(() => socket.destroy(), CONNACK_TIMEOUT_MS)
+    const reportId = (packetId: number): string => `${clientId}/${packetId}`
+    let isAccepted = false
+    let timer = setTimeout(() => {
+      this.#tally.counts.timeouts++
+      socket.destroy()
+    }, CONNACK_TIMEOUT_MS)
     const report = (): void => {
-      socket.write(encodePublish(`data/${clientId}`, REPORT, 'report'))
+      const packetId = ++device.lastPacketId
+      socket.write(encodePublish(`data/${clientId}`, reportId(packetId).padEnd(REPORT_BYTES), packetId))
       timer = setTimeout(report, REPORT_INTERVAL_MS)
     }
     const socket = openScanned(device, {
-      onPublish() {},
+      onPublish: (_qos, messageId, _publisher, command) => {
+        this.receivedCommands.push(command)
+        socket.write(generate({ cmd: 'puback', messageId }))
+      },
       onControl(type, bytes) {
         if (type !== packetType.connack) return
         if (bytes[3] !== 0) return void socket.destroy()
+        isAccepted = true
         clearTimeout(timer)
         const subscribe = encodeSubscribe(4, [`cmd/${clientId}/#`, `config/${clientId}`], 1)
-        socket.write(Buffer.concat([subscribe, encodePublish(will.topic, 'online', 'status')]))
+        socket.write(Buffer.concat([subscribe, encodePublish(will.topic, 'online', STATUS_PACKET_ID)]))
       },
       onAcknowledgement: (_type, packetId) => {
-        if (packetId !== packetIds.status) return
+        if (packetId !== STATUS_PACKET_ID) return void this.acknowledgedReports.push(reportId(packetId))
+        this.#tally.noteOnline(device.number, performance.now())
         this.#online.set(device, socket)
         timer = setTimeout(report, REPORT_INTERVAL_MS * Math.random())
         if (!device.hasBeenOnline) this.#startNext()
         device.hasBeenOnline = true
       },
     })
-    socket.on('error', ({ code }: NodeJS.ErrnoException) => {
-      if (code !== 'ECONNREFUSED') return
-      const others = brokers.filter(broker => broker !== device.broker)
-      device.broker = others[Math.floor(Math.random() * others.length)]!
-    })
+    socket.on('error', () => {}) // `close` follows
     socket.on('close', () => {
       clearTimeout(timer)
-      if (this.#online.delete(device)) this.#disconnects++
+      this.#online.delete(device)
+      if (isAccepted) this.#tally.noteDisconnect(device.number, performance.now())
       setTimeout(() => this.#connect(device), RETRY_MS_MIN + (RETRY_MS_MAX - RETRY_MS_MIN) * Math.random())
     })
-    this.#attempts++
+    this.#tally.counts.attempts++
     socket.write(
       encodeConnect({ version: 4, clientId, cleanSession, will, keepAliveSeconds: KEEP_ALIVE_SECONDS }),
     )
   }
 }
 
-function drop(socket: Socket): void {
-  // Node.js cannot reset a TLS socket.
-  if ('encrypted' in socket) socket.destroy()
-  else socket.resetAndDestroy()
-}
-
 function openScanned({ broker, number }: Device, sink: PacketSink): Socket {
-  const scanner = new PacketScanner(sink, 0)
+  const scanner = new PacketScanner(sink, stampBytes)
   const callback = (length: number): boolean => {
     scanner.scan(readBuffer, readView, length)
     return true
@@ -146,7 +176,7 @@ function openScanned({ broker, number }: Device, sink: PacketSink): Socket {
   ).setNoDelay()
 }
 
-function encodePublish(topic: string, payload: string, kind: keyof typeof packetIds): Buffer {
-  const retain = kind === 'status'
-  return generate({ cmd: 'publish', topic, payload, qos: 1, dup: false, retain, messageId: packetIds[kind] })
+function encodePublish(topic: string, payload: string, messageId: number): Buffer {
+  const retain = messageId === STATUS_PACKET_ID
+  return generate({ cmd: 'publish', topic, payload, qos: 1, dup: false, retain, messageId })
 }

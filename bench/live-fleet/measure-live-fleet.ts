@@ -1,188 +1,193 @@
 /** Connects a fleet, interrupts its connections, and measures its return. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { openFilesMax } from '../../src/listeners/open-files.ts'
-import { type Helper, startHelper } from '../helper-process.ts'
-import { childrenOf, rssKiB, totalCpuSecondsOf } from '../load/cpu-meter.ts'
+import { totals } from '../../src/schemas/admin/common-schemas.ts'
 import type { SocketOptions } from '../load/load-socket.ts'
-import type { RunningBroker } from '../peers/broker-peer.ts'
-import { percentile } from '../report/statistics.ts'
+import { percentile, sum } from '../report/statistics.ts'
 import { connectClient, ensure } from '../scale/clients.ts'
 import type { Measurement, RunContext } from '../scenarios/scenario.ts'
-import { siblingScript } from '../sibling-script.ts'
-import type { DevicesApi } from './devices-process.ts'
-import { EstablishedClient } from './established-client.ts'
+import { EstablishedPair } from './established-pair.ts'
+import { addressesOf, type FleetBrokers, isRunning, memoryMibOf, meterCpu } from './fleet-brokers.ts'
+import type { Interruption } from './live-devices.ts'
+import { LiveFleet } from './live-fleet.ts'
 
-const DEVICES_PER_PROCESS_MAX = 18_000
 const FIRST_CONNECTS_PER_NODE = 100
 /** The rate of all established clients together. */
 const ESTABLISHED_MESSAGES_PER_SECOND = 50
-const SAMPLE_INTERVAL_MS = 250
-const PROGRESS_INTERVAL_SECONDS = 5
-/** A run fails if the number of online devices reaches no new maximum for this long. */
-const STALL_SECONDS = 180
+/** Longer than the longest planned stop. */
+const STOP_GRACE_MS = 660_000
 /** Time for the brokers to finish their work, such as late wills, once all devices are online. */
 const SETTLE_MS_MAX = 15_000
 /** A reader of the statuses gives up after this long without a message. */
 const READ_SILENCE_MS = 10_000
+const READ_POLL_MS = 250
 
 export interface LiveFleetWorkload {
   devices: number
   cleanSession: boolean
-  /** `storm` drops every connection; `kill` kills the last broker. */
-  event: 'storm' | 'kill'
+  hasBackend: boolean
+  event: 'storm' | 'roam' | 'kill' | 'stop' | 'restart'
   /** Connections that a storm drops per second; Infinity drops them at once. */
   rate: number
 }
 
-export interface FleetBrokers {
-  brokers: readonly RunningBroker[]
-  /** False if each broker has only the retained messages of its own clients. */
-  isCluster: boolean
-  /** Clients use TLS if this is set. */
-  certFile: string | undefined
+interface FleetEvent extends Omit<Interruption, 'brokers'> {
+  /** The index of the node that `action` ends. */
+  readonly leaving?: number
+  readonly action?: () => Promise<void>
 }
 
-type Generators = readonly Helper<DevicesApi>[]
-type Curve = [seconds: number, devices: number][]
+interface Run {
+  readonly context: RunContext
+  readonly brokers: FleetBrokers
+  readonly fleet: LiveFleet
+  readonly cpuSeconds: () => number
+}
+
+type EventResult = Awaited<ReturnType<typeof measureEvent>>
 
 export async function measureLiveFleet(
   context: RunContext,
   workload: LiveFleetWorkload,
-  { brokers, isCluster, certFile }: FleetBrokers,
+  brokers: FleetBrokers,
 ): Promise<Measurement> {
-  const { devices, event, rate } = workload
-  const addressOf = ({ port, tlsPort = 0 }: RunningBroker): SocketOptions =>
-    certFile === undefined ? { port } : { port: tlsPort, certFile, keyExchange: 'X25519' }
-  const settle = () =>
-    sleep(Math.min(SETTLE_MS_MAX, 5 * context.timing.measureMs), undefined, { signal: context.signal })
-  const victim = event === 'kill' ? brokers.at(-1) : undefined
-  const survivors = brokers.filter(broker => broker !== victim)
-  // Threads, and the child process of a promoted replica, may exit before the measurement ends.
-  const cpuSeconds = () => sum(survivors.map(({ pid }) => totalCpuSecondsOf(pid)))
-
-  const generators = await startDevices(context, workload, brokers.map(addressOf))
-  const ramp = await untilOnline(context, 'connecting', generators, devices, performance.now())
-  await settle()
+  const { devices, cleanSession, event } = workload
+  const { nodes, cluster } = brokers
+  const removed = event === 'kill' || event === 'stop' ? nodes.length - 1 : undefined
+  const fleet = new LiveFleet(context, {
+    devices,
+    cleanSession,
+    brokers: addressesOf(brokers),
+    concurrent: FIRST_CONNECTS_PER_NODE * nodes.length,
+    backendBrokers: workload.hasBackend && cluster !== undefined ? addressesOf(brokers, removed) : undefined,
+  })
+  const rampSeconds = await fleet.connect(() => settle(context))
+  const cpuSeconds = meterCpu(context, brokers)
   const steady = { cpuSeconds: cpuSeconds(), sinceMs: performance.now() }
-  await settle()
+  await settle(context)
   const steadyCores = (1000 * (cpuSeconds() - steady.cpuSeconds)) / (performance.now() - steady.sinceMs)
-  const established = survivors.map(broker => context.own(new EstablishedClient(addressOf(broker))))
-  for (const client of established) await client.connect()
 
-  const cpuBefore = cpuSeconds()
-  const startedAtMs = performance.now()
-  for (const client of established)
-    client.start((1000 * established.length) / ESTABLISHED_MESSAGES_PER_SECOND)
-  const interruptions = generators.map(generator =>
-    victim === undefined
-      ? generator.call('dropAll', (1000 * devices) / rate)
-      : generator.call('expectLoss', addressOf(victim).port),
-  )
-  const returning = sum(await Promise.all(interruptions))
-  if (victim !== undefined && isRunning(victim)) process.kill(victim.pid, 'SIGKILL')
-  const curve = await untilOnline(context, 'returning', generators, devices, startedAtMs)
-  const cpuMs = (1000 * (cpuSeconds() - cpuBefore)) / returning
-  for (const client of established) client.stop()
-  const memoryMib =
-    sum(
-      survivors
-        .filter(isRunning)
-        .flatMap(({ pid }) => [pid, ...childrenOf(pid)])
-        .map(rssKiB),
-    ) / 1024
+  const results: EventResult[] = []
+  for (const each of eventsOf(workload, brokers))
+    results.push(await measureEvent({ context, brokers, fleet, cpuSeconds }, each))
 
-  context.progress('checking the stored statuses')
-  await settle()
+  const survivors = nodes.filter((_, index) => index !== removed)
   ensure(survivors.every(isRunning), 'a broker exited')
-  const { attempts, disconnects } = await countsOf(generators)
-  const latenciesMs = established.flatMap(client => client.latenciesMs)
-  const storedOnline = await countStoredOnline(isCluster ? survivors.slice(0, 1) : survivors, devices)
-  return {
-    metrics: {
-      seconds: secondsUntil(curve, devices),
-      firstPercentSeconds: secondsUntil(curve, devices - 0.99 * returning),
-      disconnectedAgain: disconnects + established.filter(client => client.wasDisconnected).length,
-      cpuMs,
-      attempts,
-      p99Ms: percentile(latenciesMs, 99),
-      storedOnline,
-      rampSeconds: secondsUntil(ramp, devices),
-      steadyCores,
-      memoryMib,
-    },
-    connectedCurve: [[0, devices - returning], ...curve],
-    fault:
-      storedOnline === devices
-        ? undefined
-        : `only ${storedOnline} of ${devices} stored statuses are "online"`,
-  }
-}
-
-async function startDevices(
-  context: RunContext,
-  { devices, cleanSession }: LiveFleetWorkload,
-  brokers: readonly SocketOptions[],
-): Promise<Generators> {
-  const script = siblingScript(import.meta.url, './devices-process')
-  const processes = Math.ceil(devices / Math.min(DEVICES_PER_PROCESS_MAX, 0.9 * openFilesMax()))
-  const concurrent = Math.ceil((FIRST_CONNECTS_PER_NODE * brokers.length) / processes)
-  const firstOf = (index: number) => Math.floor((index * devices) / processes)
-  return Promise.all(
-    Array.from({ length: processes }, async (_, index) => {
-      const generator = startHelper<DevicesApi>(context, 'unpinned', script, [], 0)
-      const first = firstOf(index)
-      await generator.call('start', {
-        first,
-        count: firstOf(index + 1) - first,
-        brokers,
-        cleanSession,
-        concurrent,
-      })
-      return generator
-    }),
+  const faults = await fleet.losses()
+  context.progress('checking the stored statuses')
+  const storedOnline = await countStoredOnline(
+    addressesOf(brokers, removed).slice(0, cluster ? 1 : undefined),
+    devices,
   )
-}
-
-/** Samples the number of online devices until all are online. */
-async function untilOnline(
-  { progress, signal }: RunContext,
-  phase: string,
-  generators: Generators,
-  devices: number,
-  startedAtMs: number,
-): Promise<Curve> {
-  const curve: Curve = []
-  let best = { online: 0, seconds: 0 }
-  let reportedSeconds = 0
-  while (best.online < devices) {
-    await sleep(SAMPLE_INTERVAL_MS, undefined, { signal })
-    const { online, attempts } = await countsOf(generators)
-    const seconds = Math.round(performance.now() - startedAtMs) / 1000
-    curve.push([seconds, online])
-    if (online > best.online) best = { online, seconds }
-    const state = `${phase}: ${online} of ${devices} devices online after ${seconds.toFixed(0)} s and ${attempts} attempts`
-    ensure(seconds - best.seconds < STALL_SECONDS, `no progress for ${STALL_SECONDS} s while ${state}`)
-    if (online < devices && seconds - reportedSeconds < PROGRESS_INTERVAL_SECONDS) continue
-    reportedSeconds = seconds
-    progress(state)
-  }
-  return curve
-}
-
-async function countsOf(generators: Generators) {
-  const counts = await Promise.all(generators.map(generator => generator.call('counts')))
+  if (storedOnline < devices) faults.push(`only ${storedOnline} of ${devices} stored statuses are "online"`)
+  const metrics = metricsOf(results)
+  // A rolling restart has to disconnect the backend too.
+  if (event !== 'restart') metrics.disconnectedAgain += fleet.backendDisconnects
   return {
-    online: sum(counts.map(({ online }) => online)),
-    attempts: sum(counts.map(({ attempts }) => attempts)),
-    disconnects: sum(counts.map(({ disconnects }) => disconnects)),
+    metrics: { ...metrics, failovers: cluster?.failovers() ?? 0, storedOnline, rampSeconds, steadyCores },
+    connectedCurve: curveOf(results),
+    fault: faults.length === 0 ? undefined : faults.join('; '),
   }
 }
 
-async function countStoredOnline(brokers: readonly RunningBroker[], devices: number): Promise<number> {
+function eventsOf(
+  { event, devices, rate }: LiveFleetWorkload,
+  { nodes, cluster }: FleetBrokers,
+): FleetEvent[] {
+  const last = nodes.length - 1
+  const running = (index: number) => {
+    ensure(isRunning(nodes[index]!), 'a broker exited')
+    return nodes[index]!
+  }
+  switch (event) {
+    case 'storm':
+    case 'roam':
+      return [{ dropOverMs: (1000 * devices) / rate, isRoaming: event === 'roam' }]
+    case 'kill':
+      return [{ leaving: last, action: async () => void process.kill(running(last).pid, 'SIGKILL') }]
+    case 'stop':
+      return [{ leaving: last, action: async () => running(last).stop(STOP_GRACE_MS) }]
+    case 'restart':
+      return nodes.map((_, index) => ({
+        leaving: index,
+        async action() {
+          await running(index).stop(STOP_GRACE_MS)
+          await cluster?.restart(index)
+        },
+      }))
+  }
+}
+
+async function measureEvent(
+  { context, brokers, fleet, cpuSeconds }: Run,
+  { leaving, action, ...interruption }: FleetEvent,
+) {
+  const staying = addressesOf(brokers, leaving)
+  const pairs = await startEstablished(context, staying, brokers.cluster !== undefined)
+  const cpuBefore = cpuSeconds()
+  const { interrupted, samples } = await fleet.interrupt({ ...interruption, brokers: staying }, action)
+  const usage = { cpuSeconds: cpuSeconds() - cpuBefore, memoryMib: memoryMibOf(brokers) }
+  for (const pair of pairs) pair.stop()
+  await settle(context)
+  const tally = await fleet.tally()
+  const latenciesMs = pairs.flatMap(pair => pair.latenciesMs)
+  return {
+    ...tally,
+    ...usage,
+    interrupted,
+    samples,
+    seconds: samples.at(-1)!.seconds,
+    firstPercentSeconds: samples.find(({ returned }) => returned >= interrupted / 100)!.seconds,
+    disconnectedAgain: tally.disconnects - interrupted + sum(pairs.map(pair => pair.disconnects)),
+    p99Ms: percentile(latenciesMs, 99),
+  }
+}
+
+/** Starts a publisher on each broker. In a cluster, its subscriber is on the next node. */
+async function startEstablished(
+  context: RunContext,
+  brokers: readonly SocketOptions[],
+  isCluster: boolean,
+): Promise<EstablishedPair[]> {
+  const pairs = brokers.map(() => context.own(new EstablishedPair()))
+  for (const [index, pair] of pairs.entries())
+    await pair.connect(brokers[index]!, brokers[isCluster ? (index + 1) % brokers.length : index]!)
+  for (const pair of pairs) pair.start((1000 * pairs.length) / ESTABLISHED_MESSAGES_PER_SECOND)
+  return pairs
+}
+
+/** Adds up the events' counts and durations, and takes the worst of their other figures. */
+function metricsOf(results: readonly EventResult[]) {
+  const worst = (read: (result: EventResult) => number) =>
+    Math.max(...results.map(result => read(result) || 0))
+  const { cpuSeconds, interrupted } = totals(results, 'cpuSeconds', 'interrupted')
+  return {
+    ...totals(results, 'seconds', 'attempts', 'timeouts', 'disconnectedTwice', 'disconnectedAgain'),
+    firstPercentSeconds: worst(result => result.firstPercentSeconds),
+    outageP50Seconds: worst(result => percentile(result.outagesMs, 50)) / 1000,
+    outageP99Seconds: worst(result => percentile(result.outagesMs, 99)) / 1000,
+    p99Ms: worst(result => result.p99Ms),
+    memoryMib: worst(result => result.memoryMib),
+    cpuMs: (1000 * cpuSeconds) / interrupted,
+  }
+}
+
+/** Joins the events' curves, without the pauses between them. */
+function curveOf(results: readonly EventResult[]): [seconds: number, devices: number][] {
+  return results.flatMap(({ samples }, index) => {
+    const start = totals(results.slice(0, index), 'seconds').seconds
+    return samples.map(({ seconds, online }): [number, number] => [start + seconds, online])
+  })
+}
+
+function settle({ timing, signal }: RunContext): Promise<void> {
+  return sleep(Math.min(SETTLE_MS_MAX, 5 * timing.measureMs), undefined, { signal })
+}
+
+export async function countStoredOnline(brokers: readonly SocketOptions[], devices: number): Promise<number> {
   const statuses = new Map<string, string>()
   let receivedAtMs = performance.now()
-  for (const { port } of brokers) {
-    const reader = await connectClient({ port }, 'status-reader')
+  for (const broker of brokers) {
+    const reader = await connectClient(broker, 'status-reader')
     reader.onMessage = (topic, payload) => {
       statuses.set(topic, payload)
       receivedAtMs = performance.now()
@@ -191,22 +196,6 @@ async function countStoredOnline(brokers: readonly RunningBroker[], devices: num
     receivedAtMs = performance.now()
   }
   while (statuses.size < devices && performance.now() - receivedAtMs < READ_SILENCE_MS)
-    await sleep(SAMPLE_INTERVAL_MS)
+    await sleep(READ_POLL_MS)
   return [...statuses.values()].filter(status => status === 'online').length
-}
-
-function isRunning({ pid }: RunningBroker): boolean {
-  try {
-    return process.kill(pid, 0)
-  } catch {
-    return false
-  }
-}
-
-function secondsUntil(curve: Curve, devices: number): number {
-  return curve.find(([, online]) => online >= devices)?.[0] ?? Number.NaN
-}
-
-function sum(values: readonly number[]): number {
-  return values.reduce((total, value) => total + value, 0)
 }

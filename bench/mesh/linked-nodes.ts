@@ -58,12 +58,16 @@ export async function startSettledCluster(
   return nodes
 }
 
-export function untilInSync(adminUrl: string): Promise<void> {
-  return until('the node’s replica to be in sync', async () => {
-    const response = await fetch(`${adminUrl}/metrics`, { signal: AbortSignal.timeout(timeoutMs) })
-    const samples = (await response.text()).match(/^grapevine_replica_in_sync\b.*$/gm)
-    return samples?.every(sample => sample.endsWith(' 1')) ?? false
-  })
+export function untilInSync(adminUrl: string, limitMs = timeoutMs): Promise<void> {
+  return until(
+    'the node’s replica to be in sync',
+    async () => {
+      const response = await fetch(`${adminUrl}/metrics`, { signal: AbortSignal.timeout(timeoutMs) })
+      const samples = (await response.text()).match(/^grapevine_replica_in_sync\b.*$/gm)
+      return samples?.every(sample => sample.endsWith(' 1')) ?? false
+    },
+    limitMs,
+  )
 }
 
 export async function until(

@@ -31,10 +31,20 @@ describe('cluster scenarios of the bench @soak', function () {
     'reconnect-tls',
     'live-fleet-clean',
     'live-fleet-tls',
-    'live-fleet-kill',
+    'live-fleet-roam',
+    'live-fleet-stop-clean',
     'live-fleet-paced',
   ])
     it(`${id} passes its checks and reports every metric`, () => measureTiny(id))
+
+  for (const [id, failovers] of Object.entries({
+    'live-fleet-kill': 1,
+    'live-fleet-stop': 0,
+    'live-fleet-restart': 0,
+  }))
+    it(`${id} passes its checks and counts ${failovers} failovers`, async () => {
+      assert.partialDeepStrictEqual(await measureTiny(id, { nodes: 3 }), { failovers, disconnectedTwice: 0 })
+    })
 
   it('devices-memory passes its checks and reports every metric', () => measureOnce(memoryScenario(100)))
 

@@ -13,8 +13,10 @@ import { processTree, untilGone } from '../support/process-tree.ts'
 import { RawClient } from '../support/raw-client.ts'
 
 export const NODES = [0, 1, 2]
-/** MQTT, admin, and a mesh port for each worker. */
+/** MQTT, admin, a mesh port for each worker, and TLS. */
 const PORTS_PER_NODE = 8
+/** MQTT and TLS. */
+const BALANCER_PORTS = 2
 const HAPROXY_FILE = join(import.meta.dirname, '../../deploy/balancers/haproxy.cfg')
 
 /** etcd, three nodes and an optional HAProxy on loopback. Each keeps its ports across restarts. */
@@ -36,12 +38,22 @@ export class ProcessCluster {
   /** Starts only etcd. `flags` apply to every node. */
   static async create(flags: Record<string, string> = {}): Promise<ProcessCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'grapevine-status-'))
-    const ports = await reservePorts(1 + NODES.length * PORTS_PER_NODE)
+    const ports = await reservePorts(BALANCER_PORTS + NODES.length * PORTS_PER_NODE)
     return new ProcessCluster(await startPrivateEtcd(), directory, ports, flags)
   }
 
   get balancerPort(): number {
     return this.#ports.first
+  }
+
+  /** Usable if the flags name a certificate. */
+  get balancerTlsPort(): number {
+    return this.#ports.first + 1
+  }
+
+  /** The logs of all nodes, including their earlier processes. */
+  get logs(): string {
+    return this.#launches.map(({ broker }) => broker.stderr).join('')
   }
 
   get runningPorts(): number[] {
@@ -53,7 +65,7 @@ export class ProcessCluster {
   }
 
   /** `software` is the directory of another release. */
-  async start(index: number, software?: string): Promise<void> {
+  async start(index: number, software?: string, ownFlags: Record<string, string> = {}): Promise<void> {
     const port = this.#mqttPort(index)
     const flags = {
       'node.id': `node-${index}`,
@@ -63,7 +75,9 @@ export class ProcessCluster {
       'mesh.port': String(port + 2),
       'coordination.store': 'etcd',
       'coordination.etcd.endpoints': this.etcd.url,
+      ...('mqtt.tls.certFile' in this.#flags && { 'mqtt.tls.port': String(this.#tlsPort(index)) }),
       ...this.#flags,
+      ...ownFlags,
     }
     const options = software === undefined ? {} : { program: join(software, 'bin/grapevine.js') }
     const broker = BrokerProcess.withFlags(join(this.#directory, `node-${index}`), flags, options)
@@ -103,11 +117,12 @@ export class ProcessCluster {
     return eventually(() => this.cli(0, 'status', '--wait', 'healthy', '--nodes', '3', '--timeout', '5m'))
   }
 
-  /** Runs HAProxy with the plain MQTT sections of the shipped file, in which only the addresses are replaced. */
+  /** Runs HAProxy with the shipped file, in which only the addresses are replaced. */
   async startBalancer(): Promise<void> {
     const shipped = await readFile(HAPROXY_FILE, 'utf8')
     const text = shipped
-      .slice(0, shipped.indexOf('listen mqtts'))
+      .replace(/^ +bind :8883/m, `  bind 127.0.0.1:${this.balancerTlsPort}`)
+      .replace(/node-(\d):8883/g, (_, index: string) => `127.0.0.1:${this.#tlsPort(Number(index))}`)
       .replace('bind :1883', `bind 127.0.0.1:${this.balancerPort}`)
       .replace(/node-(\d):1883/g, (_, index: string) => {
         const port = this.#mqttPort(Number(index))
@@ -133,6 +148,10 @@ export class ProcessCluster {
   }
 
   #mqttPort(index: number): number {
-    return this.#ports.first + 1 + index * PORTS_PER_NODE
+    return this.#ports.first + BALANCER_PORTS + index * PORTS_PER_NODE
+  }
+
+  #tlsPort(index: number): number {
+    return this.#mqttPort(index) + PORTS_PER_NODE - 1
   }
 }

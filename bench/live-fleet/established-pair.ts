@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto'
 import { generate } from 'mqtt-packet'
 import { errorMessage } from '../../core/errors.ts'
 import { LoadConnection } from '../load/load-connection.ts'
@@ -5,43 +6,44 @@ import type { SocketOptions } from '../load/load-socket.ts'
 import { stampBytes } from '../load/publish-batch.ts'
 import { RunFailure } from '../scope.ts'
 
-/** A client that stays connected while the fleet reconnects, and times the QoS 1 messages that it sends to itself. */
-export class EstablishedClient {
-  wasDisconnected = false
-  readonly #clientId: string
-  readonly #broker: SocketOptions
+/** A publisher and a subscriber that stay connected while the fleet reconnects, and time the QoS 1 messages between them. */
+export class EstablishedPair {
+  disconnects = 0
+  readonly #topic = `established-${randomUUID()}`
   readonly #messages: { readonly sentAtMs: number; receivedAtMs?: number }[] = []
-  #connection: LoadConnection | undefined
+  #publisher: LoadConnection | undefined
+  #subscriber: LoadConnection | undefined
   #timer: NodeJS.Timeout | undefined
-
-  constructor(broker: SocketOptions) {
-    this.#broker = broker
-    this.#clientId = `established-${broker.port}`
-  }
 
   /** A message that has not arrived counts with its age. */
   get latenciesMs(): number[] {
     return this.#messages.map(({ sentAtMs, receivedAtMs = performance.now() }) => receivedAtMs - sentAtMs)
   }
 
-  async connect(): Promise<void> {
+  async connect(from: SocketOptions, to: SocketOptions): Promise<void> {
+    const options = { cleanSession: true, payloadBytes: stampBytes, onFault: () => this.disconnects++ }
     try {
-      this.#connection = await LoadConnection.open({
-        ...this.#broker,
+      this.#publisher = await LoadConnection.open({
+        ...from,
+        ...options,
         version: 4,
-        clientId: this.#clientId,
-        cleanSession: true,
-        payloadBytes: stampBytes,
-        onFault: () => (this.wasDisconnected = true),
+        clientId: `${this.#topic}-out`,
       })
-      await this.#connection.subscribe(this.#clientId, 1)
+      // The barrier, which needs MQTT 5, ensures that the first message is routed.
+      this.#subscriber = await LoadConnection.open({
+        ...to,
+        ...options,
+        version: 5,
+        clientId: `${this.#topic}-in`,
+      })
+      await this.#subscriber.subscribe(this.#topic, 1, 'all')
     } catch (error) {
       throw new RunFailure(errorMessage(error))
     }
-    this.#connection.receiver = {
+    this.#subscriber.receiver = {
       onPublish: (_qos, messageId, _publisher, sequence) => {
         this.#messages[sequence]!.receivedAtMs ??= performance.now()
-        this.#connection?.write(generate({ cmd: 'puback', messageId }))
+        this.#subscriber?.write(generate({ cmd: 'puback', messageId }))
       },
       onAcknowledgement() {},
       onChunkStart() {},
@@ -54,17 +56,17 @@ export class EstablishedClient {
     this.#timer = setInterval(() => this.#send(), intervalMs)
   }
 
-  /** Stops sending. The connection ends with its broker. */
+  /** Stops sending. The connections end with their brokers. */
   stop(): void {
     clearInterval(this.#timer)
   }
 
   #send(): void {
-    if (this.wasDisconnected) return
+    if (this.disconnects > 0) return
     const sequence = this.#messages.push({ sentAtMs: performance.now() }) - 1
     const payload = Buffer.alloc(stampBytes)
     payload.writeUInt32BE(sequence, 4)
-    const message = { topic: this.#clientId, payload, messageId: 1 + (sequence % 0xffff) }
-    this.#connection?.write(generate({ cmd: 'publish', qos: 1, dup: false, retain: false, ...message }))
+    const message = { topic: this.#topic, payload, messageId: 1 + (sequence % 0xffff) }
+    this.#publisher?.write(generate({ cmd: 'publish', qos: 1, dup: false, retain: false, ...message }))
   }
 }
