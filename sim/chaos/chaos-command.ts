@@ -1,4 +1,5 @@
 /** Implements `grapevine sim chaos` and `grapevine sim replay`, and formats their results as text for the CLI to print. */
+import type { Exemption } from '../checkers/checker.ts'
 import { SimulationPool } from '../world/simulation-pool.ts'
 import type { ChaosOptions, ChaosResult } from './chaos-run.ts'
 import { describeFault } from './fault-plan.ts'
@@ -21,6 +22,8 @@ export interface ChaosPlan extends Omit<ChaosOptions, 'seed' | 'isDetailed'> {
   readonly threads: number
 }
 
+type ExemptionCounts = Partial<Record<Exemption, number>>
+
 export interface ChaosSummary {
   /** Number of seeds that ran to completion. */
   readonly seeds: number
@@ -30,6 +33,8 @@ export interface ChaosSummary {
   readonly publishes: number
   readonly deliveries: number
   readonly virtualMs: number
+  /** Violations that the protocol allows. They fail no seed. */
+  readonly exemptions: ExemptionCounts
   /** Present with `hasSharedIndex`. */
   readonly sharing?: SharingCounts
 }
@@ -66,6 +71,7 @@ export async function chaos(
   const pool = sharedPool ?? chaosPool(plan.threads, signal)
   const runs = (options: ChaosOptions): Promise<ChaosResult> => pool.run(options)
   const failed: SeedFailure[] = []
+  const exemptions: Exemption[] = []
   const begun: Promise<SeedRun>[] = []
   const sums = { seeds: 0, publishes: 0, deliveries: 0, virtualMs: 0 }
   const sharing = { indexesDropped: 0, sourcesLost: 0 }
@@ -87,6 +93,7 @@ export async function chaos(
       sums.virtualMs += result.virtualMs
       sharing.indexesDropped += result.sharing?.indexesDropped ?? 0
       sharing.sourcesLost += result.sharing?.sourcesLost ?? 0
+      exemptions.push(...result.exemptions)
       if (failure !== undefined) failed.push(failure)
       onSeed(result, failure)
     }
@@ -101,6 +108,7 @@ export async function chaos(
     seedsAsked,
     isInterrupted: sums.seeds < seedsAsked,
     failed,
+    exemptions: countEach(exemptions),
     ...(plan.hasSharedIndex === true && { sharing }),
   }
 }
@@ -150,15 +158,27 @@ export function describeSummary(summary: ChaosSummary): string {
     `${publishes} messages published, ${deliveries} delivered` +
     (sharing === undefined
       ? ''
-      : `; ${sharing.indexesDropped} indexes dropped, ${sharing.sourcesLost} first workers lost while their readers served`)
+      : `; ${sharing.indexesDropped} indexes dropped, ${sharing.sourcesLost} first workers lost while their readers served`) +
+    describeExemptions(summary.exemptions)
   return isInterrupted
     ? `interrupted: ${seeds} of ${seedsAsked} seeds were run, the others were not\n${counts}`
     : counts
 }
 
+function countEach(exemptions: readonly Exemption[]): ExemptionCounts {
+  const counts: ExemptionCounts = {}
+  for (const exemption of exemptions.toSorted()) counts[exemption] = (counts[exemption] ?? 0) + 1
+  return counts
+}
+
+function describeExemptions(counts: ExemptionCounts): string {
+  const parts = Object.entries(counts).map(([exemption, count]) => `${count} ${exemption}`)
+  return parts.length === 0 ? '' : `; exemptions: ${parts.join(', ')}`
+}
+
 /** Formats the faults, timeline and violations of one run. */
 export function describeRun(
-  { seed, faults, violations, timeline, traceHash, virtualMs }: ChaosResult,
+  { seed, faults, violations, exemptions, timeline, traceHash, virtualMs }: ChaosResult,
   commit: string,
 ): string {
   const plan = faults.map(
@@ -173,7 +193,8 @@ export function describeRun(
     ...plan,
     'timeline (virtual seconds)',
     ...timeline,
-    violations.length === 0 ? 'no violation' : `${violations.length} violations`,
+    (violations.length === 0 ? 'no violation' : `${violations.length} violations`) +
+      describeExemptions(countEach(exemptions)),
     ...verdict,
     `${(virtualMs / 1000).toFixed(0)} virtual seconds, trace ${traceHash}`,
   ].join('\n')

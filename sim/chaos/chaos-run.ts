@@ -5,7 +5,7 @@
 import { decodeOwnership } from '../../coordination/records/session-record.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { check, type FoundViolation } from '../checkers/all-checkers.ts'
-import type { FinalNodeState, Outcome, OwnershipChange } from '../checkers/checker.ts'
+import type { Exemption, FinalNodeState, Outcome, OwnershipChange } from '../checkers/checker.ts'
 import { AHEAD_MAX_MS } from '../checkers/retained-converges.ts'
 import { willsFire } from '../checkers/wills.ts'
 import { History } from '../clients/history.ts'
@@ -88,6 +88,8 @@ export interface ChaosResult {
   readonly seed: number
   readonly faults: readonly Fault[]
   readonly violations: readonly FoundViolation[]
+  /** One entry for each violation that the protocol allows. */
+  readonly exemptions: readonly Exemption[]
   readonly traceHash: string
   readonly events: number
   readonly virtualMs: number
@@ -267,14 +269,17 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     clockAheadMs: clockAheadOf(faults),
     downtimeErrorMs: world.downtimeErrorMs,
     lateTails: world.lateTails.all,
+    interruptedTails: world.interruptedTails.all,
     repairsMs: world.repairsMs,
     endMs: clock.now(),
   })
   const outcome = await afterWillDeadlines(world, outcomeNow)
+  const exemptions: Exemption[] = []
   return {
     seed: options.seed,
     faults,
-    violations: check(outcome),
+    violations: check(outcome, exemption => exemptions.push(exemption)),
+    exemptions,
     traceHash: trace.hash,
     events: clock.events,
     virtualMs: clock.now(),

@@ -2,7 +2,7 @@ import { revocationHolds, tenantsAreIsolated } from './access.ts'
 import { acknowledgedMeansKept } from './acknowledged-means-kept.ts'
 import { staysAvailable } from './availability.ts'
 import { backToBaseline } from './back-to-baseline.ts'
-import type { Checker, Outcome, Violation } from './checker.ts'
+import type { Checker, Exemption, Outcome, Violation } from './checker.ts'
 import { comesToRest } from './comes-to-rest.ts'
 import { connectorsDeliver } from './connectors-deliver.ts'
 import { damageIsDetected } from './damage-detected.ts'
@@ -64,8 +64,11 @@ export interface FoundViolation extends Violation {
 }
 
 /** Returns the violations found by all checkers, in time order. */
-export function check(outcome: Outcome): readonly FoundViolation[] {
+export function check(
+  outcome: Outcome,
+  onExempt?: (exemption: Exemption) => void,
+): readonly FoundViolation[] {
   return Object.entries(checkers)
-    .flatMap(([checker, find]) => find(outcome).map(violation => ({ ...violation, checker })))
+    .flatMap(([checker, find]) => find(outcome, onExempt).map(violation => ({ ...violation, checker })))
     .sort((a, b) => a.atMs - b.atMs)
 }

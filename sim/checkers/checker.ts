@@ -142,6 +142,8 @@ export interface Outcome {
   readonly downtimeErrorMs: number
   /** The migration tails that a session stopped waiting for. */
   readonly lateTails: readonly LateTail[]
+  /** The migration tails that were unfinished when the session's new owner crashed. */
+  readonly interruptedTails: readonly LateTail[]
   /** Times at which a node began to resynchronize its view of a peer's subscriptions. */
   readonly repairsMs: readonly number[]
   /** The period of each planned fault or congestion, and each time a peer was marked as lagging, extended by an allowance for recovery. */
@@ -189,8 +191,11 @@ export interface OwnershipChange {
   readonly atMs: number
 }
 
-/** A pure function that returns the invariant violations that it finds in a finished run. */
-export type Checker = (outcome: Outcome) => readonly Violation[]
+/** The exceptions of PROTOCOL 5.7 (message order) and 11.1 (wills) that the report counts. */
+export type Exemption = 'late-tail' | 'unreachable-node' | 'crash-after-migration' | 'erased-will'
+
+/** Returns the invariant violations in a finished run. Calls `onExempt` for each one that an `Exemption` allows. */
+export type Checker = (outcome: Outcome, onExempt?: (exemption: Exemption) => void) => readonly Violation[]
 
 /** True if the topic matches the filter. Implements only the subset of MQTT matching that workloads use. */
 export function filterMatches(filter: string, topic: string): boolean {

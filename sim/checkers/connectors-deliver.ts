@@ -3,7 +3,7 @@ import { queueOfPartition } from '../../core/queues/queue-partitions.ts'
 import { payloadOf, type PublishRecord } from '../clients/history.ts'
 import type { StoredMessage } from '../world/sim-destination.ts'
 import { seconds, type Checker, type Outcome, type Violation } from './checker.ts'
-import { isDelayedByUnreachableNode, isInLateTail, sessionsOf } from './order.ts'
+import { orderExemption, sessionsOf } from './order.ts'
 
 /** True for the messages that the simulated destinations reject permanently. */
 export function isPoison(payload: string): boolean {
@@ -13,10 +13,9 @@ export function isPoison(payload: string): boolean {
 /**
  * Invariant 23: every acknowledged message sent after all nodes route to a connector reaches its destination, unless the
  * destination rejects it (`isPoison`). A message keeps its topic and QoS, and has a unique id that stays the same on redelivery.
- * Messages first arrive in order per publisher session and topic. As in `inOrder`, `isInLateTail` and
- * `isDelayedByUnreachableNode` exempt some deliveries from that order.
+ * Messages first arrive in order per publisher session and topic. As in `inOrder`, `orderExemption` applies.
  */
-export const connectorsDeliver: Checker = outcome => {
+export const connectorsDeliver: Checker = (outcome, onExempt) => {
   const { connectors } = outcome
   if (connectors === undefined) return []
   const published = new Map(
@@ -28,7 +27,7 @@ export const connectorsDeliver: Checker = outcome => {
     const found = [
       ...lost(due, stored),
       ...altered(published, stored),
-      ...outOfOrder(name, due, stored, outcome),
+      ...outOfOrder(name, due, stored, outcome, onExempt),
     ]
     return found.map(({ atMs, detail }) => ({ invariant: 23, atMs, detail: `connector ${name}: ${detail}` }))
   })
@@ -66,6 +65,7 @@ function* outOfOrder(
   due: Publishes,
   stored: readonly StoredMessage[],
   outcome: Outcome,
+  onExempt: Parameters<Checker>[1],
 ): Iterable<Finding> {
   const isPartition = (clientId: string): boolean => queueOfPartition(queueNameOf(clientId) ?? '') === name
   const partitions = [...new Set(outcome.ownerships.map(({ clientId }) => clientId))].filter(isPartition)
@@ -79,11 +79,16 @@ function* outOfOrder(
     const [first] = publish.sends
     const stream = `${publish.publisher} ${first && sessions.get(first.connection)} ${topic}`
     const before = latest.get(stream) ?? { sequence: 0, atMs }
-    const isExempt = (clientId: string): boolean =>
-      isInLateTail(publish, clientId, before.atMs, outcome) ||
-      isDelayedByUnreachableNode(publish, clientId, atMs, outcome)
-    if (before.sequence < publish.sequence) latest.set(stream, { sequence: publish.sequence, atMs })
-    else if (!partitions.some(isExempt))
+    if (before.sequence < publish.sequence) {
+      latest.set(stream, { sequence: publish.sequence, atMs })
+      continue
+    }
+    const times = { overtakenMs: before.atMs, atMs }
+    const [exemption] = partitions.flatMap(
+      clientId => orderExemption(publish, clientId, times, outcome) ?? [],
+    )
+    if (exemption !== undefined) onExempt?.(exemption)
+    else
       yield {
         atMs,
         detail: `${payload} (${topic}) first arrived after ${payloadOf(publish.publisher, before.sequence)}`,

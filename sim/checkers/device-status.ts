@@ -1,8 +1,9 @@
 import type { ConnectionRecord, History } from '../clients/history.ts'
-import { type Checker, type Outcome, seconds, type Violation } from './checker.ts'
+import type { IncarnationLeases } from '../world/lease-log.ts'
+import { type Checker, type Outcome, seconds, type Span, type Violation } from './checker.ts'
 import { AHEAD_MAX_MS } from './retained-converges.ts'
 
-/** The documented time within which a failed node's wills are published. */
+/** The documented time within which a failed node's wills are published, provided that a node is there to publish them. */
 const PUBLICATION_MS = 15_000
 
 /**
@@ -10,13 +11,8 @@ const PUBLICATION_MS = 15_000
  * and in the last message of every persistent subscriber. As in invariant 10, the retained store is exempt after a clock jump of more
  * than 500 ms. A device is exempt if `isWillDestroyed` holds.
  */
-export const deviceStatusIsCorrect: Checker = ({
-  deviceStatus,
-  unsettled,
-  clockAheadMs,
-  erasedWills,
-  endMs,
-}) => {
+export const deviceStatusIsCorrect: Checker = (outcome, onExempt) => {
+  const { deviceStatus, unsettled, clockAheadMs, endMs } = outcome
   if (deviceStatus === undefined || unsettled.length > 0) return []
   const { history, values } = deviceStatus
   const views = subscriberViews(history)
@@ -24,13 +20,16 @@ export const deviceStatusIsCorrect: Checker = ({
     for (const [index, retained] of values.entries()) views.set(`retained store ${index}`, retained)
   const violations: Violation[] = []
   for (const [topic, connection] of lastConnections(history)) {
-    if (isWillDestroyed(connection, history, erasedWills)) continue
     const { clientId, number, nodeId, connackMs, closedMs } = connection
     const expected = closedMs === undefined ? 'online' : 'offline'
     const wrong = [...views]
       .filter(([, view]) => statusOf(view.get(topic)) !== expected)
       .map(([name, view]) => `${name} has ${view.get(topic) ?? 'nothing'}`)
     if (wrong.length === 0) continue
+    if (isWillDestroyed(connection, history, outcome)) {
+      onExempt?.('erased-will')
+      continue
+    }
     const detail =
       `${clientId} has been ${expected} since ${seconds(closedMs ?? connackMs)} ` +
       `(connection ${number} to ${nodeId}), but ${wrong.join(', ')}`
@@ -43,11 +42,25 @@ export const deviceStatusIsCorrect: Checker = ({
 function isWillDestroyed(
   { will, expirySeconds, closedMs }: ConnectionRecord,
   { deliveries }: History,
-  erasedWills: Outcome['erasedWills'],
+  { erasedWills, incarnations }: Outcome,
 ): boolean {
   if (will === undefined || expirySeconds > 0 || closedMs === undefined) return false
-  const erasedMs = erasedWills?.get(will.payload) ?? Infinity
-  return erasedMs <= closedMs + PUBLICATION_MS && !deliveries.some(({ payload }) => payload === will.payload)
+  const erasedMs = erasedWills?.get(will.payload)
+  if (erasedMs === undefined || deliveries.some(({ payload }) => payload === will.payload)) return false
+  return uptimeMs(incarnations, { fromMs: closedMs, toMs: erasedMs }) <= PUBLICATION_MS
+}
+
+/** Returns the time within `span` during which at least one node held a lease, and so could have been the leader. */
+function uptimeMs(incarnations: readonly IncarnationLeases[], span: Span): number {
+  const leases = incarnations.flatMap(({ leases }) => leases).sort((a, b) => a.fromMs - b.fromMs)
+  let totalMs = 0
+  let countedToMs = span.fromMs
+  for (const lease of leases) {
+    const toMs = Math.min(lease.toMs, span.toMs)
+    totalMs += Math.max(0, toMs - Math.max(lease.fromMs, countedToMs))
+    countedToMs = Math.max(countedToMs, toMs)
+  }
+  return totalMs
 }
 
 /** By status topic, the device's last accepted connection. */

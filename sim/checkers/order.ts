@@ -7,6 +7,7 @@ import {
 } from '../clients/history.ts'
 import {
   type Checker,
+  type Exemption,
   filterMatches,
   mayHaveExpired,
   type Outcome,
@@ -18,11 +19,11 @@ import {
 /**
  * Invariant 5: messages with the same publisher, topic and QoS first reach a session in the order sent; at QoS 0, only
  * within one subscriber connection. Exempt: clients that ever had a shared subscription; messages for which
- * `isInLateTail` holds; retained deliveries; reads from abandoned sockets; messages sent outside an active
- * subscription; messages for which `isDelayedByUnreachableNode` holds; resent or redelivered messages that may have expired;
+ * `orderExemption` applies; retained deliveries; reads from abandoned sockets; messages sent outside an active
+ * subscription; resent or redelivered messages that may have expired;
  * and messages from a publisher's new session on another node, which cannot know of the old session's pending forwards.
  */
-export const inOrder: Checker = outcome => {
+export const inOrder: Checker = (outcome, onExempt) => {
   const { history, downtimeErrorMs, permanentEnds } = outcome
   const publishes = new Map<string, PublishRecord>()
   for (const publish of history.publishes)
@@ -65,8 +66,11 @@ export const inOrder: Checker = outcome => {
     const stream = `${session} ${origin} ${publish.topic} ${publish.qos} ${qos}`
     const before = latest.get(stream)
     if (before !== undefined && before.sequence > publish.sequence) {
-      if (isInLateTail(publish, clientId, before.cameMs, outcome)) continue
-      if (isDelayedByUnreachableNode(publish, clientId, atMs, outcome)) continue
+      const exemption = orderExemption(publish, clientId, { overtakenMs: before.cameMs, atMs }, outcome)
+      if (exemption !== undefined) {
+        onExempt?.(exemption)
+        continue
+      }
       if (isDuplicateFlagged && mayHaveExpired(publish, { downtimeErrorMs: 0, endMs: before.cameMs }))
         continue
       violations.push({
@@ -84,11 +88,37 @@ export const inOrder: Checker = outcome => {
   return violations
 }
 
+/** Returns the exception of PROTOCOL 5.7, if any, that allows a message to arrive at `atMs` after a later one did at `overtakenMs`. */
+export function orderExemption(
+  publish: PublishRecord,
+  clientId: string,
+  { overtakenMs, atMs }: { readonly overtakenMs: number; readonly atMs: number },
+  outcome: Outcome,
+): Exemption | undefined {
+  if (isInLateTail(publish, clientId, overtakenMs, outcome)) return 'late-tail'
+  if (isDelayedByUnreachableNode(publish, clientId, atMs, outcome)) return 'unreachable-node'
+  if (wasUnacknowledgedAtCrash(publish, clientId, overtakenMs, outcome)) return 'crash-after-migration'
+  return undefined
+}
+
+/** True if the session's new owner crashed while the message was unacknowledged, and the previous owner's tail supplied it afterwards. */
+function wasUnacknowledgedAtCrash(
+  { publisher, sequence, qos, sends: [first], acknowledgedMs = Infinity }: PublishRecord,
+  clientId: string,
+  overtakenMs: number,
+  { interruptedTails }: Outcome,
+): boolean {
+  if (qos === 0 || first === undefined) return false
+  return interruptedTails
+    .filter(tail => tail.clientId === clientId && tail.payloads.has(payloadOf(publisher, sequence)))
+    .some(({ atMs: crashMs }) => first.atMs <= crashMs && crashMs < Math.min(acknowledgedMs, overtakenMs))
+}
+
 /**
  * True if the session had stopped waiting for this message when a later one overtook it at `overtakenMs`: the message was already on its
  * way when the wait ended, or arrived in the tail that was no longer awaited.
  */
-export function isInLateTail(
+function isInLateTail(
   { publisher, sequence, sends: [first] }: PublishRecord,
   clientId: string,
   overtakenMs: number,
@@ -107,7 +137,7 @@ export function isInLateTail(
  * subscriber's ownership record was written at least twice between the first send and the delivery at `atMs`. The publisher's node may
  * then forward to an outdated owner.
  */
-export function isDelayedByUnreachableNode(
+function isDelayedByUnreachableNode(
   { sends: [first] }: PublishRecord,
   clientId: string,
   atMs: number,

@@ -1,12 +1,13 @@
-/** Records which messages a migrated session stopped waiting for. Only they may be overtaken (PROTOCOL 5.7). */
+/** Records the messages that a migration tail delivers after a timeout or a crash. Only they may be overtaken (PROTOCOL 5.7). */
 import type { Clock } from '../../core/ports/clock.ts'
 import type { LogFields } from '../../core/ports/logger.ts'
 import type { ArrivingTails } from '../../core/ports/session-ownership.ts'
+import type { TailMark } from '../../core/ports/storage/session-journal.ts'
 import { unpadded } from '../clients/history.ts'
 
 export interface LateTail {
   readonly clientId: string
-  /** When the session stopped waiting. */
+  /** When the session stopped waiting, or its node crashed. */
   readonly atMs: number
   /** The messages that arrived in this tail afterwards. */
   readonly payloads: Set<string>
@@ -28,6 +29,12 @@ export class LateTails {
     const payloads = this.#payloads.get(key) ?? new Set()
     this.#payloads.set(key, payloads)
     this.all.push({ clientId: clientId as string, atMs: this.#clock.now(), payloads })
+  }
+
+  /** Adds every unfinished tail of these sessions. */
+  addAll(sessions: Iterable<{ readonly clientId: string; readonly tails: readonly TailMark[] }>): void {
+    for (const { clientId, tails } of sessions)
+      for (const { from, token } of tails) this.add({ clientId, from, revision: token.revision })
   }
 
   /** Watches the tail frames that one broker receives. */

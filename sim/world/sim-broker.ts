@@ -136,6 +136,7 @@ export class SimBroker {
       },
     )
     world.lateTails.observe(this.broker.mqtt.sessions.tails)
+    world.interruptedTails.observe(this.broker.mqtt.sessions.tails)
     this.notePromotion = () => {
       world.onPromoted(this.broker)
       logActions(this.broker, leaseLog)

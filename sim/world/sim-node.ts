@@ -24,6 +24,7 @@ import type { OwnerIntegrity } from '../../src/storage/integrity/owner-integrity
 import { SimPromotions } from './sim-promotions.ts'
 
 const RESTART_MS = 1000
+const GRACEFUL = 'graceful shutdown'
 /** Time allowed for a broker to persist a jump of its wall clock. If it exits sooner, it may miscalculate its downtime on restart. */
 const CLOCK_SAVED_MS = 2000
 /** Maximum drain time during a graceful shutdown. */
@@ -385,6 +386,8 @@ export class SimNode {
     this.#endedAtMs = this.#world.clock.now()
     this.#endedWithOffsetMs = this.#world.wallOffsetOf(this.nodeId)
     process.clock.kill()
+    if (why !== GRACEFUL)
+      this.#world.interruptedTails.addAll(process.main.broker.mqtt.sessions.held.loaded.values())
     for (const part of [process.main, ...process.promotedReplicas]) part.crash()
     this.#disk.crash()
     this.#replicaDisks.crash()
@@ -435,7 +438,7 @@ export class SimNode {
       // A real node closes its mesh before its store. The order matters when the store takes long to close.
       if (this.#disk.volume.isHung) await main.transport.close()
       await main.store.close()
-      if (this.#process === process) this.crash('graceful shutdown')
+      if (this.#process === process) this.crash(GRACEFUL)
     })
   }
 

@@ -57,9 +57,14 @@ describe('grapevine sim chaos', function () {
 
   it('reports no interruption when all seeds were run', () => {
     const sums = { failed: [], publishes: 10, deliveries: 20, virtualMs: 60_000 }
-    const summary = { ...sums, seeds: 3, seedsAsked: 3, isInterrupted: false }
+    const summary = { ...sums, seeds: 3, seedsAsked: 3, isInterrupted: false, exemptions: {} }
     const line = '3 seeds, 0 failed; 1 virtual minutes, 10 messages published, 20 delivered'
     assert.equal(describeSummary(summary), line)
+    const exemptions = { 'erased-will': 2, 'late-tail': 1 }
+    assert.equal(
+      describeSummary({ ...summary, exemptions }),
+      `${line}; exemptions: 2 erased-will, 1 late-tail`,
+    )
   })
 })
 

@@ -157,6 +157,30 @@ describe('Invariant checkers of chaos runs', () => {
     })
   }
 
+  for (const [when, clientId, crashMs, acknowledgedMs, payload, isExempt] of [
+    ['was never acknowledged', 'sub', 42, undefined, 'pub-2', true],
+    ['was acknowledged after the crash', 'sub', 42, 43, 'pub-2', true],
+    ['was acknowledged before the crash', 'sub', 42, 41, 'pub-2', false],
+    ['was sent after the crash', 'sub', 39, undefined, 'pub-2', false],
+    ['was overtaken before the crash', 'sub', 55, undefined, 'pub-2', false],
+    ['did not arrive in the interrupted tail', 'sub', 42, undefined, 'pub-1', false],
+    ['was for another session', 'other', 42, undefined, 'pub-2', false],
+  ] as const) {
+    it(`after a crash of a new owner, the order checker ${isExempt ? 'counts' : 'reports'} a late message that ${when}`, () => {
+      const { run, publisher, subscriber } = wellBehaved()
+      const second = run.publish(publisher, 2, 40, { acknowledgedMs })
+      run.deliver(subscriber, run.publish(publisher, 3, 45), 50)
+      run.deliver(subscriber, second, 60)
+      const interruptedTails = [{ clientId, atMs: crashMs, payloads: new Set([payload]) }]
+      const exemptions: string[] = []
+      const found = check({ ...run.build(), interruptedTails }, exemption => exemptions.push(exemption))
+      assert.deepEqual(
+        [found.map(({ checker }) => checker), exemptions],
+        isExempt ? [[], ['crash-after-migration']] : [['order'], []],
+      )
+    })
+  }
+
   it('the order checker ignores a resent message if the client resubscribed between the two sends', () => {
     const { run, publisher, subscriber } = wellBehaved()
     const second = run.publish(publisher, 2, 40)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { check } from '../../sim/checkers/all-checkers.ts'
-import type { Outcome } from '../../sim/checkers/checker.ts'
+import type { Outcome, Span } from '../../sim/checkers/checker.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
 import { OutcomeBuilder } from './support/outcome-builder.ts'
 
@@ -33,11 +33,21 @@ function violations(
   run: OutcomeBuilder,
   retained: readonly (string | undefined)[],
   more: Partial<Outcome> = {},
+  onExempt?: (exemption: string) => void,
 ): string {
   const values = retained.map(payload => new Map(payload === undefined ? [] : [[topic, payload]]))
-  return check({ ...new OutcomeBuilder().build(), deviceStatus: { history: run.history, values }, ...more })
+  return check(
+    { ...new OutcomeBuilder().build(), deviceStatus: { history: run.history, values }, ...more },
+    onExempt,
+  )
     .map(({ detail }) => detail)
     .join('\n')
+}
+
+/** The will is erased at `atMs`, in a cluster whose nodes held these leases. */
+function erasedAt(atMs: number, leases: Span[] = [{ fromMs: 0, toMs: Infinity }]): Partial<Outcome> {
+  const node = { name: 'a/1', machine: 'a', isPromoted: false, startedMs: 0, witnessLists: [], granted: [] }
+  return { erasedWills: new Map([[OFFLINE, atMs]]), incarnations: [{ ...node, actedMs: [], leases }] }
 }
 
 describe('The device status checker', () => {
@@ -72,13 +82,28 @@ describe('The device status checker', () => {
   })
 
   it('exempts an erased will only if its session was clean, and it was neither delivered nor overdue', () => {
-    const erasedAt = (atMs: number) => ({ erasedWills: new Map([[OFFLINE, atMs]]) })
     assert.equal(violations(runWith('absent', [ONLINE]), [ONLINE], erasedAt(15_500)), '')
     assert.notEqual(violations(runWith('absent', [ONLINE]), [ONLINE], erasedAt(15_501)), '')
     assert.notEqual(violations(runWith('absent', [ONLINE], 60), [ONLINE], erasedAt(4000)), '')
     assert.notEqual(violations(runWith('absent', [OFFLINE]), [ONLINE], erasedAt(4000)), '')
     assert.notEqual(violations(runWith('connected', [ONLINE]), [OFFLINE], erasedAt(4000)), '')
     assert.notEqual(violations(runWith('absent', [ONLINE]), [ONLINE], { storeReplacedMs: [4000] }), '')
+  })
+
+  it('does not count the time without any node towards the deadline of an erased will', () => {
+    const leases = [
+      { fromMs: 0, toMs: 3500 },
+      { fromMs: 45_000, toMs: 90_000 },
+      { fromMs: 40_000, toMs: 50_000 },
+    ]
+    assert.equal(violations(runWith('absent', [ONLINE]), [ONLINE], erasedAt(52_000, leases)), '')
+    assert.notEqual(violations(runWith('absent', [ONLINE]), [ONLINE], erasedAt(52_001, leases)), '')
+  })
+
+  it('counts one exemption for a device whose will was erased', () => {
+    const exemptions: string[] = []
+    violations(runWith('absent', [ONLINE]), [ONLINE, ONLINE], erasedAt(4000), name => exemptions.push(name))
+    assert.deepEqual(exemptions, ['erased-will'])
   })
 
   it('counts a will as erased only if neither a process nor the restored store has it', async () => {
