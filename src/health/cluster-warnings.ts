@@ -6,7 +6,7 @@ import type { ConnectorView } from '../schemas/admin/connectors.ts'
 import type { HealthReport, HealthWarning } from '../schemas/admin/health.ts'
 import type { ClusterView } from './health-report.ts'
 import { replicationWarnings } from './replication-warnings.ts'
-import { nodeList, WARNING_KINDS, warningOf, type WarningKind } from './warning-kinds.ts'
+import { knownKind, nodeList, WARNING_KINDS, warningOf, type WarningKind } from './warning-kinds.ts'
 
 interface Observations {
   readonly cluster: ClusterView
@@ -53,10 +53,10 @@ function nodeWarnings({ cluster, reports, silent = [] }: Observations): HealthWa
       } else add(nodeId, knownKind(kind), detail)
     }
   const reporting = new Set(reports.map(({ nodeId }) => nodeId))
-  for (const { nodeId, health, damage, standIn } of cluster.members) {
+  for (const { nodeId, health, isDiskStalled, damage, standIn } of cluster.members) {
     // A promoted replica shares the shortage of its host.
     if (health !== null && standIn === undefined && !reporting.has(nodeId))
-      add(nodeId, health.includes('disk is stalled') ? 'disk-stalled' : 'shortage', health)
+      add(nodeId, isDiskStalled === true ? 'disk-stalled' : 'shortage', health)
     if (damage !== undefined) add(nodeId, 'data-damaged', `found ${damage}; check the disk`)
   }
   for (const nodeId of silent) {
@@ -68,11 +68,6 @@ function nodeWarnings({ cluster, reports, silent = [] }: Observations): HealthWa
     const sorted = [...nodes].sort()
     return warningOf(kind, sorted, `${nodeList(sorted)}: ${detail}`)
   })
-}
-
-/** During an upgrade, a newer node may report a kind that this version lacks. Its text must still be shown. */
-function knownKind(kind: string): WarningKind {
-  return Object.hasOwn(WARNING_KINDS, kind) ? (kind as WarningKind) : 'configuration'
 }
 
 /** Combines the keys that divide the nodes in the same way. The nodes outside the largest group count as affected. */

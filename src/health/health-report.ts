@@ -2,7 +2,7 @@
 import type { HealthReport } from '../schemas/admin/health.ts'
 import type { ClusterStatus } from '../schemas/admin/node-status.ts'
 import type { ClusterStatusView, NodeStatusView } from '../schemas/admin/status.ts'
-import { nodeList, type WarningKind } from './warning-kinds.ts'
+import { knownKind, nodeList, type WarningKind } from './warning-kinds.ts'
 
 /** The cluster as one node sees it, taken from its broker or from its API. */
 export type ClusterView = ClusterStatus | ClusterStatusView
@@ -37,34 +37,13 @@ export function checkFindings(checks: readonly Check[]): Finding[] {
   const findings: Finding[] = []
   const obstacles: string[] = []
   for (const check of checks.filter(({ ok, warns }) => !ok || warns === true)) {
-    const kind = kindOf(check)
+    const kind = knownKind(check.kind ?? (check.ok ? 'configuration' : 'not-ready'))
     if (kind === 'not-ready') obstacles.push(check.detail)
     else findings.push({ kind, detail: LEASE_DETAILS[kind] ?? check.detail })
   }
   if (obstacles.length > 0)
     findings.push({ kind: 'not-ready', detail: `not ready (${obstacles.join('; ')})` })
   return findings
-}
-
-function kindOf({ name, ok, detail }: Check): WarningKind {
-  switch (name) {
-    case 'coordination':
-      if (ok) return 'etcd-unreachable'
-      return detail.includes('rejects requests') ? 'etcd-refusing' : 'node-suspended'
-    case 'storage':
-      return ok ? 'shortage' : 'disk-stalled'
-    case 'clock':
-      return 'clock-ahead'
-    case 'replica':
-      return 'replica-set-aside'
-    case 'certificate':
-    case 'admin certificate':
-      return 'certificate'
-    case 'etcd certificate':
-      return 'etcd-certificate'
-    default:
-      return ok ? 'configuration' : 'not-ready'
-  }
 }
 
 /** Joining members and promoted replicas are still opening their links. */

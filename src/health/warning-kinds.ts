@@ -43,6 +43,11 @@ export const WARNING_KINDS = {
 
 export type WarningKind = keyof typeof WARNING_KINDS
 
+/** During an upgrade, a newer node may report a kind that this version lacks. Its text must still be shown. */
+export function knownKind(kind: string): WarningKind {
+  return Object.hasOwn(WARNING_KINDS, kind) ? (kind as WarningKind) : 'configuration'
+}
+
 export const RUNBOOK_PATH = 'docs/operate/RUNBOOK.md'
 
 export function warningOf(kind: WarningKind, nodes: readonly string[], message: string): HealthWarning {

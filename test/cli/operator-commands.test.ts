@@ -189,7 +189,7 @@ describe('operator commands', () => {
 
   it('status: shows the warnings of a ready node, but not its passing checks', async () => {
     first.checks = [
-      { name: 'coordination', ok: true, warns: true, detail: 'no lease' },
+      { name: 'coordination', ok: true, warns: true, kind: 'etcd-unreachable', detail: 'no lease' },
       { name: 'mesh', ok: true, detail: 'linked with every member' },
     ]
     const said = await run('status')

@@ -9,8 +9,14 @@ import type { HealthView } from '../../src/schemas/admin/health.ts'
 import type { ClusterStatus, MemberStatus } from '../../src/schemas/admin/node-status.ts'
 import { adminOptions, FakeMembers, FakeNode } from '../admin/fake-node.ts'
 
-const NO_LEASE = { name: 'coordination', ok: true, warns: true, detail: 'no lease' } as const
-const STALLED = { name: 'storage', ok: false, detail: 'stalled' } as const
+const NO_LEASE = {
+  name: 'coordination',
+  ok: true,
+  warns: true,
+  kind: 'etcd-unreachable',
+  detail: 'no lease',
+} as const
+const STALLED = { name: 'storage', ok: false, kind: 'disk-stalled', detail: 'stalled' } as const
 
 function memberOf(nodeId: string): MemberStatus {
   return {
@@ -85,7 +91,7 @@ describe('GET /api/v1/health', () => {
     const a = await start('a')
     a.members = [memberOf('a'), { ...memberOf('b'), linkUp: false, health: 'disk full' }]
     assert.deepEqual(await listed(), ['node-unresponsive b', 'shortage b', 'link-down a'])
-    a.members[1] = { ...memberOf('b'), health: 'the disk is stalled' }
+    a.members[1] = { ...memberOf('b'), health: 'no write completes', isDiskStalled: true }
     assert.deepEqual(await listed(), ['node-unresponsive b', 'disk-stalled b'])
   })
 
@@ -122,7 +128,9 @@ describe('GET /api/v1/health', () => {
 
   it('attributes a replica that was set aside to its host, once', async () => {
     for (const id of ['a', 'b'])
-      await start(id, { warnings: () => [{ name: 'replica', detail: 'b has set aside' }] })
+      await start(id, {
+        warnings: () => [{ name: 'replica', kind: 'replica-set-aside', detail: 'b has set aside' }],
+      })
     assert.deepEqual(await listed(), ['replica-set-aside b'])
   })
 
@@ -150,7 +158,7 @@ describe('The findings of a broker', () => {
       admission: { isOverloaded: isTroubled },
     }
     const mode = { status: () => ({ paused: isTroubled ? 'quota' : undefined }) }
-    const coordinator = { mode, members: Array.from({ length: memberCount }, () => ({})) }
+    const coordinator = { mode, members: Array.from({ length: memberCount }, () => ({})), refusedMembers: [] }
     return brokerFindings(ports as never, coordinator as never).map(({ kind }) => kind)
   }
 

@@ -15,6 +15,9 @@ export interface ReadinessCheck {
   readonly ok: boolean
   /** Marks a problem that needs operator action but does not itself fail the check. */
   readonly warns?: boolean
+  /** The health warning for a check that fails or warns. Default: `not-ready` if it fails, and `configuration` if it warns. */
+  readonly kind?:
+    'etcd-unreachable' | 'etcd-refusing' | 'node-suspended' | 'disk-stalled' | 'shortage' | 'clock-ahead'
   readonly detail: string
 }
 

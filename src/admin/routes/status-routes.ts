@@ -1,6 +1,7 @@
 import { clusterWarnings } from '../../health/cluster-warnings.ts'
 import { healthMetrics } from '../../health/health-metrics.ts'
 import { checkFindings } from '../../health/health-report.ts'
+import type { WarningKind } from '../../health/warning-kinds.ts'
 import type { HealthReport } from '../../schemas/admin/health.ts'
 import { createMetricsRegistry } from '../../observability/metrics-registry.ts'
 import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
@@ -12,6 +13,8 @@ import { openApiDocument } from '../openapi-document.ts'
 /** A condition that `/api/v1/status` lists among its checks, but that has no bearing on `/ready`. */
 export interface StatusWarning {
   readonly name: string
+  /** Default: `configuration`. */
+  readonly kind?: WarningKind
   readonly detail: string
 }
 

@@ -37,7 +37,7 @@ export function brokerReadiness(view: BrokerView): ReadinessCheck[] {
       name: 'coordination',
       ok: isOwner && storeRefusal === undefined,
       ...(isOnPeerLeases && { warns: true }),
-      detail: coordinationDetail(isOwner, isOnPeerLeases, storeRefusal),
+      ...coordinationState(isOwner, isOnPeerLeases, storeRefusal),
     },
     {
       name: 'mesh',
@@ -63,7 +63,8 @@ export function brokerReadiness(view: BrokerView): ReadinessCheck[] {
     {
       name: 'storage',
       ok: storeError === undefined,
-      ...(shortage !== undefined && { warns: true }),
+      ...(shortage !== undefined && { warns: true, kind: 'shortage' }),
+      ...(storeError !== undefined && { kind: 'disk-stalled' }),
       detail: storeError ?? (shortage === undefined ? 'writable' : `not storing new data: ${shortage}`),
     },
     {
@@ -99,15 +100,30 @@ function clockCheck(complaints: RetainedReplication['clockComplaints'], othersCo
   const detail = ok
     ? `agrees with the other members${words === '' ? '' : ` (but ${words})`}`
     : `the clock of this machine is ${words}, which reject its retained messages; synchronize the clock (NTP)`
-  return { name: 'clock', ok, detail }
+  return { name: 'clock', ok, ...(!ok && { kind: 'clock-ahead' }), detail }
 }
 
-function coordinationDetail(isOwner: boolean, isOnPeerLeases: boolean, refusal: string | undefined): string {
+function coordinationState(
+  isOwner: boolean,
+  isOnPeerLeases: boolean,
+  refusal: string | undefined,
+): Pick<ReadinessCheck, 'kind' | 'detail'> {
   if (refusal !== undefined)
-    return `the coordination store rejects requests from this node, so new sessions are refused: ${refusal}`
-  if (!isOwner) return 'no lease: the coordination store is unavailable, or the node has not joined'
-  if (!isOnPeerLeases) return 'lease held'
-  return 'no lease, running on peer leases from all other members: connected clients are served, new sessions are refused until the coordination store is available'
+    return {
+      kind: 'etcd-refusing',
+      detail: `the coordination store rejects requests from this node, so new sessions are refused: ${refusal}`,
+    }
+  if (!isOwner)
+    return {
+      kind: 'node-suspended',
+      detail: 'no lease: the coordination store is unavailable, or the node has not joined',
+    }
+  if (!isOnPeerLeases) return { detail: 'lease held' }
+  return {
+    kind: 'etcd-unreachable',
+    detail:
+      'no lease, running on peer leases from all other members: connected clients are served, new sessions are refused until the coordination store is available',
+  }
 }
 
 function names(members: readonly Member[]): string {

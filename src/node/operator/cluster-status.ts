@@ -65,6 +65,7 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
       load: self ? { connections, sessions } : loadOf(member),
       suspended: self && !coordinator.mayAcknowledge(),
       health: member.health ?? null,
+      ...(member.isDiskStalled === true && { isDiskStalled: true }),
       ...(member.damage !== undefined && { damage: member.damage }),
       ...(member.state === 'joining' && member.progress !== undefined && { progress: member.progress }),
       accessDiffers: member.access !== undefined && access !== undefined && member.access !== access,
@@ -141,6 +142,7 @@ function mergeWorkers(
         unhealthy.length === 0
           ? null
           : unhealthy.map(worker => `${worker.nodeId}: ${worker.health}`).join('; '),
+      ...(workers.some(({ isDiskStalled }) => isDiskStalled) && { isDiskStalled: true }),
       ...(progress !== undefined && { progress }),
       ...(damage !== '' && { damage }),
       accessDiffers: workers.some(({ accessDiffers }) => accessDiffers),

@@ -40,9 +40,15 @@ export async function watchWarnings(
     ...trial,
     ...coordinator.members
       .filter(({ replicasSetAside = 0 }) => replicasSetAside > 0)
-      .map(({ nodeId }) => ({ name: 'replica', detail: `${nodeId} ${SET_ASIDE}` })),
-    ...etcd.warnings().map(detail => ({ name: 'etcd certificate', detail })),
-    ...certificates.warnings(),
+      .map(({ nodeId }) => ({
+        name: 'replica',
+        kind: 'replica-set-aside' as const,
+        detail: `${nodeId} ${SET_ASIDE}`,
+      })),
+    ...etcd
+      .warnings()
+      .map(detail => ({ name: 'etcd certificate', kind: 'etcd-certificate' as const, detail })),
+    ...certificates.warnings().map(warning => ({ ...warning, kind: 'certificate' as const })),
     ...[...drift.warnings(), ...modeDrift.warnings()].map(detail => ({ name: 'configuration', detail })),
     ...(rules?.warnings() ?? []).map(detail => ({ name: 'rules', detail })),
   ]

@@ -10,6 +10,10 @@ const readinessCheckSchema = z.object({
     .boolean()
     .optional()
     .describe('True if the node serves clients but is degraded and needs attention.'),
+  kind: z
+    .string()
+    .optional()
+    .describe('The kind of health warning, if the check has a problem with a specific one.'),
   detail: z.string().describe('The current state and, if the check fails, the reason.'),
 })
 
@@ -97,6 +101,7 @@ export const memberSchema = z.object({
     .string()
     .optional()
     .describe('The damaged records that it has found on its disk since it started.'),
+  isDiskStalled: z.boolean().optional().describe('True if `health` reports a disk that completes no writes.'),
   health: z
     .string()
     .nullable()
@@ -257,9 +262,10 @@ function mergeStatus(views: WorkerViews<NodeStatusView>, silent: string[]): Node
     const failing = views.flatMap(({ checks, cluster }) =>
       checks
         .filter(({ name, ok }) => name === check.name && !ok)
-        .map(({ detail }) => `${cluster.nodeId}: ${detail}`),
+        .map(failed => ({ ...failed, detail: `${cluster.nodeId}: ${failed.detail}` })),
     )
-    if (failing.length > 0) return { ...check, ok: false, detail: failing.join('; ') }
+    if (failing[0] !== undefined)
+      return { ...failing[0], detail: failing.map(({ detail }) => detail).join('; ') }
     if (check.warns === true) return check
     const alike = views.flatMap(view => view.checks.filter(({ name }) => name === check.name))
     return alike.find(({ warns }) => warns) ?? check

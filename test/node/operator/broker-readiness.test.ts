@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { checkFindings } from '../../../src/health/health-report.ts'
 import { brokerReadiness } from '../../../src/node/operator/broker-readiness.ts'
 
 type View = Parameters<typeof brokerReadiness>[0]
@@ -24,6 +25,24 @@ describe('brokerReadiness', () => {
   it('passes every check for a healthy serving node', () => {
     assert.deepEqual(failing({}), [])
   })
+
+  const ahead = { ...well.retained, clockComplaints: [{ nodeId: 'b', aheadMs: 700 }] }
+  for (const [kind, view] of Object.entries<Partial<View>>({
+    'etcd-unreachable': { isOnPeerLeases: true },
+    'etcd-refusing': { isOnPeerLeases: true, storeRefusal: 'permission denied' },
+    'node-suspended': { isOwner: false },
+    shortage: { shortage: 'full' },
+    'disk-stalled': { shortage: 'full', storeError: 'stalled' },
+    'clock-ahead': { othersCount: 1, retained: ahead },
+    'not-ready': { phase: 'joining' },
+  }))
+    it(`diagnoses ${kind}, however its checks are worded`, () => {
+      const checks = brokerReadiness({ ...well, ...view }).map(check => ({ ...check, name: '', detail: '' }))
+      assert.deepEqual(
+        checkFindings(checks).map(finding => finding.kind),
+        [kind],
+      )
+    })
 
   it('stays ready on peer leases, and reports them', () => {
     const [coordination] = brokerReadiness({ ...well, isOnPeerLeases: true })
