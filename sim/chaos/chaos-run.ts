@@ -270,6 +270,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     downtimeErrorMs: world.downtimeErrorMs,
     lateTails: world.lateTails.all,
     interruptedTails: world.interruptedTails.all,
+    intermediateTails: world.intermediateTails.all,
     repairsMs: world.repairsMs,
     endMs: clock.now(),
   })

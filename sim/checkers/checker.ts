@@ -144,6 +144,8 @@ export interface Outcome {
   readonly lateTails: readonly LateTail[]
   /** The migration tails that were unfinished when the session's new owner crashed. */
   readonly interruptedTails: readonly LateTail[]
+  /** The tails of the other owners, when a session returned to a node whose own tail it still awaited. */
+  readonly intermediateTails: readonly LateTail[]
   /** Times at which a node began to resynchronize its view of a peer's subscriptions. */
   readonly repairsMs: readonly number[]
   /** The period of each planned fault or congestion, and each time a peer was marked as lagging, extended by an allowance for recovery. */
@@ -192,7 +194,8 @@ export interface OwnershipChange {
 }
 
 /** The exceptions of PROTOCOL 5.7 (message order) and 11.1 (wills) that the report counts. */
-export type Exemption = 'late-tail' | 'unreachable-node' | 'crash-after-migration' | 'erased-will'
+export type Exemption =
+  'late-tail' | 'unreachable-node' | 'crash-after-migration' | 'returned-session' | 'erased-will'
 
 /** Returns the invariant violations in a finished run. Calls `onExempt` for each one that an `Exemption` allows. */
 export type Checker = (outcome: Outcome, onExempt?: (exemption: Exemption) => void) => readonly Violation[]

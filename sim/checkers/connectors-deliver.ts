@@ -83,9 +83,9 @@ function* outOfOrder(
       latest.set(stream, { sequence: publish.sequence, atMs })
       continue
     }
-    const times = { overtakenMs: before.atMs, atMs }
+    const overtaking = { bySequence: before.sequence, overtakenMs: before.atMs, atMs }
     const [exemption] = partitions.flatMap(
-      clientId => orderExemption(publish, clientId, times, outcome) ?? [],
+      clientId => orderExemption(publish, clientId, overtaking, outcome) ?? [],
     )
     if (exemption !== undefined) onExempt?.(exemption)
     else

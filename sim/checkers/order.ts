@@ -66,7 +66,8 @@ export const inOrder: Checker = (outcome, onExempt) => {
     const stream = `${session} ${origin} ${publish.topic} ${publish.qos} ${qos}`
     const before = latest.get(stream)
     if (before !== undefined && before.sequence > publish.sequence) {
-      const exemption = orderExemption(publish, clientId, { overtakenMs: before.cameMs, atMs }, outcome)
+      const overtaking = { bySequence: before.sequence, overtakenMs: before.cameMs, atMs }
+      const exemption = orderExemption(publish, clientId, overtaking, outcome)
       if (exemption !== undefined) {
         onExempt?.(exemption)
         continue
@@ -88,30 +89,61 @@ export const inOrder: Checker = (outcome, onExempt) => {
   return violations
 }
 
-/** Returns the exception of PROTOCOL 5.7, if any, that allows a message to arrive at `atMs` after a later one did at `overtakenMs`. */
+interface Overtaking {
+  /** The later message of the same publisher that arrived first, at `overtakenMs`. */
+  readonly bySequence: number
+  readonly overtakenMs: number
+  /** When the overtaken message arrived. */
+  readonly atMs: number
+}
+
+/** Returns the exception of PROTOCOL 5.7, if any, that allows the message to be overtaken. */
 export function orderExemption(
   publish: PublishRecord,
   clientId: string,
-  { overtakenMs, atMs }: { readonly overtakenMs: number; readonly atMs: number },
+  overtaking: Overtaking,
   outcome: Outcome,
 ): Exemption | undefined {
-  if (isInLateTail(publish, clientId, overtakenMs, outcome)) return 'late-tail'
-  if (isDelayedByUnreachableNode(publish, clientId, atMs, outcome)) return 'unreachable-node'
-  if (wasUnacknowledgedAtCrash(publish, clientId, overtakenMs, outcome)) return 'crash-after-migration'
+  if (isInLateTail(publish, clientId, overtaking.overtakenMs, outcome)) return 'late-tail'
+  if (isDelayedByUnreachableNode(publish, clientId, overtaking.atMs, outcome)) return 'unreachable-node'
+  if (wasUnacknowledgedAtCrash(publish, clientId, overtaking, outcome)) return 'crash-after-migration'
+  if (isOvertakenAfterReturn(publish, clientId, overtaking, outcome)) return 'returned-session'
   return undefined
 }
 
-/** True if the session's new owner crashed while the message was unacknowledged, and the previous owner's tail supplied it afterwards. */
+/**
+ * True if the session's new owner crashed while the message was unacknowledged, so that only one of the two owners may have stored it.
+ * The interrupted tail must have supplied the message or the one that overtook it.
+ */
 function wasUnacknowledgedAtCrash(
   { publisher, sequence, qos, sends: [first], acknowledgedMs = Infinity }: PublishRecord,
   clientId: string,
-  overtakenMs: number,
+  { bySequence, overtakenMs }: Overtaking,
   { interruptedTails }: Outcome,
 ): boolean {
   if (qos === 0 || first === undefined) return false
+  const both = [payloadOf(publisher, sequence), payloadOf(publisher, bySequence)]
   return interruptedTails
-    .filter(tail => tail.clientId === clientId && tail.payloads.has(payloadOf(publisher, sequence)))
+    .filter(tail => tail.clientId === clientId && both.some(payload => tail.payloads.has(payload)))
     .some(({ atMs: crashMs }) => first.atMs <= crashMs && crashMs < Math.min(acknowledgedMs, overtakenMs))
+}
+
+/**
+ * True if the session returned to a node that had not finished transferring it, and an intermediate owner's tail had only the later
+ * message. The earlier one, whose sender never learned that owner's routes, then waits behind the tail.
+ */
+function isOvertakenAfterReturn(
+  { publisher, sequence }: PublishRecord,
+  clientId: string,
+  { bySequence, overtakenMs }: Overtaking,
+  { intermediateTails }: Outcome,
+): boolean {
+  return intermediateTails
+    .filter(tail => tail.clientId === clientId && tail.atMs <= overtakenMs)
+    .some(
+      ({ payloads }) =>
+        payloads.has(payloadOf(publisher, bySequence)) && !payloads.has(payloadOf(publisher, sequence)),
+    )
 }
 
 /**

@@ -1,4 +1,4 @@
-/** Records the messages that a migration tail delivers after a timeout or a crash. Only they may be overtaken (PROTOCOL 5.7). */
+/** Records the messages that a migration tail delivers after a timeout, a crash or a return, which may change their order (PROTOCOL 5.7). */
 import type { Clock } from '../../core/ports/clock.ts'
 import type { LogFields } from '../../core/ports/logger.ts'
 import type { ArrivingTails } from '../../core/ports/session-ownership.ts'
@@ -7,7 +7,7 @@ import { unpadded } from '../clients/history.ts'
 
 export interface LateTail {
   readonly clientId: string
-  /** When the session stopped waiting, or its node crashed. */
+  /** When the session stopped waiting or returned, or its node crashed. */
   readonly atMs: number
   /** The messages that arrived in this tail afterwards. */
   readonly payloads: Set<string>
@@ -18,6 +18,7 @@ export class LateTails {
   readonly #clock: Pick<Clock, 'now'>
   /** By client id, previous owner and the revision of its token. */
   readonly #payloads = new Map<string, Set<string>>()
+  #lastFrom: unknown
 
   constructor(clock: Pick<Clock, 'now'>) {
     this.#clock = clock
@@ -28,7 +29,13 @@ export class LateTails {
     const key = JSON.stringify([clientId, from, revision])
     const payloads = this.#payloads.get(key) ?? new Set()
     this.#payloads.set(key, payloads)
+    this.#lastFrom = from
     this.all.push({ clientId: clientId as string, atMs: this.#clock.now(), payloads })
+  }
+
+  wasJustAdded(clientId: string, from: string): boolean {
+    const last = this.all.at(-1)
+    return last?.clientId === clientId && last.atMs === this.#clock.now() && this.#lastFrom === from
   }
 
   /** Adds every unfinished tail of these sessions. */

@@ -135,8 +135,7 @@ export class SimBroker {
           : { standIn, standInMachine: workerIds[0] }),
       },
     )
-    world.lateTails.observe(this.broker.mqtt.sessions.tails)
-    world.interruptedTails.observe(this.broker.mqtt.sessions.tails)
+    observeTails(world, nodeId, this.broker)
     this.notePromotion = () => {
       world.onPromoted(this.broker)
       logActions(this.broker, leaseLog)
@@ -163,5 +162,17 @@ function logActions({ coordinator }: BrokerNode, leaseLog: LeaseLog): void {
     const isActive = mayAcknowledge()
     if (isActive) leaseLog.acted()
     return isActive
+  }
+}
+
+function observeTails(world: Environment, nodeId: NodeId, { mqtt }: BrokerNode): void {
+  const { lateTails, interruptedTails, intermediateTails } = world
+  const { tails, held } = mqtt.sessions
+  for (const record of [lateTails, interruptedTails, intermediateTails]) record.observe(tails)
+  // A session that returns early reports this node's own tail as late, just before it is activated.
+  const put = held.put.bind(held)
+  held.put = session => {
+    if (lateTails.wasJustAdded(session.clientId, nodeId)) intermediateTails.addAll([session])
+    put(session)
   }
 }

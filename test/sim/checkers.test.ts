@@ -159,11 +159,12 @@ describe('Invariant checkers of chaos runs', () => {
 
   for (const [when, clientId, crashMs, acknowledgedMs, payload, isExempt] of [
     ['was never acknowledged', 'sub', 42, undefined, 'pub-2', true],
+    ['only the new owner had stored', 'sub', 42, undefined, 'pub-3', true],
     ['was acknowledged after the crash', 'sub', 42, 43, 'pub-2', true],
     ['was acknowledged before the crash', 'sub', 42, 41, 'pub-2', false],
     ['was sent after the crash', 'sub', 39, undefined, 'pub-2', false],
     ['was overtaken before the crash', 'sub', 55, undefined, 'pub-2', false],
-    ['did not arrive in the interrupted tail', 'sub', 42, undefined, 'pub-1', false],
+    ['has nothing to do with the interrupted tail', 'sub', 42, undefined, 'pub-1', false],
     ['was for another session', 'other', 42, undefined, 'pub-2', false],
   ] as const) {
     it(`after a crash of a new owner, the order checker ${isExempt ? 'counts' : 'reports'} a late message that ${when}`, () => {
@@ -178,6 +179,25 @@ describe('Invariant checkers of chaos runs', () => {
         [found.map(({ checker }) => checker), exemptions],
         isExempt ? [[], ['crash-after-migration']] : [['order'], []],
       )
+    })
+  }
+
+  for (const [what, payloads, isExempt] of [
+    ['only the later message', ['pub-3'], true],
+    ['both messages', ['pub-2', 'pub-3'], false],
+    ['neither message', ['pub-1'], false],
+  ] as const) {
+    it(`the order checker ${isExempt ? 'exempts' : 'reports'} a swap after a session's return if the intermediate owner had ${what}`, () => {
+      const { run, publisher, subscriber } = wellBehaved()
+      const second = run.publish(publisher, 2, 40)
+      run.deliver(subscriber, run.publish(publisher, 3, 45), 50)
+      run.deliver(subscriber, second, 60)
+      run.outcome = {
+        ...run.outcome,
+        intermediateTails: [{ clientId: 'sub', atMs: 35, payloads: new Set(payloads) }],
+      }
+      if (isExempt) finds(run)
+      else finds(run, 'order')
     })
   }
 
