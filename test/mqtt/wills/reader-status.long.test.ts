@@ -4,7 +4,7 @@ import { ClusterWorld } from '../../node/support/cluster-world.ts'
 
 const READER = 'node-0.w1'
 
-describe('Device status on a worker without a retained index:', () => {
+describe('Device status on a worker without a retained index @ci:', () => {
   let world: ClusterWorld
 
   beforeEach(async () => {
