@@ -81,6 +81,8 @@ export class ClientConnection
   isSuspended = false
   hasCopied = false
   lastReceivedAtMs: number
+  /** How long the client has had deliveries without acknowledging any, as sampled by `ConnectionWatch`. */
+  unresponsiveMs = 0
   /** See input-pattern.ts. */
   rapidInputs = 0
   /** The client id from CONNECT, or the assigned one. */
@@ -253,6 +255,11 @@ export class ClientConnection
     if (this.#inputEnd !== undefined) this.#closeWhenDrained(this.#inputEnd)
   }
 
+  /** Reads ahead whatever has paused the connection, so that PINGREQ is answered. */
+  onLongPause(): void {
+    this.#readAhead(true)
+  }
+
   override flush(): void {
     super.flush()
     if (!this.#isReading) this.#readAhead()
@@ -372,11 +379,11 @@ export class ClientConnection
   }
 
   /** Called while packet processing is paused. */
-  #readAhead(): void {
+  #readAhead(isLongPause = false): void {
     if (this.state === 'closed') return
     if (this.state !== 'connected') return this.#readAheadBeforeConnack()
     if (this.backlog === undefined) {
-      if (!needsReadAhead(this)) return
+      if (!isLongPause && !needsReadAhead(this)) return
       this.backlog = newBacklog(this)
       if (this.#framer !== undefined) this.backlog.scan(this.#framer.incomplete)
     }

@@ -1,4 +1,7 @@
-/** Closes connections on CONNECT or keep-alive timeout, expired authentication, or a long node suspension. */
+/**
+ * The periodic check of all connections. It closes them on CONNECT or keep-alive timeout, expired authentication, or a long node
+ * suspension. It also finds unresponsive subscribers and long pauses, so that the publish path need not read the clock for either.
+ */
 import { limits } from '../../../core/limits.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import { PauseDetector } from '../../../core/pause-detector.ts'
@@ -9,8 +12,9 @@ import { reason } from '../reason-codes.ts'
 type Timeout = 'connect' | 'keep-alive' | 'authentication' | 'suspension'
 
 export class ConnectionWatch {
-  readonly #services: Pick<MqttServices, 'admission' | 'clock' | 'options'>
+  readonly #services: Pick<MqttServices, 'admission' | 'clock' | 'options' | 'slow'>
   readonly #connections: ReadonlySet<ClientConnection>
+  readonly #intervalMs: number
   readonly #pauses: PauseDetector
   /** Timed-out connections whose close is being paced. */
   readonly #closing = new Set<ClientConnection>()
@@ -20,12 +24,13 @@ export class ConnectionWatch {
 
   /** The owner calls `check` every `intervalMs`. */
   constructor(
-    services: Pick<MqttServices, 'admission' | 'clock' | 'options'>,
+    services: Pick<MqttServices, 'admission' | 'clock' | 'options' | 'slow'>,
     connections: ReadonlySet<ClientConnection>,
     intervalMs: number,
   ) {
     this.#services = services
     this.#connections = connections
+    this.#intervalMs = intervalMs
     this.#pauses = new PauseDetector(services.clock, intervalMs)
   }
 
@@ -33,8 +38,23 @@ export class ConnectionWatch {
     const { clock } = this.#services
     this.#pauses.tick()
     const [nowMs, wallMs] = [clock.now(), clock.wallNow()]
-    for (const connection of this.#connections)
+    for (const connection of this.#connections) {
       if (this.#timeoutOf(connection, nowMs, wallMs) !== undefined) this.#paceClose(connection)
+      if (connection.state !== 'connected' || connection.isSuspended) continue
+      if (connection.isReading) this.#sampleProgress(connection)
+      else if (nowMs - connection.lastReceivedAtMs >= this.#intervalMs) connection.onLongPause()
+    }
+  }
+
+  /** Counts checks instead of elapsed time, so that a client is not blamed while this node stalls or does not read from it. */
+  #sampleProgress(connection: ClientConnection): void {
+    const { session } = connection
+    if (session === undefined) return
+    // If unread QoS 0 messages have congested the output, queued messages never get into flight.
+    if (session.inflightCount > 0 || (session.queuedCount > 0 && connection.pendingBytes > 0)) {
+      connection.unresponsiveMs += this.#intervalMs
+      this.#services.slow.timeOutIfStopped(session)
+    } else connection.unresponsiveMs = 0
   }
 
   /** If a suspension lasts `suspendHoldMs`, disconnects the clients whose input is paused. `check` finds those that pause later. */

@@ -31,6 +31,7 @@ export interface PacketOutput {
   readonly claimedUsername: string | undefined
   readonly isLimited: boolean
   readonly awaitsLookup: boolean
+  readonly unresponsiveMs: number
   readonly publishGate: PublishGate | undefined
   readonly pendingRetained: SessionClient['pendingRetained']
   readonly version: ProtocolVersion
@@ -103,6 +104,10 @@ export class PublishSender implements SessionClient {
 
   get awaitsLookup(): boolean {
     return this.#output.awaitsLookup
+  }
+
+  get unresponsiveMs(): number {
+    return this.#output.unresponsiveMs
   }
 
   get isLimited(): boolean {

@@ -31,14 +31,14 @@ interface PausedConnection extends AcknowledgingConnection, ClientIdentity {
     Pick<ConnectionServices, 'connectLimits' | 'journal' | 'ownership' | 'slow'>
 }
 
-/** True if the client is throttled, or waits for a barrier, a hook, a retained lookup, or a slow subscriber while it has deliveries to acknowledge. */
+/** True if the client is throttled, or waits for a barrier, a hook, a retained lookup, or a slow subscriber. */
 export function needsReadAhead(connection: PausedConnection): boolean {
   return (
     connection.isLimited ||
     connection.publishGate?.isBlocking === true ||
     connection.hookVerdict === 'pending' ||
     connection.awaitsLookup ||
-    (connection.isHeldBySubscriber && (connection.session?.inflightCount ?? 0) > 0)
+    connection.isHeldBySubscriber
   )
 }
 

@@ -9,6 +9,7 @@ import type { InputBacklog } from '../connection/input-backlog.ts'
 
 export interface AcknowledgingConnection extends SessionConnection {
   readonly backlog: InputBacklog | undefined
+  unresponsiveMs: number
   sendRelease(packetId: number, reasonCode: number): void
   continueSending(): void
   readonly services: Pick<ConnectionServices, 'journal'>
@@ -46,6 +47,7 @@ export function applyAcknowledgement(
   reasonCode: number,
 ): PacketFault | undefined {
   const { success, packetIdentifierNotFound } = reason
+  if (type !== packetType.pubrel) connection.unresponsiveMs = 0
   switch (type) {
     case packetType.puback:
       if (

@@ -16,6 +16,8 @@ export interface SessionClient {
   readonly isLimited: boolean
   /** True while the client's input waits for a shared retained index (PROTOCOL 10.11). */
   readonly awaitsLookup?: boolean
+  /** How long the client has had deliveries without acknowledging any, rounded up to a second. */
+  readonly unresponsiveMs?: number
   /** Maximum number of QoS ≥ 1 messages in flight. For a connection it is the lower of the client's and the node's limit. */
   readonly inflightMax: number
   /** Bytes of output that have not reached the operating system. */

@@ -5,8 +5,8 @@
  * and processing stops at their next QoS ≥ 1 PUBLISH, except for acknowledgements (read-ahead.ts).
  * A session can hold publishers for `BACKPRESSURE_TIMEOUT_MS` in total; catching up resets
  * that time. It drops messages instead if that time is used up, if it would exceed its limit by more than `limits.sessionExcessMessagesMax`
- * or `sessionExcessBytesMax`, if its client is offline, or if it stores a durable queue. Invariant: each hold on a publisher is released
- * exactly once.
+ * or `sessionExcessBytesMax`, if its client is offline or has acknowledged nothing for that long, or if it stores a durable queue.
+ * Invariant: each hold on a publisher is released exactly once.
  */
 import type { ClientEvents } from '../../../core/ports/operator/client-events.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
@@ -24,7 +24,7 @@ export const BACKPRESSURE_TIMEOUT_MS = 10_000
 /** The part of a session that backpressure needs. */
 export interface Subscriber {
   readonly clientId: ClientId
-  readonly client: Pick<SessionClient, 'remote' | 'username' | 'onQueueFull'> | undefined
+  readonly client: Pick<SessionClient, 'remote' | 'username' | 'onQueueFull' | 'unresponsiveMs'> | undefined
   readonly queuedCount: number
   /** False for a durable queue, whose consumers may be offline for days. */
   readonly isClient: boolean
@@ -103,6 +103,7 @@ export class SlowSubscribers implements BackPressure {
   mayExceed(subscriber: Subscriber): boolean {
     if (subscriber.client === undefined || !subscriber.isClient) return false
     const backlog = this.#backlogOf(subscriber)
+    this.timeOutIfStopped(subscriber)
     if (backlog.leftMs <= 0) return false
     const { clock } = this.#components
     if (backlog.timer === undefined) {
@@ -180,6 +181,12 @@ export class SlowSubscribers implements BackPressure {
   /** Ends a subscriber's backpressure early, as if it had timed out. */
   timeOut(subscriber: Subscriber): void {
     this.#releasePublishers(this.#backlogOf(subscriber), 0)
+  }
+
+  /** Ends the backpressure of a session that has reached its limit, if its client has acknowledged nothing for the whole timeout. */
+  timeOutIfStopped(subscriber: Subscriber): void {
+    const hasStopped = (subscriber.client?.unresponsiveMs ?? 0) > BACKPRESSURE_TIMEOUT_MS
+    if (hasStopped && this.#backlogs.has(subscriber)) this.timeOut(subscriber)
   }
 
   /** Releases the held publishers and resets the time budget, when the session has ended or caught up. */

@@ -57,6 +57,52 @@ describe('a subscriber with a full queue', () => {
       assert.equal(harness.broker.stats.droppedQueueFull, 0)
     })
 
+  /** Leaves one message unacknowledged for `ms`, and then overfills the queue. */
+  async function fillAfter(ms: number): Promise<void> {
+    await meet(kept)
+    publish(publisher, 1, 1)
+    await harness.clock.advance(ms)
+    publish(publisher, 2, 15)
+    await harness.settle()
+  }
+
+  it('pauses no publisher if it stopped acknowledging before the timeout', async () => {
+    await fillAfter(BACKPRESSURE_TIMEOUT_MS + 1000)
+    assert.deepEqual([acknowledged(publisher), harness.broker.slow.heldTotal], [15, 0])
+  })
+
+  it('pauses publishers only for the rest of the timeout after it stopped acknowledging', async () => {
+    await fillAfter(BACKPRESSURE_TIMEOUT_MS - 3000)
+    await harness.clock.advance(2900)
+    assert.equal(acknowledged(publisher), 8)
+    await harness.clock.advance(1100)
+    assert.equal(acknowledged(publisher), 15)
+  })
+
+  it('keeps the whole timeout if it acknowledges again', async () => {
+    await fillAfter(BACKPRESSURE_TIMEOUT_MS - 3000)
+    slow.send({ cmd: 'puback', messageId: 1 })
+    await harness.clock.advance(BACKPRESSURE_TIMEOUT_MS - 100)
+    assert.deepEqual([acknowledged(publisher), harness.broker.stats.droppedQueueFull], [8, 0])
+  })
+
+  it('keeps the whole timeout after a long time without messages', async () => {
+    await meet(kept)
+    await harness.clock.advance(3 * BACKPRESSURE_TIMEOUT_MS)
+    publish(publisher, 1, 15)
+    await harness.clock.advance(BACKPRESSURE_TIMEOUT_MS - 100)
+    assert.equal(acknowledged(publisher), 8)
+  })
+
+  it('does not delay the PINGRESP of a paused publisher', async () => {
+    await fillAfter(0)
+    publisher.send({ cmd: 'pingreq' })
+    await harness.settle()
+    assert.deepEqual([acknowledged(publisher), publisher.of('pingresp').length], [8, 1])
+    await harness.clock.advance(BACKPRESSURE_TIMEOUT_MS)
+    assert.deepEqual([acknowledged(publisher), publisher.of('pingresp').length], [15, 1])
+  })
+
   it('lets a publisher resume whose Receive Maximum is mostly used by unreleased QoS 2 messages', async () => {
     harness = new MqttHarness({ inflightMax: 2, queueMessagesMax: 8, receiveMax: 12 })
     slow = await harness.connect('slow', kept)
