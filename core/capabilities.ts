@@ -14,6 +14,8 @@ export const capabilities = {
   releaseCheck: { protocolLevel: 3 },
   /** The member responds to ASK_DEMAND (routing/WIRE.md). */
   sharedDemand: { protocolLevel: 3 },
+  /** The member restores a session with its stored in-flight window (PROTOCOL 1.14). */
+  wideWindows: { protocolLevel: 3 },
 } as const
 
 export type Capability = keyof typeof capabilities

@@ -66,6 +66,13 @@ export const limits = {
   filtersPerSubscribeMax: 10_000,
   /** Output buffered for one client; beyond it QoS 0 is dropped (counted) and QoS ≥ 1 stays in the session. */
   clientOutputBytesMax: 8 * 1024 * 1024,
+  /** Unless `sessions.inflightMax` is set: the in-flight window without a Receive Maximum, and the highest one that is honoured. */
+  inflightDefault: 32,
+  requestedInflightMax: 1024,
+  /** Bytes in flight at which a wide window closes; `wideWindowBytesMin` applies once all sessions have `inflightBytesTotalMax` in flight. */
+  wideWindowBytesMax: 16 * 1024 * 1024,
+  wideWindowBytesMin: 512 * 1024,
+  inflightBytesTotalMax: 256 * 1024 * 1024,
   /** Headroom above `queues.sessionBytesMax` for messages that still reach a connected client's queue, until backpressure times out. */
   sessionExcessBytesMax: 32 * 1024 * 1024,
   /** Like `sessionExcessBytesMax`, above `queues.sessionMessagesMax`. Beyond either headroom, messages are dropped (counted). */

@@ -91,6 +91,7 @@ export function nodeOptions(
       queueDrop: 'newest',
       queueWindow: 4, // small, so that queued messages are read back from disk
       inflightMax: 32,
+      requestedInflightMax: 1024,
       subscriptionsMax: 10_000,
       wildcardLevelsMax: 20_000,
       topicAliasMax: 16,

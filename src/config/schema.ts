@@ -203,8 +203,10 @@ export const configSchema = z.strictObject({
           'maximum time in seconds that an offline session is kept, including MQTT 3.1.1 persistent sessions; the default is seven days, and 4294967295 removes the limit',
         ),
       inflightMax: integer(1, 65_535)
-        .default(32)
-        .describe('maximum unacknowledged QoS 1 and 2 messages sent to one client'),
+        .optional()
+        .describe(
+          'maximum unacknowledged QoS 1 and 2 messages sent to one client. If unset: the Receive Maximum of the client up to 1024, or 32 if it announces none',
+        ),
       subscriptionsMax: integer(1, 10_000_000)
         .default(10_000)
         .describe('maximum subscriptions per session; further ones are refused with 0x97 Quota exceeded'),

@@ -24,6 +24,7 @@ import { RefusedRequests } from './connection/refused-requests.ts'
 import { deliverLate } from './retained/late-delivery.ts'
 import { RetainedMessages } from './retained/retained-messages.ts'
 import { SessionRegistry } from './session/session-registry.ts'
+import { InflightWindows } from './session/inflight-windows.ts'
 import { SlowSubscribers } from './session/slow-subscribers.ts'
 import { SysTopics } from './sys-topics.ts'
 import { PublishDecoder } from './wire/publish-decoder.ts'
@@ -72,6 +73,7 @@ export class MqttBroker {
   readonly presence: PresenceEvents | undefined
   readonly stats = newMqttStats()
   readonly slow: SlowSubscribers
+  readonly windows: InflightWindows
   readonly ended: ConnectionEndLog
   readonly #ports: MqttPorts
   readonly #reader: QueueReader
@@ -89,6 +91,7 @@ export class MqttBroker {
     this.ended = new ConnectionEndLog(ports.clock, ports.logger)
     this.#scheduler = new OutputScheduler(ports.clock)
     this.slow = new SlowSubscribers(ports)
+    this.windows = new InflightWindows(options, this.stats.queued)
     this.#reader = new QueueReader(ports)
     const { stats, ended, slow } = this
     const shared = {
@@ -124,6 +127,7 @@ export class MqttBroker {
       publications: this.publications,
       presence: this.presence,
       reader: this.#reader,
+      windows: this.windows,
       retained: this.retained,
       pool: new BufferPool(),
       connectMemory: new ConnectMemory(),

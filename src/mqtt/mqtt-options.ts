@@ -38,7 +38,10 @@ export interface MqttOptions {
   readonly retainedMessagesMax: number
   readonly retainedBytesMax: number
   readonly retainedTombstoneTtlMs: number
+  /** The in-flight window of a client that announces no Receive Maximum. */
   readonly inflightMax: number
+  /** The highest Receive Maximum that is honoured. Default: `inflightMax`. */
+  readonly requestedInflightMax?: number
   /** Maximum number of subscriptions per session. */
   readonly subscriptionsMax: number
   /** Limit on the levels from the first `+` onwards, summed over a session's filters other than queue filters. */

@@ -27,6 +27,7 @@ import type { SlowSubscribers } from './session/slow-subscribers.ts'
 import type { PublishDecoder } from './wire/publish-decoder.ts'
 import type { PublishEncoder } from './wire/publish-encoder.ts'
 import type { MqttOptions } from './mqtt-options.ts'
+import type { InflightWindows } from './session/inflight-windows.ts'
 import type { MqttStats } from './mqtt-stats.ts'
 
 /** Holds the current access policy. Changed only by `MqttBroker.setAccess`, which rechecks every client. */
@@ -55,6 +56,7 @@ export interface MqttServices {
   readonly journal: SessionJournal
   readonly index: LocalIndex
   readonly interest: InterestListener
+  readonly windows: InflightWindows
   readonly barrier: RouteBarrier
   readonly router: PublishRouter
   readonly forwarder: Pick<Forwarder, 'pendingForwardsOf' | 'whenFlushed'>

@@ -88,6 +88,6 @@ export function newMqttStats(): MqttStats {
     publishesNoSpace: 0,
     publishesDenied: 0,
     droppedDenied: 0,
-    queued: { messages: 0, bytes: 0 },
+    queued: { messages: 0, bytes: 0, inflightBytes: 0 },
   }
 }

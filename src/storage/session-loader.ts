@@ -126,7 +126,7 @@ export class SessionLoader {
         const { staged, session } = stored
         const isMoving = isOver || (staged ?? session.departure ?? session.tails) !== undefined
         const entry = decodeQueueEntry(key, value, parsed.position)
-        addQueued(stored, entry, isMoving ? Infinity : this.#queuedMax)
+        addQueued(stored, entry, isMoving ? Infinity : Math.max(this.#queuedMax, session.inflightWindow ?? 0))
         rows.addPosition(parsed.position)
         break
       }

@@ -64,6 +64,7 @@ export const marksFormat = objectFormat<SessionMarks>({
   username: 'username',
   grant: ['grant', grant],
   stamp: 'stamp',
+  inflightWindow: 'inflightWindow',
   departure: ['departure', departure],
   tails: ['tails', listFormat(tail)],
   watermarks: ['floors', ids],

@@ -73,6 +73,7 @@ export function encodeSession(
     watermarkGroup,
     hadWills,
     unsentFrom: record.unsentFrom,
+    inflightWindow: record.inflightWindow,
     staged,
     isOver,
     queue,

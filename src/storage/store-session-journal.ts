@@ -353,9 +353,19 @@ export class StoreSessionJournal implements SessionJournal {
     return this.#writer.write(before === undefined ? [put] : [...before.deletes(), put])
   }
 
-  stage(clientId: ClientId, parts: readonly SessionPart[]): number {
+  updateStaged(record: SessionRecord, origin: StagedOrigin): number {
+    const key = sessionKey(this.#stagedRows(record.clientId).prefix)
+    return this.#writer.put(key, encodeSession(key, record, { staged: origin }))
+  }
+
+  #stagedRows(clientId: ClientId): SessionRows {
     const rows = this.#staged.get(clientId)
     if (rows === undefined) throw new Error(`no session ${JSON.stringify(clientId)} is staged in the journal`)
+    return rows
+  }
+
+  stage(clientId: ClientId, parts: readonly SessionPart[]): number {
+    const rows = this.#stagedRows(clientId)
     const subscriptions: SubscriptionRecord[] = []
     for (const part of parts) {
       if (part.type === 'subscription') subscriptions.push(part.subscription)

@@ -46,6 +46,10 @@ describe('Settings that should agree', function () {
     return settingDifferences([await member('a', a), await member('b', b)]).map(({ key }) => key)
   }
 
+  it('treat sessions.inflightMax: 32 as unset, as version 0.5.0 does', async () => {
+    assert.deepEqual(await differingKeys({ sessions: { inflightMax: 32 } }, {}), [])
+  })
+
   it('ignore paths, comments, addresses, capacities, the order of lists and explicit defaults', async () => {
     const listener = async (id: string) => ({
       name: id,

@@ -170,6 +170,17 @@ describe('the acknowledgement of a PUBLISH', () => {
     )
   })
 
+  it('does not delay PINGRESP for long while a full forward queue pauses the client', async () => {
+    const harness = new MqttHarness()
+    wantRemotely(harness.remote, 'node-1', ['a'])
+    const client = await harness.connect('c')
+    harness.forwarder.full.add('node-1')
+    for (const id of [1, 2]) client.send(publish(id))
+    client.send({ cmd: 'pingreq' })
+    await harness.clock.advance(2000)
+    assert.deepEqual([client.of('pingresp').length, harness.forwarder.forwarded.length], [1, 1])
+  })
+
   it('is subject to backpressure: a full forward queue pauses a client that publishes to it at QoS 1, but not one that does so at QoS 0', async () => {
     const harness = new MqttHarness()
     wantRemotely(harness.remote, 'node-1', ['a'])

@@ -106,6 +106,11 @@ export interface SessionRecord extends WatermarkRecord {
   readonly grant?: { readonly username: string; readonly rules: string }
   /** See `IdentityStamps`. Releases up to 0.3.0 ignore this field, and drop it when they rewrite the record. */
   readonly stamp?: string
+  /**
+   * How many of the first queued messages may have been sent, if that is more than `MqttOptions.inflightMax`. Releases up to 0.5.0 ignore
+   * this field. It does not migrate, because a snapshot marks each sent message.
+   */
+  readonly inflightWindow?: number
   /** Present while the session is migrating away. */
   readonly departure?: DepartureMark
   /** Present while previous owners are still sending migration tails. */
@@ -313,6 +318,8 @@ export interface SessionJournal {
    * session with the same id is unaffected.
    */
   beginStaged(record: SessionRecord, origin: StagedOrigin): number
+  /** Replaces the record of a staged session, and keeps its parts. */
+  updateStaged(record: SessionRecord, origin: StagedOrigin): number
   stage(clientId: ClientId, parts: readonly SessionPart[]): number
   /** Does nothing if no such session is staged. */
   discardStaged(clientId: ClientId): number

@@ -40,7 +40,7 @@ export interface ConnectRequest {
   readonly isExpiryOverruled: boolean
   readonly keepAliveSeconds: number
   readonly isKeepAliveOverruled: boolean
-  readonly receiveMaximum: number
+  readonly receiveMaximum: number | undefined
   readonly packetBytesMax: number
   readonly topicAliasMax: number
   readonly wantsResponseInformation: boolean

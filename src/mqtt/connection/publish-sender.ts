@@ -60,8 +60,8 @@ export class PublishSender implements SessionClient {
   liveTopics: SessionClient['liveTopics']
   isStalled = false
   readonly #output: PacketOutput
-  readonly #services: Pick<MqttServices, 'timeline' | 'encoder' | 'ownership' | 'stats'>
-  readonly inflightMax: number
+  readonly #services: Pick<MqttServices, 'timeline' | 'encoder' | 'ownership' | 'stats' | 'windows'>
+  readonly #window: number
   readonly topicAliasMax: number
   /** The stream's pending bytes, sampled only on drain and while the connection's output is empty, because sampling per packet is expensive. */
   #pendingBytes = 0
@@ -73,12 +73,20 @@ export class PublishSender implements SessionClient {
   constructor(
     { inflightMax, topicAliasMax }: SendingTerms,
     output: PacketOutput,
-    services: Pick<MqttServices, 'timeline' | 'encoder' | 'ownership' | 'stats'>,
+    services: Pick<MqttServices, 'timeline' | 'encoder' | 'ownership' | 'stats' | 'windows'>,
   ) {
-    this.inflightMax = inflightMax
+    this.#window = inflightMax
     this.topicAliasMax = topicAliasMax
     this.#output = output
     this.#services = services
+  }
+
+  get inflightMax(): number {
+    return this.#services.windows.isWideAllowed ? this.#window : this.standardWindow
+  }
+
+  get standardWindow(): number {
+    return Math.min(this.#window, this.#services.windows.standard)
   }
 
   get pendingRetained(): SessionClient['pendingRetained'] {

@@ -360,6 +360,7 @@ export class SessionEstablisher {
     session.cancelDeparture()
     session.expiryIntervalSeconds = request.expiryIntervalSeconds
     session.disconnectedAtMs = undefined
+    session.widenWindow(this.#services.windows.negotiate(request.receiveMaximum))
     session.identify(connection.username, connection.grant?.rules)
     this.#held.put(session)
     if (session.expiryIntervalSeconds > 0 || session.isJournaled) {
@@ -398,7 +399,7 @@ export class SessionEstablisher {
 
   #finish({ request, session, sessionPresent, previousWill, automatic }: PendingEstablishment): void {
     const { connection, version, clientId } = request
-    const { options, ownership, logger } = this.#services
+    const { windows, ownership, logger } = this.#services
     const isClosed = connection.state === 'closed'
     // The cluster leader may have declared this node failed in the meantime and published the will.
     const isWillPublished = request.will !== undefined && this.#wills.stateOf(session) !== 'armed'
@@ -431,7 +432,7 @@ export class SessionEstablisher {
     // `established` processes the packets that followed CONNECT, so it must come after the connect events.
     connection.established(session, {
       silenceMaxMs: request.keepAliveSeconds * 1500, // [MQTT-3.1.2-22]
-      inflightMax: Math.min(request.receiveMaximum, options.inflightMax),
+      inflightMax: windows.negotiate(request.receiveMaximum),
       topicAliasMax: request.topicAliasMax,
     })
     logger.debug('client connected', () => ({

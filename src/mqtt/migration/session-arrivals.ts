@@ -60,7 +60,10 @@ export class SessionArrivals implements ArrivingSessions {
       if (!staged.accepts(part)) return false
       staged.add(part)
     }
-    this.#services.journal.stage(clientId, parts)
+    const { journal, options } = this.#services
+    if (staged.sent.size > options.inflightMax)
+      journal.updateStaged({ ...staged.record, inflightWindow: staged.sent.size }, staged.origin)
+    journal.stage(clientId, parts)
     return true
   }
 

@@ -39,7 +39,7 @@ export class StagedSession {
   }
 
   /**
-   * Restores a staged session after a restart. The sent flags are not stored, so the first `inflightMax` messages count
+   * Restores a staged session after a restart. The sent flags are not stored, so the messages of the first in-flight window count
    * as sent, except those held for a tail.
    */
   static restore(stored: StoredSession, origin: StagedOrigin, inflightMax: number): StagedSession {
@@ -47,7 +47,10 @@ export class StagedSession {
     for (const subscription of stored.subscriptions) staged.subscriptions.push(subscription)
     for (const entry of stored.queue) staged.queue.push(entry)
     const held = heldFrom(stored.session.tails ?? [])
-    for (const { position } of stored.queue.slice(0, inflightMax))
+    for (const { position } of stored.queue.slice(
+      0,
+      Math.max(inflightMax, stored.session.inflightWindow ?? 0),
+    ))
       if (position < held) staged.sent.add(position)
     for (const record of stored.received) staged.received.push(record)
     for (const record of stored.known) staged.known.push(record)

@@ -98,7 +98,7 @@ export class DeliveryQueue extends WaitingMessages {
     if (this.#inflight === NONE_IN_FLIGHT)
       this.#inflight = new InflightTable(this.#span > PACKET_IDS ? BULK_SLOTS_MAX : undefined)
     this.#inflight.add(this.#keyOf(message.position), message)
-    this.inflightBytes += bytesOf(message)
+    this.countInflight(bytesOf(message))
   }
 
   /** The first position of a message from `start` on, in flight or waiting; Infinity when there is none. */
@@ -121,7 +121,7 @@ export class DeliveryQueue extends WaitingMessages {
   /** Discards the content of an in-flight message after PUBREC. Its position and identifier stay until `complete`. */
   release(message: QueuedMessage): void {
     this.hasProgressed = true
-    this.inflightBytes -= bytesOf(message)
+    this.countInflight(-bytesOf(message))
     this.countBytes(message, -1)
     message.publication = undefined
   }
@@ -130,7 +130,7 @@ export class DeliveryQueue extends WaitingMessages {
   complete(message: QueuedMessage): void {
     this.hasProgressed = true
     this.#inflight.delete(this.#keyOf(message.position))
-    this.inflightBytes -= bytesOf(message)
+    this.countInflight(-bytesOf(message))
     this.count(message, -1)
     if (this.#inflight.size === 0) this.freeConsumed()
   }
@@ -145,6 +145,6 @@ export class DeliveryQueue extends WaitingMessages {
     if (unfinished.length === 0) return
     for (const message of unfinished) message.duplicate = true
     this.prepend(unfinished)
-    this.inflightBytes = 0
+    this.countInflight(-this.inflightBytes)
   }
 }

@@ -18,12 +18,14 @@ export interface SessionClient {
   readonly awaitsLookup?: boolean
   /** How long the client has had deliveries without acknowledging any, rounded up to a second. */
   readonly unresponsiveMs?: number
-  /** Maximum number of QoS ≥ 1 messages in flight. For a connection it is the lower of the client's and the node's limit. */
+  /** Maximum number of QoS ≥ 1 messages in flight. For a connection, see `InflightWindows`. */
   readonly inflightMax: number
   /** Bytes of output that have not reached the operating system. */
   readonly unreadBytes?: number
   /** See `LocalDelivery.isStalled`. Only `SharedMemberMonitor` sets it. */
   isStalled?: boolean
+  /** The part of `inflightMax` that has no limit in bytes. Default: all of it. */
+  readonly standardWindow?: number
   /** True for the dispatcher of a durable queue that has a consumer. */
   readonly hasConsumers?: boolean
   /**

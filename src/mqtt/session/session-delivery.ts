@@ -11,6 +11,7 @@ import type { DepartureMark, QueuedRecord, TailMark } from '../../../core/ports/
 import { isWillId, queuedBytes, type Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { DeliveryQueue, PACKET_IDS, packetIdOf, type QueuedMessage } from './delivery-queue.ts'
+import { hasRoomForRetained } from './inflight-windows.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionClient } from './session-client.ts'
 import type { SessionHistory } from '../migration/session-history.ts'
@@ -31,6 +32,7 @@ export type SessionServices = Pick<
   | 'timeline'
   | 'slow'
   | 'sharedRecipients'
+  | 'windows'
   | 'reader'
   | 'access'
   | 'queues'
@@ -107,7 +109,7 @@ export abstract class SessionDelivery {
     const { client } = this
     // A migration tail is inserted ahead of the held messages, so a newer live message could overtake a retained one among them.
     if ((this.existingQueue?.holdFrom ?? Infinity) < Infinity) return false
-    if (client !== undefined) return client.canSendAcknowledged() && this.queuedCount < client.inflightMax
+    if (client !== undefined) return client.canSendAcknowledged() && hasRoomForRetained(this, client)
     // Before CONNACK they wait for the client, because QoS 0 messages are not queued.
     if (this.detachedRetained === undefined || this.disconnectedAtMs === undefined) return false
     return this.departure === undefined && this.hasRoom && !this.services.room.isFull
@@ -269,7 +271,7 @@ export abstract class SessionDelivery {
   #sendAtOnce(queue: DeliveryQueue, message: QueuedMessage, publication: Publication): boolean {
     const client = this.attachedClient
     if (client === undefined || message.qos !== 1 || client.requiresCommit || !this.isClient) return false
-    if (!queue.isClear || queue.inflightCount >= client.inflightMax) return false
+    if (!queue.isClear || !this.services.windows.isOpen(queue, client)) return false
     if (this.isExpired(publication) || !client.canSendAcknowledged()) return false
     queue.addSent(message)
     if (client.sendAcknowledged(message, publication)) {
@@ -318,7 +320,7 @@ export abstract class SessionDelivery {
     const { client } = this
     const queue = this.existingQueue
     if (client === undefined || queue === undefined) return
-    while (queue.inflightCount < client.inflightMax) {
+    while (this.services.windows.isOpen(queue, client)) {
       const message = queue.peek()
       if (message === undefined || !client.canSendAcknowledged()) return
       const { publication } = message

@@ -46,6 +46,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
   outlived: readonly Incarnation[] | undefined
   /** The will of the current connection, or of the last one until it is published. Only `Wills` changes it. */
   will: Will | undefined
+  /** See `SessionRecord.inflightWindow`. */
+  #inflightWindow = 0
   #rights = SessionRights.unidentified
   /** The subscriptions that SUBSCRIBE would now refuse, if any. They deliver nothing until the rights allow them again. */
   #refused: ReadonlyMap<string, LocalSubscription> | undefined
@@ -224,6 +226,11 @@ export class Session extends SessionDelivery implements LocalDelivery {
     return undefined
   }
 
+  /** Call with a new connection's in-flight window, and commit `record()` before sending. Messages of a wider one may still be queued. */
+  widenWindow(window: number): void {
+    this.#inflightWindow = Math.max(this.#inflightWindow, window)
+  }
+
   /** Returns the stored state, apart from the will, subscriptions and messages. */
   record(): SessionRecord {
     return {
@@ -234,6 +241,9 @@ export class Session extends SessionDelivery implements LocalDelivery {
       ...this.rights.record(),
       ...(this.disconnectedAtMs !== undefined &&
         this.subscriptions.hasShared && { unsentFrom: this.existingQueue?.unsentFrom ?? 0 }),
+      ...(this.#inflightWindow > this.services.options.inflightMax && {
+        inflightWindow: this.#inflightWindow,
+      }),
       ...(this.departure === undefined ? {} : { departure: this.departure }),
       ...this.existingHistory?.record(),
     }
@@ -267,13 +277,13 @@ export class Session extends SessionDelivery implements LocalDelivery {
       if (stored.subscriptionList === undefined) this.subscriptions.restore(stored.subscriptions)
       else this.subscriptions.restoreList(stored.subscriptionList)
     }
-    const { inflightMax } = this.services.options
+    this.#inflightWindow = sent?.size ?? Math.min(stored.session.inflightWindow ?? 0, stored.queue.length)
+    const window = Math.max(this.#inflightWindow, this.services.options.inflightMax)
     const held = stored.queue.length === 0 ? Infinity : heldFrom(this.tails)
-    // The journal has no sent flags. Without `sent`, assume that the first `inflightMax` messages were sent, except those held for a tail.
+    // The journal has no sent flags. Without `sent`, assume that the first `window` messages were sent, except those held for a tail.
     for (const entry of stored.queue) {
       const mayBeSent =
-        this.queuedCount < inflightMax &&
-        entry.position < Math.min(held, stored.session.unsentFrom ?? Infinity)
+        this.queuedCount < window && entry.position < Math.min(held, stored.session.unsentFrom ?? Infinity)
       this.queue.restore(entry, sent?.has(entry.position) ?? mayBeSent)
       if ('target' in entry && entry.target !== undefined) this.services.sharedRecipients.add(this.clientId)
     }
@@ -337,6 +347,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
     this.client = undefined
     this.queueDeliveries?.connectionEnded()
     this.existingQueue?.rewind()
+    // Messages that are queued from now on must not count as sent after a restart, or they would never expire.
+    this.#inflightWindow = Math.min(this.#inflightWindow, this.queuedCount)
     this.services.slow.detached(this)
     this.unload()
   }

@@ -167,9 +167,10 @@ export class SlowSubscribers implements BackPressure {
   onQueueShrunk(subscriber: Subscriber): void {
     if (this.#backlogs.size === 0) return
     const backlog = this.#backlogs.get(subscriber)
-    if (backlog === undefined) return
+    // With a wide window, the messages in flight alone can fill the queue.
+    if (backlog === undefined || !subscriber.hasRoom) return
     if (subscriber.isCaughtUp) this.forget(subscriber)
-    else if (backlog.timer !== undefined && subscriber.hasRoom) this.#pause(backlog)
+    else this.#pause(backlog)
   }
 
   /** Releases the held publishers when the subscriber disconnects. */

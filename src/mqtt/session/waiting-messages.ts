@@ -32,6 +32,8 @@ export interface QueueTotals {
   messages: number
   /** Total of `queuedBytes`. */
   bytes: number
+  /** The part of `bytes` that is in flight. */
+  inflightBytes: number
 }
 
 /** While messages are in flight and none waits in memory, `#waiting` keeps its consumed slots until there are this many. */
@@ -52,7 +54,7 @@ export abstract class WaitingMessages {
   #storedBytes = 0
   /** Size of the largest message that has been on disk only; it never falls. After a restore it starts at the average size. */
   #largestStoredBytes = 0
-  protected inflightBytes = 0
+  inflightBytes = 0
   /**
    * How many messages, and how many KiB, of a journaled session wait in memory before later ones stay on disk only. Messages from shared
    * subscriptions stay in memory regardless. So may those awaiting retransmission (see `unload`), and others during a migration.
@@ -102,7 +104,8 @@ export abstract class WaitingMessages {
     this.isOver = true
     this.#totals.messages -= this.size
     this.#totals.bytes -= this.byteCount
-    this.#totals = { messages: 0, bytes: 0 }
+    this.#totals.inflightBytes -= this.inflightBytes
+    this.#totals = { messages: 0, bytes: 0, inflightBytes: 0 }
   }
 
   /** Appends a message. Its position is `nextPosition`, or the stored one for messages restored in order. */
@@ -405,6 +408,11 @@ export abstract class WaitingMessages {
     const bytes = sign * bytesOf(message)
     this.byteCount += bytes
     this.#totals.bytes += bytes
+  }
+
+  protected countInflight(bytes: number): void {
+    this.inflightBytes += bytes
+    this.#totals.inflightBytes += bytes
   }
 
   protected shift(): QueuedMessage {

@@ -25,7 +25,7 @@ import { asBuffer, decodeUtf8 } from './utf8.ts'
 /** The MQTT 5 properties of CONNECT. Absent ones have their default values from the specification. */
 interface ConnectProperties {
   readonly sessionExpirySeconds: number
-  readonly receiveMaximum: number
+  readonly receiveMaximum: number | undefined
   /** The client's Maximum Packet Size; Infinity means no limit. */
   readonly packetBytesMax: number
   readonly topicAliasMax: number
@@ -171,7 +171,7 @@ function faultOfFlags(flags: number, version: ProtocolVersion): string | undefin
 
 const NO_PROPERTIES: ConnectProperties = {
   sessionExpirySeconds: 0,
-  receiveMaximum: 65_535,
+  receiveMaximum: undefined,
   packetBytesMax: Infinity,
   topicAliasMax: 0,
   wantsResponseInformation: false,

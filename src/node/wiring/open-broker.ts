@@ -206,6 +206,8 @@ function brokerOptions(config: NodeConfig): BrokerOptions {
       queueMessagesMax: config.queues.sessionMessagesMax ?? Infinity,
       queueBytesMax: config.queues.sessionBytesMax,
       queueDrop: config.queues.sessionDrop,
+      inflightMax: sessions.inflightMax ?? limits.inflightDefault,
+      requestedInflightMax: sessions.inflightMax ?? limits.requestedInflightMax,
       queueWindow: limits.queueWindow,
       retainedMessagesMax: config.retained.messagesMax,
       retainedBytesMax: config.retained.bytesMax,

@@ -54,8 +54,11 @@ export class ClientConsumer implements QueueConsumer, DeliveryOwner {
         ? session.queueDeliveries
         : new SessionDeliveries(session)
     this.start = filter.sinceMs === undefined ? undefined : { sinceMs: filter.sinceMs }
+    // A stream reader gets no wide window, because neither the queue's `inflightMax` nor a limit in bytes applies to it.
+    const { inflightMax, standardWindow = inflightMax } = client
+    const window = this.start === undefined ? inflightMax : standardWindow
     // The other half of the in-flight window is left for the client's other subscriptions.
-    this.credit = Math.max(1, Math.floor(client.inflightMax / 2))
+    this.credit = Math.max(1, Math.floor(window / 2))
     this.#attachment = connector.connect(filter.name, this)
   }
 

@@ -30,7 +30,9 @@ const connectionSchema = z
     sinceMs: timeSchema,
     listener: z.string().optional().describe('The name of its entry in mqtt.listeners, if any.'),
     keepAliveSeconds: z.number().describe('The keep-alive in effect; 0 if there is none.'),
-    inflightMax: z.number().describe('The lower of its Receive Maximum and sessions.inflightMax.'),
+    inflightMax: z
+      .number()
+      .describe('Its in-flight window, from its Receive Maximum and sessions.inflightMax.'),
     packetBytesMax: z.number().optional().describe('Its Maximum Packet Size, if it set one.'),
     topicAliasMax: z.number().describe('Topic aliases that the node may use towards the client.'),
     authenticationMethod: z.string().optional(),

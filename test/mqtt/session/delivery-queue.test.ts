@@ -14,13 +14,13 @@ describe('DeliveryQueue.openFrom', () => {
     })
 
   it('skips an occupied position after the reserved range is full', () => {
-    const queue = new DeliveryQueue({ messages: 0, bytes: 0 }, 100)
+    const queue = new DeliveryQueue({ messages: 0, bytes: 0, inflightBytes: 0 }, 100)
     queue.addStored(12, 1)
     assert.deepEqual(insertThree(queue), [10, 11, 13])
   })
 
   it('gives each message its own position after delivery has passed the reserved range', () => {
-    const queue = new DeliveryQueue({ messages: 0, bytes: 0 }, 100)
+    const queue = new DeliveryQueue({ messages: 0, bytes: 0, inflightBytes: 0 }, 100)
     queue.pass(50)
     assert.deepEqual(insertThree(queue), [51, 52, 53])
   })

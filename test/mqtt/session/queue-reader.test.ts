@@ -23,7 +23,7 @@ const noDamage = {
 describe('QueueReader', () => {
   it('reads a stored message again if earlier messages filled the in-memory window during the previous read', async () => {
     const clock = new VirtualClock()
-    const queue = new DeliveryQueue({ messages: 0, bytes: 0 }, 2)
+    const queue = new DeliveryQueue({ messages: 0, bytes: 0, inflightBytes: 0 }, 2)
     queue.addStored(9, 1)
     let reads = 0
     const readQueue = async (): Promise<readonly StoredQueueEntry[]> => {
@@ -47,7 +47,7 @@ describe('QueueReader', () => {
 
   it('calls back `whenAllRead`, but not `readBelow`, if the read of an entire queue fails', async () => {
     const clock = new VirtualClock()
-    const queue = new DeliveryQueue({ messages: 0, bytes: 0 }, 2)
+    const queue = new DeliveryQueue({ messages: 0, bytes: 0, inflightBytes: 0 }, 2)
     queue.addStored(1, 1)
     const readQueue = (): Promise<never> => Promise.reject(new Error('I/O error'))
     const journal = { appended: 1, committed: 1, onCommitted: () => undefined, ...noDamage, readQueue }
@@ -64,7 +64,7 @@ describe('QueueReader', () => {
 
   it('reloads a message that was found on a retry and then evicted from memory during a later read', async () => {
     const clock = new VirtualClock()
-    const queue = new DeliveryQueue({ messages: 0, bytes: 0 }, 4)
+    const queue = new DeliveryQueue({ messages: 0, bytes: 0, inflightBytes: 0 }, 4)
     for (const position of [1, 2]) queue.addStored(position, 1)
     let reads = 0
     const readQueue = async (_clientId: string, position: number): Promise<readonly StoredQueueEntry[]> => {

@@ -11,6 +11,7 @@ function checkedTotal({ sessions, stats }: MqttBroker): number {
   assert.deepEqual(stats.queued, {
     messages: all.reduce((sum, { queuedCount }) => sum + queuedCount, 0),
     bytes: all.reduce((sum, { queue }) => sum + queue.byteCount, 0),
+    inflightBytes: all.reduce((sum, { queue }) => sum + queue.inflightBytes, 0),
   })
   return stats.queued.messages
 }

@@ -68,7 +68,7 @@ describe('the queue of a persistent session', function () {
     await publish(COUNT, COUNT + 10)
     assert.deepEqual(await take(client, COUNT + 10), range(0, COUNT + 10))
     await harness.settle()
-    assert.deepEqual(harness.broker.stats.queued, { messages: 0, bytes: 0 })
+    assert.deepEqual(harness.broker.stats.queued, { messages: 0, bytes: 0, inflightBytes: 0 })
   })
 
   it('delays CONNACK until its first messages have been read from disk, so that they follow it directly', async () => {
@@ -131,7 +131,7 @@ describe('the queue of a persistent session', function () {
     const { bytes } = harness.broker.stats.queued
     await start({}, disk)
     await harness.broker.restore()
-    assert.deepEqual(harness.broker.stats.queued, { messages: COUNT, bytes })
+    assert.deepEqual(harness.broker.stats.queued, { messages: COUNT, bytes, inflightBytes: 0 })
     assert.equal(session().queue.storedCount, COUNT)
     const [unclaimed] = harness.broker.sessions.unclaimed()
     harness.ownership.answer = () => ({
@@ -141,7 +141,7 @@ describe('the queue of a persistent session', function () {
     const client = await harness.connect('s', kept)
     assert.deepEqual(await take(client, COUNT), range(0, COUNT))
     await harness.settle()
-    assert.deepEqual(harness.broker.stats.queued, { messages: 0, bytes: 0 })
+    assert.deepEqual(harness.broker.stats.queued, { messages: 0, bytes: 0, inflightBytes: 0 })
     assert.equal([...disk.keys()].filter(key => key.includes('/2/')).length, 0)
   })
 
@@ -152,7 +152,7 @@ describe('the queue of a persistent session', function () {
     assert.deepEqual(await take(client, 50), range(COUNT - 50, COUNT))
     assert.equal(harness.broker.stats.droppedQueueFull, COUNT - 50)
     await harness.settle()
-    assert.deepEqual(harness.broker.stats.queued, { messages: 0, bytes: 0 })
+    assert.deepEqual(harness.broker.stats.queued, { messages: 0, bytes: 0, inflightBytes: 0 })
   })
 
   describe('while it is being read from disk', () => {
@@ -193,7 +193,7 @@ describe('the queue of a persistent session', function () {
       await harness.subscribe(client, 'a', 1)
       await publish(COUNT, 2 * COUNT)
       assert.deepEqual(await take(client, COUNT), range(COUNT, 2 * COUNT))
-      assert.deepEqual(harness.broker.stats.queued, { messages: 0, bytes: 0 })
+      assert.deepEqual(harness.broker.stats.queued, { messages: 0, bytes: 0, inflightBytes: 0 })
     }
 
     it('accepts new messages and delivers them after the stored ones, without duplicates', async () => {
@@ -203,7 +203,7 @@ describe('the queue of a persistent session', function () {
       assert.deepEqual([client.received, session().queuedCount], [[], COUNT + 10])
       await release()
       assert.deepEqual(await take(client, COUNT + 10), range(0, COUNT + 10))
-      assert.deepEqual(harness.broker.stats.queued, { messages: 0, bytes: 0 })
+      assert.deepEqual(harness.broker.stats.queued, { messages: 0, bytes: 0, inflightBytes: 0 })
     })
 
     it('is deleted when the session expires, and none of it reaches the next session', async () => {

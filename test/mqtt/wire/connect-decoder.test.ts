@@ -37,7 +37,7 @@ function read(bytes: Buffer): ConnectPacket {
     cleanStart: packet.clean ?? false,
     keepAliveSeconds: packet.keepalive ?? 0,
     sessionExpirySeconds: properties?.sessionExpiryInterval ?? 0,
-    receiveMaximum: properties?.receiveMaximum ?? 65_535,
+    receiveMaximum: properties?.receiveMaximum,
     packetBytesMax: properties?.maximumPacketSize ?? Infinity,
     topicAliasMax: properties?.topicAliasMaximum ?? 0,
     wantsResponseInformation: properties?.requestResponseInformation ?? false,
