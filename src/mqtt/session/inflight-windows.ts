@@ -35,8 +35,8 @@ export class InflightWindows {
   }
 }
 
-/** True if a retained message fits into the window. A wide window could hold more than the queue's limits allow. */
-export function hasRoomForRetained(session: Subscriber, client: SessionClient): boolean {
+/** True if a retained or shared-subscription message fits into the window. A wide window could hold more than the queue's limits allow. */
+export function hasWindowSpace(session: Subscriber, client: SessionClient): boolean {
   if (session.queuedCount >= client.inflightMax) return false
   return session.queuedCount < (client.standardWindow ?? Infinity) || (session.isCaughtUp && session.hasRoom)
 }

@@ -11,7 +11,7 @@ import type { DepartureMark, QueuedRecord, TailMark } from '../../../core/ports/
 import { isWillId, queuedBytes, type Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { DeliveryQueue, PACKET_IDS, packetIdOf, type QueuedMessage } from './delivery-queue.ts'
-import { hasRoomForRetained } from './inflight-windows.ts'
+import { hasWindowSpace } from './inflight-windows.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionClient } from './session-client.ts'
 import type { SessionHistory } from '../migration/session-history.ts'
@@ -109,7 +109,7 @@ export abstract class SessionDelivery {
     const { client } = this
     // A migration tail is inserted ahead of the held messages, so a newer live message could overtake a retained one among them.
     if ((this.existingQueue?.holdFrom ?? Infinity) < Infinity) return false
-    if (client !== undefined) return client.canSendAcknowledged() && hasRoomForRetained(this, client)
+    if (client !== undefined) return client.canSendAcknowledged() && hasWindowSpace(this, client)
     // Before CONNACK they wait for the client, because QoS 0 messages are not queued.
     if (this.detachedRetained === undefined || this.disconnectedAtMs === undefined) return false
     return this.departure === undefined && this.hasRoom && !this.services.room.isFull

@@ -20,6 +20,7 @@ import { ClientPublications } from '../connection/client-publications.ts'
 import type { SessionArrival } from '../migration/arrival-state.ts'
 import type { QueueDeliveries, SessionClient } from './session-client.ts'
 import { SessionHistory } from '../migration/session-history.ts'
+import { hasWindowSpace } from './inflight-windows.ts'
 import { SessionRights } from './session-rights.ts'
 import { SessionSubscriptions } from './session-subscriptions.ts'
 import { heldFrom } from '../migration/tail-marks.ts'
@@ -197,7 +198,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
     if ((client.unreadBytes ?? 0) > limits.sharedReadyBytesMax) return 0
     const queue = this.existingQueue
     if (queue === undefined) return client.inflightMax
-    if (queue.nextPosition >= queue.holdFrom) return 0
+    if (queue.nextPosition >= queue.holdFrom || !hasWindowSpace(this, client)) return 0
     return Math.max(0, client.inflightMax - queue.inflightCount - queue.waitingCount)
   }
 

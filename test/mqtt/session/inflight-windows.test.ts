@@ -146,6 +146,12 @@ describe('the in-flight window', () => {
       assert.equal(publisher.of('pubrec').length, 20)
     })
 
+    it('does not attract shared-subscription messages to a full queue', async () => {
+      await start({ queueMessagesMax: 16 })
+      await consume(64, 16)
+      assert.equal(harness.broker.sessions.sessions.get('s')?.canTakeShared, false)
+    })
+
     it('does not let retained messages overfill the queue', async () => {
       await start({ queueMessagesMax: 16 })
       publish(publisher, 40, { retain: true })
