@@ -167,6 +167,10 @@ export const limits = {
    * written one by one. A crash before the last of them can make the publisher's retransmission deliver the message twice.
    */
   atomicWriteBytesMax: 256 * 1024 * 1024,
+  /** From this size on, a message's receivers share its payload in the journal, in output buffers and in migration frames. */
+  sharedPayloadBytesMin: 2 * 1024,
+  /** Up to this size, a payload is copied for its first receiver, which is cheaper than sharing it if there is no second one. */
+  mediumPayloadBytesMax: 64 * 1024,
   /**
    * Recent writes whose keys the change log keeps. After this node restarts, a replica that lacks older writes is compared with this node's
    * whole store.

@@ -3,6 +3,7 @@ import { incarnationAt } from '../../coordination/records/incarnation-record.ts'
 import type { ClientId, FencingToken } from '../../core/ids.ts'
 import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
 import { pagesOf } from '../storage/pages.ts'
+import { PAYLOADS_PREFIX } from '../storage/payloads/payload-rows.ts'
 import { parseKey, SESSIONS_PREFIX } from '../storage/session-keys.ts'
 import {
   decodeQueueEntry,
@@ -57,7 +58,9 @@ export function voidSession(store: Store, { key, session, staged }: SessionRow):
  */
 export async function detachFromRevisions(store: Store): Promise<void> {
   await rewriteRows(store, SESSIONS_PREFIX, detached)
-  await rewriteRows(store, 'seen', key => ({ type: 'del', key }))
+  await rewriteRows(store, 'seen', key =>
+    key.startsWith(PAYLOADS_PREFIX) ? undefined : { type: 'del', key },
+  )
 }
 
 /** Applies the operation that `change` returns for each row under `prefix`. */
@@ -82,7 +85,8 @@ function detached(key: string, value: Uint8Array): StoreOperation | undefined {
       const entry = decodeQueueEntry(key, value, parsed.position)
       if ('isReleased' in entry || entry.publication.id === undefined) return undefined
       const publication = { ...entry.publication, id: undefined }
-      return { type: 'put', key, value: encodeQueued(key, { ...entry, publication }) }
+      const reference = 'reference' in entry ? entry.reference : undefined
+      return { type: 'put', key, value: encodeQueued(key, { ...entry, publication }, reference) }
     }
     case 'received':
       return { type: 'put', key, value: encodeReceived(key, { id: undefined }) }

@@ -47,6 +47,7 @@ import { describeCluster } from './operator/cluster-status.ts'
 import { ownReplicaMetrics } from './metrics/replica-metrics.ts'
 import { nodeMetrics } from './metrics/node-metrics.ts'
 import { JournalUpgrade } from './replication/journal-upgrade.ts'
+import { PayloadFormat } from './replication/payload-format.ts'
 import type { ReplicaManager } from './replication/replica-manager.ts'
 import type { NodeEventReporter } from './events/node-event-reporter.ts'
 import type { OperatorMessages } from './operator/operator-messages.ts'
@@ -97,6 +98,7 @@ export class BrokerNode implements NodeStatusSource {
   readonly #onFailed: ((error: Error) => void)[] = []
   readonly #replicaManager: ReplicaManager | undefined
   readonly #journalUpgrade: JournalUpgrade
+  readonly #payloadFormat: PayloadFormat
   readonly #routeRecovery: RouteRecovery
   #phase: Phase = 'new'
   #storeError: string | undefined
@@ -131,6 +133,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#replicaManager = assembleReplication(ports, options, cluster)
     this.diskWatchdog = new DiskWatchdog(ports, this.#replicaManager)
     this.#journalUpgrade = new JournalUpgrade(ports)
+    this.#payloadFormat = new PayloadFormat(ports)
 
     const isServing = (): boolean => this.#phase === 'serving'
     const parts = { ...cluster, ...routing, ...mqtt }
@@ -331,6 +334,7 @@ export class BrokerNode implements NodeStatusSource {
     if (hadJoined && mayRetire) this.forwarder.farewell()
     this.forwarder.stop()
     this.#journalUpgrade.stop()
+    this.#payloadFormat.stop()
     this.#replicaManager?.stop()
     if (hadJoined) await this.coordinator.leave(mayRetire, this.mqtt.sessions.haveMigrated)
   }
@@ -343,6 +347,7 @@ export class BrokerNode implements NodeStatusSource {
       onKnownNodesChanged: () => {
         if (this.#phase === 'stopping') return
         this.offlineNodes.update()
+        this.#updatePayloadFormat()
       },
       onUnseenChanged: () => this.interest.setUnseen(this.coordinator.unseen.list.length),
       onLeaderChanged: leader => {
@@ -406,12 +411,17 @@ export class BrokerNode implements NodeStatusSource {
       peers,
       members.map(({ incarnation }) => incarnation),
     )
+    this.#updatePayloadFormat()
     this.#replicaManager?.setMembers(this.coordinator.members)
     this.retainedReplication.setMembers(this.coordinator.members)
     this.offlineNodes.update()
     this.interest.setMembers(peers, this.coordinator.mayAcknowledge())
     this.#ports.transport.setMembers(peers)
     this.#serveWhenSynchronized()
+  }
+
+  #updatePayloadFormat(): void {
+    this.#payloadFormat.update(this.coordinator.members, this.coordinator.knownNodes.retired)
   }
 
   #reportLoad(): void {

@@ -7,6 +7,18 @@ import { corrupt } from './record-seal.ts'
  */
 export type RecoverRow = (key: string, isNeeded: () => boolean) => Promise<boolean>
 
+/** The journals' view of the repair of their store. */
+export interface RowRecovery {
+  readonly recover: RecoverRow
+  /** Rises whenever damaged rows are given up. */
+  readonly lossCount: number
+}
+
+const NO_RECOVERY: RowRecovery = {
+  recover: key => Promise.reject(corrupt(key, 'it is missing')),
+  lossCount: 0,
+}
+
 /**
  * The writer shared by all journals of one store, so that changes to several of them can form one batch.
  *
@@ -16,14 +28,16 @@ export type RecoverRow = (key: string, isNeeded: () => boolean) => Promise<boole
  */
 export class JournalWriter {
   readonly recover: RecoverRow
+  readonly #recovery: RowRecovery
   readonly #store: Store
   /** Operations collected by the current `atomically` call, if any. */
   #gathering: StoreOperation[] | undefined
   #gatheredBytes = 0
   #hasFailed = false
 
-  constructor(store: Store, recover: RecoverRow = key => Promise.reject(corrupt(key, 'it is missing'))) {
-    this.recover = recover
+  constructor(store: Store, recovery = NO_RECOVERY) {
+    this.recover = recovery.recover
+    this.#recovery = recovery
     this.#store = store
     store.onFailed(() => (this.#hasFailed = true))
   }
@@ -32,6 +46,10 @@ export class JournalWriter {
   get appended(): number {
     const { appended } = this.#store
     return this.#gathering === undefined || this.#gathering.length === 0 ? appended : appended + 1
+  }
+
+  get lossCount(): number {
+    return this.#recovery.lossCount
   }
 
   get committed(): number {

@@ -10,8 +10,8 @@ import { GrapevineError } from '../../core/errors.ts'
  */
 
 const VERSION = 6
-/** Only subscription lists have this version, so that an older release reports them as newer data and can read all other records. */
-const LIST_VERSION = 7
+/** The version of subscription lists and payload references, so that a release without them reports newer data instead of damage. */
+const EXTENDED_VERSION = 7
 /**
  * The oldest version that is still read. Version 2 has no publication ids, version 3 no publisher in outbox messages,
  * version 4 no 'large retained entry' records, and version 5 no shared subscription in queued messages.
@@ -39,6 +39,8 @@ const kinds = {
   'subscription list': 21,
   'disk position': 30,
   'watermark list': 40,
+  'shared payload': 50,
+  'queued reference': 51,
 } as const
 type Kind = keyof typeof kinds
 
@@ -47,7 +49,7 @@ export const BODY_AT = 2
 const CHECKSUM_BYTES = 4
 
 function versionOf(kind: Kind): number {
-  return kind === 'subscription list' ? LIST_VERSION : VERSION
+  return kind === 'subscription list' || kind === 'queued reference' ? EXTENDED_VERSION : VERSION
 }
 
 /** Allocates a record. The caller fills in the body from byte 2 on, then calls `seal`. */

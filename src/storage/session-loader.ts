@@ -4,6 +4,7 @@ import type { ClientId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type {
   KnownRecord,
+  QueuedRecord,
   ReceivedRecord,
   StoredQueueEntry,
   StoredSession,
@@ -30,6 +31,7 @@ import {
   decodeSubscription,
   decodeSubscriptionList,
   decodeWill,
+  type ReferringRow,
 } from './session-record-codec.ts'
 import { SessionRows } from './session-rows.ts'
 import { isPlainList, listSize, parseList } from '../../core/subscription-list.ts'
@@ -52,7 +54,11 @@ export interface LoadedSession {
   readonly isOver: boolean
 }
 
+/** Registers a message that refers to a shared payload, and returns it with that payload if `isNeeded`. Throws STORE_CORRUPT. */
+export type ResolveReference = (rows: SessionRows, row: ReferringRow, isNeeded: boolean) => StoredQueueEntry
+
 export class SessionLoader {
+  readonly #resolve: ResolveReference
   readonly #onLoaded: (loaded: LoadedSession) => void
   readonly #queuedMax: number
   readonly #keepsLists: boolean
@@ -62,7 +68,13 @@ export class SessionLoader {
   #prefix = ''
 
   /** See `SessionJournal.load` for the arguments. */
-  constructor(onLoaded: (loaded: LoadedSession) => void, queuedMax: number, keepsLists: boolean) {
+  constructor(
+    onLoaded: (loaded: LoadedSession) => void,
+    resolve: ResolveReference,
+    queuedMax: number,
+    keepsLists: boolean,
+  ) {
+    this.#resolve = resolve
     this.#onLoaded = onLoaded
     this.#keepsLists = keepsLists
     this.#queuedMax = queuedMax
@@ -125,8 +137,13 @@ export class SessionLoader {
       case 'queued': {
         const { staged, session } = stored
         const isMoving = isOver || (staged ?? session.departure ?? session.tails) !== undefined
-        const entry = decodeQueueEntry(key, value, parsed.position)
-        addQueued(stored, entry, isMoving ? Infinity : Math.max(this.#queuedMax, session.inflightWindow ?? 0))
+        const row = decodeQueueEntry(key, value, parsed.position)
+        const isHead =
+          isMoving || stored.queue.length < Math.max(this.#queuedMax, session.inflightWindow ?? 0)
+        const isWhole = isHead || 'isReleased' in row || row.target !== undefined
+        const entry = 'reference' in row ? this.#resolve(rows, row, isWhole) : row
+        if (isWhole) stored.queue.push(entry)
+        else addToRest(stored, row)
         rows.addPosition(parsed.position)
         break
       }
@@ -168,15 +185,11 @@ function completed(loaded: LoadedSession): LoadedSession {
   return loaded
 }
 
-function addQueued(loaded: PartialSession, entry: StoredQueueEntry, wholeMax: number): void {
-  if (loaded.queue.length < wholeMax || 'isReleased' in entry || entry.target !== undefined) {
-    loaded.queue.push(entry)
-    return
-  }
-  const { position, publication } = entry
+function addToRest(loaded: PartialSession, row: QueuedRecord | ReferringRow): void {
+  const { position, publication } = row
   const rest = (loaded.rest ??= { positions: new PositionSet(), bytes: 0, ids: [] })
   rest.positions.add(position)
-  rest.bytes += queuedBytes(publication)
+  rest.bytes += queuedBytes(publication) + ('reference' in row ? row.reference.length : 0)
   if (loaded.session.queue !== undefined) rest.last = publication
   if (publication.id === undefined) return
   const hasMoved = (loaded.session.watermarks ?? loaded.session.watermarkGroup) !== undefined

@@ -10,6 +10,12 @@ import type {
 } from '../../core/ports/storage/session-journal.ts'
 import { withQueuedStamp } from '../../core/retained/queued-stamp.ts'
 import {
+  decodeReference,
+  encodeReference,
+  REFERENCE_BYTES,
+  type PayloadReference,
+} from './payloads/payload-rows.ts'
+import {
   PUBLICATION_BYTES_MIN,
   publicationBytes,
   qosOf,
@@ -32,6 +38,7 @@ import { marksFormat, type SessionMarks } from './session-marks.ts'
  *   queued message       flags (1: bits 0–1 QoS of the delivery, 2 its retain, 3 came by a shared subscription), count of
  *                        subscription identifiers (4), each of them (4), [group (2 + n), filter (2 + n)],
  *                        publication (publication-codec.ts)
+ *   queued reference     like a queued message, with the SHA-256 (32) and length (4) of a shared payload in place of the payload
  *   released message     empty (a QoS 2 delivery after PUBREC)
  *   received identifier  empty, or the message id: incarnation (8), number (8), then a byte 1 if a previous owner received it
  *   known publication    empty (the id of a delivered message is in the key)
@@ -168,13 +175,28 @@ export function decodeSubscriptionList(key: string, record: Uint8Array): string 
   return bytes.toString('utf8', BODY_AT, bodyEnd(bytes))
 }
 
-export function encodeQueued(key: string, record: Omit<QueuedRecord, 'position'>): Uint8Array {
+/** A queued message whose payload is in a row of its own. The payload of its `publication` is empty. */
+export interface ReferringRow extends QueuedRecord {
+  readonly reference: PayloadReference
+}
+
+export type QueueRow = StoredQueueEntry | ReferringRow
+
+const NO_PAYLOAD = new Uint8Array()
+
+/** With `reference`, the record has that instead of the payload. */
+export function encodeQueued(
+  key: string,
+  record: Omit<QueuedRecord, 'position'>,
+  reference?: PayloadReference,
+): Uint8Array {
   const { qos, retain, subscriptionIdentifiers, target } = record
-  const publication = withQueuedStamp(record)
+  const stamped = withQueuedStamp(record)
+  const publication = reference === undefined ? stamped : { ...stamped, payload: encodeReference(reference) }
   const targetBytes =
     target === undefined ? 0 : 4 + Buffer.byteLength(target.group) + Buffer.byteLength(target.filter)
   const bytes = allocate(
-    'queued message',
+    reference === undefined ? 'queued message' : 'queued reference',
     5 + 4 * subscriptionIdentifiers.length + targetBytes + publicationBytes(publication),
   )
   bytes[2] = qos | bit(2, retain) | bit(3, target !== undefined)
@@ -190,12 +212,21 @@ export function encodeReleased(key: string): Uint8Array {
 }
 
 /** Decodes a record written by `encodeQueued` or `encodeReleased`. Its position is in the key. */
-export function decodeQueueEntry(key: string, record: Uint8Array, position: number): StoredQueueEntry {
+export function decodeQueueEntry(key: string, record: Uint8Array, position: number): QueueRow {
   if (isKind(record, 'released message')) {
     unseal(key, record, 'released message', 0)
     return { position, isReleased: true }
   }
-  const bytes = unseal(key, record, 'queued message', 5 + PUBLICATION_BYTES_MIN)
+  const kind = isKind(record, 'queued reference') ? 'queued reference' : 'queued message'
+  const message = readQueued(key, unseal(key, record, kind, 5 + PUBLICATION_BYTES_MIN), position)
+  if (kind === 'queued message') return message
+  const { publication } = message
+  if (publication.payload.length !== REFERENCE_BYTES) throw corrupt(key, 'its length fields are inconsistent')
+  const reference = decodeReference(publication.payload)
+  return { ...message, publication: { ...publication, payload: NO_PAYLOAD }, reference }
+}
+
+function readQueued(key: string, bytes: Buffer, position: number): QueuedRecord {
   const flags = bytes.readUInt8(2)
   const identifiersEnd = 7 + 4 * bytes.readUInt32BE(3)
   if (identifiersEnd > bodyEnd(bytes)) throw corrupt(key, 'its length fields are inconsistent')

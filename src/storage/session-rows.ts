@@ -14,7 +14,7 @@ import { SubscriptionRows } from './subscription-rows.ts'
  */
 export class SessionRows {
   readonly slot: Slot
-  readonly #clientId: ClientId
+  readonly clientId: ClientId
   #prefix: string | undefined
   subscriptions: SubscriptionRows
   // Collections are created on first use, since most sessions have few kinds of rows.
@@ -27,12 +27,12 @@ export class SessionRows {
   constructor(clientId: ClientId, slot: Slot, subscriptions = new SubscriptionRows()) {
     this.subscriptions = subscriptions
     this.slot = slot
-    this.#clientId = clientId
+    this.clientId = clientId
   }
 
   /** Common prefix of all the session's keys. */
   get prefix(): string {
-    return (this.#prefix ??= clientPrefix(this.#clientId, this.slot))
+    return (this.#prefix ??= clientPrefix(this.clientId, this.slot))
   }
 
   /** Frees the cached prefix. Returns the source of the subscriptions if `RowsByClient` can recreate this object from that alone. */

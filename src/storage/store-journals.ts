@@ -1,7 +1,7 @@
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Store } from '../../core/ports/storage/store.ts'
 import { deleteReplicated } from './replication/replicated-keys.ts'
-import { JournalWriter, type RecoverRow } from './journal-writer.ts'
+import { JournalWriter, type RowRecovery } from './journal-writer.ts'
 import { RetainedCheckpoint, type CheckpointDisk } from './retained-checkpoint.ts'
 import { StoreEpochMemory } from './store-epoch-memory.ts'
 import { StoreOutboxJournal } from './store-outbox-journal.ts'
@@ -28,7 +28,7 @@ interface JournalOptions {
   /** See `StoreSessionJournal`. Needed wherever clients choose the ids. */
   readonly secret?: number
   /** Without it, a missing row is an error. */
-  readonly integrity?: { readonly recover: RecoverRow }
+  readonly integrity?: RowRecovery
   /** Overrides the number of retained messages from which a checkpoint is kept, for simulations. */
   readonly checkpointEntriesMin?: number
 }
@@ -38,7 +38,7 @@ export function storeJournals(
   logger: Logger,
   { disk, secret, integrity, checkpointEntriesMin }: JournalOptions = {},
 ): StoreJournals {
-  const writer = new JournalWriter(store, integrity?.recover)
+  const writer = new JournalWriter(store, integrity)
   return {
     store,
     journal: new StoreSessionJournal(writer, secret),

@@ -1,5 +1,4 @@
 import { PositionSet } from '../../core/collections/position-set.ts'
-import { limits } from '../../core/limits.ts'
 import type { MessageId } from '../../core/publication.ts'
 import type { ClientId } from '../../core/ids.ts'
 import type {
@@ -18,31 +17,22 @@ import type {
   WillRecord,
 } from '../../core/ports/storage/session-journal.ts'
 import type { StoreOperation } from '../../core/ports/storage/store.ts'
-import { BatchedReads } from './batched-reads.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { pagesOf } from './pages.ts'
+import { StoreSharedPayloads } from './payloads/store-shared-payloads.ts'
+import { QueueRows } from './queue-rows.ts'
 import { corrupt } from './record-seal.ts'
 import {
   clientPrefix,
   knownKey,
   queuedKey,
-  queuedPosition,
-  queueEnd,
   receivedKey,
   sessionKey,
   SESSIONS_PREFIX,
   type Slot,
   willKey,
 } from './session-keys.ts'
-import {
-  decodeQueueEntry,
-  encodeKnown,
-  encodeQueued,
-  encodeReceived,
-  encodeReleased,
-  encodeSession,
-  encodeWill,
-} from './session-record-codec.ts'
+import { encodeKnown, encodeReceived, encodeSession, encodeWill } from './session-record-codec.ts'
 import { SessionLoader, type LoadedSession } from './session-loader.ts'
 import { RowsByClient, SessionRows } from './session-rows.ts'
 import { StoreWatermarkArchive } from './store-watermark-archive.ts'
@@ -61,12 +51,13 @@ interface OrphanSet {
  * Invariant: the index equals the store's keys once every appended batch is applied, provided that `load` finished
  * before the first change.
  *
- * A message queued for many sessions is stored once per session.
+ * A message queued for many sessions has a row for each. Unless it is small, those rows share its payload (`payloads`).
  */
 export class StoreSessionJournal implements SessionJournal {
   readonly watermarks: StoreWatermarkArchive
+  readonly payloads: StoreSharedPayloads
   readonly #writer: JournalWriter
-  readonly #reads: BatchedReads
+  readonly #queues: QueueRows
   readonly #rows: RowsByClient
   readonly #staged = new Map<ClientId, SessionRows>()
   readonly #orphanSets = new Map<OrphanSetId, OrphanSet>()
@@ -79,7 +70,8 @@ export class StoreSessionJournal implements SessionJournal {
     this.#rows = new RowsByClient(secret)
     this.#writer = writer
     this.watermarks = new StoreWatermarkArchive(writer)
-    this.#reads = new BatchedReads(writer.reader)
+    this.payloads = new StoreSharedPayloads(writer, this.#rows)
+    this.#queues = new QueueRows(writer, this.payloads)
   }
 
   get appended(): number {
@@ -113,10 +105,12 @@ export class StoreSessionJournal implements SessionJournal {
   }
 
   deleteSession(clientId: ClientId): number {
-    const batch = this.#rows.get(clientId)?.deletes()
-    if (batch === undefined) return this.appended
+    const rows = this.#rows.get(clientId)
+    if (rows === undefined) return this.appended
     this.#rows.delete(clientId)
-    return this.#writeEnd(clientId, batch)
+    const sequence = this.#writeEnd(clientId, rows.deletes())
+    this.payloads.releaseAll(rows)
+    return sequence
   }
 
   /** Writes a batch that ends or replaces the client's active session, and deletes that session's archived watermarks with it. */
@@ -166,6 +160,7 @@ export class StoreSessionJournal implements SessionJournal {
     this.#writeEnd(clientId, [put, ...others])
     const left = new SessionRows(clientId, rows.slot)
     left.positions = kept
+    this.payloads.releaseAll(rows, left)
     return this.#addOrphanSet(clientId, left)
   }
 
@@ -174,7 +169,7 @@ export class StoreSessionJournal implements SessionJournal {
     const rows = new SessionRows(clientId, this.#freeSlot(clientId))
     const key = sessionKey(rows.prefix)
     this.#writer.put(key, encodeSession(key, record, { isOver: true }))
-    for (const message of messages) this.#enqueue(rows, message)
+    for (const message of messages) this.#queues.put(rows, message)
     return this.#addOrphanSet(clientId, rows)
   }
 
@@ -194,7 +189,9 @@ export class StoreSessionJournal implements SessionJournal {
       const slots = this.#orphanSlots.get(clientId)
       if (slots?.delete(slot) === true && slots.size === 0) this.#orphanSlots.delete(clientId)
     }
-    return this.#writer.write(batch)
+    const sequence = this.#writer.write(batch)
+    for (const position of positions) this.payloads.release(rows, position)
+    return sequence
   }
 
   #addOrphanSet(clientId: ClientId, rows: SessionRows): OrphanSetId {
@@ -214,7 +211,7 @@ export class StoreSessionJournal implements SessionJournal {
   }
 
   deleteSubscription(clientId: ClientId, filter: string): number {
-    const rows = this.#rows.get(clientId) ?? new SessionRows(clientId, this.#freeSlot(clientId))
+    const rows = this.#existingOrEmpty(clientId)
     return this.#writeSubscriptions(rows.subscriptions.change(rows.prefix, filter, undefined))
   }
 
@@ -223,52 +220,20 @@ export class StoreSessionJournal implements SessionJournal {
   }
 
   enqueue(clientId: ClientId, message: QueuedRecord, maySplit = false): number {
-    return this.#enqueue(this.#existing(clientId), message, maySplit)
-  }
-
-  #enqueue(rows: SessionRows, message: QueuedRecord, maySplit = false): number {
-    const isNew = rows.addPosition(message.position)
-    const key = queuedKey(rows.prefix, message.position)
-    const endsBatch = maySplit && this.#writer.atomicBytes > limits.atomicWriteBytesMax
-    if (endsBatch || this.#writer.isBacklogged) return this.#enqueueLazily(key, message, isNew, endsBatch)
-    const record = encodeQueued(key, message)
-    return isNew ? this.#writer.putNew(key, record) : this.#writer.put(key, record)
-  }
-
-  /** Defers encoding, so that the queue entries of one publication share its payload until they are written. */
-  #enqueueLazily(key: string, message: QueuedRecord, isNew: boolean, endsBatch: boolean): number {
-    // Copied, because the session changes its object as the delivery proceeds.
-    const { qos, retain, subscriptionIdentifiers, publication, target } = message
-    const record = { qos, retain, subscriptionIdentifiers, publication, target }
-    return this.#writer.putLazily(key, () => encodeQueued(key, record), isNew, endsBatch)
+    return this.#queues.put(this.#existing(clientId), message, maySplit)
   }
 
   dequeue(clientId: ClientId, position: number): number {
-    return this.#writer.delete(this.#removePosition(clientId, position))
+    return this.#queues.delete(this.#existingOrEmpty(clientId), position)
   }
 
   dequeueLazily(clientId: ClientId, position: number): void {
-    this.#writer.deleteLazily(this.#removePosition(clientId, position), clientId)
+    this.#queues.deleteLazily(this.#existingOrEmpty(clientId), position)
   }
 
-  /** Returns the key of the position's row. */
-  #removePosition(clientId: ClientId, position: number): string {
-    const rows = this.#rows.get(clientId)
-    rows?.positions?.delete(position)
-    return queuedKey(rows?.prefix ?? clientPrefix(clientId), position)
-  }
-
-  async readQueue(clientId: ClientId, position: number, max: number): Promise<readonly StoredQueueEntry[]> {
+  readQueue(clientId: ClientId, position: number, max: number): Promise<readonly StoredQueueEntry[]> {
     const prefix = this.#rows.get(clientId)?.prefix
-    if (prefix === undefined) return []
-    if (max === 1) {
-      // Many offline sessions have a single message, and a lookup costs far less than an iterator.
-      const key = queuedKey(prefix, position)
-      const value = await this.#reads.get(key)
-      if (value !== undefined) return [decodeQueueEntry(key, value, position)]
-    }
-    const page = await this.#writer.reader.page(queuedKey(prefix, position), queueEnd(prefix), max)
-    return page.map(([key, value]) => decodeQueueEntry(key, value, queuedPosition(key)))
+    return prefix === undefined ? Promise.resolve([]) : this.#queues.read(prefix, position, max)
   }
 
   async recoverQueued(clientId: ClientId, position: number): Promise<boolean> {
@@ -276,18 +241,13 @@ export class StoreSessionJournal implements SessionJournal {
     if (rows?.positions?.has(position) !== true) return false
     const isNeeded = (): boolean =>
       this.#rows.peek(clientId) === rows && rows.positions?.has(position) === true
-    return this.#writer.recover(queuedKey(rows.prefix, position), isNeeded)
+    return this.payloads.recover(rows, position, isNeeded)
   }
 
   release(clientId: ClientId, position: number): number {
     const rows = this.#existing(clientId)
     if (rows.positions?.has(position) !== true) return this.appended
-    return this.#putReleased(rows, position)
-  }
-
-  #putReleased({ prefix }: SessionRows, position: number): number {
-    const key = queuedKey(prefix, position)
-    return this.#writer.put(key, encodeReleased(key))
+    return this.#queues.putReleased(rows, position)
   }
 
   putReceived(clientId: ClientId, packetId: number, id: MessageId | undefined): number {
@@ -350,7 +310,9 @@ export class StoreSessionJournal implements SessionJournal {
     const key = sessionKey(rows.prefix)
     this.#staged.set(clientId, rows)
     const put = { type: 'put', key, value: encodeSession(key, record, { staged: origin }) } as const
-    return this.#writer.write(before === undefined ? [put] : [...before.deletes(), put])
+    const sequence = this.#writer.write(before === undefined ? [put] : [...before.deletes(), put])
+    if (before !== undefined) this.payloads.releaseAll(before)
+    return sequence
   }
 
   updateStaged(record: SessionRecord, origin: StagedOrigin): number {
@@ -385,9 +347,9 @@ export class StoreSessionJournal implements SessionJournal {
       case 'pending-forward':
         return this.appended
       case 'entry':
-        if (!('isReleased' in part.entry)) return this.#enqueue(rows, part.entry)
+        if (!('isReleased' in part.entry)) return this.#queues.put(rows, part.entry)
         rows.addPosition(part.entry.position)
-        return this.#putReleased(rows, part.entry.position)
+        return this.#queues.putReleased(rows, part.entry.position)
     }
   }
 
@@ -395,7 +357,9 @@ export class StoreSessionJournal implements SessionJournal {
     const rows = this.#staged.get(clientId)
     if (rows === undefined) return this.appended
     this.#staged.delete(clientId)
-    return this.#writer.write(rows.deletes())
+    const sequence = this.#writer.write(rows.deletes())
+    this.payloads.releaseAll(rows)
+    return sequence
   }
 
   activateStaged(record: SessionRecord): number {
@@ -408,11 +372,19 @@ export class StoreSessionJournal implements SessionJournal {
     this.#rows.set(clientId, staged)
     const key = sessionKey(staged.prefix)
     const put = { type: 'put', key, value: encodeSession(key, record) } as const
-    return this.#writeEnd(clientId, replaced === undefined ? [put] : [...replaced.deletes(), put])
+    const sequence = this.#writeEnd(clientId, replaced === undefined ? [put] : [...replaced.deletes(), put])
+    if (replaced !== undefined) this.payloads.releaseAll(replaced)
+    return sequence
   }
 
   async load(take: (stored: StoredSession) => void, queuedMax = Infinity, keepsLists = false): Promise<void> {
-    const loader = new SessionLoader(loaded => take(this.#register(loaded)), queuedMax, keepsLists)
+    await this.payloads.load()
+    const loader = new SessionLoader(
+      loaded => take(this.#register(loaded)),
+      (rows, row, isNeeded) => this.payloads.restore(rows, row, isNeeded),
+      queuedMax,
+      keepsLists,
+    )
     for await (const page of pagesOf(this.#writer.reader, SESSIONS_PREFIX)) loader.take(page)
     loader.finish()
     await this.watermarks.load()
@@ -436,6 +408,10 @@ export class StoreSessionJournal implements SessionJournal {
     const rows = new SessionRows(clientId, this.#freeSlot(clientId))
     this.#rows.set(clientId, rows)
     return rows
+  }
+
+  #existingOrEmpty(clientId: ClientId): SessionRows {
+    return this.#rows.get(clientId) ?? new SessionRows(clientId, this.#freeSlot(clientId))
   }
 
   /** Returns the client's first slot that holds no active session, staged session or orphaned messages. */

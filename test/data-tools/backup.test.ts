@@ -48,6 +48,24 @@ describe('backup and restore of a node with the embedded store', function () {
     await assertSession(restored, 'sample-0', ['new'])
   })
 
+  it('holds a large payload once, and restores it for every session', async () => {
+    const node = await start(configOf('a'))
+    const devices = ['d0', 'd1', 'd2', 'd3']
+    const image = randomBytes(100_000).toString('hex')
+    for (const device of devices) await createSession(node, device)
+    await publish(
+      node,
+      devices.map(device => [`to/${device}`, image]),
+    )
+    const file = await backUp(node)
+    assert(gunzipSync(await readFile(file)).length < 2 * image.length)
+
+    const config = configOf('a', { dir: 'restored' })
+    await restore(file, config, options)
+    const restored = await start(config)
+    for (const device of devices) await assertSession(restored, device, [image])
+  })
+
   it('refuses a truncated, corrupt or foreign file, and leaves the directory empty', async () => {
     const node = await start(configOf('a'))
     await writeSample(node, 'sample')

@@ -74,7 +74,9 @@ describe('the outbox of a peer', () => {
     const store = new HeldStore(clock)
     const outbox = new Outbox(
       'b',
-      new StoreOutboxJournal(new JournalWriter(store, () => Promise.resolve(false))),
+      new StoreOutboxJournal(
+        new JournalWriter(store, { recover: () => Promise.resolve(false), lossCount: 0 }),
+      ),
     )
     const add = (): number => outbox.add(new Uint8Array(32), undefined, 'p')
     const readPositions = async (): Promise<number[]> => {

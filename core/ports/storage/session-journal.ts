@@ -4,6 +4,7 @@ import type { MessageId, Publication } from '../../publication.ts'
 import type { QueueDeclaration } from '../queues.ts'
 import type { PendingForward, SharedTarget } from '../routing.ts'
 import type { QoS } from '../../qos.ts'
+import type { SharedPayloads } from './shared-payloads.ts'
 import type { WatermarkArchive, WatermarkRecord } from './watermark-archive.ts'
 
 /** Marks a session that is migrating away. Messages that arrive from now on follow as the migration tail (PROTOCOL 5). */
@@ -255,6 +256,7 @@ export type SessionPart =
  */
 export interface SessionJournal {
   readonly watermarks: WatermarkArchive
+  readonly payloads: SharedPayloads
   putSession(record: SessionRecord): number
   /** Like `putSession` when only `disconnectedAtMs` has changed. The write may wait for the next one, and `appended` need not cover it. */
   putDisconnectTime(record: SessionRecord): void

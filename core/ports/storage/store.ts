@@ -73,7 +73,7 @@ export interface Store {
   appendLazily?(makeBatch: () => readonly StoreOperation[]): number
   /**
    * Deletes a row that may reappear after a crash. `appended` need not cover the delete, but `flush` and `close` do. Lazy deletes with
-   * the same `scope` take effect in order.
+   * the same `scope` take effect in order, and a row that has reached the disk is not deleted before any earlier change.
    */
   deleteLazily?(key: string, scope: string): void
   /** Like `deleteLazily`, for a new value of a row that may have its old one after a crash. It is written with the next batch at the latest. */

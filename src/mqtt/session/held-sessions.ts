@@ -13,6 +13,7 @@ import type { MqttServices } from '../mqtt-services.ts'
 import { ColdSessions } from './cold-sessions.ts'
 import type { OrphanedMessages } from './orphaned-messages.ts'
 import type { OrphanedMessage, Session } from './session.ts'
+import { PayloadExpiry } from './payload-expiry.ts'
 import { SessionExpiry } from './session-expiry.ts'
 import type { Wills } from '../wills/wills.ts'
 import { evictOldest } from '../../../core/collections/evict-oldest.ts'
@@ -29,6 +30,7 @@ export class HeldSessions implements SessionHolder {
   readonly #pending: PendingEstablishments
   readonly #byId = new Map<ClientId, Session>()
   readonly #expiry: SessionExpiry
+  readonly #payloadExpiry: PayloadExpiry
   readonly cold: ColdSessions
   /** Sessions that `Reauthorization` has yet to end because their user was deleted, or whose new identity stamp it has yet to store. */
   readonly unsettled = new Set<Session>()
@@ -55,6 +57,7 @@ export class HeldSessions implements SessionHolder {
       this.#byId.set(session.clientId, session)
       this.wentOffline(session)
     })
+    this.#payloadExpiry = new PayloadExpiry(services, this.#byId)
     this.#expiry = new SessionExpiry(services, {
       loaded: this.#byId,
       candidates: beforeMs => (this.cold.earliestExpiryMs < beforeMs ? this.values() : this.#byId.values()),
@@ -162,6 +165,7 @@ export class HeldSessions implements SessionHolder {
   /** Ends the sessions that have expired. Call every second. */
   endExpired(): void {
     this.#expiry.check()
+    this.#payloadExpiry.check()
   }
 
   /** Must be called when a client's session stays on this node without a connection. Compacts the session and registers it for expiry. */

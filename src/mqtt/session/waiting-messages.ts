@@ -344,6 +344,12 @@ export abstract class WaitingMessages {
     return undefined
   }
 
+  /** True if the client may have received the waiting message at this position. */
+  mayBeSent(position: number): boolean {
+    const message = this.#waiting[this.#indexOf(position)]
+    return message?.position === position ? message.duplicate : position < this.#sentBelow
+  }
+
   /** Removes the waiting message at this position. Returns false if there is none. */
   drop(position: number): boolean {
     if (this.#waiting[this.#indexOf(position)]?.position === position) this.take(position)

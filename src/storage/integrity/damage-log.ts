@@ -2,6 +2,7 @@ import type { DamageOutcome, DamageReport } from '../../../core/damage-report.ts
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { KeyRange } from '../../../core/ports/storage/store.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
+import { PAYLOADS_PREFIX } from '../payloads/payload-rows.ts'
 import { parseKey, SESSIONS_PREFIX, type SessionKey } from '../session-keys.ts'
 import { OUTBOX_PREFIX } from '../store-outbox-journal.ts'
 import { RETAINED_PREFIX } from '../store-retained-journal.ts'
@@ -17,9 +18,12 @@ export class DamageLog {
   constructor(report: DamageReport, logger: Logger, isStandalone: boolean) {
     this.#report = report
     this.#logger = logger
-    this.#irreplaceable = [OUTBOX_PREFIX, SESSIONS_PREFIX, ...(isStandalone ? [RETAINED_PREFIX] : [])].map(
-      rangeOfPrefix,
-    )
+    this.#irreplaceable = [
+      OUTBOX_PREFIX,
+      PAYLOADS_PREFIX,
+      SESSIONS_PREFIX,
+      ...(isStandalone ? [RETAINED_PREFIX] : []),
+    ].map(rangeOfPrefix)
   }
 
   fileRepaired(file: string): void {
@@ -80,6 +84,8 @@ function describe(range: KeyRange): string {
   if (!isSingleKey(range)) return `unreadable records between ${quoted(key)} and ${quoted(range.to)}`
   if (key.startsWith(RETAINED_PREFIX))
     return `the retained message of ${quoted(key.slice(RETAINED_PREFIX.length))}`
+  if (key.startsWith(PAYLOADS_PREFIX))
+    return `the shared payload ${quoted(key.slice(PAYLOADS_PREFIX.length))} of queued messages`
   if (key.startsWith(OUTBOX_PREFIX)) {
     const [, nodeId = '', position] = key.split('/')
     return `message ${Number(position)} of the outbox for ${quoted(nodeId)}`

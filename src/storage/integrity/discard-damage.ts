@@ -1,13 +1,14 @@
 import type { Store, StoreOperation, StorePage } from '../../../core/ports/storage/store.ts'
-import { DamagedRecordError } from '../record-seal.ts'
+import { payloadKey, PAYLOADS_PREFIX } from '../payloads/payload-rows.ts'
+import { corrupt, DamagedRecordError } from '../record-seal.ts'
 import { SESSIONS_PREFIX } from '../session-keys.ts'
-import { SessionLoader, type LoadedSession } from '../session-loader.ts'
+import { SessionLoader, type LoadedSession, type ResolveReference } from '../session-loader.ts'
 import { ALL_KEYS, pagesIn } from './key-ranges.ts'
 import { isDamaged } from './row-kinds.ts'
 
 /**
- * Deletes the rows that would keep the journals from loading: damaged ones, those of a session without a record, and those that a lost
- * deletion has brought back beside their successors. Call before the journals load.
+ * Deletes the rows that would keep the journals from loading: damaged ones, those of a session without a record, messages without
+ * their shared payload, and those that a lost deletion has brought back beside their successors. Call before the journals load.
  */
 export async function discardDamagedRows(store: Store, onDiscarded: (key: string) => void): Promise<void> {
   const discard = (operations: readonly StoreOperation[]): void => {
@@ -25,10 +26,18 @@ export async function discardDamagedRows(store: Store, onDiscarded: (key: string
     if (isTwice) discard(other.rows.deletes())
     previous.set(isStaged, loaded)
   }
-  const loader = new SessionLoader(keepNewer, 0, true)
+  /** The keys of the intact shared payloads, which sort before the sessions. */
+  const payloads = new Set<string>()
+  const requirePayload: ResolveReference = (_rows, row) => {
+    const key = payloadKey(row.reference)
+    if (!payloads.has(key)) throw corrupt(key, 'it is missing')
+    return row
+  }
+  const loader = new SessionLoader(keepNewer, requirePayload, 0, true)
   for await (const page of pagesIn(store, ALL_KEYS))
     for (const row of page)
       if (isDamaged(...row) || !isLoadable(loader, row)) discard([{ type: 'del', key: row[0] }])
+      else if (row[0].startsWith(PAYLOADS_PREFIX)) payloads.add(row[0])
   loader.finish()
   await store.flush()
 }

@@ -45,6 +45,8 @@ export class OwnerIntegrity implements StoreIntegrity {
   replicas: Replicas = { copies: () => [] }
   /** True if loading failed on damage that the next start will handle. */
   shouldRestart = false
+  /** See `RowRecovery`. */
+  lossCount = 0
   readonly #clock: ScrubContext['clock']
   readonly #awaitedSinceMs = new WeakMap<PendingDamage, number>()
   /** The first ranges that were reported as unrecoverable. */
@@ -154,6 +156,7 @@ export class OwnerIntegrity implements StoreIntegrity {
   }
 
   #reportLoss(range: KeyRange): void {
+    this.lossCount++
     this.scrubber.log.unrecoverable(range)
     if (replicatedPartsOf(range).length > 0) this.replicas.onLoss?.()
     if (this.#lost.length < LOST_RANGES_MAX) this.#lost.push(range)

@@ -5,7 +5,7 @@ import { pagesOf } from '../pages.ts'
 import { intersection, rangeOfPrefix } from '../integrity/key-ranges.ts'
 
 /**
- * The replicated key prefixes: sessions and their queues, outboxes, deduplication ids, the saved `Timeline` and the `EpochMark`.
+ * The replicated key prefixes: sessions, queues, shared payloads, outboxes, deduplication ids, the saved `Timeline` and the `EpochMark`.
  * Sorted, and none is a prefix of another. Retained messages are excluded because they are replicated separately (PROTOCOL 10).
  */
 const REPLICATED_PREFIXES = ['coordination/epoch', 'outbox/', 'retained-alive', 'seen', 'session/'] as const

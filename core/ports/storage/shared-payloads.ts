@@ -1,0 +1,24 @@
+import type { ClientId } from '../../ids.ts'
+import type { Publication } from '../../publication.ts'
+
+/**
+ * The payloads that the session journal stores once for all queued messages that have them (PROTOCOL 1.14). The journal's own methods take
+ * and return whole messages, whichever way they are stored.
+ */
+export interface SharedPayloads {
+  /** Number of shared payloads in the store. */
+  readonly count: number
+  /** Starts or stops sharing the payloads of new messages. Sharing is initially off. Call only after the journal has loaded. */
+  setEnabled(isEnabled: boolean): void
+  /**
+   * While sharing is off, copies the shared payloads back into their messages' rows, one message per step. A step that yields `wait` has done
+   * nothing, and the next one should follow after a pause. Other changes may be made between steps.
+   */
+  unshare(): Iterable<'wait' | undefined>
+  /** Returns the message with the buffer that other sessions already use for an equal payload, if any. */
+  intern<Message extends { readonly publication: Publication }>(message: Message): Message
+  /** Finds the messages of the payloads whose messages have all expired by `nowMs`, one session per step. Changes may be made between steps. */
+  expired(
+    nowMs: number,
+  ): Iterator<{ readonly clientId: ClientId; readonly positions: readonly number[] }, undefined>
+}

@@ -1,0 +1,233 @@
+import type { ClientId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import type { QueuedRecord, StoredQueueEntry } from '../../../core/ports/storage/session-journal.ts'
+import type { SharedPayloads } from '../../../core/ports/storage/shared-payloads.ts'
+import type { Publication } from '../../../core/publication.ts'
+import type { JournalWriter } from '../journal-writer.ts'
+import { pagesOf } from '../pages.ts'
+import { corrupt } from '../record-seal.ts'
+import { queuedKey } from '../session-keys.ts'
+import { decodeQueueEntry, encodeQueued, type QueueRow, type ReferringRow } from '../session-record-codec.ts'
+import type { RowsByClient, SessionRows } from '../session-rows.ts'
+import { PayloadDigests } from './payload-digests.ts'
+import { PayloadReader, type ReadablePayload } from './payload-reader.ts'
+import { decodePayload, encodePayload, payloadKey, PAYLOADS_PREFIX } from './payload-rows.ts'
+
+/** A shared payload takes about 300 bytes of heap. Beyond this number, further medium-sized ones are not shared. */
+const MEDIUM_PAYLOADS_MAX = 100_000
+/** A read of a queue ends once it has this many bytes of shared payloads. */
+const READ_BYTES = 1024 * 1024
+
+interface SharedPayload extends ReadablePayload {
+  referenceCount: number
+  /** The latest expiry of the messages that have referred to it. */
+  expiresAtMs: number
+  /** `JournalWriter.lossCount` when the row was last known to exist. */
+  lossCount: number
+}
+
+/**
+ * The shared payloads in the local store. Reference counts are kept in memory only, and rebuilt while the sessions load.
+ *
+ * Invariant: a payload is written no later than the first row that refers to it, and deleted no earlier than the last. A crash can therefore
+ * leave an unreferenced payload, which `setEnabled` deletes, but no dangling reference.
+ */
+export class StoreSharedPayloads implements SharedPayloads {
+  readonly #writer: JournalWriter
+  readonly #active: Pick<RowsByClient, 'peek'>
+  readonly #digests = new PayloadDigests()
+  readonly #reader: PayloadReader
+  readonly #byDigest = new Map<string, SharedPayload>()
+  /** The payload that each queue position refers to. */
+  readonly #references = new Map<SessionRows, Map<number, SharedPayload>>()
+  #isEnabled = false
+
+  constructor(writer: JournalWriter, active: Pick<RowsByClient, 'peek'>) {
+    this.#writer = writer
+    this.#active = active
+    this.#reader = new PayloadReader(writer.reader, this.#digests)
+  }
+
+  get count(): number {
+    return this.#byDigest.size
+  }
+
+  setEnabled(isEnabled: boolean): void {
+    this.#isEnabled = isEnabled
+    for (const payload of this.#byDigest.values()) this.#deleteIfUnused(payload)
+  }
+
+  /** Verifies and registers the stored payloads. Call before the sessions load. Throws STORE_CORRUPT. */
+  async load(): Promise<void> {
+    for await (const page of pagesOf(this.#writer.reader, PAYLOADS_PREFIX))
+      for (const [key, row] of page)
+        this.#add(key.slice(PAYLOADS_PREFIX.length), decodePayload(key, row).length)
+  }
+
+  /** See `ResolveReference`. */
+  restore(rows: SessionRows, row: ReferringRow, isNeeded: boolean): StoredQueueEntry {
+    const payload = this.#byDigest.get(row.reference.digest)
+    if (payload === undefined) throw corrupt(queuedKey(rows.prefix, row.position), 'its payload is missing')
+    payload.expiresAtMs = Math.max(payload.expiresAtMs, row.publication.expiresAtMs ?? Infinity)
+    this.setReference(rows, row.position, payload)
+    return isNeeded ? withPayload(row, this.#reader.readSync(payload)) : row
+  }
+
+  /** Stores the payload unless it is stored already. Returns undefined if it belongs in the message's row instead. */
+  put(publication: Publication): SharedPayload | undefined {
+    const digest = this.#isEnabled ? this.#digests.of(publication, true) : undefined
+    if (digest === undefined) return undefined
+    const bytes = publication.payload
+    const known = this.#byDigest.get(digest)
+    const isMedium = bytes.length <= limits.mediumPayloadBytesMax
+    if (known === undefined && isMedium && this.count >= MEDIUM_PAYLOADS_MAX) return undefined
+    const payload = known ?? this.#add(digest, bytes.length)
+    // A new message must not depend on a row that was lost to damage.
+    if (known?.lossCount !== this.#writer.lossCount) {
+      const key = payloadKey(payload)
+      this.#writer.putLazily(key, () => encodePayload(key, bytes), known === undefined)
+      payload.lossCount = this.#writer.lossCount
+    }
+    if (payload.buffer?.deref() !== bytes) payload.buffer = new WeakRef(bytes)
+    payload.expiresAtMs = Math.max(payload.expiresAtMs, publication.expiresAtMs ?? Infinity)
+    return payload
+  }
+
+  /** Call after a message's row was written, with the result of `put`. */
+  setReference(rows: SessionRows, position: number, payload: SharedPayload | undefined): void {
+    if (payload === undefined) return this.release(rows, position)
+    payload.referenceCount++
+    this.release(rows, position)
+    const references = this.#references.get(rows) ?? new Map<number, SharedPayload>()
+    this.#references.set(rows, references.set(position, payload))
+  }
+
+  /** Call after a message's row was deleted, or replaced by one without a reference. */
+  release(rows: SessionRows, position: number): void {
+    if (this.#references.size === 0) return
+    const references = this.#references.get(rows)
+    const payload = references?.get(position)
+    if (references === undefined || payload === undefined) return
+    references.delete(position)
+    if (references.size === 0) this.#references.delete(rows)
+    payload.referenceCount--
+    this.#deleteIfUnused(payload)
+  }
+
+  /** Call after a session's rows were deleted. The messages at the positions of `successor` remain, and belong to it from now on. */
+  releaseAll(rows: SessionRows, successor?: SessionRows): void {
+    for (const [position, payload] of this.#references.get(rows) ?? []) {
+      if (successor?.positions?.has(position) === true) this.setReference(successor, position, payload)
+      this.release(rows, position)
+    }
+  }
+
+  intern<Message extends { readonly publication: Publication }>(message: Message): Message {
+    const { publication } = message
+    const digest = this.count === 0 ? undefined : this.#digests.of(publication, false)
+    const known = digest === undefined ? undefined : this.#byDigest.get(digest)
+    if (known === undefined) return message
+    return {
+      ...message,
+      publication: { ...publication, payload: this.#reader.intern(known, publication.payload) },
+    }
+  }
+
+  /** Adds the payloads to the first rows of `page`. A message whose payload is deleted or lost becomes undefined. */
+  resolve(page: readonly QueueRow[]): Promise<(StoredQueueEntry | undefined)[]> {
+    let bytes = 0
+    const last = page.findIndex(row => 'reference' in row && (bytes += row.reference.length) >= READ_BYTES)
+    return Promise.all(page.slice(0, last < 0 ? undefined : last + 1).map(row => this.#resolveRow(row)))
+  }
+
+  async #resolveRow(row: QueueRow): Promise<StoredQueueEntry | undefined> {
+    if (!('reference' in row)) return row
+    const payload = this.#byDigest.get(row.reference.digest)
+    const bytes = payload && (await this.#reader.read(payload))
+    return bytes && withPayload(row, bytes)
+  }
+
+  /** Like `RecoverRow`, for a message's row and the payload that it refers to. */
+  async recover(rows: SessionRows, position: number, isNeeded: () => boolean): Promise<boolean> {
+    const payload = this.#references.get(rows)?.get(position)
+    const lacksPayload = payload !== undefined && (await this.#reader.read(payload)) === undefined
+    return this.#writer.recover(
+      lacksPayload ? payloadKey(payload) : queuedKey(rows.prefix, position),
+      isNeeded,
+    )
+  }
+
+  *expired(nowMs: number): Generator<{ clientId: ClientId; positions: number[] }, undefined> {
+    const isExpired = ({ expiresAtMs }: SharedPayload): boolean => expiresAtMs <= nowMs
+    if (![...this.#byDigest.values()].some(isExpired)) return
+    for (const [rows, references] of this.#references) {
+      if (this.#active.peek(rows.clientId) !== rows) continue
+      const positions: number[] = []
+      for (const [position, payload] of references) if (isExpired(payload)) positions.push(position)
+      yield { clientId: rows.clientId, positions }
+    }
+  }
+
+  *unshare(): Generator<'wait' | undefined> {
+    const writer = this.#writer
+    // Rows are read from the store. Any later change of a row ends its reference.
+    const { appended } = writer
+    while (writer.committed < appended) yield 'wait'
+    for (const [rows, references] of this.#references) {
+      for (const [position, payload] of references) {
+        const isNeeded = (): boolean => references.has(position)
+        while (isNeeded()) {
+          if (writer.isBacklogged) yield 'wait'
+          else if (this.#copyIntoRow(rows, position, payload)) yield
+          else yield* this.#repairOrDelete(rows, position, isNeeded)
+        }
+      }
+    }
+  }
+
+  /** Returns false if the row or the payload is damaged. */
+  #copyIntoRow(rows: SessionRows, position: number, payload: SharedPayload): boolean {
+    const key = queuedKey(rows.prefix, position)
+    try {
+      const row = decodeQueueEntry(key, this.#writer.reader.getSync(key) ?? new Uint8Array(), position)
+      if ('reference' in row)
+        this.#writer.put(key, encodeQueued(key, withPayload(row, this.#reader.readSync(payload))))
+    } catch {
+      return false
+    }
+    this.release(rows, position)
+    return true
+  }
+
+  /** The session's queue skips a deleted message when it reaches it. */
+  *#repairOrDelete(rows: SessionRows, position: number, isNeeded: () => boolean): Generator<'wait'> {
+    let isLost: boolean | undefined
+    this.recover(rows, position, isNeeded).then(
+      isRecovered => (isLost = !isRecovered),
+      () => (isLost = false), // the store reports its own failures
+    )
+    while (isLost === undefined) yield 'wait'
+    if (!isLost || !isNeeded()) return
+    this.#writer.delete(queuedKey(rows.prefix, position))
+    this.release(rows, position)
+  }
+
+  #add(digest: string, length: number): SharedPayload {
+    const { lossCount } = this.#writer
+    const payload = { digest, length, referenceCount: 0, expiresAtMs: -Infinity, lossCount }
+    this.#byDigest.set(digest, payload)
+    return payload
+  }
+
+  #deleteIfUnused(payload: SharedPayload): void {
+    if (payload.referenceCount > 0) return
+    this.#byDigest.delete(payload.digest)
+    this.#reader.evict(payload)
+    const key = payloadKey(payload)
+    this.#writer.deleteLazily(key, key)
+  }
+}
+
+function withPayload({ reference: _reference, ...row }: ReferringRow, payload: Uint8Array): QueuedRecord {
+  return { ...row, publication: { ...row.publication, payload } }
+}
