@@ -7,6 +7,7 @@ import { closeDeadline } from './close-deadline.ts'
 import type { ReadBuffers } from './read-buffers.ts'
 import { certificateOf } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
+import { sliceLargeWrites } from './write-slices.ts'
 import { keepFinalInput, handleOf, directInput, setEndListener } from '../system/socket-internals.ts'
 
 const STREAM = Symbol('stream')
@@ -68,6 +69,7 @@ export class SocketStream implements ByteStream {
     if (this.deadline !== undefined) return false
     // Disable Nagle's algorithm lazily: it never delays the first write, and many clients only receive CONNACK.
     if (this.#writes < 2 && ++this.#writes === 2) this.#socket.setNoDelay(true)
+    if (this.#fd < 0) sliceLargeWrites(this.#socket, bytes.length)
     const written = this.#writeAtOnce(bytes)
     return written === bytes.length || this.#socket.write(written === 0 ? bytes : bytes.subarray(written))
   }

@@ -5,6 +5,7 @@ import type { ByteStream, ByteStreamListener, PeerCertificate } from '../../core
 import { closeDeadline } from './close-deadline.ts'
 import { certificateOf } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
+import { sliceLargeWrites } from './write-slices.ts'
 import { keepFinalInput } from '../system/socket-internals.ts'
 
 /** A WebSocket close code (RFC 6455 section 7.4.1). */
@@ -81,6 +82,7 @@ export class WebSocketStream implements ByteStream {
     const webSocket = this.#webSocket
     // Data written after the close frame is never sent, but the library would count it as buffered.
     if (webSocket.readyState !== webSocket.OPEN) return false
+    sliceLargeWrites(this.#socket, bytes.length)
     webSocket.send(bytes, BINARY)
     return !this.#socket.writableNeedDrain
   }

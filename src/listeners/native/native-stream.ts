@@ -3,6 +3,7 @@ import type { ByteStream, ByteStreamListener, PeerCertificate } from '../../../c
 import { closeDeadline } from '../close-deadline.ts'
 import { currentCertificate, type Presented } from '../peer-certificate.ts'
 import type { ReadBuffers } from '../read-buffers.ts'
+import { UnsentBytes } from '../write-slices.ts'
 import type { Dispatcher } from './dispatcher.ts'
 
 /** The same as that of Node's sockets. */
@@ -20,7 +21,10 @@ export interface StreamOwner {
 /** An established connection of the native TLS engine. The listener is never called from inside a `ByteStream` method. */
 export class NativeStream implements ByteStream {
   readonly remote: string
-  pendingBytes = 0
+  /** Encrypted bytes that the engine has not sent yet. */
+  #engineBytes = 0
+  /** Output that waits until the engine has sent everything; see write-slices.ts. Never empty. */
+  #unsent: UnsentBytes | undefined
   readonly #owner: StreamOwner
   readonly #presented: Presented | undefined
   #fd: number
@@ -48,6 +52,10 @@ export class NativeStream implements ByteStream {
     return this.#presented && currentCertificate(this.#presented)
   }
 
+  get pendingBytes(): number {
+    return this.#engineBytes + (this.#unsent?.byteCount ?? 0)
+  }
+
   listen(listener: ByteStreamListener): void {
     this.#listener = listener
   }
@@ -55,7 +63,10 @@ export class NativeStream implements ByteStream {
   write(bytes: Uint8Array): boolean {
     if (this.#fd === CLOSED || this.#deadline !== undefined) return false
     const isAboveMark = this.pendingBytes + bytes.length >= HIGH_WATER_BYTES
-    if (!this.#send(bytes)) return false
+    if (isAboveMark || this.#unsent !== undefined) {
+      ;(this.#unsent ??= new UnsentBytes()).push(bytes)
+      if (!this.#sendSlices()) return false
+    } else if (!this.#send(bytes)) return false
     if (this.pendingBytes > 0 && isAboveMark) this.#isDrainDue = true
     else if (this.pendingBytes === 0 && this.#isDrainDue) process.nextTick(wake, this) // this write flushed the backlog
     return !this.#isDrainDue
@@ -74,7 +85,7 @@ export class NativeStream implements ByteStream {
   end(): void {
     if (this.#fd === CLOSED || this.#deadline !== undefined) return
     this.#deadline = closeDeadline(this)
-    this.#send('end')
+    if (this.#unsent === undefined) this.#send('end')
     process.nextTick(wake, this)
   }
 
@@ -88,7 +99,7 @@ export class NativeStream implements ByteStream {
     else if (!this.#hasInputEnded) this.#read()
     // Only a stream that had to wait pays for a further call. The engine itself flushes in `read`.
     const mayHaveOutput = this.pendingBytes > 0 || this.#held !== undefined || this.#hasInputEnded
-    if (mayHaveOutput) this.#send('flush')
+    if (mayHaveOutput && this.#send('flush')) this.#sendSlices()
     if (this.#fd === CLOSED || this.pendingBytes > 0) return
     if (this.#deadline !== undefined) {
       if (this.#hasInputEnded) this.destroy()
@@ -146,14 +157,26 @@ export class NativeStream implements ByteStream {
     }
   }
 
+  /** Passes unsent output to the engine for as long as the kernel takes it. Returns false if the connection is broken. */
+  #sendSlices(): boolean {
+    while (this.#unsent !== undefined && this.#engineBytes === 0) {
+      const slice = this.#unsent.take(HIGH_WATER_BYTES)
+      if (this.#unsent.byteCount === 0) this.#unsent = undefined
+      if (!slice.every(chunk => this.#send(chunk))) return false
+      if (this.#unsent === undefined && this.#deadline !== undefined) return this.#send('end')
+    }
+    return true
+  }
+
   /** Returns false if the connection is broken. Input that has already arrived is still delivered before the close. */
   #send(what: Uint8Array | 'flush' | 'end'): boolean {
     if (this.#fd === CLOSED) return false
     const { engine } = this.#owner.dispatcher
     try {
       const pendingBytes = typeof what === 'string' ? engine[what](this.#fd) : engine.write(this.#fd, what)
-      this.pendingBytes = Math.max(pendingBytes, 0)
+      this.#engineBytes = Math.max(pendingBytes, 0)
       if (pendingBytes >= 0) return true
+      this.#unsent = undefined
       if (this.#hasInputEnded) this.#close(what === 'end' ? undefined : 'EPIPE')
       else if (this.#isDrainDue) process.nextTick(wake, this) // the listener may be paused until the drain
     } catch (error) {
@@ -168,7 +191,8 @@ export class NativeStream implements ByteStream {
     this.#owner.onStreamClosed()
     this.#fd = CLOSED
     this.#held = undefined
-    this.pendingBytes = 0
+    this.#engineBytes = 0
+    this.#unsent = undefined
     clearTimeout(this.#deadline)
     setImmediate(() => this.#listener?.onClose(error))
   }

@@ -156,6 +156,13 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
     this.written(false)
   }
 
+  sendShared(payload: Uint8Array, isGuarded: boolean): void {
+    this.out.appendRun(payload, 0, payload.length)
+    if (isGuarded) this.out.guarded = true
+    this.#sendOutput(true)
+    this.#mark()
+  }
+
   written(isGuarded: boolean): void {
     if (isGuarded) this.out.guarded = true
     if (this.outputLength >= OUTPUT_CHUNK_BYTES) this.#sendOutput()
@@ -205,7 +212,7 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
   }
 
   /** Writes the batched output to the stream. A suspended node withholds output that has acknowledgements or QoS ≥ 1 messages. */
-  #sendOutput(): void {
+  #sendOutput(sharesRun = false): void {
     const output = this.#output
     if (output === undefined || output.length === 0) return
     const { ownership, scheduler, stats } = this.services
@@ -216,7 +223,7 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
       return
     }
     stats.bytesSent += output.length
-    output.flushTo(this.stream)
+    output.flushTo(this.stream, sharesRun)
     if (!output.isLending) this.#output = undefined
   }
 

@@ -7,7 +7,12 @@ export const OUTPUT_CHUNK_BYTES = 64 * 1024
 /** A range of another buffer is sent uncopied only if it is at least 1/4 of that buffer, all of which a slow client keeps in memory. */
 const DIRECT_PART = 4
 /** A range of another buffer that is shorter than this is copied if it follows other output, which is cheaper than a separate write. */
-const DIRECT_BYTES_MIN = 16 * 1024
+export const DIRECT_BYTES_MIN = 16 * 1024
+
+/** True if a run of this length may be copied because it is too short, in itself or for its source. */
+export function mayCopyRun(source: Uint8Array, byteCount: number): boolean {
+  return byteCount < DIRECT_BYTES_MIN || byteCount * DIRECT_PART < source.length
+}
 
 /**
  * One connection's output for the current tick: bytes in a pooled buffer, followed by at most one run, a contiguous
@@ -80,7 +85,8 @@ export class OutputBuffer {
     return buffer
   }
 
-  flushTo(stream: ByteStream): void {
+  /** With `sharesRun`, a run gets a write of its own even if it is short. */
+  flushTo(stream: ByteStream, sharesRun = false): void {
     if (this.#inUse !== undefined && stream.pendingBytes === 0) {
       for (const buffer of this.#inUse) this.#pool.release(buffer)
       this.#inUse = undefined
@@ -89,7 +95,7 @@ export class OutputBuffer {
     let direct: Uint8Array | undefined
     if (run !== undefined) {
       const runBytes = this.#runEnd - this.#runStart
-      const isWorthIt = runBytes >= DIRECT_BYTES_MIN || this.#bufferLength === 0
+      const isWorthIt = sharesRun || runBytes >= DIRECT_BYTES_MIN || this.#bufferLength === 0
       if (isWorthIt && runBytes * DIRECT_PART >= run.length)
         direct = run.subarray(this.#runStart, this.#runEnd)
       else this.#copyRun()

@@ -18,6 +18,7 @@ export class PlainPublication implements PacketPublication, PlainPacket {
   readonly end: number
   readonly isVersion5: boolean
   readonly payloadStart: number
+  #payload: Uint8Array | undefined
 
   constructor(
     topic: string,
@@ -42,6 +43,6 @@ export class PlainPublication implements PacketPublication, PlainPacket {
   }
 
   get payload(): Uint8Array {
-    return this.bytes.subarray(this.payloadStart, this.end)
+    return (this.#payload ??= this.bytes.subarray(this.payloadStart, this.end))
   }
 }

@@ -12,8 +12,10 @@ import { packetIdOf, type QueuedMessage } from '../session/delivery-queue.ts'
 import type { PublishGate } from './publish-gate.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { ProtocolVersion } from '../wire/packet-types.ts'
-import type { EncodedPublish } from '../wire/publish-encoder.ts'
+import { NO_EXTRAS, type EncodedPublish, type PublishExtras } from '../wire/publish-encoder.ts'
 import type { SessionClient } from '../session/session-client.ts'
+import { mayCopyRun } from './output-buffer.ts'
+import { isWorthSharing, lastingPayload } from './payload-sharing.ts'
 
 /** The negotiated limits on PUBLISH packets sent to the client. */
 export interface SendingTerms {
@@ -41,6 +43,8 @@ export interface PacketOutput {
   readonly outputLength: number
   /** Appends [start, end) of `source`, possibly without copying it. The bytes must not change. */
   appendRun(source: Uint8Array, start: number, end: number): void
+  /** Sends the output so far, followed by `payload`, which is not copied and must not change. For `isGuarded`, see `written`. */
+  sendShared(payload: Uint8Array, isGuarded: boolean): void
   /** Number of bytes written to the stream that have not reached the operating system. */
   readonly pendingBytes: number
   /** Called once the reserved bytes are filled. `isGuarded` marks output that a suspended node must not send. */
@@ -55,6 +59,8 @@ export interface PacketOutput {
   takeOver(detail: string): void
   closeWithoutWill(detail: string): void
 }
+
+type Delivery = Pick<QueuedMessage, 'position' | 'qos' | 'retain' | 'duplicate' | 'subscriptionIdentifiers'>
 
 export class PublishSender implements SessionClient {
   liveTopics: SessionClient['liveTopics']
@@ -154,17 +160,22 @@ export class PublishSender implements SessionClient {
       return false
     }
     const { packet } = publication
-    if (packet !== undefined && this.#canSendAsIs(packet, match)) {
+    if (
+      packet !== undefined &&
+      this.#canSendAsIs(packet, match) &&
+      !this.#wouldBufferCopy(publication, packet)
+    ) {
       this.#output.appendRun(packet.bytes, packet.start, packet.end)
       this.#services.stats.payloadBytesSent += packet.end - packet.payloadStart
       return true
     }
-    const encoded = this.#encode(publication, 0, retain, match.subscriptionIdentifiers)
-    if (encoded === undefined) {
-      this.#services.stats.droppedTooLarge++
-      this.#output.noteDropped('messages larger than the client’s maximum packet size are dropped')
-      return false
+    const { subscriptionIdentifiers } = match
+    if (this.#sharesPayload(publication)) {
+      const delivery = { qos: 0, retain, subscriptionIdentifiers, position: 0, duplicate: false } as const
+      return this.#sendWithSharedPayload(delivery, publication) || this.#dropTooLarge()
     }
+    const encoded = this.#encode(publication, 0, retain, subscriptionIdentifiers)
+    if (encoded === undefined) return this.#dropTooLarge()
     const { bytes } = encoded
     const at = this.#output.outputLength
     this.#output.reserve(bytes.length).set(bytes, at)
@@ -173,8 +184,15 @@ export class PublishSender implements SessionClient {
     return true
   }
 
+  #dropTooLarge(): false {
+    this.#services.stats.droppedTooLarge++
+    this.#output.noteDropped('messages larger than the client’s maximum packet size are dropped')
+    return false
+  }
+
   sendAcknowledged(message: QueuedMessage, publication: Publication): boolean {
-    const { position, qos, retain, duplicate, subscriptionIdentifiers } = message
+    if (this.#sharesPayload(publication)) return this.#sendWithSharedPayload(message, publication)
+    const { qos, retain, subscriptionIdentifiers } = message
     const { version, packetBytesMax } = this.#output
     const { encoder } = this.#services
     const at = this.#output.outputLength
@@ -192,12 +210,40 @@ export class PublishSender implements SessionClient {
       buffer.set(encoded.bytes, at)
       packetIdAt = at + encoded.packetIdOffset
     }
-    const packetId = packetIdOf(position)
-    buffer[packetIdAt] = packetId >> 8
-    buffer[packetIdAt + 1] = packetId & 0xff
-    if (duplicate) buffer[at] = (buffer[at] as number) | 8
+    patchHeader(buffer, at, packetIdAt, message)
     this.#output.written(true)
     this.#services.stats.payloadBytesSent += publication.payload.length
+    return true
+  }
+
+  #sharesPayload({ payload }: Publication): boolean {
+    if (payload.length < limits.sharedPayloadBytesMin) return false
+    return isWorthSharing(payload.length, this.#services.encoder.isRepeated(payload), this.#pendingBytes > 0)
+  }
+
+  /** True if `appendRun` may copy a shareable payload that has other receivers, and the stream would keep that copy. */
+  #wouldBufferCopy(publication: Publication, { bytes, payloadStart, end }: PlainPacket): boolean {
+    const byteCount = end - payloadStart
+    if (this.#pendingBytes === 0 || byteCount < limits.sharedPayloadBytesMin) return false
+    return mayCopyRun(bytes, byteCount) && this.#services.encoder.isRepeated(publication.payload)
+  }
+
+  /** Returns false if the packet exceeds the client's maximum packet size. */
+  #sendWithSharedPayload(delivery: Delivery, publication: Publication): boolean {
+    const { qos, retain, subscriptionIdentifiers } = delivery
+    const { version, packetBytesMax, outputLength: at } = this.#output
+    const { encoder, stats } = this.#services
+    const { topic, payload } = publication
+    const extras = version < 5 ? NO_EXTRAS : this.#extrasFor(topic, subscriptionIdentifiers)
+    const length = encoder.measure(publication, version, qos, extras)
+    if (length > packetBytesMax) return false
+    this.#assignAlias(topic, extras)
+    const buffer = this.#output.reserve(length - payload.length)
+    const nowMs = this.#nowFor(publication)
+    const packetIdAt = encoder.write(buffer, at, publication, version, qos, retain, nowMs, extras, true)
+    if (qos > 0) patchHeader(buffer, at, packetIdAt, delivery)
+    this.#output.sendShared(lastingPayload(publication), qos > 0)
+    stats.payloadBytesSent += payload.length
     return true
   }
 
@@ -254,15 +300,26 @@ export class PublishSender implements SessionClient {
       const encoded = encoder.encode(publication, version, qos, retain, nowMs)
       return encoded.bytes.length > packetBytesMax ? undefined : encoded
     }
-    const { topic } = publication
-    const known = this.#aliases?.get(topic)
-    const topicAlias = known ?? this.#nextAlias()
-    const extras = { subscriptionIdentifiers, topicAlias, omitsTopic: known !== undefined }
+    const extras = this.#extrasFor(publication.topic, subscriptionIdentifiers)
     const encoded = encoder.encodeWith(extras, publication, qos, retain, nowMs)
     if (encoded.bytes.length > packetBytesMax) return undefined
-    if (known === undefined && topicAlias > 0)
-      this.#aliases = (this.#aliases ?? new Map<string, number>()).set(topic, topicAlias)
+    this.#assignAlias(publication.topic, extras)
     return encoded
+  }
+
+  #extrasFor(topic: string, subscriptionIdentifiers: readonly number[]): PublishExtras {
+    const known = this.#aliases?.get(topic)
+    return {
+      subscriptionIdentifiers,
+      topicAlias: known ?? this.#nextAlias(),
+      omitsTopic: known !== undefined,
+    }
+  }
+
+  /** Call once a packet with these extras is certain to be sent. */
+  #assignAlias(topic: string, { topicAlias, omitsTopic }: PublishExtras): void {
+    if (!omitsTopic && topicAlias > 0)
+      this.#aliases = (this.#aliases ?? new Map<string, number>()).set(topic, topicAlias)
   }
 
   /** Returns the next unused alias, or 0 when all are assigned. Aliases are never reassigned. */
@@ -270,4 +327,17 @@ export class PublishSender implements SessionClient {
     const given = this.#aliases?.size ?? 0
     return given < this.topicAliasMax ? given + 1 : 0
   }
+}
+
+/** Sets the packet identifier and the DUP flag of the PUBLISH that begins at `start`. */
+function patchHeader(
+  buffer: Buffer,
+  start: number,
+  packetIdAt: number,
+  { position, duplicate }: Delivery,
+): void {
+  const packetId = packetIdOf(position)
+  buffer[packetIdAt] = packetId >> 8
+  buffer[packetIdAt + 1] = packetId & 0xff
+  if (duplicate) buffer[start] = (buffer[start] as number) | 8
 }

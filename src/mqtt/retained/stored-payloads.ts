@@ -122,9 +122,11 @@ export class StoredPayloads {
     while (this.#waiting.length > 0) {
       const readings = this.#waiting.splice(0, READ_MAX)
       const mayMissWrite = this.#components.journal.committed < this.#uncachedSequence
-      const found = await this.#read(readings.map(({ entry }) => entry.topic))
-      for (const [index, { entry, done, isBulk }] of readings.entries()) {
-        const row = found[index]
+      // Subscribers that wait for the same topic share one read, and so one buffer.
+      const topics = [...new Set(readings.map(({ entry }) => entry.topic))]
+      const found = new Map((await this.#read(topics)).map((row, index) => [topics[index], row]))
+      for (const { entry, done, isBulk } of readings) {
+        const row = found.get(entry.topic)
         // The row of a released payload has the same stamp, but no payload.
         const whole = row === undefined || isAbsent(row) ? undefined : row
         const isSameVersion =

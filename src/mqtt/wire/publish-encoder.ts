@@ -27,7 +27,7 @@ export interface PublishExtras {
   readonly omitsTopic: boolean
 }
 
-const NO_EXTRAS: PublishExtras = { subscriptionIdentifiers: [], topicAlias: 0, omitsTopic: false }
+export const NO_EXTRAS: PublishExtras = { subscriptionIdentifiers: [], topicAlias: 0, omitsTopic: false }
 const VARIANTS = 12 // (v3.x | v5) × QoS × retain
 /** Topics up to this length are copied in a loop, which avoids the fixed cost of calling `copy`. */
 const FEW_BYTES = 64
@@ -36,6 +36,7 @@ export class PublishEncoder {
   #publication: Publication | undefined = undefined
   readonly #variants: (EncodedPublish | undefined)[] = new Array<undefined>(VARIANTS).fill(undefined)
   #hasVariants = false
+  #lastPayload: Uint8Array | undefined
   /** The Message Expiry Interval of the cached variants, in seconds. Unused if the publication does not expire. */
   #expirySeconds = 0
   /** The last topic encoded, cached because messages on one topic tend to arrive together. */
@@ -54,6 +55,13 @@ export class PublishEncoder {
     if (this.#hasVariants) this.#variants.fill(undefined)
     this.#hasVariants = false
     return true
+  }
+
+  /** True if the previous call had the same payload. Unlike `isFirst`, it recognizes a message that was read from several queues. */
+  isRepeated(payload: Uint8Array): boolean {
+    const isSame = payload === this.#lastPayload
+    this.#lastPayload = payload
+    return isSame
   }
 
   /** Returns the variant's cached packet. `nowMs` (`Timeline` time) sets the Message Expiry Interval [MQTT-3.3.2-6]. */
@@ -113,6 +121,7 @@ export class PublishEncoder {
     retain: boolean,
     nowMs: number,
     extras = NO_EXTRAS,
+    omitsPayload = false,
   ): number {
     const topic = this.#topicBuffer
     const topicBytes = this.#topicBytes
@@ -133,7 +142,7 @@ export class PublishEncoder {
       at = writeVarint(bytes, at, this.#propertyBytes)
       at = writeProperties(bytes, at, publication, extras, nowMs)
     }
-    bytes.set(publication.payload, at)
+    if (!omitsPayload) bytes.set(publication.payload, at)
     return packetIdAt
   }
 

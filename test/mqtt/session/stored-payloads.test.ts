@@ -47,6 +47,16 @@ describe('StoredPayloads (retained-message payloads on disk, with a cache in mem
     return whole && String(whole.payload).trim()
   }
 
+  it('gives one buffer to the subscribers that wait for the same topic', async () => {
+    const image = message('firmware')
+    const entry = payloads.keep(image, journal.put(image), true)
+    await clock.advance(5)
+    const reads = [1, 2, 3].map(
+      () => new Promise<RetainedEntry | undefined>(done => payloads.read(entry, done)),
+    )
+    assert.deepEqual([...new Set((await Promise.all(reads)).map(whole => whole?.payload))], [image.payload])
+  })
+
   it('stays within its memory limit once the journal has committed, and reads the rest from disk', async () => {
     const kept = Array.from({ length: 50 }, (_, i) => keep(message(`t/${i}`)))
     assert(
