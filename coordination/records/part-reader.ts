@@ -26,12 +26,15 @@ const NO_IDENTIFIERS: readonly number[] = []
 /** Reads values in the order a `PartWriter` wrote them. Throws on malformed input, which `readAll` catches. */
 export class PartReader extends ByteReader {
   readonly #nowMs: number
+  readonly #attachments: readonly Uint8Array[]
+  #nextAttachment = 0
   // Messages of one session often have the same topic and publisher, so the last strings are reused.
   readonly #topic = { text: '', start: 0, end: 0 }
   readonly #publisher = { text: '', start: 0, end: 0 }
 
-  constructor(bytes: Uint8Array, nowMs: number) {
+  constructor(bytes: Uint8Array, nowMs: number, attachments: readonly Uint8Array[] = []) {
     super(bytes)
+    this.#attachments = attachments
     this.#nowMs = nowMs
   }
 
@@ -221,7 +224,8 @@ export class PartReader extends ByteReader {
     const topic = this.#textAs(this.#topic)
     const publisher = this.#textAs(this.#publisher)
     const properties = (flags & 8) === 0 ? undefined : this.data()
-    const payload = this.data()
+    const payload =
+      (flags & 64) === 0 ? this.data() : (this.#attachments[this.#nextAttachment++] ?? malformed())
     const retain = (flags & 4) !== 0
     return {
       topic,
@@ -243,11 +247,6 @@ export class PartReader extends ByteReader {
   #id(): MessageId {
     return { incarnation: this.integer(), number: this.integer() }
   }
-}
-
-/** Returns the result of `read`, or undefined if the bytes are malformed or not fully consumed. */
-export function readAll<T>(bytes: Uint8Array, nowMs: number, read: (reader: PartReader) => T): T | undefined {
-  return new PartReader(bytes, nowMs).readAll(read)
 }
 
 function qosOf(flags: number): QoS {

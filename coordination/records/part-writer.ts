@@ -5,6 +5,7 @@
  */
 import { ByteWriter } from '../../core/byte-writer.ts'
 import type { NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
 import type { PendingForward } from '../../core/ports/routing.ts'
 import type {
   QueuedRecord,
@@ -23,6 +24,10 @@ import { partKind, tailFlag } from './part-kinds.ts'
 const BASIC_GAPS_MAX = 255
 
 export class PartWriter extends ByteWriter {
+  /** The payloads that were left out, in order. They must be sent as the frame's attachments (attached-payloads.ts). */
+  attachments: Uint8Array[] = []
+  #attachedBytes = 0
+  #mayAttach = false
   #nowMs: number
 
   /** `nowMs` is the current time on the clock that the written timestamps use; they are encoded relative to it. */
@@ -31,8 +36,16 @@ export class PartWriter extends ByteWriter {
     this.#nowMs = nowMs
   }
 
-  /** Empties the buffer and sets a new reference time. */
-  clear(nowMs: number): void {
+  /** Like `length`, including the attachments. */
+  get totalLength(): number {
+    return this.length + this.#attachedBytes
+  }
+
+  /** Empties the buffer and sets a new reference time. `mayAttach`: the receiver has the capability `sharedPayloads`. */
+  clear(nowMs: number, mayAttach = false): void {
+    this.attachments = []
+    this.#attachedBytes = 0
+    this.#mayAttach = mayAttach
     this.#nowMs = nowMs
     this.truncate(0)
   }
@@ -195,19 +208,23 @@ export class PartWriter extends ByteWriter {
   }
 
   #publication({ topic, payload, qos, retain, properties, expiresAtMs, publisher, id }: Publication): void {
+    const isAttached = this.#mayAttach && payload.length >= limits.sharedPayloadBytesMin
     this.uint8(
       qos |
         (retain ? 4 : 0) |
         (properties === undefined ? 0 : 8) |
         (expiresAtMs === undefined ? 0 : 16) |
-        (id === undefined ? 0 : 32),
+        (id === undefined ? 0 : 32) |
+        (isAttached ? 64 : 0),
     )
     if (expiresAtMs !== undefined) this.double(expiresAtMs - this.#nowMs)
     if (id !== undefined) this.#id(id)
     this.text(topic)
     this.text(publisher)
     if (properties !== undefined) this.data(properties)
-    this.data(payload)
+    if (!isAttached) return this.data(payload)
+    this.attachments.push(payload)
+    this.#attachedBytes += payload.length
   }
 
   #id({ incarnation, number }: MessageId): void {

@@ -11,6 +11,8 @@ import type { Clock } from '../../core/ports/clock.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import { RateLimit } from '../../core/rate-limit.ts'
 import { parseRecord, type Fields } from '../records/json-record.ts'
+import type { PartWriter } from '../records/part-writer.ts'
+import { AttachedPayloads, ATTACHMENTS_BYTE } from './attached-payloads.ts'
 import { Piggybacking } from './piggybacking.ts'
 
 /** A control frame to send; `send` adds the version. */
@@ -26,7 +28,11 @@ export type SessionFrameHandler = (from: PeerAddress, fields: Fields) => boolean
  * Receives the bytes after the type byte; keeping a view of them retains the whole network chunk. Returns false if they are malformed,
  * or `asked` if this node requested them, which exempts them from the sender's byte rate limit.
  */
-export type SessionBytesHandler = (from: PeerAddress, bytes: Uint8Array) => boolean | 'asked'
+export type SessionBytesHandler = (
+  from: PeerAddress,
+  bytes: Uint8Array,
+  attachments?: readonly Uint8Array[],
+) => boolean | 'asked'
 
 /** Rate limiters for the frames received from one incarnation, kept across reconnects. */
 interface Allowance {
@@ -40,6 +46,7 @@ const OPENING_BRACE = 0x7b
 
 export class SessionChannel {
   readonly piggybacking: Piggybacking
+  readonly attached: AttachedPayloads
   readonly #transport: PeerTransport
   readonly #clock: Clock
   readonly #frameHandlers = new Map<string, SessionFrameHandler>()
@@ -51,6 +58,8 @@ export class SessionChannel {
     this.#transport = transport
     this.#clock = clock
     this.piggybacking = new Piggybacking(transport, clock)
+    this.attached = new AttachedPayloads(transport, clock, (nodeId, frame) => this.sendBytes(nodeId, frame))
+    this.onBytes(ATTACHMENTS_BYTE, (from, bytes) => this.#onAttachments(from, bytes))
     transport.onFrame('session', (from, frame) => this.#onFrame(from, frame))
   }
 
@@ -82,6 +91,17 @@ export class SessionChannel {
   /** Sends a bulk frame; `bytes` includes the leading type byte. See `Piggybacking.send`. */
   sendBytes(nodeId: NodeId, bytes: Uint8Array, mayWait = false): boolean {
     return this.piggybacking.send(nodeId, bytes, mayWait)
+  }
+
+  /** True if frames for this node may have attachments. */
+  mayAttach(nodeId: NodeId): boolean {
+    return this.#transport.capabilities.supports(nodeId, 'sharedPayloads')
+  }
+
+  /** Like `sendBytes`, for the writer's frame and its attachments. */
+  sendParts(nodeId: NodeId, writer: PartWriter, mayWait = false): boolean {
+    if (writer.attachments.length === 0) return this.sendBytes(nodeId, writer.bytes(), mayWait)
+    return this.attached.send(nodeId, writer.bytes(), writer.attachments)
   }
 
   #onFrame(from: PeerAddress, frame: Uint8Array): void {
@@ -122,9 +142,15 @@ export class SessionChannel {
     return this.#frameHandlers.get(fields['type'])?.(from, fields) === true
   }
 
-  #onBulk(from: PeerAddress, frame: Uint8Array): boolean | 'asked' {
+  #onAttachments(from: PeerAddress, bytes: Uint8Array): boolean | 'asked' {
+    const read = this.attached.receive(from.nodeId, bytes)
+    if (read === undefined || read.frame[0] === ATTACHMENTS_BYTE) return false
+    return read.frame.length === 0 || this.#onBulk(from, read.frame, read.payloads)
+  }
+
+  #onBulk(from: PeerAddress, frame: Uint8Array, attachments?: readonly Uint8Array[]): boolean | 'asked' {
     const [leadingByte] = frame
     if (leadingByte === undefined) return false
-    return this.#bytesHandlers.get(leadingByte)?.(from, frame.subarray(1)) ?? false
+    return this.#bytesHandlers.get(leadingByte)?.(from, frame.subarray(1), attachments) ?? false
   }
 }

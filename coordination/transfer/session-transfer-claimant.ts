@@ -14,7 +14,7 @@ import type { SessionPart, TailMark } from '../../core/ports/storage/session-jou
 import type { Timeline } from '../../core/timeline.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import type { SessionChannel, SessionFrame } from './session-channel.ts'
-import { type PartReader, readAll } from '../records/part-reader.ts'
+import { PartReader } from '../records/part-reader.ts'
 import { isCount, type Fields } from '../records/json-record.ts'
 
 /**
@@ -74,7 +74,7 @@ export class TransferClaimant {
     this.#timeline = ports.timeline
     this.#arrivals = arrivals
     this.#channel.onType('answer', (from, fields) => this.#onAnswer(from, fields))
-    this.#channel.onBytes(SNAPSHOT_BYTE, (from, bytes) => this.#onSnapshot(from, bytes))
+    this.#channel.onBytes(SNAPSHOT_BYTE, (...frame) => this.#onSnapshot(...frame))
   }
 
   /** Requests the session owned under `token`. `silenceMaxMs` is the inactivity timeout, also in the queue. Never rejects. */
@@ -181,8 +181,8 @@ export class TransferClaimant {
     return true
   }
 
-  #onSnapshot(from: PeerAddress, bytes: Uint8Array): boolean | 'asked' {
-    const verdict = readAll(bytes, this.#timeline.now(), reader => {
+  #onSnapshot(from: PeerAddress, bytes: Uint8Array, attachments?: readonly Uint8Array[]): boolean | 'asked' {
+    const verdict = new PartReader(bytes, this.#timeline.now(), attachments).readAll(reader => {
       const id = reader.integer()
       const index = reader.uint32()
       const isLast = reader.uint8() === 1

@@ -206,8 +206,8 @@ export class TransferOwner {
     this.#send(move)
   }
 
-  #beginFrame({ writer, requestId, frames }: Migration): void {
-    writer.clear(this.#timeline.now()) // remaining expiry is counted from when the frame is built
+  #beginFrame({ writer, requestId, frames, to }: Migration): void {
+    writer.clear(this.#timeline.now(), this.#channel.mayAttach(to)) // remaining expiry is counted from when the frame is built
     writer.uint8(SNAPSHOT_BYTE)
     writer.double(requestId)
     writer.uint32(frames)
@@ -220,7 +220,7 @@ export class TransferOwner {
       if (this.#migrations.get(move.clientId) !== move || move.phase !== 'sending') return
       const isLast = move.isBlocked ? move.parts === undefined : this.#fillFrame(move)
       if (isLast) move.writer.patch(LAST_FLAG_AT, 1, 1)
-      move.isBlocked = !this.#channel.sendBytes(move.to, move.writer.bytes())
+      move.isBlocked = !this.#channel.sendParts(move.to, move.writer)
       if (move.isBlocked) {
         if (!this.#transport.isUp(move.to)) this.#resolve(move)
         return // otherwise `#onDrain` resumes sending
@@ -237,7 +237,7 @@ export class TransferOwner {
 
   /** Appends session parts to the current snapshot frame. Returns true if no parts remain. */
   #fillFrame(move: Migration): boolean {
-    while (move.parts !== undefined && move.writer.length < limits.transferFrameBytes) {
+    while (move.parts !== undefined && move.writer.totalLength < limits.transferFrameBytes) {
       const next = move.parts.next()
       if (next.done === true) move.parts = undefined
       else move.writer.part(next.value)

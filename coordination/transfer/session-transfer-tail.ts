@@ -155,7 +155,7 @@ export class TransferTail implements WaitingTail {
     if (++this.#unanswered > UNANSWERED_MAX) this.#lookUp()
     const { timeline, channel } = this.#ports
     const writer = this.#writer
-    writer.clear(timeline.now())
+    writer.clear(timeline.now(), channel.mayAttach(this.#to))
     writer.uint8(TAIL_BYTE)
     writer.uint8(0)
     writer.double(token.epoch)
@@ -169,7 +169,7 @@ export class TransferTail implements WaitingTail {
       this.#unflushedSent = this.#unflushed
     }
     if (isAll && this.#phase === 'ending') writer.patch(1, 2, 1)
-    channel.sendBytes(this.#to, writer.bytes(), isAll && messages.length === 0)
+    channel.sendParts(this.#to, writer, isAll && messages.length === 0)
     this.#scheduleRun(ANSWER_MS)
   }
 

@@ -14,7 +14,7 @@ import type { Timeline } from '../../core/timeline.ts'
 import type { SessionChannel } from './session-channel.ts'
 import type { OwnedSessions } from '../claims/owned-sessions.ts'
 import { SessionOutcomes } from '../claims/session-outcome.ts'
-import { readAll } from '../records/part-reader.ts'
+import { PartReader } from '../records/part-reader.ts'
 import { TransferClaimant, type ConsentAnswer } from './session-transfer-claimant.ts'
 import { TransferOwner } from './session-transfer-owner.ts'
 import { TAIL_BYTE, tailEnds } from './session-transfer-tail.ts'
@@ -88,7 +88,7 @@ export class SessionTransfer {
       const frame = { type: 'routed', clientId, epoch, revision, lastJoin: context.lastJoin() }
       if (transport.isUp(nodeId)) channel.send(nodeId, frame, true)
     })
-    channel.onBytes(TAIL_BYTE, (from, bytes) => this.#onTail(from, bytes))
+    channel.onBytes(TAIL_BYTE, (...frame) => this.#onTail(...frame))
     transport.addPeerListener({
       onPeerUp: () => this.#claimant.linkCount++,
       onPeerDown: ({ nodeId }) => {
@@ -159,6 +159,7 @@ export class SessionTransfer {
   close(): void {
     this.#claimant.settleAll(undefined)
     this.#owner.close()
+    this.#context.channel.attached.close()
     this.#settleOffers(undefined)
   }
 
@@ -186,8 +187,8 @@ export class SessionTransfer {
       : this.#held.isCleanStartOutdated(clientId)
   }
 
-  #onTail(from: PeerAddress, bytes: Uint8Array): boolean {
-    const read = readAll(bytes, this.#context.timeline.now(), reader => {
+  #onTail(from: PeerAddress, bytes: Uint8Array, attachments?: readonly Uint8Array[]): boolean {
+    const read = new PartReader(bytes, this.#context.timeline.now(), attachments).readAll(reader => {
       const end = tailEnds[reader.uint8()]
       const token = { epoch: reader.integer(), revision: reader.integer() }
       const clientId = reader.text()

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { readAll } from '../../coordination/records/part-reader.ts'
+import { PartReader } from '../../coordination/records/part-reader.ts'
 import { PartWriter } from '../../coordination/records/part-writer.ts'
 import type { SessionPart, SessionRecord } from '../../core/ports/storage/session-journal.ts'
 import type { QoS } from '../../core/qos.ts'
@@ -196,3 +196,7 @@ describe('session part serialization', () => {
     assert.deepEqual(readAll(writer.bytes(), 0, reader => reader.session())?.gaps, gaps)
   })
 })
+
+function readAll<T>(bytes: Uint8Array, nowMs: number, read: (reader: PartReader) => T): T | undefined {
+  return new PartReader(bytes, nowMs).readAll(read)
+}

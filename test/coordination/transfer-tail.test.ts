@@ -35,7 +35,11 @@ describe('TransferTail (messages that the old owner forwards after a session mig
     seenUpTo = 100
     const find = (): Promise<MigrationOutcome> => new Promise(resolve => lookups.push(resolve))
     const ports = {
-      channel: { piggybacking: { isBusy: () => false }, sendBytes: (to: string) => void askedNodes.push(to) },
+      channel: {
+        piggybacking: { isBusy: () => false },
+        mayAttach: () => true,
+        sendParts: (to: string) => void askedNodes.push(to),
+      },
       clock,
       timeline: clock,
       outcomes: { find, settle: find },

@@ -53,9 +53,15 @@ export class SessionArrivals implements ArrivingSessions {
     this.#staged.set(record.clientId, new StagedSession(record, origin))
   }
 
-  stage(clientId: ClientId, parts: readonly SessionPart[]): boolean {
+  stage(clientId: ClientId, received: readonly SessionPart[]): boolean {
     const staged = this.#staged.get(clientId)
     if (staged === undefined) return false
+    const { payloads } = this.#services.journal
+    const parts = received.map(part =>
+      part.type === 'entry' && 'publication' in part.entry
+        ? { ...part, entry: payloads.intern(part.entry) }
+        : part,
+    )
     for (const part of parts) {
       if (!staged.accepts(part)) return false
       staged.add(part)

@@ -132,7 +132,8 @@ export class SessionTails implements ArrivingTails {
     const moved = { ...mark, position: last.position + 1 }
     this.#services.journal.atomically(() => {
       const places = new TailMerger(session, mark, this.#services)
-      for (const entry of entries) if (entry.position >= mark.position) places.follow(entry)
+      for (const entry of entries)
+        if (entry.position >= mark.position) places.follow(this.#services.journal.payloads.intern(entry))
       this.#components.orphans.leave(session, places.left)
       // The tail's final watermarks cover only messages that came directly from their origin, not from its successor or replica.
       session.history.addReceived(places.qos2Ids.filter(id => !this.#liveIncarnations.has(id.incarnation)))
