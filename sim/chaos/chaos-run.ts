@@ -42,6 +42,7 @@ import { retainedSettings, RetainedWorkload } from './retained-workload.ts'
 import { waitForQuiescence, SETTLE_STEP_MS } from './quiescence.ts'
 import { STATUS_FILTER, StatusWorkload } from './status-workload.ts'
 import { NAMESPACES, userQueues, UserWorkload } from './user-workload.ts'
+import { countUnmatchedPayloads } from './unmatched-payloads.ts'
 import { deviceAutoSubscribe, Workload } from './workload.ts'
 
 export interface ChaosOptions {
@@ -391,7 +392,7 @@ function makeWorld({
   })
 }
 
-function finalStateOf({ service }: World, { name: nodeId, broker }: SimNode): FinalNodeState {
+function finalStateOf({ service }: World, { name: nodeId, broker, disk }: SimNode): FinalNodeState {
   const memberKeys = service.state.range(new CoordinationKeys('sim').membersOf(nodeId)).length
   const queues = broker?.forwarder.peers.queues() ?? []
   return {
@@ -400,6 +401,7 @@ function finalStateOf({ service }: World, { name: nodeId, broker }: SimNode): Fi
     members: broker?.coordinator.members.map(member => member.nodeId) ?? [],
     sessions: Array.from(broker?.mqtt.sessions.sessions.values() ?? [], ({ clientId }) => clientId),
     pendingForwards: queues.reduce((sum, { waiting, outboxMessages }) => sum + waiting + outboxMessages, 0),
+    unmatchedPayloads: countUnmatchedPayloads(disk),
   }
 }
 

@@ -10,6 +10,9 @@ import { SimClient } from '../clients/sim-client.ts'
 import type { World } from '../world/world.ts'
 
 const TOPICS = 4
+/** The share of the messages that are large enough for their receivers to share the payload, and the share that are firmware images. */
+const LARGE_SHARE = 0.05
+const IMAGE_SHARE = 0.005
 /** A message expiry interval shorter than some of the clients' offline periods. */
 const EXPIRY_SOON_SECONDS = 3
 /** A message expiry interval longer than the subscribers' usual offline periods. */
@@ -49,6 +52,7 @@ export class Workload {
   readonly #world: World
   readonly #history: History
   readonly #random: Random
+  readonly #sizeRandom: Random
   readonly #isRoaming: boolean
   readonly #publishers: Publisher[] = []
   /** Clients that repeatedly disconnect and reconnect at random times, independently of faults. */
@@ -69,6 +73,7 @@ export class Workload {
     this.#isRoaming = isRoaming
     this.#history = history
     this.#random = world.random('workload')
+    this.#sizeRandom = world.random('payload sizes')
     this.#briefRandom = world.random('brief members')
     this.#makePublishers()
     this.#makeSubscribers()
@@ -156,7 +161,12 @@ export class Workload {
         const { expirySeconds: [soon, late] = [] } = publisher
         const expirySeconds = lot < 0.5 ? soon : late
         const more = expirySeconds === undefined ? {} : { expirySeconds }
-        publisher.client.publish(topic, publisher.qos, more)
+        const size = this.#sizeRandom.fraction()
+        publisher.client.publish(topic, publisher.qos, {
+          ...more,
+          isLarge: size < LARGE_SHARE,
+          isImage: size < IMAGE_SHARE,
+        })
       }
       this.#publishNext(publisher)
     })

@@ -177,6 +177,8 @@ export interface FinalNodeState {
   readonly sessions: readonly string[]
   /** Number of pending forwards, in memory and in outboxes. */
   readonly pendingForwards: number
+  /** Number of shared payloads on the disk that no message refers to, plus those that a message refers to in vain. */
+  readonly unmatchedPayloads: number
 }
 
 export interface ProcessStart {

@@ -51,6 +51,8 @@ export interface PublishRecord {
   readonly isEmpty: boolean
   /** True if the payload is padded to `LARGE_BYTES`. */
   readonly isLarge: boolean
+  /** True if it is padded to `IMAGE_BYTES` instead. */
+  readonly isImage?: boolean | undefined
   readonly expirySeconds: number | undefined
   /** Every transmission of the PUBLISH, starting with the original. */
   readonly sends: {
@@ -149,13 +151,17 @@ export function payloadOf(publisher: string, sequence: number): string {
 
 /** Payload size of a large message: above `retained.inlineBytesMax`, so that a retained one is stored only on its holders. */
 const LARGE_BYTES = 3000
+/** Payload size of a firmware image: above `limits.mediumPayloadBytesMax`, so that even its first receiver shares it. */
+const IMAGE_BYTES = 66_000
 
 /** Pads a payload to the size of a large message. */
-export function padded(payload: string): string {
-  return payload.padEnd(LARGE_BYTES, '.')
+export function padded(payload: string, isImage = false): string {
+  return payload.padEnd(isImage ? IMAGE_BYTES : LARGE_BYTES, '.')
 }
 
 /** Removes the padding of a large message. A truncated or unpadded payload is returned unchanged. */
 export function unpadded(payload: string): string {
-  return payload.length === LARGE_BYTES ? payload.replace(/\.+$/, '') : payload
+  return payload.length === LARGE_BYTES || payload.length === IMAGE_BYTES
+    ? payload.replace(/\.+$/, '')
+    : payload
 }

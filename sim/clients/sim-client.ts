@@ -152,7 +152,13 @@ export class SimClient {
   publish(
     topic: string,
     qos: QoS,
-    more: { retain?: boolean; isEmpty?: boolean; isLarge?: boolean; expirySeconds?: number } = {},
+    more: {
+      retain?: boolean
+      isEmpty?: boolean
+      isLarge?: boolean
+      isImage?: boolean
+      expirySeconds?: number
+    } = {},
   ): boolean {
     const line = this.#current
     if (line === undefined || !this.#isConnected || this.#outgoing.size >= RECEIVE_MAX) return false
@@ -164,6 +170,7 @@ export class SimClient {
       retain: more.retain ?? false,
       isEmpty: more.isEmpty ?? false,
       isLarge: more.isLarge ?? false,
+      isImage: more.isImage,
       expirySeconds: more.expirySeconds,
       sends: [],
       acknowledgedMs: undefined,
@@ -409,7 +416,7 @@ export class SimClient {
     const publish: IPublishPacket = {
       cmd: 'publish',
       topic: record.topic,
-      payload: Buffer.from(record.isEmpty ? '' : record.isLarge ? padded(payload) : payload),
+      payload: Buffer.from(record.isEmpty ? '' : record.isLarge ? padded(payload, record.isImage) : payload),
       qos: record.qos,
       dup: isResent,
       retain: record.retain,

@@ -860,7 +860,13 @@ describe('Invariant checkers of chaos runs', () => {
       more: Partial<Outcome> = {},
     ): OutcomeBuilder {
       const { run } = wellBehaved()
-      const well = { memberKeys: 1, members: ['node-0', 'node-1'], sessions: [], pendingForwards: 0 }
+      const well = {
+        memberKeys: 1,
+        members: ['node-0', 'node-1'],
+        sessions: [],
+        pendingForwards: 0,
+        unmatchedPayloads: 0,
+      }
       const nodes = [
         { ...well, nodeId: 'node-0', ...first },
         { ...well, nodeId: 'node-1', ...second },
@@ -879,6 +885,7 @@ describe('Invariant checkers of chaos runs', () => {
     it('the back-to-baseline checker reports pending forwards and a session on two nodes', () => {
       finds(endings({ sessions: ['pub'] }, { sessions: ['sub'] }))
       finds(endings({ pendingForwards: 1 }), 'back-to-baseline')
+      finds(endings({ unmatchedPayloads: 1 }), 'back-to-baseline')
       finds(endings({ sessions: ['sub'] }, { sessions: ['sub'] }), 'back-to-baseline')
       finds(endings({ pendingForwards: 1 }, {}, { unsettled: ['node-1 is not ready'] }), 'comes-to-rest')
     })
