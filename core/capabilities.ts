@@ -16,7 +16,7 @@ export const capabilities = {
   sharedDemand: { protocolLevel: 3 },
   /** The member restores a session with its stored in-flight window (PROTOCOL 1.14). */
   wideWindows: { protocolLevel: 3 },
-  /** The member can load a replica that has shared payloads, and reads migration frames with attached payloads (PROTOCOL 1.14). */
+  /** The member can load a replica that has shared payloads, and reads migration frames with attached payloads (PROTOCOL 1.15). */
   sharedPayloads: { protocolLevel: 3 },
 } as const
 

@@ -1,5 +1,5 @@
 /**
- * Sends a payload to a peer once, however many migrating sessions have it (PROTOCOL 1.14). A frame's large payloads are attached to it, each
+ * Sends a payload to a peer once, however many migrating sessions have it (PROTOCOL 1.15). A frame's large payloads are attached to it, each
  * with an id, and an attachment that the peer already has consists of that id alone. coordination/WIRE.md has the layout.
  *
  * Ids are valid for one generation, which the sender ends to bound the memory on both sides. Invariant: a peer is taken to have a payload

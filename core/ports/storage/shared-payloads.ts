@@ -2,7 +2,7 @@ import type { ClientId } from '../../ids.ts'
 import type { Publication } from '../../publication.ts'
 
 /**
- * The payloads that the session journal stores once for all queued messages that have them (PROTOCOL 1.14). The journal's own methods take
+ * The payloads that the session journal stores once for all queued messages that have them (PROTOCOL 1.15). The journal's own methods take
  * and return whole messages, whichever way they are stored.
  */
 export interface SharedPayloads {

@@ -1,6 +1,6 @@
 /**
  * Shares stored payloads only while every member can read them, because any member may have to promote this node's replica. If a member of
- * release 0.5.0 joins, they are copied back into their messages (PROTOCOL 1.14).
+ * release 0.5.0 joins, they are copied back into their messages (PROTOCOL 1.15).
  */
 import { supports } from '../../../core/capabilities.ts'
 import type { NodeId } from '../../../core/ids.ts'
