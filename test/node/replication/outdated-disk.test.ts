@@ -83,7 +83,7 @@ describe('A replicated node that restarts', function () {
       await stop(owner)
       snapshot = owner.snapshot()
       owner.boot()
-      await until(isInSync)
+      await until(() => isInSync() && publisher.isConnected)
     })
     await stop(owner)
     owner.rollBack(snapshot)
