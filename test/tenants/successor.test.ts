@@ -82,6 +82,18 @@ describe("a tenant that takes a deleted tenant's name", function () {
     assert.equal(world.receivedBy('successor').length, 3)
   })
 
+  it('has a shared subscription whose backlog moves only to its own members', async () => {
+    await deleteAcme()
+    await create('acme')
+    ;(await world.subscribe('old', 'node-1', '$share/g/t', ACME)).disconnect()
+    await world.subscribe('neighbour', 'node-1', '$share/g/t', BETA)
+    await publish('node-1', ACME)
+    await world.clock.advance(2000)
+    await world.subscribe('new', 'node-2', '$share/g/t', ACME)
+    await world.clock.advance(1000)
+    assert.deepEqual([world.receivedBy('new').length, world.receivedBy('neighbour')], [1, []])
+  })
+
   it("gets no message from a restored outbox, which keeps other tenants' messages", async () => {
     const former = await world.subscribe('former', 'node-2', 't', ACME)
     former.disconnect()
