@@ -58,13 +58,18 @@ describe("a tenant that takes a deleted tenant's name", function () {
   afterEach(() => assert.deepEqual(world.uncaughtErrors, []))
 
   it('gets no will or shared-subscription message from a restored session, even one that had ended', async () => {
-    for (const group of ['kept', 'ended'])
-      (await world.subscribe(group, 'node-1', `$share/${group}/t`, ACME)).disconnect()
+    ;(await world.subscribe('kept', 'node-1', '$share/kept/t', ACME)).disconnect()
+    // A message in flight does not move to another member until the session ends.
+    const ended = await world.subscribe('ended', 'node-1', '$share/ended/t', {
+      ...ACME,
+      answer: () => undefined,
+    })
     await publish('node-1', ACME)
     const withWill = await world.connect('with-will', 'node-1', { ...ACME, willDelaySeconds: 0 })
     // The paused node keeps the redistribution from completing before the snapshot.
     const member = await world.subscribe('member', 'node-2', '$share/ended/t', ACME)
     world.node('node-2').stop()
+    ended.disconnect()
     await world.connect('ended', 'node-1', { ...ACME, cleanStart: true })
     assert.equal(world.node('node-1').broker!.mqtt.sessions.orphans.count, 1)
     const snapshot = world.node('node-1').snapshot()
