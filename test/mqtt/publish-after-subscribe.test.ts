@@ -131,6 +131,21 @@ describe('a PUBLISH that follows SUBSCRIBE', () => {
       await harness.settle()
     }
 
+    it('waits although time passes while the subscription is indexed', async () => {
+      const { clock, local, barrier } = harness
+      const [now, add] = [clock.now.bind(clock), local.add.bind(local)]
+      let changedAtMs = Infinity
+      local.add = subscription => {
+        clock.now = () => now() + 2
+        changedAtMs = clock.now()
+        return add(subscription)
+      }
+      barrier.isAppliedUpTo = (timeMs: number = Infinity) => timeMs < changedAtMs
+      await request({})
+      await endBarriers()
+      assert.deepEqual(payloadsOf(observer), ['first'])
+    })
+
     it('is published when the barrier times out', async () => {
       await request({})
       await endBarriers(false)

@@ -153,8 +153,8 @@ export class SessionSubscriptions {
   /** Adds the subscriptions of a stored or migrated session. */
   restore(records: readonly SubscriptionRecord[]): void {
     if (this.#canPack(records) && areDistinct(records)) {
-      this.#addedAtMs = Math.ceil(this.#services.clock.now())
       this.#pack(records.map(record => this.#localOf(record)))
+      this.#addedAtMs = Math.ceil(this.#services.clock.now())
       return
     }
     for (const record of records) {
@@ -315,9 +315,9 @@ export class SessionSubscriptions {
       this.#services.queues?.subscriptionsChanged(this.#session.clientId)
       return subscription
     }
-    if (!this.#byFilter.has(record.filter)) {
+    const isAdded = !this.#byFilter.has(record.filter)
+    if (isAdded) {
       this.#byFilter.wildcardLevels += levelsBehindPlus(subscription.filter)
-      this.#addedAtMs = Math.ceil(clock.now())
       if (subscription.group !== undefined) this.#byFilter.sharedCount++
     }
     this.#byFilter.set(record.filter, subscription)
@@ -328,6 +328,8 @@ export class SessionSubscriptions {
       if (group === undefined) interest.added(filter)
       else this.#announceMembers(group, filter)
     }
+    // The clock is read last: `RouteBarrier.isAppliedUpTo` would overlook a change that is later than this time.
+    if (isAdded) this.#addedAtMs = Math.ceil(clock.now())
     return subscription
   }
 
