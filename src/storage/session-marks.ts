@@ -22,7 +22,8 @@ export interface SessionMarks extends Omit<
   readonly isOver?: true | undefined
 }
 
-const ids = listFormat(objectFormat<MessageId>({ incarnation: 'incarnation', number: 'number' }))
+const messageId = objectFormat<MessageId>({ incarnation: 'incarnation', number: 'number' })
+const ids = listFormat(messageId)
 const token = objectFormat<FencingToken>({ epoch: 'epoch', revision: 'revision' })
 const grant = objectFormat<NonNullable<SessionRecord['grant']>>({ username: 'username', rules: 'rules' })
 const staged = objectFormat<StagedOrigin>({ nodeId: 'nodeId', token: ['token', token] })
@@ -77,3 +78,22 @@ export const marksFormat = objectFormat<SessionMarks>({
   isOver: 'isOver',
   queue: ['queue', queue],
 })
+
+/** A subscriber's record is stored again for each will that it receives, with all the recent ids, so their JSON is cached. */
+const willIdJson = new WeakMap<MessageId, string>()
+
+export function stringifyMarks(marks: SessionMarks): string {
+  const { hadWills } = marks
+  if (hadWills === undefined) return JSON.stringify(marksFormat.toJson(marks))
+  const json = JSON.stringify(marksFormat.toJson({ ...marks, hadWills: [] }))
+  return json.replace('"hadWills":[]', () => `"hadWills":[${hadWills.map(stringifyWillId).join()}]`)
+}
+
+function stringifyWillId(id: MessageId): string {
+  let json = willIdJson.get(id)
+  if (json === undefined) {
+    json = JSON.stringify(messageId.toJson(id))
+    willIdJson.set(id, json)
+  }
+  return json
+}

@@ -25,7 +25,7 @@ import {
   writeText,
 } from './publication-codec.ts'
 import { allocate, bit, BODY_AT, bodyEnd, corrupt, hasBit, isKind, seal, unseal } from './record-seal.ts'
-import { marksFormat, type SessionMarks } from './session-marks.ts'
+import { marksFormat, stringifyMarks, type SessionMarks } from './session-marks.ts'
 
 /*
  * Bodies of the session journal's records (record-seal.ts defines the envelope):
@@ -86,7 +86,7 @@ export function encodeSession(
     queue,
   }
   const hasMarks = Object.values(found).some(mark => mark !== undefined)
-  const marks = hasMarks ? JSON.stringify(marksFormat.toJson(found as SessionMarks)) : ''
+  const marks = hasMarks ? stringifyMarks(found as SessionMarks) : ''
   const bytes = allocate('session', SESSION_BYTES + Buffer.byteLength(marks))
   bytes.writeUInt8(bit(0, record.disconnectedAtMs !== undefined) | bit(1, hasMarks), 2)
   bytes.writeDoubleBE(record.token.epoch, 3)
