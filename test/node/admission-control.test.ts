@@ -273,6 +273,21 @@ describe('Admission control', () => {
       }
     })
 
+    it('publishes the wills of absent clients in small portions while a returning client waits for its own', async () => {
+      const will = { topic: 'status', payload: Buffer.from('offline'), qos: 1, retain: false } as const
+      const clients: MemoryClient[] = []
+      for (const index of range(100)) clients.push(await harness.connect(`client-${index}`, { will }))
+      const { wills } = harness.broker.sessions
+      const publishers: string[] = []
+      wills.publisher.publish = ({ publication }) => new Promise(() => publishers.push(publication.publisher))
+      wills.setSuspended(true)
+      for (const client of clients) client.vanish()
+      wills.setSuspended(false)
+      wills.expedite('client-99', () => undefined)
+      await harness.settle()
+      assert.deepEqual([publishers[0], publishers.length], ['client-99', 17])
+    })
+
     it('does not process the CONNECT of a client whose close is read in the next turn', async () => {
       admission.noteStall()
       const impatient = await harness.connect('impatient')

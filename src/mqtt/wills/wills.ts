@@ -37,7 +37,7 @@ interface Pause {
   readonly connectedSince: WeakSet<Session>
 }
 
-/** Limits `#paced` during an overload. Returning clients then come first, because each of them keeps retrying until it is served. */
+/** Limits `#paced` during an overload, and while clients are returning. Those come first, because each keeps retrying until it is served. */
 const OVERLOAD_PACED_MAX = 16
 /** The interval at which `noteServing` is called. */
 const TICK_MS = 1000
@@ -69,6 +69,8 @@ export class Wills {
   #previousAlive = 0
   /** `Clock.now` at `#lastServed`. */
   #lastServedMs = Infinity
+  /** When a returning client last waited for its will, by `Clock.now`. */
+  #expeditedAtMs = -Infinity
   /** Set for one tick after a pause. */
   #pause: Pause | undefined
 
@@ -148,6 +150,7 @@ export class Wills {
     const unsettled = this.#unsettled.get(clientId)
     if (unsettled === undefined) return action()
     unsettled.clients.push(action)
+    this.#expeditedAtMs = this.#services.clock.now()
     if (this.#mayAct) for (const session of unsettled.sessions) this.report(session, 'sent')
   }
 
@@ -321,7 +324,9 @@ export class Wills {
 
   #publishDue(): void {
     if (!this.#isServing) return
-    const pacedMax = this.#services.admission?.isOverloaded === true ? OVERLOAD_PACED_MAX : Infinity
+    const { admission, clock } = this.#services
+    const areClientsWaiting = admission?.isOverloaded === true || clock.now() - this.#expeditedAtMs < TICK_MS
+    const pacedMax = areClientsWaiting ? OVERLOAD_PACED_MAX : Infinity
     for (const session of this.#due.keys()) {
       if (this.#unconfirmed.size >= limits.willsInFlightMax || this.#paced.size >= pacedMax) return
       this.report(session, 'sent')
