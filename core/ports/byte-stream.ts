@@ -8,6 +8,8 @@ export interface ByteStream {
   readonly remote: string
   /** The connection's local TCP port. Undefined for an in-memory stream, and possibly after the close. */
   readonly localPort?: number | undefined
+  /** When the first input arrived, by `Clock.now`, if it had to wait before this stream was created. */
+  readonly firstInputAtMs?: number | undefined
   /** True if the client runs in the broker's process and is trusted. Such a stream copies what is written to it. */
   readonly isInProcess?: boolean
   /** Undefined if the client presented no certificate. */

@@ -16,6 +16,7 @@ import { afterAdmission } from './handshake-admission.ts'
 import { openListeningSockets } from './listening-sockets.ts'
 import { NativeTls } from './native/native-tls.ts'
 import { withDescriptorReserve } from './open-files.ts'
+import { parkWhileOverloaded } from './parked-connections.ts'
 import { CertificateScreen, screenCertificates } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
 import {
@@ -159,20 +160,24 @@ async function bind(
 async function open(
   server: Server,
   options: ListenerOptions,
-  { handed, admission }: ListenerComponents,
+  components: ListenerComponents,
 ): Promise<Server[]> {
+  const { handed, admission } = components
   const { protocol, host, port } = options
   if (handed === undefined || !isHandedOver(options)) {
     const isPlain = protocol === 'mqtt'
     const accepted = { pauseOnConnect: isPlain, noDelay: !isPlain, allowHalfOpen: protocol === 'ws' }
     try {
-      return await openListeningSockets(
+      const serve = (socket: Socket): void => void server.emit('connection', socket)
+      const sockets = await openListeningSockets(
         { host, port, accepted, isShared: handed !== undefined },
         (socket, socketCount) => {
           admission?.noteAccepted(socketCount)
-          server.emit('connection', socket)
+          serve(socket)
         },
       )
+      if (isPlain) parkWhileOverloaded(sockets, components, serve)
+      return sockets
     } catch (error) {
       if (handed === undefined || systemErrorCode(error) !== 'ENOTSUP') throw listenError(error, options)
     }

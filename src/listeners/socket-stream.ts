@@ -5,6 +5,7 @@ import { systemErrorCode } from '../../core/errors.ts'
 import type { ByteStream, ByteStreamListener, PeerCertificate } from '../../core/ports/byte-stream.ts'
 import { closeDeadline } from './close-deadline.ts'
 import type { ReadBuffers } from './read-buffers.ts'
+import { parkedInputTimes } from './parked-connections.ts'
 import { certificateOf } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
 import { sliceLargeWrites } from './write-slices.ts'
@@ -47,6 +48,10 @@ export class SocketStream implements ByteStream {
 
   get localPort(): number | undefined {
     return this.#socket.localPort
+  }
+
+  get firstInputAtMs(): number | undefined {
+    return parkedInputTimes.get(this.#socket)
   }
 
   get certificate(): PeerCertificate | undefined {

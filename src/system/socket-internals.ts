@@ -2,7 +2,7 @@
  * Every use of undocumented parts of `net.Socket`. They are probed once; if the probe fails, listeners and mesh links use only public
  * interfaces. See "Socket internals" in docs/design/DECISIONS.md for what is then lost.
  */
-import { Socket } from 'node:net'
+import { Socket, type AddressInfo, type Server } from 'node:net'
 
 /** Node's native handle. */
 export interface SocketHandle {
@@ -10,6 +10,7 @@ export interface SocketHandle {
   reading: boolean
   readStop(): number
   close(): void
+  getpeername(result: Partial<AddressInfo>): number
   /** Only on the handle of a TLS socket. */
   verifyError?(): Error | null
 }
@@ -21,6 +22,15 @@ interface InternalSocket extends Socket {
   /** Node also records a write error here, which stops reading, and has no public way to clear it. */
   readonly _readableState?: { errored: Error | null }
 }
+
+interface InternalServer extends Server {
+  readonly _handle?: { onconnection?: (status: number, accepted: SocketHandle) => void } | null
+}
+
+/** Node reports tens of thousands of resets in one event loop turn, and destroying all their sockets would stall it for seconds. */
+const RESETS_PER_TURN = 128
+/** The postponed destructions. Not empty exactly while `destroyResets` is scheduled. */
+const resets: (() => void)[] = []
 
 /** Writable, so that tests can run the fallbacks. */
 export const socketInternals = { areAvailable: probe() }
@@ -34,6 +44,7 @@ function probe(): boolean {
     typeof handle.reading === 'boolean' &&
     typeof handle.readStop === 'function' &&
     typeof handle.close === 'function' &&
+    typeof handle.getpeername === 'function' &&
     socket._parent === null &&
     socket._readableState?.errored === null
   socket.destroy()
@@ -43,6 +54,31 @@ function probe(): boolean {
 /** Returns undefined if the socket is closed or has been handed over, and without internals. */
 export function handleOf(socket: InternalSocket): SocketHandle | undefined {
   return socketInternals.areAvailable ? (socket._handle ?? undefined) : undefined
+}
+
+/** Offers each connection to `take` before Node creates its socket. If `take` returns true, it owns the handle. */
+export function interceptAccepts(
+  { _handle: listening }: InternalServer,
+  take: (accepted: SocketHandle) => boolean,
+): void {
+  const createSocket = listening?.onconnection
+  if (!socketInternals.areAvailable || !listening || createSocket === undefined) return
+  listening.onconnection = (status, accepted) => {
+    if (status !== 0 || !take(accepted)) createSocket.call(listening, status, accepted)
+  }
+}
+
+/** Creates the socket of a handle from `interceptAccepts`. */
+export function pausedSocketOf(handle: SocketHandle): Socket {
+  const options: object = { handle, pauseOnCreate: true, readable: true, writable: true }
+  return new Socket(options)
+}
+
+/** Returns the peer's `address:port`. */
+export function peerOf(handle: SocketHandle): string {
+  const peer: Partial<AddressInfo> = {}
+  handle.getpeername(peer)
+  return `${peer.address ?? '?'}:${peer.port ?? 0}`
 }
 
 /** Returns the TCP socket under a TLS socket; undefined for a TCP socket, and without internals. */
@@ -101,7 +137,12 @@ export function keepFinalInput(socket: Socket): void {
 
 function destroyAfterInput(this: InternalSocket, error?: NodeJS.ErrnoException): Socket {
   const destroy = (): Socket => Socket.prototype.destroy.call(this, error)
-  const isReadError = error?.syscall === 'read' && this.readableLength > 0
+  const isReadError = error?.syscall === 'read'
+  if (isReadError && this.readableLength === 0) {
+    this.write = discard
+    paceReset(destroy)
+    return this
+  }
   const isWriteError = error?.syscall === 'write' && (error.code === 'EPIPE' || error.code === 'ECONNRESET')
   if (!(isReadError || isWriteError) || this.readableEnded || this.destroyed) return destroy()
   this.write = discard
@@ -111,6 +152,16 @@ function destroyAfterInput(this: InternalSocket, error?: NodeJS.ErrnoException):
   if (isReadError) this.push(null)
   this.read(0)
   return this
+}
+
+function paceReset(destroy: () => void): void {
+  if (resets.push(destroy) === 1) setImmediate(destroyResets)
+}
+
+function destroyResets(): void {
+  const due = resets.splice(0, RESETS_PER_TURN)
+  if (resets.length > 0) setImmediate(destroyResets)
+  for (const destroy of due) destroy()
 }
 
 function discard(): boolean {
