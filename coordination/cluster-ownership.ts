@@ -100,7 +100,7 @@ export class ClusterOwnership implements SessionOwnership {
       isStaged: clientId => transfer.isStaged(clientId),
       ask: (...question) => handoff.ask(...question),
     }))
-    transport.addPeerListener({ onPeerUp: () => claims.onLinked(), onPeerDown: () => undefined })
+    transport.addPeerListener({ onPeerUp: () => claims.reviewWaits(), onPeerDown: () => undefined })
     this.#check = new OwnershipCheck({ ...shared, leaseTtlMs, claims })
     presence.findLostBy(() => this.#check.findLost())
   }

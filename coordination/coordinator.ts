@@ -131,6 +131,7 @@ export class Coordinator {
     const presence = (this.presence = new Presence({ ...context, epoch }, lease, registration, peerLeases, {
       onSuspended: reason => this.#emit(listener => listener.onSuspended?.(reason)),
       onResumed: (lost, wasAway) => this.#onResumed(lost, wasAway),
+      onStoreRecovered: () => this.#membership.dropLapsed(),
       onFailed: error => this.#onFailed(error),
     }))
     this.#load = new LoadReport(clock, change => presence.describe(change))
@@ -141,7 +142,8 @@ export class Coordinator {
         peerLeases.onRegistered(member, revision)
         this.knownNodes.onRegistered(member, revision)
       },
-      holdsPeerLease: (id, incarnation) => peerLeases.holdsPeerLease(id, incarnation),
+      staysWithoutKey: (id, incarnation) =>
+        peerLeases.holdsPeerLease(id, incarnation) || (presence.isStoreSlow && transport.isUp(id)),
       onChanged: () => this.#onMembersChanged(),
       onKeyAbsent: (key, revision) => {
         if (key === registration.key) presence.onKeyAbsent(revision)
@@ -156,6 +158,7 @@ export class Coordinator {
     )
     this.knownNodes = new KnownNodes({ ...context, epoch: () => epoch.current }, () => {
       this.#observeOwners()
+      this.ownership.claims.reviewWaits()
       this.#emit(listener => listener.onKnownNodesChanged?.())
     })
 
@@ -204,6 +207,9 @@ export class Coordinator {
     store.onRegressed(() => epoch.onRegressed())
     epoch.onReplaced(reason => presence.onStoreReplaced(reason))
     epoch.onClaimed(() => replication.epochChanged())
+    // Deferred, because a change of the members closes links itself.
+    const onPeerDown = (): void => clock.defer(() => membership.dropLapsed())
+    transport.addPeerListener({ onPeerUp: () => undefined, onPeerDown })
     peerLeases.listen({
       onExtended: () => presence.onPeerLeasesExtended(),
       onLapsed: () => membership.dropLapsed(),

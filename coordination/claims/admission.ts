@@ -1,9 +1,8 @@
-/** Semaphore with a bounded FIFO wait queue. No slot is free while anyone waits. */
+/** Semaphore with a bounded number of waiters. The newest is served first, because the oldest is likeliest to time out anyway. */
 export class Admission {
   readonly #slotsMax: number
   readonly #waitingMax: number
   readonly #waiting: (() => void)[] = []
-  #first = 0
   #slotsInUse = 0
 
   constructor(slotsMax: number, waitingMax: number) {
@@ -20,7 +19,7 @@ export class Admission {
 
   /** Resolves to true with a slot, after which the caller must call `leave`, or to false if the queue is full. */
   async wait(): Promise<boolean> {
-    if (this.#waiting.length - this.#first >= this.#waitingMax) return false
+    if (this.#waiting.length >= this.#waitingMax) return false
     await new Promise<void>(resolve => {
       this.#waiting.push(resolve)
     })
@@ -28,17 +27,8 @@ export class Admission {
   }
 
   leave(): void {
-    const next = this.#waiting[this.#first]
-    if (next === undefined) {
-      this.#slotsInUse--
-      return
-    }
-    // Hand the slot to the next waiter. Served waiters are removed once they fill more than half of the array.
-    this.#first++
-    if (this.#first * 2 > this.#waiting.length) {
-      this.#waiting.splice(0, this.#first)
-      this.#first = 0
-    }
-    next()
+    const next = this.#waiting.pop()
+    if (next === undefined) this.#slotsInUse--
+    else next()
   }
 }

@@ -84,7 +84,7 @@ const NO_GAIN: Gain = { resumableToken: undefined, isTransferred: false }
 const CONTEST_MS = 3000
 /** Timeout for the owner's response; snapshot frames restart it, up to `limits.transferMs`. Consent after `CONTEST_MS` is still used. */
 const CONSENT_MS = 4000
-/** Interval for rereading the record while its owner is unreachable. All its clients poll, which slows its restart or failover. */
+/** Interval between attempts while the owner has no link or is not fenced yet. */
 const REREAD_INTERVAL_MS = 1000
 const RACES_LOST_MAX = 8
 /** Records are released lazily, so one that names another user is read again after this time, in case its session has just ended. */
@@ -107,12 +107,16 @@ export class ClaimContest {
   #awaited: NodeId | undefined
   #hasAwaitedRelease = false
 
-  /** `will` is the encoded will to store. `unsettled` comes from earlier contests for this client id. */
+  /**
+   * `will` is the encoded will to store. `unsettled` comes from earlier contests for this client id. `previous` is this claim's contest
+   * before it waited for the owner. Starting from the record that it read spares the store a read per waiting client.
+   */
   constructor(
     context: ContestContext,
     request: ClaimRequest,
     will: Uint8Array | undefined,
     unsettled = NOTHING_UNSETTLED,
+    previous?: ClaimContest,
   ) {
     this.#unsettled = unsettled
     this.#context = context
@@ -121,6 +125,10 @@ export class ClaimContest {
     this.#endMs = context.clock.now() + CONTEST_MS
     this.#rereadAtMs = context.clock.now()
     this.#epoch = context.self().epoch
+    if (previous !== undefined && previous.#isOfThisEpoch()) {
+      const { modRevision, owner } = previous.#observation
+      this.#observation = { ...UNSEEN, modRevision, owner }
+    }
   }
 
   get unsettled(): UnsettledWrites {
@@ -137,10 +145,14 @@ export class ClaimContest {
     return this.#awaited
   }
 
+  get isAbandoned(): boolean {
+    return this.#request.attempt?.()?.isAbandoned === true
+  }
+
   /** Retries until the session is claimed or the claim is refused. Never rejects. */
   async run(): Promise<ClaimAnswer> {
     for (;;) {
-      if (this.#isOfferObsolete()) return { status: 'refused', reason: 'contended' }
+      if (this.isAbandoned || this.#isOfferObsolete()) return { status: 'refused', reason: 'contended' }
       const step = await this.#step()
       if (typeof step === 'object') {
         this.#noteTakeover(step)
@@ -260,6 +272,7 @@ export class ClaimContest {
     else this.#context.batcher.noteOffer()
     const answer = await this.#context.ask(holder, this.#request, owner.token, CONSENT_MS)
     if (answer === 'consent') return this.#swap('consented', holder.incarnation)
+    if (this.isAbandoned) return 'contended'
     return answer === 'retry' ? this.#rereadAndRefuse('contended') : this.#onUnreachable(holder.nodeId)
   }
 
@@ -269,8 +282,12 @@ export class ClaimContest {
       return 'owner-unreachable'
     }
     const leftMs = Math.max(0, this.#endMs - this.#context.clock.now())
-    await this.#context.awaitLink(nodeId, Math.min(leftMs, REREAD_INTERVAL_MS))
-    return this.#rereadAndRefuse('owner-unreachable')
+    const linking = this.#context.awaitLink(nodeId, Math.min(leftMs, REREAD_INTERVAL_MS))
+    if (linking === undefined && this.#observation.isOwnerRegistered)
+      return this.#rereadAndRefuse('owner-unreachable')
+    // The membership watch tells the next attempt whether the owner has left.
+    await linking
+    return 'owner-unreachable'
   }
 
   /**
@@ -284,6 +301,10 @@ export class ClaimContest {
   }
 
   async #takeFromDead(owner: StoredOwnership): Promise<ClaimAnswer | ClaimRefusal> {
+    if (this.#context.policy.hasJustLeft(owner) && this.#awaitsReplica(owner)) {
+      this.#awaited = owner.node
+      return 'owner-lost'
+    }
     const isStateWanted = !this.#request.cleanStart && owner.expiry > 0
     if (!this.#context.mayTakeFrom(owner.node, owner.incarnation)) {
       const { isOwnerKnown, deathRecord } = this.#observation

@@ -77,6 +77,12 @@ export class ClaimPolicy {
     return this.#onOwnerLost === 'fresh' && deadForMs >= graceMs ? 'give-up' : 'refuse'
   }
 
+  /** True if this node saw the owner leave so recently that a pending failover is awaited, whatever the death record says. */
+  hasJustLeft(owner: StoredOwnership): boolean {
+    const noticed = this.#noticed.get(incarnationName(owner.node, owner.incarnation))
+    return noticed?.wasMember === true && this.#clock.now() - noticed.atMs < FAILOVER_GRACE_MS
+  }
+
   /** Time since the owner died: by this node's monotonic clock if it saw that happen, and otherwise by the death record. */
   downForMs(owner: StoredOwnership, note: StoredDeath | undefined): number {
     const name = incarnationName(owner.node, owner.incarnation)

@@ -92,7 +92,9 @@ export function swapTransaction(keys: CoordinationKeys, swap: Swap): Coordinatio
         success.push({ type: 'put', key, value: marked(dueWill.entry.value, dueWill.times.deadAtMs) })
     } else if (key !== willKey) success.push({ type: 'delete', key })
   }
-  return { compare, success, failure: observationReads(keys, clientId, owner) }
+  // A swap with consent rarely fails, so it does not carry the reads of the owner's status.
+  const isStatusNeeded = kind !== 'consented' || swap.willDecision === 'due'
+  return { compare, success, failure: observationReads(keys, clientId, isStatusNeeded ? owner : undefined) }
 }
 
 /** A stored session also requires that no successor has registered: it may have verified the session already, and would then keep it. */

@@ -67,7 +67,10 @@ export function toObservation(
   const [record, member, note, will, latest] = results.map(entryOf)
   const owner = record && decodeOwnership(record)
   const isOwnerKnown =
-    owner !== undefined && owner.node === asked?.node && owner.incarnation === asked.incarnation
+    results.length > 1 &&
+    owner !== undefined &&
+    owner.node === asked?.node &&
+    owner.incarnation === asked.incarnation
   return {
     modRevision: record?.modRevision ?? 0,
     owner,

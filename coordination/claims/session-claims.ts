@@ -138,12 +138,11 @@ export class SessionClaims {
 
   onMembersChanged(): void {
     this.#policy.onMembersChanged(this.#context.membership.list())
-    this.#failoverWaits.review()
-    this.#linkWaits.review()
+    this.reviewWaits()
   }
 
-  /** Called when a link to another member comes up. */
-  onLinked(): void {
+  /** Call when a link comes up or a node retires. */
+  reviewWaits(): void {
     this.#failoverWaits.review()
     this.#linkWaits.review()
   }
@@ -155,9 +154,11 @@ export class SessionClaims {
   async claim(
     request: ClaimRequest,
     endMs = this.#context.clock.now() + FAILOVER_WAIT_MS,
+    previous?: ClaimContest,
   ): Promise<ClaimAnswer> {
     const { clientId } = request
     let awaited: NodeId | undefined
+    let contest: ClaimContest
     if (this.#owned.claiming.has(clientId))
       throw new Error(`a claim for this client id is already in progress`)
     if (!this.#context.presence.isActive()) return this.#refused('suspended')
@@ -173,13 +174,14 @@ export class SessionClaims {
       if (this.#releases.isInFlight(clientId)) await this.#releases.settled(clientId)
       const released = this.#releases.cancel(clientId)
       const will = this.#owned.willBudget.take(clientId, request.will)
-      const contest = new ClaimContest(this.#contest, request, will, this.#unsettled.get(clientId))
+      contest = new ClaimContest(this.#contest, request, will, this.#unsettled.get(clientId), previous)
       const answer = await contest.run()
       if (answer.status === 'claimed') {
         this.#own(request, will, answer.token, released, contest.user)
         return answer
       }
       this.#abandon(clientId, will, contest.unsettled, released)
+      if (contest.isAbandoned) return answer // not counted, because no client is refused
       awaited = contest.awaited
       const isOver = this.#failoverWaits.isClosed || this.#context.clock.now() >= endMs
       if (awaited === undefined || isOver) return this.#refused(answer.reason)
@@ -190,7 +192,7 @@ export class SessionClaims {
     const isLive = this.#contest.liveIncarnation(awaited) !== undefined
     const leftMs = endMs - this.#context.clock.now()
     await this.#failoverWaits.of(awaited, isLive ? Math.min(leftMs, LINK_MS) : leftMs)
-    return this.claim(request, endMs)
+    return this.claim(request, endMs, contest)
   }
 
   /**

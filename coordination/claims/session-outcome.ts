@@ -10,7 +10,7 @@ import {
   ownershipOf,
 } from '../records/session-record.ts'
 import { isAtRevision, newNonce, readOnly, resultOf } from '../store/store-calls.ts'
-import { Admission } from './admission.ts'
+import { OPERATIONS_MAX } from './claim-batcher.ts'
 
 /**
  * Outcome of an outgoing migration. `kept`: the ownership record names this node, and a claimant's compare-and-swap that is still in flight
@@ -23,9 +23,7 @@ export type MigrationOutcome =
 /** Values of `how` that `tokenOfStaged` accepts: `moved`, or `reconnect` in case this node claimed the migrated session again. */
 const RESUMED_ORIGINS: ReadonlySet<OwnershipOrigin> = new Set(['moved', 'reconnect'])
 
-/** Thousands of migrations can time out together, and their store requests must not delay lease renewals. */
-export const LOOKUPS_IN_FLIGHT_MAX = 32
-const LOOKUPS_WAITING_MAX = 1024
+type Lookup = StoredOwnership | undefined | 'unknown'
 
 interface OutcomePorts {
   readonly store: CoordinationStore
@@ -47,7 +45,8 @@ export class SessionOutcomes {
   readonly #ports: OutcomePorts
   readonly #keys: CoordinationKeys
   readonly #nodeId: NodeId
-  readonly #admission = new Admission(LOOKUPS_IN_FLIGHT_MAX, LOOKUPS_WAITING_MAX)
+  /** The lookups of the request in flight, followed by those that wait for the next. */
+  readonly #lookups: { readonly clientId: ClientId; readonly resolve: (found: Lookup) => void }[] = []
 
   constructor(ports: OutcomePorts, keys: CoordinationKeys, nodeId: NodeId) {
     this.#ports = ports
@@ -93,13 +92,26 @@ export class SessionOutcomes {
     return isOwn && compareTokens(record.token, from.token) > 0 ? record.token : undefined
   }
 
-  async #read(clientId: ClientId): Promise<StoredOwnership | undefined | 'unknown'> {
-    if (!this.#admission.tryEnter() && !(await this.#admission.wait())) return 'unknown'
-    const outcome = await this.#ports.store.transact(readOnly([this.#keys.session(clientId)]))
-    this.#admission.leave()
-    if (outcome.outcome !== 'done' || this.#ports.isSettling?.() === true) return 'unknown'
-    const isAwaiting = (this.#ports.awaitedOwners?.().length ?? 0) > 0
-    return ownershipOf(outcome.result.results[0]) ?? (isAwaiting ? 'unknown' : undefined)
+  #read(clientId: ClientId): Promise<Lookup> {
+    return new Promise(resolve => {
+      if (this.#lookups.push({ clientId, resolve }) === 1) void this.#readBatches()
+    })
+  }
+
+  /** One request at a time: thousands of migrations can time out together, and must not delay lease renewals. */
+  async #readBatches(): Promise<void> {
+    const { store, isSettling, awaitedOwners } = this.#ports
+    while (this.#lookups.length > 0) {
+      const keys = this.#lookups.slice(0, OPERATIONS_MAX).map(({ clientId }) => this.#keys.session(clientId))
+      const outcome = await store.transact(readOnly(keys))
+      if (outcome.outcome !== 'done' || isSettling?.() === true) {
+        for (const { resolve } of this.#lookups.splice(0)) resolve('unknown')
+        return
+      }
+      const missing = (awaitedOwners?.().length ?? 0) > 0 ? 'unknown' : undefined
+      for (const [index, { resolve }] of this.#lookups.splice(0, keys.length).entries())
+        resolve(ownershipOf(outcome.result.results[index]) ?? missing)
+    }
   }
 }
 

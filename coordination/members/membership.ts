@@ -1,7 +1,7 @@
 /**
  * Read-only view of the cluster's members: one key per live incarnation, deleted when its lease ends.
  *
- * During a store outage the last known members stay. An incarnation holding a peer lease from this node stays without
+ * During a store outage the last known members stay. An incarnation for which `staysWithoutKey` holds stays without
  * its key until `dropLapsed`. Invariants: only the newest incarnation of a node is listed, and the listener is notified
  * of every change except load updates, which are frequent and serve only status reports.
  */
@@ -25,8 +25,8 @@ export interface MembershipListener {
   onKeyAbsent(key: string, revision: number): void
   /** Called whenever a member's key is read or written, with the key's mod revision. */
   onRegistered(member: Member, revision: number): void
-  /** True if that incarnation holds a peer lease from this node, and so stays a member without its key. */
-  holdsPeerLease(nodeId: NodeId, incarnation: Incarnation): boolean
+  /** True if that incarnation is probably still running, although its key is gone (PROTOCOL 3.6, 3.13). */
+  staysWithoutKey(nodeId: NodeId, incarnation: Incarnation): boolean
 }
 
 export class Membership {
@@ -34,7 +34,7 @@ export class Membership {
   readonly #logger: Logger
   readonly #listener: MembershipListener
   #members = new Map<string, Member>()
-  /** Members whose key is gone but that still hold a peer lease, by member key. */
+  /** Members whose key is gone but that stay, by member key. */
   readonly #kept = new Map<string, Member>()
   /** Caches `list()`. */
   #sorted: readonly Member[] | undefined
@@ -104,11 +104,11 @@ export class Membership {
     return [...this.#members.values()].filter(member => !isSupportedRelease(member))
   }
 
-  /** Removes the unregistered members whose peer leases have expired. */
+  /** Removes the unregistered members for which `staysWithoutKey` has become false. */
   dropLapsed(): void {
     let hasDropped = false
     for (const [key, { nodeId, incarnation }] of this.#kept) {
-      if (!this.#listener.holdsPeerLease(nodeId, incarnation)) hasDropped = this.#kept.delete(key)
+      if (!this.#listener.staysWithoutKey(nodeId, incarnation)) hasDropped = this.#kept.delete(key)
     }
     if (!hasDropped) return
     this.#sorted = undefined
@@ -158,7 +158,7 @@ export class Membership {
   }
 
   #keep(key: string, member: Member): void {
-    if (this.#listener.holdsPeerLease(member.nodeId, member.incarnation)) this.#kept.set(key, member)
+    if (this.#listener.staysWithoutKey(member.nodeId, member.incarnation)) this.#kept.set(key, member)
   }
 
   /** Caches a member key. Returns true if anything other than the member's load changed. */

@@ -27,6 +27,8 @@ export interface PresenceListener {
    * took or ended meanwhile. `wasAway` is true if the node had to re-register, and so may have missed subscription changes.
    */
   onResumed(lostClientIds: readonly ClientId[], wasAway: boolean): void
+  /** Called when `isStoreSlow` has become false. */
+  onStoreRecovered(): void
   /** Called when this incarnation is permanently fenced. */
   onFailed(error: GrapevineError): void
 }
@@ -50,6 +52,8 @@ type Phase = 'outside' | 'active' | 'recovering' | 'failed' | 'left'
 const PEER_LEASE_CHECK_MS = 250
 /** How long each step of joining (allocating the incarnation, registering) retries an unresponsive coordination store. */
 const JOIN_TIMEOUT_MS = 10_000
+/** After a slow store has let leases expire, the time that other members get to register again, from when this node's lease is fresh. */
+const REGISTRATION_GRACE_MS = 5000
 const NOT_RENEWED = 'the lease could not be renewed in time, and not all other members granted a peer lease'
 
 export class Presence {
@@ -69,6 +73,8 @@ export class Presence {
   #hasUnreportedLapse = false
   #suspendedAtMs = 0
   #returnedAtMs = -Infinity
+  /** When this node's lease was last found overdue for renewal; undefined after `REGISTRATION_GRACE_MS`. */
+  #overdueAtMs: number | undefined
   #mayHaveLost = false
   /** The reason of a store replacement that was reported before the node had registered. It is reported only once. */
   #earlyReplacement: string | undefined
@@ -109,6 +115,11 @@ export class Presence {
    */
   get mayHaveLost(): boolean {
     return this.#mayHaveLost
+  }
+
+  /** True if this node has recently failed to renew its lease in time. A member that loses its key then probably had the same problem. */
+  get isStoreSlow(): boolean {
+    return this.#overdueAtMs !== undefined
   }
 
   get generation(): number {
@@ -173,7 +184,7 @@ export class Presence {
     this.#pauses = new PauseDetector(this.#context.clock, PEER_LEASE_CHECK_MS)
     this.#peerLeaseCheck = this.#context.clock.repeat(PEER_LEASE_CHECK_MS, () => {
       this.#pauses?.tick()
-      this.#requestPeerLeases()
+      this.#checkRenewal()
     })
     if (this.#earlyReplacement !== undefined) this.onStoreReplaced(this.#earlyReplacement)
   }
@@ -260,10 +271,17 @@ export class Presence {
     return !this.#isSuspended && this.#peerLeases.isHeld()
   }
 
-  #requestPeerLeases(): void {
+  #checkRenewal(): void {
     const { leaseTtlMs, leaseMarginMs } = this.#options
-    const isFresh = this.#lease.deadlineMs - this.#context.clock.now() > (leaseTtlMs - leaseMarginMs) / 2
-    if (this.isActive() && !(this.#phase === 'active' && isFresh)) this.#peerLeases.seek()
+    const nowMs = this.#context.clock.now()
+    const isFresh = this.#lease.deadlineMs - nowMs > (leaseTtlMs - leaseMarginMs) / 2
+    if (this.#phase !== 'active' || !isFresh) {
+      this.#overdueAtMs = nowMs
+      if (this.isActive()) this.#peerLeases.seek()
+    } else if (nowMs - (this.#overdueAtMs ?? nowMs) >= REGISTRATION_GRACE_MS) {
+      this.#overdueAtMs = undefined
+      this.#listener.onStoreRecovered()
+    }
   }
 
   #suspend(reason: string): void {

@@ -19,7 +19,8 @@ interface LeaseRequest {
 }
 
 interface Witness {
-  request: LeaseRequest | undefined
+  /** The unanswered requests, oldest first. An overloaded witness may respond only after the next one was sent. */
+  requests: readonly LeaseRequest[]
   readonly end: Deadline
 }
 
@@ -53,7 +54,7 @@ export class PeerLeaseRequester {
     for (const { nodeId, incarnation } of witnesses) {
       const key = incarnationName({ nodeId, incarnation })
       if (this.#witnesses.has(key)) continue
-      this.#witnesses.set(key, { nodeId, incarnation, request: undefined, end: new Deadline(this.#clock) })
+      this.#witnesses.set(key, { nodeId, incarnation, requests: [], end: new Deadline(this.#clock) })
     }
   }
 
@@ -75,10 +76,11 @@ export class PeerLeaseRequester {
     const sentMs = this.#clock.now()
     for (const witness of this.#witnesses.values()) {
       const isFresh = witness.end.atMs - sentMs > peerLeaseMs / 2
-      const isAsked = witness.request !== undefined && sentMs - witness.request.sentMs < RETRY_MS
+      const isAsked = witness.requests.some(request => sentMs - request.sentMs < RETRY_MS)
       if (isFresh || isAsked) continue
       const id = ++this.#lastId
-      witness.request = { id, sentMs, sentWallMs: this.#clock.wallNow() }
+      const usable = witness.requests.filter(request => sentMs - request.sentMs < peerLeaseMs)
+      witness.requests = [...usable, { id, sentMs, sentWallMs: this.#clock.wallNow() }]
       this.#send(witness.nodeId, id, peerLeaseMs)
     }
   }
@@ -86,10 +88,10 @@ export class PeerLeaseRequester {
   /** Handles a witness's response. A `forMs` of 0 is a refusal. */
   onAnswer(from: IncarnationRef, id: number, forMs: number): void {
     const witness = this.#witnesses.get(incarnationName(from))
-    const request = witness?.request
-    if (witness === undefined || request?.id !== id) return
+    const request = witness?.requests.find(sent => sent.id === id)
+    if (witness === undefined || request === undefined) return
     if (forMs <= 0) return
-    witness.request = undefined
+    witness.requests = witness.requests.filter(sent => sent.id > id)
     const reliableMs = Math.min(forMs, this.#options.peerLeaseMs) - this.#options.marginMs
     witness.end.set(request.sentMs, request.sentWallMs, reliableMs)
     this.#onExtended()
@@ -98,7 +100,7 @@ export class PeerLeaseRequester {
   /** Stops relying on current peer leases and ignores responses still in flight. */
   drop(): void {
     for (const witness of this.#witnesses.values()) {
-      witness.request = undefined
+      witness.requests = []
       witness.end.clear()
     }
   }

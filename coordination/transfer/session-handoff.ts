@@ -61,13 +61,15 @@ export class SessionHandoff {
   readonly #watches = new Map<string, { readonly watch: CoordinationWatch; requests: number }>()
   /** Per node: monotonic ms at which the link's current outage was noticed. */
   readonly #unlinkedSinceMs = new Map<NodeId, number>()
+  /** The owners that responded to the latest request that has ended. */
+  readonly #responsive = new Set<NodeId>()
   #lastNumber = 0
 
   constructor(context: HandoffContext, transfer: Pick<SessionTransfer, 'ask'>) {
     this.#context = context
     this.#transfer = transfer
     context.transport.addPeerListener({
-      onPeerUp: ({ nodeId }) => void this.#unlinkedSinceMs.delete(nodeId),
+      onPeerUp: ({ nodeId }) => this.#forget(nodeId),
       onPeerDown: ({ nodeId }) => void this.#unlinkedSinceMs.set(nodeId, context.clock.now()),
     })
   }
@@ -87,12 +89,17 @@ export class SessionHandoff {
       if (!isMember(owner)) this.#settle(key, 'unanswered')
     }
     for (const nodeId of this.#unlinkedSinceMs.keys()) {
-      if (!members.some(member => member.nodeId === nodeId)) this.#unlinkedSinceMs.delete(nodeId)
+      if (!members.some(member => member.nodeId === nodeId)) this.#forget(nodeId)
     }
   }
 
   close(): void {
     for (const key of [...this.#requests.keys()]) this.#settle(key, 'unanswered')
+  }
+
+  #forget(nodeId: NodeId): void {
+    this.#unlinkedSinceMs.delete(nodeId)
+    this.#responsive.delete(nodeId)
   }
 
   #isCutFrom(nodeId: NodeId): boolean {
@@ -115,9 +122,12 @@ export class SessionHandoff {
     if (leaseId === undefined || this.#requests.size >= limits.handoffsInFlightMax) {
       return Promise.resolve('unreachable')
     }
-    this.stats.asked++
     const self = { nodeId, incarnation: this.#context.ownIncarnation() }
     const prefix = keys.handoffsBetween(owner, self)
+    // An owner without a link has usually crashed. Requests for all its clients would overload the store, and cost healthy nodes their leases.
+    if (this.#watches.has(prefix) && !this.#responsive.has(owner.nodeId))
+      return Promise.resolve('unreachable')
+    this.stats.asked++
     const key = prefix + String(++this.#lastNumber)
     const reaches = this.#context
       .others()
@@ -164,6 +174,8 @@ export class SessionHandoff {
     this.#requests.delete(key)
     request.timer.cancel()
     this.stats[answer]++
+    if (answer === 'unanswered') this.#responsive.delete(request.owner.nodeId)
+    else this.#responsive.add(request.owner.nodeId)
     const watched = this.#watches.get(request.prefix)
     if (watched !== undefined && --watched.requests === 0) {
       this.#watches.delete(request.prefix)

@@ -7,12 +7,14 @@
  */
 import type { ClientId, FencingToken, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
+import { OVERLOAD_WAIT_MS } from '../../core/ports/admission.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
-import type { ArrivingSessions } from '../../core/ports/session-ownership.ts'
+import type { ArrivingSessions, ClaimRequest } from '../../core/ports/session-ownership.ts'
 import type { SessionPart, TailMark } from '../../core/ports/storage/session-journal.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import type { IncarnationRef } from '../records/keys.ts'
+import { migrationTimeout } from './migration-timeouts.ts'
 import type { SessionChannel, SessionFrame } from './session-channel.ts'
 import { PartReader } from '../records/part-reader.ts'
 import { isCount, type Fields } from '../records/json-record.ts'
@@ -35,7 +37,8 @@ const REQUESTS_IN_FLIGHT_MIN = 8
 /** The ids of the pending requests to one owner. */
 interface RequestWindow {
   readonly sent: Set<number>
-  readonly queued: Set<number>
+  /** In order of arrival. May include requests that have timed out. */
+  readonly queued: number[]
 }
 
 interface PendingRequest {
@@ -44,9 +47,10 @@ interface PendingRequest {
   readonly token: FencingToken
   readonly cleanStart: boolean
   readonly isOffered: boolean
+  readonly attempt: ClaimRequest['attempt']
   readonly frame: SessionFrame
   readonly silenceMaxMs: number
-  readonly endMs: number
+  readonly askedAtMs: number
   readonly settle: (answer: ConsentAnswer) => void
   timer: Timer
   nextFrame: number
@@ -77,14 +81,10 @@ export class TransferClaimant {
     this.#channel.onBytes(SNAPSHOT_BYTE, (...frame) => this.#onSnapshot(...frame))
   }
 
-  /** Requests the session owned under `token`. `silenceMaxMs` is the inactivity timeout, also in the queue. Never rejects. */
+  /** Requests the session owned under `token`. `silenceMaxMs` is the inactivity timeout once the request is sent. Never rejects. */
   ask(
     { nodeId, incarnation }: IncarnationRef,
-    request: {
-      readonly clientId: ClientId
-      readonly cleanStart: boolean
-      readonly offeredBy?: NodeId | undefined
-    },
+    request: Pick<ClaimRequest, 'clientId' | 'cleanStart' | 'offeredBy' | 'attempt'>,
     token: FencingToken,
     silenceMaxMs: number,
   ): Promise<ConsentAnswer> {
@@ -94,38 +94,43 @@ export class TransferClaimant {
     const { epoch, revision } = token
     const frame = { type: 'request', id, owner: incarnation, clientId, epoch, revision, cleanStart }
     return new Promise(settle => {
-      const timer = this.#clock.schedule(silenceMaxMs, () => this.#settle(id, 'unreachable'))
-      const endMs = this.#clock.now() + limits.transferMs
+      const timer = this.#clock.schedule(limits.transferMs, () => this.#settle(id, 'unreachable'))
       this.#requests.set(id, {
         nodeId,
         clientId,
         token,
         cleanStart,
         isOffered: request.offeredBy !== undefined,
+        attempt: request.attempt,
         frame,
         silenceMaxMs,
-        endMs,
+        askedAtMs: this.#clock.now(),
         settle,
         timer,
         nextFrame: 0,
       })
-      const window = this.#windows.get(nodeId) ?? { sent: new Set(), queued: new Set() }
+      const window = this.#windows.get(nodeId) ?? { sent: new Set(), queued: [] }
       this.#windows.set(nodeId, window)
-      window.queued.add(id)
+      window.queued.push(id)
       this.#sendQueued(nodeId)
     })
   }
 
-  /** Sends queued requests in order while the owner's window has room. */
+  /** Sends queued requests while the owner's window has space. In a long queue the newest go first, before their clients time out. */
   #sendQueued(nodeId: NodeId): void {
     const window = this.#windows.get(nodeId)
     if (window === undefined) return
-    for (const id of window.queued) {
+    const { queued } = window
+    while (queued.length > 0) {
+      const oldest = this.#requests.get(queued[0] as number)
+      const isOldestNext =
+        oldest === undefined || isAbandoned(oldest) || this.#clock.now() - oldest.askedAtMs < OVERLOAD_WAIT_MS
+      if (oldest !== undefined && window.sent.size >= this.#windowSizeFor(oldest)) return
+      const id = (isOldestNext ? queued.shift() : queued.pop()) as number
       const pending = this.#requests.get(id)
-      if (pending === undefined || window.sent.size >= this.#windowSizeFor(pending)) return
-      const { frame, cleanStart } = pending
-      window.queued.delete(id)
-      if (this.#channel.send(nodeId, cleanStart ? { ...frame, canConfirm: true } : frame)) {
+      if (pending === undefined || isAbandoned(pending)) {
+        this.#settle(id, 'retry')
+      } else if (this.#send(pending, true)) {
         window.sent.add(id)
         this.#channel.piggybacking.noteRequest(nodeId)
         this.#extendTimeout(id, pending)
@@ -134,6 +139,12 @@ export class TransferClaimant {
       }
     }
     if (window.sent.size === 0) this.#windows.delete(nodeId)
+  }
+
+  #send({ nodeId, frame, attempt }: PendingRequest, canConfirm: boolean): boolean {
+    const connectAtMs = attempt?.()?.connectAtMs
+    const ageMs = connectAtMs === undefined ? undefined : Math.floor(this.#clock.now() - connectAtMs)
+    return this.#channel.send(nodeId, { ageMs, canConfirm, ...frame })
   }
 
   #windowSizeFor({ isOffered }: PendingRequest): number {
@@ -177,7 +188,8 @@ export class TransferClaimant {
     // Only the node that was asked may answer.
     if (pending?.nodeId !== from.nodeId) return true
     if (answer !== 'confirm') this.#settle(id, answer)
-    else if (this.#channel.send(from.nodeId, pending.frame)) this.#extendTimeout(id, pending)
+    else if (isAbandoned(pending)) this.#settle(id, 'retry')
+    else if (this.#send(pending, false)) this.#extendTimeout(id, pending)
     return true
   }
 
@@ -218,9 +230,20 @@ export class TransferClaimant {
 
   #extendTimeout(id: number, pending: PendingRequest): void {
     pending.timer.cancel()
-    const leftMs = Math.max(0, pending.endMs - this.#clock.now())
+    const leftMs = Math.max(0, pending.askedAtMs + limits.transferMs - this.#clock.now())
     const delayMs = Math.min(pending.silenceMaxMs, leftMs)
-    pending.timer = this.#clock.schedule(delayMs, () => this.#settle(id, 'unreachable'))
+    pending.timer = migrationTimeout(
+      this.#clock,
+      delayMs,
+      () => this.#requests.size,
+      () => this.#onTimeout(id, pending),
+    )
+  }
+
+  /** Queued requests wait while the owner responds, and fail with the first request that it leaves unanswered. */
+  #onTimeout(id: number, { nodeId }: PendingRequest): void {
+    for (const queued of this.#windows.get(nodeId)?.queued ?? []) this.#settle(queued, 'unreachable')
+    this.#settle(id, 'unreachable')
   }
 
   #complete(id: number, pending: PendingRequest): void {
@@ -241,7 +264,10 @@ export class TransferClaimant {
     if (isBegun && answer !== 'consent') this.#arrivals.discard(pending.clientId)
     pending.settle(answer)
     const window = this.#windows.get(pending.nodeId)
-    window?.queued.delete(id)
     if (window?.sent.delete(id) === true) this.#sendQueued(pending.nodeId)
   }
+}
+
+function isAbandoned({ attempt }: PendingRequest): boolean {
+  return attempt?.()?.isAbandoned === true
 }

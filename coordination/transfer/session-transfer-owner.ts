@@ -23,6 +23,7 @@ import type { OwnedSessions } from '../claims/owned-sessions.ts'
 import type { SessionOutcomes } from '../claims/session-outcome.ts'
 import { PartWriter } from '../records/part-writer.ts'
 import { SNAPSHOT_BYTE } from './session-transfer-claimant.ts'
+import { migrationTimeout, timeoutFactor } from './migration-timeouts.ts'
 import { TailTurns } from './tail-turns.ts'
 import { isJoin, TransferTail, type TailPorts } from './session-transfer-tail.ts'
 import { isCount, type Fields } from '../records/json-record.ts'
@@ -67,7 +68,7 @@ export class TransferOwner {
   #isClosed = false
 
   constructor(
-    ports: Omit<TailPorts, 'turns' | 'done'> & { readonly transport: PeerTransport },
+    ports: Omit<TailPorts, 'turns' | 'timeoutFactor' | 'done'> & { readonly transport: PeerTransport },
     owned: OwnedSessions,
     { held, departures }: Pick<SessionPorts, 'held' | 'departures'>,
   ) {
@@ -79,7 +80,12 @@ export class TransferOwner {
     this.#owned = owned
     this.#held = held
     this.#departures = departures
-    this.#tailPorts = { ...ports, turns: new TailTurns(), done: clientId => this.#tails.delete(clientId) }
+    this.#tailPorts = {
+      ...ports,
+      turns: new TailTurns(),
+      timeoutFactor: () => timeoutFactor(this.#count()),
+      done: clientId => this.#tails.delete(clientId),
+    }
     this.#channel.onType('moved', (from, fields) => this.#onMoved(from, fields))
     this.#channel.onType('routed', (from, fields) => this.#onRouted(from, fields))
     this.#channel.onType('tail-answer', (from, fields) => this.#onTailAnswer(from, fields))
@@ -165,7 +171,7 @@ export class TransferOwner {
   ): Migration {
     this.#migrations.get(clientId)?.timer.cancel()
     const writer = new PartWriter(this.#timeline.now())
-    const timer = this.#clock.schedule(FREEZE_MS, () => this.#resolve(move))
+    const timer = migrationTimeout(this.#clock, FREEZE_MS, this.#count, () => this.#resolve(move))
     const move: Migration = {
       clientId,
       token,
@@ -183,6 +189,8 @@ export class TransferOwner {
     return move
   }
 
+  readonly #count = (): number => this.#migrations.size + this.#tails.size
+
   #drop(move: Migration): void {
     move.timer.cancel()
     if (this.#migrations.get(move.clientId) === move) this.#migrations.delete(move.clientId)
@@ -191,7 +199,7 @@ export class TransferOwner {
   #wait(move: Migration, phase: Migration['phase'], delayMs: number): void {
     move.timer.cancel()
     move.phase = phase
-    move.timer = this.#clock.schedule(delayMs, () => this.#resolve(move))
+    move.timer = migrationTimeout(this.#clock, delayMs, this.#count, () => this.#resolve(move))
   }
 
   #onFrozen(move: Migration, { session, parts }: SessionSnapshot): void {

@@ -38,6 +38,8 @@ export interface TailPorts {
   isLinked(nodeId: NodeId): boolean
   /** True if this node has seen every member that had joined by that epoch and revision. */
   hasSeen(join: FencingToken): boolean
+  /** Lengthens the intervals of polls and retries; see migration-timeouts.ts. */
+  timeoutFactor(): number
   done(clientId: ClientId): void
 }
 
@@ -170,7 +172,7 @@ export class TransferTail implements WaitingTail {
     }
     if (isAll && this.#phase === 'ending') writer.patch(1, 2, 1)
     channel.sendParts(this.#to, writer, isAll && messages.length === 0)
-    this.#scheduleRun(ANSWER_MS)
+    this.#scheduleRun(ANSWER_MS * this.#ports.timeoutFactor())
   }
 
   /** Called when every node routes to the new owner. `lastJoin` is the latest member join that the new owner has seen. */
@@ -321,7 +323,7 @@ export class TransferTail implements WaitingTail {
   #poll(): void {
     this.#isPolling = true
     this.#endTurn()
-    this.#scheduleRun(this.#pollMs)
+    this.#scheduleRun(this.#pollMs * this.#ports.timeoutFactor())
     this.#pollMs = Math.min(POLL_LAST_MS, this.#pollMs * 2)
   }
 

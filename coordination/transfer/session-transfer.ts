@@ -164,13 +164,19 @@ export class SessionTransfer {
   }
 
   #onRequest(from: PeerAddress, fields: Fields): boolean {
-    const { id, owner, clientId, epoch, revision, cleanStart, canConfirm } = fields
+    const { id, owner, clientId, epoch, revision, cleanStart, canConfirm, ageMs } = fields
     if (!isCount(id) || !isCount(owner) || !isCount(epoch) || !isCount(revision)) return false
     if (typeof clientId !== 'string' || typeof cleanStart !== 'boolean') return false
-    if (owner !== this.#context.ownIncarnation()) {
+    const isOutdated =
+      isCount(ageMs) && this.#held.hasNewerConnection(clientId, this.#context.clock.now() - ageMs)
+    if (isOutdated || owner !== this.#context.ownIncarnation()) {
       this.#context.channel.send(from.nodeId, { type: 'answer', id, answer: 'retry' })
-    } else if (cleanStart && this.#needsConfirmation(clientId, canConfirm === true)) {
-      this.#held.expectCleanStart(clientId)
+    } else if (
+      canConfirm === true
+        ? this.#needsConfirmation(clientId, cleanStart)
+        : this.#held.isConfirmationOutdated(clientId)
+    ) {
+      this.#held.expectConfirmation(clientId)
       this.#context.channel.send(from.nodeId, { type: 'answer', id, answer: 'confirm' })
     } else {
       this.#context.channel.piggybacking.noteRequest(from.nodeId)
@@ -180,11 +186,13 @@ export class SessionTransfer {
     return true
   }
 
-  /** A delayed Clean Start, or its delayed confirmation, may have been refused meanwhile. It must not end a session that was resumed here. */
-  #needsConfirmation(clientId: ClientId, isFirstRequest: boolean): boolean {
-    return isFirstRequest
-      ? (this.#held.expiryOf(clientId) ?? 0) > 0
-      : this.#held.isCleanStartOutdated(clientId)
+  /**
+   * While a request was in transit, its client may have given up and connected here. The request must then neither close that connection
+   * nor end a persistent session.
+   */
+  #needsConfirmation(clientId: ClientId, cleanStart: boolean): boolean {
+    if (cleanStart && (this.#held.expiryOf(clientId) ?? 0) > 0) return true
+    return this.#held.hasNewerConnection(clientId, this.#context.clock.now() - limits.transferMs)
   }
 
   #onTail(from: PeerAddress, bytes: Uint8Array, attachments?: readonly Uint8Array[]): boolean {

@@ -9,6 +9,14 @@ import type {
   WillRecord,
 } from './storage/session-journal.ts'
 
+/** The latest CONNECT that a claim serves. It can change while the claim is in progress. */
+export interface ConnectAttempt {
+  /** True once its connection has closed. */
+  readonly isAbandoned: boolean
+  /** When the CONNECT arrived, by `Clock.now`. */
+  readonly connectAtMs: number
+}
+
 export interface ClaimRequest {
   readonly clientId: ClientId
   /** True to discard any existing session state instead of migrating it here. */
@@ -23,6 +31,8 @@ export interface ClaimRequest {
   readonly user?: string | undefined
   /** True for a claim without a client, which keeps the binding. Any other claim without `user` may remove it. */
   readonly keepsUser?: boolean
+  /** Undefined for a claim without a client. The session is not requested from its owner for an abandoned attempt. */
+  readonly attempt?: () => ConnectAttempt | undefined
 }
 
 export type ClaimAnswer =
@@ -120,10 +130,12 @@ export interface SessionHolder {
    * connected elsewhere, so the will counts as late. `isFrozen`: the session is migrating under the token that its record still has.
    */
   surrender(clientId: ClientId, hasConsented?: boolean, isFrozen?: boolean): void
-  /** Called when another node is asked to confirm its Clean Start. */
-  expectCleanStart(clientId: ClientId): void
-  /** Called when the confirmation arrives. True if a client has connected here since `expectCleanStart`. */
-  isCleanStartOutdated(clientId: ClientId): boolean
+  /** True if the client is connected here by a CONNECT that is clearly newer than one from `connectAtMs` (PROTOCOL 5.1). */
+  hasNewerConnection(clientId: ClientId, connectAtMs: number): boolean
+  /** Called when another node is asked to confirm its request. */
+  expectConfirmation(clientId: ClientId): void
+  /** Called when the confirmation arrives. True if a client has connected here since `expectConfirmation`. */
+  isConfirmationOutdated(clientId: ClientId): boolean
   /** Sets an unclaimed session's token in memory. Called if an earlier incarnation obtained a newer token but did not persist it. */
   renew(clientId: ClientId, token: FencingToken): void
   /** Returns a local session's expiry interval in seconds, or undefined if there is no such session. */

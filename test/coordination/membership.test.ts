@@ -12,7 +12,7 @@ describe('Membership', () => {
         onChanged: () => undefined,
         onKeyAbsent: () => undefined,
         onRegistered: () => undefined,
-        holdsPeerLease: () => false,
+        staysWithoutKey: () => false,
       })
     const [early, late] = [watcher(), watcher()]
     await cluster.settled(early.start(a.store, ''))

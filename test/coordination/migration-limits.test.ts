@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { LOOKUPS_IN_FLIGHT_MAX } from '../../coordination/claims/session-outcome.ts'
 import { REQUESTS_IN_FLIGHT_MAX } from '../../coordination/transfer/session-transfer-claimant.ts'
 import { SimCluster, type SimNode } from './support/sim-cluster.ts'
 
@@ -34,6 +33,19 @@ describe('many sessions that leave one node at once', () => {
     assert.deepEqual(new Set(answers.map(({ status }) => status)), new Set(['claimed']))
   })
 
+  it('are requested newest first after a long wait, and not for clients that have left', async () => {
+    const requested = new Map<string, () => void>()
+    owner.sessions.held.whenWillSettled = (clientId, consent) => void requested.set(clientId, consent)
+    const left = new Set<string>()
+    for (const clientId of CLIENTS)
+      void claimant.claim(clientId, { attempt: () => ({ isAbandoned: left.has(clientId), connectAtMs: 0 }) })
+    await cluster.advance(2000)
+    left.add('device-499')
+    requested.get('device-0')?.()
+    await cluster.advance(200)
+    assert.deepEqual([...requested.keys()].slice(REQUESTS_IN_FLIGHT_MAX), ['device-498'])
+  })
+
   it('are requested in smaller windows in a larger cluster', async () => {
     await cluster.settled(Promise.all(['c', 'd', 'e'].map(nodeId => cluster.create(nodeId).join())))
     await cluster.advance(1000)
@@ -44,12 +56,14 @@ describe('many sessions that leave one node at once', () => {
     assert.equal(unanswered, 64)
   })
 
-  it('are looked up in the coordination store a few at a time', async () => {
+  it('are looked up in the coordination store in batches, one at a time', async () => {
     await cluster.settled(Promise.all(CLIENTS.map(clientId => claimant.claim(clientId))))
     const transact = owner.store.transact.bind(owner.store)
+    let requests = 0
     let inFlight = 0
     let inFlightMax = 0
     owner.store.transact = transaction => {
+      requests++
       inFlightMax = Math.max(inFlightMax, ++inFlight)
       return transact(transaction).finally(() => inFlight--)
     }
@@ -57,6 +71,6 @@ describe('many sessions that leave one node at once', () => {
     const { outcomes } = owner.coordinator.ownership.transfer
     const found = await cluster.settled(Promise.all(CLIENTS.map(clientId => outcomes.find(clientId))))
     assert.deepEqual(new Set(found.map(({ outcome }) => outcome)), new Set(['moved']))
-    assert.equal(inFlightMax, LOOKUPS_IN_FLIGHT_MAX)
+    assert.deepEqual([requests, inFlightMax], [6, 1])
   })
 })

@@ -121,7 +121,7 @@ describe('SessionClaims', () => {
         await rig.advance(waitMs)
         b.isLinked = true
         b.answer = 'consent'
-        b.claims.onLinked()
+        b.claims.reviewWaits()
         await rig.advance(50)
         assert.equal(rig.recordOf('x')?.node, 'b')
         assert.equal((await claiming).status, 'claimed')

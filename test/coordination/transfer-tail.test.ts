@@ -46,6 +46,7 @@ describe('TransferTail (messages that the old owner forwards after a session mig
       turns: new TailTurns(),
       isLinked: (nodeId: string) => linkedNodes.has(nodeId),
       hasSeen: (join: FencingToken) => seenUpTo >= join.revision,
+      timeoutFactor: () => 1,
       done: () => undefined,
     }
     const departures = {

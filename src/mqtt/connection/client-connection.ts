@@ -72,6 +72,7 @@ export class ClientConnection
   /** The name of the `mqtt.listeners` entry that accepted the connection; undefined for standard listeners and in-process clients. */
   readonly listener: string | undefined
   readonly openedAtMs: number
+  connectAtMs = 0
   /** True if subscriptions use bridge semantics: Retain As Published and, unless they are shared, No Local. */
   isBridge = false
   /** Set if the connection is an inbound link from another cluster. */
@@ -158,6 +159,10 @@ export class ClientConnection
     return this.session !== undefined && this.session.client === this.sender
   }
 
+  get isAbandoned(): boolean {
+    return this.state === 'closed'
+  }
+
   get remote(): string {
     return this.stream.remote
   }
@@ -187,6 +192,7 @@ export class ClientConnection
     const { coalescing } = this.services.clock
     if (coalescing !== undefined) reportInput(this, chunk, nowMs, coalescing)
     this.lastReceivedAtMs = nowMs
+    if (this.state === 'new') this.connectAtMs = Math.floor(this.stream.firstInputAtMs ?? nowMs)
     this.services.stats.bytesReceived += chunk.length
     if (this.backlog === undefined) {
       this.#feed(chunk)

@@ -1,5 +1,5 @@
 import type { ClientId } from '../../../core/ids.ts'
-import type { ClaimRefusal } from '../../../core/ports/session-ownership.ts'
+import type { ClaimRefusal, ConnectAttempt } from '../../../core/ports/session-ownership.ts'
 import { localClientId } from '../../../core/directory/tenant-names.ts'
 import type { MqttOptions } from '../mqtt-options.ts'
 import { reason } from '../reason-codes.ts'
@@ -18,7 +18,7 @@ import type { RetainedDelivery } from '../retained/retained-delivery.ts'
 import type { Subscriber } from '../subscribing/grant-subscription.ts'
 import type { Session } from '../session/session.ts'
 
-export interface ClaimingConnection extends ClientIdentity, Responder, Closable {
+export interface ClaimingConnection extends ClientIdentity, Responder, Closable, ConnectAttempt {
   state: ConnectionState
   readonly link: { readonly greeting: string } | undefined
   readonly isBridge: boolean

@@ -31,6 +31,7 @@ export interface PacketOutput {
   readonly remote: string
   readonly username: string | undefined
   readonly claimedUsername: string | undefined
+  readonly connectAtMs: number
   readonly isLimited: boolean
   readonly awaitsLookup: boolean
   readonly unresponsiveMs: number
@@ -101,6 +102,10 @@ export class PublishSender implements SessionClient {
 
   get remote(): string {
     return this.#output.remote
+  }
+
+  get connectAtMs(): number {
+    return this.#output.connectAtMs
   }
 
   get username(): string | undefined {

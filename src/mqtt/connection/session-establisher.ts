@@ -83,6 +83,8 @@ export class SessionEstablisher {
       this.#refuse(request, 'suspended')
       return
     }
+    if (this.#held.hasNewerConnection(clientId, connection.connectAtMs))
+      return this.#refuse(request, 'contended')
     if (this.#wills.isUnsettled(clientId)) return this.#retryAfterWill(request)
     const user = this.#services.access.policy.userTag?.(connection.username ?? '')
     if (user !== undefined && !this.#checkBinding(request, user)) return
@@ -211,7 +213,8 @@ export class SessionEstablisher {
       session !== undefined &&
       session.departure === undefined &&
       decide(request, session, true) === 'publish-will'
-    const claim = { clientId, cleanStart, expiryIntervalSeconds, will, user }
+    const attempt = () => this.#claims.get(clientId)?.connection
+    const claim = { clientId, cleanStart, expiryIntervalSeconds, will, user, attempt }
     if (isFirstRound) {
       claim.cleanStart = false
       claim.expiryIntervalSeconds = session.expiryIntervalSeconds
@@ -265,7 +268,7 @@ export class SessionEstablisher {
     const request = this.#claims.get(clientId)
     if (answer.status === 'refused') {
       this.#claims.delete(clientId)
-      if (request !== undefined) this.#refuse(request, answer.reason)
+      if (request?.connection.isAbandoned === false) this.#refuse(request, answer.reason)
       const session = this.#held.get(clientId)
       if (session?.disconnectedAtMs !== undefined && session.departure === undefined)
         this.#wills.report(session, 'offline')

@@ -23,6 +23,9 @@ import { TenantCounter } from '../../../core/directory/tenant-counter.ts'
 /** How long after a session's expiry `endIfOverdue` ends it. `endExpired` normally ends it within a second. */
 const OVERDUE_MS = 2000
 
+/** CONNECTs that are at most this far apart count as concurrent, and either may take over the other. */
+const CONCURRENT_CONNECT_MS = 1000
+
 export class HeldSessions implements SessionHolder {
   readonly #services: MqttServices
   readonly #wills: Wills
@@ -34,8 +37,8 @@ export class HeldSessions implements SessionHolder {
   readonly cold: ColdSessions
   /** Sessions that `Reauthorization` has yet to end because their user was deleted, or whose new identity stamp it has yet to store. */
   readonly unsettled = new Set<Session>()
-  /** For each client id whose Clean Start on another node awaits confirmation: whether a client has connected here meanwhile. */
-  readonly #cleanStarts = new Map<ClientId, boolean>()
+  /** For each client id whose request by another node awaits confirmation: whether a client has connected here meanwhile. */
+  readonly #unconfirmedRequests = new Map<ClientId, boolean>()
   #isServing = false
   #isStopped = false
   queueCount = 0
@@ -116,17 +119,22 @@ export class HeldSessions implements SessionHolder {
   put(session: Session): void {
     const { size } = this.#byId
     if (this.#byId.set(session.clientId, session).size > size) this.#count(session, 1)
-    if (this.#cleanStarts.has(session.clientId)) this.#cleanStarts.set(session.clientId, true)
+    if (this.#unconfirmedRequests.has(session.clientId)) this.#unconfirmedRequests.set(session.clientId, true)
   }
 
-  expectCleanStart(clientId: ClientId): void {
-    this.#cleanStarts.set(clientId, false)
-    evictOldest(this.#cleanStarts, limits.claimsWaitingMax)
+  hasNewerConnection(clientId: ClientId, connectAtMs: number): boolean {
+    const current = this.loaded.get(clientId)?.client ?? this.#pending.requestOf(clientId)?.connection
+    return (current?.connectAtMs ?? -Infinity) - connectAtMs > CONCURRENT_CONNECT_MS
   }
 
-  isCleanStartOutdated(clientId: ClientId): boolean {
-    const hasConnected = this.#cleanStarts.get(clientId) === true
-    this.#cleanStarts.delete(clientId)
+  expectConfirmation(clientId: ClientId): void {
+    this.#unconfirmedRequests.set(clientId, false)
+    evictOldest(this.#unconfirmedRequests, limits.claimsWaitingMax)
+  }
+
+  isConfirmationOutdated(clientId: ClientId): boolean {
+    const hasConnected = this.#unconfirmedRequests.get(clientId) === true
+    this.#unconfirmedRequests.delete(clientId)
     return hasConnected
   }
 

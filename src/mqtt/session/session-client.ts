@@ -11,6 +11,8 @@ export interface SessionClient {
   readonly username: string | undefined
   /** The unverified user name from CONNECT, for display. */
   readonly claimedUsername?: string | undefined
+  /** When the CONNECT arrived, by `Clock.now`. */
+  readonly connectAtMs?: number
   readonly topicAliasMax?: number
   /** True if the client has recently exceeded its publish rate limit. */
   readonly isLimited: boolean
