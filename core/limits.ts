@@ -150,8 +150,11 @@ export const limits = {
   sharedTallyPerMemberMax: 128,
   /** Messages per member below which the unevenness of a shared subscription is not reported. */
   sharedTallyPerMemberMin: 16,
-  /** Publications of a peer's outbox that are read into memory before the peer accepts them. */
-  outboxWindowMessagesMax: 1024,
+  /**
+   * Publications of a peer's outbox that are read into memory before the peer accepts them. An overloaded peer takes a second per round
+   * trip, and must still receive more than its senders add.
+   */
+  outboxWindowMessagesMax: 8192,
   outboxWindowBytesMax: 2 * 1024 * 1024,
   /** Resync changes that a replica applies atomically; a larger resync leaves it ineligible for failover meanwhile. */
   replicaChangesBytesMax: 64 * 1024 * 1024,

@@ -86,7 +86,8 @@ describe('a publisher whose message goes to a slow subscriber on another node', 
   it('is not paused for messages in an outbox; the replay of the outbox is paused instead', async () => {
     await b.kill()
     a.know()
-    for (let i = 0; i < 3000; i++) a.forwarder.forward('b', publication(String(i), 1), publisher)
+    const count = limits.outboxWindowMessagesMax + 1000
+    for (let i = 0; i < count; i++) a.forwarder.forward('b', publication(String(i), 1), publisher)
     await clock.advance(10)
     assert.equal(publisher.outstanding, 0)
     const reborn = new ForwardingNode({ network, clock, nodeId: 'b', incarnation: 3 })
@@ -97,7 +98,7 @@ describe('a publisher whose message goes to a slow subscriber on another node', 
     assert.ok(reborn.received.length > 0 && reborn.received.length <= limits.outboxWindowMessagesMax)
     assert.equal(publisher.held, 0)
     subscribers.catchUp()
-    for (let i = 0; i < 10_000 && reborn.received.length < 3000; i++) await clock.advance(1)
-    assert.equal(reborn.received.length, 3000)
+    for (let i = 0; i < 10_000 && reborn.received.length < count; i++) await clock.advance(1)
+    assert.equal(reborn.received.length, count)
   })
 })

@@ -158,6 +158,15 @@ describe('the outbox of a peer', () => {
     assert.deepEqual(b.received, numbers(1, backlog + 100))
   })
 
+  it('sends a lagging peer several thousand messages without waiting for its own commits and reads', async () => {
+    await meet()
+    a.forwarder.peers.byId.get('b')?.queue.makeDurable()
+    a.isHeld = true
+    publish(a, numbers(1, 5000))
+    await clock.advance(100)
+    assert.equal(b.received.length, 5000)
+  })
+
   it('does not send a QoS 2 message before its receipt is committed, while it catches up', async () => {
     await meet()
     a.forwarder.peers.byId.get('b')?.queue.makeDurable()
