@@ -27,6 +27,8 @@ export interface ConnectingClient {
 export interface Admission {
   /** True while new connections wait for `OVERLOAD_WAIT_MS` or more. */
   readonly isOverloaded: boolean
+  /** True while the node `isOverloaded`, or handles a wave of lost connections. */
+  readonly isBusy: boolean
   /** Call for each connection that is accepted on a port with `socketCount` listening sockets. */
   noteAccepted(socketCount: number): void
   /** Call for each connection from the primary process, with the longest wait in its queue for this worker. */

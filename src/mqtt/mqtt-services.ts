@@ -51,7 +51,7 @@ export interface MqttServices {
   readonly random: Random
   readonly logger: Logger
   readonly room: Capacity
-  readonly admission?: Pick<Admission, 'admitsConnect' | 'paceClose' | 'isOverloaded'> | undefined
+  readonly admission?: Pick<Admission, 'admitsConnect' | 'paceClose' | 'isBusy'> | undefined
   readonly ownership: SessionOwnership
   readonly journal: SessionJournal
   readonly index: LocalIndex

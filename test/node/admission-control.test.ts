@@ -67,11 +67,15 @@ describe('Admission control', () => {
     enqueueMany(1000)
     assert.deepEqual(
       range(7).map(() => turn(150)),
-      [128, 64, 32, 16, 8, 4, 4],
+      [128, 64, 32, 16, 16, 16, 16],
+    )
+    assert.deepEqual(
+      range(5).map(() => turn(600)),
+      [16, 8, 4, 2, 2],
     )
     assert.deepEqual(
       range(3).map(() => turn(1)),
-      [4, 5, 6],
+      [2, 3, 4],
     )
   })
 
@@ -148,18 +152,19 @@ describe('Admission control', () => {
     }))
     assert.equal(clients.filter(client => admission.admitsConnect(client, '', true)).length, 128)
     const startsIn = (count: number, ioMs = 0): number => range(count).reduce(sum => sum + turn(ioMs), 0)
+    assert.equal(startsIn(3, 50), 128)
     assert.equal(startsIn(3, 50), 0)
     for (const [index, state] of ['connected', 'closed', 'authenticating'].entries())
       clients[index]!.state = state
     assert.equal(startsIn(3), 3)
     idleMs += 20
-    assert.equal(startsIn(3), 128)
-    assert.equal(startsIn(45, 50), 128)
+    assert.equal(startsIn(4), 256)
+    assert.equal(startsIn(45, 50), 256)
   })
 
   it('allows fewer CONNECTs in progress after long turns', () => {
     enqueueMany(1, { isBlocked: () => true })
-    range(5).forEach(() => turn(150))
+    range(6).forEach(() => turn(600))
     for (const index of range(100)) {
       const continueReading = (): void => {
         client.state = 'claiming'
@@ -168,8 +173,8 @@ describe('Admission control', () => {
       const client = { state: 'new', stream: {}, continueReading, abort() {} }
       admission.admitsConnect(client, '', true)
     }
-    range(10).forEach(() => turn(150))
-    assert.equal(started.length, 16)
+    range(19).forEach(() => turn(101))
+    assert.equal(started.length, 32)
   })
 
   it('queues the rest of a burst once its turn has become long', () => {
@@ -201,7 +206,8 @@ describe('Admission control', () => {
           clients.map(isConnected),
           range(300).map(index => index < admitted),
         )
-        await turns(0, 0)
+        await turns(0)
+        if (admitted > 128) await turns(0)
       }
       for (const client of clients) client.vanish()
       for (const closed of [128, 256, 300]) {
@@ -273,6 +279,17 @@ describe('Admission control', () => {
       }
     })
 
+    it('holds back the wills of a wave of lost connections before any client has returned', async () => {
+      const will = { topic: 'status', payload: Buffer.from('offline'), qos: 1, retain: false } as const
+      const clients: MemoryClient[] = []
+      for (const index of range(100)) clients.push(await harness.connect(`client-${index}`, { will }))
+      let unconfirmed = 0
+      harness.broker.sessions.wills.publisher.publish = () => new Promise(() => unconfirmed++)
+      for (const client of clients) client.vanish()
+      await harness.settle()
+      assert.equal(unconfirmed, 32 + 16)
+    })
+
     it('publishes the wills of absent clients in small portions while a returning client waits for its own', async () => {
       const will = { topic: 'status', payload: Buffer.from('offline'), qos: 1, retain: false } as const
       const clients: MemoryClient[] = []
@@ -282,6 +299,8 @@ describe('Admission control', () => {
       wills.publisher.publish = ({ publication }) => new Promise(() => publishers.push(publication.publisher))
       wills.setSuspended(true)
       for (const client of clients) client.vanish()
+      await turns(0)
+      nowMs += 5000 // ends the wave of closes
       wills.setSuspended(false)
       wills.expedite('client-99', () => undefined)
       await harness.settle()

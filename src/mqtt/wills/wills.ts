@@ -37,7 +37,7 @@ interface Pause {
   readonly connectedSince: WeakSet<Session>
 }
 
-/** Limits `#paced` during an overload, and while clients are returning. Those come first, because each keeps retrying until it is served. */
+/** Limits `#paced` while the node is busy or clients are returning. The messages of connected clients would otherwise wait behind the wills. */
 const OVERLOAD_PACED_MAX = 16
 /** The interval at which `noteServing` is called. */
 const TICK_MS = 1000
@@ -290,7 +290,9 @@ export class Wills {
       return { earliest: this.#earliestEndOf(session), latest: hybridClock.next() }
     this.noteServing() // after a pause, sockets may be read before timers run
     if (this.#pause?.connectedSince.has(session) === false) return this.#pause.began
-    if (this.#due.size === 0 && this.#unconfirmed.size < limits.willsInFlightMax) return undefined
+    const inFlightMax =
+      this.#services.admission?.isBusy === true ? OVERLOAD_PACED_MAX : limits.willsInFlightMax
+    if (this.#due.size === 0 && this.#unconfirmed.size < inFlightMax) return undefined
     const now = hybridClock.next()
     return { earliest: now, latest: now }
   }
@@ -325,7 +327,7 @@ export class Wills {
   #publishDue(): void {
     if (!this.#isServing) return
     const { admission, clock } = this.#services
-    const areClientsWaiting = admission?.isOverloaded === true || clock.now() - this.#expeditedAtMs < TICK_MS
+    const areClientsWaiting = admission?.isBusy === true || clock.now() - this.#expeditedAtMs < TICK_MS
     const pacedMax = areClientsWaiting ? OVERLOAD_PACED_MAX : Infinity
     for (const session of this.#due.keys()) {
       if (this.#unconfirmed.size >= limits.willsInFlightMax || this.#paced.size >= pacedMax) return

@@ -11,13 +11,20 @@ import { AcceptBacklog } from './accept-backlog.ts'
 import { AdmissionQueues, DELAYED_WAIT_MS } from './admission-queues.ts'
 import { ConnectWindow } from './connect-window.ts'
 
-const STARTS_PER_TURN_MIN = 4
+/** With fewer, a turn's fixed costs and the attempts that time out would take most of the CPU time. */
+const STARTS_PER_TURN_MIN = 16
+/** Applies instead after a turn of `STALLED_TURN_MS`, which endangers the lease. */
+const STALLED_STARTS_PER_TURN_MIN = 2
+const STALLED_TURN_MS = 500
 const STARTS_PER_TURN_MAX = 128
 /** A longer turn halves the starts per turn. Most of a client's cost, such as its subscriptions, arises in the turns after its start. */
 const LONG_TURN_MS = 100
 /** The time in each turn for starting queued work. */
 const SLICE_MS = 10
 const CLOSES_PER_TURN = 128
+/** This many lost connections in one turn are a wave. Its next turn can be seconds away, because it first reads all the resets. */
+const WAVE_CLOSES_MIN = 32
+const WAVE_MS = 2000
 /** For this long after a stall or an old backlog, all new work is queued, because its clients may have left. */
 const RECOVERY_MS = 500
 /** Applies while progress depends on another thread or process. */
@@ -50,6 +57,7 @@ export class AdmissionControl implements Admission {
   /** When connections were last seen to wait for `OVERLOAD_WAIT_MS` in the kernel or in the primary process. */
   #backloggedAtMs = -Infinity
   #stalledAtMs = -Infinity
+  #waveAtMs = -Infinity
   #warnedAtMs = -Infinity
   /** The longest wait in the queues, as of the latest turn's end. */
   #waitMs = 0
@@ -62,6 +70,10 @@ export class AdmissionControl implements Admission {
 
   get isOverloaded(): boolean {
     return this.#waitMs >= OVERLOAD_WAIT_MS || this.#clock.now() - this.#backloggedAtMs < RECOVERY_MS
+  }
+
+  get isBusy(): boolean {
+    return this.isOverloaded || this.#clock.now() - this.#waveAtMs < WAVE_MS
   }
 
   get delayedCount(): number {
@@ -113,6 +125,7 @@ export class AdmissionControl implements Admission {
 
   paceClose(close: () => void): void {
     this.#watchTurn()
+    if (this.#closesInTurn + this.#closes.length >= WAVE_CLOSES_MIN) this.#waveAtMs = this.#clock.now()
     if (this.#closes.length === 0 && this.#closesInTurn++ < CLOSES_PER_TURN) close()
     else this.#closes.push(close)
   }
@@ -167,9 +180,13 @@ export class AdmissionControl implements Admission {
   }
 
   #adaptStartsPerTurn(turnMs: number): void {
+    const startsMin = turnMs > STALLED_TURN_MS ? STALLED_STARTS_PER_TURN_MIN : STARTS_PER_TURN_MIN
     if (turnMs > LONG_TURN_MS)
-      this.#startsPerTurn = Math.max(STARTS_PER_TURN_MIN, Math.floor(this.#startsPerTurn / 2))
-    else if (this.#startsInTurn >= this.#startsPerTurn)
+      this.#startsPerTurn = Math.max(
+        Math.min(startsMin, this.#startsPerTurn),
+        Math.floor(this.#startsPerTurn / 2),
+      )
+    else if (this.#startsInTurn >= this.#startsPerTurn || this.#startsPerTurn < startsMin)
       this.#startsPerTurn = Math.min(STARTS_PER_TURN_MAX, this.#startsPerTurn + 1)
     this.#window.resize(this.#startsPerTurn)
   }

@@ -1,9 +1,12 @@
 import type { ConnectingClient } from '../../../core/ports/admission.ts'
 import type { LoopClock } from '../../../core/ports/clock.ts'
 
-const CONNECTS_MAX = 128
-/** The CONNECTs in progress may all finish in one turn, so a slow node allows only as many as it starts in this many turns. */
-const TURNS_MAX = 4
+const CONNECTS_MAX = 256
+/**
+ * A migration takes about this many turns. The CONNECTs in progress may all finish together, so a slow node allows no more than it starts
+ * in that time.
+ */
+const TURNS_MAX = 16
 /** A CONNECT that outlasts this much idle time is not waiting for this node's CPU. */
 const IDLE_MS_MAX = 20
 /** Keeps stuck CONNECTs from filling the window of a node that is never idle. */

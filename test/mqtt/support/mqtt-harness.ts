@@ -213,7 +213,7 @@ export class MqttHarness {
     const tickets = new SharedTickets('round-robin', new SeededRandom(2))
     const writer = new JournalWriter(store ?? new MemoryStore({ clock: this.clock }))
     this.journal = new StoreSessionJournal(writer)
-    const isOverloaded = (): boolean => this.admission?.isOverloaded === true
+    const isBusy = (): boolean => this.admission?.isBusy === true
     this.broker = new MqttBroker(
       {
         clock: this.clock,
@@ -227,8 +227,8 @@ export class MqttHarness {
         },
         room: this.room,
         admission: {
-          get isOverloaded() {
-            return isOverloaded()
+          get isBusy() {
+            return isBusy()
           },
           admitsConnect: (...request) => this.admission?.admitsConnect(...request) ?? true,
           paceClose: close => (this.admission === undefined ? close() : this.admission.paceClose(close)),
