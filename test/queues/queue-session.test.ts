@@ -33,6 +33,7 @@ function openQueue(name: string, options: Partial<QueueDeclaration> = {}) {
     random: new SeededRandom(1),
     slow: { onQueueShrunk: () => undefined },
     stats: broker.stats,
+    windows: broker.windows,
     options: defaultOptions,
   }
   const declaration = { name, id: name, inflightMax: 10, ...options } as QueueDeclaration
