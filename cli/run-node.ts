@@ -6,7 +6,7 @@ import type { GrapevineNode } from '../src/node/grapevine-node.ts'
 import type { NodeComponents } from '../src/node/wiring/startup.ts'
 import { writeEarlyRestartNotice } from '../src/node/wiring/early-restart-notice.ts'
 import { awaitOtherWorkers } from './await-other-workers.ts'
-import { say } from './errors.ts'
+import { prepareStop } from './prepare-stop.ts'
 import { withProgress, settledWithin, stopInTime } from './waiting.ts'
 import { untilStopped, type StopRequest } from './process-handlers.ts'
 
@@ -114,72 +114,6 @@ function isEtcdDown(error: unknown, { coordination }: NodeConfig): error is Grap
   const isManaged = coordination.etcd.managed.voters.length > 0
   if (!isManaged && 'isStanding' in error && error.isStanding === true) return false
   return error.code === 'ETCD_UNREACHABLE' || error.code === 'COORDINATION_UNAVAILABLE'
-}
-
-/** Applies `sessions.onStop`, unless `drainTimeoutMs` is 0 or the node cannot serve or must stop at once. Returns true if drained. */
-async function prepareStop(
-  node: GrapevineNode,
-  { onStop, drainTimeoutMs: timeoutMs }: NodeConfig['sessions'],
-  stop: StopRequest,
-): Promise<boolean> {
-  const isAble = node.readiness().every(({ ok, name }) => ok || ['drain', 'queues', 'workers'].includes(name))
-  if (timeoutMs === 0 || !stop.isGraceful || !isAble) return false
-  const startedAtMs = performance.now()
-  if (onStop === 'keep') {
-    const isPrepared = await withProgress(
-      () => restartWait(node),
-      Promise.race([node.prepareRestart({ timeoutMs }), stop.forced, node.stopped]),
-    )
-    if (isPrepared !== false) return false
-    if (node.drainStatus().state === 'idle' && node.clusterStatus().members.length > 1)
-      say(
-        `${node.nodeId} drains despite sessions.onStop: keep: it has no in-sync replica on a host of version 0.2 or later`,
-      )
-  }
-  const elapsedMs = performance.now() - startedAtMs
-  return drain(node, timeoutMs === undefined ? undefined : Math.max(0, timeoutMs - elapsedMs), stop)
-}
-
-/** Migrates clients and sessions to the other nodes. Returns true if the drain completed. */
-async function drain(
-  node: GrapevineNode,
-  timeoutMs: number | undefined,
-  stop: StopRequest,
-): Promise<boolean> {
-  const draining = node.drain({ timeoutMs })
-  if (node.drainStatus().state === 'idle') {
-    if (node.clusterStatus().members.length > 1)
-      say(`${node.nodeId} stops without a drain: no other node is ready to take its sessions`)
-    return false
-  }
-  await withProgress(() => drainWait(node), Promise.race([draining, stop.forced, node.stopped]))
-  const { state, sessions, waitingFor } = node.drainStatus()
-  if (state === 'drained') return true
-  say(
-    `${node.nodeId} stops with ${sessions} sessions left: they stay on its disk until it restarts` +
-      (waitingFor === undefined ? '' : ` (it was waiting for ${waitingFor})`),
-  )
-  return false
-}
-
-function drainWait(node: GrapevineNode): string {
-  const { connections, sessions, waitingFor } = node.drainStatus()
-  return (
-    `${node.nodeId} to hand over ${connections} clients and ${sessions} sessions` +
-    `${waitingFor === undefined ? '' : ` (waiting for ${waitingFor})`}; ${timeLeft(node)}`
-  )
-}
-
-function restartWait(node: GrapevineNode): string {
-  const { state, connections } = node.drainStatus()
-  const task = state === 'idle' ? 'have an in-sync replica' : `hand over ${connections} clients`
-  return `${node.nodeId} to ${task}; ${timeLeft(node)}`
-}
-
-function timeLeft(node: GrapevineNode): string {
-  const { timeLeftMs } = node.drainStatus()
-  const limit = timeLeftMs === undefined ? '' : `at most ${Math.ceil(timeLeftMs / 1000)} s left; `
-  return `${limit}a second signal stops it at once`
 }
 
 function startWait({ node, coordination: { store, etcd } }: NodeConfig): string {

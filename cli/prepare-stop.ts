@@ -1,0 +1,73 @@
+import type { NodeConfig } from '../src/config/schema.ts'
+import type { GrapevineNode } from '../src/node/grapevine-node.ts'
+import { say } from './errors.ts'
+import type { StopRequest } from './process-handlers.ts'
+import { withProgress } from './waiting.ts'
+
+type StoppingNode = Pick<
+  GrapevineNode,
+  'nodeId' | 'stopped' | 'readiness' | 'clusterStatus' | 'drain' | 'drainStatus' | 'prepareRestart'
+>
+
+/** The readiness checks that a drain does not depend on. `workers` fails on the first worker as soon as another one drains. */
+const IGNORED_CHECKS = ['drain', 'queues', 'workers']
+
+/** Applies `sessions.onStop`, unless `drainTimeoutMs` is 0 or the node cannot serve or must stop at once. Returns true if drained. */
+export async function prepareStop(
+  node: StoppingNode,
+  { onStop, drainTimeoutMs: timeoutMs }: Pick<NodeConfig['sessions'], 'onStop' | 'drainTimeoutMs'>,
+  stop: StopRequest,
+): Promise<boolean> {
+  const isAble = node.readiness().every(({ ok, name }) => ok || IGNORED_CHECKS.includes(name))
+  if (timeoutMs === 0 || !stop.isGraceful || !isAble) return false
+  const startedAtMs = performance.now()
+  if (onStop === 'keep') {
+    const isPrepared = await withProgress(
+      () => restartWait(node),
+      Promise.race([node.prepareRestart({ timeoutMs }), stop.forced, node.stopped]),
+    )
+    if (isPrepared !== false) return false
+    if (node.drainStatus().state === 'idle' && node.clusterStatus().members.length > 1)
+      say(`${node.nodeId} drains despite sessions.onStop: keep: it has no in-sync replica`)
+  }
+  const elapsedMs = performance.now() - startedAtMs
+  return drain(node, timeoutMs === undefined ? undefined : Math.max(0, timeoutMs - elapsedMs), stop)
+}
+
+/** Migrates clients and sessions to the other nodes. Returns true if the drain completed. */
+async function drain(node: StoppingNode, timeoutMs: number | undefined, stop: StopRequest): Promise<boolean> {
+  const draining = node.drain({ timeoutMs })
+  if (node.drainStatus().state === 'idle') {
+    if (node.clusterStatus().members.length > 1)
+      say(`${node.nodeId} stops without a drain: no other node is ready to take its sessions`)
+    return false
+  }
+  await withProgress(() => drainWait(node), Promise.race([draining, stop.forced, node.stopped]))
+  const { state, sessions, waitingFor } = node.drainStatus()
+  if (state === 'drained') return true
+  say(
+    `${node.nodeId} stops with ${sessions} sessions left: they stay on its disk until it restarts` +
+      (waitingFor === undefined ? '' : ` (it was waiting for ${waitingFor})`),
+  )
+  return false
+}
+
+function drainWait(node: StoppingNode): string {
+  const { connections, sessions, waitingFor } = node.drainStatus()
+  return (
+    `${node.nodeId} to hand over ${connections} clients and ${sessions} sessions` +
+    `${waitingFor === undefined ? '' : ` (waiting for ${waitingFor})`}; ${timeLeft(node)}`
+  )
+}
+
+function restartWait(node: StoppingNode): string {
+  const { state, connections } = node.drainStatus()
+  const task = state === 'idle' ? 'have an in-sync replica' : `hand over ${connections} clients`
+  return `${node.nodeId} to ${task}; ${timeLeft(node)}`
+}
+
+function timeLeft(node: StoppingNode): string {
+  const { timeLeftMs } = node.drainStatus()
+  const limit = timeLeftMs === undefined ? '' : `at most ${Math.ceil(timeLeftMs / 1000)} s left; `
+  return `${limit}a second signal stops it at once`
+}
