@@ -98,6 +98,10 @@ const SLOW_OFFER_MS = 750
 const YIELD_MS = 1000
 /** Time for a migration to finish after the new owner has taken the session. */
 const TAIL_MS = 3000
+/** With `offlineSessions: 'keep'`, the least time for a client to return for its session, because it must otherwise wait for the restart. */
+const RETURN_BEFORE_RESTART_MS = 10_000
+/** After `disconnectByMs`, the time for a client to return before its session is offered. */
+const RETURN_NEAR_DEADLINE_MS = 3000
 const RETRY_MS_MIN = 1000
 const RETRY_MS_MAX = 30_000
 /** A drain stalls after this long with no ready target, or with only offline nodes to wait for, unless it is forced and has clients. */
@@ -273,7 +277,7 @@ export class Drain {
     if (options === undefined) return
     const targets = this.#ports.member.targets(this.#cause)
     if (targets.length > 0 || options.isForced) this.#dismiss(options, targets.length > 0)
-    if (options.offlineSessions === 'keep') return this.#awaitClients()
+    if (options.offlineSessions === 'keep') return this.#awaitClients(targets.length > 0)
     this.#adjustPace(options)
     if (targets.length > 0) this.#offerSome(targets)
     if (targets.length === 0 || this.#awaitsOfflineNodes) this.#endIfStalled(options)
@@ -282,9 +286,10 @@ export class Drain {
   }
 
   /** Calls the `whenEnded` listeners once all clients are disconnected and have had time to take their sessions to another node. */
-  #awaitClients(): void {
+  #awaitClients(hasTarget: boolean): void {
     const { clock, clients, reconnects } = this.#ports
     if (clients.connectionCount > 0 || reconnects.reconnecting > 0) return
+    if (hasTarget && reconnects.hasWaitingSession(RETURN_BEFORE_RESTART_MS)) return
     if (clock.now() - reconnects.activeAtMs >= TAIL_MS || !clients.hasDepartures) this.#end()
   }
 
@@ -333,8 +338,11 @@ export class Drain {
 
   /** An offer before the client's return would migrate the session twice, and hide the return from the pacing of the remaining clients. */
   #awaitsClient(clientId: ClientId): boolean {
-    const { clients, reconnects } = this.#ports
-    return clients.connectionCount > 0 ? reconnects.tracks(clientId) : reconnects.expects(clientId)
+    const { clock, clients, reconnects } = this.#ports
+    const awayMs = reconnects.awayMs(clientId)
+    if (awayMs === undefined) return false
+    if (clock.now() >= (this.#options?.disconnectByMs ?? Infinity)) return awayMs < RETURN_NEAR_DEADLINE_MS
+    return clients.connectionCount > 0 || reconnects.expects(clientId)
   }
 
   #postpone(clientId: ClientId): void {

@@ -74,12 +74,21 @@ export class ReconnectTracker {
     return Math.max(0, this.#window.size - this.#reconnecting)
   }
 
-  /** True if the client was disconnected recently and has not returned. */
-  tracks(clientId: ClientId): boolean {
-    return this.#absences.has(clientId)
+  /** Time since the client was disconnected; undefined if it has returned, or was not disconnected recently. */
+  awayMs(clientId: ClientId): number | undefined {
+    const absence = this.#absences.get(clientId)
+    return absence && this.#ports.clock.now() - absence.sinceMs
   }
 
-  /** Like `tracks`, but false once the client is overdue. */
+  /** True if a client that was disconnected within the last `withinMs` has not returned for its persistent session. */
+  hasWaitingSession(withinMs: number): boolean {
+    const earliestMs = this.#ports.clock.now() - withinMs
+    return [...this.#absences.values()].some(
+      ({ sinceMs, lookupAtMs }) => lookupAtMs === undefined && sinceMs > earliestMs,
+    )
+  }
+
+  /** True if the client has not returned and is not overdue. */
   expects(clientId: ClientId): boolean {
     return this.#absences.get(clientId)?.isOverdue === false
   }

@@ -136,6 +136,44 @@ describe('A node that disconnects its clients for planned work', function () {
     assert.ok(holders.filter(nodeId => nodeId === 'node-0').length >= 20)
   })
 
+  /** The devices reconnect to node-1 once, after `delayMs(index)` from now. */
+  function returnAfter(fleet: readonly SimClient[], delayMs: (index: number) => number): void {
+    for (const [index, device] of fleet.entries()) {
+      device.disableReconnect()
+      world.clock.schedule(delayMs(index), () => world.client(device.profile.clientId, 'node-1').connect())
+    }
+  }
+
+  for (const [when, delayMs] of [
+    ['after one to five seconds', (index: number) => 1000 + index * 200],
+    ['after five seconds', () => 5000],
+    ['at once, except one that takes eight seconds', (index: number) => (index === 0 ? 8000 : 500)],
+  ] as const)
+    it(`waits in a stop with keep for clients that return ${when}`, async () => {
+      returnAfter(await connectFleet(20), delayMs)
+      let sessionsLeft: number | undefined
+      void broker.prepareRestart(FAST).then(() => (sessionsLeft = broker.control.drainStatus().sessions))
+      await world.clock.advance(9500)
+      assert.equal(sessionsLeft, 0)
+    })
+
+  it('ends a stop with keep although no client returns', async () => {
+    for (const device of await connectFleet(5)) device.disableReconnect()
+    let isPrepared = false
+    void broker.prepareRestart(FAST).then(result => (isPrepared = result))
+    await world.clock.advance(11_000)
+    assert.ok(isPrepared)
+  })
+
+  it('migrates the session of a client that does not return before a configured timeout', async () => {
+    const [absent, ...others] = await connectFleet(10)
+    absent?.disableReconnect()
+    returnAfter(others, index => 2500 + index * 500)
+    const draining = broker.control.drainWithin(FAST, 10_000)
+    await world.clock.advance(10_000)
+    assert.equal((await draining).state, 'drained')
+  })
+
   it('serves its queue partitions during a stop with keep', async () => {
     void broker.features.queues.declare({ ...defaults, name: 'jobs', partitions: 6 })
     await world.clock.advance(3000)
