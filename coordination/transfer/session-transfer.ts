@@ -86,7 +86,10 @@ export class SessionTransfer {
     channel.onType('offer-answer', (from, fields) => this.#onOfferAnswer(from, fields))
     sessions.tails.onRouted((clientId, { nodeId, token: { epoch, revision } }) => {
       const frame = { type: 'routed', clientId, epoch, revision, lastJoin: context.lastJoin() }
-      if (transport.isUp(nodeId)) channel.send(nodeId, frame, true)
+      // The old owner ignores a `routed` that overtakes `moved`, and would have to poll.
+      this.#afterCommit(() => {
+        if (transport.isUp(nodeId)) channel.send(nodeId, frame, true)
+      })
     })
     channel.onBytes(TAIL_BYTE, (...frame) => this.#onTail(...frame))
     transport.addPeerListener({
@@ -125,7 +128,12 @@ export class SessionTransfer {
    * session back, and a store that is replaced meanwhile cannot confirm a session that is only staged (PROTOCOL 14.2).
    */
   taken(clientId: ClientId): void {
-    this.#claimant.taken(clientId, done => this.#context.clock.defer(() => this.#tails.whenKept(done)))
+    this.#claimant.taken(clientId, done => this.#afterCommit(done))
+  }
+
+  /** Calls back, in the order of the calls, when this event loop turn's writes are committed. */
+  #afterCommit(done: () => void): void {
+    this.#context.clock.defer(() => this.#tails.whenKept(done))
   }
 
   /**
