@@ -13,6 +13,8 @@ export interface HandoffRequest {
   readonly cleanStart: boolean
   /** Nodes linked to the claimant; one of them may relay the session state. */
   readonly reaches: readonly NodeId[]
+  /** Time since the CONNECT arrived. Undefined for a claim without a client, and from release 0.5.0. */
+  readonly ageMs?: number | undefined
 }
 
 const ANSWERS = ['consent', 'moved', 'retry', 'refused'] as const
@@ -27,21 +29,27 @@ export type HandoffAnswer = (typeof ANSWERS)[number]
 /** A request lists at most this many linked nodes. */
 const REACHES_MAX = 64
 
-export function encodeHandoffRequest({ clientId, token, cleanStart, reaches }: HandoffRequest): Uint8Array {
+export function encodeHandoffRequest({
+  clientId,
+  token,
+  cleanStart,
+  reaches,
+  ageMs,
+}: HandoffRequest): Uint8Array {
   const { epoch, revision } = token
   // The first nodes of a long list are the workers of a few machines, which the owner may not reach.
   const step = Math.ceil(reaches.length / REACHES_MAX)
   const sample = reaches.filter((_, index) => index % step === 0)
-  const fields = { clientId, epoch, revision, cleanStart, reaches: sample }
+  const fields = { clientId, epoch, revision, cleanStart, reaches: sample, ageMs }
   return encodeRecord(fields).slice()
 }
 
 /** Returns undefined if the value is not a request: an answer, or another version's format. */
 export function decodeHandoffRequest(value: Uint8Array): HandoffRequest | undefined {
-  const { clientId, epoch, revision, cleanStart, reaches } = parseRecord(value) ?? {}
+  const { clientId, epoch, revision, cleanStart, reaches, ageMs } = parseRecord(value) ?? {}
   if (typeof clientId !== 'string' || typeof cleanStart !== 'boolean') return undefined
   if (!isCount(epoch) || !isCount(revision) || !isNodeList(reaches)) return undefined
-  return { clientId, token: { epoch, revision }, cleanStart, reaches }
+  return { clientId, token: { epoch, revision }, cleanStart, reaches, ...(isCount(ageMs) && { ageMs }) }
 }
 
 export function encodeHandoffAnswer(answer: HandoffAnswer): Uint8Array {

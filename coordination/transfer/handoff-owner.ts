@@ -35,7 +35,7 @@ export class HandoffOwner {
   readonly #context: OwnerContext
   readonly #transfer: Pick<SessionTransfer, 'consentClean' | 'isStaged' | 'offer'>
   readonly #owned: Pick<OwnedSessions, 'mayRelease'>
-  readonly #held: Pick<SessionHolder, 'expiryOf'>
+  readonly #held: Pick<SessionHolder, 'expiryOf' | 'hasNewerConnection'>
   /** Keys of the requests being answered. */
   readonly #inProgress = new Set<string>()
   #watch: CoordinationWatch | undefined
@@ -44,7 +44,7 @@ export class HandoffOwner {
     context: OwnerContext,
     transfer: Pick<SessionTransfer, 'consentClean' | 'isStaged' | 'offer'>,
     owned: Pick<OwnedSessions, 'mayRelease'>,
-    held: Pick<SessionHolder, 'expiryOf'>,
+    held: Pick<SessionHolder, 'expiryOf' | 'hasNewerConnection'>,
   ) {
     this.#context = context
     this.#transfer = transfer
@@ -77,10 +77,11 @@ export class HandoffOwner {
   }
 
   async #answer({ key, modRevision, leaseId }: CoordinationEntry, request: HandoffRequest): Promise<void> {
+    const seenAtMs = this.#context.clock.now()
     // The watch can lag. A Clean Start that was refused meanwhile must not end a session that its client has resumed here.
     if (request.cleanStart && !(await this.#isStillRequested(key))) return
     const claimant = this.#context.keys.claimantOf(key)
-    const answer = claimant === undefined ? 'retry' : await this.#decide(request, claimant)
+    const answer = claimant === undefined ? 'retry' : await this.#decide(request, claimant, seenAtMs)
     // The answer stays on the claimant's lease. If the write fails, the claimant's request times out.
     await this.#context.store.transact({
       compare: [isAtRevision(key, modRevision)],
@@ -106,10 +107,12 @@ export class HandoffOwner {
   }
 
   async #decide(
-    { clientId, token, cleanStart, reaches }: HandoffRequest,
+    { clientId, token, cleanStart, reaches, ageMs = 0 }: HandoffRequest,
     claimant: NodeId,
+    seenAtMs: number,
   ): Promise<HandoffAnswer> {
     if (!this.#owned.mayRelease(clientId, token)) return 'retry'
+    if (this.#held.hasNewerConnection(clientId, seenAtMs - ageMs)) return 'retry'
     // This node may already own a staged session. `expiryOf` does not see one, so the code below would consent without sending its state.
     if (!cleanStart && this.#transfer.isStaged(clientId)) return 'retry'
     const expirySeconds = this.#held.expiryOf(clientId) ?? 0

@@ -15,7 +15,7 @@ import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import { decodeHandoffAnswer, encodeHandoffRequest, type HandoffAnswer } from '../records/handoff-record.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import type { SessionTransfer } from './session-transfer.ts'
-import type { ConsentAnswer } from './session-transfer-claimant.ts'
+import { connectAgeMs, type ConsentAnswer } from './session-transfer-claimant.ts'
 import { withRetries, resultOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
@@ -113,7 +113,7 @@ export class SessionHandoff {
 
   #askByStore(
     owner: IncarnationRef,
-    { clientId, cleanStart }: Parameters<Ask>[1],
+    { clientId, cleanStart, attempt }: Parameters<Ask>[1],
     token: FencingToken,
     withinMs: number,
   ): Promise<ConsentAnswer> {
@@ -133,7 +133,8 @@ export class SessionHandoff {
       .others()
       .map(other => other.nodeId)
       .filter(other => transport.isUp(other))
-    const value = encodeHandoffRequest({ clientId, token, cleanStart, reaches })
+    const ageMs = connectAgeMs(attempt, clock)
+    const value = encodeHandoffRequest({ clientId, token, cleanStart, reaches, ageMs })
     return new Promise(settle => {
       const timer = clock.schedule(withinMs, () => this.#settle(key, 'unanswered'))
       this.#requests.set(key, { owner, prefix, timer, settle })

@@ -142,9 +142,7 @@ export class TransferClaimant {
   }
 
   #send({ nodeId, frame, attempt }: PendingRequest, canConfirm: boolean): boolean {
-    const connectAtMs = attempt?.()?.connectAtMs
-    const ageMs = connectAtMs === undefined ? undefined : Math.floor(this.#clock.now() - connectAtMs)
-    return this.#channel.send(nodeId, { ageMs, canConfirm, ...frame })
+    return this.#channel.send(nodeId, { ageMs: connectAgeMs(attempt, this.#clock), canConfirm, ...frame })
   }
 
   #windowSizeFor({ isOffered }: PendingRequest): number {
@@ -266,6 +264,12 @@ export class TransferClaimant {
     const window = this.#windows.get(pending.nodeId)
     if (window?.sent.delete(id) === true) this.#sendQueued(pending.nodeId)
   }
+}
+
+/** Time since a claim's CONNECT arrived; undefined for a claim without a client. */
+export function connectAgeMs(attempt: ClaimRequest['attempt'], clock: Clock): number | undefined {
+  const connectAtMs = attempt?.()?.connectAtMs
+  return connectAtMs === undefined ? undefined : Math.floor(clock.now() - connectAtMs)
 }
 
 function isAbandoned({ attempt }: PendingRequest): boolean {

@@ -44,4 +44,35 @@ describe('A CONNECT whose client has given up', () => {
           await world.clock.advance(10_000)
           assert.deepEqual([newer.events, world.holdersOf('device')], [['connack'], ['node-0']])
         })
+
+  it('does not close a newer connection that still waits for its session', async () => {
+    const { sessions } = world.node('node-1').broker?.mqtt ?? assert.fail()
+    const connect = sessions.establisher.connect.bind(sessions.establisher)
+    // The first CONNECT is delayed, as by admission control or a slow authentication service.
+    sessions.establisher.connect = request => {
+      sessions.establisher.connect = connect
+      world.clock.schedule(2100, () => connect(request))
+    }
+    attempt('node-1', false)
+    await world.clock.advance(2000)
+    world.conditions.slow('node-1', STORE, 300)
+    const newer = attempt('node-1', false)
+    await world.clock.advance(5000)
+    assert.deepEqual(newer.events, ['connack'])
+  })
+
+  for (const clean of [false, true])
+    it(`does not close the newer connection through a handoff (clean: ${clean})`, async () => {
+      world.conditions.block('node-0', 'node-1')
+      world.conditions.block('node-1', 'node-0')
+      await world.clock.advance(30_000)
+      world.conditions.block('node-1', STORE)
+      attempt('node-1', clean)
+      await world.clock.advance(1200)
+      const newer = attempt('node-0', clean)
+      await world.clock.advance(200)
+      world.conditions.unblock('node-1', STORE)
+      await world.clock.advance(10_000)
+      assert.deepEqual([newer.events, world.holdersOf('device')], [['connack'], ['node-0']])
+    })
 })

@@ -83,7 +83,9 @@ export class SessionEstablisher {
       this.#refuse(request, 'suspended')
       return
     }
-    if (this.#held.hasNewerConnection(clientId, connection.connectAtMs))
+    if (
+      this.#held.hasNewerConnection(clientId, connection.connectAtMs, this.#claims.get(clientId)?.connection)
+    )
       return this.#refuse(request, 'contended')
     if (this.#wills.isUnsettled(clientId)) return this.#retryAfterWill(request)
     const user = this.#services.access.policy.userTag?.(connection.username ?? '')

@@ -6,7 +6,12 @@
 import type { ClientId, FencingToken } from '../../../core/ids.ts'
 import type { SessionEnded } from '../../../core/ports/operator/client-events.ts'
 import type { StoredSession } from '../../../core/ports/storage/session-journal.ts'
-import type { StoredWill, LeavingSession, SessionHolder } from '../../../core/ports/session-ownership.ts'
+import type {
+  ConnectAttempt,
+  StoredWill,
+  LeavingSession,
+  SessionHolder,
+} from '../../../core/ports/session-ownership.ts'
 import { tenantOfClientId } from '../../../core/directory/tenant-names.ts'
 import type { PendingEstablishments } from '../connection/pending-establishments.ts'
 import type { MqttServices } from '../mqtt-services.ts'
@@ -122,8 +127,10 @@ export class HeldSessions implements SessionHolder {
     if (this.#unconfirmedRequests.has(session.clientId)) this.#unconfirmedRequests.set(session.clientId, true)
   }
 
-  hasNewerConnection(clientId: ClientId, connectAtMs: number): boolean {
-    const current = this.loaded.get(clientId)?.client ?? this.#pending.requestOf(clientId)?.connection
+  /** `claiming` is the client's connection that waits for a claim, if any. */
+  hasNewerConnection(clientId: ClientId, connectAtMs: number, claiming?: ConnectAttempt): boolean {
+    const attached = this.loaded.get(clientId)?.client ?? this.#pending.requestOf(clientId)?.connection
+    const current = claiming?.isAbandoned === false ? claiming : attached
     return (current?.connectAtMs ?? -Infinity) - connectAtMs > CONCURRENT_CONNECT_MS
   }
 
