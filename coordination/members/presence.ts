@@ -274,10 +274,12 @@ export class Presence {
   #checkRenewal(): void {
     const { leaseTtlMs, leaseMarginMs } = this.#options
     const nowMs = this.#context.clock.now()
+    // Checked even while the lease is fresh, so that an idle node notices steps of the wall clock; see `Deadline`.
+    const isActive = this.isActive()
     const isFresh = this.#lease.deadlineMs - nowMs > (leaseTtlMs - leaseMarginMs) / 2
     if (this.#phase !== 'active' || !isFresh) {
       this.#overdueAtMs = nowMs
-      if (this.isActive()) this.#peerLeases.seek()
+      if (isActive) this.#peerLeases.seek()
     } else if (nowMs - (this.#overdueAtMs ?? nowMs) >= REGISTRATION_GRACE_MS) {
       this.#overdueAtMs = undefined
       this.#listener.onStoreRecovered()
