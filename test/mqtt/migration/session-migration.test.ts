@@ -43,6 +43,29 @@ describe('Migration and node failure: a session', function () {
     return client
   }
 
+  /** Migrates the session for a client that leaves before CONNACK. A client that left at once would cause no migration. */
+  async function moveOffline(node: MigrationNode): Promise<void> {
+    const client = node.dial('x')
+    for (let waitedMs = 0; cluster.recordOf('x')?.node !== node.nodeId; waitedMs++) {
+      assert.ok(waitedMs < 5000, 'the session does not migrate')
+      await cluster.advance(1)
+    }
+    client.vanish()
+  }
+
+  /** A PUBLISH that is repeated with DUP under the same packet identifier before PUBREL is the same message. */
+  function countQos2Messages(connections: readonly MemoryClient[]): number {
+    const unreleased = new Set<number | undefined>()
+    let count = 0
+    for (const packet of connections.flatMap(({ received }) => received)) {
+      if (packet.cmd === 'pubrel') unreleased.delete(packet.messageId)
+      if (packet.cmd !== 'publish' || (packet.dup && unreleased.has(packet.messageId))) continue
+      unreleased.add(packet.messageId)
+      count++
+    }
+    return count
+  }
+
   function subscribe(client: MemoryClient, topic: string, qos: QoS): void {
     client.send({
       cmd: 'subscribe',
@@ -233,7 +256,7 @@ describe('Migration and node failure: a session', function () {
       const texts = [...textsOf(client), ...textsOf(again), ...textsOf(third)]
       const first = texts.filter((text, index) => texts.indexOf(text) === index)
       assert.deepEqual(first, range(number))
-      if (qos === 2) assert.equal(texts.length, number)
+      if (qos === 2) assert.equal(countQos2Messages([client, again, third]), number)
       assert.ok(isGoneFrom(b))
       assert.deepEqual(await rowsOf(b), [])
     })
@@ -706,7 +729,7 @@ describe('Migration and node failure: a session', function () {
       client.vanish()
       c.gate.hold('a')
       c.publish('t/1', 'late', 2)
-      acknowledging(b.dial('x')).vanish()
+      await moveOffline(b)
       await cluster.advance(AFTER_TAIL_WAIT_MS)
       c.publish('t/1', 'once', 2)
       await cluster.advance(2 * ACCEPT_TIMEOUT_MS)
@@ -742,11 +765,11 @@ describe('Migration and node failure: a session', function () {
       acknowledging(await subscriber(b, 2)).vanish()
       c.gate.hold('b')
       c.publish('t/1', 'late', 2)
-      acknowledging(a.dial('x')).vanish()
+      await moveOffline(a)
       await cluster.advance(3000)
       c.publish('t/1', 'once', 2)
       await cluster.advance(2 * ACCEPT_TIMEOUT_MS)
-      b.dial('x').vanish()
+      await moveOffline(b)
       await cluster.advance(3000)
       const there = acknowledging(b.dial('x'))
       await cluster.advance(1000)
@@ -999,7 +1022,7 @@ describe('Migration and node failure: a session', function () {
     it('receives a message once if it arrived directly and was also resent to the restarted old owner', async () => {
       await subscriberAway(1)
       a.gate.hold('c') // c receives neither a's flush request nor a's acceptance of its messages
-      b.dial('x').vanish()
+      await moveOffline(b)
       await cluster.advance(500)
       cluster.setLink(a, b, false)
       c.publish('t/1', '0')
@@ -1047,7 +1070,7 @@ describe('Migration and node failure: a session', function () {
       await subscriberAway()
       c.gate.hold('a')
       await publishedLate(c, '0')
-      b.dial('x').vanish()
+      await moveOffline(b)
       await cluster.advance(500)
       c.publish('t/1', '1', 2)
       await cluster.advance(100)
@@ -1118,11 +1141,11 @@ describe('Migration and node failure: a session', function () {
         await subscriberAway()
         d.gate.hold('a')
         await publishedLate(d, '0')
-        b.dial('x').vanish()
+        await moveOffline(b)
         await cluster.advance(500)
         d.publish('t/1', '1', 2)
         await cluster.advance(100)
-        c.dial('x').vanish()
+        await moveOffline(c)
         await cluster.advance(afterMs)
         await cluster.kill(c)
         c = await cluster.restart(c)
@@ -1449,7 +1472,7 @@ describe('Migration and node failure: a session', function () {
       const token = cluster.tokenOf('x')
       b.dial('x')
       await cluster.advance(3000)
-      a.dial('x').vanish()
+      await moveOffline(a)
       await cluster.advance(3000)
       a.publish('t/1', 'kept')
       const again = acknowledging(b.dial('x'))
