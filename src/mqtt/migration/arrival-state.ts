@@ -49,8 +49,8 @@ export class SessionArrival {
     this.onHeld = onHeld
   }
 
-  /** Remembers the message's id. Returns true if it was already known. */
-  isRepeated({ id }: Pick<Publication, 'id'>): boolean {
+  /** Remembers a `deliveryId`. Returns true if it was already known. */
+  isRepeated(id: MessageId | undefined): boolean {
     if (id === undefined) return false
     if (this.#ids.get(id.incarnation)?.has(id.number) === true) return true
     this.#remember(id)

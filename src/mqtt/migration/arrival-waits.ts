@@ -13,6 +13,7 @@ import type { MqttServices } from '../mqtt-services.ts'
 import type { CommitWaiters } from '../session/commit-waiters.ts'
 import type { Session } from '../session/session.ts'
 import { SessionArrival, type IdBudget } from './arrival-state.ts'
+import { deliveryId } from './delivery-ids.ts'
 import {
   awaitsPendingForwards,
   directFrom,
@@ -66,9 +67,8 @@ export class ArrivalWaits {
   remember(session: Session, known: readonly KnownRecord[]): SessionArrival {
     session.arrival?.end()
     const arrival: SessionArrival = new SessionArrival(this.#budget, () => this.#limitWait(session, arrival))
-    for (const publication of known) arrival.isRepeated(publication)
-    for (const { publication } of session.queue.waitingFrom(0))
-      if (publication !== undefined) arrival.isRepeated(publication)
+    for (const { id } of known) arrival.isRepeated(id)
+    for (const message of session.queue.waitingFrom(0)) arrival.isRepeated(deliveryId(message))
     session.history.arrival = arrival
     return arrival
   }

@@ -25,7 +25,7 @@ import type { DeferredVerification } from '../session/deferred-verification.ts'
 import type { HeldSessions } from '../session/held-sessions.ts'
 import type { Wills } from '../wills/wills.ts'
 import type { SessionArrivals } from './session-arrivals.ts'
-import { idKey } from './tail-merger.ts'
+import { deliveryKey, idKey } from './delivery-ids.ts'
 import type { Session } from '../session/session.ts'
 import { willRecord } from '../wills/will.ts'
 
@@ -347,7 +347,7 @@ function partsOf(session: Session, nextPosition: number): readonly SessionPart[]
   if (allKnown.length > 0) {
     // Omit the ids of queued messages. The new owner derives those in the snapshot from its queue, and would treat
     // those in the tail as duplicates.
-    const queued = new Set(session.queue.waitingFrom(0).map(({ publication }) => idKey(publication?.id)))
+    const queued = new Set(session.queue.waitingFrom(0).map(deliveryKey))
     for (const known of allKnown) if (!queued.has(idKey(known.id))) parts.push({ type: 'known', ...known })
   }
   const { will } = session

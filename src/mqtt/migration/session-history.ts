@@ -13,6 +13,7 @@ import type { WatermarkRecord } from '../../../core/ports/storage/watermark-arch
 import { isWillId, type MessageId, type Publication } from '../../../core/publication.ts'
 import type { DeliveryQueue, QueuedMessage } from '../session/delivery-queue.ts'
 import { DedupWatermarks } from './dedup-watermarks.ts'
+import { deliveryId } from './delivery-ids.ts'
 import { IngressGaps } from './ingress-gaps.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionArrival } from './arrival-state.ts'
@@ -273,19 +274,21 @@ export class SessionHistory {
    * While `arrival` is set, stores the id of a QoS 2 message that the client has received. The message is leaving the queue, and after a
    * restart a tail or a node that missed the acknowledgement may send it again.
    */
-  saveDeliveredId({ qos, publication }: QueuedMessage): void {
-    if (qos === 2 && this.arrival !== undefined) this.#saveId(publication?.id)
+  saveDeliveredId(message: QueuedMessage): void {
+    if (message.qos === 2 && this.arrival !== undefined) this.#saveId(deliveryId(message))
   }
 
   /** True if the message has already arrived by another path. */
-  #isDuplicate(publication: Publication, { group }: LocalMatch, isPossiblyMissed: boolean): boolean {
+  #isDuplicate(publication: Publication, { group, filter }: LocalMatch, isPossiblyMissed: boolean): boolean {
     const { id } = publication
+    if (id === undefined) return false
     // Watermarks do not apply to shared subscriptions, whose messages go to one member and in any order.
-    if (id === undefined || group !== undefined) return this.arrival?.isRepeated(publication) === true
+    if (group !== undefined && filter !== undefined)
+      return this.arrival?.isRepeated(deliveryId({ publication, target: { group, filter } })) === true
     const { watermarks, gaps } = this.#watermarksFor(id)
     const isMissing = gaps?.has(id) === true
     if (!isMissing && !isPossiblyMissed && watermarks?.covers(id) === true) return true
-    if (this.arrival?.isRepeated(publication) === true) {
+    if (this.arrival?.isRepeated(id) === true) {
       // Store the id, so that a retransmission is recognized after a restart, when neither tail nor queue has the message.
       if (publication.qos === 2) this.#saveId(id)
       return true

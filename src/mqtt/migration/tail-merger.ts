@@ -15,6 +15,7 @@ import { isReplacedByOwnClient } from '../../../core/retained/late-will.ts'
 import { queuedStampOf } from '../../../core/retained/queued-stamp.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { Session } from '../session/session.ts'
+import { deliveryId, deliveryKey } from './delivery-ids.ts'
 import { gapFor } from './tail-marks.ts'
 
 export type MergerServices = Pick<MqttServices, 'router' | 'stats' | 'clock'>
@@ -33,7 +34,7 @@ export class TailMerger {
   readonly #isOwnTail: boolean
   /** The number of wills inserted into the tail. Its later messages move back by as many positions. */
   #shift = 0
-  /** Waiting messages from position `#from` on, by id. Built when the first duplicate arrives. */
+  /** Waiting messages from position `#from` on, by `deliveryKey`. Built when the first duplicate arrives. */
   #waiting: Map<string, QueuedRecord> | undefined
   /** The wills that `#waiting` had when it was built. */
   #willsByTopic = new Map<string, QueuedRecord[]>()
@@ -63,8 +64,9 @@ export class TailMerger {
       if (entry.target !== undefined) this.left.push(entry)
       return
     }
-    const isRepeated = session.arrival?.isRepeated(publication) === true
-    if (isWillId(publication.id)) session.arrival?.forgetDirectWill(publication.topic)
+    const isRepeated = session.arrival?.isRepeated(deliveryId(entry)) === true
+    if (isWillId(publication.id) && entry.target === undefined)
+      session.arrival?.forgetDirectWill(publication.topic)
     // Mark the message as received; otherwise a publisher's retransmission could be delivered again.
     if (publication.id !== undefined && wanted === 'ordinary') {
       session.history.fillGap(publication.id)
@@ -82,7 +84,7 @@ export class TailMerger {
         session.client?.pendingRetained?.afterLive(publication)
     } else if (publication.id !== undefined) {
       const waiting = this.#waitingById()
-      const key = idKey(publication.id)
+      const key = deliveryKey(entry)
       const copy = waiting.get(key)
       if (copy === undefined) return
       // Move a message only once: a restarted owner may have it twice in its tail.
@@ -122,9 +124,9 @@ export class TailMerger {
   #dropWillsOvertakenBy({ publication: newer }: QueuedRecord): void {
     if (newer.stamp === undefined) return
     for (const will of this.#willsByTopic.get(newer.topic) ?? []) {
-      const { id, stamp } = will.publication
+      const { stamp } = will.publication
       const isOvertaken = stamp !== undefined && isReplacedByOwnClient(stamp, newer.stamp)
-      if (isOvertaken && this.#waitingById().delete(idKey(id))) this.#session.dropOvertakenWill(will)
+      if (isOvertaken && this.#waitingById().delete(deliveryKey(will))) this.#session.dropOvertakenWill(will)
     }
   }
 
@@ -139,7 +141,7 @@ export class TailMerger {
       const will = queued.publication
       if (!will.retain || queued.position > copy.position || will.id?.incarnation === id?.incarnation)
         continue
-      if (!this.#waitingById().delete(idKey(will.id))) continue
+      if (!this.#waitingById().delete(deliveryKey(queued))) continue
       this.#session.advance(queued, position + this.#shift, this.#gap)
       this.#shift++
     }
@@ -149,14 +151,14 @@ export class TailMerger {
     if (this.#waiting !== undefined) return this.#waiting
     this.#waiting = new Map()
     for (const { publication, ...message } of this.#session.queue.waitingFrom(this.#from)) {
-      if (publication?.id !== undefined) this.#waiting.set(idKey(publication.id), { ...message, publication })
+      if (publication?.id === undefined) continue
+      const record = { ...message, publication }
+      this.#waiting.set(deliveryKey(record), record)
     }
-    const wills = [...this.#waiting.values()].filter(({ publication }) => isWillId(publication.id))
+    const wills = [...this.#waiting.values()].filter(
+      ({ publication, target }) => isWillId(publication.id) && target === undefined,
+    )
     this.#willsByTopic = Map.groupBy(wills, ({ publication }) => publication.topic)
     return this.#waiting
   }
-}
-
-export function idKey(id: MessageId | undefined): string {
-  return `${id?.incarnation}:${id?.number}`
 }
