@@ -30,8 +30,8 @@ import { marksFormat, stringifyMarks, type SessionMarks } from './session-marks.
 /*
  * Bodies of the session journal's records (record-seal.ts defines the envelope):
  *
- *   session              flags (1: bit 0 disconnected, 1 has marks), token epoch (8), token revision (8), expiry interval s
- *                        (4), disconnected at (8), marks (the rest; JSON, session-marks.ts)
+ *   session              flags (1: bit 0 disconnected, 1 has marks, 2 `unsentFrom` is 0), token epoch (8), token revision (8),
+ *                        expiry interval s (4), disconnected at (8), marks (the rest; JSON, session-marks.ts)
  *   subscription         flags (1: bits 0–1 QoS, 2 no local, 3 retain as published, 4 has identifier, 5 has `fromPosition`,
  *                        6 `isLeft`, 7 `isRetainedPending`), identifier (4), `fromPosition` (8) if present
  *   subscription list    UTF-8 (subscription-list.ts)
@@ -68,6 +68,8 @@ export function encodeSession(
     hadWills,
     queue,
   } = record
+  // This holds for most offline sessions, which a flag spares the cost of JSON.
+  const isAllUnsent = record.unsentFrom === 0
   const found: Record<keyof SessionMarks, unknown> = {
     username,
     grant,
@@ -79,7 +81,7 @@ export function encodeSession(
     gaps,
     watermarkGroup,
     hadWills,
-    unsentFrom: record.unsentFrom,
+    unsentFrom: isAllUnsent ? undefined : record.unsentFrom,
     inflightWindow: record.inflightWindow,
     staged,
     isOver,
@@ -88,7 +90,7 @@ export function encodeSession(
   const hasMarks = Object.values(found).some(mark => mark !== undefined)
   const marks = hasMarks ? stringifyMarks(found as SessionMarks) : ''
   const bytes = allocate('session', SESSION_BYTES + Buffer.byteLength(marks))
-  bytes.writeUInt8(bit(0, record.disconnectedAtMs !== undefined) | bit(1, hasMarks), 2)
+  bytes.writeUInt8(bit(0, record.disconnectedAtMs !== undefined) | bit(1, hasMarks) | bit(2, isAllUnsent), 2)
   bytes.writeDoubleBE(record.token.epoch, 3)
   bytes.writeDoubleBE(record.token.revision, 11)
   bytes.writeUInt32BE(record.expiryIntervalSeconds, 19)
@@ -109,6 +111,7 @@ export function decodeSession(
     token: { epoch: bytes.readDoubleBE(3), revision: bytes.readDoubleBE(11) },
     expiryIntervalSeconds: bytes.readUInt32BE(19),
     disconnectedAtMs: hasBit(flags, 0) ? bytes.readDoubleBE(23) : undefined,
+    ...(hasBit(flags, 2) && { unsentFrom: 0 }),
   }
   if (!hasBit(flags, 1)) return { session, staged: undefined, isOver: false }
   const { staged, isOver, ...kept } = readMarks(

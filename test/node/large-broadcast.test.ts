@@ -99,6 +99,16 @@ describe('a large broadcast to offline devices', function () {
     await assertDelivered('node-0', [2])
   })
 
+  for (const name of ['a crash', 'a failover'])
+    it(`is freed, and not delivered, when it expires after ${name}`, async () => {
+      await start(2)
+      await publish(1, { expirySeconds: 30 })
+      events[name]!()
+      await world.clock.advance(50_000)
+      assert.equal(copiesMax(), 0)
+      await assertDelivered('node-2', [])
+    })
+
   it('does not block later messages if its payload is lost', async () => {
     await start(1)
     await publish(1)

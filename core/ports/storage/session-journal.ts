@@ -120,7 +120,7 @@ export interface SessionRecord extends WatermarkRecord {
   readonly watermarkGroup?: number
   /** Ids of recently received wills, oldest first. */
   readonly hadWills?: readonly MessageId[]
-  /** For an offline member of a shared subscription: no message from this position on was sent, so even those at QoS 2 may move. */
+  /** For an offline client: no queued message from this position on was sent, so it may expire, or move to another member even at QoS 2. */
   readonly unsentFrom?: number
   /** A durable queue's declaration and reserved positions. Absent for a client's session; may be absent until the queue is opened here. */
   readonly queue?: QueueMark

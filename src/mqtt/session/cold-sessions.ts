@@ -118,7 +118,9 @@ export class ColdSessions {
     numbers[at + EXPIRY] = record.expiryIntervalSeconds
     numbers[at + DISCONNECTED_AT] = record.disconnectedAtMs ?? NaN
     numbers[at + SUBSCRIPTIONS] = subscriptionCount
-    this.#records[slot] = Object.keys(record).length > BASIC_FIELDS ? record : undefined
+    // A session without messages does not need `unsentFrom`.
+    const fieldCount = Object.keys(record).length - (record.unsentFrom === undefined ? 0 : 1)
+    this.#records[slot] = fieldCount > BASIC_FIELDS ? record : undefined
   }
 
   #read(slot: number, clientId: ClientId): ColdSession {

@@ -241,7 +241,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
       disconnectedAtMs: this.disconnectedAtMs,
       ...this.rights.record(),
       ...(this.disconnectedAtMs !== undefined &&
-        this.subscriptions.hasShared && { unsentFrom: this.existingQueue?.unsentFrom ?? 0 }),
+        this.isClient && { unsentFrom: this.queuedCount === 0 ? 0 : this.queue.unsentFrom }),
       ...(this.#inflightWindow > this.services.options.inflightMax && {
         inflightWindow: this.#inflightWindow,
       }),
@@ -266,6 +266,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
       gaps,
       watermarkGroup,
       hadWills,
+      unsentFrom,
     } = stored.session
     this.isJournaled = true
     this.expiryIntervalSeconds = expiryIntervalSeconds
@@ -283,13 +284,12 @@ export class Session extends SessionDelivery implements LocalDelivery {
     const held = stored.queue.length === 0 ? Infinity : heldFrom(this.tails)
     // The journal has no sent flags. Without `sent`, assume that the first `window` messages were sent, except those held for a tail.
     for (const entry of stored.queue) {
-      const mayBeSent =
-        this.queuedCount < window && entry.position < Math.min(held, stored.session.unsentFrom ?? Infinity)
+      const mayBeSent = this.queuedCount < window && entry.position < Math.min(held, unsentFrom ?? Infinity)
       this.queue.restore(entry, sent?.has(entry.position) ?? mayBeSent)
       if ('target' in entry && entry.target !== undefined) this.services.sharedRecipients.add(this.clientId)
     }
     if (stored.rest !== undefined) this.queue.restoreRest(stored.rest)
-    if (stored.session.unsentFrom !== undefined) this.queue.skipTo(stored.session.unsentFrom)
+    if (unsentFrom !== undefined && unsentFrom > 0) this.queue.skipTo(unsentFrom)
     if (stored.received.length > 0) this.publications.restore(stored.received)
     // In a migration tail, a subscription matches only the positions from its `fromPosition` on, so new messages must not get lower ones.
     for (const { fromPosition } of stored.subscriptions)

@@ -169,7 +169,7 @@ describe('Expiry and the wall clock:', () => {
       // Down for five minutes.
       await start(FORWARD.byMs + 400_000)
       const { long, short } = await arriving('x')
-      assert.equal(short, 0, 'it may have been sent before')
+      assert.equal(short, undefined)
       assert.ok(Math.abs((long ?? 0) - 200) <= 1, `${long} s are left`)
     })
 
