@@ -54,14 +54,14 @@ export interface LocalDelivery {
   readonly partitionRoute?: string | undefined
   /** True if a shared subscription message can be sent immediately: the client is connected and keeping up. */
   readonly canTakeShared: boolean
-  /** The number of QoS ≥ 1 messages that can be sent immediately. */
-  readonly freeWindow?: number
+  /** The number of messages from other members' backlogs that can be sent immediately, and that fit into the queue. */
+  readonly demand?: number
   /** True if the connected client has stopped acknowledging or reading (PROTOCOL 12.5). Report changes with `LocalIndex.connectionChanged`. */
   readonly isStalled?: boolean
   /** True if the client has so much unread output that QoS 0 messages will soon be dropped. */
   readonly isCongested?: boolean
-  /** True if the queue is less than half full, and the node is not short of space. */
-  readonly canHoldMore?: boolean
+  /** True if messages beyond `demand` would wait on disk, in a queue that is less than half full. */
+  readonly canStoreBacklog?: boolean
   /**
    * True if the session can queue this QoS ≥ 1 publication without dropping another. A durable queue also returns true for a publication
    * that it must not refuse, such as one for another partition.

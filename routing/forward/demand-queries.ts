@@ -90,21 +90,27 @@ export function localDemand(local: LocalRouter, query: DemandQuery): Demand {
   const { messages } = query
   const group = messages[0] && local.groups(messages[0].topic).find(found => isSame(found, query))
   if (local.tickets.isKeyed) {
-    const verdicts = messages.map(({ ticket, topic }) => verdictOf(group?.ownerOf(ticket, topic)))
-    return { credit: messages.length, verdicts }
+    const owners = messages.map(({ ticket, topic }) => group?.ownerOf(ticket, topic))
+    return { credit: messages.length, verdicts: verdictsOf(owners) }
   }
-  const ready = group?.readyMembers() ?? []
+  const ready = group?.readyMembers().filter(({ demand }) => demand !== 0) ?? []
   if (ready.length === 0) return { credit: 0, verdicts: messages.map(() => 'later') }
   const mayRead = (member: LocalDelivery, topic: string): boolean =>
     member.mayRead?.(topic, query.group) ?? true
   const readers = ready.filter(member => messages.some(({ topic }) => mayRead(member, topic)))
   return {
-    credit: readers.reduce((sum, { freeWindow = 1 }) => sum + freeWindow, 0),
+    credit: readers.reduce((sum, { demand = 1 }) => sum + demand, 0),
     verdicts: messages.map(({ topic }) => (readers.some(member => mayRead(member, topic)) ? 'yes' : 'no')),
   }
 }
 
-function verdictOf(owner: LocalDelivery | undefined): Verdict {
-  if (owner === undefined) return 'no'
-  return owner.canTakeShared || (owner.canHoldMore === true && owner.isCongested !== true) ? 'yes' : 'later'
+/** Returns the verdict on each message, given the member that owns its key. */
+function verdictsOf(owners: readonly (LocalDelivery | undefined)[]): Verdict[] {
+  const counts = new Map<LocalDelivery, number>()
+  return owners.map(owner => {
+    if (owner === undefined) return 'no'
+    const count = (counts.get(owner) ?? 0) + 1
+    counts.set(owner, count)
+    return owner.canStoreBacklog === true || count <= (owner.demand ?? 1) ? 'yes' : 'later'
+  })
 }

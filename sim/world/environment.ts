@@ -56,6 +56,8 @@ export interface WorldOptions {
   readonly onUnavailable?: 'close' | 'refuse'
   /** Default: round-robin. */
   readonly sharedStrategy?: SharedStrategy | undefined
+  /** See `MqttOptions.queueBytesMax`. */
+  readonly queueBytesMax?: number
   readonly presenceEvents?: boolean
   readonly retained?: RetainedSettings
   /** See `MqttOptions.verificationStep`. */
@@ -127,6 +129,7 @@ export abstract class Environment {
   readonly retained: RetainedSettings
   readonly verificationStep: number | undefined
   readonly sharedStrategy: SharedStrategy | undefined
+  readonly queueBytesMax: number | undefined
   readonly outboxMessagesMax: number | undefined
   /** True for even seeds with workers. Few runs are large and busy enough to relay by themselves (PROTOCOL 8.8). */
   readonly alwaysRelays: boolean
@@ -159,6 +162,7 @@ export abstract class Environment {
     verificationStep,
     outboxMessagesMax,
     sharedStrategy,
+    queueBytesMax,
     hasAtomicWrites,
     cluster = 'sim',
     clock = new VirtualClock(microtaskDrainer(), eventsMax),
@@ -174,6 +178,7 @@ export abstract class Environment {
     this.retained = retained
     this.verificationStep = verificationStep
     this.sharedStrategy = sharedStrategy
+    this.queueBytesMax = queueBytesMax
     this.outboxMessagesMax = outboxMessagesMax
     this.newVolume = () => new Volume(hasAtomicWrites)
     this.mode = mode ?? 'gossip'

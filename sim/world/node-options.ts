@@ -32,6 +32,7 @@ interface NodeSettings {
   readonly autoSubscribe: AutoSubscribe
   readonly onUnavailable: 'close' | 'refuse'
   readonly sharedStrategy?: SharedStrategy | undefined
+  readonly queueBytesMax?: number | undefined
   readonly alwaysRelays?: boolean
   readonly outboxMessagesMax?: number | undefined
 }
@@ -48,6 +49,7 @@ export function nodeOptions(
     onUnavailable,
     alwaysRelays = false,
     sharedStrategy = 'round-robin',
+    queueBytesMax = 268_435_456,
     outboxMessagesMax = 1_000_000,
   }: NodeSettings,
 ): BrokerOptions {
@@ -87,7 +89,7 @@ export function nodeOptions(
       connectionsMax: 1_000_000,
       expiryIntervalMax: 100 * 86_400,
       queueMessagesMax: 1_000_000,
-      queueBytesMax: 268_435_456,
+      queueBytesMax,
       queueDrop: 'newest',
       queueWindow: 4, // small, so that queued messages are read back from disk
       inflightMax: 32,

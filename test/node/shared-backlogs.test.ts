@@ -152,6 +152,56 @@ describe('The backlog of a shared subscription', function () {
     assert.equal(redispatched(), before)
   })
 
+  for (const sharedStrategy of ['round-robin', 'sticky'] as const) {
+    it(`does not circulate while large messages fill a member’s queue but not its window (${sharedStrategy})`, async () => {
+      await start({ sharedStrategy, queueBytesMax: 16_000 })
+      for (const i of [0, 1, 2]) await joinAndLeave(`old-${i}`, 0)
+      const count = await report(1, 1, true)
+      await world.clock.advance(limits.sharedGraceMs)
+      const before = redispatched()
+      await join('new', 1, 1, slow(1500), 20_000)
+      assertDeliveredOnce(count)
+      assert.equal(redispatched() - before, count)
+    })
+
+    it(`moves to a clean session only as it is sent, so that a crash loses no waiting message (${sharedStrategy})`, async () => {
+      await start({ sharedStrategy })
+      await joinAndLeave('old', 0)
+      const count = await report(10)
+      await world.clock.advance(limits.sharedGraceMs)
+      const clean = await join('clean', 1, 1, { ...hung, cleanStart: true, expirySeconds: 0 }, 2000)
+      assert.equal(countOf('clean'), RECEIVE_MAX)
+      clean.disableReconnect()
+      await restart(1)
+      await join('new', 2, 1, {}, 3000)
+      assertDeliveredOnce(count)
+    })
+  }
+
+  it('moves at QoS 2 from restored sessions, on a node that defers their verification', async () => {
+    await start({ verificationStep: 1 })
+    for (const i of [0, 1, 2]) await joinAndLeave(`old-${i}`, 0, 2)
+    await restart(0)
+    const count = await report(5, 2)
+    await world.clock.advance(1000)
+    await restart(0)
+    await join('new', 1, 2, {}, 3000)
+    assertDeliveredOnce(count)
+  })
+
+  it('moves at QoS 2 from a member that unsubscribed before it left, also after a restart', async () => {
+    await start()
+    const old = await join('old', 0, 2, hung)
+    const count = (await report(1)) + (await report(1, 2))
+    old.unsubscribe({ group: 'g', filter: 'up/+', qos: 2, barrier: 'all' })
+    await world.clock.advance(200)
+    old.disconnect()
+    await world.clock.advance(2000)
+    await restart(0)
+    await join('new', 1, 2, {}, limits.sharedGraceMs + 2000)
+    assert.equal(countOf('new'), count)
+  })
+
   it('includes the QoS 1 messages in flight to a disconnected member only after the grace period', async () => {
     await start()
     const old = await join('old', 0, 1, hung)

@@ -189,17 +189,28 @@ export class Session extends SessionDelivery implements LocalDelivery {
   }
 
   get canTakeShared(): boolean {
-    return this.freeWindow > 0
+    return this.#freeWindow > 0
   }
 
-  get freeWindow(): number {
+  get demand(): number {
+    const { queueMessagesMax, queueBytesMax } = this.services.options
+    // Large messages fill the queue before they fill the window, and would be refused.
+    if ((this.existingQueue?.byteCount ?? 0) > queueBytesMax / 2) return 0
+    return Math.max(0, Math.min(this.#freeWindow, queueMessagesMax - this.queuedCount))
+  }
+
+  get canStoreBacklog(): boolean {
+    return this.isJournaled && this.canHoldMore && !this.isCongested
+  }
+
+  get #freeWindow(): number {
     const client = this.attachedClient
     if (client === undefined || client.isStalled === true) return 0
     if ((client.unreadBytes ?? 0) > limits.sharedReadyBytesMax) return 0
     const queue = this.existingQueue
     if (queue === undefined) return client.inflightMax
     if (queue.nextPosition >= queue.holdFrom || !hasWindowSpace(this, client)) return 0
-    return Math.max(0, client.inflightMax - queue.inflightCount - queue.waitingCount)
+    return client.inflightMax - queue.inflightCount - queue.waitingCount
   }
 
   get isStalled(): boolean {
