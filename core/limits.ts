@@ -27,6 +27,8 @@ export const limits = {
   readAheadBytesMax: 1024 * 1024,
   readAheadBytesMin: 64 * 1024,
   readAheadBytesTotalMax: 64 * 1024 * 1024,
+  /** Replaces `readAheadBytesMax` in a long pause without a rate limit, while half of `readAheadBytesTotalMax` is free. */
+  readAheadLongPauseBytesMax: 16 * 1024 * 1024,
   /**
    * Bytes read ahead to reach the acknowledgements of a client that waits for a slow subscriber while publishers wait for its own queue,
    * and the total for all clients. Beyond either, clients that respond to each other stall until backpressure times out.

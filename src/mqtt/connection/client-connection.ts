@@ -393,6 +393,7 @@ export class ClientConnection
       this.backlog = newBacklog(this)
       if (this.#framer !== undefined) this.backlog.scan(this.#framer.incomplete)
     }
+    if (isLongPause) this.backlog.isExtended = this.throttle === undefined
     readAhead(this, this.backlog)
   }
 

@@ -26,6 +26,8 @@ export class InputBacklog {
   hasNormalDisconnect = false
   /** True once the connection is closing, and publishes the backlog without further delay; see `flushActionFor`. */
   isFlushing = false
+  /** True during a long pause, in which a PINGREQ must be found even behind a burst. */
+  isExtended = false
   readonly acknowledgements = new EarlyAcknowledgements()
   readonly routes: EarlyRoutes | undefined
   readonly #total: BacklogTotal
@@ -58,6 +60,8 @@ export class InputBacklog {
   }
 
   get isFull(): boolean {
+    if (this.isExtended && this.#total.bytes < limits.readAheadBytesTotalMax / 2)
+      return this.#bytes >= limits.readAheadLongPauseBytesMax
     const isScarce = this.#total.bytes >= limits.readAheadBytesTotalMax
     return this.#bytes >= (isScarce ? limits.readAheadBytesMin : limits.readAheadBytesMax)
   }
@@ -75,6 +79,7 @@ export class InputBacklog {
   }
 
   shift(): Uint8Array | undefined {
+    this.isExtended = false
     if (this.#older.length === 0) [this.#older, this.#newer] = [this.#newer.reverse(), this.#older]
     const chunk = this.#older.pop()
     if (chunk !== undefined) this.#account(-chunk.length - CHUNK_OVERHEAD_BYTES)

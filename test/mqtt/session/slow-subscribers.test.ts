@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { limits } from '../../../core/limits.ts'
 import { BACKPRESSURE_TIMEOUT_MS } from '../../../src/mqtt/session/slow-subscribers.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'
 import { MqttHarness } from '../support/mqtt-harness.ts'
@@ -101,6 +102,20 @@ describe('a subscriber with a full queue', () => {
     assert.deepEqual([acknowledged(publisher), publisher.of('pingresp').length], [8, 1])
     await harness.clock.advance(BACKPRESSURE_TIMEOUT_MS)
     assert.deepEqual([acknowledged(publisher), publisher.of('pingresp').length], [15, 1])
+  })
+
+  it('lets a paused publisher get PINGRESP behind a burst, up to a limit', async () => {
+    await fillAfter(0)
+    const payload = Buffer.alloc(limits.readAheadBytesMax / 2)
+    for (const count of [8, 32]) {
+      for (let i = 0; i < count; i++)
+        publisher.send({ cmd: 'publish', topic: 'b', payload, qos: 0, dup: false, retain: false })
+      publisher.send({ cmd: 'pingreq' })
+      await harness.clock.advance(2500)
+      assert.deepEqual([acknowledged(publisher), publisher.of('pingresp').length], [8, 1])
+    }
+    await harness.clock.advance(BACKPRESSURE_TIMEOUT_MS)
+    assert.deepEqual([acknowledged(publisher), publisher.of('pingresp').length], [15, 2])
   })
 
   it('lets a publisher resume whose Receive Maximum is mostly used by unreleased QoS 2 messages', async () => {
