@@ -118,7 +118,7 @@ describe('A wave of connection resets', () => {
     const listener = await listen(
       { host: '127.0.0.1', port: 0, protocol: 'mqtt' },
       testComponents(),
-      stream => stream.listen({ onData: () => void counts.accepted++, onDrain() {}, onClose }),
+      stream => stream.listen({ onData: () => counts.accepted++, onDrain() {}, onClose }),
     )
     const clients = Array.from({ length: 300 }, () => tcpClient(Number(new URL(listener.url).port)))
     for (const client of clients) client.write('x')
