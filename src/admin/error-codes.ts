@@ -127,7 +127,11 @@ export const adminErrorCodes = {
   ],
   REBALANCE_REFUSED: [409, 'The member or the target node is not ready.', 'Check `grapevine nodes`.'],
   RULES_CONFLICT: [409, 'The rules have another revision.', 'Review `grapevine rules`, and try again.'],
-  RULES_UNSUPPORTED: [409, 'Only from releases up to 0.5.0: a member is unreachable or too old.', 'Reconnect or upgrade it.'],
+  RULES_UNSUPPORTED: [
+    409,
+    'Only from releases up to 0.5.0: a member is unreachable or too old.',
+    'Reconnect or upgrade it.',
+  ],
   RULE_UNKNOWN: [404, 'There is no such rule.', 'Check `grapevine rules`.'],
   RETAINED_UNKNOWN: [
     404,

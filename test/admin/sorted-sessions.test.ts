@@ -49,7 +49,6 @@ describe('the sorted session listing', function () {
       assert.equal((await request(query)).status, 400, query)
   })
 
-
   it('names the nodes that are down or failing over', async () => {
     const { members } = await clusterStatus()
     const source = new FakeNode()
