@@ -4,7 +4,7 @@
  * This file wires the components in dependency order, drives the node's lifecycle and fans out shared events. It does
  * not open links (an `onMembersChanged` listener updates the transport) and closes neither the store nor the transport.
  */
-import { PROTOCOL_LEVEL, type Capability } from '../core/capabilities.ts'
+import { PROTOCOL_LEVEL } from '../core/capabilities.ts'
 import { errorMessage, type GrapevineError } from '../core/errors.ts'
 import type { ClientId, Incarnation, NodeId } from '../core/ids.ts'
 import type { InSyncRecord } from '../core/ports/replication/in-sync-record.ts'
@@ -340,12 +340,6 @@ export class Coordinator {
 
   get refusedMembers(): readonly Member[] {
     return this.#membership.refused()
-  }
-
-  /** Returns the other members that are not known to have the capability, including those that were never linked. */
-  lacking(capability: Capability): readonly NodeId[] {
-    const others = this.members.map(({ nodeId }) => nodeId).filter(nodeId => nodeId !== this.#options.nodeId)
-    return others.filter(nodeId => this.#ports.transport.capabilities.lastKnown(nodeId, capability) !== 'yes')
   }
 
   /** Nodes that are down and expected to return. May omit nodes that joined or rejoined after this one; see `KnownNodes.known`. */

@@ -61,20 +61,9 @@ export class PeerCapabilities {
     return this.#features.has(nodeId)
   }
 
-  /** Whether the peer had the capability when its link last came up; `unknown` if it never has. */
-  lastKnown(nodeId: NodeId, capability: Capability): 'yes' | 'no' | 'unknown' {
-    const features = this.#features.get(nodeId)
-    if (features === undefined) return 'unknown'
-    return supports({ protocolLevel: features >> LEVEL_SHIFT }, capability) ? 'yes' : 'no'
-  }
-
   /** False while the link is down. */
   supports(nodeId: NodeId, capability: Capability): boolean {
-    return this.#linked.has(nodeId) && this.lastKnown(nodeId, capability) === 'yes'
-  }
-
-  /** Returns the linked peers that lack the capability. `Coordinator.lacking` also considers unreachable members. */
-  outdated(capability: Capability): readonly NodeId[] {
-    return [...this.#linked].filter(nodeId => !this.supports(nodeId, capability)).sort()
+    const protocolLevel = (this.#features.get(nodeId) ?? 0) >> LEVEL_SHIFT
+    return this.#linked.has(nodeId) && supports({ protocolLevel }, capability)
   }
 }

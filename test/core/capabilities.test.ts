@@ -9,20 +9,15 @@ describe('capabilities', () => {
     assert.equal(ownFeatures & 0xffff, RELEASED & 0xffff)
   })
 
-  it('of a peer are unknown until its link is up, and are remembered but not used while it is down', () => {
+  it('of a peer follow from its latest hello, and are not used while its link is down', () => {
     const peers = new PeerCapabilities()
-    const view = () => [
-      peers.lastKnown('a', 'releaseCheck'),
-      peers.supports('a', 'releaseCheck'),
-      peers.outdated('releaseCheck'),
-    ]
-    assert.deepEqual(view(), ['unknown', false, []])
+    const isSupported = () => peers.supports('a', 'releaseCheck')
     peers.onPeerUp({ nodeId: 'a' }, RELEASED)
-    assert.deepEqual(view(), ['no', false, ['a']])
-    peers.onPeerDown({ nodeId: 'a' })
-    assert.deepEqual(view(), ['no', false, []])
+    assert.equal(isSupported(), false)
     peers.onPeerUp({ nodeId: 'a' }, ownFeatures)
-    assert.deepEqual(view(), ['yes', true, []])
+    assert.equal(isSupported(), true)
+    peers.onPeerDown({ nodeId: 'a' })
+    assert.equal(isSupported(), false)
   })
 
   it('of a member follow from the protocol level in its record', () => {
