@@ -55,6 +55,15 @@ export class Timeline {
     return this.#downtimeMs
   }
 
+  /**
+   * Estimates when the previous incarnation last saved its time; read it right after `resume`. If that node's clock was ahead, the downtime
+   * is unknown, and the timeline itself is the better estimate.
+   */
+  get stoppedAtWallMs(): number {
+    const wallMs = this.#clock.wallNow()
+    return this.#wallMinMs > wallMs ? Math.min(wallMs, this.now()) : wallMs - this.#downtimeMs
+  }
+
   /** Resumes from the saved `TimelineMark` and starts saving to `memory`. Call before any timestamp is read or issued. */
   async resume(memory: TimelineMemory): Promise<void> {
     const mark = await memory.load()

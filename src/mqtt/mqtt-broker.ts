@@ -166,7 +166,7 @@ export class MqttBroker {
    */
   async restore(whenPromoted?: () => Promise<void>): Promise<readonly MessageId[]> {
     const delivered: MessageId[] = []
-    const savedAtMs = this.#ports.clock.wallNow() - this.timeline.downtimeMs
+    const savedAtMs = this.timeline.stoppedAtWallMs
     const retainedAtMs = await this.retained.restore(() => this.#assertFits())
     // The journal does not record which messages were sent, so load at least as many as a client could have had in flight.
     const { queueWindow, inflightMax } = this.#options

@@ -47,7 +47,7 @@ export interface WillStorage {
 export interface MqttServices {
   readonly options: MqttOptions
   readonly clock: Clock
-  readonly timeline: Pick<Timeline, 'now' | 'downtimeMs' | 'wallAt' | 'pastAt'>
+  readonly timeline: Pick<Timeline, 'now' | 'downtimeMs' | 'stoppedAtWallMs' | 'wallAt' | 'pastAt'>
   readonly random: Random
   readonly logger: Logger
   readonly room: Capacity

@@ -52,6 +52,28 @@ describe('Will races:', () => {
     }
   }
 
+  it('a late failover keeps a newer status, although the failed node’s clock had been ahead', async () => {
+    world = await ClusterWorld.start(2)
+    const host = world.node('node-1').broker?.copy?.at ?? assert.fail()
+    const third = host === 'node-0' ? 'node-2' : 'node-0'
+    await world.subscribe('watcher', third, 'status')
+    const old = await world.connect('device', 'node-1', PERSISTENT)
+    old.disableReconnect()
+    world.jumpWallClock('node-1', 3_600_000)
+    await world.clock.advance(2000)
+    // A restarted host has only the saved time of the failed node, and no heartbeat.
+    kill('node-1')
+    kill(host)
+    await world.clock.advance(15_000)
+    const device = await world.connect('device', third, CLEAN)
+    await world.clock.advance(5000)
+    assert.ok(device.isConnected)
+    world.node(host).boot()
+    await world.clock.advance(60_000)
+    assertLastSeen('online')
+    await assertRetained('online', third)
+  })
+
   it('a takeover on the same node succeeds if the expiry sweep runs before the will is confirmed', async () => {
     await start(1)
     const old = await world.connect('device', 'node-1', CLEAN)
