@@ -177,7 +177,7 @@ export interface FinalNodeState {
   readonly sessions: readonly string[]
   /** Number of pending forwards, in memory and in outboxes. */
   readonly pendingForwards: number
-  /** Number of shared payloads on the disk that no message refers to, plus those that a message refers to in vain. */
+  /** Number of shared payloads on the disk that no message refers to, plus those that are referenced but missing. */
   readonly unmatchedPayloads: number
 }
 
