@@ -32,7 +32,7 @@ const POLL_MS = 100
 
 /**
  * Disconnects the clients gradually and postpones failover; the node must be stopped next. Returns false if there is no in-sync replica on
- * a linked host, or if the node is already draining. If the caller then drains the node, the notice stays.
+ * a linked host, or if the node is already draining. The notice then stays for as long as the node drains.
  */
 export async function prepareRestart(
   context: RestartContext,
@@ -41,9 +41,10 @@ export async function prepareRestart(
   const { nodeId, clock, control, restartNotice } = context
   const startedAtMs = clock.now()
   const isDraining = (): boolean => control.drainStatus().state !== 'idle'
-  if (isDraining() || context.replica() === undefined) return false
+  if (control.drainStatus().state === 'drained' || context.replica() === undefined) return false
   // The notice comes first, because a supervisor may kill the process before the drain has ended.
   const announced = restartNotice.announceStop(nodeId, () => !control.readiness().ok)
+  if (isDraining()) return false
   const patienceMs = timeoutMs === undefined ? REPLICA_WAIT_MS : timeoutMs / 2
   // The node's other workers may already be disconnecting their clients, and the first worker answers `/ready` for all.
   const hasReplica = await control.unreadyDuring(awaitReplica(context, patienceMs))

@@ -88,6 +88,18 @@ describe('A node with an offline session (replicated, unless stated otherwise)',
       assert.equal(holders().length, 1)
     })
 
+    it('has the grace period too if it is killed during a drain that an operator began', async () => {
+      await connect('device', 'node-0')
+      home.broker?.control.drain({ ratePerSecond: 1, isForced: false })
+      assert.equal(await home.broker?.prepareRestart({ ratePerSecond: 1 }), false)
+      await world.clock.advance(200)
+      home.crash('killed by the test')
+      await world.clock.advance(RESTART_GRACE_MS - 1000)
+      assert.deepEqual(holders(), [])
+      await world.clock.advance(1000 + FAILOVER_MS)
+      assert.equal(holders().length, 1)
+    })
+
     it('fails over early when a replacement machine starts', async () => {
       home.restart('keep')
       await world.clock.advance(500)
