@@ -176,7 +176,8 @@ async function open(
           serve(socket)
         },
       )
-      if (isPlain) parkWhileOverloaded(sockets, components, serve)
+      // Parked connections cannot count towards a limit: their closes go unnoticed, so abandoned attempts would use it up.
+      if (isPlain && options.connectionsMax === undefined) parkWhileOverloaded(sockets, components, serve)
       return sockets
     } catch (error) {
       if (handed === undefined || systemErrorCode(error) !== 'ENOTSUP') throw listenError(error, options)

@@ -107,6 +107,25 @@ for (const header of ['', 'PROXY TCP4 127.0.0.9 127.0.0.1 9 1\r\n'])
       })
   })
 
+describe('A listener with connectionsMax on an overloaded node', () => {
+  it('closes further connections without letting them wait for admission', async () => {
+    const admission = new Overloaded(testComponents())
+    const listener = await listen(
+      { host: '127.0.0.1', port: 0, protocol: 'mqtt', connectionsMax: 1 },
+      { ...testComponents(), admission },
+      stream => stream.listen({ onData() {}, onDrain() {}, onClose() {} }),
+    )
+    const clients = [0, 1].map(() => tcpClient(Number(new URL(listener.url).port)))
+    const outcome = await Promise.race([
+      Promise.race(clients.map(client => closed(client))).then(() => 'closed'),
+      admission.queued.promise.then(() => 'parked'),
+    ])
+    for (const client of clients) client.destroy()
+    await listener.close()
+    assert.equal(outcome, 'closed')
+  })
+})
+
 describe('A wave of connection resets', () => {
   it('is reported over several event loop turns', async () => {
     const counts = { accepted: 0, closed: 0, inTurn: 0, inTurnMax: 0 }
