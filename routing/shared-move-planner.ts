@@ -38,6 +38,7 @@ export class SharedMovePlanner implements MovePlanner {
     source: LocalDelivery,
     target: SharedTarget,
     publications: readonly Publication[],
+    skippedKeys?: Set<number>,
   ): Promise<readonly MoveDecision[]> {
     const { shared, match, queries } = this.#components
     const messages = publications.map(each => ({
@@ -48,7 +49,7 @@ export class SharedMovePlanner implements MovePlanner {
     const group = match(messages[0]!.topic, target)
     const active = shared.activeNodes(group)
     if (active.length === 0) return messages.map(() => 'wait')
-    if (this.isKeyed) return this.#planByKey(source, group, query, active)
+    if (this.isKeyed) return this.#planByKey(source, group, query, active, skippedKeys)
     // An outdated node is the last resort, because its members may be busy, and it never passes messages on.
     const current = active.filter(nodeId => nodeId === shared.self || queries?.isOutdated(nodeId) !== true)
     const demands = await this.#ask(current.length > 0 ? current : active, query)
@@ -61,6 +62,7 @@ export class SharedMovePlanner implements MovePlanner {
     group: MatchedGroup,
     query: DemandQuery,
     active: readonly NodeId[],
+    skippedKeys: Set<number> | undefined,
   ): Promise<MoveDecision[]> {
     const { shared } = this.#components
     const keys = query.messages.map(({ ticket, topic }) => ({
@@ -72,15 +74,16 @@ export class SharedMovePlanner implements MovePlanner {
       keys.every(key => key.home === shared.self && key.isSourceLocalOwner) ? [shared.self] : active,
       query,
     )
-    let isBlocked = false
+    const blockedKeys = skippedKeys ?? new Set()
     return keys.map(({ ticket, home, isSourceLocalOwner }, index) => {
       const able = demands.filter(demand => verdictAt(demand, index) !== 'no').map(({ nodeId }) => nodeId)
       const nodeId = home !== undefined && able.includes(home) ? home : fallbackNode(ticket, able)
       const demand = demands.find(each => each.nodeId === nodeId)
       if (demand === undefined || (nodeId === shared.self && isSourceLocalOwner)) return 'stay'
-      // Later messages wait too, so that none overtakes an earlier one of its key.
-      isBlocked ||= verdictAt(demand, index) === 'later'
-      return isBlocked ? 'wait' : demand
+      // The key's later messages are blocked too, so that none overtakes this one.
+      if (verdictAt(demand, index) === 'later') blockedKeys.add(ticket)
+      if (!blockedKeys.has(ticket)) return demand
+      return skippedKeys === undefined ? 'wait' : 'stay'
     })
   }
 

@@ -128,11 +128,15 @@ export type MoveDecision = { readonly nodeId: NodeId } | 'stay' | 'wait'
 export interface MovePlanner {
   /** True under the `sticky` and `hash-topic` strategies. */
   readonly isKeyed: boolean
-  /** Resolves with one decision per publication, of which there must be at least one. Never rejects. */
+  /**
+   * Resolves with one decision per publication, of which there must be at least one. Never rejects. With `skippedKeys`, a key whose member
+   * has no space is added to that set, and the messages of all keys in it stay instead of waiting.
+   */
   plan(
     source: LocalDelivery,
     target: SharedTarget,
     publications: readonly Publication[],
+    skippedKeys?: Set<number>,
   ): Promise<readonly MoveDecision[]>
 }
 

@@ -264,7 +264,47 @@ describe('The backlog of a shared subscription', function () {
     })
   }
 
+  describe('of a sticky member that has needed eight seconds to acknowledge', () => {
+    let delayMs: number
+
+    beforeEach(async () => {
+      await start({ sharedStrategy: 'sticky' })
+      delayMs = 8000
+      await join('slow', 0, 1, { answer: () => ({ reasonCode: 0, delayMs }) })
+      await join('idle', 1)
+      await report(1)
+      await world.clock.advance(10_000)
+    })
+
+    it('stays while the member keeps that pace', async () => {
+      const count = DEVICES + (await report(6))
+      await world.clock.advance(40_000)
+      assertDeliveredOnce(count)
+      assertKeysAreKept()
+    })
+
+    it('moves when the member hangs', async () => {
+      delayMs = Infinity
+      const count = DEVICES + (await report(6))
+      await world.clock.advance(20_000)
+      assertDeliveredOnce(count)
+    })
+  })
+
   for (const sharedStrategy of ['sticky', 'hash-topic'] as const) {
+    it(`moves the keys of an idle member past those of a saturated one, in order (${sharedStrategy})`, async () => {
+      await start({ sharedStrategy })
+      await joinAndLeave('old', 0)
+      const count = await report(20)
+      await join('saturated', 1, 1, { ...slow(1000), cleanStart: true, expirySeconds: 0 })
+      await join('idle', 2, 1, {}, limits.sharedGraceMs + 1000)
+      const earlyCount = countOf('idle')
+      await world.clock.advance(30_000)
+      assert.equal(earlyCount, countOf('idle'))
+      assertDeliveredOnce(count)
+      assertKeysAreKept()
+    })
+
     it(`keeps each key with one member and in order during a burst, although another is idle (${sharedStrategy})`, async () => {
       await start({ sharedStrategy })
       for (const i of [0, 1, 2, 3]) await join(`member-${i}`, i % 3, 1, i === 0 ? {} : slow(500))

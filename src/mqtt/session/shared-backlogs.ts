@@ -35,6 +35,8 @@ interface GroupBacklog extends Backlog {
   readonly target: SharedTarget
   /** Messages below this position have moved or were skipped. */
   start: number
+  /** Set during the first pass, which skips the keys of members without space, so that they delay no other key. A second pass waits for them. */
+  readonly skippedKeys: Set<number> | undefined
 }
 
 type MovableMessage = QueuedMessage & QueuedRecord & { readonly target: SharedTarget }
@@ -65,7 +67,7 @@ export class SharedBacklogs {
     for (const [key, target] of targets) {
       const running = this.#groups.get(key)
       const backlogs = running ?? new Map<Session, GroupBacklog>()
-      backlogs.set(backlog.session, { ...backlog, target, start: 0 })
+      backlogs.set(backlog.session, { ...backlog, target, start: 0, skippedKeys: new Set() })
       if (running === undefined) void this.#drain(key, backlogs)
     }
     return targets.size > 0
@@ -79,7 +81,11 @@ export class SharedBacklogs {
     for (const [session, backlog] of backlogs) {
       backlogs.delete(session)
       const page = this.#mayTakeFrom(session) ? this.#nextPage(backlog, pageSize) : []
-      if (page.length === 0) continue
+      if (page.length === 0) {
+        const hasSkipped = (backlog.skippedKeys?.size ?? 0) > 0
+        if (hasSkipped) backlogs.set(session, { ...backlog, start: 0, skippedKeys: undefined })
+        continue
+      }
       backlogs.set(session, backlog)
       const decided = await this.#movePage(backlog, page)
       pageSize = Math.min(limits.orphanedMessagesPerTurnMax, PAGE_MESSAGES_MIN + 2 * decided)
@@ -111,9 +117,9 @@ export class SharedBacklogs {
 
   /** Returns the number of messages that moved or need not be looked at again. */
   async #movePage(backlog: GroupBacklog, page: readonly MovableMessage[]): Promise<number> {
-    const { session, target } = backlog
+    const { session, target, skippedKeys } = backlog
     const publications = page.map(({ publication }) => publication)
-    const decisions = await this.#services.router.moves.plan(session, target, publications)
+    const decisions = await this.#services.router.moves.plan(session, target, publications, skippedKeys)
     if (!this.#mayTakeFrom(session)) return 0
     const nodes = new Map<number, NodeId>()
     for (const [index, decision] of decisions.entries())

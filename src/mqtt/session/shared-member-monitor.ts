@@ -19,6 +19,8 @@ const CHECK_INTERVAL_MS = 500
 /** Finding a backlog reads the whole queue, so a long queue is searched less often. */
 const SEARCH_PAUSE_MS_PER_MESSAGE = 0.5
 const SEARCH_PAUSE_MS_MAX = 5000
+/** Applied to an extended stall timeout at each check that finds an acknowledgement. It halves in 35 s for a member that is fast again. */
+const STALL_TIMEOUT_DECAY = 0.99
 
 interface MemberState {
   /** Time connected without progress. It continues after a reconnect, so that a member that keeps crashing stalls too. */
@@ -36,6 +38,8 @@ export class SharedMemberMonitor {
   readonly #mayAct: () => boolean
   readonly #backlogs: SharedBacklogs
   readonly #members = new Map<Session, MemberState>()
+  /** The stall timeouts under a keyed strategy. Unlike a `MemberState`, they outlast an empty queue. */
+  readonly #keyedStallMs = new WeakMap<SessionClient, number>()
   readonly #stallLog: ThrottledLog
   readonly #timer: Timer
   /** Time since the node began to serve or resumed. Before that, a disconnected member had no chance to return. */
@@ -109,15 +113,25 @@ export class SharedMemberMonitor {
     const awaitsAcknowledgement = queue.size > queue.waitingCount
     const isReading = unreadBytes === 0 || unreadBytes < state.unreadBytes
     const hasProgressed = queue.hasProgressed || (!awaitsAcknowledgement && isReading)
+    const { isKeyed } = this.#services.router.moves
+    if (isKeyed && queue.hasProgressed) this.#adaptStallTimeout(client, state.stuckMs)
     queue.hasProgressed = false
     state.unreadBytes = unreadBytes
     state.stuckMs = hasProgressed ? 0 : state.stuckMs + CHECK_INTERVAL_MS
-    const stallMs = this.#services.router.moves.isKeyed ? limits.sharedKeyedStallMs : limits.sharedStallMs
+    const stallMs = isKeyed
+      ? Math.max(limits.sharedKeyedStallMs, this.#keyedStallMs.get(client) ?? 0)
+      : limits.sharedStallMs
     // Other nodes must learn of congestion before QoS 0 messages are dropped, because those cannot be refused.
     const isStalled = state.stuckMs > stallMs || (session.isCongested && !awaitsAcknowledgement)
     if (isStalled === session.isStalled) return
     client.isStalled = isStalled
     session.subscriptions.refreshGroups()
     if (isStalled && session.subscriptions.hasShared) this.#stallLog.note(session.clientId)
+  }
+
+  /** Allows a member twice the time that its acknowledgement took, so that a slow member keeps its keys. */
+  #adaptStallTimeout(client: SessionClient, waitedMs: number): void {
+    const decayedMs = (this.#keyedStallMs.get(client) ?? 0) * STALL_TIMEOUT_DECAY
+    this.#keyedStallMs.set(client, Math.min(limits.sharedKeyedStallMsMax, Math.max(decayedMs, 2 * waitedMs)))
   }
 }
