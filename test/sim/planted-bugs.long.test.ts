@@ -5,6 +5,9 @@ import type { FaultScene } from './support/fault-scenes.ts'
 import type { PlantedBug } from './support/planted-bugs.ts'
 import { simulate, simulateEach } from './support/test-simulations.ts'
 
+/** Only ends a simulation that hangs. The runs use virtual time, so a busy machine must not fail them. */
+const TIMEOUT_MS = 15 * 60_000
+
 /** Each row is a bug, a seed that triggers it, and the checker that must report it. Disabled fencing is tested in fencing.test.ts. */
 const cases: readonly (readonly [bug: PlantedBug, seed: number, checker: string])[] = [
   ['disks lose committed writes', 18, 'acknowledged-means-kept'],
@@ -197,7 +200,7 @@ function optionsFor(checker: string, bug: PlantedBug): ChaosOptions {
 }
 
 describe('A bug planted in a simulated cluster is found', function () {
-  this.timeout(120_000)
+  this.timeout(TIMEOUT_MS)
   const ending = new AbortController()
   let results: readonly Promise<ChaosResult>[]
 
@@ -220,7 +223,7 @@ describe('A bug planted in a simulated cluster is found', function () {
 })
 
 describe('A scene with scripted faults', function () {
-  this.timeout(120_000)
+  this.timeout(TIMEOUT_MS)
 
   for (const [bug, scene, ...patterns] of scripted) {
     it(`passes the checkers, but not when ${bug}`, async () => {
