@@ -271,7 +271,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     downtimeErrorMs: world.downtimeErrorMs,
     lateTails: world.lateTails.all,
     interruptedTails: world.interruptedTails.all,
-    intermediateTails: world.intermediateTails.all,
+    incompleteTails: world.incompleteTails.all,
     repairsMs: world.repairsMs,
     endMs: clock.now(),
   })

@@ -144,8 +144,8 @@ export interface Outcome {
   readonly lateTails: readonly LateTail[]
   /** The migration tails that were unfinished when the session's new owner crashed. */
   readonly interruptedTails: readonly LateTail[]
-  /** The tails of the other owners, when a session returned to a node whose own tail it still awaited. */
-  readonly intermediateTails: readonly LateTail[]
+  /** The tails of owners that handed a session over before all nodes had confirmed its routes. */
+  readonly incompleteTails: readonly LateTail[]
   /** Times at which a node began to resynchronize its view of a peer's subscriptions. */
   readonly repairsMs: readonly number[]
   /** The period of each planned fault or congestion, and each time a peer was marked as lagging, extended by an allowance for recovery. */

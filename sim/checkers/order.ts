@@ -129,17 +129,18 @@ function wasUnacknowledgedAtCrash(
 }
 
 /**
- * True if the session returned to a node that had not finished transferring it, and an intermediate owner's tail had only the later
- * message. The earlier one, whose sender never learned that owner's routes, then waits behind the tail.
+ * True if an intermediate owner handed the session over before all nodes had its routes, and its tail had only the later message. The
+ * tail of the owner before it has both and keeps them in order, unless that tail was reported as late, as when the session returns there.
  */
 function isOvertakenAfterReturn(
   { publisher, sequence }: PublishRecord,
   clientId: string,
   { bySequence, overtakenMs }: Overtaking,
-  { intermediateTails }: Outcome,
+  { incompleteTails, lateTails }: Outcome,
 ): boolean {
-  return intermediateTails
-    .filter(tail => tail.clientId === clientId && tail.atMs <= overtakenMs)
+  const late = lateTails.filter(tail => tail.clientId === clientId && tail.atMs <= overtakenMs)
+  return incompleteTails
+    .filter(tail => tail.clientId === clientId && late.some(({ atMs }) => atMs >= tail.atMs))
     .some(
       ({ payloads }) =>
         payloads.has(payloadOf(publisher, bySequence)) && !payloads.has(payloadOf(publisher, sequence)),

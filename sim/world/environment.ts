@@ -95,7 +95,7 @@ export abstract class Environment {
   readonly storeReplacedMs: number[] = []
   readonly lateTails = new LateTails({ now: () => this.clock.now() })
   readonly interruptedTails = new LateTails({ now: () => this.clock.now() })
-  readonly intermediateTails = new LateTails({ now: () => this.clock.now() })
+  readonly incompleteTails = new LateTails({ now: () => this.clock.now() })
   /** Times at which a node marked a peer as lagging. */
   readonly peerLagTimesMs: number[] = []
   /** Times at which a node began to resynchronize its view of a peer's subscriptions. */

@@ -7,7 +7,7 @@ import { unpadded } from '../clients/history.ts'
 
 export interface LateTail {
   readonly clientId: string
-  /** When the session stopped waiting or returned, or its node crashed. */
+  /** When the session stopped waiting, returned or was handed over, or its node crashed. */
   readonly atMs: number
   /** The messages that arrived in this tail afterwards. */
   readonly payloads: Set<string>
@@ -18,24 +18,17 @@ export class LateTails {
   readonly #clock: Pick<Clock, 'now'>
   /** By client id, previous owner and the revision of its token. */
   readonly #payloads = new Map<string, Set<string>>()
-  #lastFrom: unknown
 
   constructor(clock: Pick<Clock, 'now'>) {
     this.#clock = clock
   }
 
-  /** Takes the fields of the log event `session.tail-late`. */
+  /** Takes the fields of the log event `session.tail-late` or `session.routes-unconfirmed`. */
   add({ clientId, from, revision }: LogFields): void {
     const key = JSON.stringify([clientId, from, revision])
     const payloads = this.#payloads.get(key) ?? new Set()
     this.#payloads.set(key, payloads)
-    this.#lastFrom = from
     this.all.push({ clientId: clientId as string, atMs: this.#clock.now(), payloads })
-  }
-
-  wasJustAdded(clientId: string, from: string): boolean {
-    const last = this.all.at(-1)
-    return last?.clientId === clientId && last.atMs === this.#clock.now() && this.#lastFrom === from
   }
 
   /** Adds every unfinished tail of these sessions. */

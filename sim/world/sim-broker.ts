@@ -135,7 +135,8 @@ export class SimBroker {
           : { standIn, standInMachine: workerIds[0] }),
       },
     )
-    observeTails(world, nodeId, this.broker)
+    for (const tails of [world.lateTails, world.interruptedTails, world.incompleteTails])
+      tails.observe(this.broker.mqtt.sessions.tails)
     this.notePromotion = () => {
       world.onPromoted(this.broker)
       logActions(this.broker, leaseLog)
@@ -162,17 +163,5 @@ function logActions({ coordinator }: BrokerNode, leaseLog: LeaseLog): void {
     const isActive = mayAcknowledge()
     if (isActive) leaseLog.acted()
     return isActive
-  }
-}
-
-function observeTails(world: Environment, nodeId: NodeId, { mqtt }: BrokerNode): void {
-  const { lateTails, interruptedTails, intermediateTails } = world
-  const { tails, held } = mqtt.sessions
-  for (const record of [lateTails, interruptedTails, intermediateTails]) record.observe(tails)
-  // A session that returns early reports this node's own tail as late, just before it is activated.
-  const put = held.put.bind(held)
-  held.put = session => {
-    if (lateTails.wasJustAdded(session.clientId, nodeId)) intermediateTails.addAll([session])
-    put(session)
   }
 }

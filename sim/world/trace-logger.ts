@@ -20,6 +20,7 @@ export class TraceLogger implements Logger {
     const fields = typeof given === 'function' ? given() : given
     this.#recordLaggingPeer(message)
     if (fields?.['event'] === 'session.tail-late') this.#world.lateTails.add(fields)
+    if (fields?.['event'] === 'session.routes-unconfirmed') this.#world.incompleteTails.add(fields)
     this.#world.trace.detail(this.#nodeId, this.#line('debug', message, fields))
   }
 

@@ -182,19 +182,22 @@ describe('Invariant checkers of chaos runs', () => {
     })
   }
 
-  for (const [what, payloads, isExempt] of [
-    ['only the later message', ['pub-3'], true],
-    ['both messages', ['pub-2', 'pub-3'], false],
-    ['neither message', ['pub-1'], false],
+  for (const [when, payloads, returnMs, isExempt] of [
+    ['an incomplete tail had only the later message', ['pub-3'], 36, true],
+    ['an incomplete tail had both messages', ['pub-2', 'pub-3'], 36, false],
+    ['an incomplete tail had neither message', ['pub-1'], 36, false],
+    ['the incomplete tail is from a later migration', ['pub-3'], 30, false],
+    ['all nodes had the routes', undefined, 36, false],
   ] as const) {
-    it(`the order checker ${isExempt ? 'exempts' : 'reports'} a swap after a session's return if the intermediate owner had ${what}`, () => {
+    it(`the order checker ${isExempt ? 'exempts' : 'reports'} a swap after a session's return if ${when}`, () => {
       const { run, publisher, subscriber } = wellBehaved()
       const second = run.publish(publisher, 2, 40)
       run.deliver(subscriber, run.publish(publisher, 3, 45), 50)
       run.deliver(subscriber, second, 60)
       run.outcome = {
         ...run.outcome,
-        intermediateTails: [{ clientId: 'sub', atMs: 35, payloads: new Set(payloads) }],
+        lateTails: [{ clientId: 'sub', atMs: returnMs, payloads: new Set() }],
+        incompleteTails: payloads ? [{ clientId: 'sub', atMs: 35, payloads: new Set(payloads) }] : [],
       }
       if (isExempt) finds(run)
       else finds(run, 'order')

@@ -152,10 +152,22 @@ export class SessionDepartures implements DepartingSessions {
   }
 
   /** Calls `done` when all nodes route to the session on this node, or on timeout. Usually they already do. */
-  #whenRouted({ subscriptions }: Session, done: () => void): void {
-    const { barrier } = this.#services
-    if (barrier.isAppliedUpTo(subscriptions.addedAtMs)) done()
-    else barrier.whenApplied('all', ROUTED_MS, done)
+  #whenRouted({ clientId, token, subscriptions }: Session, done: () => void): void {
+    const { barrier, router, logger } = this.#services
+    if (barrier.isAppliedUpTo(subscriptions.addedAtMs)) return done()
+    barrier.whenApplied('all', ROUTED_MS, isApplied => {
+      if (!isApplied)
+        logger.debug(
+          'migrating a session whose routes have not reached all nodes; its messages may be reordered',
+          {
+            event: 'session.routes-unconfirmed',
+            clientId,
+            from: router.self,
+            revision: token.revision,
+          },
+        )
+      done()
+    })
   }
 
   #snapshotOf(session: Session, nextPosition: number): SessionSnapshot {

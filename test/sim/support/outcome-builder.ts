@@ -29,7 +29,7 @@ export class OutcomeBuilder {
     clockAheadMs: 0,
     downtimeErrorMs: 0,
     lateTails: [],
-    intermediateTails: [],
+    incompleteTails: [],
     interruptedTails: [],
     repairsMs: [],
     endMs: 100_000,
