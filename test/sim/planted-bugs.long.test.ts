@@ -64,11 +64,6 @@ const complaints: readonly (readonly [checker: string, bug: PlantedBug, complain
     'two members of a group receive one message',
     /members of one group, although nothing had failed/,
   ],
-  [
-    'shared-groups',
-    'offline group members are treated as connected',
-    /though .* of the same group was connected/,
-  ],
 ]
 
 /** Bugs that need scripted faults. Each pattern must match a violation, written as `<checker>: <detail>`. */
@@ -118,6 +113,11 @@ const scripted: readonly (readonly [bug: PlantedBug, scene: FaultScene, ...compl
     'a DISCONNECT is treated as a lost connection',
     'a client disconnects shortly before overlapping faults',
     /^wills: .* arrived though the broker read the DISCONNECT/m,
+  ],
+  [
+    'offline group members are treated as connected',
+    'one of two group members is offline',
+    /^shared-groups: .* though .* of the same group was connected/m,
   ],
 ]
 
@@ -195,8 +195,7 @@ function optionsFor(checker: string, bug: PlantedBug): ChaosOptions {
     return { seed: 1, nodes: 3, minutes: 1, isRoaming: true, hasConnectors: true, keptFaults }
   if (checker === 'revocation-holds' || checker === 'tenants-isolated')
     return { seed: 1, nodes: 3, minutes: 1, isRoaming: true, hasUsers: true, keptFaults }
-  const seed = bug === 'offline group members are treated as connected' ? 1 : 2
-  return { seed, nodes: 3, minutes: 1, isRoaming: false, keptFaults }
+  return { seed: 2, nodes: 3, minutes: 1, isRoaming: false, keptFaults }
 }
 
 describe('A bug planted in a simulated cluster is found', function () {

@@ -177,12 +177,31 @@ const scenes = {
       await scene.pass(30)
     })
   },
+
+  async 'one of two group members is offline'(scene) {
+    const offline = await scene.connect('offline', 'node-1')
+    const connected = await scene.connect('connected', 'node-2')
+    for (const member of [offline, connected])
+      member.subscribe({ filter: 't', group: 'g', qos: 1, barrier: 'all' })
+    const publisher = await scene.connect('pub', 'node-0', CLEAN)
+    offline.disconnect()
+    await scene.pass(5)
+    // QoS 0, because a queued message would be moved to the connected member.
+    for (let i = 0; i < 20; i++) publisher.publish('t', 0)
+  },
 } satisfies Record<string, (scene: Scene) => Promise<void>>
 
 export type FaultScene = keyof typeof scenes
 
 /** The scenes end without healing their faults, so the checkers that need a settled cluster do not apply. */
-const CHECKERS = new Set(['session-present', 'fences-itself', 'wills', 'one-owner', 'comes-to-rest'])
+const CHECKERS = new Set([
+  'session-present',
+  'fences-itself',
+  'wills',
+  'shared-groups',
+  'one-owner',
+  'comes-to-rest',
+])
 
 /** Must run in a simulation thread. `tamper` plants a bug. */
 export async function playFaultScene(
