@@ -2,18 +2,14 @@
  * One chaos run: applies a workload and planned faults to a cluster, heals all faults, lets the cluster settle and runs
  * the checkers. The result depends only on the options.
  */
-import { decodeOwnership } from '../../coordination/records/session-record.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { check, type FoundViolation } from '../checkers/all-checkers.ts'
-import type { Exemption, FinalNodeState, Outcome, OwnershipChange } from '../checkers/checker.ts'
+import type { Exemption, Outcome } from '../checkers/checker.ts'
 import { AHEAD_MAX_MS } from '../checkers/retained-converges.ts'
 import { willsFire } from '../checkers/wills.ts'
 import { History } from '../clients/history.ts'
-import { SimClient } from '../clients/sim-client.ts'
 import { isolated } from '../world/ambient.ts'
 import { EventsExhausted } from '../ports/virtual-clock.ts'
 import type { LatencyProfile } from '../world/network-conditions.ts'
-import type { SimNode } from '../world/sim-node.ts'
 import { World } from '../world/world.ts'
 import { ConnectorWorkload, simulatedConnectors } from './connector-workload.ts'
 import { ConsumerWorkload } from './consumer-workload.ts'
@@ -35,14 +31,14 @@ import {
   watchSharing,
 } from './index-sharing.ts'
 import { commonPause } from './machine-faults/common-pause.ts'
+import { droppedOf, finalStateOf, readRetained, watchOwnerships } from './observations.ts'
 import { ProbeWorkload } from './probe-workload.ts'
 import { QueueWorkload, simulatedQueues } from './queue-workload.ts'
 import { watchQueues } from './queue-watch.ts'
 import { retainedSettings, RetainedWorkload } from './retained-workload.ts'
-import { waitForQuiescence, SETTLE_STEP_MS } from './quiescence.ts'
+import { waitForQuiescence } from './quiescence.ts'
 import { STATUS_FILTER, StatusWorkload } from './status-workload.ts'
 import { NAMESPACES, userQueues, UserWorkload } from './user-workload.ts'
-import { countUnmatchedPayloads } from './unmatched-payloads.ts'
 import { deviceAutoSubscribe, Workload } from './workload.ts'
 
 export interface ChaosOptions {
@@ -167,6 +163,16 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
       ? NAMESPACES.map(tenant => new UserWorkload(world, tenant, options.isRoaming))
       : []
   const probes = options.diskFaults && new ProbeWorkload(world)
+  const workloads = [
+    workload,
+    queueWork,
+    connectorWork,
+    retainedWork,
+    statusWork,
+    consumers,
+    probes,
+    ...namespaces,
+  ]
   const sharing = options.hasSharedIndex === true ? watchSharing(world) : undefined
   const faults = script === undefined ? randomFaults(world, options) : []
   const injector = new FaultInjector(world, faults)
@@ -175,14 +181,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     injector.inject(fault)
   }
   for (const node of world.nodes) node.boot()
-  workload.start()
-  queueWork?.start()
-  connectorWork?.start()
-  retainedWork?.start()
-  statusWork?.start()
-  consumers?.start()
-  probes?.start(faults)
-  for (const namespace of namespaces) namespace.start()
+  for (const each of workloads) each?.start(faults)
   const { unsettled, retained } = await withinEventBudget(async () => {
     await clock.advance(quietMsOf(options))
     world.backUpStore()
@@ -190,27 +189,16 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     await (script?.({ world, history, workload, inject }) ?? clock.advance(durationMs))
     trace.note('RUN', 'all faults end')
     injector.heal()
-    workload.windDown()
-    queueWork?.windDown()
-    connectorWork?.windDown()
-    retainedWork?.windDown()
-    statusWork?.windDown()
-    consumers?.windDown()
-    probes?.windDown()
-    for (const namespace of namespaces) namespace.windDown()
-    let unsettled = await waitForQuiescence(
-      world,
-      [workload, queueWork, connectorWork, retainedWork, statusWork, consumers, probes, ...namespaces],
-      [
-        history,
-        work?.history,
-        retainedWork?.history,
-        statusWork?.history,
-        consumers?.history,
-        probes?.history,
-        ...namespaces.map(namespace => namespace.history),
-      ],
-    )
+    for (const each of workloads) each?.windDown()
+    let unsettled = await waitForQuiescence(world, workloads, [
+      history,
+      work?.history,
+      retainedWork?.history,
+      statusWork?.history,
+      consumers?.history,
+      probes?.history,
+      ...namespaces.map(namespace => namespace.history),
+    ])
     if (unsettled.length === 0) await statusWork?.waitForWills()
     // After a large clock jump, indexes need not agree, and readers keep the messages whose stamps are in the future.
     if (unsettled.length === 0 && sharing !== undefined && clockAheadOf(faults) <= AHEAD_MAX_MS)
@@ -392,100 +380,9 @@ function makeWorld({
   })
 }
 
-function finalStateOf({ service }: World, { name: nodeId, broker, disk }: SimNode): FinalNodeState {
-  const memberKeys = service.state.range(new CoordinationKeys('sim').membersOf(nodeId)).length
-  const queues = broker?.forwarder.peers.queues() ?? []
-  return {
-    nodeId,
-    memberKeys,
-    members: broker?.coordinator.members.map(member => member.nodeId) ?? [],
-    sessions: Array.from(broker?.mqtt.sessions.sessions.values() ?? [], ({ clientId }) => clientId),
-    pendingForwards: queues.reduce((sum, { waiting, outboxMessages }) => sum + waiting + outboxMessages, 0),
-    unmatchedPayloads: countUnmatchedPayloads(disk),
-  }
-}
-
-/** Returns the retained messages that a new subscriber receives from each node. */
-async function readRetained(world: World, filter: string): Promise<readonly ReadonlyMap<string, string>[]> {
-  const readers = world.nodes.map(({ nodeId }, i) => {
-    const history = new History()
-    const client = new SimClient(
-      {
-        clock: world.clock,
-        trace: world.trace,
-        history,
-        nodeIds: [nodeId],
-        dial: (id, listener) => world.node(id).dial(listener),
-      },
-      {
-        clientId: `reader-${filter[0]}-${i}`,
-        version: 5,
-        cleanStart: true,
-        expirySeconds: 0,
-        willDelaySeconds: undefined,
-      },
-      world.random(`reader ${i}`),
-    )
-    client.subscribe({ filter, qos: 1, barrier: 'local' })
-    client.connect()
-    return history
-  })
-  await world.clock.advance(SETTLE_STEP_MS)
-  return readers.map(({ deliveries }) => new Map(deliveries.map(({ topic, payload }) => [topic, payload])))
-}
-
-function droppedOf(world: World): Record<string, number> {
-  const sum: Record<string, number> = { droppedQueueFull: 0, retainedRefused: 0 }
-  for (const { broker, nodeId } of world.nodes) {
-    if (broker === undefined) continue
-    // Ignore `droppedQueueFull` in runs with the durable queue workload, whose queue `few` overflows by design.
-    if (world.queues.every(({ name }) => name !== 'few'))
-      sum['droppedQueueFull'] = (sum['droppedQueueFull'] ?? 0) + broker.mqtt.stats.droppedQueueFull
-    // A full node counts the retained messages of its peers that it fetches later. Invariant 10 checks that it does.
-    if (world.retained.retainedBytesMax === undefined && !world.capacityOf(nodeId).hadShortage)
-      sum['retainedRefused'] = (sum['retainedRefused'] ?? 0) + broker.mqtt.stats.retainedRefused
-  }
-  return sum
-}
-
 /** Returns the largest clock jump in either direction: one clock behind is equivalent to the others being ahead. */
 function clockAheadOf(faults: readonly Fault[]): number {
   return Math.max(0, ...faults.map(fault => (fault.kind === 'clock-jump' ? Math.abs(fault.byMs) : 0)))
-}
-
-/** Records every session ownership written to the coordination store. */
-function watchOwnerships(world: World): OwnershipChange[] {
-  const changes: OwnershipChange[] = []
-  const prefix = new CoordinationKeys('sim').sessions
-  const watch = (): void => {
-    const added = world.service.watches.add(prefix, {
-      onReset: () => undefined,
-      onEvents: events => {
-        for (const event of events) {
-          const key = event.type === 'put' ? event.entry.key : event.key
-          const clientId = key.slice(prefix.length).replace(/^\d+\//, '')
-          const owned = event.type === 'put' ? decodeOwnership(event.entry) : undefined
-          world.trace.detail(
-            'store',
-            `${clientId} is owned by ${owned === undefined ? 'nobody' : owned.node}`,
-          )
-          if (event.type !== 'put' || owned === undefined) continue
-          changes.push({
-            clientId,
-            nodeId: owned.node,
-            epoch: owned.token.epoch,
-            tokenRevision: owned.token.revision,
-            modRevision: owned.modRevision,
-            atMs: world.clock.now(),
-          })
-        }
-      },
-    })
-    added.start()
-  }
-  watch()
-  world.onStoreReplaced = watch
-  return changes
 }
 
 function stackOf(reason: unknown): string {
