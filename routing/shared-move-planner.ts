@@ -51,8 +51,8 @@ export class SharedMovePlanner implements MovePlanner {
     if (active.length === 0) return messages.map(() => 'wait')
     if (this.isKeyed) return this.#planByKey(source, group, query, active, skippedKeys)
     // An outdated node is the last resort, because its members may be busy, and it never passes messages on.
-    const current = active.filter(nodeId => nodeId === shared.self || queries?.isOutdated(nodeId) !== true)
-    const demands = await this.#ask(current.length > 0 ? current : active, query)
+    const upgraded = active.filter(nodeId => nodeId === shared.self || queries?.isOutdated(nodeId) !== true)
+    const demands = await this.#ask(upgraded.length > 0 ? upgraded : active, query)
     return messages.map((_, index) => takeCredit(demands, index))
   }
 
@@ -76,8 +76,10 @@ export class SharedMovePlanner implements MovePlanner {
     )
     const blockedKeys = skippedKeys ?? new Set()
     return keys.map(({ ticket, home, isSourceLocalOwner }, index) => {
-      const able = demands.filter(demand => verdictAt(demand, index) !== 'no').map(({ nodeId }) => nodeId)
-      const nodeId = home !== undefined && able.includes(home) ? home : fallbackNode(ticket, able)
+      const candidates = demands
+        .filter(demand => verdictAt(demand, index) !== 'no')
+        .map(({ nodeId }) => nodeId)
+      const nodeId = home !== undefined && candidates.includes(home) ? home : fallbackNode(ticket, candidates)
       const demand = demands.find(each => each.nodeId === nodeId)
       if (demand === undefined || (nodeId === shared.self && isSourceLocalOwner)) return 'stay'
       // The key's later messages are blocked too, so that none overtakes this one.

@@ -36,7 +36,7 @@ export class DemandQueries {
     this.#components = components
   }
 
-  /** True for a node of release 0.5.0 or earlier, which cannot be asked. */
+  /** True for a node of release 0.5.0, which cannot be asked. */
   isOutdated(nodeId: NodeId): boolean {
     return !this.#components.transport.capabilities.supports(nodeId, 'sharedDemand')
   }

@@ -13,7 +13,7 @@ import { limits } from '../../core/limits.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Random } from '../../core/ports/random.ts'
 import type { Acceptance, RemoteGroup, SharedGroup, SharedTarget } from '../../core/ports/routing.ts'
-import { FIRST_WILL_NUMBER, type Publication } from '../../core/publication.ts'
+import { FIRST_WILL_NUMBER, isWillId, type Publication } from '../../core/publication.ts'
 import { announcedMembers, eligibility, type Eligibility } from '../../core/shared-members.ts'
 import { fallbackNode, type SharedStrategy, type SharedTickets } from './shared-tickets.ts'
 
@@ -370,7 +370,7 @@ export class SharedGroups {
   #place(group: MatchedGroup, publication: Publication, total: number): number {
     const { id } = publication
     // Two nodes may publish the same will, and both must choose the same node, which drops the duplicate.
-    if (id !== undefined && id.number >= FIRST_WILL_NUMBER) return (id.number - FIRST_WILL_NUMBER) % total
+    if (isWillId(id)) return (id.number - FIRST_WILL_NUMBER) % total
     const ticket = this.tickets.draw(publication)
     return ticket === undefined ? this.#takeTurn(group) % total : placeOf(ticket, total)
   }

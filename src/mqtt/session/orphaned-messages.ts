@@ -12,7 +12,12 @@
 import { CountingAcceptance } from '../../../core/counting-acceptance.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
-import type { OrphanSetId, QueuedRecord, StoredSession } from '../../../core/ports/storage/session-journal.ts'
+import type {
+  OrphanSetId,
+  QueuedRecord,
+  SessionRecord,
+  StoredSession,
+} from '../../../core/ports/storage/session-journal.ts'
 import { CommitWaiters } from './commit-waiters.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { OrphanedMessage, Session } from './session.ts'
@@ -21,8 +26,7 @@ interface OrphanSet {
   /** Identifies the orphaned messages in the journal; undefined if the session was not journaled. */
   readonly id: OrphanSetId | undefined
   readonly messages: readonly OrphanedMessage[]
-  /** Number of messages redistributed so far. */
-  given: number
+  acceptedCount: number
   /** For a `move`: the planned node of each message, by position. */
   readonly nodes?: ReadonlyMap<number, NodeId>
   readonly onDone?: () => void
@@ -52,17 +56,16 @@ export class OrphanedMessages {
   /** Deletes an ended session from the journal, except for its orphaned messages, which are queued for redistribution. */
   add(session: Session, messages: readonly OrphanedMessage[]): void {
     const { journal } = this.#services
-    const { clientId, token, expiryIntervalSeconds, disconnectedAtMs, isJournaled } = session
+    const { clientId, isJournaled } = session
     if (messages.length === 0 || session.isTenantDeleted) {
       if (isJournaled) journal.deleteSession(clientId)
       return
     }
     const positions = messages.map(({ position }) => position)
-    const record = { clientId, token, expiryIntervalSeconds, disconnectedAtMs }
     this.#enter({
-      id: isJournaled ? journal.endWithOrphans(record, positions) : undefined,
+      id: isJournaled ? journal.endWithOrphans(ownerRecordOf(session), positions) : undefined,
       messages,
-      given: 0,
+      acceptedCount: 0,
     })
   }
 
@@ -77,12 +80,10 @@ export class OrphanedMessages {
   }
 
   #store(session: Session, messages: readonly (QueuedRecord & OrphanedMessage)[]): OrphanSet {
-    const { clientId, token, expiryIntervalSeconds, disconnectedAtMs, isJournaled } = session
-    const record = { clientId, token, expiryIntervalSeconds, disconnectedAtMs }
     return {
-      id: isJournaled ? this.#services.journal.leave(record, messages) : undefined,
+      id: session.isJournaled ? this.#services.journal.leave(ownerRecordOf(session), messages) : undefined,
       messages,
-      given: 0,
+      acceptedCount: 0,
     }
   }
 
@@ -132,7 +133,7 @@ export class OrphanedMessages {
       if (!('isReleased' in entry) && entry.target !== undefined)
         messages.push({ position: entry.position, target: entry.target, publication: entry.publication })
     }
-    this.#enter({ id, messages, given: 0 })
+    this.#enter({ id, messages, acceptedCount: 0 })
   }
 
   /** Deletes the restored sets that have only obsolete messages. Call it before `serve`. */
@@ -187,7 +188,7 @@ export class OrphanedMessages {
 
   #redistributePage(orphanSet: OrphanSet, size: number): number {
     const { router, timeline, stats } = this.#services
-    const page = orphanSet.messages.slice(orphanSet.given, orphanSet.given + size)
+    const page = orphanSet.messages.slice(orphanSet.acceptedCount, orphanSet.acceptedCount + size)
     const handover = new CountingAcceptance()
     handover.whenSettled(() => this.#commits.whenCommitted(() => this.#onPageAccepted(orphanSet, page)))
     const nowMs = timeline.now()
@@ -203,16 +204,21 @@ export class OrphanedMessages {
     if (!this.#isServing) return // the journal is about to be closed
     const { id, messages } = orphanSet
     this.#count -= page.length
-    orphanSet.given += page.length
+    orphanSet.acceptedCount += page.length
     if (id !== undefined)
       this.#services.journal.dequeueOrphans(
         id,
         page.map(({ position }) => position),
       )
-    if (orphanSet.given === messages.length) return orphanSet.onDone?.()
+    if (orphanSet.acceptedCount === messages.length) return orphanSet.onDone?.()
     this.#waiting.add(orphanSet)
     this.wake()
   }
+}
+
+/** Returns the record under which the journal stores the session's orphaned messages. */
+function ownerRecordOf({ clientId, token, expiryIntervalSeconds, disconnectedAtMs }: Session): SessionRecord {
+  return { clientId, token, expiryIntervalSeconds, disconnectedAtMs }
 }
 
 function isOrphaned(entry: QueuedRecord): entry is QueuedRecord & OrphanedMessage {

@@ -46,7 +46,7 @@ export class SharedBacklogs {
   readonly #services: BacklogServices
   readonly #orphans: OrphanedMessages
   readonly #mayAct: () => boolean
-  /** By group name and filter. `#drain` runs for each entry. */
+  /** By group name and filter. `#moveAll` runs for each entry. */
   readonly #groups = new Map<string, Map<Session, GroupBacklog>>()
 
   constructor(services: BacklogServices, orphans: OrphanedMessages, mayAct: () => boolean) {
@@ -68,12 +68,12 @@ export class SharedBacklogs {
       const running = this.#groups.get(key)
       const backlogs = running ?? new Map<Session, GroupBacklog>()
       backlogs.set(backlog.session, { ...backlog, target, start: 0, skippedKeys: new Set() })
-      if (running === undefined) void this.#drain(key, backlogs)
+      if (running === undefined) void this.#moveAll(key, backlogs)
     }
     return targets.size > 0
   }
 
-  async #drain(key: string, backlogs: Map<Session, GroupBacklog>): Promise<void> {
+  async #moveAll(key: string, backlogs: Map<Session, GroupBacklog>): Promise<void> {
     this.#groups.set(key, backlogs)
     let pageSize = PAGE_MESSAGES_MIN
     let retryMs = 1
