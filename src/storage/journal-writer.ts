@@ -27,8 +27,7 @@ const NO_RECOVERY: RowRecovery = {
  * until the node stops.
  */
 export class JournalWriter {
-  readonly recover: RecoverRow
-  readonly #recovery: RowRecovery
+  readonly recovery: RowRecovery
   readonly #store: Store
   /** Operations collected by the current `atomically` call, if any. */
   #gathering: StoreOperation[] | undefined
@@ -36,8 +35,7 @@ export class JournalWriter {
   #hasFailed = false
 
   constructor(store: Store, recovery = NO_RECOVERY) {
-    this.recover = recovery.recover
-    this.#recovery = recovery
+    this.recovery = recovery
     this.#store = store
     store.onFailed(() => (this.#hasFailed = true))
   }
@@ -46,10 +44,6 @@ export class JournalWriter {
   get appended(): number {
     const { appended } = this.#store
     return this.#gathering === undefined || this.#gathering.length === 0 ? appended : appended + 1
-  }
-
-  get lossCount(): number {
-    return this.#recovery.lossCount
   }
 
   get committed(): number {

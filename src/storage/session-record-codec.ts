@@ -55,37 +55,24 @@ export function encodeSession(
   record: Omit<SessionRecord, 'clientId'>,
   { staged, isOver }: Pick<SessionMarks, 'staged' | 'isOver'> = {},
 ): Uint8Array {
-  const {
-    username,
-    grant,
-    stamp,
-    departure,
-    tails,
-    watermarks,
-    beyond,
-    gaps,
-    watermarkGroup,
-    hadWills,
-    queue,
-  } = record
   // This holds for most offline sessions, which a flag spares the cost of JSON.
   const isAllUnsent = record.unsentFrom === 0
   const found: Record<keyof SessionMarks, unknown> = {
-    username,
-    grant,
-    stamp,
-    departure,
-    tails,
-    watermarks,
-    beyond,
-    gaps,
-    watermarkGroup,
-    hadWills,
+    username: record.username,
+    grant: record.grant,
+    stamp: record.stamp,
+    departure: record.departure,
+    tails: record.tails,
+    watermarks: record.watermarks,
+    beyond: record.beyond,
+    gaps: record.gaps,
+    watermarkGroup: record.watermarkGroup,
+    hadWills: record.hadWills,
     unsentFrom: isAllUnsent ? undefined : record.unsentFrom,
     inflightWindow: record.inflightWindow,
     staged,
     isOver,
-    queue,
+    queue: record.queue,
   }
   const hasMarks = Object.values(found).some(mark => mark !== undefined)
   const marks = hasMarks ? stringifyMarks(found as SessionMarks) : ''

@@ -45,7 +45,7 @@ export class StoreOutboxJournal implements OutboxJournal {
   }
 
   recover(nodeId: NodeId, position: number): Promise<boolean> {
-    return this.#writer.recover(keyOf(nodeId, position), () => true)
+    return this.#writer.recovery.recover(keyOf(nodeId, position), () => true)
   }
 
   async *load(): AsyncIterable<{ readonly nodeId: NodeId; readonly record: OutboxRecord }> {

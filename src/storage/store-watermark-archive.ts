@@ -103,7 +103,7 @@ export class StoreWatermarkArchive implements WatermarkArchive {
     const isNeeded = (): boolean => this.#groupByClient.has(clientId) && !this.#uncommitted.has(key)
     try {
       if (isNeeded() && (await this.#writer.reader.get(key)) === undefined && isNeeded())
-        await this.#writer.recover(key, isNeeded)
+        await this.#writer.recovery.recover(key, isNeeded)
     } catch {
       // The store reports its own failures.
     }

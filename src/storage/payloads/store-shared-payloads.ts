@@ -22,7 +22,7 @@ interface SharedPayload extends ReadablePayload {
   referenceCount: number
   /** The latest expiry of the messages that have referred to it. */
   expiresAtMs: number
-  /** `JournalWriter.lossCount` when the row was last known to exist. */
+  /** `RowRecovery.lossCount` when the row was last known to exist. */
   lossCount: number
 }
 
@@ -83,10 +83,10 @@ export class StoreSharedPayloads implements SharedPayloads {
     if (known === undefined && isMedium && this.count >= MEDIUM_PAYLOADS_MAX) return undefined
     const payload = known ?? this.#add(digest, bytes.length)
     // A new message must not depend on a row that was lost to damage.
-    if (known?.lossCount !== this.#writer.lossCount) {
+    if (known?.lossCount !== this.#writer.recovery.lossCount) {
       const key = payloadKey(payload)
       this.#writer.putLazily(key, () => encodePayload(key, bytes), known === undefined)
-      payload.lossCount = this.#writer.lossCount
+      payload.lossCount = this.#writer.recovery.lossCount
     }
     if (payload.buffer?.deref() !== bytes) payload.buffer = new WeakRef(bytes)
     payload.expiresAtMs = Math.max(payload.expiresAtMs, publication.expiresAtMs ?? Infinity)
@@ -151,7 +151,7 @@ export class StoreSharedPayloads implements SharedPayloads {
   async recover(rows: SessionRows, position: number, isNeeded: () => boolean): Promise<boolean> {
     const payload = this.#references.get(rows)?.get(position)
     const lacksPayload = payload !== undefined && (await this.#reader.read(payload)) === undefined
-    return this.#writer.recover(
+    return this.#writer.recovery.recover(
       lacksPayload ? payloadKey(payload) : queuedKey(rows.prefix, position),
       isNeeded,
     )
@@ -213,7 +213,7 @@ export class StoreSharedPayloads implements SharedPayloads {
   }
 
   #add(digest: string, length: number): SharedPayload {
-    const { lossCount } = this.#writer
+    const { lossCount } = this.#writer.recovery
     const payload = { digest, length, referenceCount: 0, expiresAtMs: -Infinity, lossCount }
     this.#byDigest.set(digest, payload)
     return payload
