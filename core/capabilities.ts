@@ -45,25 +45,23 @@ export function supports({ protocolLevel = 0 }: Announced, capability: Capabilit
 
 /** The capabilities in each peer's latest hello. A transport makes it its first `PeerListener`, so the others find it current. */
 export class PeerCapabilities {
-  readonly #features = new Map<NodeId, number>()
-  readonly #linked = new Set<NodeId>()
+  /** The protocol level of each peer that has had a link; 0 while the link is down. */
+  readonly #levels = new Map<NodeId, number>()
 
   onPeerUp({ nodeId }: { readonly nodeId: NodeId }, features: number): void {
-    this.#features.set(nodeId, features)
-    this.#linked.add(nodeId)
+    this.#levels.set(nodeId, features >> LEVEL_SHIFT)
   }
 
   onPeerDown({ nodeId }: { readonly nodeId: NodeId }): void {
-    this.#linked.delete(nodeId)
+    if (this.wasLinked(nodeId)) this.#levels.set(nodeId, 0)
   }
 
   wasLinked(nodeId: NodeId): boolean {
-    return this.#features.has(nodeId)
+    return this.#levels.has(nodeId)
   }
 
   /** False while the link is down. */
   supports(nodeId: NodeId, capability: Capability): boolean {
-    const protocolLevel = (this.#features.get(nodeId) ?? 0) >> LEVEL_SHIFT
-    return this.#linked.has(nodeId) && supports({ protocolLevel }, capability)
+    return supports({ protocolLevel: this.#levels.get(nodeId) ?? 0 }, capability)
   }
 }
