@@ -161,7 +161,7 @@ export class MeshRouter implements PublishRouter {
   #route(publication: Publication, acceptance: Acceptance | undefined): void {
     const given = publication.id
     if (given === undefined && publication.qos > 0) identify(publication, this.#ids.next())
-    if (this.resizeNumber > 0) setGeneration(publication, this.resizeNumber)
+    if (this.resizeNumber > 0) setResizeNumber(publication, this.resizeNumber)
     if (acceptance?.refuse !== undefined) {
       this.#offers.offer(publication, acceptance)
       return
@@ -216,7 +216,7 @@ export class MeshRouter implements PublishRouter {
 
   repeat(publication: Publication, acceptance: Acceptance, isFromElsewhere: boolean): void {
     const { id } = publication
-    if (this.resizeNumber > 0) setGeneration(publication, this.resizeNumber)
+    if (this.resizeNumber > 0) setResizeNumber(publication, this.resizeNumber)
     if (id !== undefined) {
       const before = this.#local.journal.appended
       const isDuplicate = isFromElsewhere && this.#local.deliverRepeated(publication, id) === DUPLICATE
@@ -474,8 +474,8 @@ function without<T extends SharedTarget>(
     : groups.filter(group => !given.some(({ target }) => isSame(target, group)))
 }
 
-function setGeneration(publication: { resizeNumber?: number | undefined }, generation: number): void {
-  publication.resizeNumber ??= generation
+function setResizeNumber(publication: { resizeNumber?: number | undefined }, resizeNumber: number): void {
+  publication.resizeNumber ??= resizeNumber
 }
 
 /** Sets the id in place, to avoid a copy per message. This is safe because the publication has not been delivered or forwarded yet. */

@@ -112,8 +112,8 @@ export class ClusterEpoch {
     return this.#resizeNumber
   }
 
-  noteResize(generation: number): void {
-    this.#resizeNumber = Math.max(this.#resizeNumber, generation)
+  noteResize(resizeNumber: number): void {
+    this.#resizeNumber = Math.max(this.#resizeNumber, resizeNumber)
     if (this.#current > 0) this.#save()
   }
 

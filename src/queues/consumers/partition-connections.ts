@@ -43,9 +43,9 @@ export class PartitionConnections implements PartitionConnector {
   readonly nodeId: NodeId
   readonly #ports: PartitionConnectionsPorts
   readonly #open = new Map<string, OpenPartition>()
-  /** Attachments of local consumers, by attachment number. */
+  /** Attachments of local consumers, by attachment id. */
   readonly #attachments = new Map<number, Attachment>()
-  /** Remote consumers, by node and attachment number. */
+  /** Remote consumers, by node and attachment id. */
   readonly #remote = new Map<string, RemoteConsumer>()
   readonly #timer: Timer
   readonly #pendingAcks = new PendingAcks()
@@ -67,14 +67,14 @@ export class PartitionConnections implements PartitionConnector {
 
   connect(name: string, consumer: QueueConsumer): PartitionAttachment {
     const attachment = new Attachment(++this.#lastNumber, name, consumer)
-    this.#attachments.set(attachment.number, attachment)
+    this.#attachments.set(attachment.attachmentId, attachment)
     void this.#attach(attachment)
     return {
       settle: (delivery, outcome) => this.#settle(attachment, delivery, outcome),
       creditChanged: () => this.#creditChanged(attachment),
       remove: delivery => this.#remove(attachment, delivery),
       close: () => {
-        this.#attachments.delete(attachment.number)
+        this.#attachments.delete(attachment.attachmentId)
         this.#detach(attachment)
       },
     }
@@ -92,7 +92,7 @@ export class PartitionConnections implements PartitionConnector {
       for (const [key, consumer] of this.#remote) {
         if (consumer.queue !== name) continue
         this.#remote.delete(key)
-        this.#ports.links.send(consumer.nodeId, { type: 'gone', attachmentId: consumer.number })
+        this.#ports.links.send(consumer.nodeId, { type: 'gone', attachmentId: consumer.attachmentId })
       }
       for (const attachment of this.#attachments.values())
         if (attachment.name === name && attachment.owner === this.nodeId) attachment.reset()
@@ -126,10 +126,10 @@ export class PartitionConnections implements PartitionConnector {
     if (attachment.isAttaching) return
     attachment.isAttaching = true
     const { nodeId, links, find } = this.#ports
-    const { number, name, consumer } = attachment
+    const { attachmentId, name, consumer } = attachment
     const owner = this.#open.has(name) ? nodeId : await find(name).catch(() => undefined)
     attachment.isAttaching = false
-    if (owner === undefined || attachment.owner !== undefined || !this.#attachments.has(number)) return
+    if (owner === undefined || attachment.owner !== undefined || !this.#attachments.has(attachmentId)) return
     if (owner === nodeId) {
       const partition = this.#open.get(name)
       if (partition === undefined) return
@@ -140,24 +140,24 @@ export class PartitionConnections implements PartitionConnector {
     } else {
       const { clientId, credit, start } = consumer
       this.#sendPendingAcks(name, owner)
-      if (links.send(owner, { type: 'attach', queue: name, attachmentId: number, clientId, credit, start }))
+      if (links.send(owner, { type: 'attach', queue: name, attachmentId, clientId, credit, start }))
         attachment.owner = owner
     }
   }
 
-  #detach({ number, name, consumer, owner }: Attachment): void {
+  #detach({ attachmentId, name, consumer, owner }: Attachment): void {
     if (owner === this.#ports.nodeId) this.#open.get(name)?.detach(consumer)
-    else if (owner !== undefined) this.#ports.links.send(owner, { type: 'detach', attachmentId: number })
+    else if (owner !== undefined) this.#ports.links.send(owner, { type: 'detach', attachmentId })
   }
 
   #creditChanged(attachment: Attachment): void {
-    const { number, name, consumer, owner } = attachment
+    const { attachmentId, name, consumer, owner } = attachment
     const { nodeId, links } = this.#ports
     if (owner === nodeId) this.#open.get(name)?.creditChanged(consumer)
     const isAsked =
       owner !== undefined &&
       owner !== nodeId &&
-      links.send(owner, { type: 'credit', attachmentId: number, credit: consumer.credit })
+      links.send(owner, { type: 'credit', attachmentId, credit: consumer.credit })
     if (isAsked) attachment.unconfirmedCreditCount++
     else attachment.creditConfirmed()
   }
@@ -166,7 +166,7 @@ export class PartitionConnections implements PartitionConnector {
    * Passes the outcome to the owner. Only `done` is ever resent, and not for a stream reader. After a link failure the owner redelivers a
    * consumer's other messages anyway.
    */
-  #settle({ number, name, consumer, owner }: Attachment, delivery: MessageRef, outcome: Outcome): void {
+  #settle({ attachmentId, name, consumer, owner }: Attachment, delivery: MessageRef, outcome: Outcome): void {
     const { nodeId, links, clock } = this.#ports
     if (owner === nodeId) this.#open.get(name)?.settle(consumer, delivery, outcome)
     else {
@@ -174,7 +174,7 @@ export class PartitionConnections implements PartitionConnector {
         this.#pendingAcks.add(name, delivery, clock.now())
       const { queueId, position } = delivery
       if (owner !== undefined)
-        links.send(owner, { type: 'answer', attachmentId: number, queueId, position, answer: outcome })
+        links.send(owner, { type: 'answer', attachmentId, queueId, position, answer: outcome })
     }
   }
 
@@ -275,12 +275,12 @@ export class PartitionConnections implements PartitionConnector {
         break
       }
       case 'credit': {
-        const { attachmentId: number, credit } = frame
+        const { attachmentId, credit } = frame
         const consumer = this.#remote.get(key)
         if (consumer === undefined) break
         consumer.credit = credit
         this.#open.get(consumer.queue)?.creditChanged(consumer)
-        this.#ports.links.send(from, { type: 'credited', attachmentId: number, credit })
+        this.#ports.links.send(from, { type: 'credited', attachmentId, credit })
         break
       }
       case 'credited':
@@ -316,8 +316,8 @@ export class PartitionConnections implements PartitionConnector {
 }
 
 class Attachment {
-  /** Identifies the attachment in frames, as `attachmentId`. Never reused within an incarnation. */
-  readonly number: number
+  /** Never reused within an incarnation. */
+  readonly attachmentId: number
   readonly name: string
   readonly consumer: QueueConsumer
   /** The node to whose partition the consumer is attached; undefined while it is unattached. */
@@ -326,8 +326,8 @@ class Attachment {
   /** Number of credit changes that the owner has not confirmed. */
   unconfirmedCreditCount = 0
 
-  constructor(number: number, name: string, consumer: QueueConsumer) {
-    this.number = number
+  constructor(attachmentId: number, name: string, consumer: QueueConsumer) {
+    this.attachmentId = attachmentId
     this.name = name
     this.consumer = consumer
   }
@@ -348,7 +348,7 @@ class Attachment {
 class RemoteConsumer implements QueueConsumer {
   readonly nodeId: NodeId
   readonly queue: string
-  readonly number: number
+  readonly attachmentId: number
   readonly clientId: string
   credit: number
   readonly start: StreamStart | undefined
@@ -361,7 +361,7 @@ class RemoteConsumer implements QueueConsumer {
   ) {
     this.nodeId = nodeId
     this.queue = queue
-    this.number = attachmentId
+    this.attachmentId = attachmentId
     this.clientId = clientId
     this.credit = credit
     this.start = start
@@ -374,17 +374,17 @@ class RemoteConsumer implements QueueConsumer {
   }
 
   requestCredit(isNeeded: boolean): void {
-    this.#ports.links.send(this.nodeId, { type: 'wants', attachmentId: this.number, isNeeded })
+    this.#ports.links.send(this.nodeId, { type: 'wants', attachmentId: this.attachmentId, isNeeded })
   }
 
   caughtUp(watermarkUs: number | undefined): void {
-    this.#ports.links.send(this.nodeId, { type: 'caught-up', attachmentId: this.number, watermarkUs })
+    this.#ports.links.send(this.nodeId, { type: 'caught-up', attachmentId: this.attachmentId, watermarkUs })
   }
 
   deliver({ queueId, position, attempt, offsetUs, needsTopicAck, isLast, publication }: Delivery): boolean {
     return this.#ports.links.send(this.nodeId, {
       type: 'give',
-      ...{ attachmentId: this.number, queueId, position, attempt, offsetUs },
+      ...{ attachmentId: this.attachmentId, queueId, position, attempt, offsetUs },
       atMs: offsetUs === undefined ? undefined : Math.floor(offsetUs / 1000),
       isToBeSaid: needsTopicAck,
       isLast: isLast === true ? true : undefined,

@@ -26,14 +26,14 @@ export interface ResizerPorts {
   readonly forwarder: Pick<Forwarder, 'whenFlushed'>
   /** Incarnations of the nodes that may publish; undefined if some are unknown. */
   readonly incarnations: () => readonly Incarnation[] | undefined
-  /** Persists the resize generation that this node has switched to across restarts. */
-  readonly memory: { readonly resizeNumber: number; noteResize(generation: number): void }
+  /** Persists the resize number that this node has switched to across restarts. */
+  readonly memory: { readonly resizeNumber: number; noteResize(resizeNumber: number): void }
   /** Last incarnations of the offline nodes, whose outboxes may hold messages for old partitions; 0 if unknown. */
   readonly offlineIncarnations: () => readonly Incarnation[]
   readonly countersOf: (partition: string) => QueueCounters | undefined
   readonly others: () => readonly Pick<Member, 'state' | 'routedResizeNumber'>[]
-  /** Tells the other members the latest resize generation to whose new partitions this node is ready to switch. */
-  readonly announceRouted: (generation: number) => void
+  /** Tells the other members the latest resize number to whose new partitions this node is ready to switch. */
+  readonly announceRouted: (resizeNumber: number) => void
   /** Called when `isReady` may have become true. */
   readonly onReady: () => void
 }
@@ -106,14 +106,14 @@ export class QueueResizer {
     )
   }
 
-  /** Returns the queues that have ever been resized, in generation order. */
+  /** Returns the queues that have ever been resized, in the order of the resizes. */
   #resized(): readonly QueueDeclaration[] {
     return [...this.#records.all()]
       .filter(({ resizeNumber = 0 }) => resizeNumber > 0)
       .sort((a, b) => (a.resizeNumber ?? 0) - (b.resizeNumber ?? 0))
   }
 
-  /** Switches routing to the new partitions, in generation order, so that one number identifies all applied resizes. */
+  /** Switches routing to the new partitions, in the order of the resizes, so that one number identifies all applied resizes. */
   #switchGeneration(): void {
     const { router, memory } = this.#ports
     for (const declaration of this.#resized()) {
@@ -139,16 +139,13 @@ export class QueueResizer {
     if (!this.#isBehind() || this.#ports.clock.now() >= (this.#startByMs ?? Infinity)) this.#ports.onReady()
   }
 
-  /**
-   * Ignores release 0.1.0, which reports no routes. For an ordered queue it also ignores starting members, which wait up to
-   * `START_WAIT_MS` for routes before serving.
-   */
-  #areOthersRouted(generation: number, isOrdered: boolean): boolean {
+  /** For an ordered queue, ignores starting members, which wait up to `START_WAIT_MS` for routes before serving. */
+  #areOthersRouted(resizeNumber: number, isOrdered: boolean): boolean {
     return this.#ports
       .others()
       .every(
-        ({ state, routedResizeNumber = generation }) =>
-          (isOrdered && state === 'joining') || routedResizeNumber >= generation,
+        ({ state, routedResizeNumber = resizeNumber }) =>
+          (isOrdered && state === 'joining') || routedResizeNumber >= resizeNumber,
       )
   }
 
