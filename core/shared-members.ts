@@ -27,7 +27,7 @@ export function announcedMembers(count: number): number {
   return (count >>> shift) << shift
 }
 
-/** Prefix of `offlineFilter`. No topic contains U+0000 [MQTT-1.5.4-2], so older nodes never match such a filter. */
+/** Prefix of `offlineFilter`. No topic contains U+0000 [MQTT-1.5.4-2], so no message matches such a filter. */
 const OFFLINE_MARK = '\0/'
 
 /** Returns the filter under which a node announces the member count of a shared subscription whose members are all offline or stalled. */

@@ -1,5 +1,5 @@
 /**
- * The `restarting/<node>` key, with which a node that is not a member asks its replica host to postpone failover (PROTOCOL 16.10).
+ * The `restarting/<node>` key, with which a stopping or starting node asks its replica host to postpone failover (PROTOCOL 16.10).
  *
  * It is written at a planned stop and before the journal is loaded, on a lease of its own that lasts `sessions.restartGraceMs` and is
  * renewed while the node drains or loading makes progress.
@@ -112,7 +112,7 @@ export class RestartNotice {
     })
   }
 
-  /** Deletes the notice that this process wrote. Call once the node serves clients. */
+  /** Deletes the notice that this process wrote. Call once the node serves clients, after a start or a cancelled stop. */
   async withdraw(): Promise<void> {
     const leaseId = this.#written?.leaseId
     this.stopRenewing()

@@ -30,7 +30,7 @@ export interface SharedIndexView {
   /** Up to a second old, but it includes this worker's own messages. Each lookup refreshes it. */
   readonly usage: LimitUsage
   /** False until the source has first reported the tenants' usage. */
-  readonly isDetailed: boolean
+  readonly hasTenantUsage: boolean
   /** Returns the topic's version. If that is unknown, requests it and returns undefined. */
   lookUp(topic: string): StoredVersion | undefined
   /** The time after which to repeat a `lookUp` that returned undefined. */

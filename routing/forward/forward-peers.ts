@@ -72,7 +72,8 @@ export class ForwardPeers {
     return this.#byId.get(nodeId)?.presence === 'member'
   }
 
-  isLinked(nodeId: NodeId): boolean {
+  /** True if the node is a member and has sent RESUME on its current link. */
+  isResumed(nodeId: NodeId): boolean {
     const peer = this.#byId.get(nodeId)
     return peer?.presence === 'member' && peer.isResumed
   }

@@ -131,7 +131,7 @@ export class MigrationNode {
       clock,
       isLive: peer => peers.isMember(peer),
       isResponsive: peer => peers.isResponsive(peer),
-      isLinked: peer => peers.isLinked(peer),
+      isLinked: peer => peers.isResumed(peer),
     })
     const routes = {
       match: (topic: string) => cluster.interested(nodeId, topic),

@@ -40,7 +40,7 @@ interface Reader {
 
 export class SourceView implements SharedIndexView {
   usage = new UsageTally()
-  isDetailed = false
+  hasTenantUsage = false
   readonly #context: SharingContext
   readonly #reader: Reader
   /** By topic, oldest first. */
@@ -123,7 +123,7 @@ export class SourceView implements SharedIndexView {
       usage.tenantMessages.set(tenant, count + since.tenantMessages.of(tenant))
       usage.tenantBytes.set(tenant, byteCount + since.tenantBytes.of(tenant))
     }
-    this.isDetailed = true
+    this.hasTenantUsage = true
     this.#answered(request, frame.versions)
     return true
   }

@@ -163,7 +163,7 @@ export class ClientDirectory {
   }
 
   /** While draining, CONNECTs are refused. MQTT 5 network clients are redirected if `serverReference` is set. */
-  setDraining(isDraining: boolean, keepsInProcess = false, keepsSessions = false): void {
+  setDraining(isDraining: boolean, { keepsInProcess = false, keepsSessions = false } = {}): void {
     this.#registry.drainKeepsSessions = keepsSessions
     this.#registry.isDraining = isDraining
     this.#registry.drainsInProcess = isDraining && !keepsInProcess

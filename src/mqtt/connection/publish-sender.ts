@@ -61,13 +61,14 @@ export interface PacketOutput {
   closeWithoutWill(detail: string): void
 }
 
+type SenderServices = Pick<MqttServices, 'timeline' | 'encoder' | 'ownership' | 'stats' | 'windows'>
 type Delivery = Pick<QueuedMessage, 'position' | 'qos' | 'retain' | 'duplicate' | 'subscriptionIdentifiers'>
 
 export class PublishSender implements SessionClient {
   liveTopics: SessionClient['liveTopics']
   isStalled = false
   readonly #output: PacketOutput
-  readonly #services: Pick<MqttServices, 'timeline' | 'encoder' | 'ownership' | 'stats' | 'windows'>
+  readonly #services: SenderServices
   readonly #window: number
   readonly topicAliasMax: number
   /** The stream's pending bytes, sampled only on drain and while the connection's output is empty, because sampling per packet is expensive. */
@@ -77,11 +78,7 @@ export class PublishSender implements SessionClient {
   /** Aliases by topic, assigned in order of first use. */
   #aliases: Map<string, number> | undefined
 
-  constructor(
-    { inflightMax, topicAliasMax }: SendingTerms,
-    output: PacketOutput,
-    services: Pick<MqttServices, 'timeline' | 'encoder' | 'ownership' | 'stats' | 'windows'>,
-  ) {
+  constructor({ inflightMax, topicAliasMax }: SendingTerms, output: PacketOutput, services: SenderServices) {
     this.#window = inflightMax
     this.topicAliasMax = topicAliasMax
     this.#output = output

@@ -33,8 +33,8 @@ import { SessionRights } from '../session/session-rights.ts'
 import { AutoSubscriptions, sendPendingRetained } from '../subscribing/auto-subscribe.ts'
 
 /** How long a CONNECT waits for the previous connection's retained lookups and barriers, because a takeover would discard their messages. */
-const LOOKUP_WAIT_MS_MAX = 1000
-const LOOKUP_POLL_MS = 10
+const TAKEOVER_WAIT_MS_MAX = 1000
+const TAKEOVER_POLL_MS = 10
 
 interface EstablisherComponents {
   readonly orphans: Pick<OrphanedMessages, 'takeDenied'>
@@ -94,10 +94,10 @@ export class SessionEstablisher {
     if (earlier?.state === 'claiming' && earlier.hasBufferedPublish) return this.#defer(request)
     const previous = this.#held.get(clientId)?.client
     if (
-      waitedMs < LOOKUP_WAIT_MS_MAX &&
+      waitedMs < TAKEOVER_WAIT_MS_MAX &&
       (previous?.awaitsLookup === true || previous?.delaysTakeover?.() === true)
     )
-      return this.#retryAfterLookup(request, waitedMs)
+      return this.#retryTakeover(request, waitedMs)
     this.#held.cancelConnect(clientId)
     if (this.#claims.has(clientId)) {
       const rival = this.#claims.get(clientId)
@@ -118,9 +118,9 @@ export class SessionEstablisher {
     else this.#establish(request, session.token, true)
   }
 
-  #retryAfterLookup(request: ConnectRequest, waitedMs: number): void {
-    this.#services.clock.schedule(LOOKUP_POLL_MS, () => {
-      if (request.connection.state !== 'closed') this.connect(request, waitedMs + LOOKUP_POLL_MS)
+  #retryTakeover(request: ConnectRequest, waitedMs: number): void {
+    this.#services.clock.schedule(TAKEOVER_POLL_MS, () => {
+      if (request.connection.state !== 'closed') this.connect(request, waitedMs + TAKEOVER_POLL_MS)
     })
   }
 

@@ -100,7 +100,7 @@ export class RetainedLimits implements LimitUsage {
     const tenant = this.#activeTenantOf(topic)
     if (tenant === undefined) return false
     return (
-      !view.isDetailed ||
+      !view.hasTenantUsage ||
       this.#exceedsTenantCount(tenant, LOOKUP_MARGIN_MESSAGES) ||
       this.#exceedsTenantBytes(tenant, marginBytes)
     )
@@ -110,8 +110,8 @@ export class RetainedLimits implements LimitUsage {
   retryDelayMs(topic: string, isFromLink: boolean): number {
     const view = this.#sharing()?.view
     if (view === undefined || !this.needsLookup(topic, isFromLink)) return 0
-    const lacksDetails = !view.isDetailed && (isFromLink || this.#activeTenantOf(topic) !== undefined)
-    return lacksDetails || view.lookUp(topic) === undefined ? view.retryDelayMs : 0
+    const awaitsUsage = !view.hasTenantUsage && (isFromLink || this.#activeTenantOf(topic) !== undefined)
+    return awaitsUsage || view.lookUp(topic) === undefined ? view.retryDelayMs : 0
   }
 
   /** True if a will whose lookup is unanswered may be left to the members with an index, which store it only as an update. */

@@ -79,7 +79,7 @@ export function assembleRouting(
     clock,
     isLive: peer => peers.isMember(peer),
     isResponsive: peer => peers.isResponsive(peer),
-    isLinked: peer => peers.isLinked(peer),
+    isLinked: peer => peers.isResumed(peer),
   })
   const routed = [localRouter, remoteIndex, forwarder, sharedGroups, isForRoute] as const
   const tap = ports.events?.published

@@ -40,7 +40,7 @@ export interface DrainableClients {
   /** Iterates over the sessions. The iterator can be resumed later, and skips sessions that have left. */
   held(): Iterator<HeldSession, unknown>
   holds(clientId: ClientId): boolean
-  setDraining(isDraining: boolean, keepsInProcess?: boolean, keepsSessions?: boolean): void
+  setDraining(isDraining: boolean, scope?: { keepsInProcess: boolean; keepsSessions: boolean }): void
   /** Disconnects up to `count` clients and returns their ids. */
   dismiss(count: number): readonly ClientId[]
 }
@@ -156,7 +156,10 @@ export class Drain {
     if (!options.isForced && member.targets(cause).length === 0) return { isStarted: false, refusal: 'alone' }
     const isFirst = this.#options === undefined
     this.#options = options
-    clients.setDraining(true, cause === 'shortage', options.offlineSessions === 'keep')
+    clients.setDraining(true, {
+      keepsInProcess: cause === 'shortage',
+      keepsSessions: options.offlineSessions === 'keep',
+    })
     if (isFirst || cause !== this.#cause) {
       this.#cause = cause
       member.setState('draining', this.isHandover)

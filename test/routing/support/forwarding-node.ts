@@ -188,7 +188,7 @@ export class ForwardingNode {
       clock,
       isLive: peer => peers.isMember(peer),
       isResponsive: peer => peers.isResponsive(peer),
-      isLinked: peer => peers.isLinked(peer),
+      isLinked: peer => peers.isResumed(peer),
     })
     this.router = new MeshRouter(
       this.local,
