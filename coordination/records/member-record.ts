@@ -33,7 +33,7 @@ export function decodeMember(
   if (!isAddressList(addresses)) return undefined
   const known = STATES.find(candidate => candidate === state)
   if (known === undefined) return undefined
-  const { dataDirId, claimedEpoch, health, access, machine, zone, copy, standIn, failoverVersion } = fields
+  const { dataDirId, claimedEpoch, health, access, machine, zone, copy, standIn } = fields
   const { lockId, gaps, replicasSetAside } = fields
   return {
     nodeId,
@@ -66,8 +66,6 @@ export function decodeMember(
     ...(isMemberReplica(copy) ? { copy } : {}),
     ...(typeof standIn === 'string' && isNodeId(standIn) ? { standIn } : {}),
     ...(typeof fields['protocolLevel'] === 'number' ? { protocolLevel: fields['protocolLevel'] } : {}),
-    ...(typeof failoverVersion === 'number' ? { failoverVersion } : {}),
-    ...(typeof fields['journalVersion'] === 'number' ? { journalVersion: fields['journalVersion'] } : {}),
     ...(typeof fields['routedGrowth'] === 'number' ? { routedResizeNumber: fields['routedGrowth'] } : {}),
     ...(isRetainedRole(fields['retainedRole']) ? { retainedRole: fields['retainedRole'] } : {}),
   }

@@ -90,9 +90,8 @@ export interface MemberDescription {
   readonly standIn?: NodeId
   /** `PROTOCOL_LEVEL` of the member's release; absent for releases up to 0.3.0. */
   readonly protocolLevel?: number
-  /** `FAILOVER_VERSION` of the member's release; absent for release 0.1.0, which counts as version 1. */
+  /** Written for release 0.5.0, which checks this and the next field in every member record. This release reads neither. */
   readonly failoverVersion?: number
-  /** `JOURNAL_VERSION` of the member's release; absent for releases up to 0.2.0, which count as version 1. */
   readonly journalVersion?: number
   /** The latest queue resize (`QueueDeclaration.resizeNumber`) whose new partitions the member is ready to route to; absent for release 0.1.0. */
   readonly routedResizeNumber?: number
@@ -100,16 +99,10 @@ export interface MemberDescription {
   readonly retainedRole?: RetainedRole | undefined
 }
 
-/** Version of the failover protocol. Release 0.5.0 checks it, and `JOURNAL_VERSION`, in every member record. */
-export const FAILOVER_VERSION = 3
-
 /** True if the member reports `host` as the current or intended host of one of its replicas. */
 export function isReplicatedTo({ copy }: Pick<Member, 'copy'>, host: NodeId): boolean {
   return copy !== undefined && (copy.replicas ?? [copy]).some(({ at }) => at === host)
 }
-
-/** The newest session journal that this release can load from a replica. */
-export const JOURNAL_VERSION = 2
 
 export interface Member extends PeerAddress, MemberDescription {}
 

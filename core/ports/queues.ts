@@ -323,11 +323,9 @@ export type QueueFrame =
   | { readonly type: 'wants'; readonly attachmentId: number; readonly isNeeded: boolean }
   /** A credit change and its confirmation. */
   | { readonly type: 'credit' | 'credited'; readonly attachmentId: number; readonly credit: number }
-  /** `atMs` is `offsetUs` in whole milliseconds, for older releases. */
   | ({
       readonly type: 'give'
       readonly attachmentId: number
-      readonly atMs?: number | undefined
       readonly isToBeSaid?: boolean | undefined
     } & Omit<Delivery, 'needsTopicAck'>)
   | ({ readonly type: 'declined'; readonly attachmentId: number } & MessageRef)

@@ -1,12 +1,7 @@
 /** First phase of a broker's assembly: its cluster membership. Replication depends only on this phase. */
 import { Coordinator } from '../../../coordination/coordinator.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
-import {
-  FAILOVER_VERSION,
-  JOURNAL_VERSION,
-  type Member,
-  type MemberDescription,
-} from '../../../core/ports/membership.ts'
+import { type Member, type MemberDescription } from '../../../core/ports/membership.ts'
 import { Timeline } from '../../../core/timeline.ts'
 import type { BrokerAddresses, BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import { ClusterEventLog } from '../events/cluster-event-log.ts'
@@ -93,8 +88,8 @@ export function describeMember(
     ...placeOf(options),
     ...(replication?.replicaCount === 2 ? { wantsThreeCopies: true } : {}),
     gaps: replication?.gaps ?? [],
-    failoverVersion: FAILOVER_VERSION,
-    journalVersion: JOURNAL_VERSION,
+    failoverVersion: 3,
+    journalVersion: 2,
     routedResizeNumber: 0,
     ...(standIn === undefined ? {} : { standIn }),
   }

@@ -300,12 +300,10 @@ export class PartitionConnections implements PartitionConnector {
 
   #onDelivery(from: NodeId, frame: Extract<QueueFrame, { readonly type: 'give' }>): void {
     const { links, timeline } = this.#ports
-    const { attachmentId, queueId, position, atMs, isLast } = frame
+    const { attachmentId, queueId, position, isLast } = frame
     const attachment = this.#attachments.get(attachmentId)
-    const offsetUs = frame.offsetUs ?? (atMs === undefined ? undefined : Math.floor(atMs) * 1000)
     const delivery = {
       ...frame,
-      offsetUs,
       needsTopicAck: frame.isToBeSaid,
       publication: shifted(frame.publication, timeline.now()),
     }
@@ -385,7 +383,6 @@ class RemoteConsumer implements QueueConsumer {
     return this.#ports.links.send(this.nodeId, {
       type: 'give',
       ...{ attachmentId: this.attachmentId, queueId, position, attempt, offsetUs },
-      atMs: offsetUs === undefined ? undefined : Math.floor(offsetUs / 1000),
       isToBeSaid: needsTopicAck,
       isLast: isLast === true ? true : undefined,
       publication: shifted(publication, -this.#ports.timeline.now()),
