@@ -269,6 +269,10 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     return this.#members.get(nodeId)?.hasConfirmed === true
   }
 
+  isSibling(nodeId: NodeId): boolean {
+    return this.#members.get(nodeId)?.isSibling === true
+  }
+
   /** Adds a listener that is called whenever `missing` or `unheard` may have changed. */
   onSynchronizedChanged(listener: () => void): void {
     this.#listeners.push(listener)

@@ -47,6 +47,10 @@ const NO_DISPATCHES: readonly SharedDispatch[] = []
 export class MeshRouter implements PublishRouter {
   /** Publication counts by where non-shared subscribers may be: on this node, other nodes, both or none. Excludes `QueueOffers`. */
   readonly stats = { nowhere: 0, here: 0, elsewhere: 0, both: 0 }
+  /** The number of those publications that may have a subscriber on another machine. */
+  crossNodePublications = 0
+  /** True for another worker of this machine. */
+  isSibling: (nodeId: NodeId) => boolean = () => false
   /** The number of the latest queue resize that this node's routing has switched to; attached to publications. It only increases. */
   resizeNumber = 0
   /** Chooses the nodes that get a retained message at once. If undefined, all members do. */
@@ -179,6 +183,7 @@ export class MeshRouter implements PublishRouter {
     const isHere = matchCount > 0
     if (interested.length === 0) this.stats[isHere ? 'here' : 'nowhere']++
     else this.stats[isHere ? 'both' : 'elsewhere']++
+    if (!interested.every(this.isSibling)) this.crossNodePublications++
     const nodes =
       publication.stamp === undefined
         ? interested

@@ -89,7 +89,8 @@ function checkDebian(): void {
   const haproxy = debianTool(programs, 'usr/sbin/haproxy')
   const nginx = debianTool(programs, 'usr/sbin/nginx')
   const promtool = debianTool(programs, 'usr/bin/promtool')
-  check('haproxy -c', haproxy, '-c', '-f', join(deploy, 'balancers/haproxy.cfg'))
+  for (const name of ['haproxy.cfg', 'haproxy-sites.cfg'])
+    check(`haproxy -c (${name})`, haproxy, '-c', '-f', join(deploy, 'balancers', name))
 
   // Check an edited copy: nginx would fail to resolve the example host names, and to find modules unpacked into the cache.
   const modules = ['stream', 'stream_js'].map(

@@ -84,6 +84,7 @@ export function assembleRouting(
   const routed = [localRouter, remoteIndex, forwarder, sharedGroups, isForRoute] as const
   const tap = ports.events?.published
   const router = tap === undefined ? new MeshRouter(...routed) : new TappedRouter(tap, ...routed)
+  router.isSibling = peer => interest.isSibling(peer)
   forwarder.onUndelivered((...undelivered) => router.redispatch(...undelivered))
   const tracer = new PublishTracer({
     nodeId,

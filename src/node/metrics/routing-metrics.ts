@@ -11,7 +11,7 @@ export function routingMetrics(broker: RoutingParts & MqttParts): Metric[] {
     counter(
       'routing_publications',
       'Publications from clients of this node, by known location of their non-shared subscribers: nowhere, here, elsewhere, both. ' +
-        '(here + nowhere) / all is the fraction that stays on this node.',
+        'Another worker of this node counts as elsewhere.',
       () => router.stats[to],
       { to },
     )
@@ -44,6 +44,12 @@ export function routingMetrics(broker: RoutingParts & MqttParts): Metric[] {
     routed('here'),
     routed('elsewhere'),
     routed('both'),
+    counter(
+      'routing_cross_node_publications',
+      'Publications from clients of this node that were forwarded to non-shared subscribers on other nodes. ' +
+        'Forwards between the workers of one node do not count.',
+      () => router.crossNodePublications,
+    ),
     unmatched('knows', () => receiverStats.unmatched),
     unmatched('waits', () => receiverStats.unmatchedUnknown),
     digests('agrees', () => interest.stats.digestsAgreed),
