@@ -1,12 +1,6 @@
-import {
-  contradictions,
-  limitParameters,
-  ofMembers,
-  withFittedDefaults,
-  workloadParameters,
-  type Limits,
-  type Workload,
-} from '../capacity/capacity-plan.ts'
+import { limitParameters, workloadParameters, type Limits, type Workload } from '../capacity/capacity-plan.ts'
+import { sizedPlan } from '../capacity/sized-plan.ts'
+import type { Constants } from '../constants/constants.ts'
 import { readParameters, real, refuse, whole, type ValuesOf } from '../parameters.ts'
 
 /** Parameters of `sim compare`, in addition to the workload and limits of `sim capacity`. */
@@ -40,14 +34,17 @@ export interface ComparePlan {
   readonly compare: ValuesOf<typeof compareParameters>
 }
 
-/** Parses the flag values in `given`. Throws CONFIG_INVALID listing the invalid values or, if all are valid, the conflicts. */
-export function comparePlan(given: ReadonlyMap<string, string>): ComparePlan {
+/**
+ * Parses the flag values in `given`, and chooses the omitted machines as `sim capacity` does. Throws CONFIG_INVALID listing the invalid
+ * values or, if all are valid, the conflicts.
+ */
+export function comparePlan(given: ReadonlyMap<string, string>, constants: Constants): ComparePlan {
   const faults: string[] = []
-  const asked = withFittedDefaults(readParameters(workloadParameters, given, faults), given)
-  const limits = readParameters(limitParameters, given, faults)
+  // `sizedPlan` checks these flags too, but all invalid values belong in one error.
+  readParameters({ ...workloadParameters, ...limitParameters }, given, faults)
   const compare = readParameters(compareParameters, given, faults)
-  if (faults.length === 0) faults.push(...contradictions(asked))
-  if (asked.nodes === 1) faults.push('--nodes: a comparison of clusters needs at least 2 nodes')
   refuse('the workload', faults)
-  return { asked, workload: ofMembers(asked), limits, compare }
+  const { asked, workload, limits } = sizedPlan(given, constants)
+  if (asked.nodes === 1) refuse('the workload', ['--nodes: a comparison of clusters needs at least 2 nodes'])
+  return { asked, workload, limits, compare }
 }

@@ -15,9 +15,10 @@ export const compareCommand = defineCommand({
     const capacity = await import('../../../sim/capacity/capacity-plan.ts')
     const { compareParameters } = await import('../../../sim/compare/compare-plan.ts')
     const { flagOf } = await import('../../../sim/parameters.ts')
+    const { sizedDefaults } = await import('../../../sim/capacity/sized-plan.ts')
     return yargs
-      .options(parameterOptions(capacity.workloadParameters, 'Workload:', flagOf))
-      .options(parameterOptions(capacity.limitParameters, 'Limits:', flagOf))
+      .options(parameterOptions(capacity.workloadParameters, 'Workload:', flagOf, sizedDefaults))
+      .options(parameterOptions(capacity.limitParameters, 'Limits:', flagOf, sizedDefaults))
       .options(parameterOptions(compareParameters, 'Comparison:', flagOf))
       .options({ ...constantsOption, ...reportOptions })
   },
@@ -25,8 +26,8 @@ export const compareCommand = defineCommand({
     const { comparePlan } = await import('../../../sim/compare/compare-plan.ts')
     const { runCompare, compareJson } = await import('../../../sim/compare/compare-command.ts')
     const { compareReport } = await import('../../../sim/compare/compare-report.ts')
-    const plan = comparePlan(givenFlags(argv))
     const constants = await constantsOf(argv.constants)
+    const plan = comparePlan(givenFlags(argv), constants)
     const signal = untilInterrupted()
     const bar = progressBar('simulating')
     const result = await runCompare(plan, {

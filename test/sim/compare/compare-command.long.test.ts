@@ -16,9 +16,11 @@ import { sweep } from '../../../sim/convergence/sweep.ts'
 import { reportText } from '../../../bench/document/report-text.ts'
 import { spawnCli } from '../../cli/run-cli.ts'
 
-const flags = ['spread-nodes=3', 'spread-changes=20', 'simulated-claims=2000']
+/** The expected figures are for twenty members. */
+const machines = ['nodes=20', 'workers=1', 'memory-per-node-gb=16']
+const flags = [...machines, 'spread-nodes=3', 'spread-changes=20', 'simulated-claims=2000']
 const given = flags.map(flag => flag.split('=') as [string, string])
-const plan = comparePlan(new Map(given))
+const plan = comparePlan(new Map(given), shippedConstants)
 const options = {
   constants: shippedConstants,
   threads: 2,
@@ -107,7 +109,10 @@ describe('sim compare', () => {
   it('gives a claim on an idle store the calibrated write latency', async function () {
     this.timeout(60_000)
     const constants = constantsWith({ 'etcd.writeMsP50': 5, 'etcd.writeMsP99': 5 })
-    const small = comparePlan(new Map([...given, ['clients', '1000'], ['simulated-claims', '100']]))
+    const small = comparePlan(
+      new Map([...given, ['clients', '1000'], ['simulated-claims', '100']]),
+      constants,
+    )
     const { simulations } = await runCompare(small, { ...options, constants, threads: 1 })
     assert.equal(simulations.single?.p50Ms.toFixed(1), '5.0')
   })
@@ -127,7 +132,10 @@ describe('sim compare', () => {
 
   /** Returns only the calculated figures: the aborted signal skips the simulations. */
   const calculate = (given: Record<string, string>): Promise<CompareResult> =>
-    runCompare(comparePlan(new Map(Object.entries(given))), { ...options, signal: AbortSignal.abort() })
+    runCompare(comparePlan(new Map(Object.entries(given)), shippedConstants), {
+      ...options,
+      signal: AbortSignal.abort(),
+    })
 
   it('counts each worker as a node, and reports the flags as given', async () => {
     const workers = await calculate({ nodes: '3', workers: '4' })
@@ -140,7 +148,7 @@ describe('sim compare', () => {
   })
 
   it('fits the default numbers of wildcards and groups to a small workload', () => {
-    const { workload } = comparePlan(new Map([['clients', '1000']]))
+    const { workload } = comparePlan(new Map([['clients', '1000']]), shippedConstants)
     assert.deepEqual([workload.wildcardFilters, workload.sharedGroups], [100, 10])
   })
 
