@@ -55,6 +55,13 @@ describe('grapevine sim chaos', function () {
     assert.match(counts ?? '', /^2 seeds, 0 failed; /)
   })
 
+  for (const flag of ['--jobs', '--workers'])
+    it(`takes the number of parallel seeds from ${flag}`, async () => {
+      const { code, stderr } = await runCli(['sim', 'chaos', flag, '0'])
+      assert.equal(code, 2)
+      assert.match(stderr, new RegExp(`${flag.slice(2)}: .* 1 to 256`))
+    })
+
   it('reports no interruption when all seeds were run', () => {
     const sums = { failed: [], publishes: 10, deliveries: 20, virtualMs: 60_000 }
     const summary = { ...sums, seeds: 3, seedsAsked: 3, isInterrupted: false, exemptions: {} }
