@@ -1,4 +1,5 @@
 import type { Report, Section } from '../../bench/document/report.ts'
+import type { Constant } from '../constants/constants.ts'
 import { barrierSection } from './barrier-section.ts'
 import { costSection } from './cost-section.ts'
 import { constantsDigest, formedPoints, type Experiment } from './experiment.ts'
@@ -46,6 +47,12 @@ function interruptionSections({ scenario, points }: Experiment): readonly Sectio
   return finished < planned ? [{ heading: 'Interrupted', prose }] : []
 }
 
+/** The method of a constant from another machine begins with that machine, as in "on an AMD EPYC: …". */
+function originText({ origin, how }: Constant): string {
+  const machine = /^on [^:]+(?=:)/.exec(how)?.[0]
+  return machine === undefined ? origin : `${origin} ${machine}`
+}
+
 function assumptionSection({ scenario, constants, software }: Experiment): Section {
   const { version, commit, gossipsub, node } = software
   const places = scenario.profile.map(name => `${name}: ${placements[name].text}`).join('; ')
@@ -57,7 +64,7 @@ function assumptionSection({ scenario, constants, software }: Experiment): Secti
         'variation between seeds, not the error of these models.',
       `Network latencies are assumed, not measured. ${places}.`,
       `Grapevine ${version}${commit === version ? '' : ` (${commit})`}, gossipsub ${gossipsub}, Node.js ${node}.`,
-      `Constants ${constantsDigest(constants)}, calibrated on ${constants.machine}.`,
+      `Constants ${constantsDigest(constants)}, calibrated on ${constants.machine}, unless the table names another machine.`,
     ].join('\n'),
     tables: [
       {
@@ -65,7 +72,7 @@ function assumptionSection({ scenario, constants, software }: Experiment): Secti
         rows: usedConstants.map(name => [
           name,
           String(constants.values[name].value),
-          constants.values[name].origin,
+          originText(constants.values[name]),
         ]),
       },
     ],

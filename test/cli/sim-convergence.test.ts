@@ -41,6 +41,11 @@ describe('grapevine sim convergence', function () {
     assert.ok(!one.stdout.includes(process.cwd()))
   })
 
+  it('names the machine of each constant that was measured on another one', async () => {
+    const { stdout } = await runCli(['sim', 'convergence', '--nodes', '2', '--seconds', '1'])
+    assert.match(stdout, /^gossip\.cpuUsPerSend .* measured on an AMD EPYC$/m)
+  })
+
   it('writes the finished runs, names the failed one and exits with 1 if a run throws', async () => {
     const csv = join(directory, 'failed.csv')
     const { mock: run } = mock.method(SimulationPool.prototype, 'run')
