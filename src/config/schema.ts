@@ -64,7 +64,7 @@ export const configSchema = z.strictObject({
         )
         .default(1)
         .describe(
-          'number of worker processes that serve this node’s clients, ideally one per CPU core; auto uses as many as the cores and memory allow',
+          'number of worker processes that serve this node’s clients; use the fewest that keep up, as `grapevine sim capacity` estimates. auto starts one per CPU core, as far as the memory allows',
         ),
     })
     .prefault({}),

@@ -56,9 +56,7 @@ export function configurationMarkdown(): string {
   const keys = configKeys()
   const sectionOf = ({ path }: ConfigKey): string => path.replace(/\..*/, '')
   const sections = [...new Set(keys.map(sectionOf))].map(section => {
-    const rows = keys
-      .filter(key => sectionOf(key) === section)
-      .flatMap(key => [row(key.path, key), ...key.items.map(item => row(`${key.path}[].${item.path}`, item))])
+    const rows = keys.filter(key => sectionOf(key) === section).flatMap(key => rowsOf(key.path, key))
     return [
       `## ${section}`,
       '',
@@ -71,6 +69,11 @@ export function configurationMarkdown(): string {
   return [INTRODUCTION, ...sections.flat()].join('\n')
 }
 
+/** Returns the row of a key, followed by those of its list items at any depth. */
+function rowsOf(path: string, key: ConfigKey): string[] {
+  return [row(path, key), ...key.items.flatMap(item => rowsOf(`${path}[].${item.path}`, item))]
+}
+
 function row(path: string, key: ConfigKey): string {
   // Text outside code spans must not be taken for Markdown or HTML.
   const description = key.description.replace(/`[^`]*`|[<*[$|]/g, found =>
@@ -79,8 +82,17 @@ function row(path: string, key: ConfigKey): string {
   return `| \`${path}\` | ${typeOf(key)} | ${defaultOf(path, key)} | ${isReloadable(path) ? 'yes' : RELOADED.test(path) ? 'contents' : 'no'} | ${description} |`
 }
 
+function codeList(values: readonly string[]): string {
+  return values.map(value => `\`${value}\``).join(', ')
+}
+
 function typeOf({ kind, unit, choices, schema }: ConfigKey): string {
-  if (choices !== undefined) return choices.map(choice => `\`${choice}\``).join(', ')
+  if (choices !== undefined) return codeList(choices)
+  if (kind === 'list') {
+    const { items } = z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' })
+    const values = (items as { enum?: string[] } | undefined)?.enum
+    if (values !== undefined) return `list of ${codeList(values)}`
+  }
   if (kind === 'text' && schema instanceof z.ZodOptional) {
     if (schema.unwrap() instanceof z.ZodRecord) return 'mapping'
     if (schema.unwrap() instanceof z.ZodUnknown) return 'string or mapping'

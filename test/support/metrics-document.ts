@@ -12,6 +12,9 @@ const UNITS: readonly (readonly [RegExp, string])[] = [
   [/_bytes(_sent)?(_total|_max)?$/, 'bytes'],
 ]
 
+/** Labels whose values depend on the configuration, so the sample node's values are not listed. */
+const CONFIGURED_LABELS = new Set(['webhook', 'connector', 'partition', 'rule'])
+
 /** Parses a Prometheus text scrape into its metrics, in the order served. */
 export function describedMetrics(scrape: string): readonly DescribedMetric[] {
   const metrics = new Map<string, { type: string; help: string; labels: Map<string, Set<string>> }>()
@@ -39,7 +42,9 @@ export function metricsMarkdown(scrape: string): string {
   const rows = current.map(({ name, type, help, labels }) => {
     const unit = UNITS.find(([pattern]) => pattern.test(name))?.[1] ?? ''
     const labelled = [...labels]
-      .map(([label, values]) => `\`${label}\`: ${[...values].join(', ')}`)
+      .map(([label, values]) =>
+        CONFIGURED_LABELS.has(label) ? `\`${label}\`` : `\`${label}\`: ${[...values].join(', ')}`,
+      )
       .join('; ')
     return `| \`${name}\` | ${type} | ${unit} | ${labelled} | ${help.replaceAll('|', '\\|')} |`
   })

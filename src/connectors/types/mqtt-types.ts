@@ -71,7 +71,10 @@ export function isStateTopic(topic: string): boolean {
 const bridgeTopic = z
   .strictObject({
     filter: z.string().max(1024).describe('topic filter, without the prefixes'),
-    direction: z.enum(['out', 'in', 'both']).default('out').describe('out sends to the remote broker'),
+    direction: z
+      .enum(['out', 'in', 'both'])
+      .default('out')
+      .describe('out sends to the remote broker, and in receives from it'),
     qos: z.int().min(0).max(1).default(1).describe('QoS between the two brokers'),
     localPrefix: prefix.describe('prefix of the topics in this cluster'),
     remotePrefix: prefix.describe('prefix of the topics on the remote broker'),

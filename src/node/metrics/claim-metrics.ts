@@ -4,6 +4,16 @@ import { metricBuilders } from '../../../core/metric-builders.ts'
 
 const { counter } = metricBuilders('claims_')
 
+const REFUSAL_CAUSES: Readonly<Record<keyof ClaimStats['refused'], string>> = {
+  unavailable: 'the coordination store did not respond or was just replaced, or too many claims were waiting',
+  'owner-unreachable': 'the node that owns the session was unreachable, but may still be running',
+  'owner-lost': 'the node that owns the session was down, and had not yet returned or failed over',
+  contended: 'another node claimed the session first, or its owner kept asking for a retry',
+  suspended: 'this node was suspended',
+  quota: 'the coordination store was too full for a new persistent session',
+  bound: 'the session belongs to another user',
+}
+
 /** Metrics of session claims and their load on the coordination store. */
 export function claimMetrics(stats: Readonly<ClaimStats>): Metric[] {
   const refused = Object.keys(stats.refused) as (keyof ClaimStats['refused'])[]
@@ -13,7 +23,7 @@ export function claimMetrics(stats: Readonly<ClaimStats>): Metric[] {
     ...refused.map(reason =>
       counter(
         `refused_${reason.replaceAll('-', '_')}`,
-        `Claims refused: ${reason}.`,
+        `Session claims refused because ${REFUSAL_CAUSES[reason]}.`,
         () => stats.refused[reason],
       ),
     ),
