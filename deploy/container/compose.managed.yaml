@@ -6,8 +6,8 @@
 #   docker compose run --rm node-0 etcd init --config /etc/grapevine/node.yaml
 #   docker compose up --build
 #
-# Later starts need only the last command. MQTT listens on 127.0.0.1:1883, and clients need no password. Read docs/operate/DEPLOY.md before you
-# expose it.
+# Later starts need only the last command. MQTT listens on 127.0.0.1:1883, and clients need no password. The dashboard at
+# http://127.0.0.1:8080 asks for the token in .env. Read docs/operate/DEPLOY.md before you expose these ports.
 name: grapevine-managed
 
 x-node: &node
@@ -32,6 +32,7 @@ services:
   node-0:
     <<: *node
     hostname: node-0
+    ports: ['127.0.0.1:8080:8080']
     volumes:
       - node-0:/var/lib/grapevine
       - type: volume

@@ -3,6 +3,7 @@
 #   echo "ADMIN_TOKEN=$(openssl rand -hex 16)" > deploy/container/.env
 #   docker compose -f deploy/container/compose.yaml up --build
 #
+# The dashboard at http://127.0.0.1:8080 asks for the token in .env.
 # MQTT listens on 127.0.0.1:1883, Prometheus on 9090 and Grafana on 3000 (admin, admin). Clients need no password, so all ports are bound
 # to loopback. Read docs/operate/DEPLOY.md before you expose them.
 name: grapevine
@@ -41,7 +42,8 @@ services:
   etcd-1: { <<: *etcd, hostname: etcd-1, volumes: ['etcd-1:/var/lib/etcd'] }
   etcd-2: { <<: *etcd, hostname: etcd-2, volumes: ['etcd-2:/var/lib/etcd'] }
 
-  node-0: { <<: *node, hostname: node-0, volumes: ['node-0:/var/lib/grapevine'] }
+  node-0:
+    { <<: *node, hostname: node-0, ports: ['127.0.0.1:8080:8080'], volumes: ['node-0:/var/lib/grapevine'] }
   node-1: { <<: *node, hostname: node-1, volumes: ['node-1:/var/lib/grapevine'] }
   node-2: { <<: *node, hostname: node-2, volumes: ['node-2:/var/lib/grapevine'] }
 

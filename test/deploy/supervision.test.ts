@@ -63,6 +63,18 @@ describe('deployment', function () {
       )
       assert.equal(new Set(tags).size, 6)
     })
+
+    for (const file of ['compose.yaml', 'compose.managed.yaml'])
+      it(`${file} publishes the dashboard with a required token, and no port beyond loopback`, async () => {
+        const { services } = parse(await readFile(join(deploy, 'container', file), 'utf8'), {
+          merge: true,
+        }) as { services: Record<string, { ports?: string[]; environment?: Record<string, string> }> }
+        const { ports, environment } = services['node-0'] ?? {}
+        assert.deepEqual(ports, ['127.0.0.1:8080:8080'])
+        assert.match(environment?.['GRAPEVINE_ADMIN__TOKEN'] ?? '', /^\$\{ADMIN_TOKEN:\?/)
+        for (const port of Object.values(services).flatMap(service => service.ports ?? []))
+          assert.match(port, /^127\.0\.0\.1:/)
+      })
   })
 
   describe('with systemd:', () => {

@@ -1,7 +1,7 @@
 # Two settings have no default: the etcd endpoints and client authentication.
 #
 #   helm install grapevine deploy/helm/grapevine --set-json 'config.coordination.etcd.endpoints=["http://etcd:2379"]' \
-#     --set config.auth.anonymous=true
+#     --set image.repository=REGISTRY/grapevine --set config.auth.anonymous=true
 
 replicas: 3
 
@@ -58,7 +58,8 @@ service:
   # Sends a returning client to the same pod, by its address. See "Balancers" in docs/operate/DEPLOY.md.
   sticky: false
 
-# Each node's volume, which also holds the replica that it hosts. An empty className selects the default storage class.
+# Each node's volume, which also holds the replica that it hosts. An empty className selects the default storage class, which is often network
+# storage. Acknowledgements wait for this volume, so prefer a class of local SSDs.
 storage:
   size: 10Gi
   className: ''
