@@ -75,8 +75,6 @@ function assertAll(
 
 describe('links to and from the documents', function () {
   this.timeout(60_000)
-  /** Errors, alert rules and deployment files of releases up to 0.3.0 name these paths. */
-  const movedPages = ['CONNECTORS', 'DEPLOY', 'METRICS', 'RUNBOOK'].map(name => `docs/${name}.md`)
 
   it('point to existing files and sections', () => assertAll(trackedFiles('*.md'), linksOf, resolves))
 
@@ -100,15 +98,7 @@ describe('links to and from the documents', function () {
           // A design decision has a bold title instead of a heading.
           title === undefined || read(page).includes(`**${title}`) ? page : `${page}#${anchorOf(title)}`,
       )
-    assertAll(
-      trackedFiles('*.ts', '*.js', '*.rs', 'deploy'),
-      mentionsOf,
-      target => resolves(target) && !movedPages.some(page => target.startsWith(page)),
-    )
-  })
-
-  it('lead from the paths that earlier releases print to the moved pages', () => {
-    for (const page of movedPages) assertAll([page], linksOf, resolves)
+    assertAll(trackedFiles('*.ts', '*.js', '*.rs', 'deploy'), mentionsOf, resolves)
   })
 
   it('lead from the index to every page', () => {
