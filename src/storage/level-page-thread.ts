@@ -39,6 +39,8 @@ const PAGES_AHEAD_MAX = 4
 const PAGES_PER_STEP = 4
 /** A scan has ended if no page is requested for this long. */
 const IDLE_MS = 500
+/** Applies once the thread runs. On an overloaded node a resync pauses between pages, and a restart of the thread costs more than it saves. */
+const THREAD_IDLE_MS = 3000
 /** A page's values are views of buffers of about this size, because a reader that keeps one value retains its whole buffer. */
 const CHUNK_BYTES = 4096
 
@@ -81,7 +83,8 @@ export class LevelPageThread {
     this.#rowsInScan += page.length
     if (this.#rowsInScan >= ROWS_BEFORE_START) this.#thread ??= this.#start()
     this.#idleTimer?.cancel()
-    this.#idleTimer = this.#clock.schedule(IDLE_MS, () => this.#endScan())
+    const idleMs = this.#thread === undefined ? IDLE_MS : THREAD_IDLE_MS
+    this.#idleTimer = this.#clock.schedule(idleMs, () => this.#endScan())
     return page
   }
 

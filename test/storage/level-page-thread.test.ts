@@ -59,6 +59,12 @@ describe('a long scan of a LevelStore', function () {
     await until(() => runningThreads <= 0)
   })
 
+  it('keeps the thread while a scan pauses for foreground work', async () => {
+    await scanUntilThreadServes()
+    await sleep(1000)
+    assert.ok(runningThreads > 0)
+  })
+
   it('lets the event loop turn between pages, although the thread has read ahead', async () => {
     await scanUntilThreadServes()
     let from = 'row/'
