@@ -14,9 +14,10 @@ export const capabilities = {
   releaseCheck: { protocolLevel: 3 },
   /** The member responds to ASK_DEMAND (routing/WIRE.md). */
   sharedDemand: { protocolLevel: 3 },
-  /** The member restores a session with its stored in-flight window (PROTOCOL 1.14). */
-  wideWindows: { protocolLevel: 3 },
-  /** The member can load a replica that has shared payloads, and reads migration frames with attached payloads (PROTOCOL 1.15). */
+  /**
+   * The member can load a replica that has shared payloads, and reads migration frames with attached payloads (PROTOCOL 1.15). It also
+   * restores a session with its stored in-flight window (PROTOCOL 1.14).
+   */
   sharedPayloads: { protocolLevel: 3 },
 } as const
 

@@ -347,7 +347,7 @@ export class BrokerNode implements NodeStatusSource {
       onKnownNodesChanged: () => {
         if (this.#phase === 'stopping') return
         this.offlineNodes.update()
-        this.#updatePayloadFormat()
+        this.#updateStoredFormats()
       },
       onUnseenChanged: () => this.interest.setUnseen(this.coordinator.unseen.list.length),
       onLeaderChanged: leader => {
@@ -411,7 +411,7 @@ export class BrokerNode implements NodeStatusSource {
       peers,
       members.map(({ incarnation }) => incarnation),
     )
-    this.#updatePayloadFormat()
+    this.#updateStoredFormats()
     this.#replicaManager?.setMembers(this.coordinator.members)
     this.retainedReplication.setMembers(this.coordinator.members)
     this.offlineNodes.update()
@@ -420,8 +420,9 @@ export class BrokerNode implements NodeStatusSource {
     this.#serveWhenSynchronized()
   }
 
-  #updatePayloadFormat(): void {
+  #updateStoredFormats(): void {
     this.#payloadFormat.update(this.coordinator.members, this.coordinator.knownNodes.retired)
+    this.mqtt.windows.isWideAllowed = !this.#payloadFormat.hasOutdatedNodes
   }
 
   #reportLoad(): void {

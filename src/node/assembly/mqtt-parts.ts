@@ -1,5 +1,4 @@
 /** Third phase of a broker's assembly: the MQTT core, with its retained messages and the two features that it calls: bans and queues. */
-import { supports } from '../../../core/capabilities.ts'
 import { Bans } from '../../bans/bans.ts'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
 import { InboundLinks } from '../../mqtt/bridges/inbound-links.ts'
@@ -82,11 +81,6 @@ export function assembleMqtt(
   events.presence = mqtt.presence
   coordinator.ownership.serve(mqtt.sessions)
   forwarder.waitFor(mqtt.slow)
-  coordinator.addListener({
-    onMembersChanged: members => {
-      mqtt.windows.isWideAllowed = members.every(member => supports(member, 'wideWindows'))
-    },
-  })
   const parts = { ...clusterParts, ...routing, mqtt, placement }
   const retainedReplication = assembleRetained(ports, options, parts)
   return { clientEvents: events, retainedReplication, bans, queues, links, history, mqtt }

@@ -35,6 +35,10 @@ export class PayloadFormat {
     this.#ports = ports
   }
 
+  get hasOutdatedNodes(): boolean {
+    return this.#outdated.size > 0
+  }
+
   /** Call after the journal has loaded, and before a link to a new member can come up. */
   update(members: readonly Pick<Member, 'nodeId' | 'protocolLevel'>[], retired: Iterable<NodeId>): void {
     for (const nodeId of retired) this.#outdated.delete(nodeId)
@@ -42,7 +46,7 @@ export class PayloadFormat {
       if (supports(member, 'sharedPayloads')) this.#outdated.delete(member.nodeId)
       else this.#outdated.add(member.nodeId)
     }
-    const isShared = this.#outdated.size === 0
+    const isShared = !this.hasOutdatedNodes
     if (isShared !== this.#isShared) this.#switchTo(isShared)
     this.#withhold()
   }

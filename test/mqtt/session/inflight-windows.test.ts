@@ -210,5 +210,19 @@ describe('the in-flight window', () => {
       await world.clock.advance(100)
       assert.equal(consumer.of('publish').length, 1 + 80)
     })
+
+    it('stays at 32 while the last member of version 0.5.0 restarts, because it may return unchanged', async () => {
+      const broker = world.nodes[1]?.broker
+      broker?.coordinator.presence.describe({ protocolLevel: 2 })
+      // A node without sessions would leave the cluster when it stops.
+      const offline = await connect(1, 'offline')
+      offline.send({ cmd: 'disconnect' })
+      await world.clock.advance(1000)
+      void broker?.prepareRestart({ ratePerSecond: 100 }).then(() => broker.stop())
+      await world.clock.advance(5000)
+      assert.equal(world.nodes[0]?.broker?.coordinator.members.length, 2)
+      const consumer = await fill()
+      assert.equal(consumer.of('publish').length, 32)
+    })
   })
 })
