@@ -89,8 +89,8 @@ export class TailMerger {
       if (copy === undefined) return
       // Move a message only once: a restarted owner may have it twice in its tail.
       waiting.delete(key)
-      this.#dropWillsOvertakenBy(copy)
       if (this.#isOwnTail) this.#advanceWillsBefore(copy, position)
+      this.#dropWillsOvertakenBy(copy)
       session.advance(copy, position + this.#shift, this.#gap)
     }
   }
@@ -122,10 +122,11 @@ export class TailMerger {
 
   /** A previous owner withholds an overtaken will (PROTOCOL 11.7), so its direct copy would stay behind the message that replaced it. */
   #dropWillsOvertakenBy({ publication: newer }: QueuedRecord): void {
-    if (newer.stamp === undefined) return
+    const newerStamp = queuedStampOf(newer)
+    if (newerStamp === undefined) return
     for (const will of this.#willsByTopic.get(newer.topic) ?? []) {
-      const { stamp } = will.publication
-      const isOvertaken = stamp !== undefined && isReplacedByOwnClient(stamp, newer.stamp)
+      const stamp = queuedStampOf(will.publication)
+      const isOvertaken = stamp !== undefined && isReplacedByOwnClient(stamp, newerStamp)
       if (isOvertaken && this.#waitingById().delete(deliveryKey(will))) this.#session.dropOvertakenWill(will)
     }
   }

@@ -281,6 +281,26 @@ describe('Will races:', () => {
     assertLastSeen('offline')
   })
 
+  it('a subscriber that migrates twice before a delayed forward of a will ends with the newer status', async () => {
+    world = await ClusterWorld.start(1, { nodes: 4 })
+    const watcher = await world.subscribe('watcher', 'node-0', 'status')
+    const device = await world.connect('device', 'node-1', CLEAN)
+    world.conditions.block('node-1', 'node-0')
+    watcher.dropConnection(false)
+    const moved = await world.connect('watcher', 'node-2')
+    // The first owner's tail now reaches the session only after its next migration.
+    world.conditions.block('node-0', 'node-2')
+    device.dropConnection(false)
+    await world.clock.advance(1200)
+    await world.connect('device', 'node-3', CLEAN)
+    moved.dropConnection(false)
+    await world.connect('watcher', 'node-3')
+    world.conditions.unblock('node-1', 'node-0')
+    world.conditions.unblock('node-0', 'node-2')
+    await world.clock.advance(20_000)
+    assertLastSeen('online')
+  })
+
   it('a shared subscription does not receive a will after its client’s newer status', async () => {
     await start(1, '$share/backend/status')
     const device = await world.connect('device', 'node-1', CLEAN)
