@@ -4,7 +4,7 @@ import { cp, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { RawClient } from '../support/raw-client.ts'
-import { clusterDirectories, releasesSince } from './released.ts'
+import { clusterDirectories, releases, releasesSince } from './released.ts'
 import {
   backupFile,
   queueDepths,
@@ -25,6 +25,7 @@ for (const release of readdirSync(clusterDirectories)) {
   // Backups and connectors were released together.
   const hasBackups = existsSync(backupFile(fixture, 'a'))
   const hasDevice = releasesSince('d5cbae2').includes(release)
+  const tag = release === releases.at(-1) ? ' @ci' : ''
 
   describe(`a cluster started on data written by release ${release}, with queues, workers and replicas`, function () {
     this.timeout(180_000)
@@ -41,7 +42,7 @@ for (const release of readdirSync(clusterDirectories)) {
       await rm(directory, { recursive: true, force: true })
     })
 
-    it('restarts with every session and every queued message', async () => {
+    it('restarts with every session and every queued message @ci', async () => {
       cluster = await StoredCluster.open(directory)
       const [a, b] = await cluster.startBoth()
       await checkSessions(a, storedSessions.a)
@@ -51,7 +52,7 @@ for (const release of readdirSync(clusterDirectories)) {
       if (hasDevice) await checkDevice(b)
     })
 
-    it('fails over to the stored replicas when the node with two workers is permanently lost', async () => {
+    it(`fails over to the stored replicas when the node with two workers is permanently lost${tag}`, async () => {
       await rm(join(directory, 'a'), { recursive: true })
       cluster = await StoredCluster.open(directory)
       const b = await cluster.start('b')
@@ -62,7 +63,7 @@ for (const release of readdirSync(clusterDirectories)) {
     })
 
     if (!hasBackups) return
-    it('restores the backup of each node onto empty disks and an empty etcd', async () => {
+    it(`restores the backup of each node onto empty disks and an empty etcd${tag}`, async () => {
       cluster = await StoredCluster.create(join(directory, 'restored'))
       await cluster.restore('a', fixture)
       await cluster.restore('b', fixture)
