@@ -40,6 +40,8 @@ export class RetainedLimits implements LimitUsage {
   tenantAbsentBytes = 0
   readonly tenantMessages = new TenantCounter()
   readonly tenantBytes = new TenantCounter()
+  /** True while other nodes may have topics that this one has never received. */
+  mayLackTopics: () => boolean = () => false
   readonly #index: RetainedIndex
   readonly #services: LimitServices
   readonly #sharing: () => RetainedSharing | undefined
@@ -144,13 +146,14 @@ export class RetainedLimits implements LimitUsage {
 
   /**
    * True if the topic has a message that `bytes` of payload and properties may replace. An unanswered lookup counts as true, because
-   * exceeding a limit does less harm than keeping an outdated value.
+   * exceeding a limit does less harm than keeping an outdated value. So does a small message for a topic that this node may have missed.
    */
   #isUpdate(topic: string, bytes = 0): boolean {
     const known = this.#versionOf(topic)
     if (known === undefined) return true
     const { payloadBytes, propertyBytes } = known
-    return payloadBytes > 0 && bytes <= Math.max(payloadBytes + propertyBytes, STATUS_BYTES_MAX)
+    if (payloadBytes === 0) return bytes <= STATUS_BYTES_MAX && this.mayLackTopics()
+    return bytes <= Math.max(payloadBytes + propertyBytes, STATUS_BYTES_MAX)
   }
 
   /** True if the message cannot be retained, and either its topic would keep an older one or its tenant is at its quota. */

@@ -1,4 +1,7 @@
 /** Connects the MQTT core's retained messages to the cluster. */
+import type { Coordinator } from '../../../coordination/coordinator.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import { machineOf } from '../../../core/ports/membership.ts'
 import { RetainedPlacement } from '../../../routing/retained/retained-placement.ts'
 import { RetainedReplication } from '../../../routing/retained/retained-replication.ts'
 import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
@@ -28,6 +31,7 @@ export function assembleRetained(
   const { clock, logger, journal, transport } = ports
   const { coordinator, timeline, secret, localIndex, router, forwarder, interest, mqtt, placement } = parts
   const late = { index: localIndex, clock, retained: mqtt.retained }
+  mqtt.retained.limits.mayLackTopics = trackStartAlone(coordinator, options.nodeId)
   return new RetainedReplication(
     {
       clock,
@@ -56,6 +60,25 @@ export function assembleRetained(
       isStandalone: options.coordination.store === 'embedded',
     },
   )
+}
+
+/**
+ * Returns a predicate that is true while the cluster has other nodes, and none has served since this process started. A member compares
+ * its retained messages with a peer's before it serves (PROTOCOL 10.9).
+ */
+function trackStartAlone(coordinator: Coordinator, nodeId: NodeId): () => boolean {
+  const remoteMembers = () => {
+    const { members } = coordinator
+    const machine = machineOf(members.find(member => member.nodeId === nodeId) ?? { nodeId })
+    return members.filter(member => machineOf(member) !== machine)
+  }
+  let hasMetPeer = false
+  const isAlone = (): boolean => {
+    hasMetPeer ||= remoteMembers().some(({ state }) => state !== 'joining')
+    return !hasMetPeer && (coordinator.absentNodes.length > 0 || remoteMembers().length > 0)
+  }
+  coordinator.addListener({ onMembersChanged: () => void isAlone() })
+  return isAlone
 }
 
 function workerKindOf({ nodeId, configuredId = nodeId, workers, standIn }: BrokerOptions) {

@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict'
+import { payloadOf } from '../../sim/clients/history.ts'
+import { ClusterWorld } from '../node/support/cluster-world.ts'
+import { advanceUntil, brokerOf } from './support.ts'
+
+for (const retained of [{ retainedBytesMax: 1 }, { retainedMessagesMax: 1 }])
+  describe(`A node that starts alone at its ${Object.keys(retained).join()}`, () => {
+    let world: ClusterWorld
+
+    async function retain(publisher: string, nodeId: string, topic: string): Promise<void> {
+      const client = await world.connect(publisher, nodeId, { cleanStart: true, expirySeconds: 0 })
+      assert.equal(client.publish(topic, 1, { retain: true }), true)
+      await world.clock.advance(3000)
+      client.disconnect()
+      await world.clock.advance(200)
+    }
+
+    async function crash(...nodeIds: string[]): Promise<void> {
+      for (const nodeId of nodeIds) {
+        world.node(nodeId).shouldRestart = false
+        world.node(nodeId).crash('test')
+      }
+      await world.clock.advance(20_000)
+    }
+
+    async function start(...nodeIds: string[]): Promise<void> {
+      for (const nodeId of nodeIds) world.node(nodeId).boot()
+      await advanceUntil(world, () =>
+        nodeIds.every(nodeId => world.node(nodeId).broker?.mqtt.sessions.held.isServing === true),
+      )
+      await world.clock.advance(10_000)
+    }
+
+    // node-0 has only `own`, and the other nodes have only `status`.
+    beforeEach(async () => {
+      world = await ClusterWorld.start(1, { retained })
+      await crash('node-0')
+      await retain('online', 'node-1', 'status')
+      await crash('node-1', 'node-2')
+      await start('node-0')
+      await retain('filler', 'node-0', 'own')
+    })
+
+    it('retains a small update of a topic that was created while it was down', async () => {
+      await retain('offline', 'node-0', 'status')
+      await start('node-1', 'node-2')
+      for (const { nodeId } of world.nodes) {
+        await world.subscribe(`reader-${nodeId}`, nodeId, 'status')
+        assert.deepEqual(world.receivedBy(`reader-${nodeId}`), [payloadOf('offline', 1)])
+      }
+    })
+
+    it('applies the limit again once it has met another node, even if that node fails', async () => {
+      await start('node-1')
+      await crash('node-1')
+      await retain('late', 'node-0', 'new')
+      assert.equal(brokerOf(world.node('node-0')).mqtt.retained.get('new'), undefined)
+    })
+  })
