@@ -15,13 +15,16 @@ export interface HandoffRequest {
   readonly reaches: readonly NodeId[]
   /** Time since the CONNECT arrived. Undefined for a claim without a client, and from release 0.5.0. */
   readonly ageMs?: number | undefined
+  /** True if the claimant would repeat the request after a `confirm`. Release 0.5.0 does not know that answer. */
+  readonly canConfirm?: boolean
 }
 
-const ANSWERS = ['consent', 'moved', 'retry', 'refused'] as const
+const ANSWERS = ['consent', 'moved', 'retry', 'confirm', 'refused'] as const
 
 /**
  * `consent`: the owner has released the session and kept no state. `moved`: a third node has claimed it from the owner.
  * `retry`: the claimant's view is stale, or the session is being claimed or migrated; read the record again.
+ * `confirm`: the request may have been delayed; repeat it if its client still waits.
  * `refused`: the session has state, and the owner is too busy or no third node confirmed claiming it.
  */
 export type HandoffAnswer = (typeof ANSWERS)[number]
@@ -35,21 +38,29 @@ export function encodeHandoffRequest({
   cleanStart,
   reaches,
   ageMs,
+  canConfirm,
 }: HandoffRequest): Uint8Array {
   const { epoch, revision } = token
   // The first nodes of a long list are the workers of a few machines, which the owner may not reach.
   const step = Math.ceil(reaches.length / REACHES_MAX)
   const sample = reaches.filter((_, index) => index % step === 0)
-  const fields = { clientId, epoch, revision, cleanStart, reaches: sample, ageMs }
+  const fields = { clientId, epoch, revision, cleanStart, reaches: sample, ageMs, canConfirm }
   return encodeRecord(fields).slice()
 }
 
 /** Returns undefined if the value is not a request: an answer, or another version's format. */
 export function decodeHandoffRequest(value: Uint8Array): HandoffRequest | undefined {
-  const { clientId, epoch, revision, cleanStart, reaches, ageMs } = parseRecord(value) ?? {}
+  const { clientId, epoch, revision, cleanStart, reaches, ageMs, canConfirm } = parseRecord(value) ?? {}
   if (typeof clientId !== 'string' || typeof cleanStart !== 'boolean') return undefined
   if (!isCount(epoch) || !isCount(revision) || !isNodeList(reaches)) return undefined
-  return { clientId, token: { epoch, revision }, cleanStart, reaches, ...(isCount(ageMs) && { ageMs }) }
+  return {
+    clientId,
+    token: { epoch, revision },
+    cleanStart,
+    reaches,
+    ageMs: isCount(ageMs) ? ageMs : undefined,
+    canConfirm: canConfirm === true,
+  }
 }
 
 export function encodeHandoffAnswer(answer: HandoffAnswer): Uint8Array {

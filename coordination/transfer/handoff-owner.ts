@@ -33,18 +33,18 @@ const OFFERS_MAX = 2
 
 export class HandoffOwner {
   readonly #context: OwnerContext
-  readonly #transfer: Pick<SessionTransfer, 'consentClean' | 'isStaged' | 'offer'>
+  readonly #transfer: Pick<SessionTransfer, 'challenge' | 'consentClean' | 'isStaged' | 'offer'>
   readonly #owned: Pick<OwnedSessions, 'mayRelease'>
-  readonly #held: Pick<SessionHolder, 'expiryOf' | 'hasNewerConnection'>
+  readonly #held: Pick<SessionHolder, 'expiryOf'>
   /** Keys of the requests being answered. */
   readonly #inProgress = new Set<string>()
   #watch: CoordinationWatch | undefined
 
   constructor(
     context: OwnerContext,
-    transfer: Pick<SessionTransfer, 'consentClean' | 'isStaged' | 'offer'>,
+    transfer: Pick<SessionTransfer, 'challenge' | 'consentClean' | 'isStaged' | 'offer'>,
     owned: Pick<OwnedSessions, 'mayRelease'>,
-    held: Pick<SessionHolder, 'expiryOf' | 'hasNewerConnection'>,
+    held: Pick<SessionHolder, 'expiryOf'>,
   ) {
     this.#context = context
     this.#transfer = transfer
@@ -77,11 +77,10 @@ export class HandoffOwner {
   }
 
   async #answer({ key, modRevision, leaseId }: CoordinationEntry, request: HandoffRequest): Promise<void> {
-    const seenAtMs = this.#context.clock.now()
     // The watch can lag. A Clean Start that was refused meanwhile must not end a session that its client has resumed here.
     if (request.cleanStart && !(await this.#isStillRequested(key))) return
     const claimant = this.#context.keys.claimantOf(key)
-    const answer = claimant === undefined ? 'retry' : await this.#decide(request, claimant, seenAtMs)
+    const answer = claimant === undefined ? 'retry' : await this.#decide(request, claimant)
     // The answer stays on the claimant's lease. If the write fails, the claimant's request times out.
     await this.#context.store.transact({
       compare: [isAtRevision(key, modRevision)],
@@ -106,26 +105,25 @@ export class HandoffOwner {
     return outcome.outcome === 'done' && outcome.result.succeeded && this.#context.leaseId() !== undefined
   }
 
-  async #decide(
-    { clientId, token, cleanStart, reaches, ageMs = 0 }: HandoffRequest,
-    claimant: NodeId,
-    seenAtMs: number,
-  ): Promise<HandoffAnswer> {
+  async #decide(request: HandoffRequest, claimant: NodeId): Promise<HandoffAnswer> {
+    const { clientId, token, cleanStart, reaches, ageMs = 0 } = request
     if (!this.#owned.mayRelease(clientId, token)) return 'retry'
-    if (this.#held.hasNewerConnection(clientId, seenAtMs - ageMs)) return 'retry'
+    const challenge = this.#transfer.challenge(claimant, request)
+    if (challenge !== undefined) return challenge
     // This node may already own a staged session. `expiryOf` does not see one, so the code below would consent without sending its state.
     if (!cleanStart && this.#transfer.isStaged(clientId)) return 'retry'
     const expirySeconds = this.#held.expiryOf(clientId) ?? 0
     if (cleanStart || expirySeconds === 0) return this.#transfer.consentClean(clientId, token, claimant)
     if (this.#inProgress.size > limits.handoffsInFlightMax) return 'refused'
-    for (const nodeId of this.#between(clientId, reaches, claimant)) {
-      if (await this.#transfer.offer(clientId, nodeId, expirySeconds)) return 'moved'
+    const connectAtMs = this.#context.clock.now() - ageMs
+    for (const nodeId of this.#relayNodes(clientId, reaches, claimant)) {
+      if (await this.#transfer.offer(clientId, nodeId, expirySeconds, connectAtMs)) return 'moved'
     }
     return 'refused'
   }
 
   /** Returns up to `OFFERS_MAX` ready nodes linked to both sides, rotated by client id to spread the load. */
-  #between(clientId: ClientId, reaches: readonly NodeId[], claimant: NodeId): NodeId[] {
+  #relayNodes(clientId: ClientId, reaches: readonly NodeId[], claimant: NodeId): NodeId[] {
     const { transport } = this.#context
     const nodeIds = this.#context
       .others()

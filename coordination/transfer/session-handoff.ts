@@ -15,7 +15,7 @@ import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import { decodeHandoffAnswer, encodeHandoffRequest, type HandoffAnswer } from '../records/handoff-record.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import type { SessionTransfer } from './session-transfer.ts'
-import { connectAgeMs, type ConsentAnswer } from './session-transfer-claimant.ts'
+import { connectAgeMs, isAbandoned, type ConsentAnswer } from './session-transfer-claimant.ts'
 import { withRetries, resultOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
@@ -34,7 +34,7 @@ interface PendingRequest {
   readonly owner: IncarnationRef
   readonly prefix: string
   readonly timer: Timer
-  readonly settle: (answer: ConsentAnswer) => void
+  readonly settle: (answer: ConsentAnswer | 'confirm') => void
 }
 
 /** How long a link must have been down before the store is used instead. */
@@ -51,6 +51,7 @@ export class SessionHandoff {
     consent: 0,
     moved: 0,
     retry: 0,
+    confirm: 0,
     refused: 0,
     unanswered: 0,
   }
@@ -76,9 +77,12 @@ export class SessionHandoff {
 
   /** Like `SessionTransfer.ask`, but uses the store after `LINK_WAIT_MS` without a link. Never rejects. */
   async ask(...request: Parameters<Ask>): Promise<ConsentAnswer> {
-    const [owner] = request
-    const answer = await this.#transfer.ask(...request)
-    return answer === 'unreachable' && this.#isCutFrom(owner.nodeId) ? this.#askByStore(...request) : answer
+    const [owner, claim] = request
+    const linked = await this.#transfer.ask(...request)
+    if (linked !== 'unreachable' || !this.#isCutFrom(owner.nodeId)) return linked
+    let answer = await this.#askByStore(true, ...request)
+    if (answer === 'confirm' && !isAbandoned(claim)) answer = await this.#askByStore(false, ...request)
+    return answer === 'confirm' ? 'retry' : answer
   }
 
   /** Fails the pending requests to owners that are no longer members. */
@@ -112,11 +116,12 @@ export class SessionHandoff {
   }
 
   #askByStore(
+    canConfirm: boolean,
     owner: IncarnationRef,
     { clientId, cleanStart, attempt }: Parameters<Ask>[1],
     token: FencingToken,
     withinMs: number,
-  ): Promise<ConsentAnswer> {
+  ): Promise<ConsentAnswer | 'confirm'> {
     const { keys, nodeId, clock, transport } = this.#context
     const leaseId = this.#context.leaseId()
     if (leaseId === undefined || this.#requests.size >= limits.handoffsInFlightMax) {
@@ -134,7 +139,7 @@ export class SessionHandoff {
       .map(other => other.nodeId)
       .filter(other => transport.isUp(other))
     const ageMs = connectAgeMs(attempt, clock)
-    const value = encodeHandoffRequest({ clientId, token, cleanStart, reaches, ageMs })
+    const value = encodeHandoffRequest({ clientId, token, cleanStart, reaches, ageMs, canConfirm })
     return new Promise(settle => {
       const timer = clock.schedule(withinMs, () => this.#settle(key, 'unanswered'))
       this.#requests.set(key, { owner, prefix, timer, settle })
@@ -183,7 +188,7 @@ export class SessionHandoff {
       watched.watch.close()
     }
     void this.#withdraw(key)
-    if (answer === 'consent') request.settle('consent')
+    if (answer === 'consent' || answer === 'confirm') request.settle(answer)
     else if (answer === 'moved' || answer === 'retry') request.settle('retry')
     else if (answer === 'unanswered') request.settle('unreachable')
     else this.#context.clock.schedule(REFUSED_PAUSE_MS, () => request.settle('unreachable'))

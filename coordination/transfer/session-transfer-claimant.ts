@@ -272,6 +272,6 @@ export function connectAgeMs(attempt: ClaimRequest['attempt'], clock: Clock): nu
   return connectAtMs === undefined ? undefined : Math.floor(clock.now() - connectAtMs)
 }
 
-function isAbandoned({ attempt }: PendingRequest): boolean {
+export function isAbandoned({ attempt }: { readonly attempt?: ClaimRequest['attempt'] }): boolean {
   return attempt?.()?.isAbandoned === true
 }

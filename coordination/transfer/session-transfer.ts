@@ -44,6 +44,24 @@ export interface StagedSession {
   readonly from: StagedOrigin
 }
 
+/** The fields of a session request, over a link or through the store, that show whether its client still waits for it. */
+export interface TakeoverRequest {
+  readonly clientId: ClientId
+  readonly cleanStart: boolean
+  /** True if the claimant would repeat the request after a `confirm`. */
+  readonly canConfirm?: boolean
+  /** Time since the CONNECT arrived. Undefined for a claim without a client, and from release 0.5.0. */
+  readonly ageMs?: number | undefined
+}
+
+interface PendingOffer {
+  readonly clientId: ClientId
+  readonly nodeId: NodeId
+  readonly connectAtMs: number
+  readonly timer: Timer
+  settle(isTaken: boolean): void
+}
+
 export class SessionTransfer {
   readonly outcomes: SessionOutcomes
   /** Counts of session requests to other owners, and of their answers. `unreachable`: not sent, timed out, or the link was lost. */
@@ -51,10 +69,7 @@ export class SessionTransfer {
   readonly #context: TransferContext
   readonly #claimant: TransferClaimant
   readonly #owner: TransferOwner
-  readonly #offers = new Map<
-    number,
-    { readonly nodeId: NodeId; readonly timer: Timer; settle(isTaken: boolean): void }
-  >()
+  readonly #offers = new Map<number, PendingOffer>()
   readonly #tails: ArrivingTails
   readonly #held: SessionPorts['held']
   #lastOffer = 0
@@ -152,16 +167,34 @@ export class SessionTransfer {
     return this.#owner.consentClean(clientId, token, to)
   }
 
-  /** Asks `nodeId` to claim the session. Resolves to false if it does not, is unreachable or times out. */
-  offer(clientId: ClientId, nodeId: NodeId, expiryIntervalSeconds: number): Promise<boolean> {
+  /**
+   * Asks `nodeId` to claim the session. Resolves to false if it does not, is unreachable or times out. The claim closes no connection,
+   * unless the offer relays a CONNECT from `connectAtMs` and the connection is not newer than that.
+   */
+  offer(
+    clientId: ClientId,
+    nodeId: NodeId,
+    expiryIntervalSeconds: number,
+    connectAtMs = -Infinity,
+  ): Promise<boolean> {
     const id = ++this.#lastOffer
     if (!this.#context.channel.send(nodeId, { type: 'offer', id, clientId, expiryIntervalSeconds })) {
       return Promise.resolve(false)
     }
     return new Promise(settle => {
       const timer = this.#context.clock.schedule(limits.transferMs, () => this.#settleOffer(id, false))
-      this.#offers.set(id, { nodeId, timer, settle })
+      this.#offers.set(id, { clientId, nodeId, connectAtMs, timer, settle })
     })
+  }
+
+  /** Returns the answer to a request that may be outdated (PROTOCOL 5.1), or undefined if the request may proceed. */
+  challenge(from: NodeId, request: TakeoverRequest): 'retry' | 'confirm' | undefined {
+    const { clientId, cleanStart, canConfirm, ageMs } = request
+    if (this.#hasNewerConnection(from, request)) return 'retry'
+    if (canConfirm !== true) return this.#held.isConfirmationOutdated(clientId, ageMs) ? 'retry' : undefined
+    if (!this.#needsConfirmation(clientId, cleanStart)) return undefined
+    this.#held.expectConfirmation(clientId)
+    return 'confirm'
   }
 
   close(): void {
@@ -175,23 +208,30 @@ export class SessionTransfer {
     const { id, owner, clientId, epoch, revision, cleanStart, canConfirm, ageMs } = fields
     if (!isCount(id) || !isCount(owner) || !isCount(epoch) || !isCount(revision)) return false
     if (typeof clientId !== 'string' || typeof cleanStart !== 'boolean') return false
-    const isOutdated =
-      isCount(ageMs) && this.#held.hasNewerConnection(clientId, this.#context.clock.now() - ageMs)
-    if (isOutdated || owner !== this.#context.ownIncarnation()) {
-      this.#context.channel.send(from.nodeId, { type: 'answer', id, answer: 'retry' })
-    } else if (
-      canConfirm === true
-        ? this.#needsConfirmation(clientId, cleanStart)
-        : this.#held.isConfirmationOutdated(clientId)
-    ) {
-      this.#held.expectConfirmation(clientId)
-      this.#context.channel.send(from.nodeId, { type: 'answer', id, answer: 'confirm' })
+    const request = {
+      clientId,
+      cleanStart,
+      canConfirm: canConfirm === true,
+      ageMs: isCount(ageMs) ? ageMs : undefined,
+    }
+    const answer = owner === this.#context.ownIncarnation() ? this.challenge(from.nodeId, request) : 'retry'
+    if (answer !== undefined) {
+      this.#context.channel.send(from.nodeId, { type: 'answer', id, answer })
     } else {
       this.#context.channel.piggybacking.noteRequest(from.nodeId)
       this.onRequested(clientId)
       this.#owner.onRequest(from, id, clientId, { epoch, revision }, cleanStart)
     }
     return true
+  }
+
+  /** A request without an age is judged by the offer that caused it, if any. */
+  #hasNewerConnection(from: NodeId, { clientId, ageMs }: TakeoverRequest): boolean {
+    if (ageMs !== undefined) return this.#held.hasNewerConnection(clientId, this.#context.clock.now() - ageMs)
+    // Most offered sessions are offline, which spares the search.
+    if (!this.#held.hasNewerConnection(clientId, -Infinity)) return false
+    const offer = [...this.#offers.values()].find(each => each.clientId === clientId && each.nodeId === from)
+    return offer !== undefined && this.#held.hasNewerConnection(clientId, offer.connectAtMs)
   }
 
   /**

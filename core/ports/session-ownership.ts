@@ -31,7 +31,7 @@ export interface ClaimRequest {
   readonly user?: string | undefined
   /** True for a claim without a client, which keeps the binding. Any other claim without `user` may remove it. */
   readonly keepsUser?: boolean
-  /** Undefined for a claim without a client. The session is not requested from its owner for an abandoned attempt. */
+  /** Returns undefined while the claim has no client. The session is not requested from its owner for an abandoned attempt. */
   readonly attempt?: () => ConnectAttempt | undefined
 }
 
@@ -134,8 +134,11 @@ export interface SessionHolder {
   hasNewerConnection(clientId: ClientId, connectAtMs: number): boolean
   /** Called when another node is asked to confirm its request. */
   expectConfirmation(clientId: ClientId): void
-  /** Called when the confirmation arrives. True if a client has connected here since `expectConfirmation`. */
-  isConfirmationOutdated(clientId: ClientId): boolean
+  /**
+   * Called when the confirmation arrives. True if a client has connected here since `expectConfirmation`, or if the current connection
+   * is newer than the claimant's. `ageMs` counts back from `expectConfirmation`, because the confirmation may have been delayed too.
+   */
+  isConfirmationOutdated(clientId: ClientId, ageMs: number | undefined): boolean
   /** Sets an unclaimed session's token in memory. Called if an earlier incarnation obtained a newer token but did not persist it. */
   renew(clientId: ClientId, token: FencingToken): void
   /** Returns a local session's expiry interval in seconds, or undefined if there is no such session. */

@@ -141,6 +141,11 @@ export class SessionEstablisher {
     if (this.#claims.has(clientId) || !this.#services.ownership.mayAcknowledge()) return false
     if (this.#wills.isUnsettled(clientId)) return false
     this.#claims.set(clientId, undefined)
+    // A CONNECT may join the claim, which continues if that connection closes.
+    const attempt = () => {
+      const connection = this.#claims.get(clientId)?.connection
+      return connection?.isAbandoned === false ? connection : undefined
+    }
     const claim = {
       clientId,
       cleanStart: false,
@@ -148,6 +153,7 @@ export class SessionEstablisher {
       will: undefined,
       offeredBy,
       keepsUser: true,
+      attempt,
     }
     const answer = await this.#verifyAndClaim(claim)
     this.#onClaimed(clientId, undefined, answer)

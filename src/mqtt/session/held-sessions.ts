@@ -42,8 +42,8 @@ export class HeldSessions implements SessionHolder {
   readonly cold: ColdSessions
   /** Sessions that `Reauthorization` has yet to end because their user was deleted, or whose new identity stamp it has yet to store. */
   readonly unsettled = new Set<Session>()
-  /** For each client id whose request by another node awaits confirmation: whether a client has connected here meanwhile. */
-  readonly #unconfirmedRequests = new Map<ClientId, boolean>()
+  /** Other nodes' requests that await confirmation. `hasConnected`: a client has connected here meanwhile. */
+  readonly #unconfirmedRequests = new Map<ClientId, { readonly sinceMs: number; hasConnected: boolean }>()
   #isServing = false
   #isStopped = false
   queueCount = 0
@@ -124,7 +124,8 @@ export class HeldSessions implements SessionHolder {
   put(session: Session): void {
     const { size } = this.#byId
     if (this.#byId.set(session.clientId, session).size > size) this.#count(session, 1)
-    if (this.#unconfirmedRequests.has(session.clientId)) this.#unconfirmedRequests.set(session.clientId, true)
+    const request = this.#unconfirmedRequests.get(session.clientId)
+    if (request !== undefined) request.hasConnected = true
   }
 
   /** `claiming` is the client's connection that waits for a claim, if any. */
@@ -135,14 +136,16 @@ export class HeldSessions implements SessionHolder {
   }
 
   expectConfirmation(clientId: ClientId): void {
-    this.#unconfirmedRequests.set(clientId, false)
+    this.#unconfirmedRequests.set(clientId, { sinceMs: this.#services.clock.now(), hasConnected: false })
     evictOldest(this.#unconfirmedRequests, limits.claimsWaitingMax)
   }
 
-  isConfirmationOutdated(clientId: ClientId): boolean {
-    const hasConnected = this.#unconfirmedRequests.get(clientId) === true
+  isConfirmationOutdated(clientId: ClientId, ageMs: number | undefined): boolean {
+    const request = this.#unconfirmedRequests.get(clientId)
+    if (request === undefined) return false
     this.#unconfirmedRequests.delete(clientId)
-    return hasConnected
+    if (request.hasConnected) return true
+    return ageMs !== undefined && this.hasNewerConnection(clientId, request.sinceMs - ageMs)
   }
 
   /** Returns the number of the tenant's sessions in the cluster. */

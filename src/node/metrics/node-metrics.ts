@@ -203,7 +203,7 @@ export function nodeMetrics(
       'Session requests made through the coordination store because there was no link to the owner.',
       () => coordinator.ownership.handoff.stats.asked,
     ),
-    ...(['consent', 'moved', 'retry', 'refused', 'unanswered'] as const).map(answer =>
+    ...(['consent', 'moved', 'retry', 'confirm', 'refused', 'unanswered'] as const).map(answer =>
       counter(
         'session_handoff_answers',
         'Outcomes of session requests made through the coordination store; moved: a third node took the session as an intermediary; refused: no third node could.',

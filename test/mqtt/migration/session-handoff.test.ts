@@ -56,7 +56,8 @@ describe('A session whose owner is partitioned from the node that its client con
     await cluster.advance(1000)
     assert.equal(a.broker.sessions.sessions.has('x'), false)
     assert.deepEqual(questions(), [])
-    assert.deepEqual([b.handoff.stats.asked, b.handoff.stats.consent], [1, 1])
+    const { asked, confirm, consent } = b.handoff.stats
+    assert.deepEqual([asked, confirm, consent], [2, 1, 1])
   })
 
   it('is released to the client’s node if it is non-persistent, even without a clean start', async () => {
@@ -121,7 +122,7 @@ describe('A session whose owner is partitioned from the node that its client con
     assert.equal(await answered(b.dial('x')), 0x88)
     assert.deepEqual(old.of('disconnect'), [])
     assert.equal(cluster.recordOf('x')?.node, 'a')
-    assert.ok(b.handoff.stats.refused > 0 && b.handoff.stats.asked < 10)
+    assert.ok(b.handoff.stats.refused > 0 && b.handoff.stats.asked - b.handoff.stats.confirm < 10)
     await cluster.advance(1000)
     assert.deepEqual(questions(), [])
     cluster.setLink(a, b, true)
