@@ -68,8 +68,8 @@ export interface RuleSource {
   /** Applies the rules that concern a subscription's filter itself, which a check on delivery cannot enforce. */
   judgeFilter?(filter: string, client: AccessClient, group?: string): FilterVerdict
   mayUnsubscribe?(filter: string, client: AccessClient, group?: string): boolean
-  /** Set if the source ends by allowing everything: the same source without that default. */
-  readonly withoutDefault?: RuleSource | undefined
+  /** If set, it replaces this source for a client whose per-client ACL is an allow list. */
+  readonly denialsOnly?: RuleSource
 }
 
 /**

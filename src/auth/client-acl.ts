@@ -103,7 +103,7 @@ export class ClientAcl implements PerClientAcl, RuleSource {
     )
   }
 
-  /** True if the ACL has no denial, and so can only be meant as the list of the client's topics. */
+  /** True if the ACL has only allow rules. The stored form does not tell whether they came from `{pub, sub, all}` or from a list. */
   get isAllowList(): boolean {
     return this.#rules.every(({ isAllowed }) => isAllowed)
   }

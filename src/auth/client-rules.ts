@@ -37,6 +37,12 @@ export class ClientRules implements AccessRules {
   }
 }
 
+/** Applies `RuleSource.denialsOnly` if one of the sources is a per-client allow list. */
+export function effectiveSources(sources: readonly RuleSource[]): readonly RuleSource[] {
+  const hasAllowList = sources.some(source => source instanceof ClientAcl && source.isAllowList)
+  return hasAllowList ? sources.map(source => source.denialsOnly ?? source) : sources
+}
+
 export class CachedRights implements ClientRights {
   readonly #sources: readonly RuleSource[]
   readonly #client: AccessClient
@@ -47,8 +53,7 @@ export class CachedRights implements ClientRights {
   readonly #writes: DecisionCache[] = []
 
   constructor(sources: readonly RuleSource[], client: AccessClient) {
-    const hasAllowList = sources.some(source => source instanceof ClientAcl && source.isAllowList)
-    this.#sources = hasAllowList ? sources.map(source => source.withoutDefault ?? source) : sources
+    this.#sources = effectiveSources(sources)
     this.#client = client
   }
 

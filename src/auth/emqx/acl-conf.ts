@@ -49,7 +49,7 @@ export async function loadAclConf(file: AuthFile, logger: Logger, hasOtherAcls: 
       lines: [...lines].slice(0, LOGGED_LINES_MAX).join(','),
       difference,
     })
-  return new EmqxAcl(conf.rules, conf.users, conf.allowAll !== undefined)
+  return new EmqxAcl(conf.rules, conf.users)
 }
 
 class AclConf {
@@ -58,7 +58,7 @@ class AclConf {
   /** The lines to which each message applies. */
   readonly differences = new Map<string, Set<number>>()
   /** The rule `{allow, all}`, unless `{deny, all}` precedes it. */
-  allowAll: Term | undefined
+  #allowAll: Term | undefined
   #last: Term | undefined
   /** True after `{allow, all}` or `{deny, all}`, which no later rule can override. */
   #hasCatchAll = false
@@ -68,15 +68,15 @@ class AclConf {
     const isCatchAll = fieldsOf(term).length === 2 && atomOf(fieldsOf(term)[1]) === 'all'
     // Whatever no ACL allows is denied anyway. As a rule, `{deny, all}` would also override roles and per-client ACLs.
     if (!this.#hasCatchAll && (rule.isAllowed || !isCatchAll)) this.rules.push(rule)
-    if (!this.#hasCatchAll && isCatchAll && rule.isAllowed) this.allowAll = term
+    if (!this.#hasCatchAll && isCatchAll && rule.isAllowed) this.#allowAll = term
     this.#hasCatchAll ||= isCatchAll
     this.#last = term
   }
 
   end(hasOtherAcls: boolean): void {
-    if (hasOtherAcls && this.allowAll !== undefined)
+    if (hasOtherAcls && this.#allowAll !== undefined)
       this.#note(
-        this.allowAll,
+        this.#allowAll,
         "{allow, all} also allows the topics that a client's roles do not mention, but none to a client whose own ACL has only allow rules; if roles must limit clients, end the file with {deny, all}",
       )
     if (this.#last !== undefined && !this.#hasCatchAll)

@@ -39,7 +39,13 @@ interface Candidate {
 export class EmqxAcl implements RuleSource {
   /** The tenants whose topics the rules name. */
   readonly tenants: ReadonlySet<string>
-  readonly withoutDefault: EmqxAcl | undefined
+  /** EMQX denies whatever a token's `{pub, sub, all}` omits, so the file must not grant such a client more. */
+  readonly denialsOnly: RuleSource = {
+    judge: (...request) => (this.judge(...request) === false ? false : undefined),
+    judgeFilter: (filter, client) =>
+      this.judgeFilter(filter, client) === 'refused' ? 'refused' : 'if-readable-elsewhere',
+    mayReadSome: () => false,
+  }
   readonly #rules: readonly EmqxRule[]
   readonly #users: ReadonlySet<string>
   /** Positions in `#rules` by `ClientCondition.key`, because a file may have a rule for each of thousands of devices. */
@@ -47,9 +53,8 @@ export class EmqxAcl implements RuleSource {
   /** Cached, so that regular expressions run once per client instead of once per topic. */
   readonly #rulesByClient = new WeakMap<AccessClient, readonly EmqxRule[]>()
 
-  /** `users` are the user names that the rules mention. `allowsByDefault` is true if the last rule is `{allow, all}`. */
-  constructor(rules: readonly EmqxRule[], users: ReadonlySet<string>, allowsByDefault = false) {
-    this.withoutDefault = allowsByDefault ? new EmqxAcl(rules.slice(0, -1), users) : undefined
+  /** `users` are the user names that the rules mention. */
+  constructor(rules: readonly EmqxRule[], users: ReadonlySet<string>) {
     this.#rules = rules
     this.#users = users
     this.#positions = Map.groupBy(rules.keys(), position => rules[position]?.who.key)

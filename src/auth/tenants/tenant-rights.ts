@@ -16,7 +16,7 @@ import {
   tenantOfTopic,
 } from '../../../core/directory/tenant-names.ts'
 import { HookRules } from '../access-hooks.ts'
-import { CachedRights } from '../client-rules.ts'
+import { CachedRights, effectiveSources } from '../client-rules.ts'
 
 /** Returns the client as its tenant's ACLs see it, or undefined if its client id lies outside the tenant. */
 export function localClient(
@@ -43,7 +43,7 @@ export function tenantRights(
 
 /** Returns the rights of a client in the root namespace that is not a superuser. */
 export function rootRights(client: AccessClient, sources: readonly RuleSource[]): ClientRights {
-  return new CachedRights([new TenantGate(sources), ...sources], client)
+  return new CachedRights([new TenantGate(effectiveSources(sources)), ...sources], client)
 }
 
 const ALLOW_ALL: RuleSource = { judge: () => true, mayReadSome: () => true }

@@ -149,17 +149,20 @@ describe("EMQX's acl.conf", () => {
     assert.deepEqual(readable(rights, 'own/x', 'own/secret', 'other'), ['own/x'])
   })
 
-  it('does not extend a per-client ACL that only allows by {allow, all}', async () => {
+  it('only restricts a client whose own ACL has only allow rules', async () => {
     const client = { clientId: 'c', username: 'u' }
-    const acl = await load('{deny, all, all, ["own/secret"]}. {allow, all, all, ["public"]}. {allow, all}.')
-    const topics = ['own/x', 'own/secret', 'public', 'other']
+    const acl = await load(
+      '{deny, all, all, ["own/secret"]}. {allow, all, all, ["public", "$tenant/acme/a"]}. {allow, all}.',
+    )
+    const topics = ['own/x', 'own/secret', 'public', 'other', '$SYS/a', '$tenant/acme/a']
     for (const combine of [rootRights, (_: unknown, all: RuleSource[]) => new CachedRights(all, client)]) {
       const listed = combine(client, [acl, ClientAcl.parse({ all: ['own/#'] }, client)])
-      assert.deepEqual(writable(listed, ...topics), ['own/x', 'public'])
-      assert.deepEqual(readable(listed, ...topics), ['own/x', 'public'])
+      for (const permitted of [writable, readable, granted])
+        assert.deepEqual(permitted(listed, ...topics), ['own/x'], permitted.name)
+      assert.deepEqual(writable(combine(client, [acl, ClientAcl.parse({}, client)]), ...topics), [])
       const denial = { permission: 'deny', action: 'all', topic: 'own/x' }
       const excepted = combine(client, [acl, ClientAcl.parse([denial], client)])
-      assert.deepEqual(writable(excepted, ...topics), ['public', 'other'])
+      assert.deepEqual(writable(excepted, ...topics), topics.slice(2))
     }
   })
 
