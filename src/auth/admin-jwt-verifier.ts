@@ -5,7 +5,7 @@ import type { JwtVerifier } from '../../core/jwt-claims.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { readCaFile } from './http-caller.ts'
-import { KeysMissing, loadTokenVerifier } from './jwt-keys.ts'
+import { KeysMissing, loadTokenVerifier, type KeySetCache } from './jwt-keys.ts'
 
 const CLOCK_TOLERANCE_SECONDS = 5
 
@@ -14,8 +14,9 @@ export async function loadJwtVerifier(
   jwks: string,
   caFile: string | undefined,
   ports: { readonly clock: Clock; readonly logger: Logger },
+  cache: KeySetCache,
 ): Promise<JwtVerifier> {
-  const verify = (await loadTokenVerifier({ jwks }, await readCaFile(caFile), ports, 'admin.jwt'))!
+  const verify = (await loadTokenVerifier({ jwks }, await readCaFile(caFile), ports, 'admin.jwt', cache))!
   return token =>
     verify(token, {
       requiredClaims: ['exp'],

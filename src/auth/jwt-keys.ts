@@ -31,6 +31,11 @@ export type TokenVerifier = (token: string, options: JWTVerifyOptions) => Promis
 /** No key set has been fetched yet; the same token may be accepted later. */
 export class KeysMissing extends Error {}
 
+/** Holds the latest keys from a JWKS URL. A verifier that is given a filled cache refreshes it at its first use. */
+export interface KeySetCache {
+  keys?: JWTVerifyGetKey
+}
+
 /**
  * Returns undefined if no key is configured. Rejects with AUTH_FILE_INVALID if the key file is unusable. `ca` is an extra CA (PEM) for
  * the JWKS URL. `section` is the part of the configuration that errors name.
@@ -40,13 +45,14 @@ export async function loadTokenVerifier(
   ca: string | undefined,
   ports: { readonly clock: Clock; readonly logger: Logger },
   section = 'auth.jwt',
+  cache: KeySetCache = {},
 ): Promise<TokenVerifier | undefined> {
   if (secretFile !== undefined) return readSecret(`${section}.secretFile`, secretFile)
   if (publicKeyFile !== undefined) return readPublicKey(`${section}.publicKeyFile`, publicKeyFile)
   if (jwks === undefined) return undefined
   if (!/^https?:\/\//.test(jwks)) return readKeySet(`${section}.jwks`, jwks)
-  return new KeySetEndpoint(new HttpCaller({ url: jwks, timeoutMs: TIMEOUT_MS, ca }, ports.clock), ports)
-    .verify
+  const caller = new HttpCaller({ url: jwks, timeoutMs: TIMEOUT_MS, ca }, ports.clock)
+  return new KeySetEndpoint(caller, cache, ports).verify
 }
 
 const TIMEOUT_MS = 5_000
@@ -129,15 +135,20 @@ class KeySetEndpoint {
   readonly #caller: HttpCaller
   readonly #clock: Clock
   readonly #logger: Logger
-  #keys: JWTVerifyGetKey | undefined
+  readonly #cache: KeySetCache
   #fault = ''
   #fetchedAtMs = -Infinity
   #fetching: Promise<void> | undefined
   /** Resolves when the refresh of an old key set has ended or has taken `REFRESH_WAIT_MS`. */
   #refreshWait: Promise<void> | undefined
 
-  constructor(caller: HttpCaller, { clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
+  constructor(
+    caller: HttpCaller,
+    cache: KeySetCache,
+    { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+  ) {
     this.#caller = caller
+    this.#cache = cache
     this.#clock = clock
     this.#logger = logger
   }
@@ -159,7 +170,7 @@ class KeySetEndpoint {
   }
 
   async #currentKeys(): Promise<JWTVerifyGetKey> {
-    if (this.#keys === undefined) return this.#latestKeys()
+    if (this.#cache.keys === undefined) return this.#latestKeys()
     if (this.#clock.now() - this.#fetchedAtMs > MAX_AGE_MS) {
       this.#refreshWait = new Promise(resolve => {
         const timer = this.#clock.schedule(REFRESH_WAIT_MS, resolve)
@@ -170,15 +181,15 @@ class KeySetEndpoint {
       })
     }
     await this.#refreshWait
-    return this.#keys
+    return this.#cache.keys
   }
 
   async #latestKeys(): Promise<JWTVerifyGetKey> {
     if (this.#clock.now() - this.#fetchedAtMs > PAUSE_MS) this.#fetching ??= this.#fetch()
     await this.#fetching
-    if (this.#keys === undefined)
+    if (this.#cache.keys === undefined)
       throw new KeysMissing(`no keys are available: ${this.#caller.name} ${this.#fault}`)
-    return this.#keys
+    return this.#cache.keys
   }
 
   async #fetch(): Promise<void> {
@@ -186,7 +197,7 @@ class KeySetEndpoint {
     try {
       const { status, json } = await this.#caller.fetchJson()
       if (status !== 200) throw new Error(`answered HTTP ${status}`)
-      this.#keys = keySetOf(json)
+      this.#cache.keys = keySetOf(json)
       this.#fault = ''
     } catch (error) {
       this.#fault =

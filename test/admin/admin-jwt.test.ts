@@ -11,7 +11,7 @@ import { createNode } from '../../src/node/wiring/create-node.ts'
 import { fileFaults } from '../../src/node/wiring/file-faults.ts'
 import { createLogger } from '../../src/observability/logger.ts'
 import { runCli } from '../cli/run-cli.ts'
-import { AnsweringServer } from '../support/answering-server.ts'
+import { AnsweringServer, json } from '../support/answering-server.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 
 const TOKEN = 'the-static-admin-token'
@@ -199,6 +199,27 @@ describe('single sign-on with admin.jwt', function () {
         error: { code: 'JWKS_UNAVAILABLE' },
       })
       assert.equal((await call(TOKEN, undefined, {}, other)).role, 'operator')
+    } finally {
+      await Promise.all([other.stop(), provider.stop()])
+    }
+  })
+
+  it('keeps the fetched keys over a reload while the provider is down, and then replaces them', async () => {
+    const keySetOf = async (owner: keyof typeof keys) =>
+      json({ keys: [await exportJWK(keys[owner].publicKey)] })
+    const [first, second] = [await keySetOf('provider'), await keySetOf('other')]
+    const provider = await AnsweringServer.start(() => first)
+    const { config } = await configure({ jwks: provider.url }, {}, path('reloaded.yaml'))
+    const other = await createNode(config, { logger: silentLogger })
+    const statusOf = async (token: string, route?: string) => (await call(token, route, {}, other)).status
+    try {
+      assert.equal(await statusOf(await sign()), 200)
+      provider.answer = () => ({ status: 500 })
+      assert.equal(await statusOf(TOKEN, 'POST /api/v1/reload'), 200)
+      assert.equal(await statusOf(await sign()), 200)
+      provider.answer = () => second
+      assert.equal(await statusOf(TOKEN, 'POST /api/v1/reload'), 200)
+      assert.deepEqual([await statusOf(await sign({}, 'other')), await statusOf(await sign())], [200, 401])
     } finally {
       await Promise.all([other.stop(), provider.stop()])
     }

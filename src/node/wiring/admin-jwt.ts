@@ -1,4 +1,5 @@
 import type { JwtVerifier } from '../../../core/jwt-claims.ts'
+import type { KeySetCache } from '../../auth/jwt-keys.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { BasePorts } from '../broker-ports.ts'
 
@@ -6,8 +7,9 @@ import type { BasePorts } from '../broker-ports.ts'
 export async function loadAdminJwtVerifier(
   { admin, auth }: NodeConfig,
   ports: BasePorts,
+  cache: KeySetCache = {},
 ): Promise<JwtVerifier | undefined> {
   if (admin.jwt.jwks === undefined) return undefined
   const { loadJwtVerifier } = await import('../../auth/admin-jwt-verifier.ts')
-  return await loadJwtVerifier(admin.jwt.jwks, auth.caFile, ports)
+  return await loadJwtVerifier(admin.jwt.jwks, auth.caFile, ports, cache)
 }

@@ -91,7 +91,9 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const published = PublishedSettings.open(startup)
     await Promise.resolve(config).then(checkTlsEngine).catch(failEarly)
     const certificate = await AdminCertificate.load(config, ports).catch(failEarly)
-    const verifyJwt = await loadAdminJwtVerifier(config, ports).catch(failEarly)
+    // The cache outlives reloads, so that operators can still sign in while their identity provider is down.
+    const adminKeyCache = {}
+    const verifyJwt = await loadAdminJwtVerifier(config, ports, adminKeyCache).catch(failEarly)
     const { id, cluster, dataDir } = config.node
     await claimDataDir(dataDir, { cluster, node: id, coordination: config.coordination.store }).catch(
       failEarly,
@@ -127,7 +129,7 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
       tlsEngines,
       adminJwtKeys: {
         async reload() {
-          const reloaded = await loadAdminJwtVerifier(config, ports)
+          const reloaded = await loadAdminJwtVerifier(config, ports, adminKeyCache)
           return () => (callers.verifyJwt = reloaded)
         },
       },
