@@ -1,5 +1,6 @@
-import type { Capability } from '../capabilities.ts'
+import { supports, type Capability } from '../capabilities.ts'
 import { isBridge } from '../ports/bridges.ts'
+import type { Member } from '../ports/membership.ts'
 import type { QueueDeclaration, QueueOptions, ConnectorDefinition } from '../ports/queues.ts'
 import { envelopeFilter, isDelay } from './delay-queue.ts'
 
@@ -36,8 +37,25 @@ function hasMessageFormat(connector: ConnectorDefinition): boolean {
   return connector.type === 'http' && 'format' in connector && connector.format === 'message'
 }
 
-/** Returns the capability that a member needs to run the connector, or undefined if every member can. */
-export function requiredCapability(connector: ConnectorDefinition): Capability | undefined {
+/** Returns why the connector must not be stored yet, or undefined if all of these members can run it. */
+export function outdatedMemberFault(
+  connector: ConnectorDefinition | undefined,
+  members: readonly Member[],
+): string | undefined {
+  const outdated = members.find(member => !canRun(member, connector))
+  return (
+    outdated &&
+    `${outdated.nodeId} runs an older version, which cannot run this connector; upgrade every node first`
+  )
+}
+
+/** True for an ordinary queue, which has no connector. */
+export function canRun(member: Member, connector: ConnectorDefinition | undefined): boolean {
+  const capability = connector && requiredCapability(connector)
+  return capability === undefined || supports(member, capability)
+}
+
+function requiredCapability(connector: ConnectorDefinition): Capability | undefined {
   if (isDelay(connector)) return 'delayedPublishing'
   return hasMessageFormat(connector) ? 'httpMessageFormat' : undefined
 }

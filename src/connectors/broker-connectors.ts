@@ -1,10 +1,9 @@
 /** Runs the connectors whose partitions this node owns, and applies and tests connector definitions. */
-import { supports } from '../../core/capabilities.ts'
 import {
   connectorQueue,
   formerRemoteFiltersAfter,
   hasMapping,
-  requiredCapability,
+  outdatedMemberFault,
 } from '../../core/queues/connector-queue.ts'
 import { isDelay, SECOND_DELAY_CONNECTOR } from '../../core/queues/delay-queue.ts'
 import { errorMessage } from '../../core/errors.ts'
@@ -115,12 +114,8 @@ export class BrokerConnectors implements ConnectorControl, Feature {
   ): ReturnType<ConnectorControl['apply']> {
     const { name, partitions } = definition
     if (isLink(definition) && name === this.#ports.context.cluster) return conflict(LINK_TO_ITSELF)
-    const capability = requiredCapability(definition)
-    const outdated = capability && this.#ports.members().find(member => !supports(member, capability))
-    if (outdated !== undefined)
-      return conflict(
-        `${outdated.nodeId} runs an older version, which cannot run this connector; upgrade every node first`,
-      )
+    const fault = outdatedMemberFault(definition, this.#ports.members())
+    if (fault !== undefined) return conflict(fault)
     let isChanged = false
     const outcome = await this.#queues.change<ConnectorRefusal>(name, current => {
       const changed = withDefinition(current, definition, revision, id)

@@ -25,7 +25,7 @@ import type {
 } from '../../core/ports/queues.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../core/publication.ts'
-import { requiredCapability } from '../../core/queues/connector-queue.ts'
+import { canRun, outdatedMemberFault } from '../../core/queues/connector-queue.ts'
 import { queueClientId, queueNameOf } from '../../core/queues/queue-names.ts'
 import { sumCounters } from '../../core/queues/queue-partitions.ts'
 import type { Timeline } from '../../core/timeline.ts'
@@ -164,6 +164,12 @@ export class BrokerQueues implements QueueControl, Feature {
     const { nodeId, clock, coordinator, barrier, configured } = this.#ports
     const mqtt = (this.#mqtt = this.#ports.mqtt())
     this.#missing = configured
+    for (const { name, connector } of configured) {
+      const fault = outdatedMemberFault(connector, coordinator.members)
+      if (fault === undefined || this.records.get(name) !== undefined) continue
+      const message = `a configured connector is not created yet: ${fault}`
+      this.#ports.logger.warn(message, { event: 'connector.awaiting-upgrade', queue: name })
+    }
     this.#owned = new OwnedQueues({
       ...{ clock, nodeId },
       services: { ownership: coordinator.ownership, barrier },
@@ -306,8 +312,7 @@ export class BrokerQueues implements QueueControl, Feature {
   #canOwn(member: NodeId, { connector }: QueueDeclaration): boolean {
     const { members } = this.#ports.coordinator
     const found = members.find(({ nodeId }) => nodeId === member)
-    const capability = connector && requiredCapability(connector)
-    if (found !== undefined && capability !== undefined && !supports(found, capability)) return false
+    if (found !== undefined && !canRun(found, connector)) return false
     const { retainedRole, isDedicated } = found ?? {}
     if (readsRetained(connector)) return retainedRole === undefined
     // All members must rank the same candidates, or none of them might create a partition.
@@ -395,6 +400,10 @@ export class BrokerQueues implements QueueControl, Feature {
     const missing = this.#missing.filter(({ name }) => this.records.get(name) === undefined)
     this.#missing = []
     for (const queue of missing) {
+      if (outdatedMemberFault(queue.connector, this.#ports.coordinator.members) !== undefined) {
+        this.#missing = [...this.#missing, queue]
+        continue
+      }
       void this.#declare(queue).then(
         outcome => {
           if (outcome !== 'full') return
