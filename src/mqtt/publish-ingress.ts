@@ -75,6 +75,11 @@ export class PublishIngress {
     return request === undefined || 'reasonCode' in request ? topic : request.topic
   }
 
+  /** True if delayed publishing is enabled, and would refuse a will to this topic for its N or TOPIC. */
+  hasInvalidDelay(willTopic: string): boolean {
+    return this.#delayed?.parse({ source: sources.will }, willTopic) === refusals.invalidDelay
+  }
+
   /** Checks a message that did not arrive as a packet for the faults that decoding would find, then calls `admit`. */
   validate(origin: PublishOrigin, message: Publication): Refusal | undefined {
     if (origin.source.message === 'internal') return undefined

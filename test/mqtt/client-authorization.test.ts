@@ -80,16 +80,11 @@ describe('an authorization service', () => {
     assert.deepEqual([askedTopics(), codesOf(client, 'puback')], [['will', 'secret'], [0x87]])
   })
 
-  it('is asked about TOPIC for a will that only later becomes a valid delayed message', async () => {
-    const beforeConnector = await harness.connect('a', willOn('$delayed/5/secret'))
+  it('is asked about TOPIC for a will to $delayed/N/TOPIC before the cluster has a delay connector', async () => {
+    const client = await harness.connect('a', willOn('$delayed/5/secret'))
     answer = ({ topic }) => topic !== 'secret'
     await wait()
-    harness.broker.ingress.setDelayConnector('later')
-    const justTooLate = Math.ceil(harness.clock.wallNow() / 1000) + 4_294_967 + 10
-    const beforeRange = await harness.connect('b', willOn(`$delayed/${justTooLate}/secret`))
-    await wait()
-    const codes = [beforeConnector, beforeRange].map(client => client.of('connack')[0]?.reasonCode)
-    assert.deepEqual([codes, harness.broker.stats.publishesDenied], [[0, 0], 2])
+    assert.deepEqual([client.of('connack')[0]?.reasonCode, harness.broker.stats.publishesDenied], [0, 1])
   })
 
   describe('for PUBLISH', () => {

@@ -19,7 +19,7 @@ import {
   type AuthenticatedConnection,
 } from '../connection/credential-check.ts'
 import { delayTargetOf } from '../delayed/delayed-ingress.ts'
-import type { MqttOptions } from '../mqtt-options.ts'
+import { refusals } from '../publish-refusals.ts'
 import { protocolError, reason } from '../reason-codes.ts'
 import type { ClaimingConnection, ConnectRequest } from '../connection/connect-request.ts'
 import type { Will } from '../wills/will.ts'
@@ -93,7 +93,7 @@ export function handleConnect(
     connection.refuse(encodeRefusal(packet, reasonCode, detail, properties), reasonCode, inLog, properties)
     return 'closed'
   }
-  const fault = connectFault(packet, services.options)
+  const fault = connectFault(packet, services)
   if (fault !== undefined) return refuse(fault.reasonCode, fault.detail)
   const request = connectRequest(connection, packet)
   connection.clientId = request.clientId
@@ -188,8 +188,8 @@ export function handleConnect(
 const BANNED = 'an operator has banned the client, its user or its address'
 
 /**
- * The service is not asked again when the will is due. By then `$delayed/N/TOPIC` may have become a valid delayed message, because a delay
- * connector was created or the time N has come into range, so TOPIC must be allowed in any case.
+ * The service is not asked again when the will is due. The cluster may have a delay connector by then, so for `$delayed/N/TOPIC`,
+ * TOPIC must be allowed in any case.
  */
 async function authorizeWill(
   connection: ConnectingConnection,
@@ -235,7 +235,10 @@ interface RefusalOptions {
   readonly inLog?: string
 }
 
-function connectFault(packet: ConnectPacket, options: MqttOptions): PacketFault | undefined {
+function connectFault(
+  packet: ConnectPacket,
+  { options, ingress }: ConnectingConnection['services'],
+): PacketFault | undefined {
   const { version, clientId, cleanStart, will } = packet
   if (clientId === '' && version < 5 && !cleanStart) {
     return {
@@ -254,6 +257,8 @@ function connectFault(packet: ConnectPacket, options: MqttOptions): PacketFault 
   if (topicFault !== undefined)
     return { reasonCode: reason.topicNameInvalid, detail: `will topic ${topicFault}` }
   if (isReservedTopic(will.topic)) return { reasonCode: reason.notAuthorized, detail: 'will to $SYS' }
+  if (ingress.hasInvalidDelay(will.topic))
+    return { reasonCode: reason.topicNameInvalid, detail: `will topic: ${refusals.invalidDelay.detail}` }
   if (will.retain && !options.retainAvailable) {
     return { reasonCode: reason.retainNotSupported, detail: 'retained messages are not available' } // [MQTT-3.2.2-13]
   }

@@ -16,6 +16,7 @@ class PacketClient {
   readonly messages: (IPublishPacket & { readonly atMs: number })[] = []
   /** The reason codes of its PUBACK, PUBREC and SUBACK packets. */
   readonly codes: number[] = []
+  connackCode: number | undefined
   readonly send: (packet: Packet) => void
   readonly drop: () => void
   #packetId = 0
@@ -25,6 +26,7 @@ class PacketClient {
     const packets = parser({ protocolVersion }).on('packet', packet => {
       const { cmd, messageId = 0 } = packet
       if (cmd === 'puback' || cmd === 'pubrec') this.codes.push(packet.reasonCode ?? 0)
+      if (cmd === 'connack') this.connackCode = packet.reasonCode ?? packet.returnCode
       if (cmd === 'suback') this.codes.push(packet.granted[0] as number)
       if (cmd !== 'publish') return
       this.messages.push({ ...packet, atMs: world.clock.wallNow() })

@@ -99,6 +99,17 @@ describe('A message to $delayed/N/TOPIC', function () {
     assert.deepEqual([spy.codes.includes(2), delay.status.queue.messages], [false, 1])
   })
 
+  it('is refused at CONNECT as a will if the delay or the topic is bad', async () => {
+    const { node } = await start()
+    const codeFor = async (rest: string, protocolVersion: 4 | 5 = 5) => {
+      const will = { topic: `$delayed/${rest}`, payload: 'x' }
+      return (await delay.connect(node, { protocolVersion, will })).connackCode
+    }
+    for (const bad of ['x/a', '5', '4294968/a', '1/$SYS/a']) assert.equal(await codeFor(bad), 0x90, bad)
+    assert.notEqual(await codeFor('x/a', 4), 0)
+    assert.equal(await codeFor('5/a'), 0)
+  })
+
   for (const limit of [{ messagesMax: 2 }, { maxBytes: 2000 }])
     it(`is refused with 0x97 Quota exceeded, or else dropped and counted, beyond ${Object.keys(limit).join()}`, async () => {
       const { node, publisher, subscriber } = await start(limit)
