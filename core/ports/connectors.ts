@@ -208,6 +208,8 @@ export interface ConnectorStatus extends Omit<SenderStatus, 'state'>, Readonly<I
   readonly queue: QueueStatus
   /** The partition's share of `ConnectorDefinition.maxBytes`. */
   readonly maxBytes: number
+  /** Only a delay connector has this limit. */
+  readonly messagesMax?: number | undefined
 }
 
 /**

@@ -285,14 +285,16 @@ groups:
           summary: 'the oldest message of connector {{ $labels.connector }} has waited for {{ $value | humanizeDuration }}'
           runbook: A connector is backing up
       - alert: GrapevineConnectorBacklogFull
-        # The second condition fires earlier when the backlog grows fast.
+        # The second condition fires earlier when the backlog grows fast. The third is for a delay connector, of which one tenant can
+        # fill at most 80 %.
         expr: >-
           grapevine_connector_backlog_bytes > 0.8 * grapevine_connector_backlog_bytes_max
           or (grapevine_connector_backlog_bytes > 0.2 * grapevine_connector_backlog_bytes_max
           and predict_linear(grapevine_connector_backlog_bytes[5m], 1800) > grapevine_connector_backlog_bytes_max)
+          or grapevine_connector_backlog_messages >= 0.8 * grapevine_connector_backlog_messages_max
         labels: { severity: critical }
         annotations:
-          summary: 'the backlog of connector {{ $labels.connector }} is close to maxBytes, where its oldest messages are dropped'
+          summary: 'the backlog of connector {{ $labels.connector }} is close to maxBytes or messagesMax, beyond which messages are dropped or refused'
           runbook: A connector is backing up
       - alert: GrapevineConnectorDropping
         expr: increase(grapevine_connector_dropped_total[10m]) > 0 or increase(grapevine_connector_imports_dropped_total[10m]) > 0

@@ -103,7 +103,8 @@ export class BrokerConnectors implements ConnectorControl, Feature {
       if (queue === undefined) return []
       // A delayed message is meant to wait, so only the time since it became due counts as lag.
       const oldestMs = scheduler === undefined ? queue.oldestMs : scheduler.overdueMs
-      return [{ ...status, lastError, ...imports, queue: { ...queue, oldestMs }, maxBytes }]
+      const messagesMax = scheduler?.definition.messagesMax
+      return [{ ...status, lastError, ...imports, queue: { ...queue, oldestMs }, maxBytes, messagesMax }]
     })
   }
 

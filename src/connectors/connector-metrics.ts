@@ -2,7 +2,7 @@ import type { ConnectorStatus } from '../../core/ports/connectors.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 
 export function connectorMetrics(status: ConnectorStatus): Metric[] {
-  const { queue, maxBytes, state, inflight, failures, imported, importsDropped } = status
+  const { queue, maxBytes, messagesMax, state, inflight, failures, imported, importsDropped } = status
   const labels = { connector: queue.name, partition: queue.partition ?? '0' }
   const metric = (name: string, value: number, help: string): Metric => {
     const type = name.endsWith('_total') ? 'counter' : 'gauge'
@@ -15,6 +15,15 @@ export function connectorMetrics(status: ConnectorStatus): Metric[] {
       '1 unless the connector is connecting, or its latest attempt failed.',
     ),
     metric('backlog_messages', queue.messages, 'Messages that the destination has not accepted yet.'),
+    ...(messagesMax === undefined
+      ? []
+      : [
+          metric(
+            'backlog_messages_max',
+            messagesMax,
+            'Waiting messages beyond which a delay connector refuses new ones.',
+          ),
+        ]),
     metric('backlog_bytes', queue.bytes, 'Size of the backlog.'),
     metric(
       'backlog_bytes_max',

@@ -96,12 +96,17 @@ tests:
       - { series: 'grapevine_connector_backlog_bytes_max{connector="full"}', values: 1000+0x9 }
       - { series: 'grapevine_connector_backlog_bytes_max{connector="fast"}', values: 1000+0x9 }
       - { series: 'grapevine_connector_backlog_bytes_max{connector="steady"}', values: 1000+0x9 }
+      - { series: 'grapevine_connector_backlog_messages{connector="delay-full"}', values: 80+0x9 }
+      - { series: 'grapevine_connector_backlog_messages{connector="delay-steady"}', values: 79+0x9 }
+      - { series: 'grapevine_connector_backlog_messages_max{connector="delay-full"}', values: 100+0x9 }
+      - { series: 'grapevine_connector_backlog_messages_max{connector="delay-steady"}', values: 100+0x9 }
     promql_expr_test:
       - expr: count by (alertname, connector) (ALERTS{alertstate="firing",alertname!="GrapevineTargetsMissing"})
         eval_time: 6m
         exp_samples:
           - { labels: '{alertname="GrapevineConnectorBacklogFull",connector="full"}', value: 1 }
           - { labels: '{alertname="GrapevineConnectorBacklogFull",connector="fast"}', value: 1 }
+          - { labels: '{alertname="GrapevineConnectorBacklogFull",connector="delay-full"}', value: 1 }
 
   - name: a connector alerts when it fails for five minutes, lags, or drops messages in either direction
     interval: 1m

@@ -35,7 +35,10 @@ export async function served(...paths: readonly string[]): Promise<string[]> {
       auth: { anonymous: true },
       queues: { declared: [{ name: 'orders', filters: ['unused'] }] },
       rules: [{ name: 'noise', filters: ['unused'], drop: true }],
-      connectors: [{ name: 'lake', type: 'http', url, filters: ['unused'] }],
+      connectors: [
+        { name: 'lake', type: 'http', url, filters: ['unused'] },
+        { name: 'later', type: 'delay' },
+      ],
       // No event in this test triggers the webhook.
       webhooks: [
         {

@@ -110,6 +110,18 @@ describe('A message to $delayed/N/TOPIC', function () {
     assert.equal(await codeFor('5/a'), 0)
   })
 
+  it('counts towards a limit that the metrics show', async () => {
+    const { publisher } = await start({ messagesMax: 7 })
+    publisher.publish('$delayed/60/a')
+    await delay.pass(0.1)
+    const metrics = delay.owner.broker?.features.connectors.metrics() ?? []
+    const read = (name: string) => {
+      const metric = metrics.find(one => one.name === `connector_${name}`)
+      return metric && 'read' in metric && metric.read()
+    }
+    assert.deepEqual([read('backlog_messages'), read('backlog_messages_max')], [1, 7])
+  })
+
   for (const limit of [{ messagesMax: 2 }, { maxBytes: 2000 }])
     it(`is refused with 0x97 Quota exceeded, or else dropped and counted, beyond ${Object.keys(limit).join()}`, async () => {
       const { node, publisher, subscriber } = await start(limit)
