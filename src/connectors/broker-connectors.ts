@@ -46,9 +46,7 @@ export class BrokerConnectors implements ConnectorControl, Feature {
   readonly #queues: BrokerQueues
   readonly #ports: BrokerConnectorPorts
   /** The connector partitions open on this node, by partition name. In a trial, none is running. */
-  readonly #partitions = new Map<string, RunningConnector | undefined>()
-  /** The delay connectors that run on this node. Their entries in `#partitions` are undefined. */
-  readonly #schedulers = new Map<string, DelayScheduler>()
+  readonly #partitions = new Map<string, RunningConnector | DelayScheduler | undefined>()
   /** The partitions of bridges and links, which run only while this worker has a complete retained index. */
   readonly #needingIndex = new Map<string, QueueDispatcher>()
 
@@ -65,8 +63,6 @@ export class BrokerConnectors implements ConnectorControl, Feature {
     this.#needingIndex.clear()
     for (const connector of this.#partitions.values()) connector?.stop()
     this.#partitions.clear()
-    for (const scheduler of this.#schedulers.values()) scheduler.stop()
-    this.#schedulers.clear()
   }
 
   metrics(): readonly Metric[] {
@@ -86,25 +82,32 @@ export class BrokerConnectors implements ConnectorControl, Feature {
     )
   }
 
-  /** The name of the connector that takes new delayed messages. If concurrent requests have created several, the others only run empty. */
+  /** The connector that takes new delayed messages. If concurrent requests have created several, the others only publish their backlogs. */
   get delayConnector(): string | undefined {
     return this.#queues.declared().find(({ connector }) => isDelay(connector))?.name
   }
 
   here(): readonly ConnectorStatus[] {
-    return [...this.#partitions].flatMap(([name, running]) => {
+    return [...this.#partitions].flatMap(([name, running]): ConnectorStatus | [] => {
       const queue = this.#queues.statusOf(name)
-      const { maxBytes = 0 } = this.#queues.records.parts.get(name) ?? {}
-      const imports = running?.loader.driver?.imports ?? { imported: 0, importsDropped: 0 }
-      const scheduler = this.#schedulers.get(name)
-      const status = (running?.sender ?? scheduler)?.status() ?? STOPPED
-      const warning = status.state === 'connected' ? running?.loader.driver?.warning : undefined
-      const lastError = warning ?? status.lastError
       if (queue === undefined) return []
-      // A delayed message is meant to wait, so only the time since it became due counts as lag.
-      const oldestMs = scheduler === undefined ? queue.oldestMs : scheduler.overdueMs
-      const messagesMax = scheduler?.definition.messagesMax
-      return [{ ...status, lastError, ...imports, queue: { ...queue, oldestMs }, maxBytes, messagesMax }]
+      const { maxBytes = 0 } = this.#queues.records.parts.get(name) ?? {}
+      const idle = { ...STOPPED, imported: 0, importsDropped: 0, queue, maxBytes }
+      if (running === undefined) return idle
+      if (running instanceof DelayScheduler) {
+        // A delayed message is meant to wait, so only the time since it became due counts as lag.
+        const { overdueMs: oldestMs, definition } = running
+        return {
+          ...idle,
+          ...running.status(),
+          queue: { ...queue, oldestMs },
+          messagesMax: definition.messagesMax,
+        }
+      }
+      const { driver } = running.loader
+      const status = running.sender.status()
+      const warning = status.state === 'connected' ? driver?.warning : undefined
+      return { ...idle, ...status, ...driver?.imports, lastError: warning ?? status.lastError }
     })
   }
 
@@ -163,7 +166,9 @@ export class BrokerConnectors implements ConnectorControl, Feature {
 
   resync(name: string): number {
     const drivers = [...this.#partitions.values()].flatMap(running =>
-      running?.definition.name === name && running.loader.driver?.resync !== undefined
+      running instanceof RunningConnector &&
+      running.definition.name === name &&
+      running.loader.driver?.resync !== undefined
         ? [running.loader.driver]
         : [],
     )
@@ -172,7 +177,8 @@ export class BrokerConnectors implements ConnectorControl, Feature {
   }
 
   async cancel(name: string, filter: string): Promise<number | undefined> {
-    return this.#schedulers.get(name)?.cancel(filter)
+    const running = this.#partitions.get(name)
+    return running instanceof DelayScheduler ? running.cancel(filter) : undefined
   }
 
   async #create(definition: ConnectorDefinition, revision?: number): ReturnType<ConnectorControl['apply']> {
@@ -191,13 +197,10 @@ export class BrokerConnectors implements ConnectorControl, Feature {
     const declaration = this.#queues.records.parts.get(name)
     const running = this.#partitions.get(name)
     const definition = declaration?.connector
-    const scheduler = this.#schedulers.get(name)
-    if (scheduler !== undefined && scheduler.dispatcher === dispatcher && isDelay(definition)) {
-      scheduler.definition = definition
+    if (running instanceof DelayScheduler && running.dispatcher === dispatcher && isDelay(definition)) {
+      running.definition = definition
       return
     }
-    scheduler?.stop()
-    this.#schedulers.delete(name)
     const mustWait = readsRetained(definition) && !this.#ports.sharedIndex.hasCompleteIndex
     const isUnchanged =
       running !== undefined && running.dispatcher === dispatcher && isSame(running.definition, definition)
@@ -206,17 +209,12 @@ export class BrokerConnectors implements ConnectorControl, Feature {
     this.#partitions.delete(name)
     this.#needingIndex.delete(name)
     if (dispatcher === undefined || declaration === undefined || definition === undefined) return
-    const { isTrial = false } = this.#ports.adapters
-    const { delay } = this.#ports
-    if (isDelay(definition) && delay !== undefined && !isTrial)
-      this.#schedulers.set(name, new DelayScheduler(definition, dispatcher, delay))
     if (readsRetained(definition)) this.#needingIndex.set(name, dispatcher)
-    this.#partitions.set(
-      name,
-      isTrial || mustWait || isDelay(definition)
-        ? undefined
-        : new RunningConnector(definition, declaration, dispatcher, this.#ports),
-    )
+    const { adapters, delay } = this.#ports
+    if (adapters.isTrial === true || mustWait) this.#partitions.set(name, undefined)
+    else if (isDelay(definition))
+      this.#partitions.set(name, delay && new DelayScheduler(definition, dispatcher, delay))
+    else this.#partitions.set(name, new RunningConnector(definition, declaration, dispatcher, this.#ports))
   }
 }
 
