@@ -193,14 +193,14 @@ export class PublishIngress {
     request: DelayRequest | Refusal,
   ): RuleOutput | Refusal {
     if ('reasonCode' in request) return delayed.refuse(origin, message.topic, request)
-    // The message may have been admitted under its wrapper, just before the connector was created.
+    // The message may have been admitted under its `$delayed/` topic, just before the connector was created.
     const denial = this.#authorize(origin, request.topic, message.qos, message.retain)
     if (denial !== undefined) return denial
     const target = withTopic(message, request.topic)
     const output = this.rules?.run(origin, target) ?? { message: target, copies: [] }
     return 'reasonCode' in output
       ? output
-      : delayed.seal(origin, request, withRefusableMessage(output, message))
+      : delayed.wrap(origin, request, withRefusableMessage(output, message))
   }
 
   #publishOutput(

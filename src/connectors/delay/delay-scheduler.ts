@@ -14,7 +14,7 @@ import { exceedsShare, type TenantRegistry } from '../../../core/ports/tenants.t
 import { queuedBytes, type Publication } from '../../../core/publication.ts'
 import { isEnvelopeTopic, type DelayDefinition } from '../../../core/queues/delay-queue.ts'
 import { levelsMatch } from '../../../core/topic.ts'
-import { headerOf, unseal, type EnvelopeHeader } from '../../mqtt/delayed/envelope.ts'
+import { headerOf, unwrap, type EnvelopeHeader } from '../../mqtt/delayed/envelope.ts'
 import { awaitedBacklogPosition } from '../../mqtt/migration/tail-marks.ts'
 import { lacksSpace } from '../../mqtt/publish-refusals.ts'
 import type { QueueDispatcher } from '../../queues/partition/queue-dispatcher.ts'
@@ -23,7 +23,7 @@ import { isDeleted, TenantUsage, type Usage } from './tenant-usage.ts'
 /** Messages that are published but not yet accepted. A change of owner can repeat this many. */
 const INFLIGHT_MAX = 1000
 /** Interval for noticing deleted tenants, a change of the cluster time and the end of a suspension. */
-const SWEEP_MS = 1000
+const SWEEP_INTERVAL_MS = 1000
 const RETRY_MS = 1000
 
 export interface DelayPorts {
@@ -39,7 +39,7 @@ export interface DelayPorts {
   tenants(): TenantRegistry | undefined
 }
 
-interface Waiting {
+interface DelayedMessage {
   readonly delivery: Delivery
   readonly dueMs: number
   /** Later than `dueMs` after a refusal. */
@@ -52,16 +52,16 @@ export class DelayScheduler {
   readonly dispatcher: QueueDispatcher
   readonly #ports: DelayPorts
   readonly #consumer: QueueConsumer
-  readonly #waiting = new MinHeap<Waiting>(
+  readonly #waiting = new MinHeap<DelayedMessage>(
     (a, b) => a.attemptAtMs - b.attemptAtMs || a.delivery.position - b.delivery.position,
   )
   /** The messages that are in flight or await a retry. */
-  readonly #overdue = new Set<Waiting>()
+  readonly #overdue = new Set<DelayedMessage>()
   readonly #tenants = new TenantUsage()
   readonly #sweepTimer: Timer
   readonly #dropLog: ThrottledLog
   /** The messages below this position were stored before this scheduler started. */
-  readonly #backlogEnd: number
+  readonly #initialBacklogEnd: number
   #wakeTimer: Timer | undefined
   #wakeAtMs = Infinity
   #inflight = 0
@@ -75,25 +75,28 @@ export class DelayScheduler {
     this.definition = definition
     this.dispatcher = dispatcher
     this.#ports = ports
-    this.#backlogEnd = dispatcher.session.queue.nextPosition
+    this.#initialBacklogEnd = dispatcher.session.queue.nextPosition
     this.#droppedCount = dispatcher.session.droppedCount
     this.#dropLog = new ThrottledLog(clock, connector =>
       logger.warn(
-        'delayed messages were dropped, because there is no room and their publishers could not be refused; raise messagesMax or maxBytes, or cancel messages',
+        'delayed messages were dropped, because the connector is full and their publishers could not be refused; raise messagesMax or maxBytes, or cancel messages',
         { event: 'delay.dropped', connector, total: this.#droppedCount },
       ),
     )
     this.#consumer = {
-      ...{ clientId: `connector ${definition.name}`, nodeId, credit: Infinity, isConnector: true },
+      clientId: `connector ${definition.name}`,
+      nodeId,
+      credit: Infinity,
+      isConnector: true,
       canAccept: () => true,
       deliver: delivery => {
         if (isEnvelopeTopic(delivery.publication.topic)) this.#add(delivery)
-        // It is a dead letter of a queue that names this connector, so a client may have written its header.
+        // Anything else is a dead letter of a queue that names this connector, so a client may have written its header.
         else clock.defer(() => dispatcher.settle(this.#consumer, delivery, 'reject'))
         return true
       },
     }
-    this.#sweepTimer = clock.repeat(SWEEP_MS, () => this.#sweep())
+    this.#sweepTimer = clock.repeat(SWEEP_INTERVAL_MS, () => this.#sweep())
     dispatcher.session.exceedsShare = envelope => this.#exceedsShare(envelope)
     dispatcher.attach(this.#consumer)
   }
@@ -144,14 +147,15 @@ export class DelayScheduler {
   }
 
   #exceedsShare(envelope: Publication): boolean {
-    const tenant =
-      this.#tenants.isEmpty || !isEnvelopeTopic(envelope.topic) ? undefined : headerOf(envelope).tenant
-    const own = tenant && this.#tenants.of(tenant)
-    if (own === undefined) return false
+    if (this.#tenants.isEmpty || !isEnvelopeTopic(envelope.topic)) return false
+    const { tenant } = headerOf(envelope)
+    const usage = tenant && this.#tenants.of(tenant)
+    if (usage === undefined) return false
     const { size, byteCount } = this.dispatcher.session.queue
     const { messagesMax, maxBytes } = this.definition
     return (
-      exceedsShare(own.messages + 1, size + 1, messagesMax) || exceedsShare(own.bytes, byteCount, maxBytes)
+      exceedsShare(usage.messages + 1, size + 1, messagesMax) ||
+      exceedsShare(usage.bytes, byteCount, maxBytes)
     )
   }
 
@@ -161,18 +165,18 @@ export class DelayScheduler {
     if (atMs >= this.#wakeAtMs || this.#inflight >= INFLIGHT_MAX) return
     this.#wakeTimer?.cancel()
     this.#wakeAtMs = atMs
-    this.#wakeTimer = clock.schedule(Math.max(0, Math.min(atMs - clock.wallNow(), SWEEP_MS)), () => {
+    this.#wakeTimer = clock.schedule(Math.max(0, Math.min(atMs - clock.wallNow(), SWEEP_INTERVAL_MS)), () => {
       this.#wakeAtMs = Infinity
       this.#publishDue()
     })
   }
 
-  /** Nothing is published meanwhile, because a message that is still on disk or with the previous owner may be due first. */
+  /** True while the backlog is incomplete. Nothing is published meanwhile, because a message that is still on disk or with the previous owner may be due first. */
   get #isLoading(): boolean {
     const { queue, tails } = this.dispatcher.session
     if (awaitedBacklogPosition(tails) !== undefined) return true
     const next = Math.min(queue.firstStored, queue.peek()?.position ?? Infinity)
-    return next < Math.min(this.#backlogEnd, queue.holdFrom)
+    return next < Math.min(this.#initialBacklogEnd, queue.holdFrom)
   }
 
   #publishDue(): void {
@@ -187,7 +191,7 @@ export class DelayScheduler {
     this.#scheduleWake()
   }
 
-  async #publish(message: Waiting): Promise<void> {
+  async #publish(message: DelayedMessage): Promise<void> {
     const ports = this.#ports
     const envelope = message.delivery.publication
     const header = headerOf(envelope)
@@ -198,7 +202,7 @@ export class DelayScheduler {
     if (isObsolete) return this.#settle(message, 'expired')
     this.#inflight++
     this.#overdue.add(message)
-    const refusal = await ports.publish(unseal(envelope, header))
+    const refusal = await ports.publish(unwrap(envelope, header))
     this.#inflight--
     if (this.#isStopped) return
     if (refusal !== undefined && lacksSpace(refusal)) this.#retry(message, refusal)
@@ -206,7 +210,7 @@ export class DelayScheduler {
     this.#scheduleWake()
   }
 
-  #retry(message: Waiting, refusal: Refusal): void {
+  #retry(message: DelayedMessage, refusal: Refusal): void {
     const nowMs = this.#ports.clock.wallNow()
     this.#failures++
     this.#lastError = { text: refusal.detail, atMs: nowMs }
@@ -214,14 +218,14 @@ export class DelayScheduler {
     this.#waiting.add(message)
   }
 
-  #settle(message: Waiting, outcome: 'done' | 'expired'): void {
+  #settle(message: DelayedMessage, outcome: 'done' | 'expired'): void {
     const { delivery, usage } = message
     this.#overdue.delete(message)
     if (usage !== undefined) this.#tenants.remove(usage, queuedBytes(delivery.publication))
     this.dispatcher.settle(this.#consumer, delivery, outcome)
   }
 
-  #discard(matches: (message: Waiting) => boolean): number {
+  #discard(matches: (message: DelayedMessage) => boolean): number {
     const removed = this.#waiting.removeWhere(matches)
     for (const message of removed) this.#settle(message, 'expired')
     return removed.length

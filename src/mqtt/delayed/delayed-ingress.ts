@@ -11,12 +11,12 @@ import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts
 import type { MqttServices } from '../mqtt-services.ts'
 import type { PublishOrigin } from '../publish-origin.ts'
 import { refusals, type Refusal } from '../publish-refusals.ts'
-import { seal } from './envelope.ts'
+import { wrap } from './envelope.ts'
 
 /** EMQX's limit, about 49 days. A larger number is a Unix time. */
 const DELAY_SECONDS_MAX = 4_294_967
-/** Captures the part of a full topic before TOPIC, the tenant, N and TOPIC. It matches malformed requests too. */
-const REQUEST = /^((?:\$tenant\/([^/$]+)\$\/)?\$delayed\/([^/]*)\/?)(.*)$/s
+/** Splits a full topic that asks for a delay. It matches malformed requests too. */
+const REQUEST = /^(?<prefix>(?:\$tenant\/(?<tenant>[^/$]+)\$\/)?\$delayed\/(?<delay>[^/]*)\/?)(?<target>.*)$/s
 
 export interface DelayRequest {
   /** The full topic to publish to. */
@@ -26,7 +26,7 @@ export interface DelayRequest {
   readonly prefix: string
 }
 
-export type DelayServices = Pick<MqttServices, 'access' | 'clock' | 'logger' | 'stats'>
+type DelayServices = Pick<MqttServices, 'access' | 'clock' | 'logger' | 'stats'>
 
 export class DelayedIngress {
   readonly connector: string
@@ -44,13 +44,13 @@ export class DelayedIngress {
 
   /** Returns undefined for an ordinary topic, and for a source that passes on messages which were published before. */
   parse({ source }: Pick<PublishOrigin, 'source'>, topic: string): DelayRequest | Refusal | undefined {
-    const match = source.skipsPipeline === true ? null : REQUEST.exec(topic)
-    if (match === null) return undefined
-    const [, prefix = '', , number = ''] = match
+    const parts = source.skipsPipeline === true ? undefined : REQUEST.exec(topic)?.groups
+    if (parts === undefined) return undefined
+    const { prefix = '', delay = '' } = parts
     const target = delayTargetOf(topic)
-    if (!/^[0-9]+$/.test(number) || target === undefined) return refusals.invalidDelay
+    if (!/^[0-9]+$/.test(delay) || target === undefined) return refusals.invalidDelay
     const nowMs = Math.ceil(this.#services.clock.wallNow())
-    const seconds = Number(number)
+    const seconds = Number(delay)
     const dueMs = seconds * 1000 + (seconds <= DELAY_SECONDS_MAX ? nowMs : 0)
     // The lower bound catches a delay that is too long, which would otherwise be a time in 1970 and be published at once.
     if (Math.abs(dueMs - nowMs) > DELAY_SECONDS_MAX * 1000) return refusals.invalidDelay
@@ -58,7 +58,7 @@ export class DelayedIngress {
   }
 
   /** Returns the envelopes for a message and the copies that the rules made of it, all of which are due at the same time. */
-  seal(origin: PublishOrigin, { topic, dueMs }: DelayRequest, output: RuleOutput): RuleOutput | Refusal {
+  wrap(origin: PublishOrigin, { topic, dueMs }: DelayRequest, output: RuleOutput): RuleOutput | Refusal {
     const name = tenantOfTopic(topic) ?? ''
     const record = this.#services.access.policy.rules?.tenants?.active.get(name)
     const tenant = record && { name, createdAtMs: record.createdAtMs ?? 0 }
@@ -66,7 +66,7 @@ export class DelayedIngress {
     const envelopeOf = (message: Publication): Publication | undefined => {
       const { qos, retain } = message
       const header = { dueMs, topic: message.topic, qos, retain, clientId, username, tenant }
-      return seal(this.#envelopeTopic, header, message)
+      return wrap(this.#envelopeTopic, header, message)
     }
     const message = output.message && envelopeOf(output.message)
     const copies = output.copies.flatMap(copy => envelopeOf(copy) ?? [])
@@ -109,12 +109,12 @@ export class DelayedIngress {
 
 /** Returns the full topic for TOPIC in `$delayed/N/TOPIC`, whatever N is. Returns undefined if no N could make the topic valid. */
 export function delayTargetOf(topic: string): string | undefined {
-  const [, , tenant, , target = ''] = REQUEST.exec(topic) ?? []
+  const { tenant, target = '' } = REQUEST.exec(topic)?.groups ?? {}
   if (target === '' || target.startsWith('$')) return undefined
   return tenant === undefined ? target : fullTopic(tenant, target)
 }
 
-/** Spreading would lose a `PlainPublication`'s payload. */
+/** Returns a copy with another topic. Spreading would lose a `PlainPublication`'s payload. */
 export function withTopic(message: Publication, topic: string): Publication {
   const { payload, qos, retain, properties, expiresAtMs, publisher, id } = message
   return { topic, payload, qos, retain, properties, expiresAtMs, publisher, id }

@@ -25,7 +25,7 @@ const PROPERTY = 'grapevine-delayed'
 const HEADER_START = encodeUserProperty(PROPERTY, '').length
 
 /** Returns undefined if the header does not fit into a property. */
-export function seal(
+export function wrap(
   queueTopic: string,
   header: EnvelopeHeader,
   message: Publication,
@@ -44,7 +44,7 @@ export function headerOf(envelope: Publication): EnvelopeHeader {
   return JSON.parse(bytes.toString('utf8', HEADER_START, headerEnd(bytes))) as EnvelopeHeader
 }
 
-export function unseal(envelope: Publication, { topic, qos, retain, clientId }: EnvelopeHeader): Publication {
+export function unwrap(envelope: Publication, { topic, qos, retain, clientId }: EnvelopeHeader): Publication {
   const { payload, expiresAtMs } = envelope
   const bytes = asBuffer(envelope.properties as Uint8Array)
   const end = headerEnd(bytes)
