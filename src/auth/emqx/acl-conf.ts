@@ -29,7 +29,10 @@ const FORMER_PLACEHOLDERS = new Map(
 )
 const PLACEHOLDER = /\$\{([^{}]*)\}/g
 
-/** Logs each difference from EMQX once, with its lines. Rejects with AUTH_FILE_INVALID, and names the first invalid line. */
+/**
+ * Logs each difference from EMQX once, with its lines. `hasOtherAcls` is true if clients can have roles or per-client ACLs.
+ * Rejects with AUTH_FILE_INVALID, and names the first invalid line.
+ */
 export async function loadAclConf(file: AuthFile, logger: Logger, hasOtherAcls: boolean): Promise<EmqxAcl> {
   const reader = new TermReader()
   const conf = new AclConf()
@@ -57,31 +60,29 @@ class AclConf {
   readonly users = new Set<string>()
   /** The lines to which each message applies. */
   readonly differences = new Map<string, Set<number>>()
-  /** The rule `{allow, all}`, unless `{deny, all}` precedes it. */
-  #allowAll: Term | undefined
-  #last: Term | undefined
-  /** True after `{allow, all}` or `{deny, all}`, which no later rule can override. */
-  #hasCatchAll = false
+  /** The first `{allow, all}` or `{deny, all}`. No later rule can take effect. */
+  #catchAll: { readonly term: Term; readonly isAllowed: boolean } | undefined
+  #lastTerm: Term | undefined
 
   add(term: Term): void {
     const rule = this.#rule(term)
-    const isCatchAll = fieldsOf(term).length === 2 && atomOf(fieldsOf(term)[1]) === 'all'
+    this.#lastTerm = term
+    if (this.#catchAll !== undefined) return
+    const isCatchAll = atomOf(operandOf(term)) === 'all'
+    if (isCatchAll) this.#catchAll = { term, isAllowed: rule.isAllowed }
     // Whatever no ACL allows is denied anyway. As a rule, `{deny, all}` would also override roles and per-client ACLs.
-    if (!this.#hasCatchAll && (rule.isAllowed || !isCatchAll)) this.rules.push(rule)
-    if (!this.#hasCatchAll && isCatchAll && rule.isAllowed) this.#allowAll = term
-    this.#hasCatchAll ||= isCatchAll
-    this.#last = term
+    if (rule.isAllowed || !isCatchAll) this.rules.push(rule)
   }
 
   end(hasOtherAcls: boolean): void {
-    if (hasOtherAcls && this.#allowAll !== undefined)
-      this.#note(
-        this.#allowAll,
+    if (hasOtherAcls && this.#catchAll?.isAllowed === true)
+      this.#noteDifference(
+        this.#catchAll.term,
         "{allow, all} also allows the topics that a client's roles do not mention, but none to a client whose own ACL has only allow rules; if roles must limit clients, end the file with {deny, all}",
       )
-    if (this.#last !== undefined && !this.#hasCatchAll)
-      this.#note(
-        this.#last,
+    if (this.#lastTerm !== undefined && this.#catchAll === undefined)
+      this.#noteDifference(
+        this.#lastTerm,
         'whatever no rule matches is denied, as with authorization.no_match = deny; end the file with {deny, all} or {allow, all}',
       )
   }
@@ -111,7 +112,7 @@ class AclConf {
     const tag = tagOf(term) ?? ''
     if (UNSUPPORTED_CONDITIONS.includes(tag)) {
       const effect = isAllowed ? 'no client in an allow rule' : 'every client in a deny rule'
-      this.#note(
+      this.#noteDifference(
         term,
         `${tag} is not supported, and matches ${effect}; select the clients by user name instead`,
       )
@@ -143,7 +144,7 @@ class AclConf {
     const isLimitedSubscribe = name !== 'publish' && new Set(levels).size < 3
     if (isLimitedSubscribe) {
       const effect = isAllowed ? 'allows no subscription' : 'denies subscriptions at every QoS'
-      this.#note(
+      this.#noteDifference(
         term,
         `qos is not supported for subscriptions, so the rule ${effect}; use qos only with publish`,
       )
@@ -167,7 +168,7 @@ class AclConf {
     const names = Array.from(filter.matchAll(PLACEHOLDER), ([, name]) => name)
     if (names.some(name => name !== 'username' && name !== 'clientid')) {
       const effect = isAllowed ? 'allows nothing' : 'is denied from that level down'
-      this.#note(
+      this.#noteDifference(
         term,
         `the only placeholders are \${username}, \${clientid}, %u and %c; a topic with another one ${effect}`,
       )
@@ -175,7 +176,7 @@ class AclConf {
     return { type: names.length === 0 ? 'filter' : 'template', filter }
   }
 
-  #note({ line }: Term, difference: string): void {
+  #noteDifference({ line }: Term, difference: string): void {
     this.differences.set(difference, (this.differences.get(difference) ?? new Set<number>()).add(line))
   }
 }
