@@ -10,17 +10,14 @@ import { readCaFile } from './http-caller.ts'
 import { fillRequest, type RequestTemplate } from './http-request-template.ts'
 import { HttpService, type HttpFormat, type ServicePorts } from './http-service.ts'
 
-/** Four times the limit for logins, because a device that reconnects also needs answers for its will, subscriptions and first messages. */
+/** Four times the limit for logins, because a device that reconnects also needs decisions on its will, subscriptions and first messages. */
 const CONNECTIONS_MAX = 256
 /** The values of mosquitto-go-auth's field `acc`. */
 const ACC = { read: 1, write: 2, subscribe: 4 }
 
-interface AuthorizerOptions extends RequestTemplate {
+interface HttpSettings {
   readonly format: HttpFormat
-  readonly cacheMs: number
-}
-
-interface HttpSettings extends Pick<AuthorizerOptions, 'format' | 'headers'> {
+  readonly headers: readonly string[]
   readonly timeoutMs: number
   readonly authorize: { readonly url?: string | undefined; readonly body: string; readonly cacheMs: number }
 }
@@ -30,36 +27,36 @@ export async function loadHttpAuthorizer(
   { http, caFile }: { readonly http: HttpSettings; readonly caFile?: string | undefined },
   ports: ServicePorts,
 ): Promise<TopicAuthorizer | undefined> {
-  const { authorize, format, headers, timeoutMs } = http
-  const { url } = authorize
+  const { format, headers, timeoutMs } = http
+  const { url, body, cacheMs } = http.authorize
   if (url === undefined) return undefined
   const ca = await readCaFile(caFile)
   const service = new HttpService(
     { purpose: 'authorization', url, timeoutMs, format, ca, connectionsMax: CONNECTIONS_MAX },
     ports,
   )
-  return new HttpAuthorizer({ ...authorize, url, format, headers }, service)
+  return new HttpAuthorizer(service, { url, headers, body }, cacheMs)
 }
 
 class HttpAuthorizer implements TopicAuthorizer {
   readonly cacheMs: number
-  readonly #options: AuthorizerOptions
   readonly #service: HttpService
+  readonly #template: RequestTemplate
 
-  constructor(options: AuthorizerOptions, service: HttpService) {
-    this.cacheMs = options.cacheMs
-    this.#options = options
+  constructor(service: HttpService, template: RequestTemplate, cacheMs: number) {
+    this.cacheMs = cacheMs
     this.#service = service
+    this.#template = template
   }
 
   async authorize(client: RequestingClient, request: TopicRequest): Promise<AuthorizationAnswer> {
-    if (this.#options.format === 'emqx') return await this.#ask(client, request)
+    if (this.#service.format === 'emqx') return await this.#ask(client, request)
     const { action, topic, group } = request
     if (action === 'publish') return await this.#ask(client, request, { acc: ACC.write })
     // Mosquitto asks about the filter as the client wrote it, and then about reading each message. One request stands for all messages.
-    const written = group === undefined ? topic : `$share/${group}/${topic}`
-    const answer = await this.#ask(client, { ...request, topic: written }, { acc: ACC.subscribe })
-    return answer === true ? await this.#ask(client, request, { acc: ACC.read }) : answer
+    const fullFilter = group === undefined ? topic : `$share/${group}/${topic}`
+    const decision = await this.#ask(client, { ...request, topic: fullFilter }, { acc: ACC.subscribe })
+    return decision === true ? await this.#ask(client, request, { acc: ACC.read }) : decision
   }
 
   async #ask(
@@ -76,9 +73,9 @@ class HttpAuthorizer implements TopicAuthorizer {
       qos: String(qos),
       retain: String(retain),
     }
-    const request = fillRequest(this.#options, values, extraFields)
+    const request = fillRequest(this.#template, values, extraFields)
     if (typeof request === 'string') return false
-    const answer = await this.#service.ask(request, client)
-    return answer.result === 'failed' ? answer : answer.result === 'allow'
+    const decision = await this.#service.ask(request, client)
+    return decision.result === 'failed' ? decision : decision.result === 'allow'
   }
 }

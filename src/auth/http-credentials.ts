@@ -14,13 +14,13 @@ import { HttpService, type HttpFormat, type ServicePorts } from './http-service.
 const CONNECTIONS_MAX = 64
 
 interface HttpOptions extends RequestTemplate {
-  readonly format: HttpFormat
   /** The action if the request fails or is skipped, the status is 3xx, 429 or 5xx, or a 200 response has no valid `result`. */
   readonly onFailure: 'deny' | 'ignore' | 'allow'
 }
 
 interface HttpSettings extends Omit<HttpOptions, 'url'> {
   readonly url?: string | undefined
+  readonly format: HttpFormat
   readonly timeoutMs: number
 }
 
@@ -56,7 +56,7 @@ class HttpCredentials implements CredentialSource {
 
   async #authenticate(credentials: Credentials, isLast: boolean): Promise<Verdict> {
     const { clientId, username, password, remote } = credentials
-    const isGoAuth = this.#options.format !== 'emqx'
+    const isGoAuth = this.#service.format !== 'emqx'
     // mosquitto-go-auth never sends such a login, so its services need not refuse one.
     if (isGoAuth && (username === undefined || password === undefined)) return { type: 'unknown' }
     const request = fillRequest(this.#options, {
@@ -66,10 +66,10 @@ class HttpCredentials implements CredentialSource {
       peerhost: addressOf(remote),
     })
     if (typeof request === 'string') return denied(request)
-    const answer = await this.#service.ask(request, credentials)
-    if (answer.result === 'failed') return this.#failed(username, answer.fault)
-    if (answer.result === 'allow') return this.#allowed({ clientId, username }, answer.fields)
-    if (answer.result === 'deny' || (isGoAuth && isLast))
+    const decision = await this.#service.ask(request, credentials)
+    if (decision.result === 'failed') return this.#failed(username, decision.fault)
+    if (decision.result === 'allow') return this.#allowed({ clientId, username }, decision.fields)
+    if (decision.result === 'deny' || (isGoAuth && isLast))
       return denied('the authentication service denied the client')
     return { type: 'unknown' }
   }

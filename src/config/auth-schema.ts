@@ -5,7 +5,7 @@ import { entryAndValue, integer, milliseconds, notExpanded } from '../schemas/sc
 import { POSTGRES_URL_FORMAT } from '../postgres/postgres-url.ts'
 
 /** Allowed in `auth.http.url`, `headers` and `body`. */
-const PLACEHOLDERS = ['${clientid}', '${username}', '${password}', '${peerhost}']
+const AUTHENTICATE_PLACEHOLDERS = ['${clientid}', '${username}', '${password}', '${peerhost}']
 /** Allowed in `auth.http.authorize.url` and `body`. */
 const AUTHORIZE_PLACEHOLDERS = [
   '${clientid}',
@@ -17,18 +17,20 @@ const AUTHORIZE_PLACEHOLDERS = [
   '${retain}',
 ]
 
-function only(placeholders: readonly string[]): string {
+function describePlaceholders(placeholders: readonly string[]): string {
   return `no placeholders but ${placeholders.join(', ')}`
 }
 
-function hasOnly(placeholders: readonly string[], text: string): boolean {
+function hasOnlyPlaceholders(placeholders: readonly string[], text: string): boolean {
   return (text.match(/\$\{[^}]*\}/g) ?? []).every(placeholder => placeholders.includes(placeholder))
 }
 
 function hasNoVariables(header: string): boolean {
   return (
-    hasOnly(PLACEHOLDERS, header) &&
-    entryAndValue(header).every(part => PLACEHOLDERS.includes(part.trim()) || !isPlaceholder(part))
+    hasOnlyPlaceholders(AUTHENTICATE_PLACEHOLDERS, header) &&
+    entryAndValue(header).every(
+      part => AUTHENTICATE_PLACEHOLDERS.includes(part.trim()) || !isPlaceholder(part),
+    )
   )
 }
 
@@ -54,7 +56,7 @@ function serviceUrl(placeholders: readonly string[]) {
   return z
     .url({ protocol: /^https?$/, error: 'expected a URL like http://127.0.0.1:5000/mqtt/auth' })
     .refine(hasNoPassword, 'a password in a URL is easily leaked; give it in auth.http.headers')
-    .refine(url => hasOnly(placeholders, url), `expected ${only(placeholders)}`)
+    .refine(url => hasOnlyPlaceholders(placeholders, url), `expected ${describePlaceholders(placeholders)}`)
     .refine(hasFixedHost, 'expected placeholders only in the path and query')
 }
 
@@ -62,12 +64,12 @@ function requestBody(placeholders: readonly string[]) {
   return z
     .string()
     .refine(
-      text => isJsonObject(text) && hasOnly(placeholders, text),
-      `expected a JSON object with ${only(placeholders)}`,
+      text => isJsonObject(text) && hasOnlyPlaceholders(placeholders, text),
+      `expected a JSON object with ${describePlaceholders(placeholders)}`,
     )
 }
 
-/** With an authorization service, binding keeps a user from inheriting the subscriptions that the service allowed to another. */
+/** Binding keeps a user from inheriting the subscriptions that an authorization service allowed to another. */
 export function bindsClientIdsByDefault({ directory, http }: z.output<typeof authSchema>): boolean {
   return directory || http.authorize.url !== undefined
 }
@@ -181,7 +183,7 @@ export const authSchema = z.strictObject({
     .prefault({}),
   http: z
     .strictObject({
-      url: serviceUrl(PLACEHOLDERS)
+      url: serviceUrl(AUTHENTICATE_PLACEHOLDERS)
         .optional()
         .describe('HTTP authentication service, which gets a JSON POST for each CONNECT'),
       format: z
@@ -196,7 +198,7 @@ export const authSchema = z.strictObject({
             .string()
             .refine(hasNoVariables, {
               abort: true,
-              error: `expected ${only(PLACEHOLDERS)}; ${notExpanded('GRAPEVINE_AUTH__HTTP__HEADERS')}`,
+              error: `expected ${describePlaceholders(AUTHENTICATE_PLACEHOLDERS)}; ${notExpanded('GRAPEVINE_AUTH__HTTP__HEADERS')}`,
             })
             .regex(/^[A-Za-z0-9-]+=[\t\x20-\x7e]*$/, 'expected <name>=<value>'),
         )
@@ -205,7 +207,7 @@ export const authSchema = z.strictObject({
           description: 'headers of authentication and authorization requests, like X-Api-Key=…',
           secret: true,
         }),
-      body: requestBody(PLACEHOLDERS)
+      body: requestBody(AUTHENTICATE_PLACEHOLDERS)
         .default(
           '{"clientid":"${clientid}","username":"${username}","password":"${password}","peerhost":"${peerhost}"}',
         )
