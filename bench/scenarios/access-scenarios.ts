@@ -10,7 +10,7 @@ import { medians } from '../report/statistics.ts'
 import { type StartedNode, ownNode } from '../peers/grapevine.ts'
 import { type Scope, scoped } from '../scope.ts'
 import { flowFault, pairs } from './flow-scenario.ts'
-import { rounds, compareNodes } from './interleaved.ts'
+import { rounds, compareNodes, type Turn } from './interleaved.ts'
 import type { RunContext, Scenario } from './scenario.ts'
 
 const users = 1000
@@ -51,6 +51,24 @@ async function startSecuredNode(scope: Scope): Promise<StartedNode> {
   return ownNode(scope, { auth: { anonymous: true, ...files } }, { id: 'secured' })
 }
 
+/** Runs the flow through a default node and through the node that `start` returns. `metricsOf` takes their CPU nanoseconds per message. */
+async function compareWithDefaultNode(
+  context: RunContext,
+  spec: FlowSpec,
+  load: { readonly users?: number },
+  start: (scope: Scope) => Promise<StartedNode>,
+  metricsOf: (turn: Turn) => Record<string, number>,
+) {
+  const turns = await compareNodes(context, spec, load, async scope => [
+    await ownNode(scope, {}),
+    await start(scope),
+  ])
+  return {
+    metrics: medians(turns.map(metricsOf)),
+    fault: turns.find(turn => turn.fault !== undefined)?.fault,
+  }
+}
+
 /** Builds a scenario that compares the same flow through a node without and with an ACL. */
 function aclFlow(id: string, title: string, what: string, spec: FlowSpec): Scenario {
   return {
@@ -64,17 +82,12 @@ function aclFlow(id: string, title: string, what: string, spec: FlowSpec): Scena
       { key: 'without', title: 'without', unit: '/s' },
     ],
     budgets: [{ kind: 'at-least', value: 95 }],
-    async measure(context) {
-      const turns = await compareNodes(context, spec, { users }, async scope => [
-        await ownNode(scope, {}),
-        await startSecuredNode(scope),
-      ])
-      const fault = turns.find(turn => turn.fault !== undefined)?.fault
-      const rates = turns.map(({ first, second }) => {
-        return { share: (100 * first) / second, withRules: 1e9 / second, without: 1e9 / first }
-      })
-      return { metrics: medians(rates), fault }
-    },
+    measure: context =>
+      compareWithDefaultNode(context, spec, { users }, startSecuredNode, ({ first, second }) => ({
+        share: (100 * first) / second,
+        withRules: 1e9 / second,
+        without: 1e9 / first,
+      })),
   }
 }
 
@@ -102,17 +115,12 @@ const cachedAuthorization: Scenario = {
     { key: 'without', title: 'without', unit: 'ns' },
   ],
   budgets: [{ kind: 'at-most', value: 110 }],
-  async measure(context) {
-    const turns = await compareNodes(context, pairs, {}, async scope => [
-      await ownNode(scope, {}),
-      await startAuthorizingNode(scope),
-    ])
-    const fault = turns.find(turn => turn.fault !== undefined)?.fault
-    const costs = turns.map(({ first, second }) => {
-      return { share: (100 * second) / first, withService: second, without: first }
-    })
-    return { metrics: medians(costs), fault }
-  },
+  measure: context =>
+    compareWithDefaultNode(context, pairs, {}, startAuthorizingNode, ({ first, second }) => ({
+      share: (100 * second) / first,
+      withService: second,
+      without: first,
+    })),
 }
 
 /** Measures the latency that other clients see during a storm of password logins, and of anonymous connects. */
