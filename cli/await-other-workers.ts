@@ -4,7 +4,7 @@ import type { StopRequest } from './process-handlers.ts'
 
 const REPORT_INTERVAL_MS = 1000
 
-/** A worker's side of `StopBarrier`: resolves when `preparing` has, and the node's other workers have finished their drains too. */
+/** A worker's side of `StopBarrier`: resolves when this worker's drain (`preparing`) and those of the node's other workers have ended. */
 export async function awaitOtherWorkers(
   node: GrapevineNode,
   preparing: Promise<unknown>,
@@ -26,7 +26,7 @@ export async function awaitOtherWorkers(
     await preparing
     isPrepared = true
     report()
-    // A worker that stops without a drain would go on accepting clients.
+    // A worker that has not drained must not wait, because it would keep accepting clients.
     if (node.drainStatus().state !== 'idle') await Promise.race([released, stop.forced, node.stopped])
   } finally {
     clearInterval(timer)

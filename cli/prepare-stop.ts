@@ -19,10 +19,10 @@ export async function prepareStop(
   stop: StopRequest,
 ): Promise<boolean> {
   // A node that is isolated from etcd can still hand over its sessions, because the receiving nodes write the records.
-  const isAble = node
+  const canDrain = node
     .readiness()
     .every(({ ok, name, kind }) => ok || IGNORED_CHECKS.includes(name) || kind === 'etcd-unreachable')
-  if (timeoutMs === 0 || !stop.isGraceful || !isAble) return false
+  if (timeoutMs === 0 || !stop.isGraceful || !canDrain) return false
   const startedAtMs = performance.now()
   if (onStop === 'keep') {
     const isPrepared = await withProgress(

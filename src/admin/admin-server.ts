@@ -66,11 +66,11 @@ const JWT_HEADER_BYTES_MAX = 64 * 1024
 /** Starts a node's admin server. Rejects with PORT_IN_USE or ADDRESS_UNAVAILABLE. */
 export async function createAdminServer(options: AdminServerOptions): Promise<AdminServer> {
   const { enabled = true, certificate, workers = [], source, callers } = options
-  const http = callers.verifyJwt === undefined ? {} : { maxHeaderSize: JWT_HEADER_BYTES_MAX }
+  const headerLimit = callers.verifyJwt === undefined ? {} : { maxHeaderSize: JWT_HEADER_BYTES_MAX }
   const app: FastifyInstance = fastify({
     ...(certificate?.tls
-      ? { https: { ...http, ...certificate.tls, handshakeTimeout: REQUEST_TIMEOUT_MS } }
-      : { http }),
+      ? { https: { ...headerLimit, ...certificate.tls, handshakeTimeout: REQUEST_TIMEOUT_MS } }
+      : { http: headerLimit }),
     logger: false,
     forceCloseConnections: true,
     requestTimeout: REQUEST_TIMEOUT_MS,

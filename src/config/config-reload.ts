@@ -5,7 +5,7 @@ import { hasAdminToken } from './cross-field-rules.ts'
 import { invalidConfig, loadConfig, overriddenKeys, type ConfigSources } from './load-config.ts'
 import type { NodeConfig } from './schema.ts'
 
-const TOKEN_KEYS = [
+const ADMIN_AUTH_KEYS = [
   'admin.token',
   'admin.operators',
   'admin.viewers',
@@ -42,7 +42,7 @@ interface ReloadTarget {
 }
 
 export function isReloadable(path: string): boolean {
-  return path.startsWith('limits.') || path === 'log.level' || TOKEN_KEYS.includes(path)
+  return path.startsWith('limits.') || path === 'log.level' || ADMIN_AUTH_KEYS.includes(path)
 }
 
 /** Returns undefined unless there is a file that can be read twice. A pipe would be empty the second time, and reset every key. */
@@ -78,7 +78,7 @@ export class ConfigReload {
     const { sources } = this.#origin
     const { config, origins } = await loadConfig(sources)
     if (hasAdminToken(this.#last) && !hasAdminToken(config)) throw invalidConfig([LAST_TOKEN_REMOVED])
-    const overridden = (await overriddenKeys(sources.file, config, TOKEN_KEYS)).map(
+    const overridden = (await overriddenKeys(sources.file, config, ADMIN_AUTH_KEYS)).map(
       path =>
         `${path} in the file has no effect, because the ${origins.get(path)} overrides it; restart the node without that`,
     )
@@ -103,7 +103,7 @@ export class ConfigReload {
     this.#last = config
     if (applied.some(path => path.startsWith('limits.'))) this.#target.setLimits(config.limits)
     if (applied.includes('log.level')) this.#target.setLogLevel(config.log.level)
-    if (applied.some(path => TOKEN_KEYS.includes(path))) this.#target.setAdminTokens(config.admin)
+    if (applied.some(path => ADMIN_AUTH_KEYS.includes(path))) this.#target.setAdminTokens(config.admin)
     return applied
   }
 }

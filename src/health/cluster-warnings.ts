@@ -63,8 +63,8 @@ function nodeWarnings({ cluster, reports, silent = [] }: Observations): HealthWa
     if (damage !== undefined) add(nodeId, 'data-damaged', `found ${damage}; check the disk`)
   }
   // A pending member has no links over which to ask its peers. It reports those that it cannot reach as `link-down`.
-  const isPending = cluster.members.some(member => member.nodeId === cluster.nodeId && member.isPending)
-  for (const nodeId of isPending ? [] : silent) {
+  const isSelfPending = cluster.members.some(member => member.nodeId === cluster.nodeId && member.isPending)
+  for (const nodeId of isSelfPending ? [] : silent) {
     if (cluster.members.some(member => member.nodeId === nodeId && member.state === 'joining'))
       add(nodeId, 'not-ready', 'not ready (joining)')
     else add(nodeId, 'node-unresponsive', 'not responding (crashed, paused, overloaded or unreachable)')

@@ -42,7 +42,7 @@ export function checkFindings(checks: readonly Check[]): Finding[] {
     // This check fails only on a node that is isolated from etcd, and its text then has the cause.
     else if (kind === 'etcd-unreachable' && !check.ok) findings.push({ kind, detail: check.detail })
     else findings.push({ kind, detail: LEASE_DETAILS[kind] ?? check.detail })
-    // This kind alone does not show whether the node is ready.
+    // A clock that is only slightly ahead has the same kind, so report separately that the node is not ready.
     if (kind === 'clock-ahead' && !check.ok) obstacles.push('the clock is too far ahead')
   }
   if (obstacles.length > 0)

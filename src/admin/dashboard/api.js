@@ -7,7 +7,7 @@ const WRONG_TOKEN = 'The node refused this token. Check it and try again.'
 const TENANT_TOKEN = 'A tenant token works only with commands and the API. Enter an operator or viewer token.'
 const SIGNED_OUT = 'The proxy in front of this node has refused the request. Reload the page to sign in.'
 
-/** True once the node has served this page's requests. Without it, a proxy that refuses all of them would cause endless reloads. */
+/** True once the node has served this page's requests. Reloading before that could loop, if a proxy refuses every request. */
 let mayReload = false
 
 /** The open token prompt, shared by all waiting requests. @type {Promise<void> | undefined} */

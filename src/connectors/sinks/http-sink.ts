@@ -44,6 +44,7 @@ export async function open(sink: HttpSink, context: DriverContext): Promise<Dest
     const stableId = format === 'message' ? batch[0]?.id : undefined
     const id = stableId ?? `msg_${asBuffer(random.bytes(16)).toString('hex')}`
     const webhookHeaders = {
+      // Receivers deduplicate by this header, so a single message has it even without a signature.
       ...(stableId !== undefined && { 'webhook-id': stableId }),
       ...(key !== undefined && signatureHeaders(key, id, clock.wallNow(), body)),
     }
@@ -59,7 +60,7 @@ export async function open(sink: HttpSink, context: DriverContext): Promise<Dest
   }
 
   try {
-    // A receiver of single messages would take any request for a message.
+    // A receiver of single messages would process a test request as a message, so the test only connects.
     if (format === 'message' && context.isTest) await caller.checkConnection().catch(throwWithUrl)
     // Receivers of lines may refuse an empty body, so only a connection test sends one, and tolerates its rejection.
     const sendsEmptyBatch = format === 'envelope' || (format === 'lines' && context.isTest)

@@ -19,7 +19,7 @@ type ConnectorInput = Pick<ConnectorDefinition, 'name' | 'type'> & Readonly<Reco
 export const connectorSchema = z
   .discriminatedUnion(
     'type',
-    // A delay connector has no destination, and so no driver.
+    // A delay connector is not a registered type, because it has no driver.
     [...registered.map(({ schema }) => schema), delaySchema] as unknown as [z.ZodObject],
     `expected a connector whose type is one of ${[...connectorTypes.keys(), 'delay'].join(', ')}`,
   )
