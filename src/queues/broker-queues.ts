@@ -26,6 +26,7 @@ import type {
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../core/publication.ts'
 import { canRun, outdatedMemberFault } from '../../core/queues/connector-queue.ts'
+import { isDelay, SECOND_DELAY_CONNECTOR } from '../../core/queues/delay-queue.ts'
 import { queueClientId, queueNameOf } from '../../core/queues/queue-names.ts'
 import { sumCounters } from '../../core/queues/queue-partitions.ts'
 import type { Timeline } from '../../core/timeline.ts'
@@ -400,6 +401,11 @@ export class BrokerQueues implements QueueControl, Feature {
     const missing = this.#missing.filter(({ name }) => this.records.get(name) === undefined)
     this.#missing = []
     for (const queue of missing) {
+      if (isDelay(queue.connector) && this.declared().some(({ connector }) => isDelay(connector))) {
+        const message = `a configured connector was not created, because ${SECOND_DELAY_CONNECTOR}; give it the name of the existing one`
+        this.#ports.logger.error(message, { event: 'delay.second-connector', queue: queue.name })
+        continue
+      }
       if (outdatedMemberFault(queue.connector, this.#ports.coordinator.members) !== undefined) {
         this.#missing = [...this.#missing, queue]
         continue

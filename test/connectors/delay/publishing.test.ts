@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict'
+import type { QueueOptions } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
+import { connectorQueue } from '../../../core/queues/connector-queue.ts'
 import { editDirectory, type DirectoryEdit } from '../../../sim/world/directory-admin.ts'
 import { PASSWORD_HASH } from '../../../sim/world/sim-users.ts'
 import { rulesSchema } from '../../../src/rules/pipeline/rule-schema.ts'
 import { compileRules } from '../../../src/rules/pipeline/rule-set.ts'
 import { ClusterWorld } from '../../node/support/cluster-world.ts'
 import { defaults } from '../../sim/support/queue-stage.ts'
-import { DelayWorld } from './delay-world.ts'
+import { delayConnector, DelayWorld } from './delay-world.ts'
 
 describe('A message to $delayed/N/TOPIC', function () {
   this.timeout(60_000)
@@ -181,6 +183,21 @@ describe('A message to $delayed/N/TOPIC', function () {
     publisher.publish('$delayed/60/b')
     await delay.pass(0.1)
     assert.deepEqual(subscriber.topics, ['$delayed/60/b'])
+  })
+
+  it('stays with the existing delay connector if a starting node configures another', async () => {
+    const queues: QueueOptions[] = []
+    delay = await DelayWorld.start({}, { nodes: 2, queues })
+    const [node] = delay.others
+    node.crash('to change its configuration')
+    queues.push(connectorQueue(delayConnector({ name: 'another' })))
+    node.boot()
+    await delay.pass(20)
+    assert.deepEqual(
+      node.broker?.features.queues.declared().map(({ name }) => name),
+      ['later'],
+    )
+    assert.equal(delay.logged('only one connector of type delay').length, 1)
   })
 
   describe('with users and tenants', () => {
