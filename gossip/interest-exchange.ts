@@ -1,6 +1,7 @@
 import type { Incarnation, NodeId } from '../core/ids.ts'
 import { TopicHasher } from '../core/interest-hash.ts'
 import { areSiblings, type PeerAddress } from '../core/ports/peer-transport.ts'
+import type { AddedInterest } from '../core/ports/remote-node-interest.ts'
 import type {
   AppliedLevel,
   InterestListener,
@@ -53,7 +54,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
    * Asked before a member's interest is confirmed. To postpone the confirmation, it returns false, and calls `confirm` later unless the
    * link goes down.
    */
-  mayConfirm: (nodeId: NodeId, confirm: () => void) => boolean = () => true
+  mayConfirm: (nodeId: NodeId, confirm: () => void, added: AddedInterest) => boolean = () => true
   readonly #stats: InterestStats
   readonly #components: InterestExchangeComponents
   readonly #options: InterestExchangeOptions
@@ -308,7 +309,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   #newMember(peer: PeerAddress, inheritsRoutes: boolean): MemberInterest {
     const { remote: index, transport, clock, logger } = this.#components
     const { nodeId, incarnation } = peer
-    const remote = new RemoteInterest(
+    const remote: RemoteInterest = new RemoteInterest(
       peer,
       {
         index,
@@ -319,11 +320,13 @@ export class InterestExchange implements InterestListener, RouteBarrier {
         sendPull: pull => transport.send(nodeId, 'interest', encodePull(pull)),
         sendApplied: (sequence, isRelayed) => {
           const frame = encodeApplied(incarnation, sequence)
-          const confirm = (): boolean =>
-            isRelayed
-              ? this.relay.respond(nodeId, 'interest', frame)
-              : transport.send(nodeId, 'interest', frame)
-          return this.mayConfirm(nodeId, confirm) && confirm()
+          const { count } = remote.added
+          const confirm = (): boolean => {
+            remote.added.confirmed(count)
+            if (isRelayed) return this.relay.respond(nodeId, 'interest', frame)
+            return transport.send(nodeId, 'interest', frame)
+          }
+          return this.mayConfirm(nodeId, confirm, remote.added) && confirm()
         },
         whenToSendApplied: (send, isRelayed) => (isRelayed ? this.#relayedReports : this.#reports).soon(send),
         onKnownChanged: () => this.#changed(),

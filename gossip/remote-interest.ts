@@ -18,6 +18,7 @@ import type { RemoteNodeInterest } from '../core/ports/remote-node-interest.ts'
 import type { RemoteIndex, RemoteInterestStatus } from '../core/ports/routing.ts'
 import { filterOfOffline } from '../core/shared-members.ts'
 import { steppedTimeout } from '../core/stepped-timeout.ts'
+import { AddedFilters } from './added-filters.ts'
 import { applyExactChanges } from './wire/delta-codec.ts'
 import type { InterestDelta } from './wire/delta-codec.ts'
 import type { FeedState } from './feeds/feed-image.ts'
@@ -64,6 +65,7 @@ export const REPAIRING = "repairing a peer's interest; all topics are forwarded 
 
 export class RemoteInterest {
   readonly peer: Pick<PeerAddress, 'nodeId' | 'incarnation'>
+  readonly added: AddedFilters
   readonly #components: RemoteInterestComponents
   readonly #node: RemoteNodeInterest
   readonly #held = new HeldDeltas()
@@ -110,6 +112,7 @@ export class RemoteInterest {
     inheritsRoutes = false,
   ) {
     this.peer = peer
+    this.added = new AddedFilters(components.hasher)
     this.#components = components
     this.#node = components.index.node(peer.nodeId)
     this.#hasPreviousFilter = inheritsRoutes
@@ -282,6 +285,7 @@ export class RemoteInterest {
     }
     if (repair.hasPatterns) {
       this.#node.clearPatterns()
+      this.added.clearPatterns()
       this.#patternCount = this.#patternChecksum = this.#markers = 0
     }
     return undefined
@@ -328,6 +332,7 @@ export class RemoteInterest {
       this.#pull()
       return undefined
     }
+    this.added.addUnlisted()
     this.#setKnown(true)
     this.#components.onApplied(this.#sequence)
     this.#applyHeld()
@@ -348,6 +353,7 @@ export class RemoteInterest {
 
   #apply(delta: InterestDelta, isRelayed = false): void {
     this.#exactCount += applyExactChanges(delta.exact, this.#node)
+    this.added.addHashed(delta.exact)
     for (const pattern of delta.patterns) this.#setPattern(pattern)
     this.#components.stats.changesApplied += delta.lastSequence - delta.firstSequence + 1
     this.#sequence = delta.lastSequence
@@ -374,6 +380,7 @@ export class RemoteInterest {
     const before = this.#node.setPattern(group, filter, members)
     const more = (members > 0 ? 1 : 0) - (before > 0 ? 1 : 0)
     this.#patternCount += more
+    this.added.changePattern(group, more)
     if ((filterOfOffline(filter) ?? shapeOfSummary(group)) !== undefined) this.#markers += more
     const difference = checksumChange(this.#components.hasher, pattern, before)
     this.#patternChecksum = (this.#patternChecksum + difference) >>> 0

@@ -30,3 +30,15 @@ export interface RemoteNodeInterest {
   /** All patterns, unordered. Valid until the next change. */
   readonly patterns: Iterable<{ readonly group: string; readonly filter: string; readonly members: number }>
 }
+
+/** The filters that a peer has added to its interest since this node last confirmed that interest. */
+export interface AddedInterest {
+  /** False if `hashes` does not describe all additions, as after a new pattern or a repair. */
+  readonly isListed: boolean
+  /** The hashed filters, as `hashOf` returns them. */
+  readonly hashes: readonly number[]
+  /** The shapes of the peer's hashed wildcard filters (PROTOCOL 8.5). */
+  readonly shapes: Iterable<string>
+  /** Returns the low half of a filter's hash, which is the same for all peers. */
+  hashOf(filter: string): number
+}

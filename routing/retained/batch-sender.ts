@@ -11,6 +11,7 @@ import { limits } from '../../core/limits.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { Member } from '../../core/ports/membership.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { AddedInterest } from '../../core/ports/remote-node-interest.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
 import { isWillId, type Publication } from '../../core/publication.ts'
 import { retainedHash, secondOf } from '../../core/retained/retained-buckets.ts'
@@ -19,6 +20,7 @@ import { encodeRetainedFrame, type EncodedEntry } from '../wire/retained-frame-c
 import { encodeEntry, type EntrySource } from './entry-frames.ts'
 import { backupCandidates, secondBackupCandidates } from './retained-holders.ts'
 import type { RetainedPlacement } from './retained-placement.ts'
+import { TopicHashes } from './topic-hashes.ts'
 
 interface SenderComponents extends EntrySource {
   readonly transport: PeerTransport
@@ -38,6 +40,7 @@ interface Deferred {
 
 class Batch {
   readonly messages = new Map<string, Deferred>()
+  readonly topics = new TopicHashes()
   readonly onAcknowledged: (() => void)[] = []
   byteCount = 0
   sentAtMs = 0
@@ -66,7 +69,7 @@ export const BATCH_BYTES = 64 * 1024
 const IDLE_MS = 3000
 /** Reopening a stream takes a round trip without batching, so a stream stays open for this many round trips, if that is longer. */
 const IDLE_ROUND_TRIPS = 10
-/** A batch with more messages is assumed to match a member's interest, because sending it costs less than matching it repeatedly. */
+/** A batch with more messages is assumed to match unlisted interest, because sending it costs less than matching it repeatedly. */
 const MATCHED_MESSAGES_MAX = 64
 /** A stamp may be this far ahead of the clock that a member derives from the last batch. */
 const CLOCK_STEP_MS_MAX = 2
@@ -157,13 +160,15 @@ export class BatchSender {
   }
 
   /**
-   * Returns true if the member has every deferred message that matches its interest. Otherwise sends them, and calls `onStored` once the
-   * member has acknowledged them, unless the link goes down first. `storedOn` is the member whose index it reads.
+   * Returns true if the member has every deferred message that matches its `added` interest. Otherwise sends them, and calls `onStored`
+   * once the member has acknowledged them, unless the link goes down first. `storedOn` is the member whose index it reads.
    */
-  flushMatching(nodeId: NodeId, onStored: () => void, storedOn = nodeId): boolean {
+  flushMatching(nodeId: NodeId, onStored: () => void, added: AddedInterest, storedOn = nodeId): boolean {
     const stream = this.#streams.get(storedOn)
     if (stream === undefined) return true
-    const last = [...stream.unacknowledged, stream.pending].findLast(batch => this.#matches(batch, nodeId))
+    const last = [...stream.unacknowledged, stream.pending].findLast(batch =>
+      this.#matches(batch, nodeId, added),
+    )
     last?.onAcknowledged.push(onStored)
     if (last === stream.pending) this.#send(stream)
     return last === undefined
@@ -215,7 +220,9 @@ export class BatchSender {
   readonly #isBackup = (nodeId: NodeId): boolean =>
     this.#backups.includes(nodeId) && this.#components.isResponsive(nodeId)
 
-  #matches({ messages }: Batch, nodeId: NodeId): boolean {
+  /** A message that matches the member's earlier interest was not deferred, or was stored before that interest was confirmed. */
+  #matches({ messages, topics }: Batch, nodeId: NodeId, added: AddedInterest): boolean {
+    if (added.isListed) return topics.matches(added)
     if (messages.size > MATCHED_MESSAGES_MAX) return true
     for (const { entry } of messages.values())
       if (this.#components.interestedIn(entry).includes(nodeId)) return true
@@ -253,6 +260,7 @@ export class BatchSender {
 
   #add(stream: Stream, deferred: Deferred): void {
     const { pending } = stream
+    if (!pending.messages.has(deferred.key)) pending.topics.add(deferred.entry.topic)
     pending.messages.set(deferred.key, deferred)
     pending.byteCount += deferred.encoded.publish.length
     if (pending.byteCount >= BATCH_BYTES) this.#send(stream)

@@ -75,7 +75,7 @@ export class RetainedReplication {
     router.retained = this.sharedIndex
     router.wills.retained = this.sharedIndex
     forwarder.retainIn(this.sharedIndex)
-    interest.mayConfirm = (peer, confirm) => this.sharedIndex.flushMatching(peer, confirm)
+    interest.mayConfirm = (peer, confirm, added) => this.sharedIndex.flushMatching(peer, confirm, added)
   }
 
   get role(): RetainedRole | undefined {

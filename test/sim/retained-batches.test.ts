@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import { wallMsOf } from '../../core/hybrid-clock.ts'
 import { limits } from '../../core/limits.ts'
 import { FIRST_WILL_NUMBER } from '../../core/publication.ts'
 import { covers } from '../../core/retained/retained-coverage.ts'
 import { payloadBytesOf } from '../../core/retained/retained-entry.ts'
+import type { SimClient } from '../../sim/clients/sim-client.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
 import { RetainedStage } from './support/retained-stage.ts'
 
@@ -149,6 +151,44 @@ describe('batches of retained messages', function () {
       })
     }
   }
+
+  /** Starts a cluster in which node 2 summarizes the filters `t/N/#`, and a batch of node 0 has more messages than are matched one by one. */
+  async function startWithLargeBatch(): Promise<SimClient> {
+    stage = await new RetainedStage().boot()
+    const client = await stage.connect(2, 'c')
+    for (const filter of ['t/first/#', 't/second/#']) client.subscribe({ filter, qos: 1, barrier: 'settled' })
+    await stage.pass(100)
+    await stage.beginBatching()
+    for (let number = 0; number < 100; number++) await stage.publish(0, `t/${number}/status`, 'new')
+    return client
+  }
+
+  for (const filter of ['t/7/status', 't/7/#', '+/7/status'])
+    it(`are sent early for a subscription to ${filter}, but not for one that matches no message`, async () => {
+      const client = await startWithLargeBatch()
+      for (const other of ['t/100/status', 't/100/#'])
+        client.subscribe({ filter: other, qos: 1, barrier: 'settled' })
+      await stage.until(() => client.isSubscribed, 100)
+      assert.equal(await stage.valueOn(2, 't/7/status'), undefined)
+      client.subscribe({ filter, qos: 1, barrier: 'settled' })
+      await stage.until(() => client.isSubscribed, 100)
+      assert.equal(await stage.valueOn(2, 't/7/status'), 'new')
+    })
+
+  it('hold up the confirmation of a later subscription too, because it would confirm the matching one', async () => {
+    const client = await startWithLargeBatch()
+    const { batches } = stage.broker(0).retainedReplication
+    const acknowledged = mock.method(batches, 'acknowledged', () => true)
+    for (const filter of ['t/7/#', 't/100/#']) {
+      client.subscribe({ filter, qos: 1, barrier: 'settled' })
+      await stage.pass(50)
+    }
+    const isConfirmed = (): boolean => stage.broker(2).interest.isAppliedUpTo(stage.world.clock.now() - 75)
+    assert(!isConfirmed())
+    acknowledged.mock.restore()
+    for (let count = acknowledged.mock.callCount(); count > 0; count--) batches.acknowledged('node-2', 0)
+    await stage.until(() => client.isSubscribed, 10)
+  })
 
   it('deliver a deletion to a subscription whose barrier timed out', async () => {
     await startWithPending({}, '')

@@ -7,6 +7,7 @@
 import type { NodeId } from '../../../core/ids.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { Member, RetainedRole } from '../../../core/ports/membership.ts'
+import type { AddedInterest } from '../../../core/ports/remote-node-interest.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type {
   RemoteCursor,
@@ -291,10 +292,10 @@ export class SharedIndex implements RetainedSharing {
   }
 
   /** Like `BatchSender.flushMatching`, for the index that the member's subscriptions read. */
-  flushMatching(nodeId: NodeId, onStored: () => void): boolean {
+  flushMatching(nodeId: NodeId, onStored: () => void, added: AddedInterest): boolean {
     const { batches, clock } = this.#context
     const firstWorker = this.#roles.firstWorkerOf.get(nodeId)
-    if (firstWorker === undefined) return batches.flushMatching(nodeId, onStored)
+    if (firstWorker === undefined) return batches.flushMatching(nodeId, onStored, added)
     // A member that is changing its role still gets batches, and may read either index.
     let pending = 0
     const settle = (count = 1): void => {
@@ -303,7 +304,7 @@ export class SharedIndex implements RetainedSharing {
       onStored()
     }
     for (const storedOn of [nodeId, firstWorker])
-      if (!batches.flushMatching(nodeId, settle, storedOn)) pending++
+      if (!batches.flushMatching(nodeId, settle, added, storedOn)) pending++
     if (pending === 0) return true
     const timeout = clock.schedule(FLUSH_TIMEOUT_MS, () => settle(pending))
     return false
