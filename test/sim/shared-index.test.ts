@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
+import { RemoteInterest } from '../../gossip/remote-interest.ts'
+import { AttachedReader } from '../../routing/retained/sharing/attached-reader.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
 import { A0, A1, B0, B1, C0, C1, SharingStage } from './support/sharing-stage.ts'
 
@@ -60,6 +62,23 @@ describe('a retained index that workers share', function () {
     await stage.pass(2500)
     for (let step = 0; step < 20; step++)
       assert.equal(stage.received(client, `race/${step}`).length, 1, `${step}`)
+  })
+
+  it('reports only the matching changes for an unconfirmed subscription, which the source need not know', async () => {
+    await stage.beginBatching(A1)
+    for (const topic of ['wanted/1', 'unrelated']) await stage.publish(A1, topic, 'new')
+    const report = mock.method(AttachedReader.prototype, 'report')
+    // Without its reader's deltas, the source learns of the subscription only from the read.
+    const deltas = mock.method(RemoteInterest.prototype, 'onDelta', () => undefined)
+    try {
+      const client = await stage.subscribe(C1, 'wanted/+', 'local')
+      await stage.pass(2500)
+      const reported = report.mock.calls.map(({ arguments: [topic] }) => topic)
+      assert(!reported.includes('unrelated'))
+      assert.deepEqual(stage.received(client, 'wanted/1'), ['stored new'])
+    } finally {
+      for (const method of [report, deltas]) method.mock.restore()
+    }
   })
 
   it('sends the stored messages to a client that unsubscribes without waiting for SUBACK', async () => {

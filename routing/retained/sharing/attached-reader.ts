@@ -51,7 +51,7 @@ export class AttachedReader {
     for (const id of this.#cursors.keys()) this.closeCursor(id)
   }
 
-  /** True while the reader may have subscriptions that this member does not know, and therefore gets all changes. */
+  /** True while the reader may have unconfirmed subscriptions whose filters this member does not know, and therefore gets all changes. */
   get isUnconfirmed(): boolean {
     return this.#context.clock.now() < this.#unconfirmedUntilMs
   }
@@ -129,7 +129,6 @@ export class AttachedReader {
   read(read: Read, awaited: readonly RetainedEntry[]): void {
     this.flush()
     this.#lastRequest = read.request
-    if (read.isUnconfirmed) this.markUnconfirmed()
     const cursor = this.#cursors.get(read.cursor) ?? this.#context.replica.cursor(read.filter)
     this.#cursors.set(read.cursor, cursor)
     this.#context.barrier.after(awaited, () => this.#readPage(read, cursor))

@@ -18,6 +18,7 @@ import { SETTLED_MS } from '../retained-sync.ts'
 import { AttachedReader } from './attached-reader.ts'
 import { detached } from './entry-payloads.ts'
 import { NO_SUMMARY, type FrameOf, type SharingContext } from './sharing-context.ts'
+import { UnconfirmedFilters } from './unconfirmed-filters.ts'
 import { usageReport } from './usage-report.ts'
 
 type Request = Exclude<
@@ -28,6 +29,7 @@ type Request = Exclude<
 export class IndexSource {
   readonly #context: SharingContext
   readonly #readers = new Map<NodeId, AttachedReader>()
+  readonly #unconfirmed: UnconfirmedFilters
   /** Entries from readers that wait at the `ForwardBarrier`. */
   readonly #awaited = new Set<RetainedEntry>()
   /** Computed at most once per tick. */
@@ -37,6 +39,7 @@ export class IndexSource {
 
   constructor(context: SharingContext) {
     this.#context = context
+    this.#unconfirmed = new UnconfirmedFilters(context.clock, context.secret)
     context.journal.onCommitted(() => this.#sendCommitted())
   }
 
@@ -56,6 +59,7 @@ export class IndexSource {
   tick(): void {
     const { links, transport } = this.#context
     this.#summary = undefined
+    this.#unconfirmed.evict()
     for (const nodeId of this.#readers.keys())
       if ((links.get(nodeId)?.pump.heldBytes ?? 0) > limits.retainedRequestedBytesMax)
         transport.disconnect(nodeId, 'peer did not read the retained messages that it requested')
@@ -65,9 +69,10 @@ export class IndexSource {
   changed(entry: RetainedEntry): void {
     if (this.#readers.size === 0) return
     const interested = this.#context.interestedIn(entry)
+    const unconfirmed = this.#unconfirmed.readersOf(entry.topic)
     let encoded: EncodedEntry | undefined
     for (const [nodeId, reader] of this.#readers)
-      if (reader.isUnconfirmed || interested.includes(nodeId))
+      if (reader.isUnconfirmed || interested.includes(nodeId) || unconfirmed?.includes(nodeId) !== false)
         reader.report(entry.topic, (encoded ??= encodeEntry(this.#context, entry)))
   }
 
@@ -87,6 +92,8 @@ export class IndexSource {
       case 'store':
         return this.#onStore(link, frame)
       case 'read':
+        if (frame.isUnconfirmed && !this.#unconfirmed.add(frame.filter, link.nodeId))
+          reader?.markUnconfirmed()
         reader?.read(
           frame,
           [...this.#awaited].filter(({ topic }) => topicMatches(frame.filter, topic)),
