@@ -44,7 +44,7 @@ interface BatchEntry {
 export const OPERATIONS_MAX = 120
 const BYTES_MAX = 512 * 1024
 /** Enough to keep the store busy while this node processes earlier responses. */
-export const BATCHES_UNDER_WAY_MAX = 8
+export const BATCHES_IN_FLIGHT_MAX = 8
 /** While a batch is in flight or the batcher lingers, another is sent only once this many operations are waiting. */
 const EXTRA_BATCH_MIN = 40
 /** Linger after a response, per concurrent operation beyond the first. A client that reconnects alone never waits. */
@@ -141,7 +141,7 @@ export class ClaimBatcher {
 
   #maySend(): boolean {
     const batchMin = this.#inFlight === 0 && this.#linger === undefined ? 1 : EXTRA_BATCH_MIN
-    return this.#waiting.length >= batchMin && this.#inFlight < BATCHES_UNDER_WAY_MAX
+    return this.#waiting.length >= batchMin && this.#inFlight < BATCHES_IN_FLIGHT_MAX
   }
 
   /** Dequeues the next batch. Skips client ids with an operation in flight, and fails expired operations. */

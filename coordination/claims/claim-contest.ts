@@ -17,7 +17,7 @@ import type { ClaimStats } from './claim-stats.ts'
 import { swapTransaction, type ClaimKind, type PreviousWill } from './claim-swap.ts'
 import type { PreviousWills } from '../wills/previous-will.ts'
 import type { IncarnationRef } from '../records/keys.ts'
-import type { TransferClaimant } from '../transfer/session-transfer-claimant.ts'
+import { isAbandoned, type TransferClaimant } from '../transfer/session-transfer-claimant.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
 import { newNonce } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
@@ -80,6 +80,8 @@ export type UnsettledWrites = ReadonlyMap<string, Gain>
 
 const NOTHING_UNSETTLED: UnsettledWrites = new Map()
 const NO_GAIN: Gain = { resumableToken: undefined, isTransferred: false }
+/** Refusals that another attempt within `CONTEST_MS` would not change. */
+const FINAL_REFUSALS: ReadonlySet<ClaimRefusal> = new Set(['suspended', 'owner-lost', 'quota', 'bound'])
 
 const CONTEST_MS = 3000
 /** Timeout for the owner's response; snapshot frames restart it, up to `limits.transferMs`. Consent after `CONTEST_MS` is still used. */
@@ -146,7 +148,7 @@ export class ClaimContest {
   }
 
   get isAbandoned(): boolean {
-    return this.#request.attempt?.()?.isAbandoned === true
+    return isAbandoned(this.#request)
   }
 
   /** Retries until the session is claimed or the claim is refused. Never rejects. */
@@ -158,12 +160,7 @@ export class ClaimContest {
         this.#noteTakeover(step)
         return step
       }
-      const isFinal =
-        step === 'suspended' ||
-        step === 'owner-lost' ||
-        step === 'quota' ||
-        step === 'bound' ||
-        this.#awaited !== undefined
+      const isFinal = FINAL_REFUSALS.has(step) || this.#awaited !== undefined
       const isOver = this.#context.clock.now() >= this.#endMs
       if (isFinal || isOver || this.#racesLost > RACES_LOST_MAX) return { status: 'refused', reason: step }
       if (!this.#skipsBackoff) await this.#pause()
@@ -211,12 +208,13 @@ export class ClaimContest {
     const holder = this.#holderOf(owner)
     if (owner.expiry === 0) return holder?.incarnation === owner.incarnation
     if (holder !== undefined || !this.#observation.isOwnerKnown) return true
+    return this.#judgeDead(owner) !== 'nothing-held'
+  }
+
+  #judgeDead(owner: StoredOwnership): ReturnType<ClaimPolicy['judge']> {
     const status = this.#context.failureStatusOf(owner.node)
-    if (status === 'retired') return false
-    return (
-      this.#context.policy.judge(owner, this.#observation.deathRecord, status === 'failing-over') !==
-      'nothing-held'
-    )
+    if (status === 'retired') return 'nothing-held'
+    return this.#context.policy.judge(owner, this.#observation.deathRecord, status === 'failing-over')
   }
 
   async #awaitRelease(): Promise<ClaimRefusal> {
@@ -301,38 +299,32 @@ export class ClaimContest {
   }
 
   async #takeFromDead(owner: StoredOwnership): Promise<ClaimAnswer | ClaimRefusal> {
-    if (this.#context.policy.hasJustLeft(owner) && this.#awaitsReplica(owner)) {
-      this.#awaited = owner.node
-      return 'owner-lost'
-    }
-    const isStateWanted = !this.#request.cleanStart && owner.expiry > 0
+    const { isOwnerKnown, deathRecord } = this.#observation
+    if (this.#context.policy.hasJustLeft(owner) && this.#awaitsReplica(owner))
+      return this.#awaitFailover(owner)
     if (!this.#context.mayTakeFrom(owner.node, owner.incarnation)) {
-      const { isOwnerKnown, deathRecord } = this.#observation
       if (!isOwnerKnown) return this.#rereadAndRefuse('owner-unreachable')
       if (deathRecord?.drained === true || !this.#awaitsReplica(owner)) return this.#onUnfenced()
-      this.#awaited = owner.node
-      return 'owner-lost'
+      return this.#awaitFailover(owner)
     }
-    if (!isStateWanted) {
-      if (!this.#awaitsReplica(owner)) return this.#swap('dead')
-      this.#awaited = owner.node
-      return 'owner-lost'
-    }
-    if (!this.#observation.isOwnerKnown) return this.#rereadAndRefuse('contended', true)
-    const status = this.#context.failureStatusOf(owner.node)
-    const { deathRecord } = this.#observation
-    const verdict =
-      status === 'retired'
-        ? 'nothing-held'
-        : this.#context.policy.judge(owner, deathRecord, status === 'failing-over')
-    if (verdict === 'refuse') {
-      if (status === 'failing-over') this.#awaited = owner.node
-      return 'owner-lost'
-    }
+    const isStateWanted = !this.#request.cleanStart && owner.expiry > 0
+    if (!isStateWanted) return this.#awaitsReplica(owner) ? this.#awaitFailover(owner) : this.#swap('dead')
+    if (!isOwnerKnown) return this.#rereadAndRefuse('contended', true)
+    const verdict = this.#judgeDead(owner)
+    if (verdict === 'refuse')
+      return this.#context.failureStatusOf(owner.node) === 'failing-over'
+        ? this.#awaitFailover(owner)
+        : 'owner-lost'
     const answer = await this.#swap('dead')
     const isTaken = typeof answer === 'object' && answer.status === 'claimed'
     if (isTaken && verdict === 'give-up') this.#context.stats.sessionsLost++
     return answer
+  }
+
+  /** Ends the contest. `SessionClaims` starts another one after the failover. */
+  #awaitFailover({ node }: StoredOwnership): ClaimRefusal {
+    this.#awaited = node
+    return 'owner-lost'
   }
 
   /** True if even a Clean Start must wait for the failed node's replica, which may have the will. A stalled failover ends the wait. */
@@ -446,8 +438,8 @@ export class ClaimContest {
 
   /** Rereads the record. Returns `reason` on success, otherwise the reason the read failed. */
   async #rereadAndRefuse(reason: ClaimRefusal, skipsBackoff = false): Promise<ClaimRefusal> {
-    const looked = await this.#reread()
-    if (looked !== 'done') return looked
+    const outcome = await this.#reread()
+    if (outcome !== 'done') return outcome
     this.#skipsBackoff = skipsBackoff
     return reason
   }

@@ -64,11 +64,11 @@ export class ClaimPolicy {
    */
   judge(
     owner: StoredOwnership,
-    note: StoredDeath | undefined,
+    death: StoredDeath | undefined,
     isAwaited: boolean,
   ): 'nothing-held' | 'give-up' | 'refuse' {
-    if (note?.drained === true) return 'nothing-held'
-    const deadForMs = this.#deadForMs(incarnationName(owner.node, owner.incarnation), note)
+    if (death?.drained === true) return 'nothing-held'
+    const deadForMs = this.#deadForMs(incarnationName(owner.node, owner.incarnation), death)
     // Expiry is delayed by the grace period, because nodes notice the failure at different times, and further by a pending failover.
     const graceMs = this.#graceMs + this.#pausedWithin(deadForMs) + (isAwaited ? FAILOVER_GRACE_MS : 0)
     const isOver = owner.expiry !== NEVER_EXPIRES && deadForMs > owner.expiry * 1000 + graceMs
@@ -84,21 +84,21 @@ export class ClaimPolicy {
   }
 
   /** Time since the owner died: by this node's monotonic clock if it saw that happen, and otherwise by the death record. */
-  downForMs(owner: StoredOwnership, note: StoredDeath | undefined): number {
+  downForMs(owner: StoredOwnership, death: StoredDeath | undefined): number {
     const name = incarnationName(owner.node, owner.incarnation)
-    const deadForMs = this.#deadForMs(name, note)
-    if (note === undefined || this.#noticed.get(name)?.wasMember === true) return deadForMs
-    return Math.max(deadForMs, this.#clock.wallNow() - note.atMs)
+    const deadForMs = this.#deadForMs(name, death)
+    if (death === undefined || this.#noticed.get(name)?.wasMember === true) return deadForMs
+    return Math.max(deadForMs, this.#clock.wallNow() - death.atMs)
   }
 
   /**
    * Time since this node first found the incarnation missing. If that is now, the death record backdates it, by at most the grace
    * period: the record uses wall clocks and may be from an earlier outage, and a wrong local clock must not expire sessions.
    */
-  #deadForMs(key: string, note: StoredDeath | undefined): number {
+  #deadForMs(key: string, death: StoredDeath | undefined): number {
     const nowMs = this.#clock.now()
-    const notedForMs = note === undefined ? 0 : Math.max(0, this.#clock.wallNow() - note.atMs)
-    if (!this.#noticed.has(key)) this.#notice(key, nowMs - Math.min(notedForMs, this.#graceMs), false)
+    const recordedForMs = death === undefined ? 0 : Math.max(0, this.#clock.wallNow() - death.atMs)
+    if (!this.#noticed.has(key)) this.#notice(key, nowMs - Math.min(recordedForMs, this.#graceMs), false)
     return nowMs - (this.#noticed.get(key)?.atMs ?? nowMs)
   }
 

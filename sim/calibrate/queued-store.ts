@@ -4,7 +4,7 @@
  *
  * Each nested transaction is charged as one claim, with a minimum of one per request. Invariant: transactions execute in request order.
  */
-import { BATCHES_UNDER_WAY_MAX, OPERATIONS_MAX } from '../../coordination/claims/claim-batcher.ts'
+import { BATCHES_IN_FLIGHT_MAX, OPERATIONS_MAX } from '../../coordination/claims/claim-batcher.ts'
 import type {
   CoordinationOutcome,
   CoordinationStore,
@@ -38,7 +38,7 @@ export function storeCosts({ values }: Constants): StoreCosts {
   const batches = (1000 * OPERATIONS_MAX) / values['etcd.claimsPerSecondBatched'].value
   const perWrite = Math.max(0, (alone - singles) / (1 - 2 / SINGLE_CLAIMS))
   const single = Math.max(0, singles - (2 * perWrite) / SINGLE_CLAIMS)
-  const batch = Math.max(single, batches - (2 * perWrite) / BATCHES_UNDER_WAY_MAX)
+  const batch = Math.max(single, batches - (2 * perWrite) / BATCHES_IN_FLIGHT_MAX)
   const perClaim = (batch - single) / (OPERATIONS_MAX - 1)
   const perTransaction = Math.max(0, single - perClaim)
   return {
