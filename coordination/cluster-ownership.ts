@@ -98,7 +98,7 @@ export class ClusterOwnership implements SessionOwnership {
       isAwaitingOwners: () => awaitedOwners().length > 0,
       isLinked: node => transport.isUp(node),
       isStaged: clientId => transfer.isStaged(clientId),
-      ask: (...question) => handoff.ask(...question),
+      ask: (...request) => handoff.ask(...request),
     }))
     transport.addPeerListener({ onPeerUp: () => claims.reviewWaits(), onPeerDown: () => undefined })
     this.#check = new OwnershipCheck({ ...shared, leaseTtlMs, claims })
@@ -153,12 +153,14 @@ export class ClusterOwnership implements SessionOwnership {
   async offer(clientId: ClientId, nodeId: NodeId): Promise<boolean> {
     const expirySeconds = this.#held.expiryOf(clientId)
     if (expirySeconds === undefined) return false
-    if (!this.#held.isUnclaimed(clientId)) return this.transfer.offer(clientId, nodeId, expirySeconds)
-    const { outcome } = await this.transfer.outcomes.find(clientId)
-    if (outcome !== 'moved' || !this.#held.isUnclaimed(clientId))
-      return this.transfer.offer(clientId, nodeId, expirySeconds)
-    this.#held.surrender(clientId)
-    return true
+    if (this.#held.isUnclaimed(clientId)) {
+      const { outcome } = await this.transfer.outcomes.find(clientId)
+      if (outcome === 'moved' && this.#held.isUnclaimed(clientId)) {
+        this.#held.surrender(clientId)
+        return true
+      }
+    }
+    return this.transfer.offer(clientId, nodeId, expirySeconds)
   }
 
   /**

@@ -24,6 +24,8 @@ import type { HandoffContext } from './session-handoff.ts'
 import type { SessionTransfer } from './session-transfer.ts'
 import { isAtRevision, isPresent } from '../store/store-calls.ts'
 
+type OwnerTransfer = Pick<SessionTransfer, 'challenge' | 'consentClean' | 'isStaged' | 'offer'>
+
 interface OwnerContext extends HandoffContext {
   readonly logger: Logger
 }
@@ -33,7 +35,7 @@ const OFFERS_MAX = 2
 
 export class HandoffOwner {
   readonly #context: OwnerContext
-  readonly #transfer: Pick<SessionTransfer, 'challenge' | 'consentClean' | 'isStaged' | 'offer'>
+  readonly #transfer: OwnerTransfer
   readonly #owned: Pick<OwnedSessions, 'mayRelease'>
   readonly #held: Pick<SessionHolder, 'expiryOf'>
   /** Keys of the requests being answered. */
@@ -42,7 +44,7 @@ export class HandoffOwner {
 
   constructor(
     context: OwnerContext,
-    transfer: Pick<SessionTransfer, 'challenge' | 'consentClean' | 'isStaged' | 'offer'>,
+    transfer: OwnerTransfer,
     owned: Pick<OwnedSessions, 'mayRelease'>,
     held: Pick<SessionHolder, 'expiryOf'>,
   ) {
@@ -77,7 +79,7 @@ export class HandoffOwner {
   }
 
   async #answer({ key, modRevision, leaseId }: CoordinationEntry, request: HandoffRequest): Promise<void> {
-    // The watch can lag. A Clean Start that was refused meanwhile must not end a session that its client has resumed here.
+    // The watch can lag, and release 0.5.0 cannot confirm. A withdrawn Clean Start must not end a session that was resumed here since.
     if (request.cleanStart && !(await this.#isStillRequested(key))) return
     const claimant = this.#context.keys.claimantOf(key)
     const answer = claimant === undefined ? 'retry' : await this.#decide(request, claimant)

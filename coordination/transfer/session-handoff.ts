@@ -79,7 +79,7 @@ export class SessionHandoff {
   async ask(...request: Parameters<Ask>): Promise<ConsentAnswer> {
     const [owner, claim] = request
     const linked = await this.#transfer.ask(...request)
-    if (linked !== 'unreachable' || !this.#isCutFrom(owner.nodeId)) return linked
+    if (linked !== 'unreachable' || !this.#isUnlinkedForLong(owner.nodeId)) return linked
     let answer = await this.#askByStore(true, ...request)
     if (answer === 'confirm' && !isAbandoned(claim)) answer = await this.#askByStore(false, ...request)
     return answer === 'confirm' ? 'retry' : answer
@@ -106,7 +106,7 @@ export class SessionHandoff {
     this.#responsive.delete(nodeId)
   }
 
-  #isCutFrom(nodeId: NodeId): boolean {
+  #isUnlinkedForLong(nodeId: NodeId): boolean {
     const { transport, clock } = this.#context
     if (transport.isUp(nodeId)) return false
     const nowMs = clock.now()

@@ -123,7 +123,7 @@ export class TransferOwner {
   /** False if the session is being claimed here or migrating to a third node, or `token` is stale; `to` must then reread the record. */
   #mayHandOver(clientId: ClientId, token: FencingToken, to: NodeId): boolean {
     if (this.#isClosed) return false // the journal is about to close
-    return this.#departures.mayBeGiven(clientId, token, to) && this.#owned.mayRelease(clientId, token)
+    return this.#departures.mayHandOver(clientId, token, to) && this.#owned.mayRelease(clientId, token)
   }
 
   /**
@@ -263,7 +263,7 @@ export class TransferOwner {
     const move = this.#migrations.get(clientId)
     const isCurrent = move?.to === from.nodeId && compareTokens(move.token, { epoch, revision }) === 0
     if (!isCurrent) return true
-    if (this.#departures.isLeaving(clientId, move.token)) this.#departures.given(clientId)
+    if (this.#departures.isLeaving(clientId, move.token)) this.#departures.handedOver(clientId)
     this.#startTail(move, from.nodeId)
     return true
   }

@@ -180,7 +180,7 @@ export class TransferTail implements WaitingTail {
     const { clientId, token: own } = this.#subject
     if (by !== this.#to || compareTokens(token, own) !== 0 || this.#phase !== 'following') return
     if (this.#isClosed || !this.#departures.isLeaving(clientId, own) || !this.#hasSeenJoin(lastJoin)) return
-    this.#departures.given(clientId)
+    this.#departures.handedOver(clientId)
     this.#flush()
     this.#resume()
   }
@@ -207,10 +207,10 @@ export class TransferTail implements WaitingTail {
       this.#end()
       return true
     }
-    this.#departures.given(clientId)
+    this.#departures.handedOver(clientId)
     const isFurther = position > this.#position
     this.#position = Math.max(this.#position, position)
-    this.#departures.tailKept(clientId, this.#position)
+    this.#departures.tailStored(clientId, this.#position)
     if (isFurther) this.#pollMs = POLL_FIRST_MS
     const hasMore = !this.#isEmpty()
     if (end === 'caught-up') this.#unflushedConfirmed = this.#unflushedSent

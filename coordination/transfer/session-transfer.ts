@@ -148,7 +148,7 @@ export class SessionTransfer {
 
   /** Calls back, in the order of the calls, when this event loop turn's writes are committed. */
   #afterCommit(done: () => void): void {
-    this.#context.clock.defer(() => this.#tails.whenKept(done))
+    this.#context.clock.defer(() => this.#tails.whenStored(done))
   }
 
   /**
@@ -270,7 +270,9 @@ export class SessionTransfer {
     const kept = { ...reply, state: 'kept', ...answer, lastJoin: this.#context.lastJoin() }
     if (tail.entries.length === 0 && tail.end !== 'complete') this.#context.channel.send(from.nodeId, kept)
     else
-      this.#tails.whenKept(() => void this.#context.channel.send(from.nodeId, kept, tail.end === 'complete'))
+      this.#tails.whenStored(
+        () => void this.#context.channel.send(from.nodeId, kept, tail.end === 'complete'),
+      )
     return true
   }
 

@@ -380,7 +380,7 @@ export interface Forwarder {
    * each live peer confirms that all were accepted here, rerouted, expired or dropped. `unflushed` lists offline nodes that may return and have
    * not confirmed. Calls back again whenever one of those confirms or is forgotten; the last call, which may never come, has an empty list.
    */
-  whenFlushed(heard: (unflushed: readonly NodeId[]) => void): void
+  whenFlushed(onProgress: (unflushed: readonly NodeId[]) => void): void
   /** The listener is called whenever a peer's forwarding queue stops being full; other peers' queues may still be full. */
   onWritable(listener: () => void): void
 }

@@ -79,7 +79,7 @@ export type FreezeAnswer = 'frozen' | 'busy' | 'nothing'
 
 /**
  * The new owner's response to a frame of the migration tail (`TailFrame`): the next position expected. Earlier messages, unless dropped,
- * are durable once `whenKept` calls back. `later`: the session is migrating or being claimed, or the node is suspended, so retry. `gone`:
+ * are durable once `whenStored` calls back. `later`: the session is migrating or being claimed, or the node is suspended, so retry. `gone`:
  * no session here expects the tail.
  */
 export type TailAnswer = { readonly position: number; readonly isRouted: boolean } | 'later' | 'gone'
@@ -110,7 +110,7 @@ export interface StoredWill {
 /**
  * The interfaces through which coordination controls this node's sessions, grouped by caller.
  *
- * Migration on the old owner: `freeze` → snapshot → `tail` and `tailKept`, repeatedly → once the new owner's routes are
+ * Migration on the old owner: `freeze` → snapshot → `tail` and `tailStored`, repeatedly → once the new owner's routes are
  * in effect, `leaveGroups` and `whenFlushed` → `withdraw` → the rest of the tail → `forget`; or `thaw` if the migration
  * failed. On the new owner: `begin` → `stage` … → a claim answered with `isTransferred` → activation of the staged
  * state → migration tails; or `discard` if the claim is known to have failed.
@@ -178,30 +178,30 @@ export interface DepartingSessions {
    * a third node or has been claimed again since; `to` learns of either case when it rereads the record. Also false briefly while
    * the client has a PUBLISH that waits for a barrier (PROTOCOL 1.13).
    */
-  mayBeGiven(clientId: ClientId, token: FencingToken, to: NodeId): boolean
+  mayHandOver(clientId: ClientId, token: FencingToken, to: NodeId): boolean
   /** True if the session is still migrating under that token. A claim by this node may have ended the migration. */
   isLeaving(clientId: ClientId, token: FencingToken): boolean
   /**
    * Called once the new owner reports that it has activated the session. This node must never recreate the ownership record after that.
    * A record that names the new owner is not enough: that node discards its staged copy if it crashes and the store is replaced.
    */
-  given(clientId: ClientId): void
+  handedOver(clientId: ClientId): void
   /**
-   * Aborts a migration that can no longer succeed. The session stays here, to be claimed by the next CONNECT. After `given`, this node's
+   * Aborts a migration that can no longer succeed. The session stays here, to be claimed by the next CONNECT. After `handedOver`, this node's
    * state is stale, so the session is deleted instead.
    */
   thaw(clientId: ClientId): void
   /** Returns at most `messagesMax` messages of the migration tail, starting at `position`. */
   tail(clientId: ClientId, position: number, messagesMax: number): TailPage
   /** Releases the messages below `position`, which the new owner has stored. */
-  tailKept(clientId: ClientId, position: number): void
+  tailStored(clientId: ClientId, position: number): void
   /** Removes the session from its shared subscriptions here, once the new owner's routes are in effect everywhere. */
   leaveGroups(clientId: ClientId): void
   /**
    * Calls back when every live peer has flushed its messages for this node, and lists the offline nodes that have not;
    * see `Forwarder.whenFlushed`.
    */
-  whenFlushed(heard: (unflushed: readonly NodeId[]) => void): void
+  whenFlushed(onProgress: (unflushed: readonly NodeId[]) => void): void
   /**
    * Removes the old routes, once the new ones are in effect everywhere and nothing is in flight on the old ones.
    * The withdrawal is committed first, so `done` is never called synchronously. `done` receives deduplication
@@ -244,7 +244,7 @@ export interface ArrivingTails {
   /** Queues the tail's messages, dropping duplicates of messages that also arrived directly. */
   take(clientId: ClientId, from: StagedOrigin, tail: TailFrame): TailAnswer
   /** Calls back, never synchronously, when everything received so far is on disk. */
-  whenKept(done: () => void): void
+  whenStored(done: () => void): void
   /** Once all nodes route a migrated session to this node, the listener is called for each old owner whose tail is still pending. */
   onRouted(listener: (clientId: ClientId, from: StagedOrigin) => void): void
   /** Claims the session from its owner although its client is not connected here. Resolves to false on failure. */

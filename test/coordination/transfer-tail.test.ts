@@ -52,8 +52,8 @@ describe('TransferTail (messages that the old owner forwards after a session mig
     const departures = {
       isLeaving: () => !isForgotten,
       tail: () => ({ messages, hasMore }),
-      given: () => undefined,
-      tailKept: () => undefined,
+      handedOver: () => undefined,
+      tailStored: () => undefined,
       leaveGroups: () => undefined,
       whenFlushed: (heard: (unflushed: readonly string[]) => void) => void flushes.push(heard),
       withdraw: (_: string, done: (watermarks: []) => void) => clock.defer(() => done([])),

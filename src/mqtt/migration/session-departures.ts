@@ -100,41 +100,42 @@ export class SessionDepartures implements DepartingSessions {
       session.token = token
       this.#stillRouted.add(session)
     } else if (session.departure.to !== to) return 'busy'
-    const { departure } = session
-    const isCurrent = (): boolean => session.departure === departure && held.get(clientId) === session
-    this.#whenRouted(session, () => {
-      if (!isCurrent()) return
-      this.#whenPublished(session, () => {
-        if (!isCurrent()) return
-        this.#whenWatermarksCached(session, () => {
-          if (!isCurrent()) return
-          this.#whenInMemory(session, departure, () => {
-            if (isCurrent()) this.#handOver(session, departure, isCurrent, done)
-          })
-        })
-      })
-    })
+    this.#prepareSnapshot(session, session.departure, done)
     return 'frozen'
+  }
+
+  /** Runs the waits in order, and stops without calling `done` if the departure is cancelled or replaced meanwhile. */
+  #prepareSnapshot(
+    session: Session,
+    departure: DepartureMark,
+    done: (snapshot: SessionSnapshot) => void,
+  ): void {
+    const { held, commits } = this.#components
+    const isCurrent = (): boolean => session.departure === departure && held.get(session.clientId) === session
+    const waits: ((next: () => void) => void)[] = [
+      next => this.#whenRouted(session, next),
+      next => this.#whenPublished(session, next),
+      next => this.#whenWatermarksCached(session, next),
+      next => this.#whenInMemory(session, departure, next),
+    ]
+    const proceed = (): void => {
+      if (!isCurrent()) return
+      const wait = waits.shift()
+      if (wait !== undefined) return wait(proceed)
+      this.#services.journal.putSession(session.record())
+      const snapshot = this.#snapshotOf(session, departure.nextPosition)
+      commits.whenCommitted(() =>
+        this.#withPendingForwards(session.clientId, snapshot, whole => {
+          if (isCurrent()) done(whole)
+        }),
+      )
+    }
+    proceed()
   }
 
   /** Calls `done` when the client's messages and its due will are accepted, or are in outboxes from which they migrate too. */
   #whenPublished(session: Session, done: () => void): void {
     this.#components.wills.expedite(session.clientId, () => session.publications.whenSettled(done))
-  }
-
-  #handOver(
-    session: Session,
-    { nextPosition }: DepartureMark,
-    isCurrent: () => boolean,
-    done: (snapshot: SessionSnapshot) => void,
-  ): void {
-    this.#services.journal.putSession(session.record())
-    const snapshot = this.#snapshotOf(session, nextPosition)
-    this.#components.commits.whenCommitted(() => {
-      this.#withPendingForwards(session.clientId, snapshot, whole => {
-        if (isCurrent()) done(whole)
-      })
-    })
   }
 
   /**
@@ -215,7 +216,7 @@ export class SessionDepartures implements DepartingSessions {
       )
   }
 
-  mayBeGiven(clientId: ClientId, token: FencingToken, to: NodeId): boolean {
+  mayHandOver(clientId: ClientId, token: FencingToken, to: NodeId): boolean {
     const session = this.#components.held.get(clientId)
     if (session === undefined) return true
     if ((session.departure?.to ?? to) !== to || compareTokens(session.token, token) > 0) return false
@@ -227,7 +228,7 @@ export class SessionDepartures implements DepartingSessions {
     return session?.departure !== undefined && compareTokens(session.token, token) === 0
   }
 
-  given(clientId: ClientId): void {
+  handedOver(clientId: ClientId): void {
     const session = this.#components.held.get(clientId)
     if (session?.departure === undefined || session.departure.isHandedOver === true) return
     session.departure = { ...session.departure, isHandedOver: true }
@@ -263,7 +264,7 @@ export class SessionDepartures implements DepartingSessions {
     return { messages, hasMore, isHeld: held === 0 }
   }
 
-  tailKept(clientId: ClientId, position: number): void {
+  tailStored(clientId: ClientId, position: number): void {
     const session = this.#components.held.get(clientId)
     if (session?.departure === undefined) return
     const [oldest] = session.queue.waitingFrom(0, 1)

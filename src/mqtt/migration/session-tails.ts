@@ -98,7 +98,7 @@ export class SessionTails implements ArrivingTails {
     return { position: kept.position, isRouted }
   }
 
-  whenKept(done: () => void): void {
+  whenStored(done: () => void): void {
     this.#components.commits.whenCommitted(done)
   }
 

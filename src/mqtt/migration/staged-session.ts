@@ -47,11 +47,8 @@ export class StagedSession {
     for (const subscription of stored.subscriptions) staged.subscriptions.push(subscription)
     for (const entry of stored.queue) staged.queue.push(entry)
     const held = heldFrom(stored.session.tails ?? [])
-    for (const { position } of stored.queue.slice(
-      0,
-      Math.max(inflightMax, stored.session.inflightWindow ?? 0),
-    ))
-      if (position < held) staged.sent.add(position)
+    const window = Math.max(inflightMax, stored.session.inflightWindow ?? 0)
+    for (const { position } of stored.queue.slice(0, window)) if (position < held) staged.sent.add(position)
     for (const record of stored.received) staged.received.push(record)
     for (const record of stored.known) staged.known.push(record)
     staged.will = stored.will

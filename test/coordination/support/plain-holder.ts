@@ -25,13 +25,13 @@ export function plainHolder(
       ...overrides.held,
     },
     departures: {
-      mayBeGiven: () => true,
+      mayHandOver: () => true,
       freeze: () => 'nothing',
       isLeaving: () => false,
-      given() {},
+      handedOver() {},
       thaw() {},
       tail: () => ({ messages: [], hasMore: false }),
-      tailKept() {},
+      tailStored() {},
       leaveGroups() {},
       whenFlushed() {},
       withdraw() {},
@@ -49,7 +49,7 @@ export function plainHolder(
     },
     tails: {
       take: () => 'gone',
-      whenKept(done) {
+      whenStored(done) {
         done()
       },
       onRouted() {},
