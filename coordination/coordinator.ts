@@ -272,7 +272,7 @@ export class Coordinator {
       this.#membership.list().some(({ incarnation }) => incarnation === this.incarnation)
     if (!(await this.presence.endPending(isListed))) return
     this.#isPending = false
-    this.leadership.stand('pending')
+    this.leadership.resumeCampaign('pending')
     this.#onMembersChanged()
   }
 
@@ -324,7 +324,7 @@ export class Coordinator {
 
   /** Publishes this node's health problems to the other members if they have changed; undefined means healthy. */
   setHealth(shortage: string | undefined, diskStall?: string): void {
-    if (diskStall === undefined) this.leadership.stand('stalled-disk')
+    if (diskStall === undefined) this.leadership.resumeCampaign('stalled-disk')
     else this.leadership.resign('stalled-disk')
     const health = diskStall ?? shortage
     if (this.#isJoined && health !== this.#registration.description?.health)

@@ -41,7 +41,10 @@ export interface LeadershipListener {
   onDeposed(): void
 }
 
-/** A promoted replica counts as draining. A leader with a stalled disk could not confirm the wills of failed nodes, nor a pending one publish them. */
+/**
+ * A promoted replica counts as draining. A leader with a stalled disk could not confirm the wills of failed nodes, and a pending member could
+ * not publish them.
+ */
 type ResignCause = 'drain' | 'stalled-disk' | 'pending'
 
 /** Maximum retry delay for campaigning, and for deleting the leader key after stepping down. */
@@ -114,7 +117,7 @@ export class Leadership {
     })
   }
 
-  /** Steps down if leading, and stops campaigning until `stand` is called with the same cause. */
+  /** Steps down if leading, and stops campaigning until `resumeCampaign` is called with the same cause. */
   resign(cause: ResignCause = 'drain'): void {
     this.#resignedFor.add(cause)
     this.#retry?.cancel()
@@ -122,7 +125,7 @@ export class Leadership {
   }
 
   /** Campaigns again after `resign`. */
-  stand(cause: ResignCause = 'drain'): void {
+  resumeCampaign(cause: ResignCause = 'drain'): void {
     if (!this.#resignedFor.delete(cause)) return
     if (this.#isVacant && this.#watch !== undefined) this.#campaign()
   }

@@ -2,10 +2,9 @@
  * The `restarting/<node>` key, with which a stopping or starting node asks its replica host to postpone failover (PROTOCOL 16.10).
  *
  * It is written at a planned stop and before the journal is loaded, on a lease of its own that lasts `sessions.restartGraceMs` and is
- * renewed while the node drains or loading makes progress.
- * It counts the starts since the node last served, so that a crash loop cannot postpone failover
- * forever. The key is advisory: without it, failover only begins sooner. No method rejects. At process start, `writeEarlyRestartNotice`
- * creates the key if it is absent, with a TTL that may be shorter.
+ * renewed while the node drains or loading makes progress. It counts the starts since the node last served, so that a crash loop cannot
+ * postpone failover forever. The key is advisory: without it, failover only begins sooner. No method rejects. At process start,
+ * `writeEarlyRestartNotice` creates the key if it is absent, with a TTL that may be shorter.
  */
 import { errorMessage } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'

@@ -115,6 +115,12 @@ export function machineOf({ nodeId, machine }: Pick<Member, 'nodeId' | 'machine'
   return machine ?? nodeId
 }
 
+/** Returns the members that do not share a machine with `nodeId`. */
+export function onOtherMachines(members: readonly Member[], nodeId: NodeId): Member[] {
+  const machine = machineOf(members.find(member => member.nodeId === nodeId) ?? { nodeId })
+  return members.filter(member => machineOf(member) !== machine)
+}
+
 /**
  * Returns the id of the member's node or worker without the suffix that it took after a failover: `a.w1` for `a.w1.2`. The suffix stays
  * if `machine` is absent, as for a promoted replica.

@@ -44,7 +44,7 @@ describe('Leadership', () => {
     assert.equal(b.leadership.isLeading, true)
   })
 
-  it('hands over promptly when it resigns, and does not campaign again until stand() is called', async () => {
+  it('hands over promptly when it resigns, and does not campaign again until resumeCampaign() is called', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
     a.leadership.resign()
     assert.equal(a.leadership.isLeading, false, 'duties end at once')
@@ -54,7 +54,7 @@ describe('Leadership', () => {
     await b.killAtOnce()
     await cluster.clock.advance(60_000)
     assert.equal(a.leadership.leader, undefined)
-    a.leadership.stand()
+    a.leadership.resumeCampaign()
     await cluster.clock.advance(5)
     assert.equal(a.leadership.isLeading, true)
   })
@@ -75,7 +75,7 @@ describe('Leadership', () => {
     const transact = a.store.transact.bind(a.store)
     a.store.transact = () => Promise.resolve({ outcome: 'unavailable', reason: 'no leader' })
     a.leadership.resign()
-    a.leadership.stand()
+    a.leadership.resumeCampaign()
     a.leadership.resign()
     a.store.transact = transact
     await cluster.clock.advance(3000)

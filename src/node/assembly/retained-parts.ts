@@ -1,7 +1,7 @@
 /** Connects the MQTT core's retained messages to the cluster. */
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import type { NodeId } from '../../../core/ids.ts'
-import { machineOf } from '../../../core/ports/membership.ts'
+import { onOtherMachines } from '../../../core/ports/membership.ts'
 import { RetainedPlacement } from '../../../routing/retained/retained-placement.ts'
 import { RetainedReplication } from '../../../routing/retained/retained-replication.ts'
 import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
@@ -67,11 +67,7 @@ export function assembleRetained(
  * its retained messages with a peer's before it serves (PROTOCOL 10.9).
  */
 function trackStartAlone(coordinator: Coordinator, nodeId: NodeId): () => boolean {
-  const remoteMembers = () => {
-    const { members } = coordinator
-    const machine = machineOf(members.find(member => member.nodeId === nodeId) ?? { nodeId })
-    return members.filter(member => machineOf(member) !== machine)
-  }
+  const remoteMembers = () => onOtherMachines(coordinator.members, nodeId)
   let hasMetPeer = false
   const isAlone = (): boolean => {
     hasMetPeer ||= remoteMembers().some(({ state }) => state !== 'joining')

@@ -1,7 +1,7 @@
 /** The data besides sessions of which a draining node may have the last available copy, usually because another node has just failed. */
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import type { NodeId } from '../../../core/ids.ts'
-import { machineOf } from '../../../core/ports/membership.ts'
+import { onOtherMachines } from '../../../core/ports/membership.ts'
 import type { ForwardPeers } from '../../../routing/forward/forward-peers.ts'
 import type { RetainedReplication } from '../../../routing/retained/retained-replication.ts'
 
@@ -39,23 +39,21 @@ export class AwaitedData {
 
   /** Says what the drain must wait for; undefined if nothing. `isRemoval`: the node's disk may be deleted afterwards. */
   describe(isRemoval: boolean): string | undefined {
-    const { placement } = this.#context.retained
+    const { placement, sync } = this.#context.retained
     const { failovers } = this
     if (failovers.length > 0)
       return `offline nodes (${failovers.join(', ')}) to return or fail over, because their replica or messages are on this node`
     if (placement.lastCopies.mayExist || (isRemoval && placement.hasPayloadsToMove))
       return 'members to store the large retained payloads of this node'
-    if (isRemoval && this.#context.retained.sync.isAheadOf(this.#stayingMembers()))
+    if (isRemoval && sync.isAheadOf(this.#stayingMembers()))
       return 'another node to compare its retained messages with those of this node'
     return undefined
   }
 
   #stayingMembers(): NodeId[] {
     const { nodeId, coordinator } = this.#context
-    const { members } = coordinator
-    const machine = members.filter(member => member.nodeId === nodeId).map(machineOf)[0]
-    return members
-      .filter(member => member.state === 'ready' && machineOf(member) !== machine)
+    return onOtherMachines(coordinator.members, nodeId)
+      .filter(member => member.state === 'ready')
       .map(member => member.nodeId)
   }
 }

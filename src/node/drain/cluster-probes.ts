@@ -13,7 +13,7 @@ interface ProbeContext {
   readonly keys: CoordinationKeys
   readonly coordinationStore: Pick<CoordinationStore, 'transact'>
   readonly coordinator: { readonly members: readonly Member[] }
-  readonly forwarder: { whenFlushed(heard: () => void): void }
+  readonly forwarder: { whenFlushed(done: () => void): void }
 }
 
 /** A flush takes the path of forwarded messages, so a longer round trip means that established clients are delayed too. */

@@ -58,8 +58,7 @@ export interface DrainableMember {
   promotedNodes(): readonly NodeId[]
   setState(state: MemberState, isHandingOver: boolean): void
   resign(): void
-  /** Makes the node a candidate for leadership again. */
-  stand(): void
+  resumeCampaign(): void
 }
 
 /** Counts of messages that current members have yet to accept, and of those stored for offline nodes. */
@@ -81,7 +80,7 @@ export interface DrainPorts {
    * Calls back asynchronously. True means that every member has flushed its forwards to this node, after learning that this node has no
    * subscribers.
    */
-  confirmNoTraffic(heard: (isUnneeded: boolean) => void): void
+  confirmNoTraffic(done: (isConfirmed: boolean) => void): void
 }
 
 /** Backoff for a session whose offer was refused. */
@@ -121,7 +120,7 @@ export class Drain {
   #allowance = 0
   #isDrained = false
   /** The pending or successful `confirmNoTraffic` call. Undefined while this node is not empty, and after a failed call. */
-  #confirmation: { isUnneeded: boolean } | undefined
+  #confirmation: { isConfirmed: boolean } | undefined
   #cursor: Iterator<HeldSession, unknown> | undefined
   #pace = new DrainPace()
   #lastTickMs = 0
@@ -136,7 +135,7 @@ export class Drain {
   /** Monotonic time at which each outstanding offer was made, oldest first. */
   readonly #offered = new Map<ClientId, number>()
   /** Monotonic time before which each session is not offered, in ascending order. */
-  readonly #notBeforeMs = new Map<ClientId, number>()
+  readonly #postponedUntilMs = new Map<ClientId, number>()
   readonly #retries = new Map<ClientId, Retry>()
   #clientsAsked = 0
   #sessionsMoved = 0
@@ -191,7 +190,7 @@ export class Drain {
       this.stop()
       clients.setDraining(false)
       member.setState('ready', false)
-      member.stand()
+      member.resumeCampaign()
       logger.info('drain cancelled: accepting clients again', {
         event: 'drain.cancelled',
         sessions: clients.sessionCount,
@@ -215,7 +214,7 @@ export class Drain {
     this.#staying = 0
     this.#stayed = Infinity
     this.#ports.reconnects.reset()
-    this.#notBeforeMs.clear()
+    this.#postponedUntilMs.clear()
     this.#retries.clear()
     this.#end()
   }
@@ -262,8 +261,8 @@ export class Drain {
     if (this.#options === undefined || this.#isDrained) return undefined
     if (targets.length === 0) return 'another member to become ready and take the sessions'
     if (clients.sessionCount === 0) {
-      const gone = member.promotedNodes()
-      if (gone.length > 0) return `the failover of ${gone.join(', ')} to complete on this node`
+      const failed = member.promotedNodes()
+      if (failed.length > 0) return `the failover of ${failed.join(', ')} to complete on this node`
       if (clients.expectsSessions) return 'sessions that may still arrive'
       const data = this.#awaitedData
       if (data !== undefined) return data
@@ -351,15 +350,15 @@ export class Drain {
   /** An offer before the client's return would migrate the session twice, and hide the return from the pacing of the remaining clients. */
   #awaitsClient(clientId: ClientId): boolean {
     const { clock, clients, reconnects } = this.#ports
-    const awayMs = reconnects.awayMs(clientId)
-    if (awayMs === undefined) return false
-    if (clock.now() >= (this.#options?.disconnectByMs ?? Infinity)) return awayMs < RETURN_NEAR_DEADLINE_MS
+    const outageMs = reconnects.outageMs(clientId)
+    if (outageMs === undefined) return false
+    if (clock.now() >= (this.#options?.disconnectByMs ?? Infinity)) return outageMs < RETURN_NEAR_DEADLINE_MS
     return clients.connectionCount > 0 || reconnects.expects(clientId)
   }
 
   #postpone(clientId: ClientId): void {
-    this.#notBeforeMs.delete(clientId) // moves it to the end of the map
-    this.#notBeforeMs.set(clientId, this.#ports.clock.now() + TAIL_MS)
+    this.#postponedUntilMs.delete(clientId) // moves it to the end of the map
+    this.#postponedUntilMs.set(clientId, this.#ports.clock.now() + TAIL_MS)
   }
 
   /**
@@ -371,7 +370,7 @@ export class Drain {
     const nowMs = clock.now()
     this.#expirePostponed(nowMs)
     let wraps = this.#cursor === undefined ? 1 : 0
-    for (let looked = 0; looked < SCANNED_PER_TURN_MAX; looked++) {
+    for (let scanned = 0; scanned < SCANNED_PER_TURN_MAX; scanned++) {
       if (this.#offered.size >= this.#pace.window) return
       this.#cursor ??= clients.held()
       const next = this.#cursor.next()
@@ -390,7 +389,7 @@ export class Drain {
         isConnected ||
         departure !== undefined ||
         this.#offered.has(clientId) ||
-        this.#notBeforeMs.has(clientId) ||
+        this.#postponedUntilMs.has(clientId) ||
         this.#awaitsClient(clientId)
       )
         continue
@@ -401,9 +400,9 @@ export class Drain {
   }
 
   #expirePostponed(nowMs: number): void {
-    for (const [clientId, untilMs] of this.#notBeforeMs) {
+    for (const [clientId, untilMs] of this.#postponedUntilMs) {
       if (untilMs > nowMs) return
-      this.#notBeforeMs.delete(clientId)
+      this.#postponedUntilMs.delete(clientId)
     }
   }
 
@@ -453,7 +452,7 @@ export class Drain {
     const isEmpty = !hasSessions && this.#offered.size === 0 && backlog().messagesForMembers === 0
     if (!isEmpty) this.#confirmation = undefined
     else if (this.#confirmation === undefined) this.#requestConfirmation()
-    const isDrained = this.#confirmation?.isUnneeded === true && this.#awaitedData === undefined
+    const isDrained = this.#confirmation?.isConfirmed === true && this.#awaitedData === undefined
     if (isDrained && !this.#isDrained) {
       this.#retries.clear()
       logger.info('drained: all sessions have migrated and the node is safe to stop', {
@@ -467,12 +466,12 @@ export class Drain {
   }
 
   #requestConfirmation(): void {
-    const question = { isUnneeded: false }
-    this.#confirmation = question
-    this.#ports.confirmNoTraffic(isUnneeded => {
-      if (this.#confirmation !== question) return
-      question.isUnneeded = isUnneeded
-      if (isUnneeded) this.#checkDrained()
+    const confirmation = { isConfirmed: false }
+    this.#confirmation = confirmation
+    this.#ports.confirmNoTraffic(isConfirmed => {
+      if (this.#confirmation !== confirmation) return
+      confirmation.isConfirmed = isConfirmed
+      if (isConfirmed) this.#checkDrained()
       else this.#confirmation = undefined // the next step asks again
     })
   }

@@ -45,9 +45,9 @@ export async function prepareRestart(
   // The notice comes first, because a supervisor may kill the process before the drain has ended.
   const announced = restartNotice.announceStop(nodeId, () => !control.readiness().ok)
   if (isDraining()) return false
-  const patienceMs = timeoutMs === undefined ? REPLICA_WAIT_MS : timeoutMs / 2
+  const waitMsMax = timeoutMs === undefined ? REPLICA_WAIT_MS : timeoutMs / 2
   // The node's other workers may already be disconnecting their clients, and the first worker answers `/ready` for all.
-  const hasReplica = await control.unreadyDuring(awaitReplica(context, patienceMs))
+  const hasReplica = await control.unreadyDuring(awaitReplica(context, waitMsMax))
   if (!hasReplica || isDraining()) return false
   const leftMs = timeoutMs === undefined ? undefined : startedAtMs + timeoutMs - clock.now()
   await control.drainWithin({ ratePerSecond, isForced: true, offlineSessions: 'keep' }, leftMs)
@@ -56,9 +56,9 @@ export async function prepareRestart(
 }
 
 /** Waits for an in-sync replica. In a rolling restart it is often still catching up, as its host just restarted. */
-async function awaitReplica(context: RestartContext, patienceMs: number): Promise<boolean> {
+async function awaitReplica(context: RestartContext, waitMsMax: number): Promise<boolean> {
   const { clock, replication } = context
-  for (const endMs = clock.now() + patienceMs; ; await pause(clock, POLL_MS)) {
+  for (const endMs = clock.now() + waitMsMax; ; await pause(clock, POLL_MS)) {
     const { at, behindSinceMs } = context.replica() ?? {}
     if (at === undefined || !replication.isLinked(at)) return false
     if (behindSinceMs === undefined) return true

@@ -22,7 +22,7 @@ export interface ReconnectPorts {
   }
 }
 
-interface Absence {
+interface Outage {
   readonly sinceMs: number
   /** See `Reconnect`. */
   readonly load: number
@@ -37,16 +37,16 @@ const TICK_MS = 100
 /** A client that has not returned after this long is forgotten. */
 const TRACKED_MS = 45_000
 /** Slow peers may be the reason why clients have not returned, so those keep their places for longer. */
-const PATIENCE_WITH_SLOW_PEERS_MS = 10_000
+const OVERDUE_WITH_SLOW_PEERS_MS = 10_000
 const CLEAN_SAMPLES_PER_WINDOW = 150
 /** Fits into one transaction. */
 const LOOKUPS_PER_TICK_MAX = 100
-/** The interval between lookups, as a fraction of the time that the client has been away. */
+/** The interval between lookups, as a fraction of the time that the client has been disconnected. */
 const LOOKUP_BACKOFF = 0.2
 
 export class ReconnectTracker {
   readonly #ports: ReconnectPorts
-  readonly #absences = new Map<ClientId, Absence>()
+  readonly #outages = new Map<ClientId, Outage>()
   #window: ReconnectWindow
   #tick: Timer | undefined
   #reconnecting = 0
@@ -75,31 +75,31 @@ export class ReconnectTracker {
   }
 
   /** Time since the client was disconnected; undefined if it has returned, or was not disconnected recently. */
-  awayMs(clientId: ClientId): number | undefined {
-    const absence = this.#absences.get(clientId)
-    return absence && this.#ports.clock.now() - absence.sinceMs
+  outageMs(clientId: ClientId): number | undefined {
+    const outage = this.#outages.get(clientId)
+    return outage && this.#ports.clock.now() - outage.sinceMs
   }
 
   /** True if a client that was disconnected within the last `withinMs` has not returned for its persistent session. */
   hasWaitingSession(withinMs: number): boolean {
     const earliestMs = this.#ports.clock.now() - withinMs
-    return [...this.#absences.values()].some(
+    return [...this.#outages.values()].some(
       ({ sinceMs, lookupAtMs }) => lookupAtMs === undefined && sinceMs > earliestMs,
     )
   }
 
   /** True if the client has not returned and is not overdue. */
   expects(clientId: ClientId): boolean {
-    return this.#absences.get(clientId)?.isOverdue === false
+    return this.#outages.get(clientId)?.isOverdue === false
   }
 
   /** Call before a session migrates without its client, which would look like a return. */
   forget(clientId: ClientId): void {
-    const absence = this.#absences.get(clientId)
-    if (absence === undefined) return
+    const outage = this.#outages.get(clientId)
+    if (outage === undefined) return
     this.#activeAtMs = this.#ports.clock.now()
-    if (!absence.isOverdue) this.#reconnecting -= absence.weight
-    this.#absences.delete(clientId)
+    if (!outage.isOverdue) this.#reconnecting -= outage.weight
+    this.#outages.delete(clientId)
   }
 
   /** Call right after disconnecting the clients. */
@@ -108,7 +108,7 @@ export class ReconnectTracker {
     const { clock, clients } = this.#ports
     const sinceMs = (this.#activeAtMs = clock.now())
     this.#tick ??= clock.repeat(TICK_MS, () => this.#check())
-    let sample: Absence | undefined
+    let sample: Outage | undefined
     for (const clientId of clientIds) {
       this.#noteReturn(clientId) // it may have returned to this member since the last check
       const load = this.#reconnecting++
@@ -117,15 +117,15 @@ export class ReconnectTracker {
         sample.weight++
         continue
       }
-      const absence = {
+      const outage = {
         sinceMs,
         load,
         weight: 1,
         lookupAtMs: isClean ? sinceMs : undefined,
         isOverdue: false,
       }
-      this.#absences.set(clientId, absence)
-      if (isClean) sample = absence
+      this.#outages.set(clientId, outage)
+      if (isClean) sample = outage
     }
   }
 
@@ -133,7 +133,7 @@ export class ReconnectTracker {
   reset(): void {
     this.#tick?.cancel()
     this.#tick = undefined
-    this.#absences.clear()
+    this.#outages.clear()
     this.#reconnecting = 0
     this.#window = new ReconnectWindow(this.#ports.workerCount)
   }
@@ -143,44 +143,47 @@ export class ReconnectTracker {
     const nowMs = clock.now()
     if (this.#reconnecting > 0) this.#activeAtMs = nowMs
     if (nowMs - this.#activeAtMs > TRACKED_MS) return this.reset()
-    if (this.#absences.size === 0) return
+    if (this.#outages.size === 0) return
     this.#arePeersSlow = probes.arePeersSlow()
-    const patienceMs = Math.max(this.#window.patienceMs, this.#arePeersSlow ? PATIENCE_WITH_SLOW_PEERS_MS : 0)
-    for (const [clientId, absence] of this.#absences) {
+    const overdueAfterMs = Math.max(
+      this.#window.overdueAfterMs,
+      this.#arePeersSlow ? OVERDUE_WITH_SLOW_PEERS_MS : 0,
+    )
+    for (const [clientId, outage] of this.#outages) {
       const state = clients.stateOf(clientId)
-      const hasMigrated = state === 'gone' && absence.lookupAtMs === undefined
-      const awayMs = nowMs - absence.sinceMs
+      const hasMigrated = state === 'gone' && outage.lookupAtMs === undefined
+      const outageMs = nowMs - outage.sinceMs
       if (hasMigrated || state === 'connected') this.#noteReturn(clientId)
-      else if (awayMs >= Math.min(patienceMs, TRACKED_MS)) this.#noteOverdue(absence)
-      if (awayMs >= TRACKED_MS) this.#absences.delete(clientId)
+      else if (outageMs >= Math.min(overdueAfterMs, TRACKED_MS)) this.#noteOverdue(outage)
+      if (outageMs >= TRACKED_MS) this.#outages.delete(clientId)
     }
     if (!this.#isLookingUp) void this.#lookUp(nowMs)
   }
 
   async #lookUp(nowMs: number): Promise<void> {
-    const due = [...this.#absences]
+    const due = [...this.#outages]
       .filter(([, { lookupAtMs = Infinity }]) => lookupAtMs <= nowMs)
       .sort(([, a], [, b]) => (a.lookupAtMs ?? 0) - (b.lookupAtMs ?? 0))
       .slice(0, LOOKUPS_PER_TICK_MAX)
     if (due.length === 0) return
-    for (const [, absence] of due) absence.lookupAtMs = nowMs + (nowMs - absence.sinceMs) * LOOKUP_BACKOFF
+    for (const [, outage] of due) outage.lookupAtMs = nowMs + (nowMs - outage.sinceMs) * LOOKUP_BACKOFF
     this.#isLookingUp = true
     const returned = await this.#ports.probes.ownedElsewhere(due.map(([clientId]) => clientId))
     this.#isLookingUp = false
     for (const clientId of returned) this.#noteReturn(clientId)
   }
 
-  #noteOverdue(absence: Absence): void {
-    if (absence.isOverdue) return
-    absence.isOverdue = true
-    this.#reconnecting -= absence.weight
-    this.#window.noteOverdue(absence.weight)
+  #noteOverdue(outage: Outage): void {
+    if (outage.isOverdue) return
+    outage.isOverdue = true
+    this.#reconnecting -= outage.weight
+    this.#window.noteOverdue(outage.weight)
   }
 
   #noteReturn(clientId: ClientId): void {
-    const absence = this.#absences.get(clientId)
-    if (absence === undefined) return
-    const { sinceMs, load, weight } = absence
+    const outage = this.#outages.get(clientId)
+    if (outage === undefined) return
+    const { sinceMs, load, weight } = outage
     this.forget(clientId)
     this.#window.noteReturn({ outageMs: this.#ports.clock.now() - sinceMs, load, weight }, this.#arePeersSlow)
   }

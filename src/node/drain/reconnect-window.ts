@@ -7,7 +7,7 @@
 
 /** Shared by the workers of a node, which all begin before any feedback arrives. */
 const NODE_SIZE_INITIAL = 300
-/** Applies while no client is seen to return. With `PATIENCE_MS_MIN`, it allows 100 disconnects per second. */
+/** Applies while no client is seen to return. With `OVERDUE_AFTER_MS_MIN`, it allows 100 disconnects per second. */
 const SIZE_WITHOUT_FEEDBACK = 300
 /** So few reconnecting clients count as no load. A window that has shrunk to this size therefore measures the retry delay again. */
 const SIZE_MIN = 32
@@ -17,7 +17,7 @@ const STEP_WITH_SLOW_PEERS = -0.5
 const BASELINE_SAMPLES = 32
 const TOLERANCE_MS_MIN = 250
 const TOLERANCE_MS_MAX = 2000
-const PATIENCE_MS_MIN = 3000
+const OVERDUE_AFTER_MS_MIN = 3000
 /** The most overdue clients for which one returning client may grow the window. */
 const OVERDUE_PER_RETURN_MAX = 20
 
@@ -45,8 +45,8 @@ export class ReconnectWindow {
   }
 
   /** Time after which a client that has not returned gives up its place in the window. */
-  get patienceMs(): number {
-    return PATIENCE_MS_MIN + 2 * this.#retryDelayMs
+  get overdueAfterMs(): number {
+    return OVERDUE_AFTER_MS_MIN + 2 * this.#retryDelayMs
   }
 
   noteOverdue(count: number): void {

@@ -14,7 +14,13 @@ import type { ForwardPeers } from '../../../routing/forward/forward-peers.ts'
 import type { ClientId, NodeId } from '../../../core/ids.ts'
 import type { Capacity } from '../../../core/ports/capacity.ts'
 import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
-import { configuredIdOf, findConfigured, machineOf, type Member } from '../../../core/ports/membership.ts'
+import {
+  configuredIdOf,
+  findConfigured,
+  machineOf,
+  onOtherMachines,
+  type Member,
+} from '../../../core/ports/membership.ts'
 import type { LeaderCensus, LocalSession } from '../../../core/ports/operator/node-control.ts'
 import type {
   DrainAnswer,
@@ -85,7 +91,7 @@ export interface ControlContext extends Pick<
   readonly journal: Pick<SessionJournal, 'readQueue'>
   readonly forwarder: {
     readonly peers: Pick<ForwardPeers, 'awayNodes' | 'queues'>
-    whenFlushed(heard: () => void): void
+    whenFlushed(done: () => void): void
   }
   readonly interest: Pick<InterestExchange, 'feedLoad' | 'recordedBytes' | 'setDraining' | 'whenApplied'>
   /** True once the node serves clients, until it begins to stop. */
@@ -129,10 +135,10 @@ export class BrokerControl implements NodeControl {
             : this.#readyPeers(this.#drain.isHandover ? 'shortage' : 'request'),
         ),
       backlog: () => backlogOf(context.forwarder.peers.queues(), context.clients.orphanedCount),
-      confirmNoTraffic: heard =>
+      confirmNoTraffic: done =>
         context.interest.whenApplied('all', CONFIRM_TIMEOUT_MS, isApplied => {
-          if (isApplied) context.forwarder.whenFlushed(() => heard(true))
-          else heard(false)
+          if (isApplied) context.forwarder.whenFlushed(() => done(true))
+          else done(false)
         }),
       member: {
         isServing: () => context.isServing(),
@@ -144,7 +150,7 @@ export class BrokerControl implements NodeControl {
           coordinator.presence.describe({ state, isHandingOver })
         },
         resign: () => coordinator.leadership.resign(),
-        stand: () => coordinator.leadership.stand(),
+        resumeCampaign: () => coordinator.leadership.resumeCampaign(),
       },
     })
     this.handover = new ShortageHandover({
@@ -172,13 +178,11 @@ export class BrokerControl implements NodeControl {
 
   #readyPeers(cause: DrainCause): readonly NodeId[] {
     const { coordinator, transport, nodeId, storeRefusal } = this.#context
-    const self = this.#member(nodeId)
-    const machine = self === undefined ? nodeId : machineOf(self)
-    // Exclude this machine's other workers, which share its disk and stop together with this one. A promoted replica has no such workers.
-    const ready = coordinator.members
+    // This machine's other workers share its disk and stop together with this one. A promoted replica has no such workers.
+    const isPromoted = this.#member(nodeId)?.standIn !== undefined
+    const ready = (isPromoted ? coordinator.members : onOtherMachines(coordinator.members, nodeId))
       .filter(
         member =>
-          (machineOf(member) !== machine || self?.standIn !== undefined) &&
           member.standIn === undefined &&
           member.state === 'ready' &&
           member.isDiskStalled !== true &&
@@ -294,8 +298,8 @@ export class BrokerControl implements NodeControl {
     if (failedOver !== undefined)
       return (await coordinator.knownNodes.retire(failedOver)) === 'member' ? 'member' : 'over'
     if (names.length === 0) return coordinator.knownNodes.retired.has(nodeId) ? 'over' : 'unknown'
-    const hasCopy = names.some(name => coordinator.replication.records.replicaHostsOf(name).length > 0)
-    if (!isForced && hasCopy) return 'goes-on'
+    const hasReplica = names.some(name => coordinator.replication.records.replicaHostsOf(name).length > 0)
+    if (!isForced && hasReplica) return 'goes-on'
     for (const name of names) if ((await coordinator.knownNodes.retire(name)) === 'member') return 'member'
     logger.info('node forgotten by an operator: messages are no longer spooled for it', {
       event: 'member.forgotten',

@@ -40,7 +40,7 @@ export class Listings<Item> {
 
   #page(listing: Listing<Item>): Page<Item> {
     const found: Item[] = []
-    for (let looked = 0; looked < limits.listedPerPageMax; looked++) {
+    for (let scanned = 0; scanned < limits.listedPerPageMax; scanned++) {
       if (found.length >= listing.limit) break
       const { done, value } = listing.items.next()
       if (done === true) return { items: found, next: undefined }

@@ -82,7 +82,7 @@ class DrainHarness {
         promotedNodes: () => this.standsInFor,
         setState: state => this.states.push(state),
         resign: () => (this.leads = false),
-        stand: () => (this.leads = true),
+        resumeCampaign: () => (this.leads = true),
       },
       ownership: {
         async offer(clientId, nodeId) {
