@@ -57,9 +57,9 @@ export interface CoordinatorListener {
   onSuspended?(reason: string): void
   /**
    * Called when a suspension ends, or when the node has lost sessions without being suspended. The listed sessions were taken over
-   * or ended meanwhile and have been surrendered. `wasAway` is true if the node had to re-register.
+   * or ended meanwhile and have been surrendered. `hasReregistered` is true if the node had to re-register.
    */
-  onResumed?(lostClientIds: readonly ClientId[], wasAway: boolean): void
+  onResumed?(lostClientIds: readonly ClientId[], hasReregistered: boolean): void
   /** Called when another process or a failover has taken this node's id. This process stays suspended permanently and should stop. */
   onFailed?(error: GrapevineError): void
 }
@@ -142,7 +142,7 @@ export class Coordinator {
     const presenceContext = { ...context, epoch, clock: ports.systemClock ?? clock }
     const presence = (this.presence = new Presence(presenceContext, lease, registration, peerLeases, {
       onSuspended: reason => this.#emit(listener => listener.onSuspended?.(reason)),
-      onResumed: (lost, wasAway) => this.#onResumed(lost, wasAway),
+      onResumed: (lost, hasReregistered) => this.#onResumed(lost, hasReregistered),
       onStoreRecovered: () => this.#membership.dropLapsed(),
       onChecked: () => this.isolation.check(this.presence.isOnPeerLeases),
       onFailed: error => this.#onFailed(error),
@@ -295,8 +295,8 @@ export class Coordinator {
   /** Starts failover monitoring for the replicas hosted here; see `Failover`. */
   startFailover(
     held: () => readonly HostedReplica[],
-    onSucceeded: (copy: HostedReplica) => void,
-    isThere: PromotedReplicas['isOwnerRunning'] = () => Promise.resolve(false),
+    onPromoted: (copy: HostedReplica) => void,
+    isOwnerRunning: PromotedReplicas['isOwnerRunning'] = () => Promise.resolve(false),
     isDamaged: (replica: HostedReplica) => Promise<boolean> = () => Promise.resolve(false),
   ): void {
     const { leaseTtlMs, failoverAfterMs = leaseTtlMs } = this.#options
@@ -309,12 +309,12 @@ export class Coordinator {
       isActive: (): boolean => this.presence.isActive(),
       ownIncarnation: (): Incarnation => this.incarnation,
       pausedWithin: this.presence.pausedWithin,
-      isThere,
+      isOwnerRunning,
       isDamaged,
       failoverAfterMs,
       returnGraceMs: Math.max(leaseTtlMs, failoverAfterMs),
     }
-    this.replication.startFailover(checks, held, onSucceeded)
+    this.replication.startFailover(checks, held, onPromoted)
   }
 
   /** Publishes this node's load to the other members: at most every 15 s, and only after a significant change. */
@@ -388,8 +388,8 @@ export class Coordinator {
 
   /** True if that node's replica record lists an in-sync or promoted replica on a live member that is not itself a promoted replica. */
   hasReplicaOnMember(nodeId: NodeId): boolean {
-    const keepers = this.replication.records.replicaHostsOf(nodeId)
-    return this.members.some(member => member.standIn === undefined && keepers.includes(member.nodeId))
+    const hosts = this.replication.records.replicaHostsOf(nodeId)
+    return this.members.some(member => member.standIn === undefined && hosts.includes(member.nodeId))
   }
 
   addListener(listener: CoordinatorListener): void {
@@ -482,9 +482,9 @@ export class Coordinator {
     if (this.#owners.observe(this.#membership.list(), this.knownNodes.retired)) this.epoch.noteOwners()
   }
 
-  #onResumed(lost: readonly ClientId[], wasAway: boolean): void {
+  #onResumed(lost: readonly ClientId[], hasReregistered: boolean): void {
     this.ownership.resumed(lost)
-    this.#emit(listener => listener.onResumed?.(lost, wasAway))
+    this.#emit(listener => listener.onResumed?.(lost, hasReregistered))
   }
 
   #onFailed(error: GrapevineError): void {

@@ -76,7 +76,7 @@ export class LocalRouter {
   /** The `shortened` key of each recent delivery to a member by `deliverToGroup`, for deduplication. The oldest are evicted. */
   readonly #seenShared = new Set<string>()
   /** The nodes, including this one, to which QoS 2 shared-subscription messages other than wills were dispatched. */
-  readonly given: SharedDispatchLog
+  readonly dispatches: SharedDispatchLog
 
   constructor(
     index: Pick<LocalIndex, 'match' | 'matchShared'>,
@@ -88,7 +88,7 @@ export class LocalRouter {
     this.journal = journal
     this.#seenJournal = seenJournal
     this.tickets = tickets
-    this.given = new SharedDispatchLog(seenJournal)
+    this.dispatches = new SharedDispatchLog(seenJournal)
   }
 
   /** Loads the message ids that earlier incarnations delivered, and returns `SeenEarlier.incarnations`. Call it before `start`. */
@@ -96,7 +96,7 @@ export class LocalRouter {
     const { ids, shared, incarnations } = await this.#seenJournal.load()
     for (const id of ids) this.#seen.add(id, id.isRelayed)
     for (const { will } of ids) if (will !== undefined) this.wills.noteDelivered(will, will.stamp)
-    for (const key of shared) if (!this.given.restore(key)) this.#seenShared.add(shortened(key))
+    for (const key of shared) if (!this.dispatches.restore(key)) this.#seenShared.add(shortened(key))
     return incarnations
   }
 

@@ -163,8 +163,8 @@ export class MeshRouter implements PublishRouter {
   }
 
   #route(publication: Publication, acceptance: Acceptance | undefined): void {
-    const given = publication.id
-    if (given === undefined && publication.qos > 0) identify(publication, this.#ids.next())
+    const existingId = publication.id
+    if (existingId === undefined && publication.qos > 0) identify(publication, this.#ids.next())
     if (this.resizeNumber > 0) setResizeNumber(publication, this.resizeNumber)
     if (acceptance?.refuse !== undefined) {
       this.#offers.offer(publication, acceptance)
@@ -172,9 +172,9 @@ export class MeshRouter implements PublishRouter {
     }
     const before = acceptance === undefined ? 0 : this.#local.journal.appended
     const matchCount =
-      given === undefined
+      existingId === undefined
         ? this.#local.deliverOrdinary(publication)
-        : this.#local.deliverOnce(publication, given, undefined)
+        : this.#local.deliverOnce(publication, existingId, undefined)
     if (acceptance !== undefined) {
       const { appended } = this.#local.journal
       if (appended > before || matchCount === DUPLICATE) acceptance.requireCommitted(appended)
@@ -194,22 +194,22 @@ export class MeshRouter implements PublishRouter {
     this.#routeShared(publication, interested, acceptance, NO_DISPATCHES)
   }
 
-  /** Routes to the matching shared subscriptions. `given` lists those to skip, because an earlier attempt already dispatched to them. */
+  /** Routes to the matching shared subscriptions. `dispatched` lists those to skip, because an earlier attempt already dispatched to them. */
   #routeShared(
     publication: Publication,
     interested: readonly NodeId[],
     acceptance: Acceptance | undefined,
-    given: readonly SharedDispatch[],
+    dispatched: readonly SharedDispatch[],
   ): void {
-    const here = without(this.#local.groups(publication.topic), given)
+    const here = without(this.#local.groups(publication.topic), dispatched)
     const there = this.#remote.matchShared(publication.topic)
     if (there === undefined) {
-      this.#publishToEveryGroup(publication, interested, acceptance, given)
+      this.#publishToEveryGroup(publication, interested, acceptance, dispatched)
       return
     }
-    const elsewhere = without(there, given)
+    const elsewhere = without(there, dispatched)
     if (here.length > 0 || elsewhere.length > 0) this.#publishShared(publication, here, elsewhere, acceptance)
-    if (publication.qos > 0) this.#publishToUnknown(publication, here, there, acceptance, given)
+    if (publication.qos > 0) this.#publishToUnknown(publication, here, there, acceptance, dispatched)
   }
 
   /** Returns `interested` plus the members that do not get the message in a batch: every node stores it for later subscribers. */
@@ -231,15 +231,15 @@ export class MeshRouter implements PublishRouter {
     }
     const nodes = this.interestedIn(publication)
     for (const nodeId of nodes) this.#forwarder.forward(nodeId, publication, acceptance)
-    const given = (id === undefined ? NO_DISPATCHES : this.#local.given.of(id)).filter(share =>
+    const dispatched = (id === undefined ? NO_DISPATCHES : this.#local.dispatches.of(id)).filter(share =>
       this.#mayStillHave(share, publication.topic),
     )
-    for (const { target, nodeId } of given) {
+    for (const { target, nodeId } of dispatched) {
       // The message has already been delivered to a local member, so only wait for the journal to commit.
       if (nodeId === this.self) acceptance.requireCommitted(this.#local.journal.appended)
       else this.#forwardToGroup(nodeId, publication, target, acceptance, 0)
     }
-    this.#routeShared(publication, nodes, acceptance, given)
+    this.#routeShared(publication, nodes, acceptance, dispatched)
   }
 
   /** True if the node is this one, is a cluster member, has unknown interest, or is still indexed for the group. */
@@ -315,7 +315,7 @@ export class MeshRouter implements PublishRouter {
 
   reassignShared(publication: Publication, target: SharedTarget, acceptance: Acceptance, to?: NodeId): void {
     const { id, topic } = publication
-    const begun = id && this.#local.given.restoredMove(id, target)
+    const begun = id && this.#local.dispatches.restoredMove(id, target)
     if (begun?.nodeId === this.self) return
     // Use a new id: the old one could be dropped as a duplicate on a node where a member has had the message.
     const again = { ...publication, id: begun?.id ?? this.#ids.next() }
@@ -330,7 +330,7 @@ export class MeshRouter implements PublishRouter {
     this.#shared.stats.redispatched++
     this.#local.journal.atomically(() => {
       if (again.qos === 2 && again.id !== undefined)
-        this.#local.given.note(again.id, target, chosen, true, id)
+        this.#local.dispatches.note(again.id, target, chosen, true, id)
       this.#give(chosen, again, group, target, acceptance, 0)
     })
   }
@@ -424,7 +424,8 @@ export class MeshRouter implements PublishRouter {
 
   /** Records which node got a QoS 2 shared-subscription message, except a will. `isKept` persists that, for resends after a restart. */
   #noteGiven({ id, qos }: Publication, target: SharedTarget, nodeId: NodeId, isKept: boolean): void {
-    if (qos === 2 && id !== undefined && !isWillId(id)) this.#local.given.note(id, target, nodeId, isKept)
+    if (qos === 2 && id !== undefined && !isWillId(id))
+      this.#local.dispatches.note(id, target, nodeId, isKept)
   }
 
   #forwardToGroup(
@@ -444,11 +445,11 @@ export class MeshRouter implements PublishRouter {
     here: readonly SharedGroup[],
     there: readonly RemoteGroup[],
     acceptance: Acceptance | undefined,
-    given: readonly SharedDispatch[],
+    dispatched: readonly SharedDispatch[],
   ): void {
     const { unknownNodes } = this.#remote
     if (unknownNodes.length === 0) return
-    const target = everyGroupBut([...here, ...there, ...given.map(share => share.target)])
+    const target = everyGroupBut([...here, ...there, ...dispatched.map(share => share.target)])
     for (const nodeId of unknownNodes) {
       this.#forwardToGroup(nodeId, publication, target, acceptance, 0)
     }
@@ -459,9 +460,9 @@ export class MeshRouter implements PublishRouter {
     publication: Publication,
     nodes: readonly NodeId[],
     acceptance: Acceptance | undefined,
-    given: readonly SharedDispatch[],
+    dispatched: readonly SharedDispatch[],
   ): void {
-    const target = everyGroupBut(given.map(share => share.target))
+    const target = everyGroupBut(dispatched.map(share => share.target))
     const storeSequence = this.#local.deliverToGroup(publication, target, undefined)
     if (storeSequence !== undefined && storeSequence > 0) acceptance?.requireCommitted(storeSequence)
     for (const nodeId of nodes) {
@@ -472,11 +473,11 @@ export class MeshRouter implements PublishRouter {
 
 function without<T extends SharedTarget>(
   groups: readonly T[],
-  given: readonly SharedDispatch[],
+  dispatched: readonly SharedDispatch[],
 ): readonly T[] {
-  return given.length === 0
+  return dispatched.length === 0
     ? groups
-    : groups.filter(group => !given.some(({ target }) => isSame(target, group)))
+    : groups.filter(group => !dispatched.some(({ target }) => isSame(target, group)))
 }
 
 function setResizeNumber(publication: { resizeNumber?: number | undefined }, resizeNumber: number): void {

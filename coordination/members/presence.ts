@@ -24,9 +24,9 @@ export interface PresenceListener {
   onSuspended(reason: string): void
   /**
    * Called when a suspension ends, or when the node has lost sessions without one. `lostClientIds` are the sessions that other nodes
-   * took or ended meanwhile. `wasAway` is true if the node had to re-register, and so may have missed subscription changes.
+   * took or ended meanwhile. `hasReregistered` is true if the node had to re-register, and so may have missed subscription changes.
    */
-  onResumed(lostClientIds: readonly ClientId[], wasAway: boolean): void
+  onResumed(lostClientIds: readonly ClientId[], hasReregistered: boolean): void
   /** Called when `isStoreSlow` has become false. */
   onStoreRecovered(): void
   /** Called every `PEER_LEASE_CHECK_MS` after the node has joined. */
@@ -325,10 +325,10 @@ export class Presence {
     this.#listener.onSuspended(reason)
   }
 
-  #resume(lost: readonly ClientId[], wasAway: boolean): void {
+  #resume(lost: readonly ClientId[], hasReregistered: boolean): void {
     const hasNews = this.#isSuspended || lost.length > 0
     this.#isSuspended = this.#mayHaveLost = false
-    if (hasNews) this.#listener.onResumed(lost, wasAway)
+    if (hasNews) this.#listener.onResumed(lost, hasReregistered)
   }
 
   /** Retries registration until it succeeds, the node leaves, or another incarnation takes over. Never rejects. */

@@ -34,7 +34,7 @@ export interface FailoverContext extends CoordinationContext {
   /** How long this node was paused during the last `periodMs`. */
   pausedWithin(periodMs: number): number
   ownIncarnation(): Incarnation
-  isThere: PromotedReplicas['isOwnerRunning']
+  isOwnerRunning: PromotedReplicas['isOwnerRunning']
   isDamaged(replica: HostedReplica): Promise<boolean>
 }
 
@@ -62,15 +62,15 @@ export class Failover {
   readonly #deferredMs = new Map<NodeId, number>()
   #checkTimer: Timer | undefined
 
-  /** `onSucceeded` is called for a newly or previously promoted replica; `held` must then no longer return it. */
+  /** `onPromoted` is called for a newly or previously promoted replica; `held` must then no longer return it. */
   constructor(
     context: FailoverContext,
     held: () => readonly HostedReplica[],
-    onSucceeded: (replica: HostedReplica) => void,
+    onPromoted: (replica: HostedReplica) => void,
   ) {
     this.#context = context
     this.#held = held
-    this.#onPromoted = onSucceeded
+    this.#onPromoted = onPromoted
   }
 
   /** Call once this node is a member. */
@@ -125,7 +125,7 @@ export class Failover {
     const { store, keys, epoch, failoverAfterMs, returnGraceMs } = this.#context
     const { nodeId } = replica
     const isAsked = silentMs >= failoverAfterMs && silentMs < returnGraceMs
-    const isThere = isAsked ? this.#context.isThere(replica) : Promise.resolve(false)
+    const isOwnerRunning = isAsked ? this.#context.isOwnerRunning(replica) : Promise.resolve(false)
     // Check the epoch first: a restored store may list replicas that have since fallen out of sync.
     if (!(await epoch.isCurrent())) return false
     const [{ entry }, { entry: last }, { entry: notice }, { entry: checkpoint }] = await Promise.all([
@@ -160,7 +160,7 @@ export class Failover {
     this.#context.mayTakeFrom(nodeId, latest.incarnation)
     // A node that stopped cleanly (it deleted its witness list) or whose process still runs gets `returnGraceMs` to come back.
     const { entry: relied } = await store.get(keys.relies(nodeId, latest.incarnation))
-    if (awayMs < returnGraceMs && (relied === undefined || (await isThere))) return false
+    if (awayMs < returnGraceMs && (relied === undefined || (await isOwnerRunning))) return false
     if (!this.#context.mayTakeFrom(nodeId, latest.incarnation)) return false
     if (record.copies.length > 1 && (await this.#defersToOther(replica))) return false
     return this.#write(replica, { entry, record }, { entry: last, latest }, notice?.modRevision ?? 0)

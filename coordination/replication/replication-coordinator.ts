@@ -83,10 +83,10 @@ export class ReplicationCoordinator {
   startFailover(
     checks: FailoverChecks,
     held: () => readonly HostedReplica[],
-    onSucceeded: (replica: HostedReplica) => void,
+    onPromoted: (replica: HostedReplica) => void,
   ): void {
     const isActive = (): boolean => !this.isPromotionPaused && checks.isActive()
-    this.#failover = new Failover({ ...this.#context, ...checks, isActive }, held, onSucceeded)
+    this.#failover = new Failover({ ...this.#context, ...checks, isActive }, held, onPromoted)
     this.#failover.start()
     this.#positionQueries = reportPositions(this.#context, held)
   }

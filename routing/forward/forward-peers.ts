@@ -64,7 +64,7 @@ export class ForwardPeers {
   }
 
   /** Offline nodes for which QoS ≥ 1 is spooled. Their interest must stay in the remote index. */
-  get awayNodes(): readonly NodeId[] {
+  get offlineNodes(): readonly NodeId[] {
     return [...this.#offline]
   }
 

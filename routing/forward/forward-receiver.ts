@@ -97,7 +97,7 @@ export class ForwardReceiver {
   }
 
   /** Tells the peer, once per link, the last sequence accepted from its `incarnation` (RESUME), so that it resumes after that one. */
-  greet(nodeId: NodeId, incarnation: Incarnation): void {
+  sendResume(nodeId: NodeId, incarnation: Incarnation): void {
     let sender = this.#senders.get(nodeId)
     if (sender?.incoming.incarnation !== incarnation) {
       sender?.deferred.clear()
@@ -135,7 +135,7 @@ export class ForwardReceiver {
     for (const { deferred } of this.#senders.values()) deferred.clear()
   }
 
-  /** Handles a PUBLISH frame. Returns false if it is malformed or `greet` was never called for the peer. */
+  /** Handles a PUBLISH frame. Returns false if it is malformed or `sendResume` was never called for the peer. */
   take(from: PeerAddress, frame: Uint8Array, publisher: ClientId): boolean {
     const nowMs = expires(frame) ? this.#components.timeline.now() : 0
     const decoded = decodePublish(frame, nowMs, publisher)
@@ -206,7 +206,7 @@ export class ForwardReceiver {
     if (storeSequence === undefined || incoming.accepted === sequence) this.#scheduleAccept()
   }
 
-  /** Delivers a PACKETS frame. Returns false at the first malformed packet, or if `greet` was never called for the peer. */
+  /** Delivers a PACKETS frame. Returns false at the first malformed packet, or if `sendResume` was never called for the peer. */
   takePackets(nodeId: NodeId, frame: Uint8Array, publisher: ClientId): boolean {
     const { packets, local } = this.#components
     if (!this.#senders.has(nodeId)) return false

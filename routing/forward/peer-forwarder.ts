@@ -186,7 +186,7 @@ export class PeerForwarder implements Forwarder {
   /** Replaces the members (see `ForwardPeers.setMembers`) and sends RESUME to each linked one that has not had it on its current link. */
   setMembers(members: readonly PeerAddress[]): void {
     this.peers.setMembers(members)
-    for (const { nodeId } of members) this.#greet(nodeId)
+    for (const { nodeId } of members) this.#sendResume(nodeId)
     this.flushes.changed()
   }
 
@@ -194,7 +194,7 @@ export class PeerForwarder implements Forwarder {
    * Sends FORGET: this incarnation is leaving without sessions, so peers need not spool for it. Due ACCEPTs are sent
    * first, because peers treat the rest as undelivered.
    */
-  farewell(): void {
+  announceLeave(): void {
     this.#receiver.sendAccepts()
     for (const nodeId of this.#links.keys()) this.#components.transport.send(nodeId, 'forward', forgetFrame())
   }
@@ -367,14 +367,14 @@ export class PeerForwarder implements Forwarder {
 
   #onPeerUp({ nodeId, incarnation }: PeerAddress): void {
     this.#links.set(nodeId, incarnation)
-    this.#greet(nodeId)
+    this.#sendResume(nodeId)
   }
 
   /** Tells the peer which sequence to resume sending from, once the link and the membership agree on its incarnation. */
-  #greet(nodeId: NodeId): void {
+  #sendResume(nodeId: NodeId): void {
     const peer = this.#byId.get(nodeId)
     if (peer === undefined || this.#links.get(nodeId) !== peer.incarnation) return
-    this.#receiver.greet(nodeId, peer.incarnation)
+    this.#receiver.sendResume(nodeId, peer.incarnation)
   }
 
   #onPeerDown({ nodeId, incarnation }: PeerAddress): void {
@@ -390,7 +390,7 @@ export class PeerForwarder implements Forwarder {
   #onDrain(nodeId: NodeId): void {
     const peer = this.#byId.get(nodeId)
     if (peer === undefined) return
-    this.#greet(nodeId)
+    this.#sendResume(nodeId)
     this.#sendWaiting(peer)
     this.#receiver.sendAccepts()
     this.flushes.ask(peer)

@@ -149,7 +149,7 @@ export class BrokerNode implements NodeStatusSource {
     this.messages = operator.messages
     this.#eviction = operator.eviction
 
-    const copyMetrics =
+    const replicaMetrics =
       ports.replication?.isReplicated === true
         ? ownReplicaMetrics(
             () => this.copy,
@@ -159,7 +159,7 @@ export class BrokerNode implements NodeStatusSource {
         : []
     this.#metrics = [
       ...nodeMetrics(parts, () => this.#meshPeers.unreachable.length),
-      ...copyMetrics,
+      ...replicaMetrics,
       this.control.handover.metric,
       ...damageMetrics(ports.integrity.report),
       this.diskWatchdog.metric,
@@ -345,7 +345,7 @@ export class BrokerNode implements NodeStatusSource {
     this.retainedReplication.stop()
     // If sessions remain on disk, peers must spool messages for them; if outboxes remain, peers wait for their contents.
     const mayRetire = this.#holdsNothing && !this.hasFailed
-    if (hadJoined && mayRetire) this.forwarder.farewell()
+    if (hadJoined && mayRetire) this.forwarder.announceLeave()
     this.forwarder.stop()
     this.#journalUpgrade.stop()
     this.#payloadFormat.stop()
@@ -373,15 +373,15 @@ export class BrokerNode implements NodeStatusSource {
         this.#events.add('suspended', nodeId, detail)
         this.mqtt.sessions.setSuspended(true)
       },
-      onResumed: (lost, wasAway) => {
-        if (wasAway) this.#routeRecovery.begin()
+      onResumed: (lost, hasReregistered) => {
+        if (hasReregistered) this.#routeRecovery.begin()
         this.#events.add(
           'resumed',
           nodeId,
           `${counted(lost.length, 'session was', 'sessions were')} taken over during the suspension`,
         )
         this.mqtt.sessions.setSuspended(false)
-        this.#nodeEvents.resumed(wasAway)
+        this.#nodeEvents.resumed(hasReregistered)
         this.#serveWhenSynchronized()
       },
       onFailed: error => this.#fail(error),

@@ -16,9 +16,9 @@ import type { Logger } from '../../core/ports/logger.ts'
 
 interface OfflineNodesContext {
   readonly coordinator: Pick<Coordinator, 'absentNodes' | 'knownNodes'>
-  readonly peers: Pick<ForwardPeers, 'awayNodes' | 'expectBack' | 'forget' | 'isMember'>
+  readonly peers: Pick<ForwardPeers, 'offlineNodes' | 'expectBack' | 'forget' | 'isMember'>
   readonly keptInterest: Pick<KeptInterest, 'keep'>
-  readonly goneInterest: Pick<OfflineInterest, 'setGone' | 'onKnown'>
+  readonly offlineInterest: Pick<OfflineInterest, 'setGone' | 'onKnown'>
   readonly remoteIndex: Pick<HashedRemoteIndex, 'nodes'>
   readonly clock: Clock
   readonly logger: Logger
@@ -35,18 +35,18 @@ export class OfflineNodes {
 
   constructor(context: OfflineNodesContext) {
     this.#context = context
-    context.goneInterest.onKnown(() => this.#reportLater())
+    context.offlineInterest.onKnown(() => this.#reportLater())
   }
 
   /** Call when the known nodes change, and on a membership change between `forwarder.setMembers` and `interest.setMembers`. */
   update(): void {
-    const { coordinator, peers, keptInterest, goneInterest } = this.#context
+    const { coordinator, peers, keptInterest, offlineInterest } = this.#context
     for (const nodeId of coordinator.knownNodes.retired) peers.forget(nodeId)
     for (const nodeId of coordinator.absentNodes) peers.expectBack(nodeId)
-    const { awayNodes } = peers
-    keptInterest.keep(awayNodes, nodeId => peers.isMember(nodeId))
-    goneInterest.setGone(
-      new Map(awayNodes.map(nodeId => [nodeId, coordinator.knownNodes.incarnationOf(nodeId)])),
+    const { offlineNodes } = peers
+    keptInterest.keep(offlineNodes, nodeId => peers.isMember(nodeId))
+    offlineInterest.setGone(
+      new Map(offlineNodes.map(nodeId => [nodeId, coordinator.knownNodes.incarnationOf(nodeId)])),
       nodeId => peers.isMember(nodeId),
     )
     this.#reportLater()
@@ -77,6 +77,6 @@ export class OfflineNodes {
   /** Offline nodes whose subscriptions are unknown here, so that every QoS ≥ 1 message is spooled for them. */
   get unknown(): readonly NodeId[] {
     const { peers, remoteIndex } = this.#context
-    return peers.awayNodes.filter(nodeId => remoteIndex.nodes.get(nodeId)?.isKnown === false)
+    return peers.offlineNodes.filter(nodeId => remoteIndex.nodes.get(nodeId)?.isKnown === false)
   }
 }

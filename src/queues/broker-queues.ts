@@ -203,8 +203,8 @@ export class BrokerQueues implements QueueControl, Feature {
     coordinator.addListener({
       onMembersChanged: () => this.records.repair(),
       // While this node was not a member, the others did not wait for it before they switched to new partitions.
-      onResumed: (lost, wasAway) => {
-        if (wasAway) this.records.reload()
+      onResumed: (lost, hasReregistered) => {
+        if (hasReregistered) this.records.reload()
         if (lost.some(clientId => queueNameOf(clientId) !== undefined)) this.#changed()
       },
     })

@@ -61,7 +61,7 @@ describe('A full outage of a simulated cluster of 80 members', function () {
     // The second restart makes `first` load all 79 outboxes from disk.
     await kill([first])
     await start([first])
-    assert.equal(first.broker?.forwarder.peers.awayNodes.length, others.length)
+    assert.equal(first.broker?.forwarder.peers.offlineNodes.length, others.length)
 
     await start(others)
     const payload = payloadOf('publisher', history.publishes[0]?.sequence ?? 0)

@@ -58,7 +58,7 @@ describe('An offline node', function () {
     node.boot()
   }
 
-  const awayAt = (node: SimNode): readonly string[] => node.broker?.forwarder.peers.awayNodes ?? []
+  const awayAt = (node: SimNode): readonly string[] => node.broker?.forwarder.peers.offlineNodes ?? []
 
   const simulate = async (scenario: () => Promise<void>): Promise<void> => {
     for (const node of nodes) node.boot()

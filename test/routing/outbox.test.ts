@@ -292,7 +292,7 @@ describe('the outbox of a peer', () => {
     b.commit()
     const reborn = node('a', 3, {}, a.disk)
     await reborn.forwarder.peers.restore()
-    assert.deepEqual(reborn.forwarder.peers.awayNodes, ['b'])
+    assert.deepEqual(reborn.forwarder.peers.offlineNodes, ['b'])
     reborn.interested = ['b']
     reborn.know(b)
     b.know(reborn)
@@ -478,12 +478,12 @@ describe('the outbox of a peer', () => {
     publish(a, ['3'])
     await clock.advance(10)
     assert.equal(a.kept, 0)
-    assert.deepEqual(a.forwarder.peers.awayNodes, [])
+    assert.deepEqual(a.forwarder.peers.offlineNodes, [])
   })
 
   it('records no accept latency for messages that are discarded when a peer leaves', async () => {
     await meet()
-    b.forwarder.farewell()
+    b.forwarder.announceLeave()
     await clock.advance(50)
     await b.transport.close()
     const before = a.forwarder.acceptLatency.read()

@@ -83,7 +83,7 @@ export class ClusterCensus implements TenantCensus {
       members.map((member, i) => [member, reports[i]?.sessions ?? this.#sessions.get(member) ?? []]),
     )
     const isComplete =
-      forwarder.peers.awayNodes.length + coordinator.unseen.list.length === 0 &&
+      forwarder.peers.offlineNodes.length + coordinator.unseen.list.length === 0 &&
       [...before, ...coordinator.members].every(({ nodeId }) => members.includes(nodeId))
     this.#purge.purgeCluster(tenant => isComplete && reports.every(report => report?.purged.includes(tenant)))
   }

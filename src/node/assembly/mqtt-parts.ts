@@ -27,7 +27,7 @@ export function assembleMqtt(
   const placement = assemblePlacement(ports, options)
   const bans = new Bans({ ...context, disconnect: matches => mqtt.sessions.disconnectMatching(matches) })
   const offlineIncarnations = (): readonly number[] =>
-    forwarder.peers.awayNodes.map(offline => coordinator.knownNodes.incarnationOf(offline) ?? 0)
+    forwarder.peers.offlineNodes.map(offline => coordinator.knownNodes.incarnationOf(offline) ?? 0)
   const queues = new BrokerQueues({
     ...context,
     mqtt: () => mqtt,
@@ -41,10 +41,10 @@ export function assembleMqtt(
     clock,
     index: localIndex,
     queues: () => queues.records.all(),
-    nodes: () => [...coordinator.members.map(member => member.nodeId), ...forwarder.peers.awayNodes],
+    nodes: () => [...coordinator.members.map(member => member.nodeId), ...forwarder.peers.offlineNodes],
     isClusterComplete: () =>
       coordinator.mayAcknowledge() &&
-      forwarder.peers.awayNodes.length === 0 &&
+      forwarder.peers.offlineNodes.length === 0 &&
       coordinator.members.every(member => member.nodeId === nodeId || transport.isUp(member.nodeId)),
   })
   const history = new ClientHistory(clock)

@@ -71,7 +71,7 @@ export function assembleRouting(
     keptInterest,
     clock,
     logger,
-    goneInterest: interest.gone,
+    offlineInterest: interest.gone,
   })
   const sharedGroups = new SharedGroups(nodeId, {
     tickets,

@@ -10,7 +10,7 @@ interface AwaitedDataContext {
   /** Set for a promoted replica, which has no retained messages of its own and must not wait for another failover. */
   readonly standIn?: NodeId | undefined
   readonly coordinator: Pick<Coordinator, 'members' | 'replication' | 'hasReplicaOnMember'>
-  readonly peers: Pick<ForwardPeers, 'awayNodes' | 'byId'>
+  readonly peers: Pick<ForwardPeers, 'offlineNodes' | 'byId'>
   readonly retained: Pick<RetainedReplication, 'placement' | 'sync'>
 }
 
@@ -30,7 +30,7 @@ export class AwaitedData {
   get failovers(): readonly NodeId[] {
     const { nodeId, standIn, coordinator, peers } = this.#context
     if (standIn !== undefined) return []
-    return peers.awayNodes.filter(
+    return peers.offlineNodes.filter(
       offline =>
         coordinator.replication.records.replicaHostsOf(offline).includes(nodeId) ||
         (coordinator.hasReplicaOnMember(offline) && (peers.byId.get(offline)?.queue.count ?? 0) > 0),

@@ -49,9 +49,9 @@ export class NodeEventReporter {
     if (this.#hasJoined) events?.nodeChanged('node.joined', configuredId)
   }
 
-  /** Called when a suspension ends. `wasAway`: this node had to register again, so the others may have reported it as left. */
-  resumed(wasAway: boolean): void {
-    if (wasAway && this.#hasJoined) this.joined()
+  /** Called when a suspension ends. `hasReregistered`: this node had to register again, so the others may have reported it as left. */
+  resumed(hasReregistered: boolean): void {
+    if (hasReregistered && this.#hasJoined) this.joined()
     this.#reportDeferred()
   }
 

@@ -90,7 +90,7 @@ export interface ControlContext extends Pick<
   readonly clients: ClientDirectory
   readonly journal: Pick<SessionJournal, 'readQueue'>
   readonly forwarder: {
-    readonly peers: Pick<ForwardPeers, 'awayNodes' | 'queues'>
+    readonly peers: Pick<ForwardPeers, 'offlineNodes' | 'queues'>
     whenFlushed(done: () => void): void
   }
   readonly interest: Pick<InterestExchange, 'feedLoad' | 'recordedBytes' | 'setDraining' | 'whenApplied'>

@@ -108,12 +108,12 @@ function clockCheck(
   complaints: RetainedReplication['clockComplaints'],
   othersCount: number,
 ): ReadinessCheck {
-  const words = complaints.map(({ nodeId, aheadMs }) => `${aheadMs} ms ahead of ${nodeId}`).join(', ')
+  const offsets = complaints.map(({ nodeId, aheadMs }) => `${aheadMs} ms ahead of ${nodeId}`).join(', ')
   const ok = complaints.length * 2 <= othersCount
   if (ok && skew !== undefined) return skewCheck(skew)
   const detail = ok
-    ? `agrees with the other members${words === '' ? '' : ` (but ${words})`}`
-    : `the clock of this machine is ${words}, which reject its retained messages; synchronize the clock (NTP)`
+    ? `agrees with the other members${offsets === '' ? '' : ` (but ${offsets})`}`
+    : `the clock of this machine is ${offsets}, which reject its retained messages; synchronize the clock (NTP)`
   return { name: 'clock', ok, ...(!ok && { kind: 'clock-ahead' }), detail }
 }
 

@@ -15,7 +15,7 @@ interface Cluster {
       >
     }
   }
-  readonly peers: Pick<ForwardPeers, 'awayNodes'>
+  readonly peers: Pick<ForwardPeers, 'offlineNodes'>
 }
 
 /** Returns those member ids of the node and its workers for which messages are spooled. */
@@ -76,7 +76,7 @@ function isOnline(nodeId: NodeId, { coordinator }: Pick<Cluster, 'coordinator'>)
 }
 
 function spooledNames({ coordinator, peers }: Cluster): readonly NodeId[] {
-  const names = new Set([...coordinator.absentNodes, ...peers.awayNodes])
+  const names = new Set([...coordinator.absentNodes, ...peers.offlineNodes])
   return [...names].filter(name => !coordinator.knownNodes.retired.has(name))
 }
 

@@ -37,7 +37,7 @@ function clusterOf(
         },
       },
     },
-    peers: { awayNodes: absentNodes },
+    peers: { offlineNodes: absentNodes },
   }
 }
 
