@@ -10,7 +10,7 @@ const PASS_INTERVAL_MS = 5000
 /** Sessions and messages examined by one `check`, which then takes about 10 ms. */
 const STEPS_PER_CHECK = 5000
 
-type ExpiryServices = Pick<MqttServices, 'journal' | 'stats' | 'timeline'>
+type ExpiryServices = Pick<MqttServices, 'journal' | 'timeline'>
 
 export class PayloadExpiry {
   readonly #services: ExpiryServices
@@ -42,7 +42,7 @@ export class PayloadExpiry {
   }
 
   #drop(clientId: ClientId, positions: readonly number[]): void {
-    const { journal, stats } = this.#services
+    const { journal } = this.#services
     const session = this.#sessions.get(clientId)
     if (session?.isClient !== true || session.isConnected) return
     if (session.isDeparting || session.tails.length > 0) return
@@ -50,8 +50,7 @@ export class PayloadExpiry {
       // A delivery that has begun must be completed [MQTT-4.3.3-7].
       if (session.queue.mayBeSent(position) || !session.queue.drop(position)) continue
       journal.dequeue(clientId, position)
-      stats.droppedExpired++
-      session.droppedDeliveries++
+      session.countDrop('droppedExpired')
     }
   }
 }

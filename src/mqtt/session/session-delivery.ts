@@ -277,8 +277,7 @@ export abstract class SessionDelivery {
     if (client.sendAcknowledged(message, publication)) {
       this.services.stats.publishesSent++
     } else {
-      this.services.stats.droppedTooLarge++
-      this.droppedDeliveries++
+      this.countDrop('droppedTooLarge')
       this.#complete(message)
     }
     return true
@@ -286,7 +285,7 @@ export abstract class SessionDelivery {
 
   /** Applies the queue limits and the drop policy. Returns false if the new message is dropped. */
   #makeRoom(queue: DeliveryQueue, byteCount: number): boolean {
-    const { slow, room, stats, options } = this.services
+    const { slow, room, options } = this.services
     const { queueMessagesMax, queueBytesMax, queueDrop } = options
     // A shortage of disk or memory is handled before routing (PROTOCOL 1.7). By now the message may have been acknowledged.
     if (this.attachedClient === undefined) room.noteStored?.()
@@ -295,8 +294,7 @@ export abstract class SessionDelivery {
         queue.size < queueMessagesMax + limits.sessionExcessMessagesMax &&
         queue.byteCount + byteCount <= queueBytesMax + limits.sessionExcessBytesMax
       if (isWithinExcess && slow.mayExceed(this)) return true
-      stats.droppedQueueFull++
-      this.droppedDeliveries++
+      this.countDrop('droppedQueueFull')
       slow.dropped(this)
       // In-flight messages cannot be dropped.
       if (queueDrop === 'newest' || queue.waitingCount === 0) return false
@@ -340,15 +338,13 @@ export abstract class SessionDelivery {
         this.#dropDenied(message, client)
       } else if (!(message.duplicate && this.isClient) && this.isExpired(publication)) {
         // Drop it [MQTT-3.3.2-5], unless it is a retransmission to a client [MQTT-4.3.3-7]. A durable queue always sends a new PUBLISH.
-        this.services.stats.droppedExpired++
-        this.droppedDeliveries++
+        this.countDrop('droppedExpired')
         this.#forget(queue.dropNext())
       } else if (client.sendAcknowledged(message, publication)) {
         queue.markSent()
         this.services.stats.publishesSent++
       } else {
-        this.services.stats.droppedTooLarge++
-        this.droppedDeliveries++
+        this.countDrop('droppedTooLarge')
         this.#forget(queue.dropNext())
       }
     }
@@ -356,8 +352,7 @@ export abstract class SessionDelivery {
 
   /** A QoS 2 message that the client may have needs a PUBREL, or the next message with its packet identifier would pass for a duplicate. */
   #dropDenied({ qos, duplicate, position }: QueuedMessage, client: SessionClient): void {
-    this.services.stats.droppedDenied++
-    this.droppedDeliveries++
+    this.countDrop('droppedDenied')
     if (qos < 2 || !duplicate) return this.#forget(this.queue.dropNext())
     this.queue.markSent()
     this.release(packetIdOf(position))
@@ -408,6 +403,11 @@ export abstract class SessionDelivery {
     this.pump()
   }
 
+  countDrop(cause: 'droppedDenied' | 'droppedExpired' | 'droppedQueueFull' | 'droppedTooLarge'): void {
+    this.services.stats[cause]++
+    this.droppedDeliveries++
+  }
+
   #forget(position: number): void {
     if (this.isJournaled) this.services.journal.dequeue(this.clientId, position)
   }
@@ -454,7 +454,7 @@ export abstract class SessionDelivery {
 
   #removeWaiting({ position }: Pick<QueuedRecord, 'position'>): void {
     this.queue.take(position)
-    if (this.isJournaled) this.services.journal.dequeue(this.clientId, position)
+    this.#forget(position)
   }
 
   /**
