@@ -1,4 +1,4 @@
-/** The clients of `worker-soak`: their traffic, and the checks that nothing is lost. */
+/** The clients of `worker-soak` and `worker-reader`: their traffic, and the checks that nothing is lost. */
 import { randomInt } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { errorMessage } from '../../core/errors.ts'
@@ -9,20 +9,7 @@ import type { RunContext } from '../scenarios/scenario.ts'
 import { RunFailure } from '../scope.ts'
 import { ensure, visit } from './clients.ts'
 import { SoakClient, type SoakClientOptions, type SoakMessage } from './soak-client.ts'
-
-export interface SoakSpec {
-  sessions: number
-  /** The sessions that are connected. They carry the traffic of all sessions. */
-  devices: number
-  /** Retained topics of other workers' devices. */
-  topics: number
-  /** The rate of publishes, of deliveries and of pings. */
-  messagesPerSecond: number
-  /** Each is followed by a retained status. */
-  reconnectsPerSecond: number
-  /** Updates of `topics`, which are published on the first peer. */
-  updatesPerSecond: number
-}
+import { messageBytes, statusBytes, type SoakSpec } from './soak-spec.ts'
 
 interface SoakTarget {
   tcp: SocketOptions
@@ -30,8 +17,6 @@ interface SoakTarget {
   peers: readonly [SocketOptions, ...SocketOptions[]]
 }
 
-export const messageBytes = 1000
-export const statusBytes = 500
 /** Retained updates share a write, which saves CPU time on the peers. The worker receives them in batches in any case. */
 const updatesPerWrite = 250
 const fillWindow = 400
@@ -109,6 +94,11 @@ export class SoakLoad {
     }
   }
 
+  /** Call after `run`. Returns the number of messages that did not arrive. */
+  untilDelivered(): Promise<number> {
+    return this.#waitFor('deliveries', () => this.#undelivered.size)
+  }
+
   /** Call after `run`. Disconnects the devices. */
   async countLosses(): Promise<{ messages: number; sessions: number; statuses: number }> {
     const clients = [...this.#devices, ...this.#backends, this.#statusWriter]
@@ -116,7 +106,7 @@ export class SoakLoad {
       clients.reduce((sum, client) => sum + client.unacknowledged + Number(!client.isConnected), 0),
     )
     ensure(pending === 0, `${pending} publishes or reconnects got no response`)
-    const messages = await this.#waitFor('deliveries', () => this.#undelivered.size)
+    const messages = await this.untilDelivered()
     const statuses = await this.#countLostStatuses()
     await this.#forEach('checking session', this.#spec.sessions, async i => {
       await this.#devices[i]?.disconnect()

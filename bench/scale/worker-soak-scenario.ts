@@ -1,48 +1,31 @@
-import { clientDescriptorsMax } from '../../src/listeners/open-files.ts'
-import { anonymousKiB, cpuSecondsOf, mainThreadSecondsOf, ownCpuSeconds } from '../load/cpu-meter.ts'
 import { startSettledCluster, withoutDrain } from '../mesh/linked-nodes.ts'
 import { createCertificate } from '../peers/certificate.ts'
 import { slope } from '../report/statistics.ts'
-import { withFlags, type Measurement, type RunContext, type ScenarioFlags } from '../scenarios/scenario.ts'
-import { ackDelayMs } from './soak-client.ts'
-import { messageBytes, SoakLoad, statusBytes, type SoakSpec } from './soak-load.ts'
+import { withFlags, type Measurement, type RunContext } from '../scenarios/scenario.ts'
+import { SoakLoad } from './soak-load.ts'
+import { checkLosses, metricsBetween, takeSample, warmUp, type Sample } from './soak-meter.ts'
+import {
+  clusterClients,
+  describeTraffic,
+  machines,
+  otherFiles,
+  soakSpec,
+  statusBytes,
+  type SoakSpec,
+} from './soak-spec.ts'
 
-const machines = 20
-const clusterClients = 10_000_000
-/** Descriptors for the node's files and links. */
-const otherFiles = 500
-const warmupStepMsMax = 15_000
 const sampleIntervalMsMax = 10_000
 
-/** With 0, `specOf` derives the value. */
+/** With 0, `soakSpec` derives the value. */
 const defaults = { workers: 8, sessions: 0, devices: 0, rate: 0, topics: 1_000_000 }
 
-/** Each client sends a message, receives one and pings once per minute. It reconnects and updates its status once per hour. */
-function specOf({ workers, topics, ...given }: Pick<ScenarioFlags, keyof typeof defaults>): SoakSpec {
-  const members = machines * workers
-  const sessions = given.sessions || Math.ceil(clusterClients / members)
-  const messagesPerSecond = given.rate || sessions / 60
-  const reconnectsPerSecond = messagesPerSecond / 60
-  const devicesMax = given.devices || Math.max(1, Math.floor(clientDescriptorsMax()) - otherFiles)
-  return {
-    sessions,
-    devices: Math.min(sessions, devicesMax),
-    topics,
-    messagesPerSecond,
-    reconnectsPerSecond,
-    updatesPerSecond: reconnectsPerSecond * (members - 1),
-  }
-}
-
 export const workerSoakScenario = withFlags(defaults, flags => {
-  const spec = specOf(flags)
+  const spec = soakSpec(flags)
   return {
     id: 'worker-soak',
     title: `The whole load of one of ${machines} × ${flags.workers} workers`,
     description:
-      `a replicated node with two peers has ${spec.sessions} sessions, ${spec.devices} of them connected over TLS; per second, ` +
-      `${spec.messagesPerSecond.toFixed(0)} QoS 1 messages of ${messageBytes} B in each direction (acknowledged after ${ackDelayMs} ms), ` +
-      `as many pings, ${spec.reconnectsPerSecond.toFixed(1)} reconnects, and ${spec.updatesPerSecond.toFixed(0)} updates of ` +
+      `a replicated node with two peers has ${describeTraffic(spec)}; it stores ${spec.updatesPerSecond.toFixed(0)} updates per second of ` +
       `${spec.topics} retained topics (${statusBytes} B)`,
     metrics: [
       { key: 'brokerCores', title: 'CPU', unit: 'cores', better: 'lower' },
@@ -86,50 +69,8 @@ async function soak(context: RunContext, spec: SoakSpec): Promise<Measurement> {
   await warmUp(context, load)
   const otherPids = [etcd.pid, origin.pid, backup.pid]
   const measurement = await measureLoad(context, load, () => takeSample(load, pid, otherPids))
-  const { messages, sessions, statuses } = await load.countLosses()
-  const lost = messages + sessions + statuses
-  return {
-    ...measurement,
-    metrics: { ...measurement.metrics, lost },
-    fault:
-      lost === 0
-        ? undefined
-        : `lost ${messages} messages, ${sessions} sessions and ${statuses} retained values`,
-  }
-}
-
-/** Raises the load in steps, because code that is not yet optimized cannot sustain it. */
-async function warmUp({ timing, progress }: RunContext, load: SoakLoad): Promise<void> {
-  for (const share of [0.25, 0.5, 0.75, 1]) {
-    progress(`warming up at ${100 * share} % of the load`)
-    await load.run(elapsedMs => elapsedMs < Math.min(warmupStepMsMax, timing.measureMs / 4), share)
-  }
-}
-
-type Sample = ReturnType<typeof takeSample>
-
-function takeSample({ counts }: SoakLoad, pid: number, otherPids: readonly number[]) {
-  return {
-    ...counts,
-    seconds: performance.now() / 1000,
-    cpu: cpuSecondsOf(pid),
-    mainThreadCpu: mainThreadSecondsOf(pid),
-    otherCpu: otherPids.reduce((sum, other) => sum + cpuSecondsOf(other), ownCpuSeconds()),
-    memoryMib: anonymousKiB(pid) / 1024,
-  }
-}
-
-function metricsBetween(first: Sample, last: Sample) {
-  const rateOf = (key: keyof Sample) => (last[key] - first[key]) / (last.seconds - first.seconds)
-  return {
-    brokerCores: rateOf('cpu'),
-    mainThreadCores: rateOf('mainThreadCpu'),
-    loadCores: rateOf('otherCpu'),
-    deliveredPerSecond: rateOf('delivered'),
-    retainedPerSecond: rateOf('statuses'),
-    reconnects: last.reconnects - first.reconnects,
-    memoryMib: last.memoryMib,
-  }
+  const { lost, fault } = await checkLosses(load)
+  return { ...measurement, metrics: { ...measurement.metrics, lost }, fault }
 }
 
 async function measureLoad(

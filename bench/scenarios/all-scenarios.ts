@@ -11,6 +11,8 @@ import { liveFleetScenarios } from '../live-fleet/live-fleet-scenarios.ts'
 import { spreadScenarios } from '../mesh/spread-scenarios.ts'
 import { reconnectScenarios } from '../scale/reconnect-scenarios.ts'
 import { retainedScenarios } from '../scale/retained-scenarios.ts'
+import { workerIndexScenario } from '../scale/worker-index-scenario.ts'
+import { workerReaderScenario } from '../scale/worker-reader-scenario.ts'
 import { workerShareScenario } from '../scale/worker-share-scenario.ts'
 import { workerSoakScenario } from '../scale/worker-soak-scenario.ts'
 import { accessScenarios } from './access-scenarios.ts'
@@ -37,6 +39,8 @@ export const allScenarios: readonly Scenario[] = [
   ...retainedScenarios,
   workerShareScenario,
   workerSoakScenario,
+  workerReaderScenario,
+  workerIndexScenario,
   ...flowScenarios,
   ...idleMemoryScenarios,
   ...backlogScenarios,

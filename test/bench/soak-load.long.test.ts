@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { connectClient } from '../../bench/scale/clients.ts'
-import { SoakLoad, statusBytes } from '../../bench/scale/soak-load.ts'
+import { SoakLoad } from '../../bench/scale/soak-load.ts'
+import { statusBytes } from '../../bench/scale/soak-spec.ts'
 import { inProcessNodes } from '../data-tools/in-process-nodes.ts'
 
 describe('the load of worker-soak', function () {
