@@ -23,6 +23,8 @@ interface Reading {
   readonly entry: RetainedEntry
   readonly done: (whole: RetainedEntry | undefined) => void
   readonly isBulk: boolean
+  /** The entry's row exists once the journal has committed this sequence. */
+  readonly sequence: number
 }
 
 interface CachedPayload {
@@ -48,6 +50,8 @@ export class StoredPayloads {
   #cachedBytes = 0
   readonly #waiting: Reading[] = []
   #isReading = false
+  /** The number of unfinished reads of each topic. */
+  #readCounts = new Map<string, number>()
   /** The journal sequence of the latest write that bypassed the cache. */
   #uncachedSequence = 0
   /** Reads that may have missed such a write, and are repeated after its commit. */
@@ -64,12 +68,12 @@ export class StoredPayloads {
 
   /**
    * Caches a copy of the payload, if any, of an entry that was appended to the journal at `sequence`. Returns the entry to put in the index.
-   * With `mayBypass`, it is cached only while reads are in progress, which could otherwise chase a fast-changing topic forever.
+   * With `mayBypass`, it is cached only while its topic is being read, because the reader could otherwise chase a fast-changing topic forever.
    */
   keep(entry: RetainedEntry, sequence: number, mayBypass = false): RetainedEntry {
     if (isAbsent(entry) || isTombstone(entry)) return entry
     const kept = inJournal(entry)
-    if (mayBypass && !this.#isReading && this.#retries.length === 0) this.#uncachedSequence = sequence
+    if (mayBypass && !this.#readCounts.has(entry.topic)) this.#uncachedSequence = sequence
     else this.#cache(kept, withOwnPayload(entry), sequence)
     return kept
   }
@@ -111,7 +115,12 @@ export class StoredPayloads {
       done(entry.whole)
       return
     }
-    this.#waiting.push({ entry, done, isBulk })
+    this.#readCounts.set(entry.topic, (this.#readCounts.get(entry.topic) ?? 0) + 1)
+    this.#enqueue({ entry, done, isBulk, sequence: this.#uncachedSequence })
+  }
+
+  #enqueue(reading: Reading): void {
+    this.#waiting.push(reading)
     if (this.#isReading) return
     this.#isReading = true
     // Defer to a microtask, so that reads requested together are batched.
@@ -121,11 +130,12 @@ export class StoredPayloads {
   async #readAll(): Promise<void> {
     while (this.#waiting.length > 0) {
       const readings = this.#waiting.splice(0, READ_MAX)
-      const mayMissWrite = this.#components.journal.committed < this.#uncachedSequence
+      const { committed } = this.#components.journal
       // Subscribers that wait for the same topic share one read, and so one buffer.
       const topics = [...new Set(readings.map(({ entry }) => entry.topic))]
       const found = new Map((await this.#read(topics)).map((row, index) => [topics[index], row]))
-      for (const { entry, done, isBulk } of readings) {
+      for (const reading of readings) {
+        const { entry, isBulk } = reading
         const row = found.get(entry.topic)
         // The row of a released payload has the same stamp, but no payload.
         const whole = row === undefined || isAbsent(row) ? undefined : row
@@ -136,17 +146,27 @@ export class StoredPayloads {
           else this.#cache(entry, whole, 0)
           if (entry.whole !== undefined) this.#components.onChanged(entry)
         }
-        if (!isSameVersion && mayMissWrite) this.#retries.push({ entry, done, isBulk })
-        else done(isSameVersion ? whole : undefined)
+        if (!isSameVersion && committed < reading.sequence) this.#retries.push(reading)
+        else this.#finish(reading, isSameVersion ? whole : undefined)
       }
       this.#retry()
     }
     this.#isReading = false
   }
 
+  #finish({ entry: { topic }, done }: Reading, whole: RetainedEntry | undefined): void {
+    const count = this.#readCounts.get(topic) ?? 0
+    if (count > 1) this.#readCounts.set(topic, count - 1)
+    // See "Busy maps" in docs/design/DECISIONS.md.
+    else if (this.#readCounts.size === 1) this.#readCounts = new Map()
+    else this.#readCounts.delete(topic)
+    done(whole)
+  }
+
   #retry(): void {
-    if (this.#retries.length === 0 || this.#components.journal.committed < this.#uncachedSequence) return
-    for (const { entry, done, isBulk } of this.#retries.splice(0)) this.read(entry, done, isBulk)
+    const { committed } = this.#components.journal
+    while ((this.#retries[0]?.sequence ?? Infinity) <= committed)
+      this.#enqueue(this.#retries.shift() as Reading)
   }
 
   async #read(topics: readonly string[]): Promise<readonly (RetainedEntry | undefined)[]> {

@@ -83,14 +83,32 @@ describe('StoredPayloads (retained-message payloads on disk, with a cache in mem
     assert.equal(second.whole, undefined)
   })
 
-  it('reads a payload that bypassed the cache once it is committed, and caches the writes until then', async () => {
+  it('reads a payload that bypassed the cache once it is committed, and caches only that topic’s writes until then', async () => {
     const bypass = (entry: RetainedEntry): RetainedEntry => payloads.keep(entry, journal.put(entry), true)
     const first = bypass(message('a'))
     assert.equal(first.whole, undefined)
     const reading = read(first)
-    assert.notEqual(bypass(message('b')).whole, undefined)
+    assert.equal(bypass(message('b')).whole, undefined)
+    assert.notEqual(bypass(message('a')).whole, undefined)
     await clock.advance(5)
     assert.equal(await reading, 'of a')
+    assert.equal(bypass(message('a')).whole, undefined)
+  })
+
+  it('finishes such a read although other writes are always uncommitted', async () => {
+    const writes = { committed: 0, onCommitted: (listener: () => void) => (onCommitted = listener) }
+    let onCommitted = (): void => undefined
+    const entry = message('a')
+    const retainedJournal = { read: async () => [writes.committed > 0 ? entry : undefined] }
+    payloads = new StoredPayloads({ retainedJournal, journal: writes, logger: silentLogger, onChanged() {} })
+    let found: RetainedEntry | undefined
+    payloads.read(payloads.keep(entry, 1, true), whole => (found = whole))
+    await clock.advance(1)
+    payloads.keep(message('b'), 2, true)
+    writes.committed = 1
+    onCommitted()
+    await clock.advance(1)
+    assert.equal(found, entry)
   })
 
   it('returns nothing for a message that was replaced on disk', async () => {
