@@ -4,6 +4,12 @@ import type { InputCoalescing, LoopClock } from './ports/clock.ts'
 const TURN_MS = 1.5
 /** With replicated writes, a turn has more fixed work for its packets to share. */
 const WRITING_TURN_MS = 2.25
+/** In a large fleet, turns and commits take about half of a worker's CPU time, and a few more milliseconds slow no device down. */
+const FLEET_TURN_MS = 6
+/** Input counts as a device's if its client was silent for this long. */
+export const DEVICE_SILENCE_MS = 5000
+/** The rate of about 15,000 devices that each publish, acknowledge a message and ping once per minute. */
+const FLEET_PER_SECOND_MIN = 750
 const WINDOW_MS = 200
 /** At a lower rate, most sleeps would collect nothing. */
 const PER_SECOND_MIN = 250
@@ -13,15 +19,23 @@ const UTILIZATION_TO_CONTINUE = 0.75
 /** Node.js accepts few connections per turn, and the primary hands a worker one per round trip. Sleeping would limit both. */
 const AFTER_ACCEPT_MS = 2
 
-/** Returns the minimum duration of a turn at a steady rate of isolated client packets and of delayed writes. */
+/** Events per second. */
+interface Traffic {
+  /** Isolated client packets. */
+  readonly inputs: number
+  /** Those that follow a silence of `DEVICE_SILENCE_MS`. */
+  readonly deviceInputs: number
+  readonly delayedWrites: number
+}
+
+/** Returns the minimum duration of a turn under steady traffic. */
 export function turnMsAt(
-  inputsPerSecond: number,
-  writesPerSecond: number,
+  { inputs, deviceInputs, delayedWrites }: Traffic,
   isNearSaturation: boolean,
 ): number {
-  if (inputsPerSecond < PER_SECOND_MIN) return 0
-  if (writesPerSecond >= PER_SECOND_MIN) return WRITING_TURN_MS
-  return isNearSaturation ? TURN_MS : 0
+  if (inputs < PER_SECOND_MIN) return 0
+  if (delayedWrites < PER_SECOND_MIN) return isNearSaturation ? TURN_MS : 0
+  return deviceInputs < FLEET_PER_SECOND_MIN ? WRITING_TURN_MS : FLEET_TURN_MS
 }
 
 /**
@@ -33,6 +47,7 @@ export class CoalescingPolicy implements InputCoalescing {
   readonly #clock: LoopClock
   #windowStartMs = -Infinity
   #inputs = 0
+  #deviceInputs = 0
   #writes = 0
   #acceptedAtMs = -Infinity
   #lastSample = { nowMs: 0, idleMs: 0 }
@@ -41,9 +56,10 @@ export class CoalescingPolicy implements InputCoalescing {
     this.#clock = clock
   }
 
-  onIsolatedInput(nowMs: number): void {
+  onIsolatedInput(nowMs: number, silentMs: number): void {
     this.#advance(nowMs)
     this.#inputs++
+    if (silentMs >= DEVICE_SILENCE_MS) this.#deviceInputs++
   }
 
   onSustainedInput(nowMs: number): void {
@@ -72,11 +88,13 @@ export class CoalescingPolicy implements InputCoalescing {
     if (elapsedMs < WINDOW_MS) return
     const isNearSaturation =
       this.#sampleUtilization(nowMs) >= (this.turnMs > 0 ? UTILIZATION_TO_CONTINUE : UTILIZATION_TO_BEGIN)
-    this.turnMs = turnMsAt(
-      (1000 * this.#inputs) / elapsedMs,
-      (1000 * this.#writes) / elapsedMs,
-      isNearSaturation,
-    )
+    const seconds = elapsedMs / 1000
+    const traffic = {
+      inputs: this.#inputs / seconds,
+      deviceInputs: this.#deviceInputs / seconds,
+      delayedWrites: this.#writes / seconds,
+    }
+    this.turnMs = turnMsAt(traffic, isNearSaturation)
     this.#startWindow(nowMs)
   }
 
@@ -90,6 +108,6 @@ export class CoalescingPolicy implements InputCoalescing {
 
   #startWindow(nowMs: number): void {
     this.#windowStartMs = nowMs
-    this.#inputs = this.#writes = 0
+    this.#inputs = this.#deviceInputs = this.#writes = 0
   }
 }

@@ -44,8 +44,8 @@ export interface LoopClock extends Pick<Clock, 'now'> {
 export interface InputCoalescing {
   /** The current minimum duration of a turn; 0 if the clock does not sleep. */
   readonly turnMs: number
-  /** Input from a client that had been silent. */
-  onIsolatedInput(nowMs: number): void
+  /** Input from a client that had been silent for `silentMs`. */
+  onIsolatedInput(nowMs: number, silentMs: number): void
   /** Input from a client that sends continuously, and whose throughput may therefore depend on the broker's response time. */
   onSustainedInput(nowMs: number): void
   /** A write that waits for others to share its commit. */

@@ -1,5 +1,5 @@
 /** The work of one member, which is a node or one of its workers. */
-import { turnMsAt } from '../../core/coalescing-policy.ts'
+import { DEVICE_SILENCE_MS, turnMsAt } from '../../core/coalescing-policy.ts'
 import type { Workload } from './capacity-plan.ts'
 
 /** Without coalescing, events within this time are assumed to share a turn. The calibration's clients send at this interval. */
@@ -73,10 +73,12 @@ export function clientInputs(rates: MemberRates): number {
 /** Returns the minimum duration of an event loop turn, or 0 if the member does not coalesce its input. */
 export function coalescingMsOf(rates: MemberRates): number {
   const { acknowledgedShare, persistentShare } = rates.workload
-  const writes =
+  const delayedWrites =
     persistentShare * (rates.deliveries * acknowledgedShare + 2 * rates.connects + rates.publishedWills)
+  const inputs = clientInputs(rates)
+  const deviceInputs = inputs && inputs * Math.exp((-inputs / rates.clients) * (DEVICE_SILENCE_MS / 1000))
   // A member that fits its core with `CPU_MARGIN` to spare is not near saturation.
-  return turnMsAt(clientInputs(rates), writes, false)
+  return turnMsAt({ inputs, deviceInputs, delayedWrites }, false)
 }
 
 /** Returns the time within which events share an event loop turn. */

@@ -42,7 +42,7 @@ export const mqttSchema = z.strictObject({
     .boolean()
     .default(true)
     .describe(
-      'near saturation or with many replicated writes, delay input by up to 2.3 ms to save CPU; not in embedded nodes',
+      'near saturation or with many replicated writes, delay input by up to 2.3 ms (6 ms in a large fleet) to save CPU; not in embedded nodes',
     ),
   retainAvailable: z.boolean().default(true).describe('enable retained messages'),
   wildcardAvailable: z.boolean().default(true).describe('enable wildcard subscriptions'),

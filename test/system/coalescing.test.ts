@@ -59,6 +59,41 @@ describe('Input coalescing', () => {
     assert.equal(policy.sleepMsAfter(0), 2.25)
   })
 
+  describe('in a fleet of devices that are mostly silent', () => {
+    const write = (): void => policy.onDelayedWrite()
+
+    beforeEach(() => {
+      nowMs = 60_000
+      utilization = 0.3
+    })
+
+    it('takes long turns only while the fleet is large and its writes are delayed', () => {
+      const sleepsMs = (
+        [
+          [1, write],
+          [2, write],
+          [1, undefined],
+        ] as const
+      ).map(([intervalMs, also]) => {
+        runDevices(intervalMs, also)
+        return policy.sleepMsAfter(0)
+      })
+      assert.deepEqual(sleepsMs, [6, 2.25, 0])
+    })
+
+    it('ends the long turns for a client that waits for each response', () => {
+      const publish = client(PUBLISH)
+      const turnsMs = new Set<number>()
+      runDevices(1, write)
+      runDevices(1, () => {
+        write()
+        if (nowMs % 30 === 0) publish()
+        turnsMs.add(policy.turnMs)
+      })
+      assert.deepEqual([...turnsMs], [6, 0])
+    })
+  })
+
   it('counts its sleep as idle time', async () => {
     const clock = new CoalescingClock()
     const beforeMs = clock.idleMs()

@@ -4,6 +4,8 @@ import { packetType } from '../wire/packet-types.ts'
 
 /** Input after a shorter silence may have waited for the broker's response. */
 const RAPID_MS = 15
+/** The same in turns, for long ones. A PUBACK waits for the turns of up to three nodes, and for a commit. */
+const RAPID_TURNS = 6.5
 /** A device that connects and subscribes stays below this many rapid inputs in a row. */
 const SUSTAINED_FROM = 16
 
@@ -20,9 +22,10 @@ export function reportInput(
   nowMs: number,
   coalescing: InputCoalescing,
 ): void {
-  if (nowMs - connection.lastReceivedAtMs >= RAPID_MS) {
+  const silentMs = nowMs - connection.lastReceivedAtMs
+  if (silentMs >= Math.max(RAPID_MS, RAPID_TURNS * coalescing.turnMs)) {
     connection.rapidInputs = 0
-    coalescing.onIsolatedInput(nowMs)
+    coalescing.onIsolatedInput(nowMs, silentMs)
   } else if (!isIdleAcknowledgement(connection, chunk)) {
     if (connection.rapidInputs < SUSTAINED_FROM) connection.rapidInputs++
     else coalescing.onSustainedInput(nowMs)
