@@ -47,6 +47,10 @@ export function pin(pid: number, core: number): void {
   execFileSync('taskset', ['--all-tasks', '--cpu-list', '--pid', String(core), String(pid)])
 }
 
+export function pinMainThread(pid: number, core: number): void {
+  execFileSync('taskset', ['--cpu-list', '--pid', String(core), String(pid)])
+}
+
 /** Spawns the program. taskset execs it, so the child's pid is the program's. */
 export function spawnPinned({ command, args, core, stdio, env, signal }: PinnedCommand): ChildProcess {
   const options = {

@@ -20,6 +20,8 @@ interface SoakTarget {
 /** Retained updates share a write, which saves CPU time on the peers. The worker receives them in batches in any case. */
 const updatesPerWrite = 250
 const fillWindow = 400
+/** These clients do not retry, and an overloaded node serves its newest connections first. */
+const concurrentConnects = 50
 const tickMs = 4
 const progressIntervalMs = 2000
 /** A wait ends after this long without progress. */
@@ -222,7 +224,7 @@ export class SoakLoad {
       this.#report(`${step} ${index + 1} of ${count}`)
       return task(index)
     }
-    await forEachConcurrently(count, reportingTask, 250)
+    await forEachConcurrently(count, reportingTask, concurrentConnects)
   }
 
   /** Waits until `remaining` returns 0 or stops changing, and returns its last value. */

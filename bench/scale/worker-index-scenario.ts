@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { startHelper } from '../helper-process.ts'
 import { anonymousKiB, cpuSecondsOf, mainThreadSecondsOf } from '../load/cpu-meter.ts'
 import { startMember } from '../mesh/linked-nodes.ts'
-import { pin } from '../pinned-process.ts'
+import { pin, pinMainThread } from '../pinned-process.ts'
 import { withFlags, type Measurement, type RunContext } from '../scenarios/scenario.ts'
 import { siblingScript } from '../sibling-script.ts'
 import { ensure, readMetric } from './clients.ts'
@@ -19,8 +19,8 @@ export const workerIndexScenario = withFlags(defaults, ({ topics, rate }) => ({
   group: 'worker-roles',
   title: 'A dedicated first worker in a storm of ten million clients',
   description:
-    `a node on a core of its own stores updates of ${topics} retained topics, and answers the lookups of returning clients; ` +
-    `at ${rate} updates per second, and then at its highest rate. A storm of ten minutes has ${STORM_UPDATES_PER_SECOND}`,
+    `a node on a core of its own stores updates of ${topics} retained topics, and answers the lookups of returning clients, as fast as it can; ` +
+    `then it gets ${rate} updates per second, and only its main thread stays on that core; a storm of ten minutes has ${STORM_UPDATES_PER_SECOND}`,
   metrics: [
     { key: 'highestPerSecond', title: 'highest rate', unit: '/s', better: 'higher' },
     { key: 'highestMainThreadCores', title: 'its main thread', unit: 'cores' },
@@ -65,8 +65,12 @@ async function measure(context: RunContext, topics: number, rate: number): Promi
     }
   }
   await storm('warming up', rate, timing.measureMs / 2)
-  const fixed = await storm('fixed rate', rate, timing.measureMs)
   const highest = await storm('highest rate', null, timing.measureMs)
+  if (cores !== null) {
+    pin(pid, cores.load)
+    pinMainThread(pid, cores.broker)
+  }
+  const fixed = await storm('fixed rate', rate, timing.measureMs)
 
   const stored = await readMetric(adminUrl, 'grapevine_retained_messages')
   // The count includes the node's statistics.

@@ -28,6 +28,8 @@ describe('cluster scenarios of the bench @soak', function () {
     'retained-busy',
     'worker-share',
     'worker-soak',
+    'worker-index',
+    'worker-reader',
     'reconnect-tls',
     'live-fleet-clean',
     'live-fleet-tls',
