@@ -4,8 +4,8 @@ import type { InputCoalescing, LoopClock } from './ports/clock.ts'
 const TURN_MS = 1.5
 /** With replicated writes, a turn has more fixed work for its packets to share. */
 const WRITING_TURN_MS = 2.25
-/** In a large fleet, turns and commits take about half of a worker's CPU time, and a few more milliseconds slow no device down. */
-const FLEET_TURN_MS = 6
+/** In a large fleet, the fixed costs of turns and commits are a worker's largest, and a few more milliseconds slow no device down. */
+export const FLEET_TURN_MS = 6
 /** Input counts as a device's if its client was silent for this long. */
 export const DEVICE_SILENCE_MS = 5000
 /** The rate of about 15,000 devices that each publish, acknowledge a message and ping once per minute. */

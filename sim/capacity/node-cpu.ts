@@ -1,4 +1,5 @@
 /** Calculates the CPU use of one member as a sum of operation rates times their costs. `sim calibrate` fits the costs to this sum. */
+import { FLEET_TURN_MS } from '../../core/coalescing-policy.ts'
 import type { ConstantName, Constants } from '../constants/constants.ts'
 import { tickedBatches } from './batching.ts'
 import { durableHops, durablePerSecondHere } from './durable-load.ts'
@@ -12,6 +13,8 @@ import { CALIBRATED_TOPICS, retainedTraffic } from './retained-load.ts'
 export const CPU_MARGIN = 0.3
 /** A process that has been idle for this long is assumed to wake up with cold caches. */
 const COLD_AFTER_SECONDS = 0.001
+/** A long turn is charged as this many ordinary ones. It is fitted to `bench worker-reader`, where such turns save less than their commits cost. */
+const FLEET_TURN_WEIGHT = 13
 /** Times that a member is woken for a connection, from its handshake to its close. */
 const EVENTS_PER_CONNECT = 6
 /** The size of the rows with which `copy.cpuUsPerRow` is measured. */
@@ -203,8 +206,9 @@ function subscriptionChanges(rates: MemberRates): Operations {
 function turns(rates: MemberRates, mesh: LinkLoad): Operations {
   const events =
     clientInputs(rates) + mesh.remoteWrites + mesh.siblingWrites + EVENTS_PER_CONNECT * rates.connects
+  const weight = turnMsOf(rates) === FLEET_TURN_MS ? FLEET_TURN_WEIGHT : 1
   return {
-    'node.cpuUsPerTurn': tickedBatches(events, turnMsOf(rates)),
+    'node.cpuUsPerTurn': weight * tickedBatches(events, turnMsOf(rates)),
     'node.cpuUsPerColdTurn':
       coalescingMsOf(rates) === 0 ? events * Math.exp(-events * COLD_AFTER_SECONDS) : 0,
   }
