@@ -7,6 +7,7 @@ import type { Certificate } from '../peers/certificate.ts'
 import { etcd } from '../peers/etcd.ts'
 import { mosquitto } from '../peers/mosquitto.ts'
 import { sum } from '../report/statistics.ts'
+import { ensure, sharesIndex } from '../scale/clients.ts'
 import { placeOn, type Scope } from '../scope.ts'
 
 const RESTART_TIMEOUT_MS = 180_000
@@ -23,37 +24,44 @@ export interface FleetBrokers {
     failovers(): number
     /** Starts a stopped node on new ports, and waits until all replicas are in sync. */
     restart(index: number): Promise<void>
+    /** Kills the first worker of a node whose other workers read its retained index. */
+    killIndexWorker(index: number): Promise<void>
   }
 }
 
 interface BrokersSpec {
   nodes: number
   workers: number
+  dedicatedIndexWorker?: boolean
   certificate: Certificate | undefined
 }
 
 export async function startGrapevines(
   scope: Scope,
-  { nodes: count, workers, certificate }: BrokersSpec,
+  { nodes: count, ...spec }: BrokersSpec,
   configuration: object,
 ): Promise<FleetBrokers> {
   const broker = scope.own(await etcd.start({ ...placeOn(scope, 'unpinned'), tuneFor: 'latency' }))
   let log = ''
   const options = {
-    certificate,
-    workers,
+    ...spec,
     startTimeoutMs: RESTART_TIMEOUT_MS,
     onOutput: (text: string) => (log += text),
   }
   const nodes = [...(await startSettledCluster({ ...scope, broker }, count, configuration, options))]
   return {
     nodes,
-    certificate,
+    certificate: spec.certificate,
     cluster: {
       failovers: () => countFailovers(log),
       async restart(index) {
         nodes[index] = await startMember({ ...scope, broker }, index, configuration, options)
         for (const { adminUrl } of nodes) await untilInSync(adminUrl, RESTART_TIMEOUT_MS)
+      },
+      async killIndexWorker(index) {
+        const { pid, adminUrl } = nodes[index]!
+        ensure(await sharesIndex(adminUrl), 'the workers do not share a retained index')
+        process.kill(childrenOf(pid)[0]!, 'SIGKILL')
       },
     },
   }

@@ -33,6 +33,12 @@ const EVENTS: Record<LiveFleetWorkload['event'], EventSetup> = {
     configuration: withoutDrain,
     shareMax: nodes => 1.5 / nodes,
   },
+  'index-loss': {
+    description:
+      'all connections drop at once, and the worker that is dedicated to one node’s retained index is killed',
+    configuration: { ...withoutDrain, retained: { sharedIndexMessagesMin: 10 } },
+    shareMax: nodes => 1 / nodes,
+  },
   kill: {
     description: 'one node is killed',
     configuration: withoutDrain,
@@ -67,7 +73,7 @@ function sizedScenario(
     description:
       `${devices} MQTT 3.1.1 devices with ${cleanSession ? 'clean' : 'persistent'} sessions and retained wills on ${nodes} nodes${workers > 1 ? ` with ${workers} workers each` : ''}, ` +
       `over ${isTls ? 'TLS' : 'TCP'}; ${rate === Infinity ? description : `${rate} connections drop per second`}; ` +
-      `Grapevine is a cluster with default settings${hasBackend ? ' and a backend' : ''}${hasMosquitto ? ', the Mosquittos are independent' : ''}; nothing is pinned`,
+      `Grapevine is a cluster ${event === 'index-loss' ? 'that shares its indexes' : 'with default settings'}${hasBackend ? ', with a backend' : ''}${hasMosquitto ? ', the Mosquittos are independent' : ''}; nothing is pinned`,
     metrics: [
       { key: 'seconds', title: 'all back', unit: 's', better: 'lower' },
       { key: 'firstPercentSeconds', title: '1 % back', unit: 's', better: 'lower' },
@@ -108,7 +114,7 @@ async function measure(
   workload: LiveFleetWorkload,
 ) {
   const certificate = isTls ? createCertificate(context.directory) : undefined
-  const spec = { nodes, workers, certificate }
+  const spec = { nodes, workers, certificate, dedicatedIndexWorker: workload.event === 'index-loss' }
   context.progress(`starting ${nodes} nodes`)
   const brokers =
     context.brokerName === grapevine.name
@@ -130,6 +136,14 @@ export const liveFleetScenarios: readonly Scenario[] = [
     cleanSession: true,
   }),
   liveFleetScenario('live-fleet-restart', 'A rolling restart under a fleet', { event: 'restart' }, 18_000),
+  withFlags({ nodes: 3, workers: 3, devices: 18_000 }, size =>
+    sizedScenario(
+      'live-fleet-index-loss',
+      'A fleet reconnects while an index worker fails',
+      { event: 'index-loss' },
+      { ...size, rate: Infinity },
+    ),
+  ),
   withFlags({ nodes: 3, workers: 1, devices: 18_000, rate: 300 }, size =>
     sizedScenario('live-fleet-paced', 'A fleet reconnects at a fixed rate', { hasBackend: false }, size),
   ),

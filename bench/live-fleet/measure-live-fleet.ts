@@ -25,7 +25,7 @@ export interface LiveFleetWorkload {
   devices: number
   cleanSession: boolean
   hasBackend: boolean
-  event: 'storm' | 'roam' | 'kill' | 'stop' | 'restart'
+  event: 'storm' | 'roam' | 'index-loss' | 'kill' | 'stop' | 'restart'
   /** Connections that a storm drops per second; Infinity drops them at once. */
   rate: number
 }
@@ -102,6 +102,8 @@ function eventsOf(
     case 'storm':
     case 'roam':
       return [{ dropOverMs: (1000 * devices) / rate, isRoaming: event === 'roam' }]
+    case 'index-loss':
+      return [{ dropOverMs: 0, action: async () => cluster?.killIndexWorker(last) }]
     case 'kill':
       return [{ leaving: last, action: async () => void process.kill(running(last).pid, 'SIGKILL') }]
     case 'stop':

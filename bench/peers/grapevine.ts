@@ -36,6 +36,7 @@ export interface NodeStart
     Pick<LaunchOptions, 'startTimeoutMs' | 'onOutput' | 'env'> {
   id: string
   workers?: number
+  dedicatedIndexWorker?: boolean
   /** Configuration sections; each replaces the bench's default section of the same name. */
   configuration: object
   /** Keys that are added to the bench's `mqtt` section. */
@@ -50,11 +51,11 @@ export interface StartedNode extends RunningBroker {
 
 /** Starts a node as an operator would. Throws `BrokerStartError`. */
 export async function startNode(options: NodeStart): Promise<StartedNode> {
-  const { id, directory, workers, certificate } = options
+  const { id, directory, workers, dedicatedIndexWorker, certificate } = options
   const [port = 0, adminPort = 0, tlsPort = 0] = await freePorts(3)
   const file = join(directory, `${id}.yaml`)
   const configuration = {
-    node: { id, cluster: 'bench', dataDir: join(directory, id), workers },
+    node: { id, cluster: 'bench', dataDir: join(directory, id), workers, dedicatedIndexWorker },
     mqtt: {
       host: '127.0.0.1',
       port,

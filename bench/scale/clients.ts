@@ -53,3 +53,8 @@ export async function readMetric(url: string, name: string): Promise<number> {
   ensure(samples.length > 0, `${url} has no metric ${name}`)
   return samples.reduce((sum, [, value]) => sum + Number(value), 0)
 }
+
+/** True if only one of the node's workers has a retained index. */
+export async function sharesIndex(adminUrl: string): Promise<boolean> {
+  return (await readMetric(adminUrl, 'grapevine_retained_own_index')) === 1
+}

@@ -108,7 +108,16 @@ export class IndexLoad {
     const time = Math.max(this.#lastTime + 1, timeOfWallMs(Date.now()))
     this.#times[device] = this.#lastTime = time
     const stamp = { time, origin: device + 1 }
-    const publish = encodePublish({ topic: topicOf(device), payload: payload(), qos: 1, retain: true, stamp })
+    const publish = encodePublish({
+      topic: topicOf(device),
+      payload: payload(),
+      qos: 1,
+      retain: true,
+      properties: undefined,
+      expiresAtMs: undefined,
+      publisher: '',
+      stamp,
+    })
     stampPublish(publish, 1, 0)
     return { publish }
   }

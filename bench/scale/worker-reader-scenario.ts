@@ -3,7 +3,7 @@ import { startSettledCluster, until, withoutDrain } from '../mesh/linked-nodes.t
 import { createCertificate } from '../peers/certificate.ts'
 import { pin } from '../pinned-process.ts'
 import { withFlags, type Measurement, type RunContext } from '../scenarios/scenario.ts'
-import { readMetric } from './clients.ts'
+import { sharesIndex } from './clients.ts'
 import { SoakLoad } from './soak-load.ts'
 import { checkLosses, metricsBetween, takeSample, warmUp } from './soak-meter.ts'
 import { describeTraffic, otherFiles, soakSpec, type SoakSpec } from './soak-spec.ts'
@@ -55,7 +55,7 @@ async function measure(context: RunContext, spec: SoakSpec): Promise<Measurement
   }
   progress('starting three nodes')
   // The second worker of each node serves all its clients.
-  const options = { certificate, workers: 2, env: { GRAPEVINE_NODE__DEDICATED_INDEX_WORKER: 'true' } }
+  const options = { certificate, workers: 2, dedicatedIndexWorker: true }
   const nodes = await startSettledCluster(context, 3, configuration, options)
   const [{ pid, port, tlsPort = 0, adminUrl }, ...peers] = nodes
   const load = new SoakLoad(context, spec, {
@@ -64,8 +64,7 @@ async function measure(context: RunContext, spec: SoakSpec): Promise<Measurement
     peers: [{ port: peers[0].port }, { port: peers[1]!.port }],
   })
   await load.prepare()
-  const isShared = async () => (await readMetric(adminUrl, 'grapevine_retained_own_index')) === 1
-  await until('the workers to share their retained index', isShared, SHARING_TIMEOUT_MS)
+  await until('the workers to share their retained index', () => sharesIndex(adminUrl), SHARING_TIMEOUT_MS)
 
   const reader = childrenOf(pid)[1]!
   const others = [etcd, ...nodes].flatMap(each => [each.pid, ...childrenOf(each.pid)])

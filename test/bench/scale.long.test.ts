@@ -48,6 +48,12 @@ describe('cluster scenarios of the bench @soak', function () {
       assert.partialDeepStrictEqual(await measureTiny(id, { nodes: 3 }), { failovers, disconnectedTwice: 0 })
     })
 
+  it('live-fleet-index-loss passes its checks, and disconnects no device twice', async () => {
+    const scenario = allScenarios.find(({ id }) => id === 'live-fleet-index-loss')
+    const [{ median }] = await measureOnce(scenario?.flags?.apply({ devices: 200 }) ?? assert.fail(), 3)
+    assert.equal(median['disconnectedTwice'], 0)
+  })
+
   it('devices-memory passes its checks and reports every metric', () => measureOnce(memoryScenario(100)))
 
   it('counts an etcd write for each client that returns to another node', async () => {

@@ -96,8 +96,11 @@ describe('StoredPayloads (retained-message payloads on disk, with a cache in mem
   })
 
   it('finishes such a read although other writes are always uncommitted', async () => {
-    const writes = { committed: 0, onCommitted: (listener: () => void) => (onCommitted = listener) }
-    let onCommitted = (): void => undefined
+    const writes = {
+      committed: 0,
+      onCommitted: (listener: (upTo: number) => void) => (onCommitted = listener),
+    }
+    let onCommitted = (_upTo: number): void => undefined
     const entry = message('a')
     const retainedJournal = { read: async () => [writes.committed > 0 ? entry : undefined] }
     payloads = new StoredPayloads({ retainedJournal, journal: writes, logger: silentLogger, onChanged() {} })
@@ -106,7 +109,7 @@ describe('StoredPayloads (retained-message payloads on disk, with a cache in mem
     await clock.advance(1)
     payloads.keep(message('b'), 2, true)
     writes.committed = 1
-    onCommitted()
+    onCommitted(1)
     await clock.advance(1)
     assert.equal(found, entry)
   })
