@@ -242,7 +242,7 @@ export class CrashDiskStore implements Store {
 
   close(): Promise<void> {
     this.#progress.close()
-    return this.#progress.flush()
+    return this.#progress.flush().catch(() => undefined)
   }
 
   takePending(): readonly (readonly StoreOperation[])[] {

@@ -109,6 +109,6 @@ export interface Store {
   readonly openings?: StoreOpenings
   /** Adds the operations that `trailer` returns to the end of every group commit, even one whose operations cancel each other out. */
   addWriteTrailer?(trailer: WriteTrailer): void
-  /** Writes pending batches locally without waiting for replicas, then releases files and locks. Idempotent. */
+  /** Writes pending batches locally without waiting for replicas, then releases files and locks. Idempotent, and resolves even if a write has failed. */
   close(): Promise<void>
 }

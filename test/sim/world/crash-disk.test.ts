@@ -41,6 +41,15 @@ describe('CrashDisk', () => {
     assert.equal(disk.isDamaged, false)
   })
 
+  it('closes after a failed write without an error, as the store in LevelDB does', async () => {
+    const store = disk.open(clock)
+    disk.isFull = true
+    store.append([{ type: 'del', key: 'k' }])
+    await clock.advance(1000)
+    await assert.rejects(store.flush(), /no space left/)
+    await assert.doesNotReject(store.close())
+  })
+
   it('loses a committed batch written 50 ms before a power cut, but keeps one written 250 ms before', async () => {
     const store = disk.open(clock)
     store.append([{ type: 'put', key: 'synced', value: value('1') }])
