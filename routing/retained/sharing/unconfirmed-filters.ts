@@ -33,7 +33,7 @@ export class UnconfirmedFilters {
     if (readers === undefined) {
       if (this.#byteCount >= this.#bytesMax) return false
       this.#byteCount += bytesOf(filter)
-      this.#trie.set(filter, (readers = new Map()))
+      this.#trie.set(filter, (readers = new Map<NodeId, number>()))
     }
     const untilMs = this.#clock.now() + limits.retainedUnconfirmedMs
     readers.set(reader, untilMs)
