@@ -57,8 +57,8 @@ describe('capacity arithmetic', () => {
     // 10,000 messages of 1,000 B per second per node.
     const [none, half] = [usual({}), usual({ 'acknowledged-share': '0.5' })]
     assert(none.processor.copies < 1e-5)
-    // Each commit takes its first message, and the 22.5 that arrive in the next 4.5 ms.
-    near(half.processor.copies, (5000 / 23.5) * (30e-6 + 23.5 * 10e-6))
+    // Each commit takes its first message, and the 60 that arrive in the next 12 ms.
+    near(half.processor.copies, (5000 / 61) * (30e-6 + 61 * 10e-6))
     const bytesEach = (half.traffic.bytesOut - none.traffic.bytesOut) / 5000
     assert(bytesEach > 1100 && bytesEach < 1200, String(bytesEach))
     assert.equal(usual({ 'acknowledged-share': '1', 'persistent-share': '0' }).processor.copies, 0)
@@ -178,7 +178,7 @@ describe('capacity arithmetic', () => {
     near(retained({ nodes: '2', 'nodes-per-forward': '1' }), 3e9 + 96 * 2 ** 20)
   })
 
-  it('charges almost the unbatched CPU cost for 2,500 forwards per second to 19 peers, and less for one peer', () => {
+  it('charges most of the unbatched CPU cost for 2,500 forwards per second to 19 peers, and less for one peer', () => {
     const constants = constantsWith({
       'node.cpuUsPerForwardOutAlone': 40,
       'node.cpuUsPerForwardInAlone': 60,
@@ -190,10 +190,10 @@ describe('capacity arithmetic', () => {
     }
     const each = 2500 * 102e-6
     const toMany = forwards({})
-    // A turn of 2.25 ms has 5.6 forwards, which go to about 4.9 of 19 peers.
-    assert.ok(toMany < 0.88 * each && toMany > 0.86 * each, String(toMany))
+    // A turn of 6 ms has 15 forwards, which go to about 10.4 of 19 peers.
+    assert.ok(toMany < 0.71 * each && toMany > 0.69 * each, String(toMany))
     const toOne = forwards({ nodes: '2', clients: '1000000', 'distinct-share': '0.001' })
-    assert.ok(toOne < 0.2 * each && toOne > 0.18 * each, String(toOne))
+    assert.ok(toOne < 0.09 * each && toOne > 0.08 * each, String(toOne))
   })
 
   it('charges each durable queue to one node: CPU by message rate, disk by backlog, and a capped amount of memory', () => {

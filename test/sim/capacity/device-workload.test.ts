@@ -68,7 +68,8 @@ describe('the capacity model of a device fleet', () => {
 
   it('coalesces input only with many replicated writes', () => {
     const turns = (flags?: Record<string, string>) => stormRates('node.cpuUsPerTurn', flags)[1]
-    assert.deepEqual([turns(), turns({ 'persistent-share': '0' })], [444, 1000])
+    // A turn of 6 ms is charged as thirteen.
+    assert.deepEqual([turns(), turns({ 'persistent-share': '0' })], [Math.round(13_000 / 6), 1000])
   })
 
   it('gives a single node no forwards, replica or failover reserve', () => {
@@ -88,10 +89,10 @@ describe('the capacity model of a device fleet', () => {
     assert.deepEqual(balancer, { cores: 0, memoryBytes: 0 })
   })
 
-  it('charges a write for each acceptance if a worker has too many peers for frames to share one', () => {
+  it('charges a write for most acceptances if a worker has too many peers for frames to share one', () => {
     const ratio =
       sticky().mesh.forwards.remoteWrites / sticky({ 'acknowledged-share': '0' }).mesh.forwards.remoteWrites
-    assert(ratio > 1.8 && ratio < 2, String(ratio))
+    assert(ratio > 1.6 && ratio < 1.7, String(ratio))
   })
 
   it('charges a QoS 1 message the batched cost on a busy worker, and the full cost on a quiet one', () => {
