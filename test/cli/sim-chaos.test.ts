@@ -47,7 +47,7 @@ describe('grapevine sim chaos', function () {
 
   it('reports an interruption and the number of seeds run', async () => {
     const stop = new AbortController()
-    const one = { nodes: 3, minutes: 1, isRoaming: false, keptFaults: [], isShrinking: false }
+    const one = { nodes: 3, minutes: 0.1, isRoaming: false, keptFaults: [], isShrinking: false }
     const plan = { ...one, from: 1, seeds: 500, threads: 1, commit: 'this one' }
     const summary = await chaos(plan, ({ seed }) => seed === 2 && stop.abort(), stop.signal)
     const [first, counts] = describeSummary(summary).split('\n')
