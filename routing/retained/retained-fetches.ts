@@ -17,9 +17,16 @@ import { encodeRetainedFrame } from '../wire/retained-frame-codec.ts'
 
 export type FetchDone = (payload: Uint8Array | undefined) => void
 
+/** What the fetches need to know about a topic. */
+interface FetchedTopics {
+  /** Returns the nodes to ask, in order. */
+  candidatesFor(topic: string): NodeId[]
+  /** True if this node has a newer message. The holders have then discarded the older payload, and no subscriber needs it. */
+  isSuperseded(entry: RetainedEntry): boolean
+}
+
 interface Fetch {
-  readonly topic: string
-  readonly stamp: RetainedStamp
+  readonly entry: RetainedEntry
   readonly byteCount: number
   readonly waiting: FetchDone[]
   readonly begunMs: number
@@ -47,8 +54,7 @@ export class RetainedFetches {
   readonly #transport: Pick<PeerTransport, 'send'>
   readonly #clock: Clock
   readonly #logger: Logger
-  /** Returns the nodes to ask for a topic, in order. */
-  readonly #candidatesFor: (topic: string) => NodeId[]
+  readonly #topics: FetchedTopics
   readonly #fetches = new Map<string, Fetch>()
   readonly #waiting = new Set<Fetch>()
   #inFlight = 0
@@ -59,12 +65,12 @@ export class RetainedFetches {
 
   constructor(
     components: { transport: Pick<PeerTransport, 'send'>; clock: Clock; logger: Logger },
-    candidatesFor: (topic: string) => NodeId[],
+    topics: FetchedTopics,
   ) {
     this.#transport = components.transport
     this.#clock = components.clock
     this.#logger = components.logger
-    this.#candidatesFor = candidatesFor
+    this.#topics = topics
   }
 
   fetch(entry: RetainedEntry, isForSubscriber: boolean, done: FetchDone): void {
@@ -76,8 +82,7 @@ export class RetainedFetches {
       return
     }
     const fetch: Fetch = {
-      topic,
-      stamp,
+      entry,
       byteCount: payloadBytesOf(entry),
       waiting: [done],
       begunMs: this.#clock.now(),
@@ -138,14 +143,14 @@ export class RetainedFetches {
   }
 
   #begin(fetch: Fetch): void {
-    fetch.candidates = this.#candidatesFor(fetch.topic)
+    fetch.candidates = this.#topics.candidatesFor(fetch.entry.topic)
     fetch.isUncertain = false
     this.#askNext(fetch)
   }
 
   #askNext(fetch: Fetch): void {
     fetch.timer?.cancel()
-    const { topic, stamp } = fetch
+    const { topic, stamp } = fetch.entry
     const frame = encodeRetainedFrame({ type: 'fetch', topic, stamp })
     for (let next = fetch.candidates.shift(); next !== undefined; next = fetch.candidates.shift()) {
       if (this.#transport.send(next, 'retained', frame)) {
@@ -173,7 +178,7 @@ export class RetainedFetches {
   #end(fetch: Fetch, payload: Uint8Array | undefined): void {
     if (this.#isStopped) return
     fetch.timer?.cancel()
-    this.#fetches.delete(keyOf(fetch.topic, fetch.stamp))
+    this.#fetches.delete(keyOf(fetch.entry.topic, fetch.entry.stamp))
     this.#inFlight--
     this.#inFlightBytes -= fetch.byteCount
     this.stats[payload === undefined ? 'missing' : 'found']++
@@ -182,7 +187,8 @@ export class RetainedFetches {
     this.#beginWaiting()
   }
 
-  #notDelivered({ topic, byteCount, everAsked }: Fetch): void {
+  #notDelivered({ entry, byteCount, everAsked }: Fetch): void {
+    if (this.#topics.isSuperseded(entry)) return
     this.stats.undelivered++
     const nowMs = this.#clock.now()
     if (nowMs - this.#loggedAtMs < LOG_INTERVAL_MS) return
@@ -191,7 +197,7 @@ export class RetainedFetches {
       'a retained message was not delivered: no reachable node has its payload; it is available again when one of its holders returns',
       {
         event: 'retained.payload-unavailable',
-        topic,
+        topic: entry.topic,
         bytes: byteCount,
         asked: [...everAsked].join(', '),
         undelivered: this.stats.undelivered,

@@ -12,9 +12,15 @@ import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { machineOf } from '../../core/ports/membership.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
-import type { RetainedEntry, RetainedPayloads, RetainedReplica, TopicSet } from '../../core/ports/retained.ts'
+import type {
+  LatestRetained,
+  RetainedEntry,
+  RetainedPayloads,
+  RetainedReplica,
+  TopicSet,
+} from '../../core/ports/retained.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
-import { isAbsent, isTombstone, payloadBytesOf } from '../../core/retained/retained-entry.ts'
+import { compareStamps, isAbsent, isTombstone, payloadBytesOf } from '../../core/retained/retained-entry.ts'
 import { LastCopies } from './last-copies.ts'
 import { isSame, PayloadCache } from './payload-cache.ts'
 import { RetainedFetches, type FetchDone } from './retained-fetches.ts'
@@ -67,6 +73,7 @@ export class RetainedPlacement implements RetainedPayloads {
   #confirmations: { readonly to: NodeId; readonly frame: Uint8Array; readonly sequence: number }[] = []
   /** This node's retained messages. Set by `serve`, because they are constructed after this object. */
   #replica!: RetainedReplica
+  #latest!: Pick<LatestRetained, 'latestOf'>
   #timer: Timer | undefined
   /** Time of the last membership change; undefined once the scan for misplaced payloads that follows it has begun. */
   #membersChangedMs: number | undefined
@@ -89,11 +96,13 @@ export class RetainedPlacement implements RetainedPayloads {
     this.#options = options
     this.#holders = new RetainedHolders(options.nodeId, options.cluster)
     this.#possibleHolders = new RetainedHolders(options.nodeId, options.cluster)
-    this.fetches = new RetainedFetches(components, topic =>
-      [...new Set([...this.#holders.of(topic), ...this.#possibleHolders.ranked(topic)])].filter(
-        nodeId => nodeId !== options.nodeId,
-      ),
-    )
+    this.fetches = new RetainedFetches(components, {
+      candidatesFor: topic =>
+        [...new Set([...this.#holders.of(topic), ...this.#possibleHolders.ranked(topic)])].filter(
+          nodeId => nodeId !== options.nodeId,
+        ),
+      isSuperseded: entry => compareStamps((this.#latest.latestOf(entry) ?? entry).stamp, entry.stamp) > 0,
+    })
     this.lastCopies = new LastCopies({
       clock: components.clock,
       inlineBytesMax: options.inlineBytesMax,
@@ -109,8 +118,9 @@ export class RetainedPlacement implements RetainedPayloads {
   }
 
   /** Sets the retained messages whose payloads are placed. Call before any other method. */
-  serve(replica: RetainedReplica): void {
+  serve(replica: RetainedReplica, latest: Pick<LatestRetained, 'latestOf'>): void {
     this.#replica = replica
+    this.#latest = latest
     this.#misplaced = replica.newTopicSet()
   }
 

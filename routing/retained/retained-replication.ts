@@ -70,7 +70,7 @@ export class RetainedReplication {
     this.channel = new RetainedChannel(transport, this)
 
     this.clockSync.onStep(() => replica.clockConfirmed())
-    placement.serve(replica)
+    placement.serve(replica, this.sharedIndex)
     replica.sharing = this.sharedIndex
     router.retained = this.sharedIndex
     router.wills.retained = this.sharedIndex

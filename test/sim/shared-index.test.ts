@@ -132,6 +132,25 @@ describe('a retained index that workers share', function () {
       assert.deepEqual(stage.received(client, `wide/${number}`), [`stored ${payload}`])
   })
 
+  it('reports no missing payload when a large message is replaced while a reader fetches it', async () => {
+    const { fetches } = stage.broker(C1).retainedReplication.placement
+    const publish = (value: string): void =>
+      void stage.broker(A1).mqtt.publications.publish(brokerMessage('busy', value.padEnd(5000), 1, true))
+    publish('old')
+    await stage.pass(4000)
+    const delayed = mock.method(fetches, 'fetch', () => undefined)
+    const client = await stage.subscribe(C1, 'busy')
+    await stage.pass(200)
+    publish('new')
+    await stage.pass(200)
+    const { calls } = delayed.mock
+    delayed.mock.restore()
+    for (const call of calls) fetches.fetch(...call.arguments)
+    await stage.pass(200)
+    assert.deepEqual(stage.received(client, 'busy'), [`live ${'new'.padEnd(5000)}`])
+    assert.deepEqual([fetches.stats.missing, fetches.stats.undelivered], [1, 0])
+  })
+
   it('leaves each worker its own statistics', async () => {
     for (const worker of [C0, C1])
       stage.broker(worker).mqtt.retained.announce(brokerMessage('$SYS/worker', `${worker}`, 0, true))

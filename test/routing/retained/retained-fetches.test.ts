@@ -35,7 +35,10 @@ describe('RetainedFetches', () => {
       if (linked.has(to)) asked.push({ to, topic: frame.topic })
       return linked.has(to)
     }
-    fetches = new RetainedFetches({ transport: { send }, clock, logger: silentLogger }, () => ['a', 'b', 'c'])
+    fetches = new RetainedFetches(
+      { transport: { send }, clock, logger: silentLogger },
+      { candidatesFor: () => ['a', 'b', 'c'], isSuperseded: () => false },
+    )
   })
 
   it('shares one fetch among concurrent requests for a message', () => {

@@ -198,6 +198,18 @@ describe('payloads of large retained messages', () => {
     assert.equal(reader.placement.fetches.stats.found, 1, 'it is in the cache')
   })
 
+  it('are not counted as undelivered when a newer message replaces them during the fetch', async () => {
+    const [publisher] = holders as [RetainedNode]
+    const [reader] = others as [RetainedNode]
+    publish(publisher, TOPIC, LARGE)
+    reader.placement.cache.delete(TOPIC)
+    const payload = read(reader, TOPIC)
+    publish(publisher, TOPIC, `${LARGE}, updated`)
+    assert.equal(await payload, `${LARGE}, updated`)
+    assert.equal(reader.placement.fetches.stats.undelivered, 0)
+    assert.deepEqual(reader.warnings, [])
+  })
+
   it('are counted as undelivered, with a warning, while both holders are down, and are delivered once one restarts', async () => {
     publish(holders[0] as RetainedNode, TOPIC, LARGE)
     await advance(100)

@@ -90,7 +90,7 @@ export class RetainedNode {
         options: { ...defaultOptions, retainedMessagesMax: 10_000, ...options },
       },
     )
-    this.placement.serve(this.messages)
+    this.placement.serve(this.messages, { latestOf: ({ topic }) => this.messages.entryOf(topic) })
     this.messages.start(incarnation, { isReceiving: () => this.#isRunning, pauseMsMin: 3 * DIGEST_MS })
     const parts = { transport, replica: this.messages, placement: this.placement, clock, timeline }
     const batches = new BatchSender(
