@@ -63,7 +63,8 @@ export class CoalescingPolicy implements InputCoalescing {
   }
 
   onSustainedInput(nowMs: number): void {
-    this.turnMs = 0
+    // Under long turns, a client that merely sends often also looks like this. Shorter turns tell the two apart.
+    this.turnMs = this.turnMs === FLEET_TURN_MS ? WRITING_TURN_MS : 0
     this.#startWindow(nowMs)
   }
 

@@ -81,16 +81,35 @@ describe('Input coalescing', () => {
       assert.deepEqual(sleepsMs, [6, 2.25, 0])
     })
 
-    it('ends the long turns for a client that waits for each response', () => {
+    /** Returns the durations of turns, in order of appearance, while one client publishes with the given pauses. */
+    function turnsBeside(pauseMs: () => number): number[] {
       const publish = client(PUBLISH)
       const turnsMs = new Set<number>()
+      let publishedAtMs = 0
       runDevices(1, write)
       runDevices(1, () => {
         write()
-        if (nowMs % 30 === 0) publish()
+        if (nowMs - publishedAtMs >= pauseMs()) {
+          publishedAtMs = nowMs
+          publish()
+        }
         turnsMs.add(policy.turnMs)
       })
-      assert.deepEqual([...turnsMs], [6, 0])
+      return [...turnsMs]
+    }
+
+    it('stops sleeping for a client that waits for each response', () => {
+      assert.deepEqual(
+        turnsBeside(() => 5 * policy.turnMs),
+        [6, 2.25, 0],
+      )
+    })
+
+    it('only shortens the turns for a client that publishes 40 times per second at its own pace', () => {
+      assert.deepEqual(
+        turnsBeside(() => 25),
+        [6, 2.25],
+      )
     })
   })
 
