@@ -138,14 +138,16 @@ describe('a retained index that workers share', function () {
       void stage.broker(A1).mqtt.publications.publish(brokerMessage('busy', value.padEnd(5000), 1, true))
     publish('old')
     await stage.pass(4000)
-    const delayed = mock.method(fetches, 'fetch', () => undefined)
+    const delayed: Parameters<typeof fetches.fetch>[] = []
+    const fetch = mock.method(fetches, 'fetch', (...request: (typeof delayed)[number]) =>
+      delayed.push(request),
+    )
     const client = await stage.subscribe(C1, 'busy')
     await stage.pass(200)
     publish('new')
     await stage.pass(200)
-    const { calls } = delayed.mock
-    delayed.mock.restore()
-    for (const call of calls) fetches.fetch(...call.arguments)
+    fetch.mock.restore()
+    for (const request of delayed) fetches.fetch(...request)
     await stage.pass(200)
     assert.deepEqual(stage.received(client, 'busy'), [`live ${'new'.padEnd(5000)}`])
     assert.deepEqual([fetches.stats.missing, fetches.stats.undelivered], [1, 0])
