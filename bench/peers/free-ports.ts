@@ -1,11 +1,28 @@
-import { once } from 'node:events'
-import { createServer, type AddressInfo } from 'node:net'
+import { randomInt } from 'node:crypto'
+import { createServer } from 'node:net'
 
-/** Returns distinct ports on 127.0.0.1 that were free a moment ago. */
+/** A port still looks free until its server has started, so none is returned twice. */
+const tried = new Set<number>()
+
+/**
+ * Returns distinct ports on 127.0.0.1 that were just free. They are below the ephemeral range: otherwise an outgoing connection could
+ * take one before its server starts or restarts.
+ */
 export async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'))
-  await Promise.all(servers.map(server => once(server, 'listening')))
-  const ports = servers.map(server => (server.address() as AddressInfo).port)
-  await Promise.all(servers.map(server => once(server.close(), 'close')))
+  const ports: number[] = []
+  while (ports.length < count) {
+    const port = randomInt(12_000, 32_000)
+    if (tried.has(port)) continue
+    tried.add(port)
+    if (await isFree(port)) ports.push(port)
+  }
   return ports
+}
+
+export function isFree(port: number): Promise<boolean> {
+  return new Promise(resolve => {
+    const server = createServer()
+    server.once('error', () => resolve(false))
+    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)))
+  })
 }

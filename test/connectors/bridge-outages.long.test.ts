@@ -2,12 +2,12 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import mqtt from 'mqtt'
+import { freePorts } from '../../bench/peers/free-ports.ts'
 import { configSchema } from '../../src/config/schema.ts'
 import type { GrapevineNode } from '../../src/node/grapevine-node.ts'
 import { createNode } from '../../src/node/wiring/create-node.ts'
 import { survivesOutage, type OutageDestination } from '../support/connector-outage.ts'
 import { Mosquitto } from '../support/mosquitto.ts'
-import { freePorts } from '../support/private-etcd.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 
 /** Runs `survivesOutage` with a persistent subscriber on the destination broker. */

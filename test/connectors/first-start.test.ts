@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
+import { freePorts } from '../../bench/peers/free-ports.ts'
 import type { ConnectorView } from '../../src/schemas/admin/connectors.ts'
-import { freePorts } from '../support/private-etcd.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
 describe('a connector in the configuration of a new cluster', function () {

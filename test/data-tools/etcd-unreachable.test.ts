@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { readdir, writeFile } from 'node:fs/promises'
 import { promisify } from 'node:util'
+import { freePorts } from '../../bench/peers/free-ports.ts'
 import { encodeHeader } from '../../src/backup/backup-file.ts'
 import { readMarker } from '../../src/node/data-dir.ts'
 import { gzipSync } from 'node:zlib'
 import { spawnCli } from '../cli/run-cli.ts'
-import { freePorts } from '../support/private-etcd.ts'
 import { inProcessNodes } from './in-process-nodes.ts'
 
 describe('while etcd is unreachable', function () {

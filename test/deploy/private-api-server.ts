@@ -3,9 +3,10 @@ import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { freePorts } from '../../bench/peers/free-ports.ts'
 import { Authority } from '../support/authority.ts'
 import { polling } from '../support/polling.ts'
-import { freePorts, startPrivateEtcd } from '../support/private-etcd.ts'
+import { startPrivateEtcd } from '../support/private-etcd.ts'
 
 /** A real Kubernetes API server on loopback, with RBAC. It has no controllers and no kubelet, so no pod runs. */
 export interface PrivateApiServer {

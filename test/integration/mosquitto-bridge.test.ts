@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import mqtt, { type MqttClient } from 'mqtt'
+import { freePorts } from '../../bench/peers/free-ports.ts'
 import { Mosquitto } from '../support/mosquitto.ts'
 import { until } from '../support/polling.ts'
-import { freePorts } from '../support/private-etcd.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
 const STATE = '$SYS/broker/connection/gate/state'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
-import { isFree } from './private-etcd.ts'
+import { isFree } from '../../bench/peers/free-ports.ts'
 
 const FIRST_PORT = 10_100
 const BLOCK_PORTS = 32

@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import mqtt from 'mqtt'
-import { freePorts } from './private-etcd.ts'
+import { freePorts } from '../../bench/peers/free-ports.ts'
 
 /** A private Mosquitto on a free loopback port, with its state on disk. */
 export class Mosquitto {

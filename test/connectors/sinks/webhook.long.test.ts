@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { spawn, type ChildProcess } from 'node:child_process'
 import { readFile, writeFile } from 'node:fs/promises'
+import { freePorts } from '../../../bench/peers/free-ports.ts'
 import type { ConnectorView } from '../../../src/schemas/admin/connectors.ts'
 import { api, login } from '../../directory/support.ts'
 import { eventually, until } from '../../support/polling.ts'
-import { freePorts } from '../../support/private-etcd.ts'
 import { workerCluster } from '../../support/worker-cluster.ts'
 import { addNamespaces, publish, SECTIONS } from '../../tenants/support.ts'
 
