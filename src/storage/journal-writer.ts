@@ -33,6 +33,8 @@ export class JournalWriter {
   #gathering: StoreOperation[] | undefined
   #gatheredBytes = 0
   #hasFailed = false
+  /** Batches since a store failure. They count as appended, because callers compare `appended` to find out if they must await a commit. */
+  #discardedCount = 0
 
   constructor(store: Store, recovery = NO_RECOVERY) {
     this.recovery = recovery
@@ -42,7 +44,7 @@ export class JournalWriter {
 
   /** Sequence number of the last change, including those that `atomically` has collected so far. */
   get appended(): number {
-    const { appended } = this.#store
+    const appended = this.#store.appended + this.#discardedCount
     return this.#gathering === undefined || this.#gathering.length === 0 ? appended : appended + 1
   }
 
@@ -136,10 +138,12 @@ export class JournalWriter {
     if (this.#gathering === undefined) return this.#take([operation])
     this.#gathering.push(operation)
     if (operation.type === 'put') this.#gatheredBytes += operation.value.length
-    return this.#store.appended + 1
+    return this.appended
   }
 
   #take(operations: readonly StoreOperation[]): number {
-    return this.#hasFailed ? this.#store.appended + 1 : this.#store.append(operations)
+    if (!this.#hasFailed) return this.#store.append(operations)
+    this.#discardedCount++
+    return this.#store.appended + this.#discardedCount
   }
 }
