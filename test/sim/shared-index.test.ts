@@ -135,7 +135,7 @@ describe('a retained index that workers share', function () {
   it('reports no missing payload when a large message is replaced while a reader fetches it', async () => {
     const { fetches } = stage.broker(C1).retainedReplication.placement
     const publish = (value: string): void =>
-      void stage.broker(A1).mqtt.publications.publish(brokerMessage('busy', value.padEnd(5000), 1, true))
+      stage.broker(A1).mqtt.publications.publish(brokerMessage('busy', value.padEnd(5000), 1, true))
     publish('old')
     await stage.pass(4000)
     const delayed: Parameters<typeof fetches.fetch>[] = []
