@@ -2,7 +2,7 @@
 import type { NodeId } from './ids.ts'
 
 /** Announced in the member record and in each link's hello. Releases up to 0.3.0 announce none, which is level 0. */
-export const PROTOCOL_LEVEL = 3
+export const PROTOCOL_LEVEL = 4
 
 /** The oldest release that can share a cluster with this one, and its protocol level. */
 export const OLDEST_PEER_RELEASE = '0.5.0'

@@ -42,7 +42,7 @@ describe('Clock skew:', () => {
     })
 
   it('a member of release 0.5.0 gets no probe, on which it would close the link', async () => {
-    const oldFeatures = ownFeatures - (1 << LEVEL_SHIFT)
+    const oldFeatures = ownFeatures - (2 << LEVEL_SHIFT)
     const world = await ClusterWorld.start(1, {}, ({ mesh }) => mesh.features.set('node-2', oldFeatures))
     const { clockSync } = world.node('node-2').broker?.retainedReplication ?? assert.fail()
     const received = new Set<string>()
