@@ -18,6 +18,7 @@ import { checkConnectors } from './stored-connectors.ts'
 import { resume } from './expected-data.ts'
 import { eventually } from '../support/polling.ts'
 import type { BrokerProcess } from '../support/broker-process.ts'
+import { checkDeliveries } from './stored-deliveries.ts'
 import { checkDevice } from './stored-device.ts'
 
 for (const release of readdirSync(clusterDirectories)) {
@@ -25,6 +26,7 @@ for (const release of readdirSync(clusterDirectories)) {
   // Backups and connectors were released together.
   const hasBackups = existsSync(backupFile(fixture, 'a'))
   const hasDevice = releasesSince('d5cbae2').includes(release)
+  const hasDeliveries = releasesSince('f71a6dc').includes(release)
   const tag = release === releases.at(-1) ? ' @ci' : ''
 
   describe(`a cluster started on data written by release ${release}, with queues, workers and replicas`, function () {
@@ -50,6 +52,7 @@ for (const release of readdirSync(clusterDirectories)) {
       await checkQueues(b)
       if (hasBackups) await checkConnectors(b)
       if (hasDevice) await checkDevice(b)
+      if (hasDeliveries) await checkDeliveries(b)
     })
 
     it('fails over to the stored replicas when the node with two workers is permanently lost', async () => {
@@ -60,6 +63,7 @@ for (const release of readdirSync(clusterDirectories)) {
       await checkQueues(b)
       if (hasBackups) await checkConnectors(b)
       if (hasDevice) await checkDevice(b)
+      if (hasDeliveries) await checkDeliveries(b)
     })
 
     if (!hasBackups) return
@@ -72,6 +76,7 @@ for (const release of readdirSync(clusterDirectories)) {
       await checkSessions(b, storedSessions.b)
       await checkQueues(b)
       await checkConnectors(b)
+      if (hasDeliveries) await checkDeliveries(b)
     })
   })
 }

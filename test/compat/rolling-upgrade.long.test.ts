@@ -40,9 +40,9 @@ describe('a rolling upgrade under load', function () {
     await cluster?.close(this.currentTest?.state === 'failed')
   })
 
-  it('from 0.5.0 loses nothing, with a failover while versions are mixed @ci', async () => {
-    await start('d5cbae2')
-    await upgradeAll({ from: '0.5.0', to: packageVersion() }, async () => {
+  it('from 0.6.0 loses nothing, with a failover while versions are mixed @ci', async () => {
+    await start('f71a6dc')
+    await upgradeAll({ from: '0.6.0', to: packageVersion() }, async () => {
       await replicasInSync(cluster.lab, cluster.nodeIds)
       await cluster.kill('n1')
       await cluster.lab.destroyDisk('n1')
@@ -53,10 +53,10 @@ describe('a rolling upgrade under load', function () {
     await assertNothingLost()
   })
 
-  it('from 0.4.0 through 0.5.0 loses nothing', async () => {
-    await start('7f2782d')
-    await upgradeAll({ from: '0.4.0', to: '0.5.0', software: await softwareOf('d5cbae2') })
-    await upgradeAll({ from: '0.5.0', to: packageVersion() })
+  it('from 0.5.0 through 0.6.0 loses nothing', async () => {
+    await start('d5cbae2')
+    await upgradeAll({ from: '0.5.0', to: '0.6.0', software: await softwareOf('f71a6dc') })
+    await upgradeAll({ from: '0.6.0', to: packageVersion() })
     await assertNothingLost()
   })
 

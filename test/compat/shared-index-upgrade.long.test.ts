@@ -10,7 +10,7 @@ import { BrokerProcess, strictBarrierFlags } from '../support/broker-process.ts'
 import { polling } from '../support/polling.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { releasedSoftware } from './released-software.ts'
-import { readRelease } from './released.ts'
+import { lastRelease } from './released.ts'
 
 const { eventually } = polling({ timeoutMs: 120_000, intervalMs: 500 })
 const ZONES = { a: 'east', b: 'east', c: 'west' }
@@ -18,7 +18,7 @@ type NodeId = keyof typeof ZONES
 const LARGE_BYTES = 20_000
 const WRITE_INTERVAL_MS = 100
 
-describe('a rolling upgrade from d5cbae2 with a shared retained index', function () {
+describe('a rolling upgrade from the latest release with a shared retained index', function () {
   this.timeout(900_000)
   let directory: string
   let etcd: PrivateEtcd
@@ -115,7 +115,7 @@ describe('a rolling upgrade from d5cbae2 with a shared retained index', function
   }
 
   it('loses no value, keeps large payloads in both zones, and can then turn sharing off', async () => {
-    const released = join(await releasedSoftware((await readRelease('d5cbae2')).commit), 'bin/grapevine.js')
+    const released = join(await releasedSoftware((await lastRelease()).commit), 'bin/grapevine.js')
     await Promise.all([start('a', released), start('b', released), start('c', released)])
     await withClient('a', 1, async client => {
       while (writeCount < 200) await writeNext(client)

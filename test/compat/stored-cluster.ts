@@ -1,7 +1,8 @@
 /**
  * A fixture of an etcd cluster: node `a` with two workers and node `b` with one, which host each other's replicas. It holds
- * offline sessions, the queues of `storedQueues` and what stored-connectors.ts and stored-device.ts add, and nothing in it expires. The nodes are killed rather
- * than stopped, so that the replicas remain eligible for failover. A backup file of each node lies beside its data directory.
+ * offline sessions, the queues of `storedQueues` and what stored-connectors.ts, stored-device.ts and stored-deliveries.ts add, and nothing in it
+ * expires. The nodes are killed rather than stopped, so that the replicas remain eligible for failover. A backup file of each node lies beside its
+ * data directory.
  */
 import assert from 'node:assert/strict'
 import { glob, mkdir, readFile, writeFile } from 'node:fs/promises'
@@ -18,6 +19,7 @@ import { removeLogs } from './stored-mesh.ts'
 import { eventually } from '../support/polling.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { processTree, untilGone } from '../support/process-tree.ts'
+import { DELAY_CONNECTOR, writeDeliveries } from './stored-deliveries.ts'
 import { writeDevice } from './stored-device.ts'
 
 const WORKERS = { a: 2, b: 1 }
@@ -150,7 +152,7 @@ async function relocated(dump: EtcdDump, directory: string): Promise<EtcdDump> {
 /** Returns the number of messages in the reachable partitions of each queue; undefined if none is reachable. */
 export async function queueDepths(node: BrokerProcess): Promise<Record<string, number | undefined>> {
   const { queues } = await node.ask<QueuesView>('/api/v1/queues')
-  const own = queues.filter(({ name }) => !storedConnectors.includes(name))
+  const own = queues.filter(({ name }) => ![...storedConnectors, DELAY_CONNECTOR].includes(name))
   return Object.fromEntries(own.map(({ name, status }) => [name, status?.messages]))
 }
 
@@ -188,6 +190,7 @@ export async function writeStoredCluster(directory: string): Promise<void> {
     await untilQueuesAreWhole(a)
     await writeConnectors(a)
     await writeDevice(a, cluster.etcdUrl)
+    await writeDeliveries(a)
     // Publish these last. Every worker stores some of them and replicates in order, so their PUBACKs confirm that
     // all earlier writes are replicated too, unless a worker lags and its messages go through an outbox.
     for (const clientId of Object.values(storedSessions).flat())

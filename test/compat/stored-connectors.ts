@@ -90,7 +90,7 @@ function untilBacklogsAreWhole(node: BrokerProcess): Promise<void> {
   })
 }
 
-function apply(node: BrokerProcess, name: string, definition: object): Promise<void> {
+export function apply(node: BrokerProcess, name: string, definition: object): Promise<void> {
   return send(node, 'PUT', `/api/v1/connectors/${name}`, { definition })
 }
 

@@ -5,7 +5,7 @@ import { polling } from '../support/polling.ts'
 import { ProcessCluster } from './process-cluster.ts'
 import { StatusFleet } from './status-fleet.ts'
 
-const RELEASE = 'd5cbae20'
+const RELEASE = 'f71a6dc8'
 const VERSIONS = ['old', 'new'] as const
 const { eventually } = polling({ timeoutMs: 180_000, intervalMs: 500 })
 

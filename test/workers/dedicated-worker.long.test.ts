@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt'
 import { grapevine } from '../cli/run-cli.ts'
 import { releasedSoftware } from '../compat/released-software.ts'
-import { readRelease } from '../compat/released.ts'
+import { lastRelease } from '../compat/released.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { polling } from '../support/polling.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
@@ -121,7 +121,7 @@ describe('three nodes with three workers and a dedicated, shared index', functio
   before(async () => {
     directory = await mkdtemp(join(tmpdir(), 'grapevine-dedicated-'))
     etcd = await startPrivateEtcd()
-    const released = join(await releasedSoftware((await readRelease('d5cbae2')).commit), 'bin/grapevine.js')
+    const released = join(await releasedSoftware((await lastRelease()).commit), 'bin/grapevine.js')
     await Promise.all(NODE_IDS.map(id => start(id, {}, released)))
     await publish('a', 'initial')
     commands = []
@@ -134,7 +134,7 @@ describe('three nodes with three workers and a dedicated, shared index', functio
     await rm(directory, { recursive: true, force: true, maxRetries: 10 })
   })
 
-  it('lose nothing when the setting is switched on in a rolling upgrade from 0.5.0', async () => {
+  it('lose nothing when the setting is switched on in a rolling upgrade from the latest release', async () => {
     assert((await ofWorker('a', 'mqtt_sessions')) > 0)
     // Node a starts with its sessions or gets them by failover. The old nodes then drain to it.
     for (const [id, signal] of [
