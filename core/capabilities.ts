@@ -5,32 +5,13 @@ import type { NodeId } from './ids.ts'
 export const PROTOCOL_LEVEL = 4
 
 /** The oldest release that can share a cluster with this one, and its protocol level. */
-export const OLDEST_PEER_RELEASE = '0.5.0'
-const OLDEST_PEER_LEVEL = 2
+export const OLDEST_PEER_RELEASE = '0.6.0'
+const OLDEST_PEER_LEVEL = 3
 
 /** A new capability takes the next release's `protocolLevel`. Delete it, with its checks, once `OLDEST_PEER_RELEASE` has it. */
 export const capabilities = {
-  /** The member refuses members that are older than release 0.5.0 (PROTOCOL 2.4). */
-  releaseCheck: { protocolLevel: 3 },
-  /** The member skips a pending member, and probes it instead of opening a link (PROTOCOL 2.5). */
-  pendingMembers: { protocolLevel: 3 },
-  /** The member responds to ASK_DEMAND (routing/WIRE.md). */
-  sharedDemand: { protocolLevel: 3 },
-  /**
-   * The member can load a replica that has shared payloads, and reads migration frames with attached payloads (PROTOCOL 1.15). It also
-   * restores a session with its stored in-flight window (PROTOCOL 1.14).
-   */
-  sharedPayloads: { protocolLevel: 3 },
-  /** The member can run an HTTP sink with `format: message`. */
-  httpMessageFormat: { protocolLevel: 3 },
-  /** The member responds to CLOCK_PROBE (routing/WIRE.md). */
-  clockProbes: { protocolLevel: 3 },
-  /** The member places no queue partition on a dedicated index worker (PROTOCOL 10.12). */
-  dedicatedWorkers: { protocolLevel: 3 },
-  /** The member compiles a rule that republishes to `$sparkplug/certificates/`. */
-  sparkplugCertificates: { protocolLevel: 3 },
-  /** The member delays messages to `$delayed/`, and can run a delay connector. An older owner of its queue only stores them. */
-  delayedPublishing: { protocolLevel: 3 },
+  /** The member refuses members that are older than release 0.6.0 (PROTOCOL 2.4). */
+  releaseCheck: { protocolLevel: 4 },
 } as const
 
 export type Capability = keyof typeof capabilities
@@ -39,13 +20,10 @@ interface Announced {
   readonly protocolLevel?: number
 }
 
-/** In the `features` of a hello, the protocol level follows 16 bits. */
+/** In the `features` of a hello, the protocol level follows 16 bits that are no longer used. */
 export const LEVEL_SHIFT = 16
 
-/** The capability bits of release 0.3.0. Release 0.5.0 still checks them. */
-const LEGACY_BITS = 0x73ff
-
-export const ownFeatures = (PROTOCOL_LEVEL << LEVEL_SHIFT) | LEGACY_BITS
+export const ownFeatures = PROTOCOL_LEVEL << LEVEL_SHIFT
 
 export function isSupportedRelease({ protocolLevel = 0 }: Announced): boolean {
   return protocolLevel >= OLDEST_PEER_LEVEL

@@ -297,7 +297,6 @@ export class MeshRouter implements PublishRouter {
     const group = this.#matched(publication.topic, target)
     const isLast = attempt >= offersMax
     const among = target.among ?? eligibility.any
-    if (wasRefused && among > eligibility.ready) this.#forwarder.demand?.noteRefusal(nodeId)
     const known = wasRefused
       ? this.#shared.chooseAfterRefusal(group, publication, nodeId, among, isLast)
       : this.#shared.choose(group, publication, undefined, isLast)

@@ -40,7 +40,7 @@ export class SharedMovePlanner implements MovePlanner {
     publications: readonly Publication[],
     skippedKeys?: Set<number>,
   ): Promise<readonly MoveDecision[]> {
-    const { shared, match, queries } = this.#components
+    const { shared, match } = this.#components
     const messages = publications.map(each => ({
       ticket: shared.tickets.predict(each) ?? 0,
       topic: each.topic,
@@ -50,9 +50,7 @@ export class SharedMovePlanner implements MovePlanner {
     const active = shared.activeNodes(group)
     if (active.length === 0) return messages.map(() => 'wait')
     if (this.isKeyed) return this.#planByKey(source, group, query, active, skippedKeys)
-    // An outdated node is the last resort, because its members may be busy, and it never passes messages on.
-    const upgraded = active.filter(nodeId => nodeId === shared.self || queries?.isOutdated(nodeId) !== true)
-    const demands = await this.#ask(upgraded.length > 0 ? upgraded : active, query)
+    const demands = await this.#ask(active, query)
     return messages.map((_, index) => takeCredit(demands, index))
   }
 

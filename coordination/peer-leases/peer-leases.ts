@@ -195,7 +195,7 @@ export class PeerLeases {
 
   /**
    * True unless that witness shows that it cannot renew its store lease: it asks for peer leases too, or says so in its responses. A
-   * suspended member does only the latter, and a 0.5.0 member only the former. Current only while this node is on peer leases.
+   * suspended member does only the latter. Current only while this node is on peer leases.
    */
   reachesStore(witness: IncarnationRef): boolean {
     return !this.#grantor.isGranted(witness) && !this.#requester.lacksStoreLease(witness)

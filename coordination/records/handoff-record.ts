@@ -13,9 +13,9 @@ export interface HandoffRequest {
   readonly cleanStart: boolean
   /** Nodes linked to the claimant; one of them may relay the session state. */
   readonly reaches: readonly NodeId[]
-  /** Time since the CONNECT arrived. Undefined for a claim without a client, and from release 0.5.0. */
+  /** Time since the CONNECT arrived. Undefined for a claim without a client. */
   readonly ageMs?: number | undefined
-  /** True if the claimant would repeat the request after a `confirm`. Release 0.5.0 does not know that answer. */
+  /** True if the claimant would repeat the request after a `confirm`. */
   readonly canConfirm?: boolean
 }
 

@@ -27,7 +27,6 @@ export class PartWriter extends ByteWriter {
   /** The payloads that were left out, in order. They must be sent as the frame's attachments (attached-payloads.ts). */
   attachments: Uint8Array[] = []
   #attachedBytes = 0
-  #mayAttach = false
   #nowMs: number
 
   /** `nowMs` is the current time on the clock that the written timestamps use; they are encoded relative to it. */
@@ -41,11 +40,10 @@ export class PartWriter extends ByteWriter {
     return this.length + this.#attachedBytes
   }
 
-  /** Empties the buffer and sets a new reference time. `mayAttach`: the receiver has the capability `sharedPayloads`. */
-  clear(nowMs: number, mayAttach = false): void {
+  /** Empties the buffer and sets a new reference time. */
+  clear(nowMs: number): void {
     this.attachments = []
     this.#attachedBytes = 0
-    this.#mayAttach = mayAttach
     this.#nowMs = nowMs
     this.truncate(0)
   }
@@ -208,7 +206,7 @@ export class PartWriter extends ByteWriter {
   }
 
   #publication({ topic, payload, qos, retain, properties, expiresAtMs, publisher, id }: Publication): void {
-    const isAttached = this.#mayAttach && payload.length >= limits.sharedPayloadBytesMin
+    const isAttached = payload.length >= limits.sharedPayloadBytesMin
     this.uint8(
       qos |
         (retain ? 4 : 0) |

@@ -79,7 +79,7 @@ export class HandoffOwner {
   }
 
   async #answer({ key, modRevision, leaseId }: CoordinationEntry, request: HandoffRequest): Promise<void> {
-    // The watch can lag, and release 0.5.0 cannot confirm. A withdrawn Clean Start must not end a session that was resumed here since.
+    // The watch can lag. A withdrawn Clean Start must not end a session that was resumed here since.
     if (request.cleanStart && !(await this.#isStillRequested(key))) return
     const claimant = this.#context.keys.claimantOf(key)
     const answer = claimant === undefined ? 'retry' : await this.#decide(request, claimant)

@@ -93,11 +93,6 @@ export class SessionChannel {
     return this.piggybacking.send(nodeId, bytes, mayWait)
   }
 
-  /** True if frames for this node may have attachments. */
-  mayAttach(nodeId: NodeId): boolean {
-    return this.#transport.capabilities.supports(nodeId, 'sharedPayloads')
-  }
-
   /** Like `sendBytes`, for the writer's frame and its attachments. */
   sendParts(nodeId: NodeId, writer: PartWriter, mayWait = false): boolean {
     if (writer.attachments.length === 0) return this.sendBytes(nodeId, writer.bytes(), mayWait)

@@ -214,8 +214,8 @@ export class TransferOwner {
     this.#send(move)
   }
 
-  #beginFrame({ writer, requestId, frames, to }: Migration): void {
-    writer.clear(this.#timeline.now(), this.#channel.mayAttach(to)) // remaining expiry is counted from when the frame is built
+  #beginFrame({ writer, requestId, frames }: Migration): void {
+    writer.clear(this.#timeline.now()) // remaining expiry is counted from when the frame is built
     writer.uint8(SNAPSHOT_BYTE)
     writer.double(requestId)
     writer.uint32(frames)

@@ -157,7 +157,7 @@ export class TransferTail implements WaitingTail {
     if (++this.#unanswered > UNANSWERED_MAX) this.#lookUp()
     const { timeline, channel } = this.#ports
     const writer = this.#writer
-    writer.clear(timeline.now(), channel.mayAttach(this.#to))
+    writer.clear(timeline.now())
     writer.uint8(TAIL_BYTE)
     writer.uint8(0)
     writer.double(token.epoch)

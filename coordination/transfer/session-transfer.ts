@@ -50,7 +50,7 @@ export interface TakeoverRequest {
   readonly cleanStart: boolean
   /** True if the claimant would repeat the request after a `confirm`. */
   readonly canConfirm?: boolean
-  /** Time since the CONNECT arrived. Undefined for a claim without a client, and from release 0.5.0. */
+  /** Time since the CONNECT arrived. Undefined for a claim without a client. */
   readonly ageMs?: number | undefined
 }
 

@@ -78,11 +78,11 @@ export interface MemberDescription {
   readonly damage?: string | undefined
   /** Digest of the node's users and ACL; absent if not reported. */
   readonly access?: string
-  /** Published by a node's first worker, from release 0.5.0 on. The admin API must not return it. */
+  /** Published by a node's first worker. The admin API must not return it. */
   readonly settings?: SettingFingerprints
   /** The configured node id. Set for a worker, and normally for a member that took a suffixed id after a failover (PROTOCOL 16.7). */
   readonly machine?: NodeId
-  /** True for a first worker with `node.dedicatedIndexWorker`. Release 0.5.0 ignores it (PROTOCOL 10.12). */
+  /** True for a first worker with `node.dedicatedIndexWorker` (PROTOCOL 10.12). */
   readonly isDedicated?: boolean
   /** Failure domain: machines in one zone may fail together. Absent if not configured. */
   readonly zone?: string
@@ -94,9 +94,6 @@ export interface MemberDescription {
   readonly standIn?: NodeId
   /** `PROTOCOL_LEVEL` of the member's release; absent for releases up to 0.3.0. */
   readonly protocolLevel?: number
-  /** Written for release 0.5.0, which checks this and the next field in every member record. This release reads neither. */
-  readonly failoverVersion?: number
-  readonly journalVersion?: number
   /** The latest queue resize (`QueueDeclaration.resizeNumber`) whose new partitions the member is ready to route to; absent for release 0.1.0. */
   readonly routedResizeNumber?: number
   /** Absent if the member uses its own retained index. */

@@ -116,9 +116,9 @@ export type CompileRules = (
   previous?: CompiledRules,
 ) => CompiledRules
 
-/** `conflict`: the revision differs. `unknown`: there is no such rule. `unsupported`: a member is too old for a rule. */
+/** `conflict`: the revision differs. `unknown`: there is no such rule. */
 export interface RuleRefusal {
-  readonly refusal: 'conflict' | 'unknown' | 'unsupported'
+  readonly refusal: 'conflict' | 'unknown'
   readonly message: string
 }
 

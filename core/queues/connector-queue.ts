@@ -1,6 +1,4 @@
-import { supports, type Capability } from '../capabilities.ts'
 import { isBridge } from '../ports/bridges.ts'
-import type { Member } from '../ports/membership.ts'
 import type { QueueDeclaration, QueueOptions, ConnectorDefinition } from '../ports/queues.ts'
 import { envelopeFilter, isDelay } from './delay-queue.ts'
 
@@ -12,61 +10,19 @@ const INFLIGHT_MAX = 8192
 const FORMER_FILTERS_LENGTH_MAX = 65_536
 
 const MAPPING_KEYS = ['where', 'payload', 'columns', 'key', 'format']
-/** Ends the stored type of a connector that version 0.2.0 would run incorrectly. That version then only buffers its messages. */
-const MAPPED_SUFFIX = '+mapped'
-/** Has the same effect on version 0.5.0, which would send envelopes for `format: message`. */
-const MESSAGE_SUFFIX = '+message'
+/** Releases 0.3.0 to 0.6.0 appended these to the stored type, to keep older members from running the connector. */
+const STORED_TYPE_SUFFIXES = /\+(mapped|message)/g
 
 export function hasMapping(connector: ConnectorDefinition): boolean {
   return hasAny(connector, MAPPING_KEYS) || (connector.type === 'kafka' && hasAny(connector, ['topics']))
-}
-
-/** True if the definition has a key or value that version 0.2.0 would ignore. */
-function needsPipeline(connector: ConnectorDefinition): boolean {
-  const { type, url = '', tls = {} } = connector as ConnectorDefinition & { url?: string; tls?: object }
-  if (hasMapping(connector)) return true
-  if (type === 'postgres') return /@[^/]*,|\?/.test(url)
-  return type === 'http' && (hasAny(connector, ['headers', 'headerFiles']) || hasAny(tls, ['certFile']))
 }
 
 function hasAny(fields: object, keys: readonly string[]): boolean {
   return keys.some(key => (fields as Record<string, unknown>)[key] !== undefined)
 }
 
-function hasMessageFormat(connector: ConnectorDefinition): boolean {
-  return connector.type === 'http' && 'format' in connector && connector.format === 'message'
-}
-
-/** Returns why the connector must not be stored yet, or undefined if all of these members can run it. */
-export function outdatedMemberFault(
-  connector: ConnectorDefinition | undefined,
-  members: readonly Member[],
-): string | undefined {
-  const outdated = members.find(member => !canRun(member, connector))
-  return (
-    outdated &&
-    `${outdated.nodeId} runs an older version, which cannot run this connector; upgrade every node first`
-  )
-}
-
-/** True for an ordinary queue, which has no connector. */
-export function canRun(member: Member, connector: ConnectorDefinition | undefined): boolean {
-  const capability = connector && requiredCapability(connector)
-  return capability === undefined || supports(member, capability)
-}
-
-function requiredCapability(connector: ConnectorDefinition): Capability | undefined {
-  if (isDelay(connector)) return 'delayedPublishing'
-  return hasMessageFormat(connector) ? 'httpMessageFormat' : undefined
-}
-
-export function toStoredConnector(connector: ConnectorDefinition): ConnectorDefinition {
-  if (hasMessageFormat(connector)) return { ...connector, type: connector.type + MESSAGE_SUFFIX }
-  return needsPipeline(connector) ? { ...connector, type: connector.type + MAPPED_SUFFIX } : connector
-}
-
 export function fromStoredConnector(stored: ConnectorDefinition): ConnectorDefinition {
-  return { ...stored, type: stored.type.replace(MAPPED_SUFFIX, '').replace(MESSAGE_SUFFIX, '') }
+  return { ...stored, type: stored.type.replace(STORED_TYPE_SUFFIXES, '') }
 }
 
 export function connectorQueue(connector: ConnectorDefinition): QueueOptions {

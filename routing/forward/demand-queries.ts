@@ -21,7 +21,7 @@ const RESPONSE_TIMEOUT_MS = 1000
 const PAUSE_MS = 5000
 
 interface DemandComponents {
-  readonly transport: Pick<PeerTransport, 'send' | 'capabilities'>
+  readonly transport: Pick<PeerTransport, 'send'>
   readonly local: LocalRouter
   readonly clock: Clock
 }
@@ -36,17 +36,10 @@ export class DemandQueries {
     this.#components = components
   }
 
-  /** True for a node of release 0.5.0, which cannot be asked. */
-  isOutdated(nodeId: NodeId): boolean {
-    return !this.#components.transport.capabilities.supports(nodeId, 'sharedDemand')
-  }
-
-  /** Resolves with undefined if the node does not respond. An outdated node is assumed to take everything until it refuses a message. */
+  /** Resolves with undefined if the node does not respond. */
   async ask(nodeId: NodeId, query: DemandQuery): Promise<Demand | undefined> {
     const { transport, clock } = this.#components
     if (clock.now() < (this.#pausedUntilMs.get(nodeId) ?? -Infinity)) return undefined
-    if (this.isOutdated(nodeId))
-      return { credit: query.messages.length, verdicts: query.messages.map(() => 'yes') }
     const id = ++this.#lastId
     if (!transport.send(nodeId, 'forward', encodeDemandQuery(id, query))) return undefined
     const { promise, resolve } = Promise.withResolvers<Demand | undefined>()
@@ -55,13 +48,8 @@ export class DemandQueries {
     const demand = await promise
     this.#pending.delete(id)
     timer.cancel()
-    if (demand === undefined) this.#pause(nodeId)
+    if (demand === undefined) this.#pausedUntilMs.set(nodeId, clock.now() + PAUSE_MS)
     return demand
-  }
-
-  /** Call when a node has no connected member for a message. */
-  noteRefusal(nodeId: NodeId): void {
-    if (this.isOutdated(nodeId)) this.#pause(nodeId)
   }
 
   /** Handles ASK_DEMAND or DEMAND. Returns false if the frame is malformed. */
@@ -78,10 +66,6 @@ export class DemandQueries {
     this.#pausedUntilMs.delete(nodeId)
     this.#pending.get(demand.id)?.(demand)
     return true
-  }
-
-  #pause(nodeId: NodeId): void {
-    this.#pausedUntilMs.set(nodeId, this.#components.clock.now() + PAUSE_MS)
   }
 }
 

@@ -51,8 +51,7 @@ export class ClockSync {
     ports.transport.addPeerListener({
       onPeerUp: (peer, features) => {
         this.#unmeasured.set(peer.nodeId, { peer, features })
-        if (this.#canProbe(peer.nodeId)) this.#probe(peer.nodeId)
-        else this.#measured(peer.nodeId)
+        this.#probe(peer.nodeId)
       },
       onPeerDown: peer => {
         this.#unmeasured.delete(peer.nodeId)
@@ -86,7 +85,7 @@ export class ClockSync {
     const { clock, transport } = this.#ports
     if (clock.confirmed !== undefined) return false
     const mayConfirm = (nodeId: NodeId): boolean =>
-      this.#canProbe(nodeId) || !transport.capabilities.wasLinked(nodeId)
+      transport.isUp(nodeId) || !transport.capabilities.wasLinked(nodeId)
     return (
       clock.timeline.savedClockAheadMs < 0 || this.#membersElsewhere().some(([nodeId]) => mayConfirm(nodeId))
     )
@@ -176,17 +175,13 @@ export class ClockSync {
 
   /** Returns one linked member of each other machine. */
   #peersByMachine(): Map<NodeId, NodeId> {
-    const linked = this.#membersElsewhere().filter(([nodeId]) => this.#canProbe(nodeId))
+    const linked = this.#membersElsewhere().filter(([nodeId]) => this.#ports.transport.isUp(nodeId))
     return new Map(linked.map(([nodeId, machine]) => [machine, nodeId]))
   }
 
   #membersElsewhere(): [member: NodeId, machine: NodeId][] {
     const own = this.#machines.get(this.#nodeId)
     return [...this.#machines].filter(([, machine]) => machine !== own)
-  }
-
-  #canProbe(nodeId: NodeId): boolean {
-    return this.#ports.transport.capabilities.supports(nodeId, 'clockProbes')
   }
 
   #probe(nodeId: NodeId): void {

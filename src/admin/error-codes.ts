@@ -139,7 +139,7 @@ export const adminErrorCodes = {
   RULES_CONFLICT: [409, 'The rules have another revision.', 'Review `grapevine rules`, and try again.'],
   RULES_UNSUPPORTED: [
     409,
-    'A member is too old for a rule or, in releases up to 0.5.0, unreachable.',
+    'Only from releases up to 0.6.0: a member is unreachable or too old.',
     'Upgrade or reconnect it.',
   ],
   RULE_UNKNOWN: [404, 'There is no such rule.', 'Check `grapevine rules`.'],

@@ -65,7 +65,7 @@ async function comparedValue(config: NodeConfig, path: string): Promise<unknown>
   if (path === 'mqtt.listeners') return listenerOverrides(config)
   const value = valueAt(config, path)
   if (path === 'auth.bindClientIds' && value === bindsClientIdsByDefault(config.auth)) return undefined
-  // This is the default of version 0.5.0, whose members announce no fingerprint for it.
+  // Members of release 0.6.0 announce no fingerprint for this value.
   if (path === 'sessions.inflightMax' && value === limits.inflightDefault) return undefined
   if (typeof value === 'string' && FILE_KEYS.test(path) && !/^https?:\/\//.test(value))
     return digestOf(value, commentPrefixOf(config, path))

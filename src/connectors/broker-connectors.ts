@@ -1,10 +1,5 @@
 /** Runs the connectors whose partitions this node owns, and applies and tests connector definitions. */
-import {
-  connectorQueue,
-  formerRemoteFiltersAfter,
-  hasMapping,
-  outdatedMemberFault,
-} from '../../core/queues/connector-queue.ts'
+import { connectorQueue, formerRemoteFiltersAfter, hasMapping } from '../../core/queues/connector-queue.ts'
 import { isDelay, SECOND_DELAY_CONNECTOR } from '../../core/queues/delay-queue.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { isLink, readsRetained, LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
@@ -15,7 +10,6 @@ import type {
   ConnectorStatus,
 } from '../../core/ports/connectors.ts'
 import type { Feature } from '../../core/ports/feature.ts'
-import type { Member } from '../../core/ports/membership.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { QueueDeclaration, ConnectorDefinition } from '../../core/ports/queues.ts'
 import { connectorMetrics } from './connector-metrics.ts'
@@ -37,7 +31,6 @@ export const NO_CONNECTORS: ConnectorAdapters = {
 
 type BrokerConnectorPorts = ConnectorPorts & {
   readonly sharedIndex: { readonly hasCompleteIndex: boolean; onChanged(listener: () => void): void }
-  readonly members: () => readonly Member[]
   /** Undefined in a promoted replica, which only hands its partitions over. */
   readonly delay: DelayPorts | undefined
 }
@@ -118,8 +111,6 @@ export class BrokerConnectors implements ConnectorControl, Feature {
   ): ReturnType<ConnectorControl['apply']> {
     const { name, partitions } = definition
     if (isLink(definition) && name === this.#ports.context.cluster) return conflict(LINK_TO_ITSELF)
-    const fault = outdatedMemberFault(definition, this.#ports.members())
-    if (fault !== undefined) return conflict(fault)
     let isChanged = false
     const outcome = await this.#queues.change<ConnectorRefusal>(name, current => {
       const changed = withDefinition(current, definition, revision, id)

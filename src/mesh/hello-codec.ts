@@ -25,7 +25,7 @@ export interface Hello {
   readonly incarnation: Incarnation
   readonly cluster: string
   readonly nodeId: NodeId
-  /** The sender's capability bits and protocol level; 0 for a version that does not send them. */
+  /** The sender's protocol level, shifted by `LEVEL_SHIFT`; 0 for a version that does not send them. */
   readonly features: number
 }
 

@@ -47,7 +47,6 @@ import { describeCluster } from './operator/cluster-status.ts'
 import { ownReplicaMetrics } from './metrics/replica-metrics.ts'
 import { nodeMetrics } from './metrics/node-metrics.ts'
 import { JournalUpgrade } from './replication/journal-upgrade.ts'
-import { PayloadFormat } from './replication/payload-format.ts'
 import type { ReplicaManager } from './replication/replica-manager.ts'
 import type { NodeEventReporter } from './events/node-event-reporter.ts'
 import type { OperatorMessages } from './operator/operator-messages.ts'
@@ -99,7 +98,6 @@ export class BrokerNode implements NodeStatusSource {
   readonly #onFailed: ((error: Error) => void)[] = []
   readonly #replicaManager: ReplicaManager | undefined
   readonly #journalUpgrade: JournalUpgrade
-  readonly #payloadFormat: PayloadFormat
   readonly #routeRecovery: RouteRecovery
   readonly #meshPeers: MeshPeers
   readonly #eviction: SessionEviction | undefined
@@ -135,7 +133,6 @@ export class BrokerNode implements NodeStatusSource {
     this.#replicaManager = assembleReplication(ports, options, cluster)
     this.diskWatchdog = new DiskWatchdog(ports, this.#replicaManager)
     this.#journalUpgrade = new JournalUpgrade(ports)
-    this.#payloadFormat = new PayloadFormat(ports)
     this.#meshPeers = new MeshPeers({ ...cluster.context, leaseTtlMs: options.coordination.leaseTtlMs })
 
     const isServing = (): boolean => this.#phase === 'serving'
@@ -210,6 +207,7 @@ export class BrokerNode implements NodeStatusSource {
     this.retainedReplication.start(incarnation, () => this.#receivesChanges())
     this.interest.start(this.#options.nodeId, incarnation)
     this.coordinator.mode.serve(this.interest.feeds, () => this.control.etcdModeLoad())
+    this.#ports.journal.payloads.deleteUnused()
     this.#membersChanged(this.coordinator.members)
     this.coordinator.ownership.resumeMigrations()
     // A promoted replica's sessions are about to leave, so they are not worth converting.
@@ -348,7 +346,6 @@ export class BrokerNode implements NodeStatusSource {
     if (hadJoined && mayRetire) this.forwarder.announceLeave()
     this.forwarder.stop()
     this.#journalUpgrade.stop()
-    this.#payloadFormat.stop()
     this.#replicaManager?.stop()
     if (hadJoined) await this.coordinator.leave(mayRetire, this.mqtt.sessions.haveMigrated)
   }
@@ -359,9 +356,7 @@ export class BrokerNode implements NodeStatusSource {
     this.coordinator.addListener({
       onMembersChanged: members => this.#membersChanged(members),
       onKnownNodesChanged: () => {
-        if (this.#phase === 'stopping') return
-        this.offlineNodes.update()
-        this.#updateStoredFormats()
+        if (this.#phase !== 'stopping') this.offlineNodes.update()
       },
       onUnseenChanged: () => this.interest.setUnseen(this.coordinator.unseen.list.length),
       onLeaderChanged: leader => {
@@ -425,18 +420,12 @@ export class BrokerNode implements NodeStatusSource {
       peers,
       members.map(({ incarnation }) => incarnation),
     )
-    this.#updateStoredFormats()
     this.#replicaManager?.setMembers(this.coordinator.members)
     this.retainedReplication.setMembers(this.coordinator.members)
     this.offlineNodes.update()
     this.interest.setMembers(peers, this.coordinator.mayAcknowledge())
     this.#meshPeers.update()
     this.#serveWhenSynchronized()
-  }
-
-  #updateStoredFormats(): void {
-    this.#payloadFormat.update(this.coordinator.members, this.coordinator.knownNodes.retired)
-    this.mqtt.windows.isWideAllowed = !this.#payloadFormat.hasOutdatedNodes
   }
 
   #reportLoad(): void {

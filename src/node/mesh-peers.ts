@@ -5,7 +5,6 @@
  * the whole cluster and may join it.
  */
 import type { Coordinator } from '../../coordination/coordinator.ts'
-import { supports } from '../../core/capabilities.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import { machineOf, type Member } from '../../core/ports/membership.ts'
@@ -52,12 +51,7 @@ export class MeshPeers {
       this.#peers.map(({ incarnation }) => [incarnation, this.#seenAtMs.get(incarnation) ?? clock.now()]),
     )
     if (!coordinator.isPending) return transport.setMembers(members, coordinator.pendingMembers)
-    // A member of release 0.5.0 does not skip a pending member, and expects a link.
-    const isProbed = (member: Member): boolean => supports(member, 'pendingMembers')
-    transport.setMembers(
-      members.filter(member => !isProbed(member)),
-      members.filter(isProbed),
-    )
+    transport.setMembers([], members)
     this.#check ??= clock.repeat(CHECK_INTERVAL_MS, () => this.#joinIfReached())
   }
 

@@ -4,7 +4,6 @@ import type { Coordinator } from '../../coordination/coordinator.ts'
 import type { CoordinationContext } from '../../coordination/coordination-context.ts'
 import { decodeOwnership, type StoredOwnership } from '../../coordination/records/session-record.ts'
 import { QueueChannel } from './consumers/queue-channel.ts'
-import { supports } from '../../core/capabilities.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
@@ -25,7 +24,6 @@ import type {
 } from '../../core/ports/queues.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../core/publication.ts'
-import { canRun, outdatedMemberFault } from '../../core/queues/connector-queue.ts'
 import { isDelay, SECOND_DELAY_CONNECTOR } from '../../core/queues/delay-queue.ts'
 import { queueClientId, queueNameOf } from '../../core/queues/queue-names.ts'
 import { sumCounters } from '../../core/queues/queue-partitions.ts'
@@ -165,12 +163,6 @@ export class BrokerQueues implements QueueControl, Feature {
     const { nodeId, clock, coordinator, barrier, configured } = this.#ports
     const mqtt = (this.#mqtt = this.#ports.mqtt())
     this.#missing = configured
-    for (const { name, connector } of configured) {
-      const fault = outdatedMemberFault(connector, coordinator.members)
-      if (fault === undefined || this.records.get(name) !== undefined) continue
-      const message = `a configured connector is not created yet: ${fault}`
-      this.#ports.logger.warn(message, { event: 'connector.awaiting-upgrade', queue: name })
-    }
     this.#owned = new OwnedQueues({
       ...{ clock, nodeId },
       services: { ownership: coordinator.ownership, barrier },
@@ -311,13 +303,9 @@ export class BrokerQueues implements QueueControl, Feature {
 
   /** A bridge or a link needs a member with a retained index of its own. Other queues stay off dedicated index workers. */
   #canOwn(member: NodeId, { connector }: QueueDeclaration): boolean {
-    const { members } = this.#ports.coordinator
-    const found = members.find(({ nodeId }) => nodeId === member)
-    if (found !== undefined && !canRun(found, connector)) return false
-    const { retainedRole, isDedicated } = found ?? {}
-    if (readsRetained(connector)) return retainedRole === undefined
-    // All members must rank the same candidates, or none of them might create a partition.
-    return isDedicated !== true || !members.every(other => supports(other, 'dedicatedWorkers'))
+    const { retainedRole, isDedicated } =
+      this.#ports.coordinator.members.find(({ nodeId }) => nodeId === member) ?? {}
+    return readsRetained(connector) ? retainedRole === undefined : isDedicated !== true
   }
 
   async declare(options: QueueOptions): ReturnType<QueueControl['declare']> {
@@ -404,10 +392,6 @@ export class BrokerQueues implements QueueControl, Feature {
       if (isDelay(queue.connector) && this.declared().some(({ connector }) => isDelay(connector))) {
         const message = `a configured connector was not created, because ${SECOND_DELAY_CONNECTOR}; give it the name of the existing one`
         this.#ports.logger.error(message, { event: 'delay.second-connector', queue: queue.name })
-        continue
-      }
-      if (outdatedMemberFault(queue.connector, this.#ports.coordinator.members) !== undefined) {
-        this.#missing = [...this.#missing, queue]
         continue
       }
       void this.#declare(queue).then(

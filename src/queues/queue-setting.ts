@@ -2,7 +2,7 @@
 import { encodeRecord, isFields, parseRecord, type Fields } from '../../coordination/records/json-record.ts'
 import type { FollowedKind } from '../../coordination/settings/setting-kind.ts'
 import type { QueueDeclaration } from '../../core/ports/queues.ts'
-import { fromStoredConnector, toStoredConnector } from '../../core/queues/connector-queue.ts'
+import { fromStoredConnector } from '../../core/queues/connector-queue.ts'
 import { declarationFormat } from '../../core/queues/declaration-format.ts'
 
 interface Tombstone {
@@ -26,9 +26,8 @@ export const queueSetting: FollowedKind<QueueRecord> = {
 
   encode(record) {
     if (record.id === undefined) return encodeRecord(record)
-    const { partitions = 1, resizeNumber = 0, name, connector } = record
-    const json = declarationFormat.toJson(record)
-    const stored = connector === undefined ? json : { ...json, connector: toStoredConnector(connector) }
+    const { partitions = 1, resizeNumber = 0, name } = record
+    const stored = declarationFormat.toJson(record)
     // A node without partition support ignores the wrapper, instead of misreading the declaration.
     return encodeRecord(partitions > 1 || resizeNumber > 0 ? { name, partitioned: stored } : stored)
   },

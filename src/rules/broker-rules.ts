@@ -3,9 +3,6 @@ import type { CoordinationContext } from '../../coordination/coordination-contex
 import { SettingFollower } from '../../coordination/settings/setting-follower.ts'
 import { withRetries } from '../../coordination/store/store-calls.ts'
 import { ruleSetting } from './rule-setting.ts'
-import { supports } from '../../core/capabilities.ts'
-import { CERTIFICATES_PREFIX, isCertificateTopic } from '../../core/sparkplug.ts'
-import type { Member } from '../../core/ports/membership.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { Feature } from '../../core/ports/feature.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
@@ -38,7 +35,6 @@ interface RuleOptions {
 
 interface RulePorts extends CoordinationContext {
   readonly compileRules: CompileRules
-  readonly coordinator: { readonly members: readonly Member[] }
   readonly ingress: PublishIngress
 }
 
@@ -88,22 +84,10 @@ export class BrokerRules implements RuleControl, Feature {
 
   apply(rules: readonly RuleDefinition[], revision?: number): Promise<RuleList | RuleRefusal> {
     return this.#update(() => {
-      if (revision === undefined || revision === this.list.revision) return this.#unsupported(rules) ?? rules
+      if (revision === undefined || revision === this.list.revision) return rules
       const message = `the rules have revision ${this.list.revision}, not ${revision}; review them and try again`
       return { refusal: 'conflict', message }
     })
-  }
-
-  /** A member that cannot compile a rule would reject every message that matches its filters. */
-  #unsupported(rules: readonly RuleDefinition[]): RuleRefusal | undefined {
-    const outdated = this.#ports.coordinator.members.filter(
-      member => !supports(member, 'sparkplugCertificates'),
-    )
-    const rule = rules.find(republishesCertificates)
-    if (rule === undefined || outdated.length === 0) return undefined
-    const names = outdated.map(({ nodeId }) => nodeId).join(', ')
-    const message = `the rule ${rule.name} cannot be stored, because some members are too old to republish to ${CERTIFICATES_PREFIX}; upgrade ${names}`
-    return { refusal: 'unsupported', message }
   }
 
   delete(name: string): Promise<RuleList | RuleRefusal> {
@@ -120,8 +104,6 @@ export class BrokerRules implements RuleControl, Feature {
   }
 
   warnings(): string[] {
-    const seedRefusal = this.#isStored ? undefined : this.#unsupported(this.list.rules)
-    if (seedRefusal !== undefined) return [seedRefusal.message]
     return this.#hasDrift === true ? [DRIFT] : []
   }
 
@@ -177,11 +159,6 @@ export class BrokerRules implements RuleControl, Feature {
     ingress.rules = this.list.rules.length === 0 ? undefined : compiled
     return compiled
   }
-}
-
-function republishesCertificates(rule: RuleDefinition): boolean {
-  const { republish } = rule as { readonly republish?: { readonly topic: string } }
-  return republish !== undefined && isCertificateTopic(republish.topic)
 }
 
 function isSameJson(a: unknown, b: unknown): boolean {

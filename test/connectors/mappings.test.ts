@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { PostgresServer } from '../../bench/peers/postgres-server.ts'
-import { fromStoredConnector, toStoredConnector } from '../../core/queues/connector-queue.ts'
+import { fromStoredConnector } from '../../core/queues/connector-queue.ts'
 import { previewMapping } from '../../cli/commands/admin/connector-preview.ts'
 import { connectorSchema } from '../../src/connectors/types/connector-types.ts'
 import { Authority } from '../support/authority.ts'
@@ -44,17 +44,9 @@ describe('connector mappings', function () {
     assert.throws(() => define({ ...http, headers: { 'Content-Length': '1' } }), /reserved/)
   })
 
-  it('are stored under a type that version 0.2.0 does not run', () => {
-    for (const keys of [kafka, postgres, http]) assert.equal(toStoredConnector(define(keys)).type, keys.type)
-    for (const keys of [
-      { ...kafka, key: 'k' },
-      { ...postgres, url: `${postgres.url}?sslmode=require` },
-      { ...http, headers: { a: 'b' } },
-    ]) {
-      const stored = toStoredConnector(define(keys))
-      assert.equal(stored.type, `${keys.type}+mapped`)
-      assert.deepEqual(fromStoredConnector(stored), define(keys))
-    }
+  it('are read from the type under which releases up to 0.6.0 store them', () => {
+    const definition = define({ ...kafka, key: 'k' })
+    assert.deepEqual(fromStoredConnector({ ...definition, type: 'kafka+mapped' }), definition)
   })
 
   it('can be previewed', () => {

@@ -37,7 +37,6 @@ describe('TransferTail (messages that the old owner forwards after a session mig
     const ports = {
       channel: {
         piggybacking: { isBusy: () => false },
-        mayAttach: () => true,
         sendParts: (to: string) => void askedNodes.push(to),
       },
       clock,

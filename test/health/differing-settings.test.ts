@@ -46,7 +46,7 @@ describe('Settings that should agree', function () {
     return settingDifferences([await member('a', a), await member('b', b)]).map(({ key }) => key)
   }
 
-  it('treat sessions.inflightMax: 32 as unset, as version 0.5.0 does', async () => {
+  it('treat sessions.inflightMax: 32 as unset, as version 0.6.0 does', async () => {
     assert.deepEqual(await differingKeys({ sessions: { inflightMax: 32 } }, {}), [])
   })
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { AdminClient, UnknownRouteError } from '../../cli/admin/admin-client.ts'
+import { AdminClient } from '../../cli/admin/admin-client.ts'
 import { fetchHealth } from '../../cli/admin/fetch-health.ts'
 import type { QueueDeclaration, QueueStatus } from '../../core/ports/queues.ts'
 import { sumCounters } from '../../core/queues/queue-partitions.ts'
@@ -9,7 +9,6 @@ import { LoadShedder } from '../../src/node/load-shedder.ts'
 import { brokerFindings } from '../../src/node/operator/broker-findings.ts'
 import type { HealthView } from '../../src/schemas/admin/health.ts'
 import type { ClusterStatus, MemberStatus } from '../../src/schemas/admin/node-status.ts'
-import { statusOps } from '../../src/schemas/admin/status.ts'
 import { adminOptions, FakeMembers, FakeNode } from '../admin/fake-node.ts'
 
 const NO_LEASE = {
@@ -161,34 +160,6 @@ describe('GET /api/v1/health', () => {
       warnings.map(({ kind, queues }) => [kind, queues]),
       [['queue-unconsumed', ['orders']]],
     )
-  })
-
-  it('is computed by the CLI with the right kinds for a node of release 0.4.0', async () => {
-    const source = Object.assign(new Node(), { members: [] })
-    const kindsOf = async (check: object): Promise<string[]> => {
-      const status = { cluster: source.clusterStatus(), checks: [{ detail: 'a text', ...check }] }
-      const call = (operation: unknown) =>
-        operation === statusOps.show
-          ? Promise.resolve(status)
-          : Promise.reject(Object.create(UnknownRouteError.prototype) as Error)
-      return (await fetchHealth({ call } as never)).warnings.map(({ kind }) => kind)
-    }
-    const warning = { ok: true, warns: true }
-    for (const [kind, check] of Object.entries({
-      'etcd-unreachable': { name: 'coordination', ...warning },
-      'node-suspended': { name: 'coordination', ok: false },
-      'etcd-refusing': { name: 'coordination', ok: false, detail: 'the coordination store rejects requests' },
-      shortage: { name: 'storage', ...warning },
-      'disk-stalled': { name: 'storage', ok: false },
-      'replica-set-aside': { name: 'replica', ...warning },
-      'etcd-certificate': { name: 'etcd certificate', ...warning },
-      certificate: { name: 'admin certificate', ...warning },
-      configuration: { name: 'rules', ...warning },
-      'not-ready': { name: 'listeners', ok: false },
-    }))
-      assert.deepEqual(await kindsOf(check), [kind])
-    assert.deepEqual(await kindsOf({ name: 'clock', ok: false }), ['not-ready', 'clock-ahead'])
-    assert.deepEqual(await kindsOf({ name: 'coordination', ok: true }), [])
   })
 
   it('keeps the text of a kind from a later version', () => {

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { LEVEL_SHIFT, ownFeatures } from '../../core/capabilities.ts'
 import { ClusterWorld } from './support/cluster-world.ts'
 import {
   assertOrdered,
@@ -40,17 +39,6 @@ describe('Clock skew:', () => {
       await assertOrdered(world, 'node-0', 'node-1')
       assert.deepEqual(clockWarnings(world), [])
     })
-
-  it('a member of release 0.5.0 gets no probe, on which it would close the link', async () => {
-    const oldFeatures = ownFeatures - (2 << LEVEL_SHIFT)
-    const world = await ClusterWorld.start(1, {}, ({ mesh }) => mesh.features.set('node-2', oldFeatures))
-    const { clockSync } = world.node('node-2').broker?.retainedReplication ?? assert.fail()
-    const received = new Set<string>()
-    clockSync.handle = (_, { type }) => void received.add(type)
-    await world.clock.advance(3000)
-    assert.deepEqual([...received], ['clockReply'])
-    assert.ok(world.nodes.every(({ isReady }) => isReady))
-  })
 
   it('is logged only if it lasts, because a stall between two clock readings looks the same', async () => {
     const world = await ClusterWorld.start(1)

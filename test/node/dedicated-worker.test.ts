@@ -110,7 +110,7 @@ describe('A dedicated index worker', () => {
     assert.deepEqual(holders(), preferredOn('node-1'))
   })
 
-  it('passes on the sessions that release 0.5.0 offers it', async () => {
+  it('passes on the sessions that another member offers it', async () => {
     await start()
     await storeSessions('node-0.w1')
     for (const clientId of CLIENT_IDS)

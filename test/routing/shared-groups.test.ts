@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { LEVEL_SHIFT } from '../../core/capabilities.ts'
 import { CountingAcceptance } from '../../core/counting-acceptance.ts'
 import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
@@ -329,18 +328,6 @@ describe('a shared subscription across nodes', () => {
     it('moves messages to the other nodes while one does not respond', async () => {
       b.forwarder.stop()
       assert.deepEqual(await plan(), ['c', 'wait', 'wait'])
-    })
-
-    it('uses a node of release 0.5.0 without asking it, but only as a last resort and until it refuses', async () => {
-      a.transport.capabilities.onPeerUp(b.address, 2 << LEVEL_SHIFT)
-      setState(b, { hasRoom: false })
-      assert.deepEqual(await plan(), ['c', 'wait', 'wait'])
-      a.index.remove('t', 'g', a.index.groupsFor('t')[0]!.peek()!.subscriber)
-      a.sharedElsewhere = [remoteGroup({ b: 1 })]
-      assert.deepEqual(await plan(), ['b', 'b', 'b'])
-      publish(a, 1, 1, 1)
-      await clock.advance(50)
-      assert.deepEqual(await plan(), ['wait', 'wait', 'wait'])
     })
 
     it('rejects truncated demand frames', () => {

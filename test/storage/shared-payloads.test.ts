@@ -2,15 +2,12 @@ import assert from 'node:assert/strict'
 import type { QueuedRecord, StoredSession } from '../../core/ports/storage/session-journal.ts'
 import type { StoreOperation } from '../../core/ports/storage/store.ts'
 import { queuedBytes } from '../../core/publication.ts'
-import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { PayloadFormat } from '../../src/node/replication/payload-format.ts'
 import { discardDamagedRows } from '../../src/storage/integrity/discard-damage.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 import { PAYLOADS_PREFIX } from '../../src/storage/payloads/payload-rows.ts'
 import { encodeQueued } from '../../src/storage/session-record-codec.ts'
 import type { StoreSessionJournal } from '../../src/storage/store-session-journal.ts'
 import { message, session } from '../contract/session-journal-contract.ts'
-import { silentLogger } from '../support/silent-logger.ts'
 import { sessionJournal } from './harnesses.ts'
 
 const IMAGE = Buffer.alloc(100_000, 'image')
@@ -57,7 +54,7 @@ async function load(store: MemoryStore, queuedMax?: number) {
   const journal = sessionJournal(store)
   const sessions: StoredSession[] = []
   await journal.load(stored => sessions.push(stored), queuedMax)
-  journal.payloads.setEnabled(true)
+  journal.payloads.deleteUnused()
   return { journal, sessions }
 }
 
@@ -161,49 +158,5 @@ describe('shared payloads in the session journal', () => {
       (await load(store)).sessions.map(({ queue }) => queue),
       DEVICES.map(() => [queued(1, other)]),
     )
-  })
-
-  describe('with a member of release 0.5.0', () => {
-    const SELF = { nodeId: 'self', protocolLevel: 3 }
-    const OLD = { nodeId: 'old', protocolLevel: 2 }
-
-    function start() {
-      const clock = new VirtualClock()
-      const room = { lacksHeadroom: false }
-      const replication = {
-        isRequired: false,
-        withheld: [] as readonly string[],
-        withholdFrom(nodeIds: readonly string[]) {
-          this.withheld = nodeIds
-        },
-      }
-      const format = new PayloadFormat({ clock, logger: silentLogger, room, journal, replication })
-      return { clock, room, replication, format }
-    }
-
-    it('shares nothing while that member is offline, until it is upgraded', async () => {
-      const { format } = start()
-      format.update([SELF, OLD], [])
-      format.update([SELF], [])
-      await broadcast()
-      await assertPlainRows()
-      format.update([SELF, { ...OLD, protocolLevel: 3 }], [])
-      await broadcast(1)
-      assert.equal(journal.payloads.count, 1)
-    })
-
-    it('copies the payloads back if it joins later, as space allows, and withholds its replica until then', async () => {
-      const { clock, room, replication, format } = start()
-      format.update([SELF], [])
-      await broadcast()
-      room.lacksHeadroom = true
-      format.update([SELF, OLD], [])
-      await clock.advance(1000)
-      assert.deepEqual([await store.copiesOf(IMAGE), replication.withheld], [2, ['old']])
-      room.lacksHeadroom = false
-      await clock.advance(1000)
-      await assertPlainRows()
-      assert.deepEqual(replication.withheld, [])
-    })
   })
 })

@@ -55,8 +55,6 @@ export interface StoreReplication {
    * returns true.
    */
   probeReplicas(): boolean
-  /** Sends none of this node's rows over new links to these nodes, until a later call omits them. */
-  withholdFrom(nodeIds: readonly NodeId[]): void
   isLinked(nodeId: NodeId): boolean
   held(): readonly HostedReplica[]
   /** Verifies a hosted replica before its promotion. Never rejects. */

@@ -8,13 +8,8 @@ import type { Publication } from '../../publication.ts'
 export interface SharedPayloads {
   /** Number of shared payloads in the store. */
   readonly count: number
-  /** Starts or stops sharing the payloads of new messages. Sharing is initially off. Call only after the journal has loaded. */
-  setEnabled(isEnabled: boolean): void
-  /**
-   * While sharing is off, copies the shared payloads back into their messages' rows, one message per step. A step that yields `wait` has done
-   * nothing, and the next one should follow after a pause. Other changes may be made between steps.
-   */
-  unshare(): Iterable<'wait' | undefined>
+  /** Deletes the payloads that no message refers to. Call once, after the journal has loaded. */
+  deleteUnused(): void
   /** Returns the message with the buffer that other sessions already use for an equal payload, if any. */
   intern<Message extends { readonly publication: Publication }>(message: Message): Message
   /** Finds the messages of the payloads whose messages have all expired by `nowMs`, one session per step. Changes may be made between steps. */

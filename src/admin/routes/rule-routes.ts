@@ -20,7 +20,6 @@ const POLL_MS = 50
 const REFUSALS = {
   conflict: 'RULES_CONFLICT',
   unknown: 'RULE_UNKNOWN',
-  unsupported: 'RULES_UNSUPPORTED',
 } as const
 
 interface Ports {

@@ -69,7 +69,7 @@ export class PublishSender implements SessionClient {
   isStalled = false
   readonly #output: PacketOutput
   readonly #services: SenderServices
-  readonly #window: number
+  readonly inflightMax: number
   readonly topicAliasMax: number
   /** The stream's pending bytes, sampled only on drain and while the connection's output is empty, because sampling per packet is expensive. */
   #pendingBytes = 0
@@ -79,18 +79,14 @@ export class PublishSender implements SessionClient {
   #aliases: Map<string, number> | undefined
 
   constructor({ inflightMax, topicAliasMax }: SendingTerms, output: PacketOutput, services: SenderServices) {
-    this.#window = inflightMax
+    this.inflightMax = inflightMax
     this.topicAliasMax = topicAliasMax
     this.#output = output
     this.#services = services
   }
 
-  get inflightMax(): number {
-    return this.#services.windows.isWideAllowed ? this.#window : this.standardWindow
-  }
-
   get standardWindow(): number {
-    return Math.min(this.#window, this.#services.windows.standard)
+    return Math.min(this.inflightMax, this.#services.windows.standard)
   }
 
   get pendingRetained(): SessionClient['pendingRetained'] {

@@ -9,8 +9,6 @@ import type { SessionClient } from './session-client.ts'
 import type { Subscriber } from './slow-subscribers.ts'
 
 export class InflightWindows {
-  /** False while the cluster has a member that would ignore the stored window in a failover. */
-  isWideAllowed = true
   readonly standard: number
   readonly #widest: number
   readonly #totals: QueueTotals

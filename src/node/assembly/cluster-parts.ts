@@ -93,8 +93,6 @@ export function describeMember(
     ...placeOf(options),
     ...(replication?.replicaCount === 2 ? { wantsThreeCopies: true } : {}),
     gaps: replication?.gaps ?? [],
-    failoverVersion: 3,
-    journalVersion: 2,
     routedResizeNumber: 0,
     ...(standIn === undefined ? {} : { standIn }),
   }

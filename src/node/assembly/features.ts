@@ -40,7 +40,6 @@ export function assembleFeatures(
   const connectors = new BrokerConnectors(queues, {
     adapters: ports.connectors ?? NO_CONNECTORS,
     sharedIndex,
-    members: () => coordinator.members,
     delay: options.standIn === undefined ? delayPorts(parts) : undefined,
     timeline,
     context: {
@@ -65,9 +64,7 @@ export function assembleFeatures(
     queues,
     configuredQueues,
     connectors,
-    rules:
-      compileRules &&
-      new BrokerRules({ ...context, compileRules, coordinator, ingress: mqtt.ingress }, options),
+    rules: compileRules && new BrokerRules({ ...context, compileRules, ingress: mqtt.ingress }, options),
     directory: users && new BrokerDirectory(users, context, parts),
   } satisfies Record<string, Feature | undefined>
 }

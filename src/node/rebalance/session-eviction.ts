@@ -1,7 +1,7 @@
 /**
  * Migrates client sessions from a dedicated index worker to the node's other workers (PROTOCOL 10.12).
  *
- * The worker has such sessions if it stored them before it was dedicated, or if a member of release 0.5.0 has offered them. Until a session
+ * The worker has such sessions if it stored them before it was dedicated. Until a session
  * has migrated, it receives messages and can be resumed like any other.
  */
 import type { ClusterOwnership } from '../../../coordination/cluster-ownership.ts'

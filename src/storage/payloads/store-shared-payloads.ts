@@ -7,7 +7,7 @@ import type { JournalWriter } from '../journal-writer.ts'
 import { pagesOf } from '../pages.ts'
 import { corrupt } from '../record-seal.ts'
 import { queuedKey } from '../session-keys.ts'
-import { decodeQueueEntry, encodeQueued, type QueueRow, type ReferringRow } from '../session-record-codec.ts'
+import type { QueueRow, ReferringRow } from '../session-record-codec.ts'
 import type { RowsByClient, SessionRows } from '../session-rows.ts'
 import { PayloadDigests } from './payload-digests.ts'
 import { PayloadReader, type ReadablePayload } from './payload-reader.ts'
@@ -30,7 +30,7 @@ interface SharedPayload extends ReadablePayload {
  * The shared payloads in the local store. Reference counts are kept in memory only, and rebuilt while the sessions load.
  *
  * Invariant: a payload is written no later than the first row that refers to it, and deleted no earlier than the last. A crash can therefore
- * leave an unreferenced payload, which `setEnabled` deletes, but no dangling reference.
+ * leave an unreferenced payload, which `deleteUnused` deletes, but no dangling reference.
  */
 export class StoreSharedPayloads implements SharedPayloads {
   readonly #writer: JournalWriter
@@ -40,7 +40,6 @@ export class StoreSharedPayloads implements SharedPayloads {
   readonly #byDigest = new Map<string, SharedPayload>()
   /** The payload that each queue position refers to. */
   readonly #references = new Map<SessionRows, Map<number, SharedPayload>>()
-  #isEnabled = false
 
   constructor(writer: JournalWriter, active: Pick<RowsByClient, 'peek'>) {
     this.#writer = writer
@@ -52,8 +51,7 @@ export class StoreSharedPayloads implements SharedPayloads {
     return this.#byDigest.size
   }
 
-  setEnabled(isEnabled: boolean): void {
-    this.#isEnabled = isEnabled
+  deleteUnused(): void {
     for (const payload of this.#byDigest.values()) this.#deleteIfUnused(payload)
   }
 
@@ -75,7 +73,7 @@ export class StoreSharedPayloads implements SharedPayloads {
 
   /** Stores the payload unless it is stored already. Returns undefined if it belongs in the message's row instead. */
   put(publication: Publication): SharedPayload | undefined {
-    const digest = this.#isEnabled ? this.#digests.of(publication, true) : undefined
+    const digest = this.#digests.of(publication, true)
     if (digest === undefined) return undefined
     const bytes = publication.payload
     const known = this.#byDigest.get(digest)
@@ -166,50 +164,6 @@ export class StoreSharedPayloads implements SharedPayloads {
       for (const [position, payload] of references) if (isExpired(payload)) positions.push(position)
       yield { clientId: rows.clientId, positions }
     }
-  }
-
-  *unshare(): Generator<'wait' | undefined> {
-    const writer = this.#writer
-    // Rows are read from the store. Any later change of a row ends its reference.
-    const { appended } = writer
-    while (writer.committed < appended) yield 'wait'
-    for (const [rows, references] of this.#references) {
-      for (const [position, payload] of references) {
-        const isNeeded = (): boolean => references.has(position)
-        while (isNeeded()) {
-          if (writer.isBacklogged) yield 'wait'
-          else if (this.#copyIntoRow(rows, position, payload)) yield
-          else yield* this.#repairOrDelete(rows, position, isNeeded)
-        }
-      }
-    }
-  }
-
-  /** Returns false if the row or the payload is damaged. */
-  #copyIntoRow(rows: SessionRows, position: number, payload: SharedPayload): boolean {
-    const key = queuedKey(rows.prefix, position)
-    try {
-      const row = decodeQueueEntry(key, this.#writer.reader.getSync(key) ?? new Uint8Array(), position)
-      if ('reference' in row)
-        this.#writer.put(key, encodeQueued(key, withPayload(row, this.#reader.readSync(payload))))
-    } catch {
-      return false
-    }
-    this.release(rows, position)
-    return true
-  }
-
-  /** The session's queue skips a deleted message when it reaches it. */
-  *#repairOrDelete(rows: SessionRows, position: number, isNeeded: () => boolean): Generator<'wait'> {
-    let isLost: boolean | undefined
-    this.recover(rows, position, isNeeded).then(
-      isRecovered => (isLost = !isRecovered),
-      () => (isLost = false), // the store reports its own failures
-    )
-    while (isLost === undefined) yield 'wait'
-    if (!isLost || !isNeeded()) return
-    this.#writer.delete(queuedKey(rows.prefix, position))
-    this.release(rows, position)
   }
 
   #add(digest: string, length: number): SharedPayload {

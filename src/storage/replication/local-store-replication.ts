@@ -34,9 +34,6 @@ export class LocalStoreReplication implements StoreReplication {
   readonly #links = new Map<NodeId, object>()
   /** The position at which this node last gave up rows. A host that was not `reachable` then may still have them. */
   #loss: (StorePosition & { readonly reachable: ReadonlySet<NodeId> }) | undefined
-  #withheld: readonly NodeId[] = []
-  /** Nodes in `#withheld` whose link is up, which `#own` has not been told. */
-  readonly #unusedLinks = new Set<NodeId>()
   #own: ReplicaSet | undefined
 
   constructor(
@@ -62,11 +59,9 @@ export class LocalStoreReplication implements StoreReplication {
         this.#host.linkUp(peer)
         if (this.#loss?.reachable.has(peer.nodeId) === false)
           transport.send(peer.nodeId, 'copies', encodeLoss(this.#loss))
-        if (this.#withheld.includes(peer.nodeId)) this.#unusedLinks.add(peer.nodeId)
-        else this.#own?.linkUp(peer.nodeId)
+        this.#own?.linkUp(peer.nodeId)
       },
       onPeerDown: peer => {
-        this.#unusedLinks.delete(peer.nodeId)
         this.#links.delete(peer.nodeId)
         this.#fetcher.linkDown(peer.nodeId)
         this.#host.linkDown(peer)
@@ -147,15 +142,6 @@ export class LocalStoreReplication implements StoreReplication {
 
   probeReplicas(): boolean {
     return this.#own?.probe() === true
-  }
-
-  withholdFrom(nodeIds: readonly NodeId[]): void {
-    this.#withheld = nodeIds
-    for (const nodeId of this.#unusedLinks) {
-      if (nodeIds.includes(nodeId)) continue
-      this.#unusedLinks.delete(nodeId)
-      this.#own?.linkUp(nodeId)
-    }
   }
 
   isLinked(nodeId: NodeId): boolean {

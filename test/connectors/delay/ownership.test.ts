@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
-import { ClusterWorld } from '../../node/support/cluster-world.ts'
 import { kill } from '../../node/support/skewed-cluster.ts'
 import { DelayWorld } from './delay-world.ts'
 
@@ -95,22 +94,5 @@ describe('A delay connector', function () {
     assert.deepEqual([delay.owner, client.topics], [owner, []])
     await delay.pass(2)
     assert.deepEqual(client.topics, ['a'])
-  })
-
-  it('cannot be created while a member runs 0.5.0, and does not migrate to one that joins later', async () => {
-    delay = new DelayWorld(await ClusterWorld.start(1))
-    const announce = async (node: SimNode, protocolLevel: number) => {
-      node.broker?.coordinator.presence.describe({ protocolLevel })
-      await delay.pass(0.5)
-    }
-    await announce(delay.world.node('node-1'), 2)
-    assert.match(JSON.stringify(await delay.apply({})), /node-1 runs an older version/)
-    await announce(delay.world.node('node-1'), 3)
-    assert.equal(await delay.apply({}), 'created')
-    const { owner, others } = delay
-    await announce(others[0], 2)
-    owner.drain()
-    await delay.pass(3)
-    assert.equal(delay.owner.nodeId, others[1].nodeId)
   })
 })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
-import { fromStoredConnector, toStoredConnector } from '../../../core/queues/connector-queue.ts'
+import { fromStoredConnector } from '../../../core/queues/connector-queue.ts'
 import { connectorSchema } from '../../../src/connectors/types/connector-types.ts'
 import { AnsweringServer } from '../../support/answering-server.ts'
 import { message, sinkOpener } from './sink-harness.ts'
@@ -54,9 +54,8 @@ describe('HTTP sink with format: message', () => {
     await assert.rejects(open(keys, {}, true), { message: `${keys.url} cannot be reached (ECONNREFUSED)` })
   })
 
-  it('is stored under a type that version 0.5.0 does not run', () => {
+  it('is read from the types under which version 0.6.0 stores it', () => {
     const definition = connectorSchema.parse({ name: 'out', filters: ['#'], ...keys })
-    assert.equal(toStoredConnector(definition).type, 'http+message')
     // Version 0.5.0 appends the second suffix when it rewrites the record.
     for (const type of ['http+message', 'http+message+mapped'])
       assert.deepEqual(fromStoredConnector({ ...definition, type }), definition)

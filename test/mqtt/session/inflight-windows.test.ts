@@ -198,31 +198,5 @@ describe('the in-flight window', () => {
       const client = await connect(2, 's', 1000)
       assert.deepEqual([client.of('publish').length, duplicatesOf(client)], [100, 80])
     })
-
-    it('stays at 32 until the last member of version 0.5.0 is upgraded', async () => {
-      const member = world.nodes[1]?.broker?.coordinator.presence
-      member?.describe({ protocolLevel: 2 })
-      const consumer = await fill()
-      assert.equal(consumer.of('publish').length, 32)
-      member?.describe({ protocolLevel: 3 })
-      await world.clock.advance(2000)
-      consumer.send({ cmd: 'puback', messageId: 1 })
-      await world.clock.advance(100)
-      assert.equal(consumer.of('publish').length, 1 + 80)
-    })
-
-    it('stays at 32 while the last member of version 0.5.0 restarts, because it may return unchanged', async () => {
-      const broker = world.nodes[1]?.broker
-      broker?.coordinator.presence.describe({ protocolLevel: 2 })
-      // A node without sessions would leave the cluster when it stops.
-      const offline = await connect(1, 'offline')
-      offline.send({ cmd: 'disconnect' })
-      await world.clock.advance(1000)
-      void broker?.prepareRestart({ ratePerSecond: 100 }).then(() => broker.stop())
-      await world.clock.advance(5000)
-      assert.equal(world.nodes[0]?.broker?.coordinator.members.length, 2)
-      const consumer = await fill()
-      assert.equal(consumer.of('publish').length, 32)
-    })
   })
 })

@@ -41,7 +41,6 @@ class FakeReplication implements StoreReplication {
   probeReplicas = (): boolean => false
   restore = (): Promise<void> => Promise.resolve()
   setMembers(): void {}
-  withholdFrom = (): void => undefined
   isLinked = (): boolean => true
   held = (): [] => []
   release = (): undefined => undefined
