@@ -8,11 +8,12 @@ import { wantRemotely } from '../support/remote-filters.ts'
 const publish = (
   messageId: number,
   topic = 'a',
+  qos: 1 | 2 = 1,
 ): Parameters<Awaited<ReturnType<MqttHarness['connect']>>['send']>[0] => ({
   cmd: 'publish',
   topic,
   payload: 'x',
-  qos: 1,
+  qos,
   dup: false,
   retain: false,
   messageId,
@@ -133,27 +134,42 @@ describe('the acknowledgement of a PUBLISH', () => {
     assert.deepEqual([last.isClosed, last.of('puback').length], [false, 1])
   })
 
-  it('[MQTT-3.3.4-7] may be outstanding for up to Receive Maximum messages; one more disconnects a v5 client with 0x93', async () => {
+  it('[MQTT-3.3.4-7] may be outstanding for up to Receive Maximum QoS 2 messages; one more disconnects a v5 client with 0x93', async () => {
     const harness = new MqttHarness({ receiveMax: 2 })
     harness.remote.node('node-1') // a node with unknown interest is sent every message; this one never accepts any
     const client = await harness.connect('c')
-    for (const messageId of [1, 2, 3]) client.send(publish(messageId))
+    for (const messageId of [1, 2, 3]) client.send(publish(messageId, 'a', 2))
     await harness.settle()
     assert.equal(client.of('disconnect')[0]?.reasonCode, 0x93)
   })
 
-  it('may be outstanding for up to Receive Maximum messages of a 3.1.1 client; the broker then stops reading from the client', async () => {
-    const harness = new MqttHarness({ receiveMax: 4 })
-    wantRemotely(harness.remote, 'node-1', ['a'])
-    const client = await harness.connect('c', {}, 4)
-    for (const messageId of [1, 2, 3, 4, 5]) client.send(publish(messageId))
+  for (const [version, lastQos] of [
+    [4, 1],
+    [5, 1],
+    [5, 2],
+  ] as const) {
+    it(`may be outstanding for up to Receive Maximum QoS 1 messages; a further one at QoS ${lastQos} waits (protocol level ${version})`, async () => {
+      const harness = new MqttHarness({ receiveMax: 4 })
+      wantRemotely(harness.remote, 'node-1', ['a'])
+      const client = await harness.connect('c', {}, version)
+      for (const messageId of [1, 2, 3, 4]) client.send(publish(messageId))
+      client.send(publish(5, 'a', lastQos))
+      await harness.settle()
+      assert.ok(client.isPaused && !client.isClosed)
+      assert.equal(harness.forwarder.forwarded.length, 4)
+      for (const { acceptance } of harness.forwarder.forwarded.slice(0, 4)) acceptance?.settle()
+      await harness.settle()
+      assert.ok(!client.isPaused)
+      assert.equal(harness.forwarder.forwarded.length, 5)
+    })
+  }
+
+  it('is sent for a QoS 1 message while Receive Maximum QoS 2 messages await PUBREL', async () => {
+    const harness = new MqttHarness({ receiveMax: 2 })
+    const client = await harness.connect('c')
+    for (const packet of [publish(1, 'a', 2), publish(2, 'a', 2), publish(3)]) client.send(packet)
     await harness.settle()
-    assert.ok(client.isPaused && !client.isClosed)
-    assert.equal(harness.forwarder.forwarded.length, 4)
-    for (const { acceptance } of harness.forwarder.forwarded.slice(0, 4)) acceptance?.settle()
-    await harness.settle()
-    assert.ok(!client.isPaused)
-    assert.equal(harness.forwarder.forwarded.length, 5)
+    assert.deepEqual([client.of('puback').length, client.isClosed], [1, false])
   })
 
   it('is not withheld from a 3.1.1 client that sends its PUBRELs only after many QoS 2 messages', async () => {

@@ -11,7 +11,6 @@ import type { Acceptance } from '../../../core/ports/routing.ts'
 import { limits } from '../../../core/limits.ts'
 import { packetType } from '../wire/packet-types.ts'
 
-const PUBACK = packetType.puback
 const PUBREL = packetType.pubrel
 
 interface AcknowledgementOwner {
@@ -117,7 +116,6 @@ export class AcknowledgementQueue {
   #firstRelease: AcknowledgementSlot | undefined
   #lastRelease: AcknowledgementSlot | undefined
   length = 0
-  pubackCount = 0
   /** Sum of `payloadBytes` over all slots. */
   payloadBytes = 0
   /** Number of slots that wait for a destination to accept their message, or for a SUBACK barrier. */
@@ -147,7 +145,6 @@ export class AcknowledgementQueue {
   /** Appends a slot for the encoded response in `bytes`, or for an acknowledgement of `type`. */
   open(type: number, packetId: number, bytes?: Uint8Array): AcknowledgementSlot {
     const slot = new AcknowledgementSlot(type, packetId, bytes, this)
-    if (type === PUBACK) this.pubackCount++
     this.length++
     if (type === PUBREL) {
       if (this.#lastRelease === undefined) this.#firstRelease = slot
@@ -173,7 +170,6 @@ export class AcknowledgementQueue {
   take(committed: number): AcknowledgementSlot {
     const slot = isReady(this.#first, committed) ? this.#first : this.#firstRelease
     if (slot === undefined) throw new Error('no acknowledgement is waiting')
-    if (slot.packetType === PUBACK) this.pubackCount--
     this.payloadBytes -= slot.payloadBytes
     this.length--
     if (slot.packetType === PUBREL) {

@@ -129,15 +129,6 @@ export class ClientConnection
     stream.listen(this)
   }
 
-  /**
-   * Number of the client's incomplete PUBLISH exchanges, which count against Receive Maximum. MQTT 3 has no such limit and a client
-   * may send all its PUBRELs last, so for MQTT 3 this is instead the number of queued acknowledgements of any type, including SUBACK.
-   */
-  get unacknowledgedCount(): number {
-    if (this.version < 5) return this.acknowledgements?.length ?? 0
-    return (this.acknowledgements?.pubackCount ?? 0) + (this.openReceives?.size ?? 0)
-  }
-
   /** Whether the node may acknowledge, cached per input chunk. The lease is checked again before output is sent. */
   get mayAcknowledge(): boolean {
     return (this.#mayAcknowledge ??= this.services.ownership.mayAcknowledge())

@@ -52,6 +52,11 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
   abstract disconnect(reasonCode: number, detail: string): void
   abstract fail(fault: PacketFault): void
 
+  /** Number of queued responses of any type, including SUBACK. */
+  get unacknowledgedCount(): number {
+    return this.acknowledgements?.length ?? 0
+  }
+
   /** True if a slow subscriber or a backlogged store is applying back-pressure to this publisher. */
   get isHeld(): boolean {
     return this.acknowledgements?.isHeld(this.services.journal) === true
@@ -252,7 +257,6 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
     }
     if (queue.isFinished) this.acknowledgements = undefined
     else if (queue.isHeadWaitingForStore) scheduler.awaitStore(this)
-    // Not `unacknowledgedCount`: it includes QoS 2 messages whose PUBREL cannot be read until reading resumes.
     const isFree = !this.isHeld && queue.length * 2 < this.services.options.receiveMax
     if (this.#awaitsAcknowledgements && isFree) {
       this.#awaitsAcknowledgements = false

@@ -232,25 +232,24 @@ function isRetransmission({ qos, packetId }: PublishDecoder, session: Session | 
   return qos === 2 && session?.publications.receipt(packetId) !== undefined
 }
 
-/** Returns 'retry' if a QoS ≥ 1 message must wait, a fault if it exceeds Receive Maximum, or undefined to proceed. */
+/**
+ * Returns 'retry' if a QoS ≥ 1 message must wait, or undefined to proceed. Many clients ignore Receive Maximum, so they are slowed down like
+ * MQTT 3 clients. That cannot limit the open QoS 2 exchanges, whose PUBREL packets would wait too, so too many of those are a fault.
+ */
 function holdOf(connection: PublishingConnection): SinkAction | PacketFault | undefined {
-  const { services, session } = connection
+  const { services, session, openReceives } = connection
   const { decoder, options } = services
   if (session === undefined) return 'closed'
   if (!connection.mayAcknowledge || services.ingress.isPaused) {
     connection.awaitWake()
     return 'retry'
   }
-  if (connection.isHeld) {
-    connection.awaitAcknowledgements()
-    return 'retry'
-  }
-  const isRetransmission = decoder.qos === 2 && connection.openReceives?.has(decoder.packetId) === true
-  if (isRetransmission || connection.unacknowledgedCount < options.receiveMax) return undefined
-  if (connection.version === 5) {
-    const detail = `Receive Maximum exceeded: more than ${options.receiveMax} messages in flight (mqtt.receiveMax)`
+  const opensExchange = decoder.qos === 2 && openReceives?.has(decoder.packetId) !== true
+  if (opensExchange && connection.version === 5 && (openReceives?.size ?? 0) >= options.receiveMax) {
+    const detail = `Receive Maximum exceeded: more than ${options.receiveMax} QoS 2 messages in flight (mqtt.receiveMax)`
     return { reasonCode: reason.receiveMaximumExceeded, detail } // [MQTT-3.3.4-7]
   }
+  if (!connection.isHeld && connection.unacknowledgedCount < options.receiveMax) return undefined
   connection.awaitAcknowledgements()
   return 'retry'
 }
