@@ -43,6 +43,7 @@ export class AppliedTracker {
   #isAdvanceDue = false
   #unseen = 0
   #batches: Batch[] = []
+  #busyAtMs = -Infinity
 
   /** `graceMs` returns how long batching may currently delay the acknowledgement of a healthy member. */
   constructor(clock: Clock, stats: InterestStats, graceMs: () => number) {
@@ -116,9 +117,21 @@ export class AppliedTracker {
     if (waits.size >= limits.barrierWaitsMax) return this.#end(wait, false)
     // With no member to wait for, even a change without a sequence number counts as applied.
     if ((sequence ?? Number.MAX_SAFE_INTEGER) <= this.#appliedBy(level)) return this.#end(wait, true)
+    this.noteActivity()
     waits.add(wait)
     if (sequence === undefined) this.#unnumbered.push(wait)
     else this.#begin(wait, sequence)
+  }
+
+  /** Call when a barrier begins or a peer's delta arrives. That is concurrent activity if a barrier is pending, or above the gossip rate. */
+  noteActivity(isAboveRate = false): void {
+    const { settled, quorum, all } = this.#waits
+    if (isAboveRate || settled.size + quorum.size + all.size > 0) this.#busyAtMs = this.#clock.now()
+  }
+
+  /** True if one barrier waits for the next batch, and there was no concurrent activity in the last `quietMs`. */
+  isWaitingAlone(quietMs: number): boolean {
+    return this.#unnumbered.length === 1 && this.#clock.now() - this.#busyAtMs > quietMs
   }
 
   /** The timeout starts only when the changes are sent and their acknowledgements are due. Either can take longer than the timeout. */

@@ -11,8 +11,7 @@ import type {
 import type { FeedLoad } from '../core/ports/subscription-mode.ts'
 import { AppliedReports } from './applied-reports.ts'
 import { AppliedTracker } from './applied-tracker.ts'
-import { decodeDelta } from './wire/delta-codec.ts'
-import type { InterestDelta } from './wire/delta-codec.ts'
+import { decodeDelta, type InterestDelta } from './wire/delta-codec.ts'
 import { DeltaBacklog } from './deltas/delta-backlog.ts'
 import { DeltaSender } from './deltas/delta-spreader.ts'
 import { DigestTimer } from './digest-timer.ts'
@@ -23,8 +22,7 @@ import { FeedForecast } from './feeds/feed-forecast.ts'
 import { recordedBytes } from './feeds/feed-writer.ts'
 import { decodeInterestFrame, encodeApplied, encodeDigest, encodePull } from './wire/interest-frame-codec.ts'
 import type { InterestFrame } from './wire/interest-frame-codec.ts'
-import { createInterestStats } from './interest-stats.ts'
-import type { InterestStats } from './interest-stats.ts'
+import { createInterestStats, type InterestStats } from './interest-stats.ts'
 import { LocalInterest } from './local-interest.ts'
 import { MemberInterest } from './member-interest.ts'
 import { groupPatterns } from './wire/pattern-codec.ts'
@@ -76,8 +74,6 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   #self: { readonly nodeId: NodeId; readonly incarnation: Incarnation } | undefined
   #isStopped = false
   #membersMade = 0
-  /** The ms by which a high rate of subscription changes has lengthened the latest batch interval. */
-  #churnDelayMs = 0
 
   constructor(components: InterestExchangeComponents, options: InterestExchangeOptions) {
     const { gossip, transport, local, clock } = components
@@ -93,9 +89,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.relay = relay
     this.#spreader = new DeltaSender({ gossip, transport, relay, clock, stats, members: () => this.#members })
     this.#backlog = new DeltaBacklog(transport, stats)
-    // A large batch doubles the acknowledgement delay, unless churn lengthened the batch interval, which by itself makes batches larger.
     this.#reports = new AppliedReports(clock, () =>
-      this.#spreader.intervalMs(0, this.#churnDelayMs > 0 ? 0 : this.#local.batchChanges),
+      this.#spreader.acknowledgementDelayMs(this.#local.batchChanges),
     )
     this.#relayedReports = new AppliedReports(clock, () => 0)
     this.#forecast = new FeedForecast(clock, options.batchIntervalMs)
@@ -107,8 +102,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
           const { writesGossip, isEtcdPaused } = this.feeds
           if (writesGossip || isEtcdPaused)
             this.#spreader.spread(messages, this.#local.batchChanges, sequence, isEtcdPaused)
+          this.feeds.spread(messages, this.#tracker.isWaitingAlone(this.#spreader.quietMs))
           this.#tracker.batchSent(sequence, changedAtMs)
-          this.feeds.spread(messages)
           this.#forecast.add(messages, this.#local.batchChanges, changedAtMs)
           if (this.feeds.dependsOnEtcd) this.#backlog.add(messages, sequence)
           this.#reports.sendNow()
@@ -120,11 +115,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
           this.#wakeDigests()
           for (const member of this.#members.values()) if (member.isLinkUp) this.#sendDigest(member)
         },
-        batchIntervalMs: () => {
-          const usualMs = this.#spreader.batchIntervalMs(options.batchIntervalMs, this.#local.batchChanges)
-          this.#churnDelayMs = this.#spreader.churnDelayMs(usualMs)
-          return usualMs + this.#churnDelayMs
-        },
+        batchIntervalMs: () =>
+          this.#spreader.nextIntervalMs(options.batchIntervalMs, this.#local.batchChanges),
       },
       options.cluster,
       options.verbatimWildcardsPerShapeMax,
@@ -135,7 +127,10 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       nodeId: () => this.#self?.nodeId,
       hasher: this.#hasher,
       local: this.#local,
-      take: (nodeId, delta) => this.#members.get(nodeId)?.remote.onDelta(delta),
+      take: (nodeId, delta) => {
+        this.#tracker.noteActivity()
+        this.#members.get(nodeId)?.remote.onDelta(delta)
+      },
       indexed: nodeId => this.#members.get(nodeId)?.remote.state,
       onPaused: () => this.#members.forEach(member => this.#backlog.resend(member)),
     })
@@ -198,6 +193,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     if (this.#local.hasPending) this.#local.scheduleFlush()
     const sequence = this.#local.hasPending ? undefined : this.#local.sequence
     this.#tracker.wait(level, sequence, timeoutMs, done)
+    // Waiting for the batch interval would gather no other change (WIRE.md, Batching).
+    if (this.#tracker.isWaitingAlone(this.#spreader.quietMs)) this.#local.endInterval()
   }
 
   migrating<T>(step: () => T): T {
@@ -397,7 +394,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
 
   #onDelta(member: MemberInterest, delta: InterestDelta, via: DeltaPath): void {
     this.#stats.deltasReceived++
-    this.#spreader.countReceived(delta.lastSequence - delta.firstSequence + 1)
+    this.#spreader.countReceived(delta)
+    this.#tracker.noteActivity(this.#spreader.isClusterBusy)
     if (this.feeds.onGossip(delta.nodeId, delta, via === 'gossip' ? via : 'link'))
       member.remote.onDelta(delta, via)
   }

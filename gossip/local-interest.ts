@@ -4,8 +4,8 @@
  *
  * A change gets its sequence number when its batch is published, so the announced state never includes part of a batch, and a filter added
  * and removed within one batch is never announced. The first change after a pause is published at the end of the turn, later ones once per
- * batch interval, or earlier by `repairFor`. Invariant: the announced state plus the pending changes equals the node's current and
- * lingering filters.
+ * batch interval, or earlier by `endInterval` or `repairFor`. Invariant: the announced state plus the pending changes equals the
+ * node's current and lingering filters.
  */
 import { BurstDetector } from '../core/burst-detector.ts'
 import { chain } from '../core/collections/chain.ts'
@@ -83,6 +83,8 @@ export class LocalInterest {
   readonly #pendingPatterns = new Map<string, Pattern>()
   #firstPendingMs = 0
   #isFlushAwaited = false
+  /** Set from a flush to the end of its batch interval. */
+  #interval: Timer | undefined
   readonly #migrations = new BurstDetector()
   /** True during a migration step whose changes may wait for `#migrationBatch`. */
   #mayWait = false
@@ -356,10 +358,19 @@ export class LocalInterest {
     clock.defer(() => this.#flushAndWait())
   }
 
+  /** Publishes the pending changes at the end of the turn instead of the batch interval, except in concurrent migrations. */
+  endInterval(): void {
+    if (this.#interval === undefined || this.#mayWait) return
+    this.#interval.cancel()
+    this.#interval = undefined
+    this.#components.clock.defer(() => this.#flushAndWait())
+  }
+
   #flushAndWait(): void {
     this.#flush()
     const { clock, batchIntervalMs, onIdle } = this.#components
-    clock.schedule(batchIntervalMs(), () => {
+    this.#interval = clock.schedule(batchIntervalMs(), () => {
+      this.#interval = undefined
       if (this.hasPending) return this.#flushAndWait()
       this.#isFlushAwaited = false
       onIdle?.()

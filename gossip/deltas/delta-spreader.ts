@@ -10,6 +10,7 @@ import type { NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Gossip } from '../../core/ports/gossip.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { InterestDelta } from '../wire/delta-codec.ts'
 import { encodeStreamedDelta } from '../wire/interest-frame-codec.ts'
 import type { InterestStats } from '../interest-stats.ts'
 import type { MemberInterest } from '../member-interest.ts'
@@ -21,6 +22,8 @@ import { LateDeltas } from './late-deltas.ts'
 const STREAM_MS_PER_PEER = 0.5
 /** A batch with more changes doubles `streamIntervalMs`: it indicates a mass migration, in which few clients wait for SUBACK. */
 const LARGE_BATCH_CHANGES = 100
+/** Churn that consists of batches up to this size is taken for one client that subscribes to a filter at a time. */
+const SMALL_BATCH_CHANGES = 4
 /** Time constant of the moving counts of deltas and changes. */
 const RATE_WINDOW_MS = 1000
 /** At or above this rate of changes, a node sends its deltas over the links, because gossip costs every receiver a signature check. */
@@ -91,6 +94,13 @@ export class DeltaSender {
   /** Exponentially decaying count of the changes that this node received. */
   #recentPeerChanges = 0
   #recentAsOfMs: number
+  /** The origin of the latest delta; undefined if that is this node. */
+  #lastOrigin: NodeId | undefined
+  /** True if the latest two deltas came from the same peer. */
+  #hasSingleOrigin = false
+  /** The ms by which congestion or churn has lengthened the latest batch interval. */
+  #churnDelayMs = 0
+  #quietMs = 0
 
   constructor(components: DeltaSpreaderComponents) {
     this.#components = components
@@ -99,15 +109,37 @@ export class DeltaSender {
     this.#recentAsOfMs = components.clock.now()
   }
 
+  /** Returns the time from a batch of `changes` to the next one. */
+  nextIntervalMs(leastMs: number, changes: number): number {
+    const usualMs = this.#usualIntervalMs(leastMs, changes)
+    this.#churnDelayMs = this.#churnDelayFor(usualMs)
+    const intervalMs = usualMs + this.#churnDelayMs
+    this.#quietMs = this.#churnDelayMs > 0 && changes > SMALL_BATCH_CHANGES ? Infinity : intervalMs
+    return intervalMs
+  }
+
+  /** How long the cluster must have been quiet for a batch to leave early: the latest interval, or Infinity under churn. */
+  get quietMs(): number {
+    return this.#quietMs
+  }
+
+  /** Returns how long this node's acknowledgements may wait to share a write. `changes` is the size of its latest batch. */
+  acknowledgementDelayMs(changes: number): number {
+    // A peer that is the only sender gains nothing from a delay, and may be waiting with its next change.
+    if (this.#hasSingleOrigin) return 0
+    // A large batch doubles the delay, unless churn lengthened the batch interval, which by itself makes batches larger.
+    return this.#intervalMs(0, this.#churnDelayMs > 0 ? 0 : changes)
+  }
+
   /** Returns `leastMs`, raised to `streamIntervalMs` for a batch of `changes` while the cluster sends too many deltas for gossip. */
-  intervalMs(leastMs: number, changes: number): number {
+  #intervalMs(leastMs: number, changes: number): number {
     const peers = this.#components.members().size
     return this.isClusterBusy ? Math.max(leastMs, streamIntervalMs(peers, changes)) : leastMs
   }
 
-  /** Like `intervalMs`, but shorter while the relays have capacity to spare, because a relayed delta does not cost a frame per peer. */
-  batchIntervalMs(leastMs: number, changes: number): number {
-    const streamMs = this.intervalMs(leastMs, changes)
+  /** Like `#intervalMs`, but shorter while the relays have capacity to spare, because a relayed delta does not cost a frame per peer. */
+  #usualIntervalMs(leastMs: number, changes: number): number {
+    const streamMs = this.#intervalMs(leastMs, changes)
     const isCapped =
       this.#components.relay.isActive &&
       changes <= LARGE_BATCH_CHANGES &&
@@ -118,7 +150,7 @@ export class DeltaSender {
 
   /** The longest time for which batching or a failed relay may currently delay a healthy peer's acknowledgement. */
   get acknowledgementDelayMsMax(): number {
-    return Math.max(this.intervalMs(0, Infinity), this.#components.relay.isActive ? RELAY_RETRY_MS : 0)
+    return Math.max(this.#intervalMs(0, Infinity), this.#components.relay.isActive ? RELAY_RETRY_MS : 0)
   }
 
   /** True while the cluster sends too many deltas for gossip. */
@@ -128,7 +160,7 @@ export class DeltaSender {
   }
 
   /** Returns the ms that congestion, or this node's rate of subscription changes, adds to a batch interval of `usualMs`. */
-  churnDelayMs(usualMs: number): number {
+  #churnDelayFor(usualMs: number): number {
     const { isClusterBusy } = this
     const peers = this.#components.members().size
     if (this.#congestion.isCongested)
@@ -137,9 +169,11 @@ export class DeltaSender {
   }
 
   /** Counts a delta received from a member, by gossip or over the link. */
-  countReceived(changes: number): void {
+  countReceived({ nodeId, firstSequence, lastSequence }: InterestDelta): void {
+    this.#hasSingleOrigin = nodeId === this.#lastOrigin
+    this.#lastOrigin = nodeId
     this.#age()
-    this.#recentPeerChanges += changes
+    this.#recentPeerChanges += lastSequence - firstSequence + 1
     this.#recentDeltas++
   }
 
@@ -148,6 +182,7 @@ export class DeltaSender {
     const all = [...members().values()]
     const siblings = all.filter(({ isSibling }) => isSibling)
     this.#age()
+    this.#lastOrigin = undefined
     this.#recentChanges += Math.min(changes, COUNTED_CHANGES_MAX)
     const isStreamed =
       linksOnly ||

@@ -15,6 +15,7 @@ import type {
   InterestRecords,
 } from '../../core/ports/interest-records.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
+import { RateLimit } from '../../core/rate-limit.ts'
 import { decodeDelta } from '../wire/delta-codec.ts'
 import {
   BASE_NAME,
@@ -83,8 +84,10 @@ interface Snapshot {
   readonly superseded: ReadonlySet<Logged>
 }
 
-/** Minimum time between the starts of two log writes. */
+/** Minimum time between the starts of two log writes, except for urgent batches. */
 export const WRITE_INTERVAL_MS = 50
+/** Urgent writes are limited, because each stays in the store's history. The burst covers the start of a large application. */
+const URGENT_WRITES = { perSecond: 10, burst: 2000 }
 /** Interval of an idle writer's empty writes, which check that its records still exist. Also the retry delay if the store is full. */
 export const PROBE_INTERVAL_MS = 5000
 const LOG_BYTES_MIN = 64 * 1024
@@ -120,9 +123,12 @@ export class FeedWriter {
   /** Settles when all operations started so far have finished. */
   #last: Promise<unknown> = Promise.resolve()
   #wake = (): void => {}
+  #nextLogMs = 0
+  readonly #urgentWrites: RateLimit
 
   constructor(components: FeedWriterComponents) {
     this.#components = components
+    this.#urgentWrites = new RateLimit(components.clock, URGENT_WRITES.perSecond, URGENT_WRITES.burst)
   }
 
   get isRunning(): boolean {
@@ -157,9 +163,14 @@ export class FeedWriter {
     this.#last = this.#last.then(() => this.#components.records.clear())
   }
 
-  /** Queues the encoded deltas of one batch for the log, in order. The caller must not modify them afterwards. */
-  add(messages: readonly Uint8Array[]): void {
+  /**
+   * Queues the encoded deltas of one batch for the log, in order. The caller must not modify them afterwards. An urgent batch does not
+   * wait for the write interval.
+   */
+  add(messages: readonly Uint8Array[], isUrgent = false): void {
     if (this.#run === undefined) return
+    if (isUrgent && this.#nextLogMs > this.#components.clock.now() && this.#urgentWrites.take(1))
+      this.#nextLogMs = 0
     for (const message of messages) {
       const delta = decodeDelta(message)
       if (delta === undefined) throw new Error('cannot decode a delta that this node encoded')
@@ -204,25 +215,25 @@ export class FeedWriter {
   async #work(run: object): Promise<void> {
     const { records, clock } = this.#components
     if (this.#run !== run || !(await records.clear())) return
-    let nextLogMs = 0
+    this.#nextLogMs = 0
     let nextProbeMs = 0
     let isSnapshotsTurn = false
     while (this.#run === run) {
       this.#plan()
       const snapshot = this.#snapshot
-      const isLogDue = this.#queue.length > 0 && clock.now() >= nextLogMs
+      const isLogDue = this.#queue.length > 0 && clock.now() >= this.#nextLogMs
       // With a slow store and steady changes the log is always due, and would starve the snapshot.
       if (snapshot !== undefined && !this.#isAheadOfLog(snapshot) && (isSnapshotsTurn || !isLogDue)) {
         isSnapshotsTurn = false
         await this.#writeSnapshot(run, snapshot)
       } else if (isLogDue) {
         isSnapshotsTurn = true
-        nextLogMs = clock.now() + WRITE_INTERVAL_MS
+        this.#nextLogMs = clock.now() + WRITE_INTERVAL_MS
         await this.#writeLog(run)
       } else if (clock.now() >= nextProbeMs && this.#queue.length === 0) {
         await this.#write(run, [])
       } else {
-        await this.#pause((this.#queue.length > 0 ? nextLogMs : nextProbeMs) - clock.now())
+        await this.#pause((this.#queue.length > 0 ? this.#nextLogMs : nextProbeMs) - clock.now())
         continue
       }
       nextProbeMs = clock.now() + PROBE_INTERVAL_MS

@@ -115,9 +115,9 @@ export class InterestFeeds implements InterestFeedSwitch {
     return !this.#plan.reads.includes('gossip') || !this.writesGossip
   }
 
-  /** Queues encoded deltas for the coordination store, if this node is writing there. Do not modify them afterwards. */
-  spread(messages: readonly Uint8Array[]): void {
-    this.#writer?.add(messages)
+  /** Queues encoded deltas for the coordination store, if this node is writing there. See `FeedWriter.add`. */
+  spread(messages: readonly Uint8Array[], isUrgent: boolean): void {
+    this.#writer?.add(messages, isUrgent)
   }
 
   /** Called when this node's Bloom filter has been rebuilt. */

@@ -30,6 +30,7 @@ describe('The SUBACK barrier with 320 members in a reconnect storm', () => {
     }
     // The next batch leaves after b's first acknowledgement, so b delays the second one for a whole interval.
     await world.advance(400)
+    for (const node of [a, b]) node.gossip.forge(exactDelta('other-0', 10, 2, ['y']), 'other-0') // the storm goes on
   })
 
   async function subscribe() {

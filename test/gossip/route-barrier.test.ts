@@ -23,6 +23,13 @@ describe('a route barrier (the wait until other members have applied a subscript
     return outcomes
   }
 
+  /** Sends a batch for concurrent barriers, so that the next one waits for the batch interval. */
+  async function startBusyInterval(filter: string): Promise<void> {
+    a.subscribe(filter)
+    for (let i = 0; i < 2; i++) barrier('all', 100)
+    await world.advance(1)
+  }
+
   function deafen(...names: number[]): void {
     for (const name of names) (nodes[name] as InterestNode).gossip.loses = () => true
   }
@@ -44,14 +51,14 @@ describe('a route barrier (the wait until other members have applied a subscript
     it(`at level \`${level}\` starts its timeout when its own batch is sent`, async () => {
       world.batchIntervalMs = 300
       await cluster(2)
-      a.subscribe('first batch')
-      await world.advance(1)
+      await startBusyInterval('first batch')
       a.subscribe('second batch')
       const reached = barrier(level, 100)
       await world.advance(350)
       assert.deepEqual(reached, [true])
       deafen(1)
-      a.subscribe('third batch')
+      await startBusyInterval('third batch')
+      a.subscribe('fourth batch')
       const missed = barrier(level, 100)
       await world.advance(300)
       assert.deepEqual(missed, [])

@@ -53,9 +53,9 @@ describe('a PUBLISH that follows SUBSCRIBE', () => {
       return device
     }
 
-    /** Makes the node's next route change wait for the batch interval. */
+    /** Makes the node's next route change wait for the batch interval, which takes concurrent subscriptions. */
     async function startBatch(client: MemoryClient): Promise<void> {
-      client.send(subscribe('unrelated'))
+      sendTogether(client, subscribe('unrelated/1'), subscribe('unrelated/2'))
       await world.clock.advance(1)
     }
 
