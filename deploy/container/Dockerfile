@@ -39,8 +39,8 @@ WORKDIR /var/lib/grapevine
 VOLUME /var/lib/grapevine
 # The user `node`, by number, so that Kubernetes can verify runAsNonRoot.
 USER 1000
-# MQTT, mesh and admin. With node.workers, each further worker takes the next mesh port.
-EXPOSE 1883 7883 8080
+# MQTT, mesh, promoted replicas and admin. With node.workers, each further worker takes the next mesh port.
+EXPOSE 1883 7883 7950-7999 8080
 # With admin.tls, a live node answers plain HTTP with 426. With admin.enabled: false, run with --no-healthcheck.
 HEALTHCHECK --start-period=60s CMD ["node", "-e", "fetch('http://127.0.0.1:8080/health').then(({ ok, status }) => process.exit(ok || status === 426 ? 0 : 1), () => process.exit(1))"]
 ENTRYPOINT ["grapevine"]

@@ -17,6 +17,8 @@ x-node: &node
   configs: [{ source: node, target: /etc/grapevine/node.yaml }]
   environment:
     GRAPEVINE_ADMIN__TOKEN: ${ADMIN_TOKEN:?set it in deploy/container/.env; see the top of compose.managed.yaml}
+  # The nodes must reach each other on the mesh port, and on the ports of promoted replicas.
+  expose: ['7883', '7950-7999']
   # A node hands over its clients for up to ten minutes, unless sessions.drainTimeoutMs is set. Closing and stopping etcd take up to 30 s more.
   stop_grace_period: 630s
 

@@ -33,6 +33,8 @@ x-node: &node
   configs: [{ source: node, target: /etc/grapevine/node.yaml }]
   environment:
     GRAPEVINE_ADMIN__TOKEN: ${ADMIN_TOKEN:?set it in deploy/container/.env; see the top of compose.yaml}
+  # The nodes must reach each other on the mesh port, and on the ports of promoted replicas.
+  expose: ['7883', '7950-7999']
   # A node hands over its clients for up to ten minutes, unless sessions.drainTimeoutMs is set. Closing takes up to 20 s more.
   stop_grace_period: 620s
   depends_on: [etcd-0, etcd-1, etcd-2]

@@ -20,6 +20,7 @@ export const programs = {
   pgbouncer: 'pgbouncer',
   openssl: 'openssl',
   ip: 'iproute2',
+  nft: 'nftables',
   chromium: 'chromium',
   webhook: 'webhook',
 } as const

@@ -30,6 +30,15 @@ export function listenAddresses(config: NodeConfig): ListenAddress[] {
   ]
 }
 
+/** Returns the ports that a node needs, also while a worker is restarting. `config` is that of one of its `workers`. */
+export function reservedPorts(config: NodeConfig, workers: readonly string[] = [config.node.id]): number[] {
+  const firstMeshPort = config.mesh.port - workers.indexOf(config.node.id)
+  return [
+    ...listenAddresses(config).map(({ port }) => port),
+    ...workers.map((_, index) => firstMeshPort + index),
+  ]
+}
+
 /** Returns the listener's name for error messages. */
 export function labelOf({ path, name }: ListenAddress): string {
   return name === undefined ? path : `${path} (${name})`

@@ -9,7 +9,7 @@ import type { QoS } from '../../core/qos.ts'
 import { adminSchema } from './admin-schema.ts'
 import { authSchema } from './auth-schema.ts'
 import { managedEtcdSchema, withVoterEndpoints } from './etcd-voters.ts'
-import { toHttpUrl, toMultiaddr } from './host-port.ts'
+import { parsePortRange, toHttpUrl, toMultiaddr } from './host-port.ts'
 import { hooksSchema } from './hooks-schema.ts'
 import { limitsSchema } from './limits-schema.ts'
 import { host, path, port } from './listener-schema.ts'
@@ -81,6 +81,13 @@ export const configSchema = z.strictObject({
       port: port
         .default(7883)
         .describe('port for other nodes, plus one per further worker; 0 picks a free port'),
+      failoverPorts: z
+        .string()
+        .refine(text => parsePortRange(text) !== undefined, 'expected a range of ports like 7950-7999')
+        .default('7950-7999')
+        .describe(
+          'ports for promoted replicas, one for each worker that fails over to this machine; if none is free, or with mesh.port 0, a random port is used',
+        ),
       announce: z
         .array(
           z

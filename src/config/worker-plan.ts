@@ -1,5 +1,6 @@
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { withPort } from './host-port.ts'
 import type { NodeConfig } from './schema.ts'
 import { workerId, workerName } from '../../core/ids.ts'
 
@@ -33,13 +34,11 @@ export function workerConfig(config: NodeConfig, index: number, socketDir: strin
     },
     mesh:
       coordination.store === 'embedded'
-        ? { host: socketDir, port: 0, announce: [] } // no other machines: use a Unix socket, not a port
+        ? { ...mesh, host: socketDir, port: 0, announce: [] } // no other machines: use a Unix socket, not a port
         : {
             ...mesh,
             port: offsetPort(mesh.port),
-            announce: mesh.announce.map(address =>
-              address.replace(/(?<=\/tcp\/)\d+/, port => String(offsetPort(Number(port)))),
-            ),
+            announce: mesh.announce.map(address => withPort(address, offsetPort)),
           },
   }
 }

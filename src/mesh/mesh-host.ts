@@ -39,6 +39,8 @@ export interface MeshHostOptions<Pubsub> {
   readonly listenPort: number
   /** Addresses advertised to peers instead of the listen address: `host:port`, `[v6]:port` or multiaddrs. */
   readonly announceAddresses?: readonly string[]
+  /** Multiaddrs advertised before the listen address, which remains a fallback. */
+  readonly preferredAddresses?: readonly string[] | undefined
   readonly pubsub: PubsubFactory<Pubsub>
   readonly logger: Logger
 }
@@ -161,7 +163,7 @@ export class MeshHost<Pubsub = unknown> implements PeerRoute {
 
 /** Creates a listening host. Throws `GrapevineError` PORT_IN_USE or ADDRESS_UNAVAILABLE naming the address. */
 export async function createMeshHost<Pubsub>(options: MeshHostOptions<Pubsub>): Promise<MeshHost<Pubsub>> {
-  const { logger } = options
+  const { logger, preferredAddresses = [] } = options
   const gater = new MemberGater(peerId =>
     logger.debug('refused a connection from a non-member', { event: 'link.non-member-refused', peerId }),
   )
@@ -172,6 +174,7 @@ export async function createMeshHost<Pubsub>(options: MeshHostOptions<Pubsub>): 
       addresses: {
         listen: [listenAddress],
         announce: (options.announceAddresses ?? []).map(announcedMultiaddr),
+        announceFilter: own => [...preferredAddresses.map(address => multiaddr(address)), ...own],
       },
       transports: [tcp({ backlog: limits.listenBacklog, dialOpts: DIAL_OPTIONS })],
       connectionEncrypters: [

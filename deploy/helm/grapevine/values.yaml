@@ -26,7 +26,8 @@ config:
   # `anonymous: true` accepts every client that can reach the Service.
   auth: {}
   mqtt: { port: 1883 }
-  # With node.workers, each further worker takes the next port. A NetworkPolicy must allow all of them between the pods.
+  # With node.workers, each further worker takes the next port. Promoted replicas use `failoverPorts`, by default 7950-7999.
+  # A NetworkPolicy must allow all of them between the pods.
   mesh: { port: 7883 }
   # The kubelet's probes use this port. Only /health, /ready and the dashboard's static files need no token.
   admin: { host: 0.0.0.0, port: 8080 }

@@ -11,13 +11,16 @@ import type { BasePorts } from '../broker-ports.ts'
 
 const HOST_KEY = 'identity/host-key'
 
+interface MeshSettings extends Pick<NodeConfig, 'node' | 'mesh'> {
+  /** See `MeshHostOptions`. */
+  readonly preferredAddresses?: readonly string[]
+  /** See `Libp2pPeerTransportOptions`. */
+  readonly dialsEagerly?: boolean
+}
+
 /** Listens for the other members. Rejects like `createMeshHost` and `SiblingSockets.open`, or with STORE_CORRUPT or STORE_FAILED. */
 export async function openMesh(
-  {
-    node: { id: nodeId, cluster },
-    mesh,
-    dialsEagerly,
-  }: Pick<NodeConfig, 'node' | 'mesh'> & { readonly dialsEagerly?: boolean },
+  { node: { id: nodeId, cluster }, mesh, preferredAddresses, dialsEagerly }: MeshSettings,
   store: Store,
   ports: BasePorts,
   siblingOptions?: SiblingOptions,
@@ -27,6 +30,7 @@ export async function openMesh(
     listenHost: mesh.host,
     listenPort: mesh.port,
     announceAddresses: mesh.announce,
+    preferredAddresses,
     pubsub: gossipsubService(cluster),
     logger: ports.logger,
   })

@@ -1,5 +1,6 @@
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { reservedPorts } from '../../config/listen-addresses.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { systemErrorCode } from '../../../core/errors.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
@@ -79,7 +80,7 @@ export async function openReplication(
     { ...ports, store, integrity, places: hosted, archive, transport },
     await replicationOptions(config, ports.random),
   )
-  const host = { config, options }
+  const host = { config, options, reservedPorts: reservedPorts(config, options.workers) }
   const children = promotionCommand && new PromotionProcesses(promotionCommand, host, ports)
   const promotedReplicas = new LocalPromotedReplicas({
     ...ports,

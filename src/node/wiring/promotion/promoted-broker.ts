@@ -20,7 +20,7 @@ import {
 import { QUERIES_PER_CHECK, type ResourceMonitor } from '../../resource-monitor.ts'
 import { Closers } from '../closers.ts'
 import type { NodeHooks } from '../node-hooks.ts'
-import { openMesh } from '../open-mesh.ts'
+import { openFailoverMesh } from './failover-mesh.ts'
 import { openReplicaStores, type PromotionStore, type ReplicaPreload } from './replica-preload.ts'
 import { replicationOptions } from '../replication-options.ts'
 import type { DamageReport } from '../../../../core/damage-report.ts'
@@ -42,6 +42,8 @@ export type PromotionPorts = Pick<
 export interface HostSettings {
   readonly config: NodeConfig
   readonly options: BrokerOptions
+  /** The ports of the host's listeners and workers, which a promoted replica must not take. */
+  readonly reservedPorts: readonly number[]
 }
 
 /** One attempt to migrate all sessions of a promoted replica. */
@@ -116,7 +118,7 @@ export class PromotedBroker implements Promotion {
 }
 
 async function openBroker(
-  { config, options: hostOptions }: HostSettings,
+  { config, options: hostOptions, reservedPorts }: HostSettings,
   replica: HostedReplica,
   local: PromotionStore['disk'],
   ports: PromotionPorts,
@@ -136,12 +138,7 @@ async function openBroker(
     })
   const store = new PacedStore(replicated)
   closers.add(() => store.close())
-  // The promoted replica dials the members itself: `mesh.announce` leads to its host's port, and a firewall may block its own random port.
-  const mesh = await openMesh(
-    { node: config.node, mesh: { ...config.mesh, port: 0, announce: [] }, dialsEagerly: true },
-    store,
-    ports,
-  )
+  const mesh = await openFailoverMesh(config, reservedPorts, store, ports)
   closers.add(() => mesh.close())
   const { transport, gossip } = mesh
   const journals = storeJournals(store, logger, { integrity, secret: ports.random.uint32() })

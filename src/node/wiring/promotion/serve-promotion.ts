@@ -100,7 +100,7 @@ async function mayPreload({ config, replica: { line, addresses = [] } }: Promote
 }
 
 async function run(
-  { config, options, replica, clockOriginMs, heapShare }: PromoteMessage,
+  { config, options, reservedPorts, replica, clockOriginMs, heapShare }: PromoteMessage,
   logger: Logger,
   host: HostChannel,
   closers: Closers,
@@ -140,7 +140,7 @@ async function run(
   const rules = await loadRules(config.auth, hooks.access, stores, logger)
   const damage = new DamageReport(finding => void host.send({ type: 'damage', finding }))
   const broker = new PromotedBroker(
-    { config, options },
+    { config, options, reservedPorts },
     { ...replica, line },
     { ...ports, ...coordination, room, damage, shedding, hooks, users, accessRules: () => rules },
     preload,
