@@ -91,7 +91,7 @@ export class AdminClient {
 
   #fail({ statusCode }: IncomingMessage, answer: unknown): never {
     const fault = apiErrorOf(answer)
-    if (statusCode === 401 && fault?.message.startsWith('the JWT') === true)
+    if (statusCode === 401 && fault !== undefined && /^the (JWT|cluster has replaced)/.test(fault.message))
       throw new AdminAccessError(`${this.url}: ${fault.message}`)
     if (statusCode === 401)
       throw new AdminAccessError(

@@ -26,6 +26,12 @@ export const startCommand = defineCommand({
     const configOrigin = await originOf(sources, loaded.config)
     const { config } = await withStoredNodeId(loaded)
     const logger = createLogger(config.log)
+    const shellToken = sources.env['GRAPEVINE_ADMIN__TOKEN']?.trim()
+    if (shellToken !== undefined && shellToken !== config.admin.token)
+      logger.warn(
+        'GRAPEVINE_ADMIN__TOKEN is not a token of this node: a flag overrides it, or it comes from admin.env and the file has another',
+        { event: 'admin.token-ignored' },
+      )
     if (await discardsReplica(config.node.dataDir))
       for (const index of await workerIndices(config.node.dataDir))
         await setDiscardsReplica(workerConfig(config, index, '').node.dataDir, true)

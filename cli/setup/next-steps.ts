@@ -44,8 +44,8 @@ The node does not need the token; delete it from this machine.${options.voters =
 
 function settingsOrigin({ copied }: NodePlan, { settingsFrom, flags, voters }: SetupOptions): string {
   if (copied === undefined)
-    return `It has the initial settings and admin token of the cluster. If those have changed on the other nodes, do not start it:
-delete its files, and repeat this command with --settings-from and a copy of a running node's ${CONFIG_FILE}.`
+    return `It has the initial settings and admin token of the cluster. If those have changed on the other nodes, delete its files,
+and repeat this command with --settings-from and a copy of a running node's ${CONFIG_FILE}. A node refuses an admin token that was replaced.`
   const isOverridden = (key: string): boolean => key in flags || (key === VOTERS_KEY && voters !== undefined)
   const taken = Object.keys(copied.values).filter(key => !isOverridden(key))
   const skipped = copied.skipped.filter(key => !isOverridden(key))

@@ -4,8 +4,10 @@ import { access, constants, readFile, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve, sep } from 'node:path'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Clock } from '../../core/ports/clock.ts'
+import { tokenFingerprint } from '../../src/config/setting-fingerprints.ts'
 import { checkProgram } from '../../src/managed-etcd/etcd-program.ts'
 import { MemberDirectory } from '../../src/managed-etcd/member-directory.ts'
+import { INITIAL_TOKEN, tokenHistoryFile } from '../../src/node/data-dir.ts'
 import { say, UsageError } from '../errors.ts'
 import { assertNoCluster, checkJoin, USE_JOIN } from './cluster-checks.ts'
 import { checkClock, createToken, encodeToken, readToken, type ClusterToken } from './cluster-token.ts'
@@ -58,9 +60,12 @@ export async function joinCluster(options: SetupOptions, clock: Clock): Promise<
     say(
       'no etcd quorum responds yet, so the node will wait for one; if the voters have changed, correct their list in its configuration',
     )
-  await directory.create(configText(plan), credentialFiles(token, plan, clock.wallNow()), () =>
-    prepareData(plan, undefined),
-  )
+  await directory.create(configText(plan), credentialFiles(token, plan, clock.wallNow()), async () => {
+    await prepareData(plan, undefined)
+    if (plan.copied !== undefined) return
+    const fingerprint = await tokenFingerprint(token.cluster, token.adminToken)
+    await tokenHistoryFile(plan.config.node.dataDir).write(`${fingerprint} ${INITIAL_TOKEN}`)
+  })
   return plan
 }
 

@@ -40,7 +40,7 @@ function blockingMembers(members: readonly Member[]): Member[] {
   return areRefused ? unsupported.filter(({ state }) => state === 'ready') : unsupported
 }
 
-async function readMembers({ store, keys }: Context): Promise<Member[]> {
+export async function readMembers({ store, keys }: Pick<Context, 'store' | 'keys'>): Promise<Member[]> {
   return (await store.range(keys.members)).entries.flatMap(({ key, value }) => {
     const name = keys.parseMember(key)
     return (name && decodeMember(name.nodeId, name.incarnation, value)) ?? []

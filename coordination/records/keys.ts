@@ -41,6 +41,8 @@ export class CoordinationKeys {
   readonly directoryHead: string
   /** Leased key that exists while the directory is being repaired or restored. */
   readonly directoryLock: string
+  /** Prefix of the fingerprints of the admin tokens that the cluster has replaced. */
+  readonly replacedTokens: string
   /** Each `SettingKind` builds its own keys from this. */
   readonly root: string
 
@@ -65,6 +67,7 @@ export class CoordinationKeys {
     this.directory = `${this.root}directory/`
     this.directoryHead = `${this.directory}head`
     this.directoryLock = `${this.root}directory-lock`
+    this.replacedTokens = `${this.root}replaced-tokens/`
   }
 
   /** Prefix of one node's member keys, across its incarnations. */

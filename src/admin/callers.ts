@@ -2,6 +2,7 @@ import { createHash, randomUUID } from 'node:crypto'
 import { TENANT_TOKEN_PREFIX, type TenantControl } from '../../core/ports/operator/tenant-control.ts'
 import { fullName } from '../../core/directory/tenant-names.ts'
 import type { Claims, JwtVerifier } from '../../core/jwt-claims.ts'
+import { refuse } from './admin-error.ts'
 import { jwtIdentity, jwtRole, verifiedClaims, type JwtRules } from './jwt-identity.ts'
 
 /** A viewer has read-only access; an operator can also make changes. */
@@ -38,6 +39,8 @@ const JWT_SYNTAX = /^[\w-]+\.[\w-]+\.[\w-]+$/
 export class Callers {
   /** Undefined without single sign-on. */
   verifyJwt: JwtVerifier | undefined
+  /** Tells if the cluster has replaced a configured token. Undefined on a standalone node. */
+  replacedTokens: { has(token: string): Promise<boolean> } | undefined
   readonly #known = new Map<string, Pick<Caller, 'name' | 'role'>>()
   readonly #forwarded = new Map<string, Caller>()
   readonly #tenants: Pick<TenantControl, 'findToken'> | undefined
@@ -52,19 +55,11 @@ export class Callers {
   }
 
   /** Replaces all configured tokens. */
-  replace({ token, viewers = [], operators = [], jwt }: AdminTokens): void {
-    this.#jwtRules = jwt
+  replace(tokens: AdminTokens): void {
+    this.#jwtRules = tokens.jwt
     this.#known.clear()
-    if (token !== undefined) this.#known.set(digest(token), { name: 'admin.token', role: 'operator' })
-    for (const [role, tokens] of [
-      ['viewer', viewers],
-      ['operator', operators],
-    ] as const) {
-      for (const entry of tokens) {
-        const { name, token: own } = namedToken(entry)
-        this.#known.set(digest(own), { name, role })
-      }
-    }
+    for (const { key, name, token } of listTokens(tokens))
+      this.#known.set(digest(token), { name, role: key === 'admin.viewers' ? 'viewer' : 'operator' })
     this.#onReplaced?.()
   }
 
@@ -77,9 +72,18 @@ export class Callers {
     return this.#known.size > 0
   }
 
-  /** Returns the caller for an `Authorization` header, or undefined for an unknown token. Rejects with an `AdminError` for a refused JWT. */
+  /** Returns the caller for an `Authorization` header, or undefined for an unknown token. Rejects with an `AdminError` for a replaced token or a refused JWT. */
   async authenticate(authorization: string | undefined, from: string): Promise<Caller | undefined> {
     const token = bearerToken(authorization)
+    if (
+      token !== undefined &&
+      this.#known.has(digest(token)) &&
+      (await this.replacedTokens?.has(token)) === true
+    )
+      refuse(
+        'UNAUTHORIZED',
+        'the cluster has replaced this token; put the current one into the configuration of this node',
+      )
     const known = this.#find(token, from)
     if (known !== undefined || token === undefined || !JWT_SYNTAX.test(token)) return known
     const claims = this.verifyJwt && (await verifiedClaims(token, this.verifyJwt))
@@ -124,10 +128,18 @@ export class Callers {
   }
 }
 
+/** Returns each configured token, with its name and its configuration key. */
+export function listTokens({ token, operators = [], viewers = [] }: AdminTokens) {
+  return [
+    ...(token === undefined ? [] : [{ key: 'admin.token', name: 'admin.token', token }]),
+    ...operators.map(entry => ({ key: 'admin.operators', ...namedToken(entry) })),
+    ...viewers.map(entry => ({ key: 'admin.viewers', ...namedToken(entry) })),
+  ]
+}
+
 /** Returns any configured token, or undefined if none is required. */
-export function anyToken({ token, operators = [], viewers = [] }: AdminTokens): string | undefined {
-  const [named] = [...operators, ...viewers]
-  return token ?? (named && namedToken(named).token)
+export function anyToken(tokens: AdminTokens): string | undefined {
+  return listTokens(tokens)[0]?.token
 }
 
 function bearerToken(authorization = ''): string | undefined {

@@ -7,7 +7,7 @@ import { coerce, coerceParsed, show, unknownKey, valueFaults } from './config-va
 import { crossFieldFaults } from './cross-field-rules.ts'
 import type { ConfigFault } from './listener-rules.ts'
 import { conflictWith, withCurrentNames } from './renamed-keys.ts'
-import { unknownVariables } from './sources/environment.ts'
+import { unknownVariables, withoutClientToken } from './sources/environment.ts'
 import { configSchema, type NodeConfig } from './schema.ts'
 
 /** Once this many faults are collected, further unknown keys in a file are not reported. */
@@ -62,10 +62,14 @@ export async function resolveConfig(sources: ConfigSources): Promise<ResolvedCon
   const invalidPaths = new Set<string>()
 
   const fromFile = await fileValues(sources.file, keys, faults)
+  const hasOperator = ['admin.token', 'admin.operators'].some(path =>
+    fromFile.get(path)?.some(({ value }) => !isDeepStrictEqual(value, [])),
+  )
+  const env = hasOperator ? withoutClientToken(sources.env) : sources.env
   for (const [path, [given]] of fromFile) if (given?.value === EMPTY_SECTION) values.set(path, {})
   for (const key of keys) {
     const candidates = [
-      ...givenValues(key, sources, fromFile, faults),
+      ...givenValues(key, { ...sources, env }, fromFile, faults),
       ...presetValue(sources.presets, key.path),
     ]
     // An overridden value is validated too, because it takes effect once the override is removed.

@@ -49,7 +49,16 @@ export async function fingerprintOf(
   const value = await comparedValue(config, path)
   if (isDeepStrictEqual(value, defaultValue)) return undefined
   if (typeof value === 'number' || typeof value === 'boolean') return String(value)
-  const salt = `${config.node.cluster} ${path}`
+  return slowHash(config.node.cluster, path, value)
+}
+
+/** Returns the fingerprint of any admin token, which equals that of `admin.token` with this value. */
+export function tokenFingerprint(cluster: string, token: string): Promise<string> {
+  return slowHash(cluster, 'admin.token', token)
+}
+
+async function slowHash(cluster: string, path: string, value: unknown): Promise<string> {
+  const salt = `${cluster} ${path}`
   const hash = await promisify(pbkdf2)(
     JSON.stringify(value),
     salt,

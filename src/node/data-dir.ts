@@ -19,6 +19,10 @@ const WEBHOOK_LOSS_FILE = 'webhook-losses'
 const DECLARED_FILE = 'declared'
 /** Holds the times of the node's recent crashes, and whether it is running. */
 const CRASH_FILE = 'crashes'
+/** Holds a line `FINGERPRINT KEY` for each admin token that the node has had; see `ReplacedTokens`. */
+const TOKEN_FILE = 'admin-tokens'
+/** The key in `TOKEN_FILE` of the token that `join` took from the cluster token, until the node has compared it with the other nodes'. */
+export const INITIAL_TOKEN = 'initial'
 /** Exists at the root of a freshly formatted ext4 volume. */
 const LOST_AND_FOUND = 'lost+found'
 const FORMAT = 1
@@ -94,11 +98,11 @@ export function assertMarkerMatches(
   }
 }
 
-/** Lists the directory's entries, except for the marker files, `lost+found` and a managed etcd. Throws DATA_DIR_UNWRITABLE. */
+/** Lists the directory's entries, except for the marker files, `lost+found` and the files of `join`. Throws DATA_DIR_UNWRITABLE. */
 export async function contentsOf(dir: string): Promise<string[]> {
   const names = (await unlessMissing(dir, readdir(dir))) ?? []
   return names.filter(
-    name => !name.startsWith(MARKER_FILE) && name !== LOST_AND_FOUND && name !== MANAGED_ETCD_DIR,
+    name => !name.startsWith(MARKER_FILE) && ![LOST_AND_FOUND, MANAGED_ETCD_DIR, TOKEN_FILE].includes(name),
   )
 }
 
@@ -188,8 +192,12 @@ export function crashFile(dir: string): NoteFile {
   return noteFile(dir, CRASH_FILE)
 }
 
-function noteFile(dir: string, name: string): NoteFile {
-  return { read: () => readNote(dir, name), write: text => writeNote(dir, name, text) }
+export function tokenHistoryFile(dir: string): NoteFile {
+  return noteFile(dir, TOKEN_FILE, 0o600)
+}
+
+function noteFile(dir: string, name: string, mode?: number): NoteFile {
+  return { read: () => readNote(dir, name), write: text => writeNote(dir, name, text, mode) }
 }
 
 /** Records the names of the configured queues and connectors, and returns those of the previous start. Throws DATA_DIR_UNWRITABLE. */
@@ -206,11 +214,11 @@ async function readNote(dir: string, name: string): Promise<string | undefined> 
 }
 
 /** Writes the file `name` atomically and with fsync, or deletes it if `text` is undefined. */
-async function writeNote(dir: string, name: string, text: string | undefined): Promise<void> {
+async function writeNote(dir: string, name: string, text: string | undefined, mode?: number): Promise<void> {
   const file = join(dir, name)
   try {
     if (text === undefined) return await rm(file, { force: true })
-    await writeFile(`${file}.new`, `${text}\n`, { flush: true })
+    await writeFile(`${file}.new`, `${text}\n`, { flush: true, mode })
     await rename(`${file}.new`, file)
     // Errors are ignored, because some file systems cannot fsync a directory.
     await open(dir)

@@ -82,6 +82,20 @@ describe('reloading admin tokens', function () {
     assert.match((await reload(OLD)).stdout, /admin.token in the file has no effect.*GRAPEVINE_ADMIN__TOKEN/)
   })
 
+  it('follows the file in a shell that has sourced admin.env', async () => {
+    const adminEnv = {
+      GRAPEVINE_ADMIN_URL: 'https://127.0.0.1:8080',
+      GRAPEVINE_ADMIN__TOKEN: OLD,
+      GRAPEVINE_ADMIN_CA: join(directory, 'tls/ca.pem'),
+    }
+    await start({ token: NEW }, {}, adminEnv)
+    assert.deepEqual(await rolesOf(OLD, NEW), [401, 'operator'])
+    assert.match(broker.stderr, /admin\.token-ignored/)
+    await configure({ operators: [`kept=${KEPT}`] })
+    await reload(NEW)
+    assert.deepEqual(await rolesOf(OLD, NEW, KEPT), [401, 401, 'operator'])
+  })
+
   it('neither opens the API nor revives a token after the file is emptied, even in restarted workers', async () => {
     await start({ token: OLD }, { 'node.workers': '2' })
     const isReplaced = async () => assert.deepEqual(await rolesOf(OLD, NEW, ''), [401, 'operator', 401])

@@ -25,6 +25,18 @@ export function unknownVariables(
     })
 }
 
+/**
+ * Removes the token that a shell has from `admin.env`, which its other two variables identify. That token is meant for admin commands, and
+ * may have been replaced since the shell read it.
+ */
+export function withoutClientToken(
+  env: Readonly<Record<string, string | undefined>>,
+): Readonly<Record<string, string | undefined>> {
+  const hasAdminEnv =
+    'GRAPEVINE_ADMIN_URL' in env && env['GRAPEVINE_ADMIN_CA']?.endsWith('/tls/ca.pem') === true
+  return hasAdminEnv ? { ...env, GRAPEVINE_ADMIN__TOKEN: undefined } : env
+}
+
 /** True for the variables that Kubernetes injects for a Service named "grapevine". */
 function isServiceLink(name: string, value: string | undefined): boolean {
   return SERVICE_LINK.test(name) || (name.endsWith('_PORT') && /^(tcp|udp|sctp):\/\//.test(value ?? ''))

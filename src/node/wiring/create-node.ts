@@ -47,6 +47,7 @@ import { openEtcd } from './open-etcd.ts'
 import { openMembership, type NodeMembership } from './open-membership.ts'
 import { openStorage, type NodeStorage } from './open-storage.ts'
 import { PublishedSettings } from './published-settings.ts'
+import { ReplacedTokens } from './replaced-tokens.ts'
 import type { NodeComponents, Startup } from './startup.ts'
 import { openDirectory } from './open-directory.ts'
 import { checkTlsEngine, TlsEngines } from './tls-engines.ts'
@@ -115,7 +116,13 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const modeDrift = new ModeDrift(config.routing.mode, broker.coordinator.mode, logger)
     const callers = new Callers(config.admin, users.tenants)
     callers.verifyJwt = verifyJwt
-    const configFile = await openConfigReload(startup, broker, modeDrift, callers)
+    const { coordinationStore } = membership.coordination
+    const replaced = await ReplacedTokens.open(startup, coordinationStore, () => broker.coordinator.members)
+    callers.replacedTokens = replaced
+    const configFile = await openConfigReload(startup, broker, modeDrift, tokens => {
+      replaced?.configure(tokens)
+      callers.replace(tokens)
+    })
     const expiry = new CertificateMonitor(startup, {
       listeners,
       admin: certificate,

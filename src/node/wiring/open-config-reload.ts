@@ -1,6 +1,6 @@
 import { errorMessage } from '../../../core/errors.ts'
-import type { Callers } from '../../admin/callers.ts'
 import type { ConfigReload } from '../../config/config-reload.ts'
+import type { NodeConfig } from '../../config/schema.ts'
 import { logLevelOf } from '../../observability/logger.ts'
 import type { BrokerNode } from '../broker-node.ts'
 import type { ModeDrift } from './mode-drift.ts'
@@ -11,14 +11,14 @@ export async function openConfigReload(
   { components: { configOrigin, worker }, ports: { logger } }: Startup,
   broker: BrokerNode,
   modeDrift: ModeDrift,
-  callers: Callers,
+  setAdminTokens: (tokens: NodeConfig['admin']) => void,
 ): Promise<ConfigReload | undefined> {
   if (configOrigin === undefined) return undefined
   const { ConfigReload } = await import('../../config/config-reload.ts')
   const config = new ConfigReload(configOrigin, {
     setLimits: limits => broker.mqtt.sessions.setLimits(limits),
     setLogLevel: level => logLevelOf(logger)?.set(level),
-    setAdminTokens: tokens => callers.replace(tokens),
+    setAdminTokens,
     onApplied: applied => worker?.onConfigReloaded?.(applied),
     compareMode(mode) {
       modeDrift.configure(mode)

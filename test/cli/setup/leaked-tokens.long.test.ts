@@ -67,6 +67,11 @@ describe('the procedures for leaked tokens, as written in the manual', function 
       VOTERS.map(id => `${id} applied admin.token`),
     )
     await assertRevokedAfterReplacingMachine()
+
+    await lab.lose('c')
+    await lab.join('c')
+    await lab.start('c').untilReady()
+    await assert.rejects(lab.admin('c', 'grapevine users'), /cluster has replaced this token/)
   })
 
   it('revoke both CAs and the admin token of a cluster token, and keep users and sessions', async () => {

@@ -11,6 +11,7 @@ import { parseDocument } from 'yaml'
 import { createToken, encodeToken, readToken } from '../../../cli/setup/cluster-token.ts'
 import { joinCluster } from '../../../cli/setup/set-up-node.ts'
 import { loadConfig } from '../../../src/config/load-config.ts'
+import { tokenFingerprint } from '../../../src/config/setting-fingerprints.ts'
 import { MemberDirectory } from '../../../src/managed-etcd/member-directory.ts'
 import { checkVoter } from '../../../src/managed-etcd/preflight.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
@@ -177,6 +178,10 @@ describe('grapevine init and join', function () {
       const { adminToken } = await readToken(path('token'))
       assert.ok(!(read('b/node.yaml') + read('b/admin.env')).includes(adminToken))
       assert.match(await succeeds(joinAs('c')), /initial settings and admin token[^]*--settings-from/)
+      assert.equal(
+        read('c/data/admin-tokens'),
+        `${await tokenFingerprint('grapevine', adminToken)} initial\n`,
+      )
     })
 
     it('refuses a missing file, an empty one, that of another cluster, and --renew', async () => {
