@@ -93,7 +93,7 @@ export class SharedMemberMonitor {
   #check(session: Session, state: MemberState): boolean {
     const { client, queue } = session
     if (client !== undefined) this.#checkProgress(session, client, state)
-    if (queue.size === 0) return (client?.unreadBytes ?? 0) > 0
+    if (queue.size === 0) return (client?.unreadBytes ?? 0) > 0 || isHeld(session)
     const end = state.nextPosition
     state.nextPosition = queue.nextPosition
     state.searchPauseMs -= CHECK_INTERVAL_MS
@@ -112,7 +112,7 @@ export class SharedMemberMonitor {
     const { unreadBytes = 0 } = client
     const awaitsAcknowledgement = queue.size > queue.waitingCount
     const isReading = unreadBytes === 0 || unreadBytes < state.unreadBytes
-    const hasProgressed = queue.hasProgressed || (!awaitsAcknowledgement && isReading)
+    const hasProgressed = queue.hasProgressed || (!awaitsAcknowledgement && isReading && !isHeld(session))
     const { isKeyed } = this.#services.router.moves
     if (isKeyed && queue.hasProgressed) this.#adaptStallTimeout(client, state.stuckMs)
     queue.hasProgressed = false
@@ -126,7 +126,8 @@ export class SharedMemberMonitor {
     if (isStalled === session.isStalled) return
     client.isStalled = isStalled
     session.subscriptions.refreshGroups()
-    if (isStalled && session.subscriptions.hasShared) this.#stallLog.note(session.clientId)
+    if (isStalled && session.subscriptions.hasShared && !isHeld(session))
+      this.#stallLog.note(session.clientId)
   }
 
   /** Allows a member twice the time that its acknowledgement took, so that a slow member keeps its keys. */
@@ -134,4 +135,9 @@ export class SharedMemberMonitor {
     const decayedMs = (this.#keyedStallMs.get(client) ?? 0) * STALL_TIMEOUT_DECAY
     this.#keyedStallMs.set(client, Math.min(limits.sharedKeyedStallMsMax, Math.max(decayedMs, 2 * waitedMs)))
   }
+}
+
+/** True while the session holds back new messages for those of a previous owner (PROTOCOL 5.8). Its client is then not at fault. */
+function isHeld({ queue }: Session): boolean {
+  return queue.holdFrom < Infinity
 }
