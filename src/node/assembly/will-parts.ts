@@ -22,11 +22,8 @@ export function willStorageOf(
     },
   })
   return {
-    mayBeOnlyHere: () => {
-      const wasStoreReplaced = coordinator.epoch.replacedMs !== -Infinity
-      // A replaced store may have lost an unreplicated node's wills, or the record of a failover in which a replica dealt with them.
-      return replication?.isReplicated === true ? !wasStoreReplaced : wasStoreReplaced
-    },
+    // A replicated node keeps wills out of the store, and a replaced store may have lost those of any node.
+    mayBeOnlyHere: () => replication?.isReplicated === true || coordinator.epoch.replacedMs !== -Infinity,
     isJournalSufficient: () => hasReplica,
   }
 }
