@@ -98,6 +98,40 @@ describe('SessionEstablisher', () => {
     assert.equal(slow.broker.sessions.held.willOf('x'), undefined)
   })
 
+  for (const [kind, packet] of [
+    ['another will', withWill('new', 30)],
+    ['no will', kept(100)],
+  ] as const)
+    for (const end of ['closes', 'is taken over by Clean Start'])
+      it(`keeps a delayed will if a CONNECT with ${kind} ${end} while CONNACK waits for the journal`, async () => {
+        const { slow, commit } = slowHarness()
+        const settle = async (): Promise<void> => {
+          for (let round = 0; round < 5; round++) {
+            commit()
+            await slow.settle()
+          }
+        }
+        const watcher = await slow.connect('watcher')
+        watcher.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: '#', qos: 0 }] })
+        const first = await slow.connect('x', withWill('old', 30))
+        await settle()
+        first.stream.destroy()
+        await settle()
+
+        const unanswered = await slow.connect('x', packet)
+        if (end === 'closes') unanswered.stream.destroy()
+        else await slow.connect('x', { clean: true })
+        await settle()
+        await slow.clock.advance(31_000)
+        await settle()
+
+        assert.deepEqual(unanswered.of('connack'), [])
+        assert.deepEqual(
+          watcher.of('publish').map(({ topic }) => topic),
+          ['old'],
+        )
+      })
+
   describe('the will recorded in the coordination store', () => {
     let elsewhere: { will: string | undefined; isDue: boolean; seconds: number }
 

@@ -17,7 +17,7 @@ export interface PendingEstablishment {
   readonly request: ConnectRequest
   readonly session: Session
   readonly sessionPresent: boolean
-  /** The delayed will that the CONNECT has cancelled. It applies again if the CONNECT is refused. */
+  /** The delayed will that the CONNECT has cancelled. It applies again if the CONNECT is refused or gets no CONNACK. */
   readonly previousWill: Will | undefined
   readonly automatic: AutoSubscriptions | undefined
   isReadingQueue: boolean
@@ -57,13 +57,13 @@ export class PendingEstablishments {
     return !isReadingQueue && automatic?.isRouted !== false && sequence <= this.#journal.committed
   }
 
-  /** Aborts the client id's waiting CONNECT, if there is one, as a takeover. Returns the session that it was waiting for. */
-  cancel(clientId: ClientId): Session | undefined {
+  /** Aborts the client id's waiting CONNECT, if there is one, as a takeover, and returns it. */
+  cancel(clientId: ClientId): PendingEstablishment | undefined {
     const cancelled = this.#pending.get(clientId)
     if (cancelled === undefined) return undefined
     this.#pending.delete(clientId)
     cancelled.automatic?.rollBack()
     cancelled.request.connection.abort('taken-over', 'taken over by a later CONNECT with the same client id')
-    return cancelled.session
+    return cancelled
   }
 }

@@ -416,10 +416,10 @@ export class SessionEstablisher {
     const isWillPublished = request.will !== undefined && this.#wills.stateOf(session) !== 'armed'
     if (isClosed || isWillPublished || !ownership.mayAcknowledge()) {
       automatic?.rollBack()
-      if (!isClosed) {
-        if (!isWillPublished) this.#wills.arm(session, previousWill)
-        this.#refuse(request, 'suspended')
-      }
+      // The will of a lost connection applies only if it has not displaced a delayed one.
+      if (!isWillPublished && (!isClosed || previousWill !== undefined))
+        this.#wills.arm(session, previousWill)
+      if (!isClosed) this.#refuse(request, 'suspended')
       this.#held.markOffline(session)
       this.#storeWillAndExpiry(clientId)
       if (session.expiryIntervalSeconds === 0) this.#held.endOwned(session, 'connection')

@@ -195,8 +195,18 @@ export class HeldSessions implements SessionHolder {
 
   /** Cancels a pending CONNACK, because of a takeover, a later CONNECT or the end of the session. */
   cancelConnect(clientId: ClientId): void {
-    const session = this.#pending.cancel(clientId)
+    const session = this.#abortConnect(clientId)
     if (session !== undefined) this.markOffline(session)
+  }
+
+  /** Aborts a CONNECT that waits for its CONNACK, and restores the delayed will that it had cancelled. Returns its session. */
+  #abortConnect(clientId: ClientId): Session | undefined {
+    const cancelled = this.#pending.cancel(clientId)
+    if (cancelled === undefined) return undefined
+    const { request, session, previousWill } = cancelled
+    const isWillPublished = request.will !== undefined && this.#wills.stateOf(session) !== 'armed'
+    if (previousWill !== undefined && !isWillPublished) this.#wills.arm(session, previousWill)
+    return session
   }
 
   /** Marks the session offline. Its expiry and will delay count from now, unless it already has a disconnect time. */
@@ -222,6 +232,7 @@ export class HeldSessions implements SessionHolder {
   surrender(clientId: ClientId, hasConsented = false, isFrozen = false): void {
     const session = this.get(clientId)
     if (session === undefined || this.#services.queues?.disown(clientId) === true) return
+    this.#abortConnect(clientId)
     if (!hasConsented && session.departure === undefined) {
       const mayBeUnpublished = session.isClaimed || this.#services.willStorage.mayBeOnlyHere()
       this.#wills.report(session, mayBeUnpublished ? 'lost' : 'cancelled')
