@@ -42,15 +42,13 @@ export class PayloadExpiry {
   }
 
   #drop(clientId: ClientId, positions: readonly number[]): void {
-    const { journal } = this.#services
     const session = this.#sessions.get(clientId)
     if (session?.isClient !== true || session.isConnected) return
     if (session.isDeparting || session.tails.length > 0) return
     for (const position of positions) {
       // A delivery that has begun must be completed [MQTT-4.3.3-7].
-      if (session.queue.mayBeSent(position) || !session.queue.drop(position)) continue
-      journal.dequeue(clientId, position)
-      session.countDrop('droppedExpired')
+      if (session.queue.mayBeSent(position)) continue
+      if (session.removeWaiting(position)) session.countDrop('droppedExpired')
     }
   }
 }

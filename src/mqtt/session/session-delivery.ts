@@ -412,6 +412,13 @@ export abstract class SessionDelivery {
     if (this.isJournaled) this.services.journal.dequeue(this.clientId, position)
   }
 
+  /** Removes a message that is not in flight from the queue and the journal. Returns false if none waits at that position. */
+  removeWaiting(position: number): boolean {
+    if (!this.queue.drop(position)) return false
+    this.#forget(position)
+    return true
+  }
+
   /** Removes the messages below `position`, which the new owner has stored. */
   dropQueued(position: number): void {
     for (const message of this.existingQueue?.dropBelow(position) ?? []) this.#forget(message.position)
@@ -442,19 +449,14 @@ export abstract class SessionDelivery {
   advance(waiting: QueuedRecord, position: number, gap: number): void {
     const place = this.#placeFor(position, gap)
     if (place === undefined || place >= waiting.position) return
-    this.#removeWaiting(waiting)
+    this.removeWaiting(waiting.position)
     this.insert({ ...waiting, position: place })
   }
 
   /** Drops a waiting will that would follow its client's newer status. */
   dropOvertakenWill(will: Pick<QueuedRecord, 'position'>): void {
-    this.#removeWaiting(will)
+    this.removeWaiting(will.position)
     this.services.stats.willsSuperseded++
-  }
-
-  #removeWaiting({ position }: Pick<QueuedRecord, 'position'>): void {
-    this.queue.take(position)
-    this.#forget(position)
   }
 
   /**

@@ -282,13 +282,6 @@ export abstract class WaitingMessages {
       yield this.#waiting[index] as QueuedMessage
   }
 
-  /** Removes the message that waits in memory at this position. Throws if there is none. */
-  take(position: number): void {
-    const [message] = this.#waiting.splice(this.#indexOf(position), 1)
-    if (message?.position !== position) throw new Error(`no message waits at position ${position}`)
-    this.count(message, -1)
-  }
-
   /** Removes and returns the messages that wait in memory below the position `end` and satisfy `isTaken`. Later ones cost no time. */
   takeWhere(isTaken: (message: QueuedMessage) => boolean, end = Infinity): readonly QueuedMessage[] {
     const taken: QueuedMessage[] = []
@@ -352,7 +345,8 @@ export abstract class WaitingMessages {
 
   /** Removes the waiting message at this position. Returns false if there is none. */
   drop(position: number): boolean {
-    if (this.#waiting[this.#indexOf(position)]?.position === position) this.take(position)
+    const index = this.#indexOf(position)
+    if (this.#waiting[index]?.position === position) this.count(this.#waiting.splice(index, 1)[0]!, -1)
     else if (this.#stored?.has(position) === true) this.#dropStored(position)
     else return false
     return true

@@ -169,7 +169,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     if (queueId !== this.#declaration().id) return
     const item = this.#items.get(position)
     if (item !== undefined) this.#complete(item, 'done')
-    else if (this.session.finishWaiting(position)) this.monitor.count('done')
+    else if (this.session.removeWaiting(position)) this.monitor.count('done')
     this.#wake()
   }
 

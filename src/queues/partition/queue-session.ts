@@ -186,13 +186,6 @@ export class QueueSession extends Session {
     return Number.MAX_SAFE_INTEGER
   }
 
-  /** Removes a message that is not in flight. Returns false if none waits at that position. */
-  finishWaiting(position: number): boolean {
-    if (!this.queue.drop(position)) return false
-    this.#queueServices.journal.dequeue(this.clientId, position)
-    return true
-  }
-
   /** Removes a message that is in flight. */
   finish(position: number): void {
     this.acknowledge(position + 1, 1)
@@ -239,7 +232,7 @@ export class QueueSession extends Session {
     const found = entries.length > 0 ? entries : [{ position: committedBelow }]
     for (const missing of isSettled && insertedAt === this.insertedAt ? this.#omitted(position, found) : []) {
       if (await journal.recoverQueued(this.clientId, missing)) return this.read(position, max)
-      if (missing >= this.queue.firstStored && !this.queue.isOver) this.finishWaiting(missing)
+      if (missing >= this.queue.firstStored && !this.queue.isOver) this.removeWaiting(missing)
     }
     return entries.filter(entry => 'publication' in entry)
   }
