@@ -4,105 +4,25 @@
  *
  * Invariant: a journaled session appends each queued message to the journal before the message can be acknowledged.
  */
-import type { ClientId, NodeId } from '../../../core/ids.ts'
-import { limits } from '../../../core/limits.ts'
+import type { NodeId } from '../../../core/ids.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
-import type { DepartureMark, QueuedRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import { isWillId, queuedBytes, type Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
-import { DeliveryQueue, PACKET_IDS, packetIdOf, type QueuedMessage } from './delivery-queue.ts'
+import { packetIdOf, type DeliveryQueue, type QueuedMessage } from './delivery-queue.ts'
 import { hasWindowSpace } from './inflight-windows.ts'
-import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionClient } from './session-client.ts'
+import { SessionQueue } from './session-queue.ts'
 import type { SessionHistory } from '../migration/session-history.ts'
 import { LiveTopics } from '../retained/live-topics.ts'
-import { endOfGap } from '../migration/tail-marks.ts'
 
-export type SessionServices = Pick<
-  MqttServices,
-  | 'journal'
-  | 'ownership'
-  | 'router'
-  | 'index'
-  | 'interest'
-  | 'room'
-  | 'stats'
-  | 'options'
-  | 'clock'
-  | 'timeline'
-  | 'slow'
-  | 'sharedRecipients'
-  | 'windows'
-  | 'reader'
-  | 'access'
-  | 'queues'
->
-
-/** Held publishers resume once a full session has drained to this fraction of its limits, or earlier on a timeout or disconnect. */
-const RESUME_FRACTION = 7 / 8
-
-export abstract class SessionDelivery {
-  readonly clientId: ClientId
-  protected attachedClient: SessionClient | undefined
+export abstract class SessionDelivery extends SessionQueue {
   /** Takes the place of the client's `pendingRetained` while the broker subscribes a session that has no client attached. */
   detachedRetained: SessionClient['pendingRetained']
-  /** True if the session's state and all changes to it are written to the journal. */
-  isJournaled = false
-  /** See `LocalSession.dropped`. It is neither stored nor migrated. */
-  droppedDeliveries = 0
-  /** Undefined until `queue` is first used. */
-  protected existingQueue: DeliveryQueue | undefined
-  /** The queue's next position, saved when `compactQueue` frees an empty queue, so that a new queue continues from there. */
-  #nextPosition = 0
-  isEnded = false
-  /** Set while the session is migrating away; deliveries at QoS ≥ 1 are then queued for the new owner. */
-  departure: DepartureMark | undefined
-  /** Undefined until `history` is first used. */
-  existingHistory: SessionHistory | undefined
-  /** Messages below this position may have been queued under another user or ACL, or on another node, so they are authorized again. */
-  protected reauthorizeBelow = 0
-  protected readonly services: SessionServices
-
-  constructor(clientId: ClientId, services: SessionServices) {
-    this.clientId = clientId
-    this.services = services
-  }
 
   abstract disconnectedAtMs: number | undefined
-  abstract get client(): SessionClient | undefined
-  abstract get tails(): readonly TailMark[]
   protected abstract get isDormant(): boolean
   abstract mayRead(topic: string, group?: string): boolean
   abstract get history(): SessionHistory
-
-  /** The delivery queue, created on first use. Exposed for migration, durable queues and inspection. */
-  get queue(): DeliveryQueue {
-    if (this.existingQueue === undefined) {
-      const { stats, options } = this.services
-      this.existingQueue = new DeliveryQueue(stats.queued, options.queueWindow, this.positionsInFlight)
-      this.existingQueue.skipTo(this.#nextPosition)
-      if (this.isEnded) this.existingQueue.leaveTotals()
-    }
-    return this.existingQueue
-  }
-
-  get queuedCount(): number {
-    return this.existingQueue?.size ?? 0
-  }
-
-  get inflightCount(): number {
-    return this.existingQueue?.inflightCount ?? 0
-  }
-
-  /** False for a durable queue, which never applies backpressure to publishers. */
-  get isClient(): boolean {
-    return true
-  }
-
-  /** Queue positions that are equal modulo this cannot be in flight together. For a client it is the number of packet identifiers. */
-  protected get positionsInFlight(): number {
-    return PACKET_IDS
-  }
 
   /** True if another retained message can be sent without overrunning the client or its queue. */
   get canTakeRetained(): boolean {
@@ -118,45 +38,6 @@ export abstract class SessionDelivery {
   endDetachedRetained(): void {
     this.detachedRetained?.close()
     this.detachedRetained = undefined
-  }
-
-  hasRoomFor(publication: Publication): boolean {
-    if (this.attachedClient === undefined && this.services.room.isFull) return false
-    const { queueMessagesMax, queueBytesMax } = this.services.options
-    const byteCount = this.existingQueue?.byteCount ?? 0
-    return this.queuedCount < queueMessagesMax && byteCount + queuedBytes(publication) <= queueBytesMax
-  }
-
-  get isNodeSuspended(): boolean {
-    return !this.services.ownership.mayAcknowledge()
-  }
-
-  get isDeparting(): boolean {
-    return this.departure !== undefined
-  }
-
-  /** A session that is migrating away passes its messages to the new owner, so it has a backlog only if that owner falls behind. */
-  addsToBacklog(_publication: Publication): boolean {
-    if (this.departure === undefined) return this.attachedClient === undefined
-    // The older messages do not count: they may stay for long, and the routes are withdrawn only once the last forwards are accepted.
-    const { nextPosition, restTo = 0 } = this.departure
-    const { queue } = this
-    const arrivedCount = queue.nextPosition - Math.max(nextPosition, restTo)
-    return (
-      queue.byteCount * Math.min(1, arrivedCount / Math.max(1, queue.size)) > limits.departureBacklogBytes
-    )
-  }
-
-  /** True if the queue is far enough below its limits for publishers under backpressure to resume. */
-  get hasRoom(): boolean {
-    const { queueMessagesMax, queueBytesMax } = this.services.options
-    const { size = 0, byteCount = 0 } = this.existingQueue ?? {}
-    return size <= queueMessagesMax * RESUME_FRACTION && byteCount <= queueBytesMax * RESUME_FRACTION
-  }
-
-  /** True if no message is waiting; some may be in flight. */
-  get isCaughtUp(): boolean {
-    return (this.existingQueue?.waitingCount ?? 0) === 0
   }
 
   /** For `isPossiblyMissed`, see `SessionHistory.takes`. */
@@ -231,7 +112,7 @@ export abstract class SessionDelivery {
     const qos = Math.min(publication.qos, match.qos) as QoS
     if (qos > 0) {
       const byteCount = queuedBytes(publication)
-      if (!this.#makeRoom(this.queue, byteCount)) return false
+      if (!this.makeRoom(this.queue, byteCount)) return false
       this.#enqueue(publication, match, qos, retain, byteCount)
     } else if (this.client?.sendUnacknowledged(publication, retain, match) === true) {
       this.services.stats.publishesSent++
@@ -283,26 +164,6 @@ export abstract class SessionDelivery {
     return true
   }
 
-  /** Applies the queue limits and the drop policy. Returns false if the new message is dropped. */
-  #makeRoom(queue: DeliveryQueue, byteCount: number): boolean {
-    const { slow, room, options } = this.services
-    const { queueMessagesMax, queueBytesMax, queueDrop } = options
-    // A shortage of disk or memory is handled before routing (PROTOCOL 1.7). By now the message may have been acknowledged.
-    if (this.attachedClient === undefined) room.noteStored?.()
-    while (queue.size >= queueMessagesMax || queue.byteCount + byteCount > queueBytesMax) {
-      const isWithinExcess =
-        queue.size < queueMessagesMax + limits.sessionExcessMessagesMax &&
-        queue.byteCount + byteCount <= queueBytesMax + limits.sessionExcessBytesMax
-      if (isWithinExcess && slow.mayExceed(this)) return true
-      this.countDrop('droppedQueueFull')
-      slow.dropped(this)
-      // In-flight messages cannot be dropped.
-      if (queueDrop === 'newest' || queue.waitingCount === 0) return false
-      this.#forget(queue.dropNext())
-    }
-    return true
-  }
-
   /** Sends waiting messages, as far as flow control allows. */
   pump(): void {
     this.#send()
@@ -339,13 +200,13 @@ export abstract class SessionDelivery {
       } else if (!(message.duplicate && this.isClient) && this.isExpired(publication)) {
         // Drop it [MQTT-3.3.2-5], unless it is a retransmission to a client [MQTT-4.3.3-7]. A durable queue always sends a new PUBLISH.
         this.countDrop('droppedExpired')
-        this.#forget(queue.dropNext())
+        this.forget(queue.dropNext())
       } else if (client.sendAcknowledged(message, publication)) {
         queue.markSent()
         this.services.stats.publishesSent++
       } else {
         this.countDrop('droppedTooLarge')
-        this.#forget(queue.dropNext())
+        this.forget(queue.dropNext())
       }
     }
   }
@@ -353,7 +214,7 @@ export abstract class SessionDelivery {
   /** A QoS 2 message that the client may have needs a PUBREL, or the next message with its packet identifier would pass for a duplicate. */
   #dropDenied({ qos, duplicate, position }: QueuedMessage, client: SessionClient): void {
     this.countDrop('droppedDenied')
-    if (qos < 2 || !duplicate) return this.#forget(this.queue.dropNext())
+    if (qos < 2 || !duplicate) return this.forget(this.queue.dropNext())
     this.queue.markSent()
     this.release(packetIdOf(position))
     client.sendRelease(packetIdOf(position))
@@ -399,97 +260,7 @@ export abstract class SessionDelivery {
     // QoS 1 permits a duplicate after a crash. A durable queue instead confirms acknowledgements once they are committed.
     if (message.qos === 1 && this.isJournaled && this.isClient)
       this.services.journal.dequeueLazily(this.clientId, message.position)
-    else this.#forget(message.position)
+    else this.forget(message.position)
     this.pump()
-  }
-
-  countDrop(cause: 'droppedDenied' | 'droppedExpired' | 'droppedQueueFull' | 'droppedTooLarge'): void {
-    this.services.stats[cause]++
-    this.droppedDeliveries++
-  }
-
-  #forget(position: number): void {
-    if (this.isJournaled) this.services.journal.dequeue(this.clientId, position)
-  }
-
-  /** Removes a message that is not in flight from the queue and the journal. Returns false if none waits at that position. */
-  removeWaiting(position: number): boolean {
-    if (!this.queue.drop(position)) return false
-    this.#forget(position)
-    return true
-  }
-
-  /** Removes the messages below `position`, which the new owner has stored. */
-  dropQueued(position: number): void {
-    for (const message of this.existingQueue?.dropBelow(position) ?? []) this.#forget(message.position)
-  }
-
-  /**
-   * Evicts a journaled session's messages beyond the in-memory window. Skipped while migration tails are pending, because a tail's messages
-   * may have to be inserted among the evicted ones.
-   */
-  unload(): void {
-    if (this.isJournaled && this.tails.length === 0) this.existingQueue?.unload()
-  }
-
-  /**
-   * Adds a message forwarded by the previous owner, subject to the queue's limits and drop policy. If its position is taken or
-   * delivery has passed it, it gets a later one. `gap` is the start of the range reserved for this tail (`gapFor`).
-   */
-  addTail(record: QueuedRecord, gap = Infinity, wasQueued = false): void {
-    const queue = this.queue
-    // A durable queue accepts new messages without knowing the size of its older backlog, which they must not displace.
-    const isExempt = wasQueued && !this.isClient
-    if (!isExempt && !this.#makeRoom(queue, queuedBytes(record.publication))) return
-    const place = this.#placeFor(record.position, gap) ?? queue.nextPosition
-    this.insert(place === record.position ? record : { ...record, position: place })
-  }
-
-  /** Moves a waiting message forward to the position it has in a migration tail, if it can still be inserted earlier than it is. */
-  advance(waiting: QueuedRecord, position: number, gap: number): void {
-    const place = this.#placeFor(position, gap)
-    if (place === undefined || place >= waiting.position) return
-    this.removeWaiting(waiting.position)
-    this.insert({ ...waiting, position: place })
-  }
-
-  /** Drops a waiting will that would follow its client's newer status. */
-  dropOvertakenWill(will: Pick<QueuedRecord, 'position'>): void {
-    this.removeWaiting(will.position)
-    this.services.stats.willsSuperseded++
-  }
-
-  /**
-   * Returns `position` if a message can still be inserted there. Otherwise returns an open position in the reserved range that starts at
-   * `gap` (or after it, if it is used up), or undefined if `gap` is Infinity.
-   */
-  #placeFor(position: number, gap: number): number | undefined {
-    const queue = this.queue
-    if (queue.isOpen(position)) return position
-    return gap === Infinity ? undefined : queue.openFrom(gap, endOfGap(gap))
-  }
-
-  /** Stores a message of a migration tail at its final position. */
-  protected insert(record: QueuedRecord): void {
-    this.reauthorizeBelow = Math.max(this.reauthorizeBelow, record.position + 1) // the message was authorized on another node
-    const storeSequence = this.isJournaled ? this.services.journal.enqueue(this.clientId, record) : 0
-    const { position, target, publication } = record
-    if (target !== undefined) this.services.sharedRecipients.add(this.clientId)
-    const queue = this.queue
-    // A single tail arrives in order, so none of its later messages has to be inserted among those left on disk.
-    if (this.isJournaled && target === undefined && this.tails.length <= 1 && queue.isBeyondWindow(position))
-      queue.addStored(position, queuedBytes(publication))
-    else queue.insert({ ...record, duplicate: false, storeSequence })
-  }
-
-  /** Evicts all waiting messages from memory. With `mayFree`, an empty queue is freed. */
-  protected compactQueue(mayFree: boolean): void {
-    const queue = this.existingQueue
-    if (queue === undefined || queue.isReading) return
-    if (queue.size > 0) queue.unload(0)
-    else if (mayFree) {
-      this.#nextPosition = queue.nextPosition
-      this.existingQueue = undefined
-    }
   }
 }

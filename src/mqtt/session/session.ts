@@ -25,7 +25,8 @@ import { SessionRights } from './session-rights.ts'
 import { SessionSubscriptions } from './session-subscriptions.ts'
 import { heldFrom } from '../migration/tail-marks.ts'
 import type { Will } from '../wills/will.ts'
-import { SessionDelivery, type SessionServices } from './session-delivery.ts'
+import { SessionDelivery } from './session-delivery.ts'
+import type { SessionServices } from './session-queue.ts'
 
 /** A shared-subscription message whose session has ended or unsubscribed, to be delivered to another member of the group. */
 export type OrphanedMessage = Required<Pick<QueuedRecord, 'position' | 'publication'>> & {
