@@ -12,6 +12,8 @@ const OLDEST_PEER_LEVEL = 3
 export const capabilities = {
   /** The member refuses members that are older than release 0.6.0 (PROTOCOL 2.4). */
   releaseCheck: { protocolLevel: 4 },
+  /** The member gives a moved backlog only to clients that receive it at QoS ≥ 1 and accept its size (PROTOCOL 12.6). */
+  backlogRecipients: { protocolLevel: 4 },
 } as const
 
 export type Capability = keyof typeof capabilities

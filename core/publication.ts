@@ -81,6 +81,8 @@ export interface Publication {
    * strategy, because the receiving node is not always sent the id. Under other strategies it is absent or 0.
    */
   readonly publisherKey?: number | undefined
+  /** True for a shared-subscription message that comes from another member's session or from an outbox (PROTOCOL 12.3). */
+  readonly isBacklog?: boolean | undefined
   /** Undefined until the ingress node assigns it. At QoS 0 only a will has one. */
   readonly id?: MessageId | undefined
   /** Set by the ingress node on a message that replaces its topic's retained message. */
@@ -92,4 +94,17 @@ export interface Publication {
 /** Returns the size that a message counts against a queue's byte limit. */
 export function queuedBytes({ payload, topic, properties }: Publication): number {
   return payload.length + topic.length + (properties?.length ?? 0) + 64
+}
+
+/** Returns the size of the message's MQTT 5 packet at QoS ≥ 1, without a topic alias or subscription identifiers. */
+export function packetBytesOf({ topic, payload, properties, expiresAtMs }: Publication): number {
+  const propertyBytes = (properties?.length ?? 0) + (expiresAtMs === undefined ? 0 : 5)
+  // The topic's length and the packet identifier take two bytes each.
+  const rest = Buffer.byteLength(topic) + 4 + varintBytes(propertyBytes) + propertyBytes + payload.length
+  return 1 + varintBytes(rest) + rest
+}
+
+/** Returns the size of an MQTT Variable Byte Integer. */
+export function varintBytes(value: number): number {
+  return value < 128 ? 1 : value < 16_384 ? 2 : value < 2_097_152 ? 3 : 4
 }

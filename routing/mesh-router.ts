@@ -276,16 +276,18 @@ export class MeshRouter implements PublishRouter {
    */
   redispatch(
     nodeId: NodeId,
-    publication: Publication,
+    undelivered: Publication,
     target: SharedTarget,
     acceptance: Acceptance | undefined,
     attempt: number,
     wasRefused: boolean,
   ): void {
     if (isForQueue(target)) {
-      this.#offers.refused(nodeId, publication, acceptance)
+      this.#offers.refused(nodeId, undelivered, acceptance)
       return
     }
+    const isStored = acceptance instanceof CountingAcceptance && !isEveryGroup(target)
+    const publication = isStored ? { ...undelivered, isBacklog: true } : undelivered
     const nodeCount = this.#forwarder.members.length + 1
     const offersMax = Math.max(limits.sharedOffersMin, limits.sharedOffersPerNode * nodeCount)
     const mayTry = attempt < offersMax + Math.max(limits.sharedFallbackAttemptsMin, nodeCount)
@@ -317,7 +319,7 @@ export class MeshRouter implements PublishRouter {
     const begun = id && this.#local.dispatches.restoredMove(id, target)
     if (begun?.nodeId === this.self) return
     // Use a new id: the old one could be dropped as a duplicate on a node where a member has had the message.
-    const again = { ...publication, id: begun?.id ?? this.#ids.next() }
+    const again = { ...publication, id: begun?.id ?? this.#ids.next(), isBacklog: true }
     if (begun !== undefined && this.#mayStillHave(begun, topic))
       return this.#forwardToGroup(begun.nodeId, again, target, acceptance, 0)
     const group = this.#matched(topic, target)

@@ -5,7 +5,7 @@
  */
 import type { NodeId } from '../core/ids.ts'
 import type { LocalDelivery, MoveDecision, MovePlanner, SharedTarget } from '../core/ports/routing.ts'
-import type { Publication } from '../core/publication.ts'
+import { packetBytesOf, type Publication } from '../core/publication.ts'
 import { localDemand, type DemandQueries } from './forward/demand-queries.ts'
 import type { MatchedGroup, SharedGroups } from './index/shared-groups.ts'
 import { fallbackNode } from './index/shared-tickets.ts'
@@ -44,6 +44,7 @@ export class SharedMovePlanner implements MovePlanner {
     const messages = publications.map(each => ({
       ticket: shared.tickets.predict(each) ?? 0,
       topic: each.topic,
+      packetBytes: packetBytesOf(each),
     }))
     const query = { ...target, messages }
     const group = match(messages[0]!.topic, target)
@@ -63,10 +64,10 @@ export class SharedMovePlanner implements MovePlanner {
     skippedKeys: Set<number> | undefined,
   ): Promise<MoveDecision[]> {
     const { shared } = this.#components
-    const keys = query.messages.map(({ ticket, topic }) => ({
-      ticket,
-      home: shared.homeOf(group, ticket),
-      isSourceLocalOwner: group.local?.ownerOf(ticket, topic) === source,
+    const keys = query.messages.map(message => ({
+      ticket: message.ticket,
+      home: shared.homeOf(group, message.ticket),
+      isSourceLocalOwner: group.local?.ownerOf(message) === source,
     }))
     const demands = await this.#ask(
       keys.every(key => key.home === shared.self && key.isSourceLocalOwner) ? [shared.self] : active,
@@ -105,7 +106,7 @@ function verdictAt({ verdicts }: Demand, index: number): Verdict {
   return verdicts[index] ?? 'later'
 }
 
-/** Assigns a message to the node with the most credit left. The message is skipped if there are idle members, and none may read it. */
+/** Assigns a message to the node with the most credit left. The message is skipped if there are idle members, and none may take it. */
 function takeCredit(demands: readonly NodeDemand[], index: number): MoveDecision {
   const [best] = demands
     .filter(demand => verdictAt(demand, index) === 'yes')

@@ -75,6 +75,8 @@ export interface LocalDelivery {
   readonly isDeparting?: boolean
   /** True if the ACL lets the client receive this topic, through the shared subscription `group` if given. If absent, all topics are allowed. */
   mayRead?(topic: string, group?: string): boolean
+  /** Returns the largest `packetBytesOf` a message that the client accepts with these identifiers. If absent, there is no limit. */
+  sizeLimit?(subscriptionIdentifiers: readonly number[]): number
   /** True for an offline session whose identity is unknown, so that the ACL may deny a topic that `mayRead` allows. */
   readonly isUnverified?: boolean
   /**
@@ -87,6 +89,15 @@ export interface LocalDelivery {
   deliverIfMissed?(publication: Publication, match: LocalMatch, from?: NodeId): void
   /** Queues a forward that expired before it arrived, but only if the session is migrating away. */
   deliverExpired?(publication: Publication, match: LocalMatch, from?: NodeId): void
+}
+
+/** The facts about a waiting shared-subscription message that decide which members it may move to. */
+export interface BacklogEntry {
+  /** The hash of its key; 0 unless the strategy is keyed. */
+  readonly ticket: number
+  readonly topic: string
+  /** See `packetBytesOf`. */
+  readonly packetBytes: number
 }
 
 export interface SharedGroup {
@@ -115,10 +126,10 @@ export interface SharedGroup {
     publication?: Publication,
     isKeyed?: boolean,
   ): LocalMatch | undefined
-  /** Returns the member to which a key belongs, even if its queue is full. It is connected, is not stalled, and may read the topic. */
-  ownerOf(ticket: number, topic: string): LocalDelivery | undefined
+  /** Returns the member to which the message's key belongs, even if its queue is full. It is connected, is not stalled, and `mayTakeOver`. */
+  ownerOf(message: BacklogEntry): LocalDelivery | undefined
   /** Returns the members that can be sent a message immediately. */
-  readyMembers(): LocalDelivery[]
+  readyMembers(): LocalSubscription[]
 }
 
 /** The decision on a waiting shared-subscription message: move it to a node, skip it, or ask again soon because the members are busy. */

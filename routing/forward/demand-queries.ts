@@ -3,6 +3,7 @@ import type { NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { LocalDelivery } from '../../core/ports/routing.ts'
+import { mayTakeOver } from '../index/group-members.ts'
 import type { LocalRouter } from '../local-router.ts'
 import {
   decodeDemand,
@@ -21,7 +22,7 @@ const RESPONSE_TIMEOUT_MS = 1000
 const PAUSE_MS = 5000
 
 interface DemandComponents {
-  readonly transport: Pick<PeerTransport, 'send'>
+  readonly transport: Pick<PeerTransport, 'send' | 'capabilities'>
   readonly local: LocalRouter
   readonly clock: Clock
 }
@@ -36,10 +37,11 @@ export class DemandQueries {
     this.#components = components
   }
 
-  /** Resolves with undefined if the node does not respond. */
+  /** Resolves with undefined if the node does not respond, or runs a release that could lose the messages. */
   async ask(nodeId: NodeId, query: DemandQuery): Promise<Demand | undefined> {
     const { transport, clock } = this.#components
     if (clock.now() < (this.#pausedUntilMs.get(nodeId) ?? -Infinity)) return undefined
+    if (!transport.capabilities.supports(nodeId, 'backlogRecipients')) return undefined
     const id = ++this.#lastId
     if (!transport.send(nodeId, 'forward', encodeDemandQuery(id, query))) return undefined
     const { promise, resolve } = Promise.withResolvers<Demand | undefined>()
@@ -55,7 +57,7 @@ export class DemandQueries {
   /** Handles ASK_DEMAND or DEMAND. Returns false if the frame is malformed. */
   take(nodeId: NodeId, frame: Uint8Array): boolean {
     const { transport, local } = this.#components
-    if (frame[0] === frameKind.askDemand) {
+    if (frame[0] !== frameKind.demand) {
       const query = decodeDemandQuery(frame)
       if (query !== undefined)
         transport.send(nodeId, 'forward', encodeDemand(query.id, localDemand(local, query)))
@@ -74,17 +76,18 @@ export function localDemand(local: LocalRouter, query: DemandQuery): Demand {
   const { messages } = query
   const group = messages[0] && local.groups(messages[0].topic).find(found => isSame(found, query))
   if (local.tickets.isKeyed) {
-    const owners = messages.map(({ ticket, topic }) => group?.ownerOf(ticket, topic))
+    const owners = messages.map(message => group?.ownerOf(message))
     return { credit: messages.length, verdicts: verdictsOf(owners) }
   }
-  const ready = group?.readyMembers().filter(({ demand }) => demand !== 0) ?? []
+  const ready =
+    group?.readyMembers().filter(({ qos, subscriber }) => qos > 0 && subscriber.demand !== 0) ?? []
   if (ready.length === 0) return { credit: 0, verdicts: messages.map(() => 'later') }
-  const mayRead = (member: LocalDelivery, topic: string): boolean =>
-    member.mayRead?.(topic, query.group) ?? true
-  const readers = ready.filter(member => messages.some(({ topic }) => mayRead(member, topic)))
+  const recipients = ready.filter(member => messages.some(message => mayTakeOver(member, message)))
   return {
-    credit: readers.reduce((sum, { demand = 1 }) => sum + demand, 0),
-    verdicts: messages.map(({ topic }) => (readers.some(member => mayRead(member, topic)) ? 'yes' : 'no')),
+    credit: recipients.reduce((sum, { subscriber }) => sum + (subscriber.demand ?? 1), 0),
+    verdicts: messages.map(message =>
+      recipients.some(member => mayTakeOver(member, message)) ? 'yes' : 'no',
+    ),
   }
 }
 

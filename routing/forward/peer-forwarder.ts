@@ -34,6 +34,7 @@ import {
   isPublish,
   stampPublish,
 } from '../wire/forward-codec.ts'
+import { isDemandFrame } from '../wire/demand-codec.ts'
 import { DemandQueries } from './demand-queries.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 import { ForwardPeers } from './forward-peers.ts'
@@ -424,7 +425,7 @@ export class PeerForwarder implements Forwarder {
   #onControl(peer: ForwardPeer, frame: Uint8Array): boolean {
     const kind = frame[0]
     if (kind === frameKind.trace) return this.#onTrace(peer.nodeId, frame)
-    if (kind === frameKind.askDemand || kind === frameKind.demand) return this.demand.take(peer.nodeId, frame)
+    if (isDemandFrame(kind)) return this.demand.take(peer.nodeId, frame)
     if (kind === frameKind.forget) {
       peer.isLeaving = true
       return frame.length === 1

@@ -1,6 +1,6 @@
 import { limits } from '../../core/limits.ts'
-import type { LocalDelivery, LocalSubscription, SharedGroup } from '../../core/ports/routing.ts'
-import type { Publication } from '../../core/publication.ts'
+import type { BacklogEntry, LocalDelivery, LocalSubscription, SharedGroup } from '../../core/ports/routing.ts'
+import { packetBytesOf, type Publication } from '../../core/publication.ts'
 import { eligibility, type Eligibility } from '../../core/shared-members.ts'
 
 /**
@@ -40,15 +40,15 @@ export class GroupMembers implements SharedGroup {
     return this.#connected.length > 0 && this.#connected.every(({ subscriber }) => subscriber.isStalled)
   }
 
-  readyMembers(): LocalDelivery[] {
-    return this.#connected.map(({ subscriber }) => subscriber).filter(({ canTakeShared }) => canTakeShared)
+  readyMembers(): LocalSubscription[] {
+    return this.#connected.filter(({ subscriber }) => subscriber.canTakeShared)
   }
 
-  ownerOf(ticket: number, topic: string): LocalDelivery | undefined {
+  ownerOf(message: BacklogEntry): LocalDelivery | undefined {
     const count = this.#connected.length
     for (let step = 0; step < count; step++) {
-      const member = this.#connected[keyedIndex(ticket, step, count)] as LocalSubscription
-      if (member.subscriber.isStalled !== true && mayRead(member, topic)) return member.subscriber
+      const member = this.#connected[keyedIndex(message.ticket, step, count)] as LocalSubscription
+      if (member.subscriber.isStalled !== true && mayTakeOver(member, message)) return member.subscriber
     }
     return undefined
   }
@@ -215,13 +215,24 @@ function keyedIndex(ticket: number, step: number, count: number): number {
   return (ticket + offset) % count
 }
 
-/** True if the member may read the message and has queue space for it or, for a delivery at QoS 0, is connected. */
+/** True if the member may read the message, and would be sent it at QoS ≥ 1. */
+export function mayTakeOver(member: LocalSubscription, { topic, packetBytes }: BacklogEntry): boolean {
+  return member.qos > 0 && packetBytes <= sizeLimitOf(member) && mayRead(member, topic)
+}
+
+/** True if the member may read the message, accepts its size and has queue space. At QoS 0 it must be connected, and takes no backlog. */
 function hasRoom(member: LocalSubscription, publication: Publication | undefined): boolean {
   if (publication === undefined) return true
   if (!mayRead(member, publication.topic)) return false
   const { qos, subscriber } = member
-  if (publication.qos === 0 || qos === 0) return subscriber.isConnected
+  if (publication.qos === 0 || qos === 0) return subscriber.isConnected && publication.isBacklog !== true
+  const sizeLimit = sizeLimitOf(member)
+  if (sizeLimit < Infinity && packetBytesOf(publication) > sizeLimit) return false
   return subscriber.hasRoomFor(publication)
+}
+
+function sizeLimitOf({ subscriber, subscriptionIdentifiers }: LocalSubscription): number {
+  return subscriber.sizeLimit?.(subscriptionIdentifiers) ?? Infinity
 }
 
 function mayRead({ subscriber, group }: LocalSubscription, topic: string | undefined): boolean {

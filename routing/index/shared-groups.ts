@@ -271,11 +271,14 @@ export class SharedGroups {
       // QoS 0 messages are not stored for offline members.
       if (total === 0 && publication.qos > 0)
         total = this.#gather(group, publication, except, eligibility.keeping)
+      // A backlog waits in an outbox rather than go to a member that may lose it.
+      if (total === 0 && publication.isBacklog === true)
+        total = this.#gatherUnless(this.#components.isResponsive, group.remote, except)
     }
     return (
       total ||
       this.#gather(group, publication, except, eligibility.any) ||
-      this.#gatherOffline(group.remote, except)
+      this.#gatherUnless(this.#components.isLive, group.remote, except)
     )
   }
 
@@ -327,10 +330,14 @@ export class SharedGroups {
     return total
   }
 
-  #gatherOffline(remote: RemoteGroup | undefined, except: NodeId | undefined): number {
+  #gatherUnless(
+    isLeftOut: (nodeId: NodeId) => boolean,
+    remote: RemoteGroup | undefined,
+    except: NodeId | undefined,
+  ): number {
     let total = 0
     for (const [nodeId, members] of remote?.members ?? []) {
-      if (nodeId !== except && !this.#components.isLive(nodeId))
+      if (nodeId !== except && !isLeftOut(nodeId))
         total += this.#insert(nodeId, remote?.offline?.get(nodeId) ?? members)
     }
     return total

@@ -1,12 +1,12 @@
 /** The ASK_DEMAND and DEMAND frames (WIRE.md). Decoders return undefined for a malformed frame. */
 import { ByteReader, malformed } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
-import type { SharedTarget } from '../../core/ports/routing.ts'
+import type { BacklogEntry, SharedTarget } from '../../core/ports/routing.ts'
 import { frameKind } from './forward-codec.ts'
 
-/** Describes waiting messages of one shared subscription. `ticket` is 0 unless the strategy is keyed. */
+/** Describes waiting messages of one shared subscription. */
 export interface DemandQuery extends SharedTarget {
-  readonly messages: readonly { readonly ticket: number; readonly topic: string }[]
+  readonly messages: readonly BacklogEntry[]
 }
 
 /** In the order of their codes. `later` means that the members which the message could go to are busy. */
@@ -20,9 +20,13 @@ export interface Demand {
   readonly verdicts: readonly Verdict[]
 }
 
+export function isDemandFrame(kind: number | undefined): boolean {
+  return kind === frameKind.askDemand || kind === frameKind.askDemandUnsized || kind === frameKind.demand
+}
+
 export function encodeDemandQuery(id: number, { group, filter, messages }: DemandQuery): Uint8Array {
   const writer = new ByteWriter().uint8(frameKind.askDemand).uint64(id).text(group).text(filter)
-  for (const { ticket, topic } of messages) writer.uint32(ticket).text(topic)
+  for (const { ticket, topic, packetBytes } of messages) writer.uint32(ticket).text(topic).uint32(packetBytes)
   return writer.bytes()
 }
 
@@ -31,7 +35,11 @@ export function decodeDemandQuery(frame: Uint8Array): (DemandQuery & { readonly 
     id: reader.uint64(),
     group: reader.text(),
     filter: reader.text(),
-    messages: reader.list(() => ({ ticket: reader.uint32(), topic: reader.text() })),
+    messages: reader.list(() => ({
+      ticket: reader.uint32(),
+      topic: reader.text(),
+      packetBytes: frame[0] === frameKind.askDemand ? reader.uint32() : 0,
+    })),
   }))
 }
 

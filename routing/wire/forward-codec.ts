@@ -33,7 +33,9 @@ export const frameKind = {
   noSpace: 16,
   hasSpace: 17,
   /** Asks which waiting messages of a shared subscription the members on the peer could take. A `demand` frame responds. */
-  askDemand: 18,
+  askDemand: 20,
+  /** The `askDemand` of release 0.6.0, which lacks the messages' sizes. */
+  askDemandUnsized: 18,
   demand: 19,
 } as const
 
@@ -74,7 +76,7 @@ export function encodePublish(
   const topicLength = Buffer.byteLength(topic)
   const idBytes = id === undefined ? 0 : PAIR_BYTES
   const stampBytes = stamp === undefined ? 0 : PAIR_BYTES
-  const targetBytes = target === undefined ? NO_BYTES : encodeTarget(target, publication.publisherKey)
+  const targetBytes = target === undefined ? NO_BYTES : encodeTarget(target, publication)
   const propertyBytes = properties === undefined ? 0 : 4 + properties.length
   const contextBytes = trace === undefined ? 0 : CONTEXT_BYTES
   // Use Buffer's pool: allocating a Uint8Array costs more than filling it. Every byte is written, so no stale data leaks.
@@ -135,14 +137,17 @@ export function encodePublish(
 const KEY_MARK = '\0'
 /** Precedes the target's `Eligibility`: which members may receive the message. Older versions ignore this mark and the text after it. */
 const AMONG_MARK = '~'
-/** A longer group name leaves no room for a full hash and both marks under the two-byte length, so all its publishers share the hash 0. */
-const HASHED_GROUP_BYTES_MAX = 0xffff - 11
+/** Follows the hash if the publication `isBacklog`. Release 0.6.0 ignores it. */
+const BACKLOG_MARK = '!'
+/** A longer group name leaves no room for a full hash and all marks under the two-byte length, so all its publishers share the hash 0. */
+const HASHED_GROUP_BYTES_MAX = 0xffff - 12
 
-function encodeTarget(target: SharedTarget, publisherKey: number | undefined): Uint8Array {
+function encodeTarget(target: SharedTarget, { publisherKey, isBacklog }: Publication): Uint8Array {
   const { group, filter, among } = target
   const isTooLong = publisherKey !== undefined && Buffer.byteLength(group) > HASHED_GROUP_BYTES_MAX
   const key = isTooLong ? '0' : publisherKey?.toString(16)
-  const rest = among === undefined ? key : `${key ?? 0}${AMONG_MARK}${among}`
+  const marks = (isBacklog === true ? BACKLOG_MARK : '') + (among === undefined ? '' : AMONG_MARK + among)
+  const rest = marks === '' ? key : `${key ?? 0}${marks}`
   const name = rest === undefined ? group : group + KEY_MARK + rest
   const texts = [encoder.encode(name), encoder.encode(filter)]
   const bytes = new Uint8Array(texts.reduce((sum, { length }) => sum + 2 + length, 0))
@@ -235,7 +240,7 @@ export interface ForwardedPublish {
   readonly target: SharedTarget | undefined
 }
 
-type Optional = 'id' | 'stamp' | 'publisherKey' | 'resizeNumber'
+type Optional = 'id' | 'stamp' | 'publisherKey' | 'isBacklog' | 'resizeNumber'
 
 /**
  * Returns undefined if the frame is malformed. `nowMs` is added to the frame's remaining expiry time, if any. At QoS 0, or without
@@ -273,6 +278,7 @@ export function decodePublish(
   }
   let target: SharedTarget | undefined
   let publisherKey: number | undefined
+  let isBacklog = false
   if ((flags & SHARED) !== 0) {
     const name = readText(frame, at)
     const filterAt = textEnd(frame, at)
@@ -283,6 +289,7 @@ export function decodePublish(
     if (mark !== -1) {
       publisherKey = Number.parseInt(name.slice(mark + 1), 16)
       if (!(publisherKey >= 0 && publisherKey < TWO_32)) return undefined
+      isBacklog = name.includes(BACKLOG_MARK, mark)
     }
     const among = mark === -1 ? undefined : amongOf(name)
     target = among === undefined ? { group, filter } : { group, filter, among }
@@ -309,6 +316,7 @@ export function decodePublish(
   if (id !== undefined) publication.id = id
   if (stamp !== undefined) publication.stamp = stamp
   if (publisherKey !== undefined) publication.publisherKey = publisherKey
+  if (isBacklog) publication.isBacklog = true
   const resizeNumber = readUint16(frame, RESIZE_OFFSET)
   if (resizeNumber > 0) publication.resizeNumber = resizeNumber
   return { sequence, publication, target }

@@ -15,6 +15,8 @@ export interface ClientProfile {
   readonly expirySeconds: number
   readonly willDelaySeconds: number | undefined
   readonly isWillRetained?: boolean
+  /** MQTT 5's Maximum Packet Size. */
+  readonly maximumPacketSize?: number
   /** The topic of a retained will ("offline"), and of a retained message ("online") that follows each CONNACK. */
   readonly statusTopic?: string
   /** A subscription that the client expects from `sessions.autoSubscribe`, and never requests. */

@@ -29,6 +29,7 @@ export function connectPacket(
     expirySeconds,
     version,
     statusTopic,
+    maximumPacketSize,
     isWillRetained = false,
   }: ClientProfile,
   will: WillRecord | undefined,
@@ -42,7 +43,13 @@ export function connectPacket(
     ...(username !== undefined && { username, password: Buffer.from(PASSWORD) }),
     clean: cleanStart,
     keepalive: KEEP_ALIVE_SECONDS,
-    ...(isVersion5 && { properties: { sessionExpiryInterval: expirySeconds, receiveMaximum: RECEIVE_MAX } }),
+    ...(isVersion5 && {
+      properties: {
+        sessionExpiryInterval: expirySeconds,
+        receiveMaximum: RECEIVE_MAX,
+        ...(maximumPacketSize !== undefined && { maximumPacketSize }),
+      },
+    }),
     ...(will !== undefined && {
       will: {
         topic: will.topic,

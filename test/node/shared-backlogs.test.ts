@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { LEVEL_SHIFT } from '../../core/capabilities.ts'
 import { limits } from '../../core/limits.ts'
 import type { QoS } from '../../core/qos.ts'
 import type { ClientProfile } from '../../sim/clients/client-profile.ts'
@@ -129,6 +130,79 @@ describe('The backlog of a shared subscription', function () {
       })
     }
   }
+
+  for (const [kind, qos, profile] of [
+    ['subscribes at QoS 0', 0, {}],
+    ['accepts only small packets', 1, { maximumPacketSize: 200 }],
+  ] as const) {
+    describe(`beside a member that ${kind}`, () => {
+      for (const [sharedStrategy, node] of [
+        ['round-robin', 0],
+        ['round-robin', 1],
+        ['sticky', 0],
+        ['hash-topic', 1],
+      ] as const) {
+        it(`waits for another member, and moves only to that one (${sharedStrategy}, node ${node})`, async () => {
+          await start({ sharedStrategy })
+          await joinAndLeave('old', 0)
+          const count = await report(2, 1, true)
+          await join('visitor', node, qos, profile, limits.sharedGraceMs + 1000)
+          assert.equal(redispatched(), 0)
+          await join('new', node, 1, {}, 2000)
+          assert.equal(countOf('new'), count)
+        })
+      }
+
+      for (const isNodeDown of [false, true]) {
+        it(`goes from an ended session to an offline member${isNodeDown ? ' of an offline node' : ''}`, async () => {
+          await start()
+          const clean = await join('clean', 0, 1, { ...hung, cleanStart: true, expirySeconds: 0 })
+          const count = await report(1, 1, true)
+          const offline = await joinAndLeave('offline', 2)
+          for (const node of [0, 1]) await join(`visitor-${node}`, node, qos, profile)
+          if (isNodeDown) world.node('node-2').crash('test')
+          await world.clock.advance(200)
+          clean.disconnect()
+          await world.clock.advance(1000)
+          if (isNodeDown) await restart(2)
+          offline.connect()
+          await world.clock.advance(2000)
+          assert.equal(countOf('offline'), count)
+        })
+      }
+    })
+  }
+
+  it('goes from an ended session to a QoS 0 member if the group has no other', async () => {
+    await start()
+    const clean = await join('clean', 0, 1, { ...hung, cleanStart: true, expirySeconds: 0 })
+    const count = await report(1)
+    await join('last', 1, 0)
+    clean.disconnect()
+    await world.clock.advance(1000)
+    assert.equal(countOf('last'), count)
+  })
+
+  it('leaves a member that returns with a smaller Maximum Packet Size', async () => {
+    await start()
+    await joinAndLeave('old', 0)
+    const count = await report(1, 1, true)
+    const other = await joinAndLeave('other', 1)
+    await join('old', 0, 1, { maximumPacketSize: 200 }, 1000)
+    other.connect()
+    await world.clock.advance(2000)
+    assertDeliveredOnce(count)
+  })
+
+  it('does not move to a node of release 0.6.0', async () => {
+    await start()
+    world.mesh.features.set('node-1', 3 << LEVEL_SHIFT)
+    await restart(1)
+    await joinAndLeave('old', 0)
+    await report(2)
+    await join('new', 1, 1, {}, 2000)
+    assert.equal(countOf('new'), 0)
+  })
 
   it('grows at a stalled member rather than at an offline one, which would lose QoS 0 messages', async () => {
     await start()

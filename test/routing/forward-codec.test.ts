@@ -92,12 +92,13 @@ describe('the forward codec', () => {
   it('round-trips the longest group names, with the publisher key 0 if the real one does not fit', () => {
     const message = {
       ...({ topic: 't', payload: Buffer.from('p'), qos: 0, retain: false, properties: undefined } as const),
-      ...{ expiresAtMs: undefined, publisher: 'someone', publisherKey: 0xffff_ffff },
+      ...{ expiresAtMs: undefined, publisher: 'someone', publisherKey: 0xffff_ffff, isBacklog: true },
     }
-    const keys = [65_524, 65_525, 65_526].map(length => {
+    const keys = [65_523, 65_524, 65_526].map(length => {
       const target = { group: 'g'.repeat(length), filter: 't', among: eligibility.ready }
       const decoded = decodePublish(encodePublish(message, target), 0)
       assert.deepEqual([decoded?.target, decoded?.publication.payload], [target, message.payload])
+      assert.equal(decoded?.publication.isBacklog, true)
       return decoded?.publication.publisherKey
     })
     assert.deepEqual(keys, [0xffff_ffff, 0, 0])

@@ -372,6 +372,7 @@ export class SessionEstablisher {
     session.expiryIntervalSeconds = request.expiryIntervalSeconds
     session.disconnectedAtMs = undefined
     session.widenWindow(this.#services.windows.negotiate(request.receiveMaximum))
+    session.limitPacketSize(request.packetBytesMax)
     session.identify(connection.username, connection.grant?.rules)
     this.#held.put(session)
     if (session.expiryIntervalSeconds > 0 || session.isJournaled) {

@@ -1,6 +1,6 @@
 /**
  * Redistributes orphaned shared-subscription messages to the other group members, local or remote, in their original order (PROTOCOL 12).
- * They come from an ended session, a migration tail (`leave`), a session whose ACL denies them (`takeDenied`), or a backlog that other
+ * They come from an ended session, a migration tail (`leave`), a client that cannot receive them (`takeDenied`), or a backlog that other
  * members can take (`move`). The messages of an `OrphanSet` come from one session.
  *
  * One page per set is in flight at a time, which bounds the work per turn and lets the receiver set the pace. The
@@ -18,6 +18,7 @@ import type {
   SessionRecord,
   StoredSession,
 } from '../../../core/ports/storage/session-journal.ts'
+import { packetBytesOf } from '../../../core/publication.ts'
 import { CommitWaiters } from './commit-waiters.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { OrphanedMessage, Session } from './session.ts'
@@ -105,17 +106,19 @@ export class OrphanedMessages {
   }
 
   /**
-   * Redistributes the waiting shared-subscription messages that the session's client may not read. Call it when the session's rights may
-   * have changed. A QoS 2 message that may have been sent stays [MQTT-4.8.2-5], and so does the queue of a departing session.
+   * Redistributes the waiting shared-subscription messages that the session's client may not read, or that are too large for it. Call it
+   * when either may have changed. A QoS 2 message that may have been sent stays [MQTT-4.8.2-5], and so does the queue of a departing session.
    */
   takeDenied(session: Session): void {
-    if (!session.rights.isLimited || session.queuedCount === 0 || session.departure !== undefined) return
+    if (session.queuedCount === 0 || session.departure !== undefined) return
+    if (!session.rights.isLimited && session.sizeLimit([]) === Infinity) return
     const denied = session.queue.takeWhere(
-      ({ target, publication, qos, duplicate }) =>
+      ({ target, publication, qos, duplicate, subscriptionIdentifiers }) =>
         target !== undefined &&
         publication !== undefined &&
         (qos < 2 || !duplicate) &&
-        !session.mayRead(publication.topic, target.group),
+        (!session.mayRead(publication.topic, target.group) ||
+          packetBytesOf(publication) > session.sizeLimit(subscriptionIdentifiers)),
     )
     if (denied.length === 0) return
     const { journal } = this.#services

@@ -14,6 +14,7 @@ import type {
   StoredSession,
   TailMark,
 } from '../../../core/ports/storage/session-journal.ts'
+import { varintBytes } from '../../../core/publication.ts'
 import { isQueueFilter } from '../../../core/queues/queue-names.ts'
 import { topicMatches } from '../../../core/topic.ts'
 import { ClientPublications } from '../connection/client-publications.ts'
@@ -24,6 +25,7 @@ import { hasWindowSpace } from './inflight-windows.ts'
 import { SessionRights } from './session-rights.ts'
 import { SessionSubscriptions } from './session-subscriptions.ts'
 import { heldFrom } from '../migration/tail-marks.ts'
+import { ANY_PACKET_BYTES } from '../wire/packet-types.ts'
 import type { Will } from '../wills/will.ts'
 import { SessionDelivery } from './session-delivery.ts'
 import type { SessionServices } from './session-queue.ts'
@@ -48,6 +50,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
   outlived: readonly Incarnation[] | undefined
   /** The will of the current connection, or of the last one until it is published. Only `Wills` changes it. */
   will: Will | undefined
+  /** The Maximum Packet Size of the latest connection to this node. It is neither stored nor migrated. */
+  #packetBytesMax = ANY_PACKET_BYTES
   /** See `SessionRecord.inflightWindow`. */
   #inflightWindow = 0
   #rights = SessionRights.unidentified
@@ -198,6 +202,18 @@ export class Session extends SessionDelivery implements LocalDelivery {
     // Large messages fill the queue before they fill the window, and would be refused.
     if ((this.existingQueue?.byteCount ?? 0) > queueBytesMax / 2) return 0
     return Math.max(0, Math.min(this.#freeWindow, queueMessagesMax - this.queuedCount))
+  }
+
+  limitPacketSize(bytesMax: number): void {
+    this.#packetBytesMax = Math.min(bytesMax, ANY_PACKET_BYTES)
+  }
+
+  sizeLimit(subscriptionIdentifiers: readonly number[]): number {
+    if (this.#packetBytesMax === ANY_PACKET_BYTES) return Infinity
+    let extraBytes = (this.attachedClient?.topicAliasMax ?? 0) > 0 ? 3 : 0
+    for (const identifier of subscriptionIdentifiers) extraBytes += 1 + varintBytes(identifier)
+    // Further properties can add a byte to each of the packet's two length fields.
+    return this.#packetBytesMax - (extraBytes === 0 ? 0 : extraBytes + 2)
   }
 
   get canStoreBacklog(): boolean {

@@ -7,7 +7,7 @@
  * Invariant: the returned bytes are valid until the next publication is encoded.
  */
 import { Buffer } from 'node:buffer'
-import type { Publication } from '../../../core/publication.ts'
+import { varintBytes, type Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { packetType, type ProtocolVersion } from './packet-types.ts'
 import { property } from './properties.ts'
@@ -162,10 +162,6 @@ export class PublishEncoder {
 
 function secondsLeft(expiresAtMs: number, nowMs: number): number {
   return Math.max(0, Math.ceil((expiresAtMs - nowMs) / 1000))
-}
-
-function varintBytes(value: number): number {
-  return value < 128 ? 1 : value < 16_384 ? 2 : value < 2_097_152 ? 3 : 4
 }
 
 function writeVarint(bytes: Uint8Array, at: number, value: number): number {
