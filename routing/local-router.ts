@@ -5,7 +5,6 @@
  * happened earlier.
  */
 import { DEAD_LETTERS_FROM, type Incarnation, type NodeId } from '../core/ids.ts'
-import { TopicHasher } from '../core/interest-hash.ts'
 import { evictOldest } from '../core/collections/evict-oldest.ts'
 import { limits } from '../core/limits.ts'
 import type {
@@ -22,7 +21,7 @@ import { isWillId, type MessageId, type Publication } from '../core/publication.
 import { eligibility, type Eligibility } from '../core/shared-members.ts'
 import { topicMatches } from '../core/topic.ts'
 import { everyGroup, isEveryGroup, isExcluded } from './index/every-group.ts'
-import { isSame, SharedDispatchLog } from './forward/shared-dispatch-log.ts'
+import { digestIfLong, isSame, SharedDispatchLog } from './forward/shared-dispatch-log.ts'
 import { storableWill, WillOrder } from './forward/will-order.ts'
 import { SeenMessages } from './forward/seen-messages.ts'
 import type { SharedTickets } from './index/shared-tickets.ts'
@@ -73,7 +72,7 @@ export class LocalRouter {
   readonly tickets: SharedTickets
   readonly #seenJournal: SeenJournal
   readonly #seen = new SeenMessages()
-  /** The `shortened` key of each recent delivery to a member by `deliverToGroup`, for deduplication. The oldest are evicted. */
+  /** The `sharedKey` of each recent delivery to a member by `deliverToGroup`, for deduplication. The oldest are evicted. */
   readonly #seenShared = new Set<string>()
   /** The nodes, including this one, to which QoS 2 shared-subscription messages other than wills were dispatched. */
   readonly dispatches: SharedDispatchLog
@@ -352,7 +351,7 @@ export class LocalRouter {
   }
 
   #hasShared(id: MessageId, qos: number, key: string, sender: Sender | undefined): boolean {
-    if ((qos < 2 && !isRelayed(id, sender)) || !this.#seenShared.has(shortened(key))) return false
+    if ((qos < 2 && !isRelayed(id, sender)) || !this.#seenShared.has(key)) return false
     this.stats.duplicateIds++
     return true
   }
@@ -392,22 +391,20 @@ export class LocalRouter {
   }
 
   #rememberShared(key: string): void {
-    this.#seenShared.add(shortened(key))
+    this.#seenShared.add(key)
     evictOldest(this.#seenShared, limits.seenNumbersMax)
   }
 }
 
 function sharedKey({ incarnation, number }: MessageId, { group, filter }: SharedTarget): string {
-  return `${incarnation}/${number}/${group}/${filter}`
+  return shortened(`${incarnation}/${number}/${group}/${filter}`)
 }
 
-const hasher = new TopicHasher('shared keys')
-
-/** Cuts a long `sharedKey` to its message id and a hash. A client chooses the group name and filter, and could otherwise fill the heap. */
+/** Cuts a long key to its message id and a digest. Releases up to 0.6.0 stored the whole key. */
 function shortened(key: string): string {
-  if (key.length <= 256) return key
-  hasher.hash(key)
-  return [...key.split('/', 2), hasher.high, hasher.low].join(':') // `join` copies, so the result does not keep `key` alive
+  const digest = digestIfLong(key)
+  if (digest === undefined) return key
+  return [...key.split('/', 2), digest].join(':') // `join` copies, so the result does not keep `key` alive
 }
 
 function isRelayed(id: MessageId, sender: Sender | undefined): boolean {

@@ -125,7 +125,7 @@ export class MeshRouter implements PublishRouter {
     // Every partition of a queue counts, because the choice may depend on the id, which is not assigned yet.
     if (this.#remote.matchParts(topic).some(({ members }) => [...members.keys()].some(isSpooling)))
       return true
-    return [...this.#local.groups(topic), ...(this.#remote.matchShared(topic) ?? [])].some(target => {
+    return this.#groupsOf(topic).some(target => {
       const { local, remote } = this.#matched(topic, target)
       if (remote !== undefined && ![...remote.members.keys()].every(isSpooling)) return false
       return local === undefined || addsToGroupBacklog(local, publication)
@@ -220,7 +220,7 @@ export class MeshRouter implements PublishRouter {
   }
 
   repeat(publication: Publication, acceptance: Acceptance, isFromElsewhere: boolean): void {
-    const { id } = publication
+    const { id, topic } = publication
     if (this.resizeNumber > 0) setResizeNumber(publication, this.resizeNumber)
     if (id !== undefined) {
       const before = this.#local.journal.appended
@@ -231,9 +231,8 @@ export class MeshRouter implements PublishRouter {
     }
     const nodes = this.interestedIn(publication)
     for (const nodeId of nodes) this.#forwarder.forward(nodeId, publication, acceptance)
-    const dispatched = (id === undefined ? NO_DISPATCHES : this.#local.dispatches.of(id)).filter(share =>
-      this.#mayStillHave(share, publication.topic),
-    )
+    const earlier = id === undefined ? NO_DISPATCHES : this.#local.dispatches.of(id, this.#groupsOf(topic))
+    const dispatched = earlier.filter(share => this.#mayStillHave(share, topic))
     for (const { target, nodeId } of dispatched) {
       // The message has already been delivered to a local member, so only wait for the journal to commit.
       if (nodeId === this.self) acceptance.requireCommitted(this.#local.journal.appended)
@@ -334,6 +333,10 @@ export class MeshRouter implements PublishRouter {
         this.#local.dispatches.note(again.id, target, chosen, true, id)
       this.#give(chosen, again, group, target, acceptance, 0)
     })
+  }
+
+  #groupsOf(topic: string): readonly SharedTarget[] {
+    return [...this.#local.groups(topic), ...(this.#remote.matchShared(topic) ?? [])]
   }
 
   #matched(topic: string, target: SharedTarget): MatchedGroup {

@@ -4,10 +4,12 @@
  * It also records the new id of each QoS 2 message that moves to another member, so that a restart repeats the same move (12.7).
  *
  * Invariant: if the first choice of node is persisted, it is committed together with the session's record of receiving the PUBLISH. A
- * later choice (redispatch), if persisted, is written separately. The oldest entries are evicted.
+ * later choice (redispatch), if persisted, is written separately. The oldest entries are evicted. A record holds only the digest of a
+ * long group name and filter (`recordedAs`).
  */
 import type { NodeId } from '../../core/ids.ts'
 import { evictOldest } from '../../core/collections/evict-oldest.ts'
+import { TopicHasher } from '../../core/interest-hash.ts'
 import { limits } from '../../core/limits.ts'
 import type { SharedTarget } from '../../core/ports/routing.ts'
 import type { SeenJournal } from '../../core/ports/storage/seen-journal.ts'
@@ -20,7 +22,10 @@ export interface SharedDispatch {
 
 /** A separator that neither a group nor a filter can contain [MQTT-1.5.4-2]. */
 const SEPARATOR = '\0'
+/** No group name contains this [MQTT-4.8.2-2]. */
+const DIGEST_MARK = '#'
 const INTERNED_MAX = 256
+const VERBATIM_LENGTH_MAX = 256
 
 export class SharedDispatchLog {
   readonly #journal: Pick<SeenJournal, 'rememberShared'>
@@ -40,8 +45,9 @@ export class SharedDispatchLog {
     const [name, group, filter, nodeId, movedFrom] = key.split(SEPARATOR)
     if (name === undefined || group === undefined || filter === undefined || nodeId === undefined)
       return false
-    this.#put(name, this.#intern(group, filter, nodeId))
-    if (movedFrom !== undefined) this.#restoredMoves.set(moveKey(movedFrom, { group, filter }), idOf(name))
+    const target = recordedAs({ group, filter })
+    this.#put(name, this.#intern(target, nodeId))
+    if (movedFrom !== undefined) this.#restoredMoves.set(moveKey(movedFrom, target), idOf(name))
     return true
   }
 
@@ -49,17 +55,12 @@ export class SharedDispatchLog {
    * Records that the publication was dispatched to `nodeId` for this group. With `isKept`, the entry survives a restart. `movedFrom` is the
    * id that the publication had in its previous member's session.
    */
-  note(
-    id: MessageId,
-    { group, filter }: SharedTarget,
-    nodeId: NodeId,
-    isKept: boolean,
-    movedFrom?: MessageId,
-  ): void {
+  note(id: MessageId, target: SharedTarget, nodeId: NodeId, isKept: boolean, movedFrom?: MessageId): void {
     const name = nameOf(id)
-    this.#put(name, this.#intern(group, filter, nodeId))
+    const recorded = recordedAs(target)
+    this.#put(name, this.#intern(recorded, nodeId))
     if (!isKept) return
-    const fields = [name, group, filter, nodeId]
+    const fields = [name, recorded.group, recorded.filter, nodeId]
     if (movedFrom !== undefined) fields.push(nameOf(movedFrom))
     this.#journal.rememberShared(fields.join(SEPARATOR))
   }
@@ -69,14 +70,19 @@ export class SharedDispatchLog {
     movedFrom: MessageId,
     target: SharedTarget,
   ): (SharedDispatch & { readonly id: MessageId }) | undefined {
-    const id = this.#restoredMoves.get(moveKey(nameOf(movedFrom), target))
+    const id = this.#restoredMoves.get(moveKey(nameOf(movedFrom), recordedAs(target)))
     if (id === undefined) return undefined
-    const dispatch = this.of(id).find(found => isSame(found.target, target))
+    const dispatch = this.of(id, [target]).find(found => isSame(found.target, target))
     return dispatch && { ...dispatch, id }
   }
 
-  of(id: MessageId): readonly SharedDispatch[] {
-    return this.#get(nameOf(id))
+  /** Returns the publication's records. One that has only a digest is omitted, unless its group is in `known`. */
+  of(id: MessageId, known: readonly SharedTarget[]): readonly SharedDispatch[] {
+    return this.#get(nameOf(id)).flatMap(share => {
+      if (!share.target.group.startsWith(DIGEST_MARK)) return share
+      const target = known.find(each => isSame(recordedAs(each), share.target))
+      return target === undefined ? [] : { target, nodeId: share.nodeId }
+    })
   }
 
   #get(name: string): SharedDispatch[] {
@@ -84,7 +90,7 @@ export class SharedDispatchLog {
     return Array.isArray(shares) ? shares : [shares]
   }
 
-  #intern(group: string, filter: string, nodeId: NodeId): SharedDispatch {
+  #intern({ group, filter }: SharedTarget, nodeId: NodeId): SharedDispatch {
     const key = [group, filter, nodeId].join(SEPARATOR)
     const share = this.#interned.get(key) ?? { target: { group, filter }, nodeId }
     evictOldest(this.#interned.set(key, share), INTERNED_MAX)
@@ -100,6 +106,20 @@ export class SharedDispatchLog {
 
 export function isSame(one: SharedTarget, other: SharedTarget): boolean {
   return one.group === other.group && one.filter === other.filter
+}
+
+const hasher = new TopicHasher('shared keys')
+
+/** A client chooses its group name and filter, and could fill the heap and the disk if they were recorded in full for each message. */
+export function digestIfLong(text: string): string | undefined {
+  if (text.length <= VERBATIM_LENGTH_MAX) return undefined
+  hasher.hash(text)
+  return [hasher.high, hasher.low].join(':')
+}
+
+function recordedAs(target: SharedTarget): SharedTarget {
+  const digest = digestIfLong(target.group + SEPARATOR + target.filter)
+  return digest === undefined ? target : { group: DIGEST_MARK + digest, filter: '' }
 }
 
 function nameOf({ incarnation, number }: MessageId): string {
