@@ -12,10 +12,12 @@ export class InflightWindows {
   readonly standard: number
   readonly #widest: number
   readonly #totals: QueueTotals
+  readonly #options: MqttOptions
 
-  constructor({ inflightMax, requestedInflightMax = inflightMax }: MqttOptions, totals: QueueTotals) {
-    this.standard = inflightMax
-    this.#widest = requestedInflightMax
+  constructor(options: MqttOptions, totals: QueueTotals) {
+    this.standard = options.inflightMax
+    this.#widest = options.requestedInflightMax ?? options.inflightMax
+    this.#options = options
     this.#totals = totals
   }
 
@@ -24,12 +26,23 @@ export class InflightWindows {
     return Math.min(receiveMaximum ?? this.standard, this.#widest)
   }
 
-  /** True if one more of the queue's messages may be put in flight. */
-  isOpen({ inflightCount, inflightBytes }: DeliveryQueue, client: SessionClient): boolean {
-    if (inflightCount >= client.inflightMax) return false
+  /** True if one more of the queue's messages may be put in flight. `isClient` is false for a durable queue, which has its own limits. */
+  isOpen(queue: DeliveryQueue, client: SessionClient, isClient: boolean): boolean {
+    const { inflightCount, inflightBytes } = queue
+    if (inflightCount >= client.inflightMax || (isClient && this.#hasUsedItsShare(queue))) return false
     if (inflightCount < (client.standardWindow ?? Infinity)) return true
     const isScarce = this.#totals.inflightBytes >= limits.inflightBytesTotalMax
     return inflightBytes < (isScarce ? limits.wideWindowBytesMin : limits.wideWindowBytesMax)
+  }
+
+  /**
+   * The policy `oldest` can drop only waiting messages, so those in flight must leave room for them. The last message sent can exceed the
+   * share of bytes, and a third still leaves room for another of its size.
+   */
+  #hasUsedItsShare(queue: DeliveryQueue): boolean {
+    const { queueDrop, queueMessagesMax, queueBytesMax } = this.#options
+    if (queueDrop !== 'oldest') return false
+    return queue.size - queue.waitingCount >= queueMessagesMax / 2 || queue.inflightBytes >= queueBytesMax / 3
   }
 }
 

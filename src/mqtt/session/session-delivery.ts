@@ -152,7 +152,7 @@ export abstract class SessionDelivery extends SessionQueue {
   #sendAtOnce(queue: DeliveryQueue, message: QueuedMessage, publication: Publication): boolean {
     const client = this.attachedClient
     if (client === undefined || message.qos !== 1 || client.requiresCommit || !this.isClient) return false
-    if (!queue.isClear || !this.services.windows.isOpen(queue, client)) return false
+    if (!queue.isClear || !this.services.windows.isOpen(queue, client, this.isClient)) return false
     if (this.isExpired(publication) || !client.canSendAcknowledged()) return false
     queue.addSent(message)
     if (client.sendAcknowledged(message, publication)) {
@@ -179,7 +179,7 @@ export abstract class SessionDelivery extends SessionQueue {
     const { client } = this
     const queue = this.existingQueue
     if (client === undefined || queue === undefined) return
-    while (this.services.windows.isOpen(queue, client)) {
+    while (this.services.windows.isOpen(queue, client, this.isClient)) {
       const message = queue.peek()
       if (message === undefined || !client.canSendAcknowledged()) return
       const { publication } = message

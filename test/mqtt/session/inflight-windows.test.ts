@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import type { IConnectPacket, IPublishPacket } from 'mqtt-packet'
 import { limits } from '../../../core/limits.ts'
 import type { MqttOptions } from '../../../src/mqtt/mqtt-options.ts'
+import { BACKPRESSURE_TIMEOUT_MS } from '../../../src/mqtt/session/slow-subscribers.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'
 import { ClusterWorld } from '../../node/support/cluster-world.ts'
 import { MemoryClient } from '../support/memory-stream.ts'
@@ -70,6 +71,26 @@ describe('the in-flight window', () => {
       it(`is ${window} for Receive Maximum ${String(receiveMaximum)}`, async () => {
         await start()
         assert.equal((await consume(receiveMaximum, 80)).of('publish').length, window)
+      })
+    }
+
+    for (const [limit, options, receiveMaximum, payloadBytes] of [
+      ['count', { queueMessagesMax: 20 }, 50, 1],
+      ['count, below the standard window', { queueMessagesMax: 4 }, undefined, 1],
+      ['bytes', { queueBytesMax: 20_000 }, 50, 900],
+      ['bytes, which two messages nearly fill', { queueBytesMax: 2500 }, 50, 900],
+    ] as const) {
+      it(`leaves room for the newest messages under the drop policy oldest (${limit})`, async () => {
+        await start({ ...options, queueDrop: 'oldest' })
+        const client = await consume(receiveMaximum, 60, { payload: 'x'.repeat(payloadBytes) })
+        await harness.clock.advance(BACKPRESSURE_TIMEOUT_MS + 1000)
+        await harness.settle()
+        for (let index = 0; index < client.of('publish').length; index++) {
+          client.send({ cmd: 'puback', messageId: client.of('publish')[index]!.messageId! })
+          await harness.settle()
+        }
+        const topics = client.of('publish').map(({ topic }) => topic)
+        assert.deepEqual([topics[0], topics.at(-1), topics.length < 60], ['a/1', 'a/60', true])
       })
     }
 
