@@ -22,8 +22,6 @@ import { LateDeltas } from './late-deltas.ts'
 const STREAM_MS_PER_PEER = 0.5
 /** A batch with more changes doubles `streamIntervalMs`: it indicates a mass migration, in which few clients wait for SUBACK. */
 const LARGE_BATCH_CHANGES = 100
-/** Churn that consists of batches up to this size is taken for one client that subscribes to a filter at a time. */
-const SMALL_BATCH_CHANGES = 4
 /** Time constant of the moving counts of deltas and changes. */
 const RATE_WINDOW_MS = 1000
 /** At or above this rate of changes, a node sends its deltas over the links, because gossip costs every receiver a signature check. */
@@ -114,11 +112,11 @@ export class DeltaSender {
     const usualMs = this.#usualIntervalMs(leastMs, changes)
     this.#churnDelayMs = this.#churnDelayFor(usualMs)
     const intervalMs = usualMs + this.#churnDelayMs
-    this.#quietMs = this.#churnDelayMs > 0 && changes > SMALL_BATCH_CHANGES ? Infinity : intervalMs
+    this.#quietMs = this.#churnDelayMs > 0 && changes > LARGE_BATCH_CHANGES ? Infinity : intervalMs
     return intervalMs
   }
 
-  /** How long the cluster must have been quiet for a batch to leave early: the latest interval, or Infinity under churn. */
+  /** How long the cluster must have been quiet for a batch to leave early: the latest interval, or Infinity if churn has filled a large batch. */
   get quietMs(): number {
     return this.#quietMs
   }
