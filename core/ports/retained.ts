@@ -55,6 +55,8 @@ export interface RetainedState extends Pick<RetainedIndex, 'entries' | 'reserve'
 
 /** This node's `RetainedCoverage`. */
 export interface OwnCoverage {
+  /** Begins the first period of this process. The node has received the cluster's changes since `fromMs`. */
+  beginAt(fromMs: number): void
   /** Extends the current period to now, and returns the coverage. Call it at least once per digest interval. */
   current(): RetainedCoverage
   /** Adopts the coverage of a peer whose entries this node has. */

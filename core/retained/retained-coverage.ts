@@ -76,7 +76,7 @@ export class MissedDeletions {
         const [fromMs, toMs] = [Math.max(period[0], gapFromMs), Math.min(period[1], gapToMs)]
         if (fromMs >= toMs || fromMs > forgottenMs + UNNOTICED_MS) continue
         this.untilMs = Math.min(toMs, forgottenMs)
-        if (covers(holder.periods, fromMs)) this.#sharedMs = Math.min(fromMs, forgottenMs)
+        this.#sharedMs = this.#sharedNear(gapFromMs) ?? this.#sharedMs
       }
     }
     // If both nodes crashed with batches outstanding, the witness's last deletions are in neither node's periods.
@@ -85,6 +85,13 @@ export class MissedDeletions {
     )
     if (isAfterPeriod && forgottenMs > holder.forgottenMs && !covers(known, forgottenMs))
       this.untilMs = forgottenMs
+  }
+
+  /** Returns the last time up to `leftMs` that both nodes cover, unless the witness had left long before. */
+  #sharedNear(leftMs: number): number | undefined {
+    const [, toMs = 0] = this.#witness.periods.findLast(([fromMs]) => fromMs <= leftMs) ?? []
+    const sharedMs = Math.min(toMs, leftMs)
+    return leftMs - sharedMs <= UNNOTICED_MS && covers(this.#holder.periods, sharedMs) ? sharedMs : undefined
   }
 
   /** True if the witness once had the holder's message with this stamp time, so that it was deleted if the witness now lacks it. */

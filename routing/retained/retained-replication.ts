@@ -110,7 +110,7 @@ export class RetainedReplication {
   /** Call after joining. `receivesChanges` tells whether the cluster's changes currently reach this member. */
   start(incarnation: Incarnation, receivesChanges: () => boolean): void {
     this.#replica.start(incarnation, {
-      isReceiving: () => this.sharedIndex.hasCompleteIndex && receivesChanges(),
+      isReceiving: () => this.sharedIndex.hasCompleteIndex && this.sync.wasSynchronized && receivesChanges(),
       pauseMsMin: 3 * this.#digestIntervalMs,
     })
     this.sync.start()

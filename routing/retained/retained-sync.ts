@@ -74,6 +74,9 @@ export class RetainedSync {
   /** By incarnation, the wall clock time in its latest digest. A member was certainly alive then. */
   readonly lastDigestMs = new Map<number, number>()
   #isServing = false
+  #wasSynchronized = false
+  /** Wall clock time at which a link last went down. */
+  #linkLostMs = 0
   readonly #transport: PeerTransport
   readonly #replica: RetainedReplica
   readonly #watermarks: BatchWatermarks
@@ -84,7 +87,7 @@ export class RetainedSync {
   readonly #digestIntervalMs: number
   readonly #scheduler: PassScheduler
   readonly #peers = new Map<NodeId, SyncPeer>()
-  readonly #links = new Map<NodeId, { readonly incarnation: number }>()
+  readonly #links = new Map<NodeId, { readonly incarnation: number; readonly sinceMs: number }>()
   readonly #listeners: (() => void)[] = []
   /** The incarnations of all other members, including those that are not in `#peers`. */
   #incarnations = new Map<NodeId, number>()
@@ -140,8 +143,13 @@ export class RetainedSync {
 
   /** Call when this node begins to serve. Its coverage must begin before the first message, or a later deletion could be undone. */
   serve(): void {
-    this.#isServing = true
+    this.#isServing = this.#wasSynchronized = true
     this.#replica.coverage.current()
+  }
+
+  /** True once this node has had all retained messages, which can be some time before it serves. Its coverage grows from then on. */
+  get wasSynchronized(): boolean {
+    return this.#wasSynchronized
   }
 
   stop(): void {
@@ -221,7 +229,7 @@ export class RetainedSync {
   }
 
   #onPeerUp({ nodeId, incarnation }: PeerAddress): void {
-    this.#links.set(nodeId, { incarnation })
+    this.#links.set(nodeId, { incarnation, sinceMs: this.#clock.wallNow() })
     const peer = this.#peers.get(nodeId)
     if (peer?.member.incarnation !== incarnation) return
     peer.isLinkUp = true
@@ -230,6 +238,7 @@ export class RetainedSync {
 
   #onPeerDown({ nodeId, incarnation }: PeerAddress): void {
     if (this.#links.get(nodeId)?.incarnation === incarnation) this.#links.delete(nodeId)
+    this.#linkLostMs = this.#clock.wallNow()
     this.#watermarks.linkDown(nodeId)
     for (const other of this.#peers.values()) {
       other.loss.failed(this.#clock.wallNow())
@@ -420,7 +429,22 @@ export class RetainedSync {
     this.#changed()
   }
 
+  /**
+   * A joining node already receives the changes of the serving members. Its coverage must include them: if such a member failed before its
+   * next digest, this node could not prove that it has had those messages, and the member's return would undo their deletion.
+   */
+  #beginCoverage(): void {
+    const linkedMs = [...this.#peers.values()]
+      .filter(({ member }) => member.state !== 'joining')
+      .map(({ member, isLinkUp }) => (isLinkUp ? this.#links.get(member.nodeId)?.sinceMs : undefined))
+    if (!linkedMs.every(sinceMs => sinceMs !== undefined)) return
+    this.#wasSynchronized = true
+    const fromMs = linkedMs.length === 0 ? this.#clock.wallNow() : Math.max(this.#linkLostMs, ...linkedMs)
+    this.#replica.coverage.beginAt(fromMs)
+  }
+
   #changed(): void {
+    if (!this.#wasSynchronized && this.isSynchronized) this.#beginCoverage()
     for (const listener of this.#listeners) listener()
   }
 }

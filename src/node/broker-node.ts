@@ -437,9 +437,9 @@ export class BrokerNode implements NodeStatusSource {
     this.coordinator.setProgress(this.#phase === 'joining' ? this.retainedReplication.progress : undefined)
   }
 
-  /** True while this node serves and is linked with at least half of the members, itself included. */
+  /** True while this node holds a lease and is linked with at least half of the members, itself included. */
   #receivesChanges(): boolean {
-    if (this.#phase !== 'serving' || !this.coordinator.mayAcknowledge()) return false
+    if (this.#phase === 'stopping' || !this.coordinator.mayAcknowledge()) return false
     return 2 * this.unlinked.length <= this.coordinator.members.length
   }
 

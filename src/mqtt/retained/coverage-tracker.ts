@@ -32,6 +32,8 @@ export class CoverageTracker implements OwnCoverage {
   /** When the node was last found to be receiving; undefined if it no longer is. */
   #receivedUntilMs: number | undefined
   #saveDueMs = 0
+  /** The end of the last period on disk. */
+  #savedUntilMs = 0
   /** The time from which the current period continues, and the time that it must not pass. */
   #continuesAtMs = 0
   #limitMs = Infinity
@@ -54,6 +56,15 @@ export class CoverageTracker implements OwnCoverage {
 
   start(reception: Reception): void {
     this.#reception = reception
+  }
+
+  beginAt(fromMs: number): void {
+    if (this.rejections === 0) {
+      this.#continuesAtMs = Math.max(this.#continuesAtMs, fromMs)
+      this.#receivedUntilMs = this.#clock.wallNow()
+      this.#saveDueMs = 0
+    }
+    this.current()
   }
 
   current(): RetainedCoverage {
@@ -105,7 +116,10 @@ export class CoverageTracker implements OwnCoverage {
     const periods = union(before.periods, other.periods)
     const forgottenMs = Math.max(before.forgottenMs, other.forgottenMs)
     this.#coverage = { ...before, periods, forgottenMs }
-    const isNews = other.periods.some(([fromMs, toMs]) => !isWithin(before, fromMs, toMs))
+    // Even without changes, the journal must share a time with each of the peer's periods: it vouches for the gap before that period.
+    const isNews = other.periods.some(
+      ([fromMs, toMs]) => fromMs > this.#savedUntilMs || !isWithin(before, fromMs, toMs),
+    )
     if (isNews || forgottenMs > before.forgottenMs) this.save()
   }
 
@@ -146,8 +160,9 @@ export class CoverageTracker implements OwnCoverage {
 
   /** An empty period at the end of the last one marks that as final. */
   #write(coverage: RetainedCoverage): void {
-    const endMs = this.#limitMs === Infinity ? undefined : coverage.periods.at(-1)?.[1]
-    const mark = endMs === undefined ? [] : [[endMs, endMs] as const]
+    const endMs = coverage.periods.at(-1)?.[1]
+    this.#savedUntilMs = endMs ?? 0
+    const mark = endMs === undefined || this.#limitMs === Infinity ? [] : [[endMs, endMs] as const]
     this.#journal.saveCoverage({ ...coverage, periods: [...coverage.periods, ...mark] })
   }
 }

@@ -135,6 +135,55 @@ describe('retained messages after an absence that outlasts tombstones', () => {
     assertAllHave({ kept: 'value' })
   })
 
+  /** Publishes a message at a time that no node covers, as while most members are unreachable. */
+  async function publishInGap(name: string, topic: string): Promise<void> {
+    for (const { messages } of running.values()) messages.coverage.skipTo(NOW_MS + clock.now() + DIGEST_MS)
+    await clock.advance(DIGEST_MS / 2)
+    publish(name, topic, 'value')
+    await settle()
+  }
+
+  it('stay deleted if they date from a gap in the coverage, and the returning node then fails', async () => {
+    await start('a', 'away')
+    await publishInGap('a', 'deleted')
+    await kill('away')
+    publish('a', 'deleted', '')
+    await outlastTombstones()
+    await start('away')
+    assertAllHave({})
+  })
+
+  it('stay deleted if they date from a gap in the coverage, and all nodes then fail', async () => {
+    await start('a', 'away')
+    await publishInGap('a', 'deleted')
+    await clock.advance(2 * DIGEST_MS)
+    publish('a', 'kept', 'value')
+    await kill('a', 'away')
+    await start('a')
+    publish('a', 'deleted', '')
+    await outlastTombstones()
+    await start('away')
+    assertAllHave({ kept: 'value' })
+  })
+
+  it('survive if they date from a gap in the coverage, and arrived long after the only peer had failed', async () => {
+    await start('a', 'last', 'origin')
+    for (const { messages } of running.values()) messages.coverage.skipTo(NOW_MS + clock.now() + DIGEST_MS)
+    await clock.advance(DIGEST_MS / 2)
+    node('origin').publish('own', 'value')
+    await kill('origin')
+    await settle()
+    await kill('a')
+    await outlastTombstones()
+    await start('origin')
+    await kill('origin', 'last')
+    await start('a')
+    publish('a', 'deleted', '')
+    await outlastTombstones()
+    await start('last')
+    assertAllHave({ own: 'value' })
+  })
+
   it('stay deleted if the returning node starts first, restarts and takes messages of its own', async () => {
     await startWithData('a', 'away')
     await kill('away')
