@@ -7,6 +7,8 @@ export interface RequestingClient {
   readonly clientId: ClientId | undefined
   /** The authenticated user; undefined for an anonymous client. */
   readonly username: string | undefined
+  /** The user name in the CONNECT, which may be unverified. */
+  readonly claimedUsername?: string | undefined
   /** The client's `address:port`. */
   readonly remote: string
   /** True once the connection has closed, so that pending work can be skipped. */

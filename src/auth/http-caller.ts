@@ -8,7 +8,7 @@ import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors
 import { replacePathTokens } from '../../core/logging/redaction.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from './auth-file.ts'
-import type { HttpRequest } from './http-request-template.ts'
+import { FORM_TYPE, type HttpRequest } from './http-request-template.ts'
 
 // eslint-disable-next-line no-restricted-globals -- an import of node:http would also load its WebSocket client
 const { Agent: HttpAgent, request: httpRequest } = process.getBuiltinModule('node:http')
@@ -51,9 +51,13 @@ export interface HttpCallerOptions {
 
 export interface HttpResponse {
   readonly status: number
-  /** The parsed response body; undefined for a status that has no JSON body. */
+  readonly headers: IncomingHttpHeaders
+  /** The parsed JSON or form; undefined for a status that has no such body. */
   readonly json: unknown
 }
+
+/** The server has responded, but with a redirect or an unusable body. */
+export class InvalidResponse extends Error {}
 
 /** An HTTP client for one service, with a keep-alive connection pool. Redirects are not followed. */
 export class HttpCaller {
@@ -90,7 +94,7 @@ export class HttpCaller {
   }
 
   /**
-   * POSTs `request`; if it is undefined, GETs the configured URL. Most error messages are phrased to follow `name`, for example
+   * Sends `request`, by default a GET of the configured URL. Most error messages are phrased to follow `name`, for example
    * "did not answer within 5000 ms". `hasJson` tells for which statuses the body must be JSON.
    */
   fetchJson(
@@ -175,20 +179,27 @@ export class HttpCaller {
     const { statusCode: status = 0, headers } = response
     if (status >= 300 && status < 400) {
       const target = headers.location === undefined ? null : URL.parse(headers.location, this.#url.href)
-      throw new Error(`redirects to ${target === null ? 'nowhere' : nameOf(target)}, which is not followed`)
+      throw new InvalidResponse(
+        `redirects to ${target === null ? 'nowhere' : nameOf(target)}, which is not followed`,
+      )
     }
-    if (!hasJson(status)) return { status, json: undefined }
+    if (!hasJson(status)) return { status, headers, json: undefined }
     try {
-      return { status, json: JSON.parse(text) }
+      return { status, headers, json: JSON.parse(text) }
     } catch (error) {
-      throw new Error(`did not respond with JSON (${headers['content-type'] ?? 'no content type'})`, {
-        cause: error,
-      })
+      if (headers['content-type']?.startsWith(FORM_TYPE) === true)
+        return { status, headers, json: Object.fromEntries(new URLSearchParams(text)) }
+      throw new InvalidResponse(
+        `did not respond with JSON (${headers['content-type'] ?? 'no content type'})`,
+        {
+          cause: error,
+        },
+      )
     }
   }
 
   #send(
-    message: Partial<Omit<HttpRequest, 'body'>> & { readonly body?: string | Buffer },
+    message: Partial<Omit<HttpRequest, 'body'>> & { readonly body?: string | Buffer | undefined },
     signal: AbortSignal,
     agent = this.#agent,
   ): Promise<IncomingMessage> {
@@ -237,7 +248,8 @@ async function textOf(response: IncomingMessage): Promise<string> {
   let byteCount = 0
   for await (const chunk of response as AsyncIterable<Buffer>) {
     byteCount += chunk.length
-    if (byteCount > RESPONSE_BYTES_MAX) throw new Error(`answered more than ${RESPONSE_BYTES_MAX} bytes`)
+    if (byteCount > RESPONSE_BYTES_MAX)
+      throw new InvalidResponse(`answered more than ${RESPONSE_BYTES_MAX} bytes`)
     chunks.push(chunk)
   }
   return Buffer.concat(chunks).toString()

@@ -6,18 +6,22 @@
 /** Maximum total length of the escaped values in the URL and headers. Servers commonly limit a URL or header to about 8 KiB. */
 const HEAD_LENGTH_MAX = 8000
 
+export const FORM_TYPE = 'application/x-www-form-urlencoded'
+
 export interface RequestTemplate {
+  readonly method: 'post' | 'get'
   readonly url: string
   /** Header templates, each as `<name>=<value>`. */
   readonly headers: readonly string[]
-  /** The template of the request body, as JSON text. */
+  /** The template of the request's fields, as JSON text. As in EMQX, they are sent as JSON, as a form, or in the query of a GET. */
   readonly body: string
 }
 
 export interface HttpRequest {
   readonly url: string
   readonly headers: Readonly<Record<string, string>>
-  readonly body: string
+  /** Undefined for a GET. */
+  readonly body: string | undefined
 }
 
 /** Placeholder values by name; a missing value becomes the empty string. */
@@ -41,14 +45,36 @@ export function fillRequest(
     const equals = header.indexOf('=')
     return [header.slice(0, equals), fillHead(header.slice(equals + 1), escapeHeader)] as const
   })
-  if (sentLength > HEAD_LENGTH_MAX) return 'its credentials are too long for a URL or header'
+  const fields = Object.assign(fillJson(JSON.parse(template.body), values) as object, extraFields)
+  const query = template.method === 'get' ? formOf(fields) : undefined
+  if (sentLength + (query?.length ?? 0) > HEAD_LENGTH_MAX)
+    return 'its credentials are too long for a URL or header'
   // URL parsers resolve `.` and `..` segments even when they are percent-encoded, so escaping is not enough.
   if (dotSegments(url) > dotSegments(template.url))
     return 'its credentials would put . or .. into the URL path'
-  const body = JSON.stringify(
-    Object.assign(fillJson(JSON.parse(template.body), values) as object, extraFields),
-  )
+  if (query !== undefined)
+    return { url: withQuery(url, query), headers: Object.fromEntries(headers), body: undefined }
+  const body = contentTypeOf(template.headers) === FORM_TYPE ? formOf(fields) : JSON.stringify(fields)
   return { url, headers: Object.fromEntries(headers), body }
+}
+
+/** Returns the media type that the header templates select, in lower case and without parameters. */
+export function contentTypeOf(headers: readonly string[]): string {
+  const header = headers.findLast(each => /^content-type=/i.test(each))
+  return header?.split(/[=;]/)[1]?.trim().toLowerCase() ?? 'application/json'
+}
+
+function formOf(fields: object): string {
+  const form = new URLSearchParams()
+  for (const [name, value] of Object.entries(fields))
+    form.append(name, typeof value === 'string' ? value : JSON.stringify(value))
+  return form.toString()
+}
+
+function withQuery(url: string, query: string): string {
+  const target = new URL(url)
+  target.search = [target.search, query].filter(part => part !== '').join('&')
+  return target.href
 }
 
 function dotSegments(url: string): number {
@@ -69,5 +95,7 @@ function fillJson(template: unknown, values: Values): unknown {
   if (typeof template === 'string') return fill(template, values)
   if (Array.isArray(template)) return template.map(item => fillJson(item, values))
   if (typeof template !== 'object' || template === null) return template
-  return Object.fromEntries(Object.entries(template).map(([name, item]) => [name, fillJson(item, values)]))
+  return Object.fromEntries(
+    Object.entries(template).map(([name, item]) => [fill(name, values), fillJson(item, values)]),
+  )
 }

@@ -1,23 +1,24 @@
 /**
  * One endpoint of the service under `auth.http`.
  *
- * Requests wait here for a free connection, so that `timeoutMs` measures the service and not a reconnect storm. After repeated failures, a
- * circuit breaker sends only probe requests, and the others fail without delay.
+ * Requests wait here for a free connection, so that `timeoutMs` measures the service and not a reconnect storm. Requests that
+ * the circuit breaker skips fail without delay.
  */
 import { addressOf } from '../../core/address-of.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import { HttpCaller, type HttpCallerOptions, type HttpResponse } from './http-caller.ts'
+import { CircuitBreaker, type BreakerClient } from './circuit-breaker.ts'
+import { HttpCaller, InvalidResponse, type HttpCallerOptions, type HttpResponse } from './http-caller.ts'
 import type { HttpRequest } from './http-request-template.ts'
 import { LoginQueue } from './login-queue.ts'
 
-const FAILURES_MAX = 5
-const PROBE_INTERVAL_MS = 5_000
 const WAITING_MAX = 100_000
 /** Statuses of a rate-limiting, overloaded or failed service. They count towards opening the circuit breaker, as request errors do. */
 const UNAVAILABLE_STATUSES: readonly number[] = [429, 502, 503, 504]
+/** Statuses with which a server or proxy asks for the request to be repeated. Proxies use 499 for a cancelled request. */
+const TRY_AGAIN_STATUSES: readonly number[] = [408, 421, 425, 449, 499]
 
 export type HttpFormat = 'emqx' | 'go-auth-status' | 'go-auth-json'
 
@@ -32,8 +33,7 @@ interface ServiceOptions extends HttpCallerOptions {
   readonly connectionsMax: number
 }
 
-interface WaitingClient {
-  readonly remote: string
+interface WaitingClient extends BreakerClient {
   readonly isAbandoned: boolean
 }
 
@@ -47,17 +47,15 @@ export class HttpService {
   readonly #purpose: ServiceOptions['purpose']
   readonly #caller: HttpCaller
   readonly #queue: LoginQueue
-  readonly #clock: Clock
+  readonly #breaker: CircuitBreaker
   readonly #log: ThrottledLog
-  #consecutiveFailures = 0
-  #retryAtMs = 0
 
   constructor(options: ServiceOptions, { clock, logger }: ServicePorts) {
     this.format = options.format
     this.#purpose = options.purpose
     this.#caller = new HttpCaller(options, clock)
     this.#queue = new LoginQueue(options.connectionsMax, WAITING_MAX)
-    this.#clock = clock
+    this.#breaker = new CircuitBreaker(clock)
     this.#log = new ThrottledLog(clock, (fault, count) => {
       logger.warn(`requests to the ${options.purpose} service failed`, {
         event: 'auth.service-failed',
@@ -75,7 +73,7 @@ export class HttpService {
         get isAbandoned() {
           return client.isAbandoned
         },
-        run: () => this.#send(request).then(resolve),
+        run: () => this.#send(request, client).then(resolve),
       })
       if (!isQueued) resolve(this.failure(`is too slow: ${WAITING_MAX} requests are waiting`))
     })
@@ -87,24 +85,31 @@ export class HttpService {
     return { result: 'failed', fault: `the ${this.#purpose} service ${this.#caller.name} ${fault}` }
   }
 
-  async #send(request: HttpRequest): Promise<ServiceDecision> {
-    if (!this.#maySend()) return this.failure('is skipped after repeated failures (circuit breaker open)')
+  async #send(request: HttpRequest, client: BreakerClient): Promise<ServiceDecision> {
+    if (!this.#breaker.admit(client))
+      return this.failure('is skipped after repeated failures (circuit breaker open)')
     const { format } = this
     let response: HttpResponse
     try {
       response = await this.#caller.fetchJson(request, status =>
         format === 'emqx' ? status === 200 : format === 'go-auth-json' && status < 300,
       )
-      if (UNAVAILABLE_STATUSES.includes(response.status)) throw new Error(`answered HTTP ${response.status}`)
+      if (this.#isUnavailable(response)) throw new Error(`answered HTTP ${response.status}`)
     } catch (error) {
-      if (++this.#consecutiveFailures === FAILURES_MAX)
-        this.#retryAtMs = this.#clock.now() + PROBE_INTERVAL_MS
+      if (error instanceof InvalidResponse) this.#breaker.noteResponse(client)
+      else this.#breaker.noteFailure(client)
       return this.failure(errorMessage(error))
     }
-    // An error from here on may be specific to this client, so it must not open the circuit breaker for the others.
-    this.#consecutiveFailures = 0
+    this.#breaker.noteResponse(client)
     if (response.status >= 500) return this.failure(`answered HTTP ${response.status}`)
     return format === 'emqx' ? this.#readEmqx(response) : this.#readGoAuth(response)
+  }
+
+  #isUnavailable({ status, headers }: HttpResponse): boolean {
+    if (UNAVAILABLE_STATUSES.includes(status)) return true
+    // At login, other 4xx responses go to the next source. As failures, they would admit the client under `onFailure: allow`.
+    if (this.#purpose === 'authentication') return false
+    return TRY_AGAIN_STATUSES.includes(status) || (status >= 400 && headers['retry-after'] !== undefined)
   }
 
   #readEmqx({ status, json }: HttpResponse): ServiceDecision {
@@ -127,14 +132,5 @@ export class HttpService {
     // Go matches JSON field names in any case, and services use both `ok` and `Ok`.
     const ok: unknown = Object.entries(json ?? {}).findLast(([name]) => name.toLowerCase() === 'ok')?.[1]
     return { result: ok === true ? 'allow' : 'ignore' }
-  }
-
-  /** True if a request may be sent. While the circuit breaker is open, allows one probe request per `PROBE_INTERVAL_MS`. */
-  #maySend(): boolean {
-    if (this.#consecutiveFailures < FAILURES_MAX) return true
-    const nowMs = this.#clock.now()
-    if (nowMs < this.#retryAtMs) return false
-    this.#retryAtMs = nowMs + PROBE_INTERVAL_MS
-    return true
   }
 }

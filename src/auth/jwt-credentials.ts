@@ -10,11 +10,17 @@ import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { grantOf } from './client-grant.ts'
 import { readCaFile } from './http-caller.ts'
-import { KeysMissing, loadTokenVerifier, type TokenKeys, type TokenVerifier } from './jwt-keys.ts'
+import {
+  KeysMissing,
+  loadTokenVerifier,
+  type KeySetCache,
+  type TokenKeys,
+  type TokenVerifier,
+} from './jwt-keys.ts'
 
 interface JwtOptions {
   readonly from: 'password' | 'username'
-  /** Required claims, each as `<claim>=<value>`, where %u is the user name and %c the client id in CONNECT. */
+  /** Required claims, each as `<claim>=<value>`, where %u or `${username}` is the user name in CONNECT, and %c or `${clientid}` the client id. */
   readonly claims: readonly string[]
   /** The claim that holds the user name. Defaults to the claim required to be %u, or else `sub`. */
   readonly usernameClaim?: string | undefined
@@ -26,8 +32,9 @@ interface JwtOptions {
 export async function loadJwtCredentials(
   { jwt, caFile }: { readonly jwt: JwtOptions & TokenKeys; readonly caFile?: string | undefined },
   ports: { readonly clock: Clock; readonly logger: Logger },
+  cache?: KeySetCache,
 ): Promise<JwtCredentials | undefined> {
-  const verify = await loadTokenVerifier(jwt, await readCaFile(caFile), ports)
+  const verify = await loadTokenVerifier(jwt, await readCaFile(caFile), ports, 'auth.jwt', cache)
   if (jwt.jwks !== undefined && !jwt.claims.some(claim => /^(?:iss|aud)=/.test(claim)))
     ports.logger.warn(
       'auth.jwt.jwks is set without an issuer or audience, so tokens of every tenant and application that shares these keys are accepted; add iss=… and aud=… to auth.jwt.claims',
@@ -50,7 +57,9 @@ export class JwtCredentials implements CredentialSource {
     this.#from = from
     this.#verify = verify
     this.#clock = clock
-    this.#claims = claims.map(parseClaim)
+    this.#claims = claims.map(claim =>
+      parseClaim(claim.replaceAll('${username}', '%u').replaceAll('${clientid}', '%c')),
+    )
     this.#usernameClaim = usernameClaim ?? this.#claims.find(([, value]) => value === '%u')?.[0] ?? 'sub'
   }
 

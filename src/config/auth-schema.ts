@@ -6,16 +6,14 @@ import { POSTGRES_URL_FORMAT } from '../postgres/postgres-url.ts'
 
 /** Allowed in `auth.http.url`, `headers` and `body`. */
 const AUTHENTICATE_PLACEHOLDERS = ['${clientid}', '${username}', '${password}', '${peerhost}']
-/** Allowed in `auth.http.authorize.url` and `body`. */
-const AUTHORIZE_PLACEHOLDERS = [
-  '${clientid}',
-  '${username}',
-  '${peerhost}',
-  '${action}',
-  '${topic}',
-  '${qos}',
-  '${retain}',
-]
+/** The fields of the default `auth.http.authorize.body`. */
+const AUTHORIZE_FIELDS = ['clientid', 'username', 'peerhost', 'action', 'topic', 'qos', 'retain']
+/** Allowed in `auth.http.authorize.url`, `headers` and `body`. */
+const AUTHORIZE_PLACEHOLDERS = [...AUTHORIZE_FIELDS, 'access'].map(placeholderOf)
+
+function placeholderOf(name: string): string {
+  return `\${${name}}`
+}
 
 function describePlaceholders(placeholders: readonly string[]): string {
   return `no placeholders but ${placeholders.join(', ')}`
@@ -25,12 +23,10 @@ function hasOnlyPlaceholders(placeholders: readonly string[], text: string): boo
   return (text.match(/\$\{[^}]*\}/g) ?? []).every(placeholder => placeholders.includes(placeholder))
 }
 
-function hasNoVariables(header: string): boolean {
+function hasNoVariables(placeholders: readonly string[], header: string): boolean {
   return (
-    hasOnlyPlaceholders(AUTHENTICATE_PLACEHOLDERS, header) &&
-    entryAndValue(header).every(
-      part => AUTHENTICATE_PLACEHOLDERS.includes(part.trim()) || !isPlaceholder(part),
-    )
+    hasOnlyPlaceholders(placeholders, header) &&
+    entryAndValue(header).every(part => placeholders.includes(part.trim()) || !isPlaceholder(part))
   )
 }
 
@@ -58,6 +54,20 @@ function serviceUrl(placeholders: readonly string[]) {
     .refine(hasNoPassword, 'a password in a URL is easily leaked; give it in auth.http.headers')
     .refine(url => hasOnlyPlaceholders(placeholders, url), `expected ${describePlaceholders(placeholders)}`)
     .refine(hasFixedHost, 'expected placeholders only in the path and query')
+}
+
+const requestMethod = z.enum(['post', 'get']).default('post')
+
+function requestHeaders(placeholders: readonly string[], variable: string) {
+  return z.array(
+    z
+      .string()
+      .refine(header => hasNoVariables(placeholders, header), {
+        abort: true,
+        error: `expected ${describePlaceholders(placeholders)}; ${notExpanded(variable)}`,
+      })
+      .regex(/^[\w-]+=[\t\x20-\x7e]*$/, 'expected <name>=<value>'),
+  )
 }
 
 function requestBody(placeholders: readonly string[]) {
@@ -138,7 +148,7 @@ export const authSchema = z.strictObject({
         .array(z.string().regex(/^[^=]+=/, 'expected <claim>=<value>'))
         .default([])
         .describe(
-          'claims a token must have, like aud=mqtt or client=%c; %c is the client id and %u the user name of the CONNECT',
+          'claims a token must have, like aud=mqtt or client=%c; %c or ${clientid} is the client id, and %u or ${username} the user name of the CONNECT',
         ),
       usernameClaim: z
         .string()
@@ -185,28 +195,21 @@ export const authSchema = z.strictObject({
     .strictObject({
       url: serviceUrl(AUTHENTICATE_PLACEHOLDERS)
         .optional()
-        .describe('HTTP authentication service, which gets a JSON POST for each CONNECT'),
+        .describe('HTTP authentication service, which gets a request for each CONNECT'),
+      method: requestMethod.describe(
+        'method of authentication requests; get sends the fields of body in the query',
+      ),
       format: z
         .enum(['emqx', 'go-auth-status', 'go-auth-json'])
         .default('emqx')
         .describe(
           'what the authentication and authorization services were written for: EMQX, or mosquitto-go-auth with the response mode status or json',
         ),
-      headers: z
-        .array(
-          z
-            .string()
-            .refine(hasNoVariables, {
-              abort: true,
-              error: `expected ${describePlaceholders(AUTHENTICATE_PLACEHOLDERS)}; ${notExpanded('GRAPEVINE_AUTH__HTTP__HEADERS')}`,
-            })
-            .regex(/^[A-Za-z0-9-]+=[\t\x20-\x7e]*$/, 'expected <name>=<value>'),
-        )
-        .default([])
-        .meta({
-          description: 'headers of authentication and authorization requests, like X-Api-Key=…',
-          secret: true,
-        }),
+      headers: requestHeaders(AUTHENTICATE_PLACEHOLDERS, 'GRAPEVINE_AUTH__HTTP__HEADERS').default([]).meta({
+        description:
+          'request headers, like X-Api-Key=…; the content-type application/x-www-form-urlencoded sends the body as a form',
+        secret: true,
+      }),
       body: requestBody(AUTHENTICATE_PLACEHOLDERS)
         .default(
           '{"clientid":"${clientid}","username":"${username}","password":"${password}","peerhost":"${peerhost}"}',
@@ -229,11 +232,18 @@ export const authSchema = z.strictObject({
             .describe(
               'HTTP authorization service, which must allow each publish, subscription and will, in addition to the ACLs',
             ),
+          method: requestMethod.describe(
+            'method of authorization requests; get sends the fields of body in the query',
+          ),
+          headers: requestHeaders(AUTHORIZE_PLACEHOLDERS, 'GRAPEVINE_AUTH__HTTP__AUTHORIZE__HEADERS')
+            .optional()
+            .meta({
+              description: 'headers of authorization requests; by default auth.http.headers',
+              secret: true,
+            }),
           body: requestBody(AUTHORIZE_PLACEHOLDERS)
             .default(
-              JSON.stringify(
-                Object.fromEntries(AUTHORIZE_PLACEHOLDERS.map(text => [text.slice(2, -1), text])),
-              ),
+              JSON.stringify(Object.fromEntries(AUTHORIZE_FIELDS.map(name => [name, placeholderOf(name)]))),
             )
             .describe(
               'JSON body of authorization requests, with placeholders; the go-auth formats add the field acc',

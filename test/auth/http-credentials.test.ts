@@ -301,6 +301,26 @@ describe('HttpCredentials', () => {
     assert.equal((await verdictOn(source, device)).type, 'allowed')
   })
 
+  it('leaves a client to the next source after HTTP 408 or 425, even with onFailure: allow', async () => {
+    const source = await open({ onFailure: 'allow' })
+    for (const answer of [
+      { status: 408 },
+      { status: 425 },
+      { status: 403, headers: { 'retry-after': '1' } },
+    ]) {
+      server.answer = () => answer
+      for (let i = 0; i < 6; i++) assert.deepEqual(await verdictOn(source, device), { type: 'unknown' })
+    }
+  })
+
+  it('admits nobody else through onFailure: allow while the service fails for one user', async () => {
+    const source = await open({ onFailure: 'allow' })
+    server.answer = () => ({ status: 503 })
+    for (let i = 0; i < 10; i++) await verdictOn(source, { clientId: `odd-${i}`, username: 'odd' })
+    server.answer = () => json({ result: 'deny' })
+    assert.equal((await verdictOn(source, device)).type, 'refused')
+  })
+
   it('opens the circuit breaker after five consecutive HTTP 503 responses, then probes with one client', async () => {
     server.answer = () => ({ status: 503 })
     const source = await open()

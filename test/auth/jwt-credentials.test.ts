@@ -4,8 +4,12 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { exportJWK, SignJWT, type JWTPayload } from 'jose'
+import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { loadJwtCredentials } from '../../src/auth/jwt-credentials.ts'
+import { configSchema } from '../../src/config/schema.ts'
+import { loadAccess } from '../../src/node/wiring/load-access.ts'
+import { UserStores } from '../../src/node/wiring/user-stores.ts'
 import type { Verdict } from '../../core/ports/access-policy.ts'
 import { MemoryLogger } from '../listeners/support/components.ts'
 import { AnsweringServer, json } from '../support/answering-server.ts'
@@ -184,6 +188,16 @@ describe('JwtCredentials', () => {
     )
   })
 
+  it("substitutes EMQX's placeholders in required claims", async () => {
+    const settings = {
+      secretFile: join(directory, 'secret'),
+      claims: ['client=${clientid}', 'name=${username}'],
+    }
+    const token = sign({ client: 'c1', name: 'device' }, SECRET, { alg: 'HS256' })
+    assert.partialDeepStrictEqual(await judge(token, settings), { type: 'allowed', username: 'device' })
+    assertRefused(await judge(token, settings, 'other'), /claim name is not "other"/)
+  })
+
   it('refuses a client without a user name if a required claim contains %u, even if that claim is empty', async () => {
     const jwt = { from: 'password', secretFile: join(directory, 'secret'), claims: ['name=%u'] } as const
     const source = await loadJwtCredentials({ jwt }, { clock, logger: silentLogger })
@@ -218,6 +232,18 @@ describe('JwtCredentials', () => {
       const tokens = Array.from({ length: 20 }, () => sign({}, ec.privateKey, { alg: 'ES256', kid: 'a' }))
       for (const verdict of await Promise.all(tokens.map(check))) assert.equal(verdict.type, 'allowed')
       assert.equal(server.requests.length, 1)
+    })
+
+    it('keeps the keys over a reload while the server is down', async () => {
+      const config = configSchema.parse({ auth: { jwt: { jwks: server.url } } })
+      const ports = { clock, random: new SeededRandom(1), logger: silentLogger }
+      const stores = new UserStores(config, ports)
+      const password = Buffer.from(await sign({}, ec.privateKey, { alg: 'ES256', kid: 'a' }))
+      for (const moment of ['at the start', 'after the reload']) {
+        const { credentials = assert.fail() } = await loadAccess(config, ports, {}, stores)
+        assert.equal((await verdictOn(credentials, { password })).type, 'allowed', moment)
+        server.answer = () => ({ status: 503 })
+      }
     })
 
     it('follows key rotation, and refuses the removed key', async () => {

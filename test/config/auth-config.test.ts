@@ -81,6 +81,33 @@ describe('config check', () => {
     assert.equal(await warnsOfNoRestrictions({ auth: { http }, hooks: { file } }), false)
   })
 
+  it('names the HTTP and JWT settings that do not work as in EMQX', async () => {
+    const url = 'http://127.0.0.1/caf%c3%a9'
+    const authorize = { url }
+    const jwks = 'http://127.0.0.1/keys'
+    const warningsOf = async (auth: NonNullable<NodeConfigInput['auth']>): Promise<string> => {
+      const messages: string[] = []
+      const warn: Logger['warn'] = (message, { event }) =>
+        void (event === 'auth.template-ineffective' && messages.push(message))
+      assert.deepEqual(await fileFaults(parseConfig({ auth }), { ...silentLogger, warn }), [])
+      return messages.join('\n')
+    }
+    const cases: [Parameters<typeof warningsOf>[0], RegExp][] = [
+      [{ http: { url, authorize, headers: ['Content-Type=application/x-www-form-urlencoded'] } }, /^$/],
+      [{ http: { url, headers: ['Content-Type=text/plain'] } }, /^auth.http.headers: the body is JSON/],
+      [{ http: { url, headers: ['Content-Length=1'] } }, /^auth.http.headers: content-length/],
+      [{ http: { url, body: '{"user":"%u"}' } }, /^auth.http.body: .* %u .* write \$\{username\}$/],
+      [{ http: { url, authorize: { url: `${url}?t=$\${topic}` } } }, /^auth.http.authorize.url: .* Compose/],
+      [{ http: { url, authorize, headers: ['X=${password}'] } }, /set auth.http.authorize.headers$/],
+      [{ http: { url, authorize: { url, headers: [] }, headers: ['X=${password}'] } }, /^$/],
+      [{ anonymous: true, http: { authorize } }, /no source verifies user names/],
+      [{ jwt: { jwks }, http: { authorize } }, /set auth.jwt.usernameClaim/],
+      [{ jwt: { jwks, claims: ['name=${username}'] }, http: { authorize } }, /^$/],
+      [{ jwt: { jwks, claims: ['aud=${AUDIENCE}'] } }, /^auth.jwt.claims: \$\{AUDIENCE\} has no value/],
+    ]
+    for (const [auth, expected] of cases) assert.match(await warningsOf(auth), expected)
+  })
+
   it('says when {allow, all} in acl.conf lifts the limits of other ACLs', async () => {
     const aclFile = join(directory, 'acl.conf')
     async function warnedLines(text: string, sources: object): Promise<unknown[]> {

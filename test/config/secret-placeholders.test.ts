@@ -13,6 +13,7 @@ describe('placeholders in secrets', () => {
     'admin.operators': secret => `alice=${secret}`,
     'admin.viewers': secret => `grafana=${secret}`,
     'auth.http.headers': secret => `X-Api-Key=${secret}`,
+    'auth.http.authorize.headers': secret => `X-Api-Key=${secret}`,
     webhooks: secret =>
       JSON.stringify([{ name: 'hook', url: 'http://127.0.0.1/', events: ['node.joined'], secret }]),
   }

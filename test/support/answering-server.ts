@@ -37,7 +37,8 @@ export class AnsweringServer {
       request.on('end', () => {
         const { method, url, headers } = request
         const text = Buffer.concat(chunks).toString()
-        const json = text === '' ? undefined : (JSON.parse(text) as unknown)
+        const isForm = /urlencoded/i.test(headers['content-type'] ?? '')
+        const json = text === '' || isForm ? undefined : (JSON.parse(text) as unknown)
         const served = { method, url, headers, json, text }
         this.requests.push(served)
         this.#wake()

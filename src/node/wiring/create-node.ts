@@ -8,6 +8,7 @@ import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { createAdminServer } from '../../admin/admin-server.ts'
 import { Callers } from '../../admin/callers.ts'
 import type { StatusWarning } from '../../admin/routes/status-routes.ts'
+import { givenSources } from '../../config/listener-rules.ts'
 import { withCurrentNames } from '../../config/renamed-keys.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { firstClientWorker, workerCount } from '../../config/worker-count.ts'
@@ -39,6 +40,7 @@ import { loadAdminJwtVerifier } from './admin-jwt.ts'
 import { loadAccess } from './load-access.ts'
 import { ModeDrift } from './mode-drift.ts'
 import { NodeHooks } from './node-hooks.ts'
+import { warnIfUnrestricted } from './auth-warnings.ts'
 import { watchWarnings } from './node-warnings.ts'
 import { openBroker, type OpenBroker } from './open-broker.ts'
 import { managedEtcdStatus } from './open-coordination.ts'
@@ -89,6 +91,10 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const stores = new UserStores(config, ports)
     const readAccess = (): Promise<AccessPolicy> => loadAccess(config, ports, hooks.access, stores)
     const access = await readAccess().catch(failEarly)
+    const { jwt, http } = givenSources(config)
+    // Unlike EMQX with `no_match = deny`, the node does not restrict a client whose token or login response has no ACL.
+    if ((jwt ?? http) !== undefined && hooks.access.authorize === undefined)
+      warnIfUnrestricted(config, logger)
     const published = PublishedSettings.open(startup)
     await Promise.resolve(config).then(checkTlsEngine).catch(failEarly)
     const certificate = await AdminCertificate.load(config, ports).catch(failEarly)

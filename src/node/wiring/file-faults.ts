@@ -13,6 +13,7 @@ import { SystemClock } from '../../system/system-clock.ts'
 import { SystemRandom } from '../../system/system-random.ts'
 import { AdminCertificate } from './admin-certificate.ts'
 import { loadAdminJwtVerifier } from './admin-jwt.ts'
+import { warnIfUnrestricted } from './auth-warnings.ts'
 import { tlsOptions } from './listener-options.ts'
 import { loadAccess } from './load-access.ts'
 import { NodeHooks } from './node-hooks.ts'
@@ -60,14 +61,6 @@ export async function fileFaults(config: NodeConfig, logger: Logger): Promise<st
   )
   // `loadAccess` also reads the CA file if JWT or HTTP authentication is configured.
   return [...new Set(problems)]
-}
-
-function warnIfUnrestricted({ auth }: NodeConfig, logger: Logger): void {
-  if (auth.directory || auth.aclFile !== undefined || auth.http.authorize.url !== undefined) return
-  logger.warn(
-    'clients have no topic restrictions, unless their login supplies an ACL; to restrict them, set auth.aclFile, auth.directory or auth.http.authorize.url',
-    { event: 'auth.unrestricted' },
-  )
 }
 
 /** An unreadable connector secret is only a warning: the node starts without it, and reads it again at each reconnect. */

@@ -25,6 +25,7 @@ import type {
 } from '../../../core/ports/access-policy.ts'
 import type { AuthenticationMethod } from '../../../core/ports/enhanced-authentication.ts'
 import type { BasePorts } from '../broker-ports.ts'
+import { templateWarnings } from './auth-warnings.ts'
 import { readPostgresSecrets } from './open-postgres-users.ts'
 import { UserStores } from './user-stores.ts'
 
@@ -52,7 +53,7 @@ export async function loadAccess(
   const methods: AuthenticationMethod[] = []
   const rules: RuleSource[] = []
   const sources: Partial<Record<CredentialSourceName, CredentialSource | undefined>> = {
-    jwt: await loadTokens(auth, ports),
+    jwt: await loadTokens(auth, ports, stores),
     directory: auth.directory ? new DirectoryCredentials(stores.cache, stores.verifier) : undefined,
     postgres: stores.postgres,
     http: await loadHttpCredentials(auth, ports),
@@ -97,6 +98,11 @@ export async function loadAccess(
       credentials: credentialsOf(own.order ?? order, tls),
     })
   }
+  const hasUnverifiedNames = [{ anonymous, credentials }, ...entries.values()].some(
+    listener => listener.anonymous && listener.credentials === undefined,
+  )
+  for (const warning of templateWarnings(config, hasUnverifiedNames))
+    logger.warn(warning, { event: 'auth.template-ineffective' })
   return {
     digest: digest.digest('hex').slice(0, 16),
     fileNames: { logins, acl },
@@ -135,9 +141,13 @@ async function loadScram(file: string, digest: Hash, { random, logger }: BasePor
 }
 
 /** Imports `jose` only if JWT authentication is configured. */
-async function loadTokens(auth: NodeConfig['auth'], ports: BasePorts): Promise<CredentialSource | undefined> {
+async function loadTokens(
+  auth: NodeConfig['auth'],
+  ports: BasePorts,
+  { tokenKeys }: UserStores,
+): Promise<CredentialSource | undefined> {
   const { secretFile, publicKeyFile, jwks } = auth.jwt
   if ((secretFile ?? publicKeyFile ?? jwks) === undefined) return undefined
   const { loadJwtCredentials } = await import('../../auth/jwt-credentials.ts')
-  return await loadJwtCredentials(auth, ports)
+  return await loadJwtCredentials(auth, ports, tokenKeys)
 }

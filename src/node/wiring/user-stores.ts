@@ -3,6 +3,7 @@ import type { AccessRules, RuleSource } from '../../../core/ports/access-policy.
 import { ClientRules } from '../../auth/client-rules.ts'
 import { DirectoryRules } from '../../auth/directory/directory-rules.ts'
 import { DirectoryUsers } from '../../auth/directory/directory-users.ts'
+import type { KeySetCache } from '../../auth/jwt-keys.ts'
 import { PasswordVerifier } from '../../auth/password-verifier.ts'
 import { UserListeners } from '../../auth/directory/user-listeners.ts'
 import { PostgresCredentials } from '../../auth/postgres/postgres-credentials.ts'
@@ -21,6 +22,8 @@ export class UserStores implements UserPorts {
   readonly isEnabled: boolean
   /** Kept current even without `auth.directory`, so that users can be imported before the key is set. */
   readonly cache = new DirectoryCache()
+  /** The keys from the URL `auth.jwt.jwks`, so that clients can log in after a reload while that server is down. */
+  readonly tokenKeys: KeySetCache = {}
   readonly tenants: DirectoryTenants
   readonly verifier: PasswordVerifier
   /** Present with `auth.postgres`. */

@@ -1,0 +1,99 @@
+/** Warnings about settings under `auth` that are valid, but probably not what the operator meant, such as those copied from EMQX. */
+import type { Logger } from '../../../core/ports/logger.ts'
+import { contentTypeOf, FORM_TYPE } from '../../auth/http-request-template.ts'
+import { givenSources } from '../../config/listener-rules.ts'
+import type { NodeConfig } from '../../config/schema.ts'
+
+/** The placeholders of EMQX 4, and their current forms. */
+const FORMER_PLACEHOLDERS: Readonly<Record<string, string>> = {
+  u: '${username}',
+  c: '${clientid}',
+  P: '${password}',
+  a: '${peerhost}',
+  t: '${topic}',
+  A: '${access}',
+}
+/** The lookahead excludes percent-encoded bytes, such as `%c3`. */
+const FORMER_PLACEHOLDER = /%([ucPatArmCdp])(?![0-9A-Za-z])/g
+
+export function warnIfUnrestricted({ auth }: NodeConfig, logger: Logger): void {
+  if (auth.directory || auth.aclFile !== undefined || auth.http.authorize.url !== undefined) return
+  logger.warn(
+    'clients have no topic restrictions, unless their login supplies an ACL; to restrict them, set auth.aclFile, auth.directory or auth.http.authorize.url',
+    { event: 'auth.unrestricted' },
+  )
+}
+
+/** Each warning names its key and the remedy. `hasUnverifiedNames`: some listener accepts clients without checking their user names. */
+export function templateWarnings(config: NodeConfig, hasUnverifiedNames: boolean): string[] {
+  const { auth } = config
+  const { url, body, headers, authorize } = auth.http
+  const login = { 'auth.http.url': url, 'auth.http.body': body }
+  const authorization = {
+    'auth.http.authorize.url': authorize.url,
+    'auth.http.authorize.body': authorize.body,
+  }
+  const headerLists = { 'auth.http.headers': headers, 'auth.http.authorize.headers': authorize.headers ?? [] }
+  return [
+    ...Object.entries({ ...login, ...authorization }).flatMap(([key, text = '']) => textWarnings(key, text)),
+    ...Object.entries(headerLists).flatMap(([key, list]) => headerWarnings(key, list)),
+    ...authorizationWarnings(config, hasUnverifiedNames),
+    ...claimWarnings(auth.jwt),
+  ]
+}
+
+function textWarnings(key: string, text: string): string[] {
+  const warnings = [...text.matchAll(FORMER_PLACEHOLDER)].map(([placeholder, letter = '']) => {
+    const current = FORMER_PLACEHOLDERS[letter]
+    return `${key}: the placeholder ${placeholder} of EMQX 4 is sent literally; ${current === undefined ? 'remove it' : `write ${current}`}`
+  })
+  if (text.includes('$${'))
+    warnings.push(`${key}: $\${…} sends a $ before the value; write \${…}, except inside a Compose file`)
+  return warnings
+}
+
+function headerWarnings(key: string, headers: readonly string[]): string[] {
+  const warnings = headers.flatMap(header => textWarnings(key, header))
+  const type = contentTypeOf(headers)
+  if (type !== FORM_TYPE && !/[/+]json$/.test(type))
+    warnings.push(`${key}: the body is JSON despite this content-type; use application/json or ${FORM_TYPE}`)
+  if (headers.some(header => /^(content-length|transfer-encoding)=/i.test(header)))
+    warnings.push(`${key}: content-length and transfer-encoding corrupt the request; remove the header`)
+  return warnings
+}
+
+function authorizationWarnings(config: NodeConfig, hasUnverifiedNames: boolean): string[] {
+  const { http, jwt } = config.auth
+  const { url, body, headers = http.headers } = http.authorize
+  if (url === undefined) return []
+  const uses = (placeholder: string): boolean => [url, body, ...headers].join().includes(placeholder)
+  const warnings: string[] = []
+  if (uses('${password}'))
+    warnings.push(
+      'auth.http.headers: ${password} is empty in authorization requests; set auth.http.authorize.headers',
+    )
+  if (http.format !== 'emqx' || !uses('${username}')) return warnings
+  if (hasUnverifiedNames)
+    warnings.push(
+      'auth.http.authorize: no source verifies user names, so unlike in EMQX the service must also allow each operation with an empty ${username}; configure authentication, or remove that placeholder',
+    )
+  const hasTokens = givenSources(config).jwt !== undefined
+  if (
+    hasTokens &&
+    jwt.usernameClaim === undefined &&
+    !jwt.claims.some(claim => /=(%u|\$\{username\})$/.test(claim))
+  )
+    warnings.push(
+      "auth.http.authorize: ${username} is a token's claim sub, whereas EMQX sends the user name of the CONNECT; set auth.jwt.usernameClaim to the claim that holds the name",
+    )
+  return warnings
+}
+
+function claimWarnings({ claims, from }: NodeConfig['auth']['jwt']): string[] {
+  const known = from === 'username' ? ['${clientid}'] : ['${clientid}', '${username}']
+  const unknown = (claims.join().match(/\$\{[^}]*\}/g) ?? []).filter(found => !known.includes(found))
+  return unknown.map(
+    placeholder =>
+      `auth.jwt.claims: ${placeholder} has no value, so tokens are refused; write the value itself, or use ${known.join(' or ')}`,
+  )
+}
