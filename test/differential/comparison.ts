@@ -1,0 +1,162 @@
+/** Compares the results of a round that do not depend on timing. Each function returns one text for each difference. */
+import { topicMatches } from '../support/topic-matches.ts'
+import { BUSY_LABEL, type Delivery, type ScriptRun } from './script-run.ts'
+import { isContested, LATECOMER, publisherOf, READER, type Round, writesOf } from './script.ts'
+
+type Facts = ReadonlyMap<string, readonly string[]>
+
+export function differences(
+  round: Round,
+  index: number,
+  mosquitto: ScriptRun,
+  grapevine: ScriptRun,
+): string[] {
+  const isCertain = ({ round: number, client, label, qos }: Delivery): boolean =>
+    number === index &&
+    client !== LATECOMER &&
+    !(qos === 0 && (round.absent?.includes(client) === true || grapevine.uncertain.has(label))) &&
+    label !== BUSY_LABEL
+  const factsOf = (run: ScriptRun, deliveries: readonly Delivery[]): Facts =>
+    new Map([
+      ['responses', run.responses[index]!.toSorted()],
+      ...uncontestedValues(round, run.stored[index]!),
+      ...sequences(deliveries.filter(isCertain)),
+    ])
+  const expected = factsOf(mosquitto, withoutRedeliveries(mosquitto.deliveries))
+  const actual = factsOf(grapevine, withoutRepeats(withoutRedeliveries(grapevine.deliveries)))
+  // Mosquitto itself fails the last three checks for some slow subscribers, so they do not depend on its result.
+  const received = grapevine.deliveries.filter(delivery => delivery.round === index)
+  return [
+    ...differentFacts(expected, actual),
+    ...staleValues(round, received, grapevine.stored[index]!),
+    ...staleLateValues(round, received, grapevine.stored[index]!),
+    ...overtakenReplay(received),
+  ]
+}
+
+function differentFacts(expected: Facts, actual: Facts): string[] {
+  return [...new Set([...expected.keys(), ...actual.keys()])].flatMap(key => {
+    const [wanted = [], got = []] = [expected.get(key), actual.get(key)]
+    const first = [...wanted, undefined].findIndex((value, index) => value !== got[index])
+    if (first < 0) return []
+    const show = (values: readonly string[]): string =>
+      `${values[first] ?? 'nothing'}; ${values.length} in all`
+    return `${key}, entry ${first + 1}\n  Mosquitto: ${show(wanted)}\n  Grapevine: ${show(got)}`
+  })
+}
+
+function uncontestedValues(round: Round, stored: ReadonlyMap<string, string>): [string, string[]][] {
+  const writes = writesOf(round)
+  return [...stored]
+    .filter(([topic]) => !isContested(writes.get(topic) ?? []))
+    .map(([topic, label]) => [`the stored value of ${topic}`, [label]])
+}
+
+/** The messages of each subscription, topic and publisher, in order. QoS 0 has its own sequence, because it may overtake queued messages. */
+function sequences(deliveries: readonly Delivery[]): [string, string[]][] {
+  const groups = Map.groupBy(
+    deliveries,
+    each =>
+      `${streamOf(each)} from ${publisherOf(each.label)} at QoS ${each.wasPublishedAtQos0 ? '0' : '1 and 2'}`,
+  )
+  return [...groups].map(([key, group]) => [
+    key,
+    group.map(
+      each => `${each.label} (QoS ${each.qos}, ${each.hasRetainFlag ? 'RETAIN, ' : ''}${each.content})`,
+    ),
+  ])
+}
+
+/** Leaves out the QoS 1 messages that a client received on an earlier connection, and again with DUP. */
+function withoutRedeliveries(deliveries: readonly Delivery[]): Delivery[] {
+  const lastConnections = new Map<string, number>()
+  return deliveries.filter(delivery => {
+    const key = `${streamOf(delivery)} ${delivery.label}`
+    const lastConnection = lastConnections.get(key) ?? Infinity
+    lastConnections.set(key, delivery.connection)
+    return !(delivery.qos === 1 && delivery.isDuplicate && lastConnection < delivery.connection)
+  })
+}
+
+/** Leaves out the repeats that PROTOCOL 15.4 allows: an unchanged retained write, below QoS 2, right after another write of its topic. */
+function withoutRepeats(deliveries: readonly Delivery[]): Delivery[] {
+  const contents = new Map<string, string>()
+  const lastWrites = new Map<string, string>()
+  return deliveries.filter(delivery => {
+    const { isWrite, label, qos, content } = delivery
+    if (!isWrite) return true
+    const stream = streamOf(delivery)
+    const isRepeat = contents.get(`${stream} ${label}`) === content && lastWrites.get(stream) !== label
+    contents.set(`${stream} ${label}`, content)
+    lastWrites.set(stream, label)
+    return !isRepeat || qos === 2
+  })
+}
+
+/** A subscription that has received all writes of a topic must end with the stored one. */
+function staleValues(
+  round: Round,
+  received: readonly Delivery[],
+  stored: ReadonlyMap<string, string>,
+): string[] {
+  const writesByTopic = writesOf(round)
+  const streams = Map.groupBy(
+    received.filter(({ isWrite }) => isWrite),
+    streamOf,
+  )
+  return [...streams].flatMap(([stream, deliveries]) => {
+    const { client, topic } = deliveries[0]!
+    const writes = writesByTopic.get(topic) ?? []
+    const hasAll = writes.every(({ label }) => deliveries.some(delivery => delivery.label === label))
+    if (writes.length === 0 || !hasAll || valueOf(deliveries.at(-1)) === stored.get(topic)) return []
+    // A QoS 2 message cannot be repeated. After a reconnect, only QoS 1 messages arrive again behind an older redelivery.
+    const { qos } = deliveries.find(delivery => valueOf(delivery) === stored.get(topic)) ?? { qos: 1 }
+    if (round.absent?.includes(client) === true ? qos !== 1 : qos === 2 && isContested(writes)) return []
+    return staleValue(stream, deliveries, stored.get(topic))
+  })
+}
+
+/** A subscription that began during the traffic must end with the stored value of every topic that it matches. */
+function staleLateValues(
+  round: Round,
+  received: readonly Delivery[],
+  stored: ReadonlyMap<string, string>,
+): string[] {
+  const { lateFilter } = round
+  if (lateFilter === undefined) return []
+  const byTopic = Map.groupBy(
+    received.filter(({ client, isWrite }) => client === LATECOMER && isWrite),
+    ({ topic }) => topic,
+  )
+  return [...new Set([...stored.keys(), ...byTopic.keys()])]
+    .filter(
+      topic => topicMatches(lateFilter, topic) && valueOf(byTopic.get(topic)?.at(-1)) !== stored.get(topic),
+    )
+    .map(topic => staleValue(`${LATECOMER} on ${topic}`, byTopic.get(topic) ?? [], stored.get(topic)))
+}
+
+function staleValue(stream: string, deliveries: readonly Delivery[], stored = 'nothing'): string {
+  const received = deliveries.map(
+    ({ label, isEmpty, qos }) => `${label} (${isEmpty ? 'deletion, ' : ''}QoS ${qos})`,
+  )
+  return `${stream} does not end with the stored value\n  stored:   ${stored}\n  received: ${received.join(', ')}`
+}
+
+/** The retained messages of a new subscription come before its live ones. */
+function overtakenReplay(received: readonly Delivery[]): string[] {
+  const archive = received.filter(({ client, topic }) => client === READER && topic.startsWith('archive/'))
+  const firstLive = archive.findIndex(({ hasRetainFlag }) => !hasRetainFlag)
+  const late =
+    firstLive < 0 ? 0 : archive.slice(firstLive).filter(({ hasRetainFlag }) => hasRetainFlag).length
+  return late === 0
+    ? []
+    : [`${READER} got ${late} retained messages after the live ${archive[firstLive]!.label}`]
+}
+
+function valueOf(delivery: Delivery | undefined): string | undefined {
+  return delivery?.isEmpty === false ? delivery.label : undefined
+}
+
+function streamOf({ client, identifier, topic }: Delivery): string {
+  return `${client}${identifier === undefined ? '' : ` (subscription ${identifier})`} on ${topic}`
+}
