@@ -27,6 +27,8 @@ export const limits = {
   readAheadBytesMax: 1024 * 1024,
   readAheadBytesMin: 64 * 1024,
   readAheadBytesTotalMax: 64 * 1024 * 1024,
+  /** How long a closed connection's waiting QoS 0 messages are still published. The rest is discarded and counted. */
+  detachedInputMs: 60_000,
   /** Replaces `readAheadBytesMax` in a long pause without a rate limit, while half of `readAheadBytesTotalMax` is free. */
   readAheadLongPauseBytesMax: 16 * 1024 * 1024,
   /**

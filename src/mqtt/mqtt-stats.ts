@@ -22,6 +22,8 @@ export interface MqttStats {
   droppedTooLarge: number
   droppedExpired: number
   sessionsTakenOver: number
+  /** Closed connections whose waiting messages were given up; see `DetachedInput`. */
+  detachedInputsDiscarded: number
   sessionsExpired: number
   willsPublished: number
   /** Late wills that were not published, because their client had already replaced them. */
@@ -76,6 +78,7 @@ export function newMqttStats(): MqttStats {
     droppedTooLarge: 0,
     droppedExpired: 0,
     sessionsTakenOver: 0,
+    detachedInputsDiscarded: 0,
     sessionsExpired: 0,
     willsPublished: 0,
     willsSuperseded: 0,

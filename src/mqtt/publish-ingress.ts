@@ -144,11 +144,6 @@ export class PublishIngress {
     return delayMs
   }
 
-  /** True if the last call of `retainDelayMs` for this publisher returned a delay. */
-  wasDelayed(origin: PublishOrigin): boolean {
-    return this.#awaited.has(origin)
-  }
-
   #retainedTopicsOf(origin: PublishOrigin, message: Publication): string[] {
     if (this.#delayed?.parse(origin, message.topic) !== undefined) return []
     const rules = passesPipeline(origin, message.topic) ? this.rules : undefined
@@ -241,9 +236,9 @@ export class PublishIngress {
   #retainAndRoute(origin: PublishOrigin, message: Publication, slot: AcknowledgementSlot | undefined): void {
     const { retained, stats } = this.#services
     // `WillPublisher` has checked only the will's own topic, not one that a rule has given it or its copy.
-    if (origin.late !== undefined && message.retain && isObsolete(retained, message, origin.late))
-      stats.willsSuperseded++
-    else this.#route(origin, this.#retain(origin, message, slot), slot)
+    if (origin.late === undefined || !message.retain || !isObsolete(retained, message, origin.late))
+      this.#route(origin, this.#retain(origin, message, slot), slot)
+    else if (origin.source === sources.will) stats.willsSuperseded++
   }
 
   /** Returns the message to route. A will that is too old to be retained loses its RETAIN flag. */

@@ -100,7 +100,7 @@ export interface PublishOrigin {
   readonly rights?: Pick<ClientRights, 'mayWrite'> | undefined
   /** True if the outcome does not wait for slow subscribers, because there is no publisher to slow down. */
   readonly ignoresBackpressure?: boolean
-  /** Set for a will that is published some time after its connection ended. */
+  /** Set for a will or other message that is published some time after its connection ended. */
   readonly late?: LateWill | undefined
   /** The session of a connected client. */
   readonly session?: (Subscriber & { readonly queueDeliveries: QueueDeliveries | undefined }) | undefined

@@ -337,6 +337,81 @@ describe('an authorization service', () => {
       assert.deepEqual(topicsOf(observer), ['a', 'b'])
     })
 
+    describe('while a takeover cannot wait any longer', () => {
+      /** Their authorization takes twice as long as a takeover waits. */
+      const topics = Array.from({ length: 40 }, (_, i) => `reading/${i}`)
+      const readings = topics.map(topic => message(topic))
+
+      async function takeOver(
+        packets: Packet[],
+        connect: Partial<IConnectPacket> = {},
+      ): Promise<MemoryClient> {
+        const client = await harness.connect('c', { ...PERSISTENT, username: 'ann', ...connect })
+        await wait()
+        for (const packet of packets) send(client, packet)
+        const next = await harness.connect('c', { ...PERSISTENT, username: 'bob' })
+        await wait(1100)
+        assert.deepEqual([client.isClosed, next.of('connack').length], [true, 1])
+        return next
+      }
+
+      it('publishes the waiting QoS 0 messages before those of the new connection', async () => {
+        const next = await takeOver([...readings, { cmd: 'disconnect' }, message('ignored')], willOn('will'))
+        send(next, message('next'))
+        await wait(2000)
+        assert.deepEqual(topicsOf(observer), [...topics, 'next'])
+        assert.equal(harness.broker.stats.detachedInputsDiscarded, 0)
+      })
+
+      it('skips denied messages and other packets, but resolves their topic aliases', async () => {
+        const properties = { topicAlias: 1 }
+        const aliased = [message('aliased', { qos: 2, properties }), message('', { properties })]
+        await takeOver([
+          ...readings,
+          message('secret'),
+          subscription('a'),
+          message('b', { qos: 1 }),
+          ...aliased,
+        ])
+        await wait(2000)
+        assert.deepEqual([topicsOf(observer), harness.local.subscriptionCount], [[...topics, 'aliased'], 1])
+      })
+
+      it('keeps the ACL of the old connection’s user', async () => {
+        const rules = new ClientRules([
+          {
+            judge: ({ username }, _action, topic) => !topic.startsWith('own/') || topic === `own/${username}`,
+            mayReadSome: () => true,
+          },
+        ])
+        await start({ rules })
+        await takeOver([...readings, message('own/bob'), message('own/ann')])
+        await wait(2000)
+        assert.deepEqual(topicsOf(observer), [...topics, 'own/ann'])
+      })
+
+      it('discards the rest after the time limit, and lets the new connection publish', async () => {
+        const many = Array.from({ length: limits.detachedInputMs / SERVICE_MS + 50 }, (_, i) =>
+          message(`t/${i}`),
+        )
+        send(await takeOver(many), message('next'))
+        await wait(limits.detachedInputMs + 500)
+        assert.ok(topicsOf(observer).length < many.length)
+        assert.deepEqual(
+          [topicsOf(observer).at(-1), harness.broker.stats.detachedInputsDiscarded],
+          ['next', 1],
+        )
+      })
+
+      it('discards the rest if the service fails', async () => {
+        answer = ({ topic }) => topic !== topics[30] || FAILURE
+        send(await takeOver(readings), message('next'))
+        await wait(2000)
+        assert.deepEqual(topicsOf(observer), [...topics.slice(0, 30), 'next'])
+        assert.equal(harness.broker.stats.detachedInputsDiscarded, 1)
+      })
+    })
+
     it('loses no message that follows a CONNECT with a will', async () => {
       const client = harness.open()
       send(client, { cmd: 'connect', protocolVersion: 5, clientId: 'c', ...willOn('will') }, message('a'), {

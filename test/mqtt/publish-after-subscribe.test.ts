@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { generate, type IConnectPacket, type Packet } from 'mqtt-packet'
 import type { QoS } from '../../core/qos.ts'
+import { SessionArrival } from '../../src/mqtt/migration/arrival-state.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
 import { MemoryClient } from './support/memory-stream.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
@@ -94,6 +95,45 @@ describe('a PUBLISH that follows SUBSCRIBE', () => {
       })
     }
 
+    for (const filter of ['response', '$share/g/response']) {
+      it(`gets a QoS 0 response through ${filter} after a migration, without subscribing again`, async () => {
+        world = await ClusterWorld.start(1)
+        const service = open(0, 'service')
+        service.send(subscribe(filter))
+        await startDevice(0)
+        const other = open(2, 'other')
+        await world.clock.advance(100)
+        await startBatch(other)
+        const next = open(2, 'service')
+        next.send(publish('request', 'response'))
+        await world.clock.advance(500)
+        assert.deepEqual(payloadsOf(next), ['response'])
+      })
+    }
+
+    it('outlives a takeover on another node, and replaces no newer retained message of its client', async () => {
+      world = await ClusterWorld.start(1)
+      const observer = open(1, 'observer')
+      observer.send(subscribe('t/#'))
+      const first = open(0, 'gateway')
+      await world.clock.advance(500)
+      world.nodes[0]!.broker!.mqtt.ingress.hook = {
+        metrics: [],
+        matches: () => true,
+        call: (_origin, message) => new Promise(resolve => world.clock.schedule(700, () => resolve(message))),
+        whenWillsSettled: () => Promise.resolve(),
+      }
+      const retained = (topic: string, payload: string) => ({ ...publish(topic, payload), retain: true })
+      sendTogether(first, ...['1', '2', '3'].map(n => retained('t/reading', n)), retained('t/status', 'old'))
+      open(2, 'gateway').send(retained('t/status', 'new'))
+      await world.clock.advance(4000)
+      assert.deepEqual(payloadsOf(observer), ['1', 'new', '2', '3'])
+      const late = open(1, 'late')
+      late.send(subscribe('t/#'))
+      await world.clock.advance(500)
+      assert.deepEqual(payloadsOf(late).sort(), ['3', 'new'])
+    })
+
     it('does not wait for other clients’ routes if its subscription is already in effect', async () => {
       world = await ClusterWorld.start(1)
       const [service, other] = [open(0, 'service'), open(0, 'other')]
@@ -145,6 +185,36 @@ describe('a PUBLISH that follows SUBSCRIBE', () => {
       await endBarriers()
       assert.deepEqual(payloadsOf(observer), ['first'])
     })
+
+    for (const [subackBarrier, filters, levels] of [
+      ['all', ['response'], ['settled']],
+      ['local', ['response'], []],
+      ['settled', [], []],
+    ] as const) {
+      it(`makes a migrated session with ${filters.length} subscriptions wait for [${levels.join()}] at level ${subackBarrier}`, async () => {
+        harness = new MqttHarness({ subackBarrier })
+        const persistent = { clean: false, properties: { sessionExpiryInterval: 60 } }
+        const first = await harness.connect('c', persistent)
+        for (const filter of filters) await harness.subscribe(first, filter)
+        harness.barrier.isHeld = true
+        const publishAfterConnect = async (): Promise<string[]> => {
+          sendTogether(
+            await harness.connect('c', persistent),
+            publish('request', '1'),
+            publish('request', '2'),
+          )
+          return harness.barrier.asked.map(({ level }) => level)
+        }
+        assert.deepEqual(await publishAfterConnect(), [])
+        harness.broker.sessions.sessions.get('c')!.history.arrival = new SessionArrival(
+          { left: 10 },
+          () => undefined,
+        )
+        assert.deepEqual(await publishAfterConnect(), levels)
+        await endBarriers(false)
+        assert.deepEqual([harness.broker.stats.publishesReceived, harness.barrier.asked], [4, []])
+      })
+    }
 
     it('is published when the barrier times out', async () => {
       await request({})

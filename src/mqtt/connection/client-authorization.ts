@@ -15,18 +15,18 @@ import type { QoS } from '../../../core/qos.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'
 import type { Closable } from './connection-roles.ts'
-import { PublishGate } from './publish-gate.ts'
+import { PublishGate, type GatedConnection } from './publish-gate.ts'
 
 export const AUTHORIZATION_UNAVAILABLE = 'authorization is unavailable; try again later'
 
-export interface AuthorizedConnection extends RequestingClient, Pick<Closable, 'disconnect'> {
+export interface AuthorizedConnection
+  extends RequestingClient, GatedConnection, Pick<Closable, 'disconnect'> {
   readonly grant: Grant | undefined
   /** Serves as the current time, so that a cached decision costs no clock reading. */
   readonly lastReceivedAtMs: number
   readonly backlog: { readonly hasNormalDisconnect: boolean } | undefined
-  publishGate: PublishGate | undefined
-  continueReading(): void
-  readonly services: Pick<MqttServices, 'access' | 'clock' | 'stats'>
+  readonly detachedInput: { discard(): void } | undefined
+  readonly services: GatedConnection['services'] & Pick<MqttServices, 'access' | 'stats'>
 }
 
 /** The decisions about one topic or filter, as sets of `variantOf` bits. */
@@ -93,18 +93,16 @@ export class ClientAuthorization {
     this.#isSuperuser = isSuperuser(this.#connection)
   }
 
-  /** The gate keeps acknowledgements and pings flowing, and delays a takeover, which would discard the waiting messages. */
   async #pauseAndAsk(requests: readonly TopicRequest[]): Promise<void> {
     const connection = this.#connection
-    const gate = (connection.publishGate ??= new PublishGate(connection))
-    gate.barrierStarted()
-    gate.blocksPublish()
+    const resume = PublishGate.of(connection).pause()
     this.#isWaiting = true
     const decisions = new Map<string, boolean>()
     for (const request of requests) {
       const answer = await this.ask(request)
       if (connection.isAbandoned) return
       if (typeof answer !== 'boolean') {
+        connection.detachedInput?.discard()
         const withWill = connection.backlog?.hasNormalDisconnect !== true
         connection.disconnect(reason.serverBusy, AUTHORIZATION_UNAVAILABLE, { withWill, inLog: answer.fault })
         return
@@ -113,7 +111,7 @@ export class ClientAuthorization {
     }
     this.#pinned = decisions
     this.#isWaiting = false
-    gate.barrierEnded()
+    resume()
   }
 
   #known(request: TopicRequest): boolean | undefined {

@@ -18,12 +18,13 @@ import type { LinkReceiver } from '../bridges/link-receiver.ts'
 import type { AcknowledgementSlot } from './acknowledgement-queue.ts'
 import type { ClientAuthentication } from './client-authentication.ts'
 import type { ClientAuthorization } from './client-authorization.ts'
+import { DetachedInput } from './detached-input.ts'
 import { faultBeforeConnect } from '../handlers/before-connect.ts'
 import { foreignProtocolOf } from './foreign-protocol.ts'
 import type { InputBacklog } from './input-backlog.ts'
 import { handlePacket } from '../handlers/packet.ts'
 import type { ConnectionServices } from './connection-services.ts'
-import type { PublishGate } from './publish-gate.ts'
+import { PublishGate } from './publish-gate.ts'
 import { PublishThrottle } from './publish-throttle.ts'
 import { PublishSender, type PacketOutput } from './publish-sender.ts'
 import { flushActionFor, needsReadAhead, newBacklog, readAhead } from './read-ahead.ts'
@@ -107,10 +108,12 @@ export class ClientConnection
   topicAliases: Map<number, string> | undefined
   /** Set only if publish rate limits are configured and the client is not in-process. */
   throttle: PublishThrottle | undefined
-  /** Set while a SUBSCRIBE's barrier delays later PUBLISH packets, or a packet waits for `authorization`. */
+  /** Set while something may delay a PUBLISH. */
   publishGate: PublishGate | undefined
-  /** The outcome of an asynchronous `onPublish` call, for the PUBLISH at which processing is paused. */
-  hookVerdict: HookVerdict | 'pending' | undefined
+  /** The outcome of the `onPublish` call for the PUBLISH that is to be retried. */
+  hookVerdict: HookVerdict | undefined
+  /** Set while input outlives the closed connection. */
+  detachedInput: DetachedInput | undefined
   /** Input that was read ahead while processing was paused (read-ahead.ts). Dropped once processing has caught up. */
   backlog: InputBacklog | undefined
   /** Exists only while a packet is incomplete or processing is paused. */
@@ -140,7 +143,11 @@ export class ClientConnection
   }
 
   get rights(): PublishOrigin['rights'] {
-    return this.session?.rights
+    return this.detachedInput?.rights ?? this.session?.rights
+  }
+
+  get late(): PublishOrigin['late'] {
+    return this.detachedInput?.late
   }
 
   /** False while the broker has paused processing, during which the keep-alive timeout does not apply. */
@@ -154,7 +161,7 @@ export class ClientConnection
   }
 
   get isAbandoned(): boolean {
-    return this.state === 'closed'
+    return this.state === 'closed' && this.detachedInput === undefined
   }
 
   get remote(): string {
@@ -163,10 +170,6 @@ export class ClientConnection
 
   get isLimited(): boolean {
     return this.throttle?.isExceeded === true
-  }
-
-  get awaitsLookup(): boolean {
-    return !this.#isReading && this.services.ingress.wasDelayed(this)
   }
 
   get hasBufferedPublish(): boolean {
@@ -238,11 +241,14 @@ export class ClientConnection
         ? new PublishSender(terms, this, this.services)
         : new TenantSender(this.tenant, terms, this, this.services)
     session.client = this.sender
+    PublishGate.awaitMigration(this, session)
+    this.services.sessions.detachedInputs.get(session.clientId)?.whenDone(PublishGate.of(this).hold())
     this.continueReading()
   }
 
   continueReading(): void {
-    if (this.#isReading || this.state === 'closed') return
+    if (this.state === 'closed') return this.detachedInput?.resume()
+    if (this.#isReading) return
     this.#isReading = true
     this.lastReceivedAtMs = this.#now() // the pause does not count against the keep-alive
     if (this.backlog === undefined) this.stream.resume()
@@ -358,7 +364,7 @@ export class ClientConnection
     this.stream.end()
     this.services.connectMemory.release(this)
     this.throttle?.stop()
-    this.backlog?.clear()
+    if (this.detachedInput === undefined) this.backlog?.clear()
     this.#inputEnd?.deadline?.cancel()
     this.releaseOutput()
     this.services.sessions.onConnectionClosed(this, detail, withWill)
@@ -425,19 +431,20 @@ export class ClientConnection
 
   /**
    * Publishes the messages that wait for a rate limit or a barrier at once, before a takeover or shutdown would discard them. The flush
-   * ends early if back-pressure or a suspension pauses processing.
+   * ends early if back-pressure or a suspension pauses processing, or a message needs an answer (publish-gate.ts).
    */
   #flushBacklog(mayPublish: boolean): void {
     const backlog = this.backlog
-    if (this.hookVerdict === 'pending' && backlog?.hasNormalDisconnect === true && this.state !== 'closed')
-      return this.leave(false)
-    if (backlog === undefined || backlog.isFlushing) return
+    if (backlog === undefined || backlog.isFlushing || this.state === 'closed') return
     const isDelayed = this.throttle !== undefined || this.publishGate?.isBlocking === true
     backlog.isFlushing = true
-    this.publishGate = undefined
+    this.publishGate?.skipBarriers()
     this.throttle?.stop()
     if (mayPublish && isDelayed) this.continueReading()
-    if (backlog.hasNormalDisconnect && this.state !== 'closed') this.leave(false)
+    if (this.isAbandoned) return
+    if (this.publishGate?.isBlocking === true && this.#framer)
+      DetachedInput.start(this, this.#framer, backlog)
+    if (backlog.hasNormalDisconnect) this.leave(false)
   }
 
   #paceEndOfInput(error: string | undefined, isWritable: boolean): void {

@@ -1,3 +1,4 @@
+import type { ClientId } from '../../../core/ids.ts'
 import type { InboundLinks } from '../bridges/inbound-links.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { PresenceEvents } from '../presence-events.ts'
@@ -32,6 +33,8 @@ export interface SessionsForConnections {
   readonly isDraining: boolean
   /** True if the drain refuses in-process clients too. */
   readonly drainsInProcess: boolean
+  /** The latest `DetachedInput` of each client that has one. */
+  readonly detachedInputs: Map<ClientId, { whenDone(done: () => void): void }>
   readonly establisher: {
     /** Finds, claims and attaches the session for a CONNECT, and sends CONNACK, possibly asynchronously. */
     connect(request: ConnectRequest): void

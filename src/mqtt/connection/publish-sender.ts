@@ -33,7 +33,6 @@ export interface PacketOutput {
   readonly claimedUsername: string | undefined
   readonly connectAtMs: number
   readonly isLimited: boolean
-  readonly awaitsLookup: boolean
   readonly unresponsiveMs: number
   readonly publishGate: PublishGate | undefined
   readonly pendingRetained: SessionClient['pendingRetained']
@@ -112,10 +111,6 @@ export class PublishSender implements SessionClient {
   /** False: QoS 1 is sent before the journal commit, since MQTT allows the out-of-order duplicates that a crash causes [MQTT-4.6.0-6]. */
   get requiresCommit(): boolean {
     return false
-  }
-
-  get awaitsLookup(): boolean {
-    return this.#output.awaitsLookup
   }
 
   get unresponsiveMs(): number {

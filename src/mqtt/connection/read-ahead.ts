@@ -23,8 +23,6 @@ const QOS_2_FLAG = 0x04
 interface PausedConnection extends AcknowledgingConnection, ClientIdentity {
   readonly publishGate: PublishGate | undefined
   readonly isLimited: boolean
-  readonly awaitsLookup: boolean
-  readonly hookVerdict: unknown
   readonly authorization: unknown
   readonly isHeldBySubscriber: boolean
   readonly isAttached: boolean
@@ -32,15 +30,9 @@ interface PausedConnection extends AcknowledgingConnection, ClientIdentity {
     Pick<ConnectionServices, 'connectLimits' | 'journal' | 'ownership' | 'slow'>
 }
 
-/** True if the client is throttled, or waits for a barrier, an authorization, a hook, a retained lookup, or a slow subscriber. */
+/** True if the client is throttled, or waits at its gate or for a slow subscriber. */
 export function needsReadAhead(connection: PausedConnection): boolean {
-  return (
-    connection.isLimited ||
-    connection.publishGate?.isBlocking === true ||
-    connection.hookVerdict === 'pending' ||
-    connection.awaitsLookup ||
-    connection.isHeldBySubscriber
-  )
+  return connection.isLimited || connection.publishGate?.isBlocking === true || connection.isHeldBySubscriber
 }
 
 export function newBacklog(connection: PausedConnection): InputBacklog {

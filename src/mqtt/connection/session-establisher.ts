@@ -32,8 +32,7 @@ import type { Session } from '../session/session.ts'
 import { SessionRights } from '../session/session-rights.ts'
 import { AutoSubscriptions, sendPendingRetained } from '../subscribing/auto-subscribe.ts'
 
-/** How long a CONNECT waits for the previous connection's retained lookups and barriers, because a takeover would discard their messages. */
-const TAKEOVER_WAIT_MS_MAX = 1000
+/** How often a CONNECT checks whether the previous connection's `PublishGate` still delays it. */
 const TAKEOVER_POLL_MS = 10
 
 interface EstablisherComponents {
@@ -69,7 +68,7 @@ export class SessionEstablisher {
   }
 
   /** Finds, claims and attaches the session for a CONNECT, and sends CONNACK, possibly asynchronously. */
-  connect(request: ConnectRequest, waitedMs = 0): void {
+  connect(request: ConnectRequest): void {
     const { clientId, connection } = request
     const { ownership } = this.#services
     connection.state = 'claiming'
@@ -92,12 +91,7 @@ export class SessionEstablisher {
     if (user !== undefined && !this.#checkBinding(request, user)) return
     const earlier = (this.#claims.get(clientId) ?? this.#components.pending.requestOf(clientId))?.connection
     if (earlier?.state === 'claiming' && earlier.hasBufferedPublish) return this.#defer(request)
-    const previous = this.#held.get(clientId)?.client
-    if (
-      waitedMs < TAKEOVER_WAIT_MS_MAX &&
-      (previous?.awaitsLookup === true || previous?.delaysTakeover?.() === true)
-    )
-      return this.#retryTakeover(request, waitedMs)
+    if (this.#held.get(clientId)?.client?.delaysTakeover?.() === true) return this.#retryTakeover(request)
     this.#held.cancelConnect(clientId)
     if (this.#claims.has(clientId)) {
       const rival = this.#claims.get(clientId)
@@ -118,9 +112,9 @@ export class SessionEstablisher {
     else this.#establish(request, session.token, true)
   }
 
-  #retryTakeover(request: ConnectRequest, waitedMs: number): void {
+  #retryTakeover(request: ConnectRequest): void {
     this.#services.clock.schedule(TAKEOVER_POLL_MS, () => {
-      if (request.connection.state !== 'closed') this.connect(request, waitedMs + TAKEOVER_POLL_MS)
+      if (request.connection.state !== 'closed') this.connect(request)
     })
   }
 

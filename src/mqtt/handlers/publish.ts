@@ -7,6 +7,7 @@ import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts
 import type { ClientAuthorization } from '../connection/client-authorization.ts'
 import type { Receipt } from '../connection/client-publications.ts'
 import { PlainPublication } from '../connection/plain-publication.ts'
+import { PublishGate } from '../connection/publish-gate.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
 import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
@@ -27,11 +28,12 @@ export interface PublishingConnection
   readonly throttle: PublishThrottle | undefined
   readonly authorization: ClientAuthorization | undefined
   readonly isHeld: boolean
-  hookVerdict: HookVerdict | 'pending' | undefined
+  publishGate: PublishGate | undefined
+  hookVerdict: HookVerdict | undefined
   topicAliases: Map<number, string> | undefined
   readonly services: Pick<
     ConnectionServices,
-    'clock' | 'decoder' | 'ingress' | 'journal' | 'options' | 'ownership' | 'refused' | 'stats' | 'timeline'
+    'barrier' | 'clock' | 'decoder' | 'ingress' | 'journal' | 'options' | 'refused' | 'stats' | 'timeline'
   >
 }
 
@@ -71,7 +73,6 @@ export function handlePublish(
   const payloadBytes = decoder.payloadEnd - decoder.payloadStart
   if (qos === 0 && refusal === refusals.notUtf8) return refusal
   const hook = refusal === refusals.notUtf8 ? undefined : services.ingress.hookFor(connection, topic)
-  if (hook !== undefined && connection.hookVerdict === 'pending') return 'retry'
   const hold = qos === 0 ? undefined : (holdOf(connection) ?? connection.link?.hold())
   if (hold !== undefined) return hold
 
@@ -141,7 +142,7 @@ function awaitIndex(
   const delayMs = ingress.retainDelayMs(connection, message)
   if (delayMs === 0) return false
   connection.hookVerdict = verdict // the retry must not call the hook again
-  clock.schedule(delayMs, () => connection.continueReading())
+  clock.schedule(delayMs, PublishGate.of(connection).pause())
   return true
 }
 
@@ -172,18 +173,14 @@ function callHook(
   hook: Pick<PublishHook, 'call'>,
   topic: string,
 ): HookVerdict | 'pending' {
-  const { decoder, ingress, ownership } = connection.services
-  const { qos, retain } = decoder
   const result = hook.call(connection, copyPublication(connection, topic))
   if (!(result instanceof Promise)) return result
+  const resume = PublishGate.of(connection).pause()
   void result.then(verdict => {
     connection.hookVerdict = verdict
-    if (connection.state !== 'closed') return connection.continueReading()
-    // The client will not send a QoS 0 message again.
-    if (qos > 0 || !isPublication(verdict) || !ownership.mayAcknowledge()) return
-    if (ingress.admit(connection, topic, qos, retain) === undefined) ingress.publish(connection, verdict)
+    resume()
   })
-  return (connection.hookVerdict = 'pending')
+  return 'pending'
 }
 
 /** True if some peers may not have accepted the QoS 2 message. */
@@ -240,6 +237,8 @@ function holdOf(connection: PublishingConnection): SinkAction | PacketFault | un
   const { services, session, openReceives } = connection
   const { decoder, options } = services
   if (session === undefined) return 'closed'
+  // A `DetachedInput` cannot acknowledge the message, so it is left for the client to send again.
+  if (connection.state === 'closed') return 'continue'
   if (!connection.mayAcknowledge || services.ingress.isPaused) {
     connection.awaitWake()
     return 'retry'

@@ -160,13 +160,12 @@ function awaitBarrier(
   // A shared subscription's route also changes when its member connects.
   const isShared = created.some(({ subscription }) => subscription.group !== undefined)
   const isRouted = barrier.isAppliedUpTo(isShared ? clock.now() : session.subscriptions.addedAtMs, level)
-  const gate = isRouted ? undefined : (connection.publishGate ??= new PublishGate(connection))
-  gate?.barrierStarted()
+  const release = isRouted ? undefined : PublishGate.of(connection).holdForBarrier(level)
   slot.expect()
   const onEnded = (isApplied: boolean): void => {
     if (!isApplied) onBarrierTimeout(connection, session, level, subscribed)
     slot.settle()
-    gate?.barrierEnded()
+    release?.()
   }
   if (early === undefined || !created.every(({ text }) => early.filters.has(text)))
     barrier.whenApplied(level, barrierTimeoutOf(level, options), onEnded)

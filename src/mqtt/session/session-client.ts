@@ -16,8 +16,6 @@ export interface SessionClient {
   readonly topicAliasMax?: number
   /** True if the client has recently exceeded its publish rate limit. */
   readonly isLimited: boolean
-  /** True while the client's input waits for a shared retained index (PROTOCOL 10.11). */
-  readonly awaitsLookup?: boolean
   /** How long the client has had deliveries without acknowledging any, rounded up to a second. */
   readonly unresponsiveMs?: number
   /** Maximum number of QoS ≥ 1 messages in flight. For a connection, see `InflightWindows`. */
@@ -59,7 +57,7 @@ export interface SessionClient {
   awaitStore(): void
   /** Called when the session begins to hold its publishers, which then depend on the client's acknowledgements. */
   onQueueFull?(): void
-  /** Returns true, for a limited time, if a takeover should be retried because a PUBLISH waits for a barrier (PROTOCOL 1.13). */
+  /** Returns true, for a limited time, if a takeover should be retried because a PUBLISH waits at the connection's gate (PROTOCOL 1.13). */
   delaysTakeover?(): boolean
   /** Closes the connection with 0x8E Session taken over, because another connection or node has taken over the session [MQTT-3.1.4-3]. */
   takeOver(detail: string): void

@@ -52,6 +52,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   readonly wills: Wills
   readonly commits: CommitWaiters
   readonly #services: ClientServices
+  readonly detachedInputs: SessionsForConnections['detachedInputs'] = new Map()
   readonly #connections = new Set<ClientConnection>()
   readonly #claims: ConnectClaims = new Map()
   readonly #waits: ArrivalWaits

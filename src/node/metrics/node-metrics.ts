@@ -72,6 +72,11 @@ export function nodeMetrics(
       'Connections ended by a session takeover on this or another node.',
       () => stats.sessionsTakenOver,
     ),
+    counter(
+      'mqtt_takeover_backlogs_discarded',
+      'Closed connections whose QoS 0 messages were discarded while they waited for authorization, a hook or a lookup.',
+      () => stats.detachedInputsDiscarded,
+    ),
     counter('mqtt_sessions_expired', 'Sessions ended by their expiry interval.', () => stats.sessionsExpired),
     gauge(
       'mqtt_ended_sessions_messages',
