@@ -60,19 +60,20 @@ describe('a PUBLISH that follows SUBSCRIBE', () => {
       await world.clock.advance(1)
     }
 
-    for (const [mode, version, qos] of [
-      ['gossip', 4, 0],
-      ['gossip', 5, 2],
-      ['etcd', 5, 1],
+    for (const [mode, version, qos, prefix] of [
+      ['gossip', 4, 0, ''],
+      ['gossip', 5, 2, ''],
+      ['gossip', 5, 1, '$share/g/'],
+      ['etcd', 5, 1, ''],
     ] as const) {
-      it(`gets all responses within one barrier (${mode}, protocol level ${version}, QoS ${qos})`, async () => {
+      it(`gets all responses through ${prefix}response/N within one barrier (${mode}, protocol level ${version}, QoS ${qos})`, async () => {
         world = await ClusterWorld.start(1, { mode })
         const service = open(0, 'service', version)
         await startDevice(0)
         await startBatch(service)
         const topics = Array.from({ length: 30 }, (_, i) => `response/${i}`)
         for (const [i, topic] of topics.entries())
-          sendTogether(service, subscribe(topic, 100 + i), publish('request', topic, qos, 1 + i))
+          sendTogether(service, subscribe(prefix + topic, 100 + i), publish('request', topic, qos, 1 + i))
         await world.clock.advance(150)
         assert.deepEqual(payloadsOf(service), topics)
       })
@@ -263,6 +264,38 @@ describe('a PUBLISH that follows SUBSCRIBE', () => {
       assert.deepEqual([...harness.local.filters()].sort(), ['request', 'response'])
     })
 
+    it('overlaps the barriers of shared subscriptions', async () => {
+      await request(
+        {},
+        ...['a', 'b'].flatMap(name => [subscribe(`$share/g/${name}`), publish('request', name)]),
+      )
+      await endBarriers()
+      assert.deepEqual(payloadsOf(observer), ['first', 'a', 'b'])
+    })
+
+    for (const earlier of [
+      publish('t', 'before'),
+      { cmd: 'unsubscribe', messageId: 2, unsubscriptions: ['$share/g/t'] },
+    ] satisfies Packet[]) {
+      it(`hides a shared subscription from an earlier ${earlier.cmd}, and then waits for its route again`, async () => {
+        const client = await request({}, earlier, subscribe('$share/g/t'), publish('t', 'after'))
+        await endBarriers()
+        assert.deepEqual(payloadsOf(client), [])
+        await endBarriers()
+        assert.deepEqual(payloadsOf(client), ['after'])
+        assert.ok(client.of('unsuback').every(({ granted }) => granted[0] === 0x11))
+      })
+    }
+
+    it('leaves no route behind whose SUBSCRIBE a takeover has skipped', async () => {
+      const persistent = { clean: false, properties: { sessionExpiryInterval: 60 } }
+      await request(persistent, subscribe('$share/g/t'), subscribe('later'))
+      await harness.connect('c', persistent)
+      await harness.clock.advance(1100)
+      assert.equal(harness.local.sharedGroup('g', 't'), undefined)
+      assert.deepEqual([...harness.local.filters()].sort(), ['request', 'response'])
+    })
+
     it('announces a later SUBSCRIBE that arrives in fragments', async () => {
       const client = await request({})
       for (const byte of generate(subscribe('later'), { protocolVersion: 5 }))
@@ -273,7 +306,7 @@ describe('a PUBLISH that follows SUBSCRIBE', () => {
     })
 
     it('announces only valid filters early, up to the session’s limit', async () => {
-      await request({}, ...['#/x', '$share/g/s', 'a', 'b', 'c', 'd', 'e'].map(filter => subscribe(filter)))
+      await request({}, ...['#/x', '$share/+/s', 'a', 'b', 'c', 'd', 'e'].map(filter => subscribe(filter)))
       assert.deepEqual([...harness.local.filters()].sort(), ['a', 'b', 'c', 'd', 'request', 'response'])
       await endBarriers()
       assert.deepEqual([...harness.local.filters()], ['request'])

@@ -438,6 +438,7 @@ export class ClientConnection
     if (backlog === undefined || backlog.isFlushing || this.state === 'closed') return
     const isDelayed = this.throttle !== undefined || this.publishGate?.isBlocking === true
     backlog.isFlushing = true
+    backlog.routes?.clear() // the flush skips their SUBSCRIBE packets
     this.publishGate?.skipBarriers()
     this.throttle?.stop()
     if (mayPublish && isDelayed) this.continueReading()

@@ -50,7 +50,6 @@ export class DetachedInput implements PacketSink {
     this.#framerBytes = framer.incomplete.length
     this.#deadlineMs = clock.now() + limits.detachedInputMs
     connectLimits.backlogTotal.bytes += this.#framerBytes
-    backlog.routes?.clear()
     sessions.detachedInputs.set(this.#clientId, this)
   }
 

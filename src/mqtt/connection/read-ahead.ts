@@ -22,6 +22,7 @@ const QOS_2_FLAG = 0x04
 
 interface PausedConnection extends AcknowledgingConnection, ClientIdentity {
   readonly publishGate: PublishGate | undefined
+  readonly isBridge: boolean
   readonly isLimited: boolean
   readonly authorization: unknown
   readonly isHeldBySubscriber: boolean

@@ -6,6 +6,7 @@ import { fullTopic } from '../../../core/directory/tenant-names.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 import type { ClientAuthorization } from '../connection/client-authorization.ts'
 import type { Receipt } from '../connection/client-publications.ts'
+import type { InputBacklog } from '../connection/input-backlog.ts'
 import { PlainPublication } from '../connection/plain-publication.ts'
 import { PublishGate } from '../connection/publish-gate.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
@@ -27,6 +28,7 @@ export interface PublishingConnection
   readonly link: LinkReceiver | undefined
   readonly throttle: PublishThrottle | undefined
   readonly authorization: ClientAuthorization | undefined
+  readonly backlog: InputBacklog | undefined
   readonly isHeld: boolean
   publishGate: PublishGate | undefined
   hookVerdict: HookVerdict | undefined
@@ -83,6 +85,7 @@ export function handlePublish(
   const verdict = hook === undefined ? denial : hookVerdictOf(connection, hook, topic, denial)
   if (verdict === 'pending' || awaitIndex(connection, topic, verdict)) return 'retry'
   authorization?.packetHandled()
+  connection.backlog?.routes?.memberships.leaveMatching(topic)
   services.stats.publishesReceived++
   services.stats.payloadBytesReceived += payloadBytes
   if (verdict === 'disconnect') {

@@ -97,6 +97,7 @@ export function handleSubscribe(
   const startConsumers = queues?.holdConsumers(session)
   const retained: RetainedReplay[] = []
   const created: CreatedSubscription[] = []
+  connection.backlog?.routes?.makeWay()
   const codes = subscriptions.map((requested, i) => {
     if (barrier === undefined) return reason.implementationSpecificError
     if (i >= limits.filtersPerSubscribeMax) return overQuota(connection, session)
@@ -235,6 +236,7 @@ export function handleUnsubscribe(
 
 /** Returns the UNSUBACK reason code. */
 function unsubscribe(connection: SubscribingConnection, session: Session, filter: string): number {
+  connection.backlog?.routes?.memberships.leave(filter)
   const parsed = parseFilter(filter)
   if (parsed && !session.rights.mayUnsubscribe(parsed.filter, parsed.group)) return reason.notAuthorized
   if (
