@@ -42,6 +42,8 @@ export interface Grant {
 }
 
 export type Access = 'read' | 'write'
+/** `delay` asks about `$delayed/N/TOPIC`. Only the rules that name `$delayed` apply, and only a denial has an effect. */
+export type RuleAccess = Access | 'delay'
 
 export interface AccessClient {
   readonly clientId: ClientId
@@ -54,11 +56,11 @@ export interface AccessClient {
 export interface RuleSource {
   /**
    * Returns true to allow, false to deny, and undefined if no rule applies. `qos` and `isRetained` describe the message
-   * of a `write`. Never throws.
+   * of a `write` or `delay`. Never throws.
    */
   judge(
     client: AccessClient,
-    access: Access,
+    access: RuleAccess,
     topic: string,
     qos: QoS,
     isRetained: boolean,
@@ -70,6 +72,8 @@ export interface RuleSource {
   mayUnsubscribe?(filter: string, client: AccessClient, group?: string): boolean
   /** If set, it replaces this source for a client whose per-client ACL is an allow list. */
   readonly denialsOnly?: RuleSource
+  /** If set, it is also asked under an anonymous client's unverified user name. Only its denials count. */
+  readonly forClaimedNames?: RuleSource
 }
 
 /**
@@ -98,6 +102,8 @@ export interface ClientRights {
   /** True while the user's ACL is still being read. Nothing is denied meanwhile, so messages must be checked again before delivery. */
   readonly isUnverified?: boolean
   mayWrite(topic: string, qos: QoS, isRetained: boolean): boolean
+  /** False if a rule denies `$delayed/N/TOPIC`. TOPIC needs `mayWrite` too. */
+  mayWriteDelayed?(topic: string, qos: QoS, isRetained: boolean): boolean
   mayRead(topic: string): boolean
   /** False if a subscription to this filter, given without `$share/…`, may read no topic. For a wildcard filter, true is no guarantee. */
   mayReadSome(filter: string): boolean
@@ -156,6 +162,8 @@ export interface AccessRules {
   readonly tenants?: TenantRegistry | undefined
   /** `own` is the per-client ACL. Returns undefined for an unrestricted client. */
   rightsOf(client: AccessClient, own: Grant['rules']): ClientRights | undefined
+  /** Returns the grant for an anonymous client that sent a user name. The name can match denials, but gains no right. */
+  claim?(name: string, grant: Grant | undefined): Grant | undefined
   /** Reads the result of `PerClientAcl.serialize`. Returns undefined if the text is invalid. */
   restoreAcl(text: string): PerClientAcl | undefined
 }

@@ -5,6 +5,7 @@ import type {
   AccessClient,
   CredentialSource,
   Credentials,
+  RuleAccess,
   RuleSource,
   Verdict,
 } from '../../core/ports/access-policy.ts'
@@ -108,7 +109,8 @@ export class HookRules implements RuleSource {
     this.#logger = logger
   }
 
-  judge(client: AccessClient, access: Access, topic: string): Answer {
+  judge(client: AccessClient, access: RuleAccess, topic: string): Answer {
+    if (access === 'delay') return undefined
     try {
       const answer: unknown = this.#authorize(client, access, topic) ?? undefined
       if (answer === undefined || typeof answer === 'boolean') return answer

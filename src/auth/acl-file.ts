@@ -8,15 +8,22 @@
  * Patterns apply only if none of the user's own lines decides. Unlike in Mosquitto, %u grants nothing to a user name with `/`.
  */
 import type { Hash } from 'node:crypto'
-import type { Access, AccessClient, RuleSource } from '../../core/ports/access-policy.ts'
+import type { AccessClient, RuleAccess, RuleSource } from '../../core/ports/access-policy.ts'
 import { tenantOfTopic } from '../../core/directory/tenant-names.ts'
-import { hasWildcard, levelsMatch, topicFilterFault } from '../../core/topic.ts'
+import type { QoS } from '../../core/qos.ts'
+import { hasWildcard, isReservedTopic, topicFilterFault } from '../../core/topic.ts'
+import { AclWarnings } from './acl-warnings.ts'
 import { forEachAuthLine, lineError, type AuthFile } from './auth-file.ts'
-import { allows, TopicRules, type Permission } from './topic-rules.ts'
+import { actionOf, CLIENT_ID, compileRule, PUBLISH, READ, SUBSCRIBE, USERNAME } from './matcher/acl-rule.ts'
+import { coversFilter, RuleMatcher } from './matcher/rule-matcher.ts'
+
+const ACTIONS = { read: READ, write: PUBLISH, readwrite: READ | PUBLISH, deny: READ | PUBLISH }
+/** The user a/b must not get access to a subtree of the user a. */
+const SINGLE_LEVEL = [USERNAME]
 
 interface Pattern {
   readonly filter: string
-  readonly permission: Permission
+  readonly permission: keyof typeof ACTIONS
 }
 
 /** A `topic` or `pattern` line. */
@@ -28,56 +35,75 @@ export interface AclLine extends Pattern {
 
 export class AclFile implements RuleSource {
   /** The tenants whose topics the rules name. */
-  readonly tenants: ReadonlySet<string>
+  readonly tenants = new Set<string>()
+  readonly forClaimedNames: RuleSource = {
+    judge: (client, access, topic, qos, isRetained) => {
+      const action = actionOf(access, qos, isRetained)
+      return (
+        this.#ownDecision(action, topic, client) ?? this.#patterns?.first(action, topic, client)?.isAllowed
+      )
+    },
+    mayReadSome: () => false,
+  }
   /** The `topic` rules of each user. The key undefined is for anonymous clients. */
-  readonly #rulesByUser: ReadonlyMap<string | undefined, TopicRules>
-  readonly #patterns: readonly Pattern[]
+  readonly #rulesByUser = new Map<string | undefined, RuleMatcher>()
+  #patterns: RuleMatcher | undefined
 
-  constructor(
-    rulesByUser: ReadonlyMap<string | undefined, TopicRules>,
-    patterns: readonly Pattern[],
-    tenants: ReadonlySet<string>,
-  ) {
-    this.tenants = tenants
-    this.#rulesByUser = rulesByUser
-    // Sort deny patterns first, so that they take precedence.
-    this.#patterns = [...patterns].sort(
-      (a, b) => Number(b.permission === 'deny') - Number(a.permission === 'deny'),
+  add({ filter, permission, isPattern, user }: AclLine): void {
+    const tenant = tenantOfTopic(filter)
+    if (tenant !== undefined) this.tenants.add(tenant)
+    const isAllowed = permission !== 'deny'
+    const rules = (isPattern ? this.#patterns : this.#rulesByUser.get(user)) ?? new RuleMatcher()
+    if (isPattern) this.#patterns = rules
+    else this.#rulesByUser.set(user, rules)
+    rules.add(
+      compileRule({
+        position: Number(isAllowed), // a denial wins, wherever it is in the file
+        isAllowed,
+        actions: ACTIONS[permission],
+        filter: isPattern ? filter.replaceAll('%u', USERNAME).replaceAll('%c', CLIENT_ID) : filter,
+        singleLevel: isAllowed ? SINGLE_LEVEL : undefined,
+      }),
     )
   }
 
   /** True if the file has no `topic` or `pattern` rules, and so allows nothing. */
   get isEmpty(): boolean {
-    return this.#rulesByUser.size === 0 && this.#patterns.length === 0
+    return this.#rulesByUser.size === 0 && this.#patterns === undefined
   }
 
   hasUser(name: string): boolean {
     return this.#rulesByUser.has(name)
   }
 
-  judge(client: AccessClient, access: Access, topic: string): boolean | undefined {
-    const levels = topic.split('/')
-    const own = this.#rulesByUser.get(client.username)?.judge(access, topic, levels)
-    if (own !== undefined || this.#patterns.length === 0) return own
-    if (hasWildcardInName(client)) return false
-    for (const { filter, permission } of this.#patterns) {
-      if (permission !== 'deny' && !allows(permission, access)) continue
-      const resolved = filterFor(client, filter, permission)
-      if (resolved !== undefined && levelsMatch(resolved.split('/'), levels)) return permission !== 'deny'
-    }
-    return undefined
+  judge(
+    client: AccessClient,
+    access: RuleAccess,
+    topic: string,
+    qos: QoS,
+    isRetained: boolean,
+  ): boolean | undefined {
+    const action = actionOf(access, qos, isRetained)
+    const own = this.#ownDecision(action, topic, client)
+    if (own !== undefined || this.#patterns === undefined) return own
+    if (access !== 'delay' && hasWildcardInName(client)) return false
+    return this.#patterns.first(action, topic, client)?.isAllowed
   }
 
   mayReadSome(client: AccessClient, filter: string): boolean {
-    const levels = filter.split('/')
-    if (this.#rulesByUser.get(client.username)?.mayReadSome(levels) === true) return true
-    if (this.#patterns.length === 0 || hasWildcardInName(client)) return false
-    const rules = new TopicRules()
-    for (const { filter: pattern, permission } of this.#patterns) {
-      const resolved = filterFor(client, pattern, permission)
-      if (resolved !== undefined) rules.add(resolved, permission)
-    }
-    return rules.mayReadSome(levels)
+    const lists = [
+      this.#rulesByUser.get(client.username),
+      hasWildcardInName(client) ? undefined : this.#patterns,
+    ]
+    // A rule that covers the whole filter is found without a search below the filter's wildcards.
+    return (
+      lists.some(rules => rules?.first(SUBSCRIBE, filter, client, coversFilter)?.isAllowed) ||
+      lists.some(rules => rules?.mayReadSome(filter, client))
+    )
+  }
+
+  #ownDecision(action: number, topic: string, client: AccessClient): boolean | undefined {
+    return this.#rulesByUser.get(client.username)?.first(action, topic, client)?.isAllowed
   }
 }
 
@@ -86,46 +112,41 @@ function hasWildcardInName({ clientId, username = '' }: AccessClient): boolean {
   return hasWildcard(clientId) || hasWildcard(username)
 }
 
-/** Substitutes %c and %u. Returns undefined if the pattern does not apply to the client. */
-function filterFor(
-  { clientId, username }: AccessClient,
-  pattern: string,
-  permission: Permission,
-): string | undefined {
-  if (pattern.includes('%u')) {
-    if (username === undefined) return undefined
-    // The user a/b must not get access to a subtree of the user a.
-    if (username.includes('/') && permission !== 'deny') return undefined
-  }
-  return pattern.replace(/%[cu]/g, name => (name === '%c' ? clientId : (username ?? '')))
-}
-
 export function aclFileAt(path: string, digest?: Hash): AuthFile {
   return { path, what: 'the ACL file', key: 'auth.aclFile', digest }
 }
 
 /** Rejects with AUTH_FILE_INVALID if the file is unreadable or has an invalid line, and names the first such line. */
-export async function loadAclFile(path: string, digest?: Hash): Promise<AclFile> {
-  const file = aclFileAt(path, digest)
-  const rulesByUser = new Map<string | undefined, TopicRules>()
-  const patterns: Pattern[] = []
-  const tenants = new Set<string>()
-  await forEachAclRule(file, ({ filter, permission, isPattern, user }) => {
-    const tenant = tenantOfTopic(filter)
-    if (tenant !== undefined) tenants.add(tenant)
-    if (isPattern) {
-      patterns.push({ filter, permission })
-      return
-    }
-    let rules = rulesByUser.get(user)
-    if (rules === undefined) rulesByUser.set(user, (rules = new TopicRules()))
-    rules.add(filter, permission)
+export async function loadAclFile(
+  path: string,
+  digest?: Hash,
+  warnings = new AclWarnings({}),
+): Promise<AclFile> {
+  const acl = new AclFile()
+  await forEachAclRule(aclFileAt(path, digest), (line, number) => {
+    acl.add(line)
+    check(line, number, warnings)
   })
-  return new AclFile(rulesByUser, patterns, tenants)
+  return acl
+}
+
+function check({ filter, permission, isPattern, user }: AclLine, line: number, warnings: AclWarnings): void {
+  const isAllowed = permission !== 'deny'
+  warnings.checkTopic(line, filter, isAllowed)
+  if (isPattern ? filter.includes('%u') : user !== undefined) warnings.checkUse(line, isAllowed)
+  if (!isPattern && user !== undefined) warnings.checkUser(line, user)
+  if (!isPattern && /%[cu]/.test(filter))
+    warnings.add(line, '%c and %u are literal text in a topic line; use a pattern line')
+  if (filter.includes('${')) warnings.add(line, '${…} is literal text; use %c or %u in a pattern line')
+  if (permission === 'write' && isReservedTopic(filter))
+    warnings.add(line, 'no client can publish below $SYS; remove the rule')
 }
 
 /** Rejects like `loadAclFile`. */
-export async function forEachAclRule(file: AuthFile, visit: (line: AclLine) => void): Promise<void> {
+export async function forEachAclRule(
+  file: AuthFile,
+  visit: (line: AclLine, number: number) => void,
+): Promise<void> {
   let user: string | undefined
   await forEachAuthLine(file, (text, number) => {
     const [keyword = '', rest = ''] = splitOnce(text)
@@ -140,15 +161,13 @@ export async function forEachAclRule(file: AuthFile, visit: (line: AclLine) => v
       throw lineError(file, number, 'expected a line that begins with "user", "topic" or "pattern"')
     const rule = parseRule(keyword, rest)
     if (typeof rule === 'string') throw lineError(file, number, rule)
-    visit({ ...rule, isPattern: keyword === 'pattern', user })
+    visit({ ...rule, isPattern: keyword === 'pattern', user }, number)
   })
 }
 
-const PERMISSIONS: readonly string[] = ['read', 'write', 'readwrite', 'deny'] satisfies Permission[]
-
 function parseRule(keyword: string, text: string): Pattern | string {
   const [first = '', rest = ''] = splitOnce(text)
-  const isPermission = PERMISSIONS.includes(first)
+  const isPermission = Object.hasOwn(ACTIONS, first)
   if (first === '' || (isPermission && rest === ''))
     return `the topic is missing; expected ${keyword} [read|write|readwrite|deny] <filter>`
   if (!isPermission && rest !== '')
@@ -156,7 +175,7 @@ function parseRule(keyword: string, text: string): Pattern | string {
   const filter = isPermission ? rest : first
   const fault = topicFilterFault(filter, Infinity)
   if (fault !== undefined) return `the topic ${JSON.stringify(filter)} ${fault}`
-  return { filter, permission: isPermission ? (first as Permission) : 'readwrite' }
+  return { filter, permission: isPermission ? (first as Pattern['permission']) : 'readwrite' }
 }
 
 /** Splits off the first word at the spaces or tabs that follow it. */

@@ -8,17 +8,26 @@
  * wildcard `eq` rule or names a queue, or if `auth.refuseUnreadable` is set. An unresolved placeholder or an unsupported condition
  * widens a deny rule and disables an allow rule.
  */
-import { isDeepStrictEqual } from 'node:util'
 import type {
-  Access,
   AccessClient,
   FilterVerdict,
   PerClientAcl,
+  RuleAccess,
   RuleSource,
 } from '../../core/ports/access-policy.ts'
 import type { QoS } from '../../core/qos.ts'
-import { hasWildcard, levelsMatch, topicFilterFault } from '../../core/topic.ts'
-import { covers, overlap } from './filter-relations.ts'
+import { hasWildcard, topicFilterFault } from '../../core/topic.ts'
+import {
+  actionOf,
+  CLIENT_ID,
+  compileFailingClosed,
+  publishActions,
+  READ,
+  SUBSCRIBE,
+  USERNAME,
+  widened,
+} from './matcher/acl-rule.ts'
+import { coversFilter, RuleMatcher } from './matcher/rule-matcher.ts'
 
 /** Values for placeholders such as `${client_attrs.site}`. */
 export type ClientAttributes = Readonly<Record<string, string>>
@@ -33,18 +42,13 @@ export interface ClientRule {
   readonly retain?: boolean
 }
 
-interface AclRule {
-  readonly isAllowed: boolean
-  readonly action: ClientRule['action']
-  readonly levels: readonly string[]
-  /** Set for an `eq` rule with wildcards, which applies to a SUBSCRIBE for exactly this filter. */
-  readonly exactFilter: string | undefined
-  /** The QoS levels at which the rule applies to a publish; undefined matches any level. */
-  readonly qos: readonly number[] | undefined
-  readonly retain: boolean | undefined
-}
+/** The values that leave the placeholders in a rule, for `RuleMatcher` to resolve for each client. */
+export const SHARED_VALUES: ReadonlyMap<string, string> = new Map([
+  ['username', USERNAME],
+  ['clientid', CLIENT_ID],
+])
 
-/** An `AclRule` as it is stored with a session. Placeholders are already resolved. */
+/** A rule for one topic, as it is stored with a session. `isExact` marks an `eq` rule with wildcards. */
 type StoredRule = readonly [
   isAllowed: boolean,
   action: ClientRule['action'],
@@ -54,11 +58,63 @@ type StoredRule = readonly [
   retain: boolean | null,
 ]
 
-export class ClientAcl implements PerClientAcl, RuleSource {
-  readonly #rules: readonly AclRule[]
+/** Applies a list of rules in this format. */
+class RuleList implements RuleSource {
+  readonly #rules = new RuleMatcher()
+  /** The exact filters of the rules for subscribing, as ordinary filters. */
+  readonly #exactFilters: RuleMatcher | undefined
 
-  private constructor(rules: readonly AclRule[]) {
-    this.#rules = rules
+  constructor(rules: readonly StoredRule[]) {
+    for (const [position, [isAllowed, action, filter, isExact, qos, retain]] of rules.entries()) {
+      const writes = action === 'subscribe' ? 0 : publishActions(qos ?? undefined, retain ?? undefined)
+      const spec = { position, isAllowed, filter, actions: writes | (action === 'publish' ? 0 : READ) }
+      for (const rule of compileFailingClosed({ ...spec, isExact })) {
+        this.#rules.add(rule)
+        if (rule.isExact) (this.#exactFilters ??= new RuleMatcher()).add({ ...rule, isExact: false })
+      }
+    }
+  }
+
+  judge(
+    client: AccessClient,
+    access: RuleAccess,
+    topic: string,
+    qos: QoS,
+    isRetained: boolean,
+  ): boolean | undefined {
+    return this.#rules.first(actionOf(access, qos, isRetained), topic, client)?.isAllowed
+  }
+
+  mayReadSome(client: AccessClient, filter: string): boolean {
+    return this.#rules.mayReadSome(filter, client)
+  }
+
+  judgeFilter(filter: string, client: AccessClient): FilterVerdict {
+    const exact = this.#exactFilters?.overlapping(SUBSCRIBE, filter, client) ?? []
+    if (exact.length === 0) return 'accepted'
+    const first = this.#rules.first(SUBSCRIBE, filter, client, coversFilter)
+    if (first !== undefined) return first.isAllowed ? 'accepted' : 'refused'
+    // No applicable rule covers the whole filter. A wildcard filter that overlaps a denied `eq` filter could bypass the denial.
+    if (hasWildcard(filter) && exact.some(({ rule }) => !rule.isAllowed)) return 'refused'
+    return exact.some(({ rule }) => rule.isAllowed) ? 'if-readable' : 'accepted'
+  }
+}
+
+/** Compiles rules that many clients share, such as those of a role. Throws like `ClientAcl.parse`. */
+export function compileShared(entries: readonly unknown[]): RuleSource {
+  return new RuleList(entries.flatMap(entry => parseRule(entry, SHARED_VALUES)))
+}
+
+/** One client's rules, whose placeholders are already resolved. */
+export class ClientAcl extends RuleList implements PerClientAcl {
+  /** True if the ACL has only allow rules. The stored form does not tell whether they came from `{pub, sub, all}` or from a list. */
+  readonly isAllowList: boolean
+  readonly #text: string
+
+  private constructor(rules: readonly StoredRule[]) {
+    super(rules)
+    this.isAllowList = rules.every(([isAllowed]) => isAllowed)
+    this.#text = JSON.stringify(rules)
   }
 
   /** Throws an Error that describes the first invalid rule. */
@@ -69,19 +125,6 @@ export class ClientAcl implements PerClientAcl, RuleSource {
     return new ClientAcl(entriesOf(acl).flatMap(entry => parseRule(entry, values)))
   }
 
-  /** Like `parse`, for rules that many clients share. Those without placeholders are parsed only once. */
-  static template(entries: readonly unknown[]): (client: AccessClient) => ClientAcl {
-    const fixed = entries.map(entry =>
-      JSON.stringify(entry).includes('${') ? undefined : parseRule(entry, new Map()),
-    )
-    return ({ clientId, username = '' }) => {
-      const values = new Map<string, string>().set('clientid', clientId).set('username', username)
-      return new ClientAcl(
-        entries.flatMap((entry, index) => fixed[index] ?? parseRule(entry, values, ['username', 'clientid'])),
-      )
-    }
-  }
-
   /** Reads the result of `serialize`. Returns undefined if the text is invalid. */
   static restore(text: string): ClientAcl | undefined {
     let stored: unknown
@@ -90,86 +133,15 @@ export class ClientAcl implements PerClientAcl, RuleSource {
     } catch {
       return undefined
     }
-    if (!Array.isArray(stored) || !stored.every(isStoredRule)) return undefined
-    return new ClientAcl(
-      stored.map(([isAllowed, action, filter, isExact, qos, retain]) => ({
-        isAllowed,
-        action,
-        levels: filter.split('/'),
-        exactFilter: isExact ? filter : undefined,
-        qos: qos ?? undefined,
-        retain: retain ?? undefined,
-      })),
-    )
-  }
-
-  /** True if the ACL has only allow rules. The stored form does not tell whether they came from `{pub, sub, all}` or from a list. */
-  get isAllowList(): boolean {
-    return this.#rules.every(({ isAllowed }) => isAllowed)
+    return Array.isArray(stored) && stored.every(isStoredRule) ? new ClientAcl(stored) : undefined
   }
 
   serialize(): string {
-    const stored = this.#rules.map(
-      ({ isAllowed, action, levels, exactFilter, qos = null, retain = null }): StoredRule => [
-        isAllowed,
-        action,
-        levels.join('/'),
-        exactFilter !== undefined,
-        qos,
-        retain,
-      ],
-    )
-    return JSON.stringify(stored)
-  }
-
-  judge(
-    _client: AccessClient,
-    access: Access,
-    topic: string,
-    qos: QoS,
-    isRetained: boolean,
-  ): boolean | undefined {
-    const levels = topic.split('/')
-    return this.#rules.find(
-      rule =>
-        (access === 'read' ? appliesToDelivery(rule) : appliesToPublish(rule, qos, isRetained)) &&
-        levelsMatch(rule.levels, levels),
-    )?.isAllowed
-  }
-
-  mayReadSome(_client: AccessClient, filter: string): boolean {
-    const levels = filter.split('/')
-    const denials: AclRule[] = []
-    for (const rule of this.#rules) {
-      if (!appliesToFilter(rule, filter)) continue
-      if (!rule.isAllowed) {
-        if (covers(rule.levels, levels)) return false
-        denials.push(rule)
-      } else if (
-        overlap(rule.levels, levels) &&
-        !denials.some(denial => covers(denial.levels, rule.levels))
-      ) {
-        return true
-      }
-    }
-    return false
-  }
-
-  judgeFilter(filter: string): FilterVerdict {
-    const levels = filter.split('/')
-    const exact = this.#rules.filter(
-      rule => rule.exactFilter !== undefined && rule.action !== 'publish' && overlap(rule.levels, levels),
-    )
-    if (exact.length === 0) return 'accepted'
-    const first = this.#rules.find(rule => appliesToFilter(rule, filter) && covers(rule.levels, levels))
-    if (first !== undefined) return first.isAllowed ? 'accepted' : 'refused'
-    // No applicable rule covers the whole filter. A wildcard filter that overlaps a denied `eq` filter could bypass the denial.
-    if (hasWildcard(filter) && exact.some(rule => !rule.isAllowed)) return 'refused'
-    return exact.some(rule => rule.isAllowed) ? 'if-readable' : 'accepted'
+    return this.#text
   }
 
   equals(other: PerClientAcl): boolean {
-    return other instanceof ClientAcl && isDeepStrictEqual(this.#rules, other.#rules)
+    return other instanceof ClientAcl && this.#text === other.#text
   }
 }
 
@@ -183,24 +155,6 @@ function isStoredRule(value: unknown): value is StoredRule {
     typeof isExact === 'boolean' &&
     (qos === null || Array.isArray(qos)) &&
     (retain === null || typeof retain === 'boolean')
-  )
-}
-
-/** True if the rule governs read access. A denying `eq` rule with wildcards does not: `judgeFilter` enforces it. */
-function appliesToDelivery({ action, isAllowed, exactFilter }: AclRule): boolean {
-  return action !== 'publish' && (isAllowed || exactFilter === undefined)
-}
-
-function appliesToFilter({ action, exactFilter }: AclRule, filter: string): boolean {
-  return action !== 'publish' && (exactFilter === undefined || exactFilter === filter)
-}
-
-function appliesToPublish(rule: AclRule, qos: QoS, isRetained: boolean): boolean {
-  return (
-    rule.action !== 'subscribe' &&
-    rule.exactFilter === undefined && // topic names have no wildcards
-    (rule.qos === undefined || rule.qos.includes(qos)) &&
-    (rule.retain === undefined || rule.retain === isRetained)
   )
 }
 
@@ -226,11 +180,7 @@ const ACTIONS = new Map<unknown, ClientRule['action']>([
 const UNSUPPORTED_CONDITIONS = 'clientid_re username_re ipaddr zone zone_re listener listener_re'.split(' ')
 
 /** Returns one rule for each of the entry's topics, leaving out allow rules that cannot be evaluated. */
-function parseRule(
-  entry: unknown,
-  values: ReadonlyMap<string, string>,
-  singleLevel = ['username'],
-): AclRule[] {
+function parseRule(entry: unknown, values: ReadonlyMap<string, string>): StoredRule[] {
   const fields = isObject(entry) ? entry : {}
   const fault = (what: string): Error => new Error(`an ACL rule ${what}: ${JSON.stringify(entry)}`)
   const { permission } = fields
@@ -249,14 +199,16 @@ function parseRule(
   // An empty list may mean "not set", and must not disable a deny rule.
   const qos = !isAllowed && listed?.length === 0 ? undefined : listed
   if (isAllowed && UNSUPPORTED_CONDITIONS.some(name => !isAbsent(fields[name]))) return []
-  return topics.flatMap(topic => {
+  return topics.flatMap((topic): StoredRule[] => {
     const isLiteral = topic.startsWith('eq ')
-    const filter = isLiteral ? topic.slice(3) : resolvePlaceholders(topic, values, isAllowed, singleLevel)
+    const filter = isLiteral ? topic.slice(3) : resolvePlaceholders(topic, values, isAllowed)
     if (filter === undefined) return []
-    const filterFault = topicFilterFault(filter, Infinity)
+    const filterFault = topicFilterFault(
+      values === SHARED_VALUES ? topic.slice(isLiteral ? 3 : 0) : filter,
+      Infinity,
+    )
     if (filterFault !== undefined) throw fault(`has a topic that ${filterFault}`)
-    const exactFilter = isLiteral && hasWildcard(filter) ? filter : undefined
-    return { isAllowed, action, levels: filter.split('/'), exactFilter, qos, retain }
+    return [[isAllowed, action, filter, isLiteral && hasWildcard(filter), qos ?? null, retain ?? null]]
   })
 }
 
@@ -274,13 +226,12 @@ export function flagOf(value: unknown): boolean | null {
 
 /**
  * Replaces each `${…}`. If a value is missing, empty or contains a wildcard, an allow rule yields undefined and a deny
- * rule gets `#` at that level. A `/` in one of the `singleLevel` placeholders also makes an allow rule yield undefined.
+ * rule gets `#` at that level. An allow rule also yields undefined for a user name with `/`, and if the client id begins the topic with `$`.
  */
 export function resolvePlaceholders(
   topic: string,
   values: ReadonlyMap<string, string>,
   isAllowed: boolean,
-  singleLevel: readonly string[],
 ): string | undefined {
   let filter = ''
   // Splitting at a capture group puts the placeholder names at the odd indexes.
@@ -290,13 +241,13 @@ export function resolvePlaceholders(
       continue
     }
     const value = values.get(part) ?? ''
-    // The user a/b must not get access to a subtree of the user a.
-    if (
-      value === '' ||
-      hasWildcard(value) ||
-      (isAllowed && singleLevel.includes(part) && value.includes('/'))
-    )
-      return isAllowed ? undefined : `${filter.slice(0, filter.lastIndexOf('/') + 1)}#`
+    // The user a/b must not get access to a subtree of the user a, nor the client `$queue` to all queues.
+    const isTooWide =
+      part === 'username'
+        ? value.includes('/')
+        : part === 'clientid' && filter === '' && value.startsWith('$')
+    if (value === '' || hasWildcard(value) || (isAllowed && isTooWide))
+      return isAllowed ? undefined : widened(filter)
     filter += value
   }
   return filter

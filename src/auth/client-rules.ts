@@ -7,16 +7,17 @@
  */
 import { limits } from '../../core/limits.ts'
 import type {
-  Access,
   AccessClient,
   AccessRules,
   ClientRights,
   Grant,
   PerClientAcl,
+  RuleAccess,
   RuleSource,
 } from '../../core/ports/access-policy.ts'
 import type { QoS } from '../../core/qos.ts'
 import { hasWildcard } from '../../core/topic.ts'
+import { ClaimedName } from './claimed-name.ts'
 import { ClientAcl } from './client-acl.ts'
 
 export class ClientRules implements AccessRules {
@@ -28,12 +29,17 @@ export class ClientRules implements AccessRules {
 
   rightsOf(client: AccessClient, own: Grant['rules']): ClientRights | undefined {
     if (own === 'any') return undefined
-    const sources = own instanceof ClientAcl ? [...this.#sources, own] : this.#sources
+    const added = ClaimedName.sourcesOf(own, client.clientId, this.#sources)
+    const sources = added.length === 0 ? this.#sources : [...this.#sources, ...added]
     return sources.length === 0 ? undefined : new CachedRights(sources, client)
   }
 
+  claim(name: string, grant: Grant | undefined): Grant | undefined {
+    return ClaimedName.addTo(grant, name, this.#sources)
+  }
+
   restoreAcl(text: string): PerClientAcl | undefined {
-    return ClientAcl.restore(text)
+    return ClaimedName.restore(text)
   }
 }
 
@@ -66,6 +72,12 @@ export class CachedRights implements ClientRights {
     return writes.get(topic) ?? writes.set(topic, this.#decide('write', topic, qos, isRetained))
   }
 
+  mayWriteDelayed(topic: string, qos: QoS, isRetained: boolean): boolean {
+    return this.#sources.every(
+      source => source.judge(this.#client, 'delay', topic, qos, isRetained) !== false,
+    )
+  }
+
   mayReadSome(filter: string): boolean {
     if (!hasWildcard(filter)) return this.mayRead(filter)
     return this.#sources.some(source => source.mayReadSome(this.#client, filter))
@@ -85,7 +97,7 @@ export class CachedRights implements ClientRights {
     return this.#sources.every(source => source.mayUnsubscribe?.(filter, this.#client, group) !== false)
   }
 
-  #decide(access: Access, topic: string, qos: QoS, isRetained: boolean): boolean {
+  #decide(access: RuleAccess, topic: string, qos: QoS, isRetained: boolean): boolean {
     let isAllowed = false
     for (const source of this.#sources) {
       const answer = source.judge(this.#client, access, topic, qos, isRetained)

@@ -1,6 +1,7 @@
 import type { Hash } from 'node:crypto'
 import type { Logger } from '../../core/ports/logger.ts'
 import { aclFileAt, loadAclFile, type AclFile } from './acl-file.ts'
+import { AclWarnings, type AclContext } from './acl-warnings.ts'
 import type { EmqxAcl } from './emqx/emqx-acl.ts'
 
 export interface AclSettings {
@@ -13,10 +14,16 @@ export async function loadAcl(
   { aclFile, aclFormat }: AclSettings,
   logger: Logger,
   digest?: Hash,
-  hasOtherAcls = false,
+  context: AclContext = {},
 ): Promise<AclFile | EmqxAcl | undefined> {
   if (aclFile === undefined) return undefined
-  if (aclFormat === 'mosquitto') return await loadAclFile(aclFile, digest)
-  const { loadAclConf } = await import('./emqx/acl-conf.ts')
-  return await loadAclConf(aclFileAt(aclFile, digest), logger, hasOtherAcls)
+  const warnings = new AclWarnings(context)
+  let acl: AclFile | EmqxAcl
+  if (aclFormat === 'mosquitto') acl = await loadAclFile(aclFile, digest, warnings)
+  else {
+    const { loadAclConf } = await import('./emqx/acl-conf.ts')
+    acl = await loadAclConf(aclFileAt(aclFile, digest), logger, warnings)
+  }
+  warnings.log(logger, aclFile)
+  return acl
 }

@@ -104,7 +104,10 @@ export class PublishIngress {
   admit(origin: PublishOrigin, topic: string, qos: QoS, retain: boolean): Refusal | undefined {
     const request = this.#delayed?.parse(origin, topic)
     if (request !== undefined && 'reasonCode' in request) return this.#delayed?.refuse(origin, topic, request)
-    return this.#authorize(origin, request?.topic ?? topic, qos, retain)
+    if (request === undefined || origin.rights?.mayWriteDelayed?.(topic, qos, retain) !== false)
+      return this.#authorize(origin, request?.topic ?? topic, qos, retain)
+    this.#services.stats.publishesDenied++
+    return refusals.denied
   }
 
   #authorize(origin: PublishOrigin, topic: string, qos: QoS, retain: boolean): Refusal | undefined {

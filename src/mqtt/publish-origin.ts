@@ -97,7 +97,7 @@ export interface PublishOrigin {
   /** The authenticated user. */
   readonly username?: string | undefined
   /** Absent if no ACL applies. */
-  readonly rights?: Pick<ClientRights, 'mayWrite'> | undefined
+  readonly rights?: Pick<ClientRights, 'mayWrite' | 'mayWriteDelayed'> | undefined
   /** True if the outcome does not wait for slow subscribers, because there is no publisher to slow down. */
   readonly ignoresBackpressure?: boolean
   /** Set for a will or other message that is published some time after its connection ended. */

@@ -176,7 +176,7 @@ describe('authentication files', () => {
           assert.ok(error.message.includes(path))
           assert.match(error.message, /line \d+|UTF-16/)
         })
-        const isReadable = acl?.judge({ clientId, username }, 'read', levels.join('/')) === true
+        const isReadable = acl?.judge({ clientId, username }, 'read', levels.join('/'), 0, false) === true
         outcomes.add(acl === undefined ? 'error' : String(isReadable))
         // A filter that matches a readable topic is never reported as unreadable.
         if (isReadable) assert.ok(acl.mayReadSome({ clientId, username }, `${levels[0]}/#`))

@@ -126,7 +126,7 @@ describe('config check', () => {
     const url = 'http://127.0.0.1/'
     for (const sources of [{ http: { url } }, { jwt: { jwks: url } }, { directory: true }]) {
       assert.deepEqual(await warnedLines('% default\n{allow, all}.', sources), ['2'])
-      assert.deepEqual(await warnedLines('{allow, all, all, ["a"]}. {deny, all}.', sources), [])
+      assert.deepEqual(await warnedLines('{deny, all}.', sources), [])
     }
     assert.deepEqual(await warnedLines('{allow, all}.', { anonymous: true }), [])
   })

@@ -8,11 +8,11 @@ import type {
   RuleSource,
 } from '../../../core/ports/access-policy.ts'
 import { fullName, tenantOfName } from '../../../core/directory/tenant-names.ts'
-import { ClientAcl } from '../client-acl.ts'
+import { ClaimedName } from '../claimed-name.ts'
 import { CachedRights } from '../client-rules.ts'
 import { UNREAD, type DirectoryUsers } from './directory-users.ts'
 import { grantedBySource, restoreGrant } from './listed-user.ts'
-import { SharedAcl } from './shared-acl.ts'
+import { sharedAclOf, sourcesOf } from './shared-acl.ts'
 import { rootRights, tenantRights } from '../tenants/tenant-rights.ts'
 
 const NO_RIGHTS: ClientRights = {
@@ -62,14 +62,18 @@ export class DirectoryRules implements AccessRules {
     if (roles.includes(undefined)) return NO_RIGHTS
     const common = client.username === undefined ? 'anonymous' : 'authenticated'
     const acls = [
-      ...records.map(({ acl }) => acl && new SharedAcl(acl)),
+      ...records.map(({ acl }) => acl && sharedAclOf(acl)),
       ...roles,
       this.users.role(tenant === undefined ? common : fullName(tenant, common)),
     ].filter(acl => acl !== undefined)
-    const sources = SharedAcl.combine(acls).concat(granted instanceof ClientAcl ? granted : [])
+    const sources = sourcesOf(acls).concat(ClaimedName.sourcesOf(granted, client.clientId, this.#sources))
     if (tenant !== undefined) return tenantRights(tenant, client, sources, this.#sources)
     const all = [...this.#sources, ...sources]
     return isEnforced ? rootRights(client, all) : new CachedRights(all, client)
+  }
+
+  claim(name: string, grant: Grant | undefined): Grant | undefined {
+    return ClaimedName.addTo(grant, name, this.#sources)
   }
 
   restoreAcl(text: string): PerClientAcl | undefined {

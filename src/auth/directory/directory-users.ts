@@ -10,7 +10,7 @@ import type { DirectoryEvent, DirectoryReader, UserRecord } from '../../../core/
 import { tenantOfName } from '../../../core/directory/tenant-names.ts'
 import { DirectoryStamps } from './directory-stamps.ts'
 import { DatabaseUser, grantedBySource, LISTED, ListedUser } from './listed-user.ts'
-import { SharedAcl } from './shared-acl.ts'
+import { sharedAclOf, type SharedAcl } from './shared-acl.ts'
 import type { UserListeners } from './user-listeners.ts'
 import type { RowCache } from '../postgres/row-cache.ts'
 import type { DirectoryTenants } from '../tenants/directory-tenants.ts'
@@ -88,7 +88,7 @@ export class DirectoryUsers implements UserRegistry {
   role(name: string): SharedAcl | undefined {
     if (!this.#roles.has(name)) {
       const record = this.#directory.get('roles', name)
-      if (record !== undefined) this.#roles.set(name, new SharedAcl(record.acl))
+      if (record !== undefined) this.#roles.set(name, sharedAclOf(record.acl))
     }
     return this.#roles.get(name)
   }

@@ -3,15 +3,39 @@
  * user's roles decides, and a subscription's filter is authorized separately from the messages that it receives.
  */
 import type { DynsecRule } from '../../../core/directory/dynsec-rule.ts'
-import type { Access, AccessClient, FilterVerdict, RuleSource } from '../../../core/ports/access-policy.ts'
-import { hasWildcard, topicFilterFault } from '../../../core/topic.ts'
-import { covers, overlap } from '../filter-relations.ts'
+import type {
+  AccessClient,
+  FilterVerdict,
+  RuleAccess,
+  RuleSource,
+} from '../../../core/ports/access-policy.ts'
+import type { QoS } from '../../../core/qos.ts'
+import { topicFilterFault } from '../../../core/topic.ts'
+import { SHARED_VALUES } from '../client-acl.ts'
+import {
+  actionOf,
+  BOTH_PLACEHOLDERS,
+  compileRule,
+  levelsFor,
+  PUBLISH,
+  RECEIVE,
+  SUBSCRIBE,
+  UNSUBSCRIBE,
+  type AclRule,
+} from '../matcher/acl-rule.ts'
+import { coversFilter, RuleMatcher, type RuleTest } from '../matcher/rule-matcher.ts'
 
-/** Other brokers have no such topics, so only a rule that names them covers them. */
-export const BROKER_ROOTS = ['$queue', '$stream', '$tenant']
 const PLACEHOLDERS = ['${username}', '${clientid}']
-
-type Levels = readonly string[]
+const ACTIONS: Readonly<Record<DynsecRule['action'], number>> = {
+  publishClientSend: PUBLISH,
+  publishClientReceive: RECEIVE,
+  subscribeLiteral: SUBSCRIBE,
+  subscribePattern: SUBSCRIBE,
+  unsubscribeLiteral: UNSUBSCRIBE,
+  unsubscribePattern: UNSUBSCRIBE,
+}
+/** The action of the rules that describe which topics the subscriptions of their `origin` can receive. */
+const REACH = UNSUBSCRIBE << 1
 
 export function dynsecRuleFault(rule: DynsecRule): string | undefined {
   const { permission, action, topic = '#', ...others }: Partial<Record<keyof DynsecRule, unknown>> = rule
@@ -26,52 +50,94 @@ export function dynsecRuleFault(rule: DynsecRule): string | undefined {
   return filterFault && fault(`has a topic that ${filterFault}`)
 }
 
-export class DynsecAcl implements RuleSource {
-  readonly #lists: readonly (readonly DynsecRule[])[]
+/** Compiles the rules of one role. A placeholder whose value is not one plain level matches nothing. */
+export function compileDynsec(rules: readonly DynsecRule[]): RuleMatcher {
+  const matcher = new RuleMatcher()
+  for (const [position, rule] of rules.entries()) {
+    const { topic = '#' } = rule
+    const isExact = isLiteral(rule) && rule.topic !== undefined
+    const spec = {
+      position,
+      isAllowed: rule.permission === 'allow',
+      actions: ACTIONS[rule.action],
+      filter:
+        topic === '+/#' && !isExact
+          ? '#'
+          : topic.replace(/\$\{(\w+)\}/g, (text, name: string) => SHARED_VALUES.get(name) ?? text),
+      dollarTopics: rule.topic === undefined ? 'foreign' : 'none',
+      singleLevel: BOTH_PLACEHOLDERS,
+    } as const
+    const origin = compileRule({ ...spec, isExact })
+    matcher.add(origin)
+    if (!spec.isAllowed || spec.actions !== SUBSCRIBE) continue
+    const reach = /^\$share\/([^/]*\/)?#$/.test(topic)
+      ? ({ filter: '#', dollarTopics: 'foreign' } as const)
+      : { filter: spec.filter.replace(/^\$share\/[^/]*\//, '') }
+    matcher.add(compileRule({ ...spec, ...reach, actions: REACH, origin }))
+  }
+  return matcher
+}
 
-  /** `lists` has the rules of each role, highest priority first. */
-  constructor(lists: readonly (readonly DynsecRule[])[]) {
-    this.#lists = lists
+export class DynsecAcl implements RuleSource {
+  readonly #roles: readonly RuleMatcher[]
+
+  /** `roles` has the highest priority first. */
+  constructor(roles: readonly RuleMatcher[]) {
+    this.#roles = roles
   }
 
-  judge(client: AccessClient, access: Access, topic: string): boolean | undefined {
-    if (access === 'write') return this.#decide(client, 'publishClientSend', topic)
-    if (this.#decide(client, 'publishClientReceive', topic) === false) return false
+  judge(
+    client: AccessClient,
+    access: RuleAccess,
+    topic: string,
+    qos: QoS,
+    isRetained: boolean,
+  ): boolean | undefined {
+    const isAllowed = this.#decide(actionOf(access, qos, isRetained), topic, client)
+    if (access !== 'read' || isAllowed === false) return isAllowed
     // Reading needs a subscribe rule too, so that removing a role also revokes the messages that are already queued.
     return this.mayReadSome(client, topic) || undefined
   }
 
   mayReadSome(client: AccessClient, filter: string): boolean {
-    const levels = filter.split('/')
-    const denials: DynsecRule[] = []
-    for (const rule of this.#rules('subscribe')) {
-      if (rule.permission === 'deny') denials.push(rule)
-      else if (reaches(rule, client, levels) && !denials.some(denial => overrides(denial, rule, client)))
-        return true
-    }
-    return false
+    return this.#roles.some((role, index) =>
+      role
+        .overlapping(REACH, filter, client)
+        .some(({ rule: { origin } }) => origin !== undefined && this.#isInEffect(origin, index, client)),
+    )
   }
 
   judgeFilter(filter: string, client: AccessClient, group?: string): FilterVerdict {
-    const isAllowed = this.#decide(client, 'subscribe', asSent(filter, group))
+    const isAllowed = this.#decide(SUBSCRIBE, asSent(filter, group), client)
     if (isAllowed === undefined) return 'if-readable-elsewhere'
     return isAllowed ? 'accepted' : 'refused'
   }
 
   mayUnsubscribe(filter: string, client: AccessClient, group?: string): boolean {
-    return this.#decide(client, 'unsubscribe', asSent(filter, group)) !== false
+    return this.#decide(UNSUBSCRIBE, asSent(filter, group), client) !== false
   }
 
-  #decide(client: AccessClient, actionPrefix: string, filter: string): boolean | undefined {
-    const levels = filter.split('/')
-    for (const rule of this.#rules(actionPrefix))
-      if (matches(rule, client, levels)) return rule.permission === 'allow'
+  #decide(action: number, filter: string, client: AccessClient): boolean | undefined {
+    for (const role of this.#roles) {
+      const rule = role.first(action, filter, client, coversFilter)
+      if (rule !== undefined) return rule.isAllowed
+    }
     return undefined
   }
 
-  *#rules(actionPrefix: string): Generator<DynsecRule, undefined> {
-    for (const list of this.#lists)
-      for (const rule of list) if (rule.action.startsWith(actionPrefix)) yield rule
+  /** False if an earlier denial decides every filter that this rule, of the role at `index`, would allow. */
+  #isInEffect(rule: AclRule, index: number, client: AccessClient): boolean {
+    const filter = levelsFor(rule, client)?.join('/')
+    if (filter === undefined) return false
+    const overrides: RuleTest = (denial, ...filters) =>
+      !denial.isAllowed &&
+      (rule.isExact || !denial.isExact) &&
+      (rule.dollarTopics === 'none' || denial.dollarTopics !== 'none') &&
+      coversFilter(denial, ...filters)
+    return this.#roles.slice(0, index + 1).every((role, at) => {
+      const denial = role.first(SUBSCRIBE, filter, client, overrides)
+      return denial === undefined || (at === index && denial.position > rule.position)
+    })
   }
 }
 
@@ -81,41 +147,4 @@ function asSent(filter: string, group: string | undefined): string {
 
 function isLiteral({ action }: DynsecRule): boolean {
   return action.endsWith('Literal')
-}
-
-/** True if the rule decides this topic or filter. */
-function matches(rule: DynsecRule, client: AccessClient, levels: Levels): boolean {
-  if (rule.topic === undefined) return !BROKER_ROOTS.includes(levels[0] ?? '')
-  if (isLiteral(rule)) return rule.topic === levels.join('/')
-  const pattern = resolve(rule.topic === '+/#' ? '#' : rule.topic, client)
-  return pattern !== undefined && covers(pattern, levels)
-}
-
-/** True if a subscription that the rule allows can receive a topic that `levels` matches. */
-function reaches({ topic }: DynsecRule, client: AccessClient, levels: Levels): boolean {
-  const pattern = topic === undefined ? [] : resolve(topic, client)
-  if (pattern === undefined) return false
-  const filter = pattern[0] === '$share' ? pattern.slice(2) : pattern
-  const isUnrestricted = topic === undefined || /^\$share\/([^/]*\/)?#$/.test(topic)
-  if (isUnrestricted) return !BROKER_ROOTS.includes(levels[0] ?? '')
-  return overlap(filter, levels)
-}
-
-/** True if the denial decides every filter that the later rule would allow. */
-function overrides(denial: DynsecRule, rule: DynsecRule, client: AccessClient): boolean {
-  if (rule.topic === undefined) return denial.topic === undefined
-  if (isLiteral(denial) && !isLiteral(rule) && hasWildcard(rule.topic)) return false
-  return matches(denial, client, resolve(rule.topic, client) ?? [])
-}
-
-/** Returns undefined, which matches nothing, if a placeholder's value is not one plain level. */
-function resolve(topic: string, { clientId, username = '' }: AccessClient): Levels | undefined {
-  const levels = topic.split('/')
-  for (const [index, level] of levels.entries()) {
-    if (!PLACEHOLDERS.includes(level)) continue
-    const value = level === '${username}' ? username : clientId
-    if (value === '' || /[/+#]/.test(value) || (index === 0 && value.startsWith('$'))) return undefined
-    levels[index] = value
-  }
-  return levels
 }

@@ -1,6 +1,6 @@
 import type { Grant, PerClientAcl } from '../../../core/ports/access-policy.ts'
 import type { UserRecord } from '../../../core/ports/directory.ts'
-import { ClientAcl } from '../client-acl.ts'
+import { ClaimedName } from '../claimed-name.ts'
 
 /**
  * Marks a grant whose user had a directory record at login. The mark is stored and migrates with the session, so any node can tell a
@@ -55,7 +55,7 @@ export const LISTED = new ListedUser(undefined)
 /** Reads the result of any `PerClientAcl.serialize`. Returns undefined if the text is invalid. */
 export function restoreGrant(text: string): PerClientAcl | undefined {
   if (text === DATABASE) return new DatabaseUser()
-  if (!text.startsWith(PREFIX)) return ClientAcl.restore(text)
+  if (!text.startsWith(PREFIX)) return ClaimedName.restore(text)
   const granted = text.slice(PREFIX.length)
   if (granted === '') return LISTED
   const rules = granted === 'any' ? granted : restoreGrant(granted)

@@ -1,52 +1,42 @@
-import { isDynsecRule, type DynsecRule } from '../../../core/directory/dynsec-rule.ts'
-import type { Access, AccessClient, FilterVerdict, RuleSource } from '../../../core/ports/access-policy.ts'
-import type { QoS } from '../../../core/qos.ts'
-import { ClientAcl } from '../client-acl.ts'
-import { DynsecAcl } from './dynsec-acl.ts'
+import { isDynsecRule } from '../../../core/directory/dynsec-rule.ts'
+import type { RuleSource } from '../../../core/ports/access-policy.ts'
+import { compileShared } from '../client-acl.ts'
+import type { RuleMatcher } from '../matcher/rule-matcher.ts'
+import { compileDynsec, DynsecAcl } from './dynsec-acl.ts'
 
 /** The ACL of a role or user. Placeholders are resolved for each decision, so that sessions share the rules instead of copying them. */
-export class SharedAcl implements RuleSource {
-  readonly #dynsecRules: readonly DynsecRule[]
-  readonly #entries: readonly unknown[]
-  #template: ((client: AccessClient) => ClientAcl) | undefined
+export interface SharedAcl {
+  readonly ordinary: RuleSource
+  readonly dynsec?: RuleMatcher | undefined
+}
 
-  constructor(entries: readonly unknown[]) {
-    this.#dynsecRules = entries.filter(isDynsecRule)
-    this.#entries = this.#dynsecRules.length === 0 ? entries : entries.filter(entry => !isDynsecRule(entry))
-  }
+const DENY_ALL: RuleSource = { judge: () => false, mayReadSome: () => false, judgeFilter: () => 'refused' }
+const RECENT_MAX = 256
+/** By JSON text, because the directory parses a user's record again for each login. */
+const recent = new Map<string, SharedAcl>()
 
-  /** Returns the sources for a client with these ACLs, whose dynsec rules form one list in this order. */
-  static combine(acls: readonly SharedAcl[]): readonly RuleSource[] {
-    const lists = acls.map(acl => acl.#dynsecRules).filter(list => list.length > 0)
-    return lists.length === 0 ? acls : [...acls, new DynsecAcl(lists)]
-  }
+export function sharedAclOf(entries: readonly unknown[]): SharedAcl {
+  const text = JSON.stringify(entries)
+  const acl = recent.get(text) ?? compile(entries)
+  if (recent.size === RECENT_MAX) recent.clear()
+  recent.set(text, acl)
+  return acl
+}
 
-  judge(
-    client: AccessClient,
-    access: Access,
-    topic: string,
-    qos: QoS,
-    isRetained: boolean,
-  ): boolean | undefined {
-    const acl = this.#resolve(client)
-    return acl !== undefined && acl.judge(client, access, topic, qos, isRetained)
-  }
+/** Returns the sources for a client with these ACLs, whose dynsec rules form one list in this order. */
+export function sourcesOf(acls: readonly SharedAcl[]): readonly RuleSource[] {
+  const sources = acls.map(({ ordinary }) => ordinary)
+  const lists = acls.flatMap(({ dynsec }) => dynsec ?? [])
+  return lists.length === 0 ? sources : [...sources, new DynsecAcl(lists)]
+}
 
-  mayReadSome(client: AccessClient, filter: string): boolean {
-    return this.#resolve(client)?.mayReadSome(client, filter) === true
-  }
-
-  judgeFilter(filter: string, client: AccessClient): FilterVerdict {
-    return this.#resolve(client)?.judgeFilter(filter) ?? 'refused'
-  }
-
-  /** Returns undefined, which denies everything, if the client's name makes a rule invalid. */
-  #resolve(client: AccessClient): ClientAcl | undefined {
-    try {
-      this.#template ??= ClientAcl.template(this.#entries)
-      return this.#template(client)
-    } catch {
-      return undefined
-    }
+/** An invalid rule denies everything. */
+function compile(entries: readonly unknown[]): SharedAcl {
+  const dynsecRules = entries.filter(isDynsecRule)
+  try {
+    const ordinary = compileShared(entries.filter(entry => !isDynsecRule(entry)))
+    return { ordinary, dynsec: dynsecRules.length === 0 ? undefined : compileDynsec(dynsecRules) }
+  } catch {
+    return { ordinary: DENY_ALL }
   }
 }

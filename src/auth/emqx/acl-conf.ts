@@ -8,16 +8,29 @@
  * only reduce access.
  */
 import { RE2JS } from 're2js'
+import { tenantOfTopic } from '../../../core/directory/tenant-names.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import { topicFilterFault } from '../../../core/topic.ts'
+import { LineNotes, type AclWarnings } from '../acl-warnings.ts'
 import { forEachAuthLine, lineError, type AuthFile } from '../auth-file.ts'
-import { EmqxAcl, type ClientCondition, type EmqxRule, type TopicCondition } from './emqx-acl.ts'
+import { resolvePlaceholders, SHARED_VALUES } from '../client-acl.ts'
+import { compileFailingClosed, publishActions, READ, USERNAME, type RuleSpec } from '../matcher/acl-rule.ts'
+import {
+  allOf,
+  ANYBODY,
+  nameEquals,
+  nameMatches,
+  NOBODY,
+  type NameField,
+  type Who,
+} from './client-conditions.ts'
+import { ConfChecks } from './conf-checks.ts'
+import { EmqxAcl } from './emqx-acl.ts'
 import { TermError, TermReader, type Term } from './erlang-terms.ts'
 
-const LOGGED_LINES_MAX = 20
 const UNSUPPORTED_CONDITIONS = ['ipaddr', 'ipaddrs', 'client_attr', 'zone', 'listener', 'security_profile']
-const NAME_FIELDS = new Map<string | undefined, 'username' | 'clientId'>([
+const NAME_FIELDS = new Map<string | undefined, NameField>([
   ['user', 'username'],
   ['username', 'username'],
   ['client', 'clientId'],
@@ -29,13 +42,12 @@ const FORMER_PLACEHOLDERS = new Map(
 )
 const PLACEHOLDER = /\$\{([^{}]*)\}/g
 
-/**
- * Logs each difference from EMQX once, with its lines. `hasOtherAcls` is true if clients can have roles or per-client ACLs.
- * Rejects with AUTH_FILE_INVALID, and names the first invalid line.
- */
-export async function loadAclConf(file: AuthFile, logger: Logger, hasOtherAcls: boolean): Promise<EmqxAcl> {
+type TopicSpec = Pick<RuleSpec, 'filter' | 'isExact' | 'dollarTopics'>
+
+/** Logs each difference from EMQX once, with its lines. Rejects with AUTH_FILE_INVALID, and names the first invalid line. */
+export async function loadAclConf(file: AuthFile, logger: Logger, warnings: AclWarnings): Promise<EmqxAcl> {
   const reader = new TermReader()
-  const conf = new AclConf()
+  const conf = new AclConf(warnings)
   try {
     await forEachAuthLine({ ...file, commentPrefix: '%' }, (text, line) => {
       for (const term of reader.read(text, line)) conf.add(term)
@@ -44,50 +56,68 @@ export async function loadAclConf(file: AuthFile, logger: Logger, hasOtherAcls: 
   } catch (error) {
     throw error instanceof TermError ? lineError(file, error.line, error.message) : error
   }
-  conf.end(hasOtherAcls)
+  conf.end()
   for (const [difference, lines] of conf.differences)
     logger.warn('the ACL file has another effect than in EMQX', {
       event: 'auth.acl-differs',
       aclFile: file.path,
-      lines: [...lines].slice(0, LOGGED_LINES_MAX).join(','),
+      lines,
       difference,
     })
-  return new EmqxAcl(conf.rules, conf.users)
+  return conf.acl
 }
 
 class AclConf {
-  readonly rules: EmqxRule[] = []
-  readonly users = new Set<string>()
-  /** The lines to which each message applies. */
-  readonly differences = new Map<string, Set<number>>()
-  /** The first `{allow, all}` or `{deny, all}`. No later rule can take effect. */
-  #catchAll: { readonly term: Term; readonly isAllowed: boolean } | undefined
-  #lastTerm: Term | undefined
+  readonly acl = new EmqxAcl()
+  readonly differences = new LineNotes()
+  readonly #warnings: AclWarnings
+  readonly #checks: ConfChecks
+  #position = 0
+  /** True after the first `{allow, all}` or `{deny, all}`. No later rule can take effect. */
+  #isComplete = false
+  #lastLine: number | undefined
+
+  constructor(warnings: AclWarnings) {
+    this.#warnings = warnings
+    this.#checks = new ConfChecks(this.differences, warnings)
+  }
 
   add(term: Term): void {
-    const rule = this.#rule(term)
-    this.#lastTerm = term
-    if (this.#catchAll !== undefined) return
-    const isCatchAll = atomOf(operandOf(term)) === 'all'
-    if (isCatchAll) this.#catchAll = { term, isAllowed: rule.isAllowed }
-    // Whatever no ACL allows is denied anyway. As a rule, `{deny, all}` would also override roles and per-client ACLs.
-    if (rule.isAllowed || !isCatchAll) this.rules.push(rule)
+    const { line } = term
+    const { isAllowed, who, actions, topics } = this.#rule(term)
+    if (this.#isComplete)
+      return this.#warnings.add(line, 'no rule after {allow, all} or {deny, all} takes effect; move it up')
+    this.#lastLine = line
+    if (atomOf(operandOf(term)) === 'all') {
+      this.#isComplete = true
+      this.#checks.checkEnd(line, isAllowed)
+      // Whatever no ACL allows is denied anyway. As a rule, `{deny, all}` would also override roles and per-client ACLs.
+      if (!isAllowed) return
+    }
+    this.acl.isEmpty = false
+    if (actions === undefined) return
+    const position = this.#position++
+    for (const tests of who) {
+      const id = this.acl.conditions.idOf(tests)
+      for (const topic of topics) this.#addRule(line, { position, isAllowed, actions, who: id, ...topic })
+    }
   }
 
-  end(hasOtherAcls: boolean): void {
-    if (hasOtherAcls && this.#catchAll?.isAllowed === true)
-      this.#noteDifference(
-        this.#catchAll.term,
-        "{allow, all} also allows the topics that a client's roles do not mention, but none to a client whose own ACL has only allow rules; if roles must limit clients, end the file with {deny, all}",
-      )
-    if (this.#lastTerm !== undefined && this.#catchAll === undefined)
-      this.#noteDifference(
-        this.#lastTerm,
-        'whatever no rule matches is denied, as with authorization.no_match = deny; end the file with {deny, all} or {allow, all}',
-      )
+  end(): void {
+    if (this.#lastLine !== undefined && !this.#isComplete) this.#checks.checkEnd(this.#lastLine, undefined)
   }
 
-  #rule(term: Term): EmqxRule {
+  #addRule(line: number, spec: RuleSpec): void {
+    const { rules, tenants } = this.acl
+    const tenant = tenantOfTopic(spec.filter)
+    if (tenant !== undefined) tenants.add(tenant)
+    for (const rule of compileFailingClosed(spec)) {
+      if (rule.ifUnresolved === undefined) this.#checks.check(line, rule, rules)
+      rules.add(rule)
+    }
+  }
+
+  #rule(term: Term): { isAllowed: boolean; who: Who; actions: number | undefined; topics: TopicSpec[] } {
     const fields = fieldsOf(term)
     const all: Term = { type: 'atom', text: 'all', line: term.line }
     const [permission, who = all, action = all, topics = all] = fields
@@ -99,16 +129,16 @@ class AclConf {
     return {
       isAllowed,
       who: this.#who(who, isAllowed),
-      ...this.#action(action, isAllowed),
+      actions: this.#actions(action, isAllowed),
       topics:
         atomOf(topics) === 'all'
-          ? [{ type: 'any', filter: '#' }]
-          : listOf(topics, 'topics').map(topic => this.#topic(topic, isAllowed)),
+          ? [{ filter: '#', dollarTopics: isAllowed ? 'foreign' : 'all' }]
+          : this.#itemsOf(topics, 'topics').flatMap(topic => this.#topic(topic, isAllowed) ?? []),
     }
   }
 
-  #who(term: Term, isAllowed: boolean): ClientCondition {
-    if (atomOf(term) === 'all') return { matches: () => true }
+  #who(term: Term, isAllowed: boolean): Who {
+    if (atomOf(term) === 'all') return ANYBODY
     const tag = tagOf(term) ?? ''
     if (UNSUPPORTED_CONDITIONS.includes(tag)) {
       const effect = isAllowed ? 'no client in an allow rule' : 'every client in a deny rule'
@@ -116,26 +146,32 @@ class AclConf {
         term,
         `${tag} is not supported, and matches ${effect}; select the clients by user name instead`,
       )
-      return { matches: () => !isAllowed }
+      return isAllowed ? NOBODY : ANYBODY
     }
     const operand = operandOf(term)
     if (operand !== undefined && (tag === 'and' || tag === 'or')) {
-      const parts = listOf(operand, 'conditions').map(part => this.#who(part, isAllowed))
-      return { matches: client => parts[tag === 'and' ? 'every' : 'some'](({ matches }) => matches(client)) }
+      const parts = this.#itemsOf(operand, 'conditions').map(part => this.#who(part, isAllowed))
+      return tag === 'and' ? allOf(parts) : parts.flat()
     }
     const field = NAME_FIELDS.get(tag)
     if (operand === undefined || field === undefined)
       throw new TermError(term, "expected all, {username, NAME}, {clientid, ID}, {'and', […]} or {'or', […]}")
+    if (field === 'username') this.#checkUse(term, isAllowed)
     if (tagOf(operand) === 're') {
-      const pattern = compilePattern(operandOf(operand) ?? operand)
-      return { matches: ({ [field]: name }) => name !== undefined && pattern.test(asBytes(name)) }
+      const source = operandOf(operand) ?? operand
+      const pattern = compilePattern(source)
+      return nameMatches(field, textOf(source), name => pattern.test(asBytes(name)))
     }
     const name = textOf(operand)
-    if (field === 'username') this.users.add(name)
-    return { matches: client => client[field] === name, key: `${field} ${name}` }
+    if (field === 'username') {
+      this.acl.users.add(name)
+      this.#warnings.checkUser(term.line, name)
+    }
+    return nameEquals(field, name)
   }
 
-  #action(term: Term, isAllowed: boolean): Pick<EmqxRule, 'appliesToPublish' | 'appliesToSubscribe'> {
+  /** Returns undefined if an unsupported option leaves no action. */
+  #actions(term: Term, isAllowed: boolean): number | undefined {
     const operand = operandOf(term)
     const name = (operand === undefined ? atomOf(term) : tagOf(term)) ?? ''
     if (!['publish', 'subscribe', 'all', 'pubsub'].includes(name))
@@ -149,14 +185,15 @@ class AclConf {
         `qos is not supported for subscriptions, so the rule ${effect}; use qos only with publish`,
       )
     }
-    return {
-      appliesToSubscribe: name !== 'publish' && !(isAllowed && isLimitedSubscribe),
-      appliesToPublish: (qos, isRetained) =>
-        name !== 'subscribe' && levels.includes(qos) && (retain === 'all' || retain === String(isRetained)),
-    }
+    if (name === 'subscribe' && retain !== 'all')
+      this.#warnings.add(term.line, 'retain has no effect on subscriptions; use it only with publish')
+    const writes = publishActions(levels, retain === 'all' ? undefined : retain === 'true')
+    if (isAllowed && isLimitedSubscribe) return name === 'subscribe' ? undefined : writes
+    return (name === 'subscribe' ? 0 : writes) | (name === 'publish' ? 0 : READ)
   }
 
-  #topic(term: Term, isAllowed: boolean): TopicCondition {
+  /** Returns undefined if an unsupported placeholder keeps the topic from matching. */
+  #topic(term: Term, isAllowed: boolean): TopicSpec | undefined {
     const text = tagOf(term) === 'eq' ? `eq ${textOf(operandOf(term) ?? term)}` : textOf(term)
     const isExact = text.startsWith('eq ')
     const filter = isExact
@@ -164,7 +201,20 @@ class AclConf {
       : text.replace(/[^/]+/g, level => FORMER_PLACEHOLDERS.get(level) ?? level)
     const fault = topicFilterFault(filter, Infinity)
     if (fault !== undefined) throw new TermError(term, `the topic ${JSON.stringify(filter)} ${fault}`)
-    if (isExact) return { type: 'exact', filter }
+    this.#warnings.checkTopic(term.line, filter, isAllowed)
+    if (/%[cu]|\$\{/.test(isExact ? filter : filter.replace(PLACEHOLDER, '')))
+      this.#warnings.add(
+        term.line,
+        'a placeholder is taken as literal text; write ${username} or ${clientid}, and not inside eq',
+      )
+    // In EMQX 5.8.0 and earlier a leading wildcard matches `$` too, and a denial may rely on that.
+    const dollarTopics = isAllowed ? 'none' : 'all'
+    if (isExact) return { filter, isExact, dollarTopics }
+    if (/(?:^|\/)%[cu](?:\/|$)/.test(text))
+      this.#noteDifference(
+        term,
+        '%u and %c are replaced as in EMQX 4, whereas EMQX 5 takes them as literal text; write ${username} and ${clientid}',
+      )
     const names = Array.from(filter.matchAll(PLACEHOLDER), ([, name]) => name)
     if (names.some(name => name !== 'username' && name !== 'clientid')) {
       const effect = isAllowed ? 'allows nothing' : 'is denied from that level down'
@@ -173,11 +223,30 @@ class AclConf {
         `the only placeholders are \${username}, \${clientid}, %u and %c; a topic with another one ${effect}`,
       )
     }
-    return { type: names.length === 0 ? 'filter' : 'template', filter }
+    const resolved = resolvePlaceholders(filter, SHARED_VALUES, isAllowed)
+    if (resolved?.includes(USERNAME) === true) this.#checkUse(term, isAllowed)
+    return resolved === undefined ? undefined : { filter: resolved, dollarTopics }
+  }
+
+  /** Call for each use of the user name. */
+  #checkUse(term: Term, isAllowed: boolean): void {
+    this.#warnings.checkUse(term.line, isAllowed)
+    if (this.#warnings.context.hasImplicitTokenNames === true)
+      this.#noteDifference(
+        term,
+        'for a client with a token, the user name is the claim sub, not the name in CONNECT; set auth.jwt.usernameClaim, or add CLAIM=%u to auth.jwt.claims',
+      )
+  }
+
+  #itemsOf(term: Term, what: string): readonly Term[] {
+    const items = listOf(term, what)
+    if (items.length === 0)
+      this.#warnings.add(term.line, `the list of ${what} is empty; fill it or remove the rule`)
+    return items
   }
 
   #noteDifference({ line }: Term, difference: string): void {
-    this.differences.set(difference, (this.differences.get(difference) ?? new Set<number>()).add(line))
+    this.differences.add(line, difference)
   }
 }
 

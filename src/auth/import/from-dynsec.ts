@@ -1,6 +1,6 @@
 /** Reads the file of Mosquitto's dynamic security plugin. Priorities become the order of a user's roles and of a role's rules. */
 import { DYNSEC_ACTIONS, type DynsecRule } from '../../../core/directory/dynsec-rule.ts'
-import { BROKER_ROOTS } from '../directory/dynsec-acl.ts'
+import { BROKER_ROOTS } from '../matcher/acl-rule.ts'
 import {
   entriesOf,
   fieldsOf,

@@ -1,7 +1,7 @@
 /** Reads Mosquitto's password file and ACL file. */
 import { forEachAclRule, type AclLine } from '../acl-file.ts'
 import type { ClientRule } from '../client-acl.ts'
-import { overlap } from '../filter-relations.ts'
+import { overlap } from '../matcher/filter-relations.ts'
 import { literalTopic, patternTopic, type ImportedRecords } from './imported-records.ts'
 
 const ACTIONS = { read: 'subscribe', write: 'publish', readwrite: 'all', deny: 'all' } as const

@@ -1,9 +1,9 @@
 /** Keeps each client inside its namespace. The resulting rights take full names, like all others. */
 import type {
-  Access,
   AccessClient,
   ClientRights,
   FilterVerdict,
+  RuleAccess,
   RuleSource,
 } from '../../../core/ports/access-policy.ts'
 import type { QoS } from '../../../core/qos.ts'
@@ -62,7 +62,7 @@ class InTenant implements RuleSource {
 
   judge(
     client: AccessClient,
-    access: Access,
+    access: RuleAccess,
     topic: string,
     qos: QoS,
     isRetained: boolean,
@@ -105,13 +105,13 @@ class TenantGate implements RuleSource {
 
   judge(
     client: AccessClient,
-    access: Access,
+    access: RuleAccess,
     topic: string,
     qos: QoS,
     isRetained: boolean,
   ): boolean | undefined {
     const tenant = tenantOfTopic(topic)
-    if (tenant === undefined) return undefined
+    if (tenant === undefined || access === 'delay') return undefined
     // With such a name, a rule that begins with a placeholder could match.
     if (client.clientId.startsWith('$') || client.username?.startsWith('$') === true) return false
     // A tenant's queue is judged under the tenant's prefix, so that a rule for `$queue/#` does not cover it.

@@ -34,7 +34,12 @@ export function checkCredentials(
   const { anonymous, credentials } = listenerAuthOf(connection)
   const username = packet.username === '' ? undefined : packet.username
   const conclude = (verdict: Verdict): SinkAction => {
-    if (verdict.type === 'allowed') return end.onAllowed(verdict.username, verdict.grant)
+    if (verdict.type === 'allowed') {
+      const claimed = verdict.username === undefined ? loggableUsername(username) : undefined
+      const { rules } = connection.services.access.policy
+      const grant = claimed === undefined ? undefined : rules?.claim?.(claimed, verdict.grant)
+      return end.onAllowed(verdict.username, grant ?? verdict.grant)
+    }
     if (verdict.type === 'unknown' && username === undefined && anonymous) return end.onAllowed(undefined)
     if (credentials === undefined)
       return end.onRefused(reason.notAuthorized, 'authentication is required', NO_ANONYMOUS)

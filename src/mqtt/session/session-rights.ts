@@ -149,6 +149,10 @@ export class SessionRights {
     return this.#rights === undefined || this.#rights.mayWrite(topic, qos, isRetained)
   }
 
+  mayWriteDelayed(topic: string, qos: QoS, isRetained: boolean): boolean {
+    return this.#rights?.mayWriteDelayed?.(topic, qos, isRetained) !== false
+  }
+
   /** False only if the ACL lets a subscription with this filter read no topic. `filter` has no `$share/…` prefix. */
   mayReadSome(filter: string): boolean {
     return this.#rights === undefined || this.#rights.mayReadSome(filter)

@@ -1,5 +1,6 @@
 import { createHash, type Hash } from 'node:crypto'
 import { HookCredentials, HookRules, type AccessHooks } from '../../auth/access-hooks.ts'
+import type { AclContext } from '../../auth/acl-warnings.ts'
 import { CertificateCredentials } from '../../auth/certificate-credentials.ts'
 import { DirectoryCredentials } from '../../auth/directory/directory-credentials.ts'
 import { loadHttpAuthorizer } from '../../auth/http-authorizer.ts'
@@ -13,7 +14,7 @@ import { ScramSha256 } from '../../auth/scram/scram-sha-256.ts'
 import { loadScramVerifiers } from '../../auth/scram/scram-verifier-file.ts'
 import { userTag } from '../../auth/user-tag.ts'
 import { bindsClientIdsByDefault } from '../../config/auth-schema.ts'
-import { entryFaults } from '../../config/listener-rules.ts'
+import { entryFaults, hasClientListener } from '../../config/listener-rules.ts'
 import type { CredentialSourceName, ListenerConfig } from '../../config/listener-schema.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { GrapevineError } from '../../../core/errors.ts'
@@ -71,16 +72,6 @@ export async function loadAccess(
     logins.set('auth.passwordFile', hashes)
     sources.passwordFile = new PasswordUsers(hashes, stores.verifier)
   }
-  const hasOtherAcls = (sources.jwt ?? sources.http ?? sources.directory) !== undefined
-  const acl = await loadAcl(auth, logger, digest, hasOtherAcls)
-  if (acl !== undefined) {
-    if (acl.isEmpty)
-      logger.warn(
-        'the ACL file has no rules, so it allows no client to publish or receive; add rules, or remove auth.aclFile',
-        { event: 'auth.acl-empty', aclFile: auth.aclFile },
-      )
-    rules.push(acl)
-  }
   const credentialsOf = (
     names: readonly CredentialSourceName[],
     tls: ListenerConfig['tls'] | NodeConfig['mqtt']['tls'],
@@ -98,11 +89,18 @@ export async function loadAccess(
       credentials: credentialsOf(own.order ?? order, tls),
     })
   }
-  const hasUnverifiedNames = [{ anonymous, credentials }, ...entries.values()].some(
-    listener => listener.anonymous && listener.credentials === undefined,
-  )
-  for (const warning of templateWarnings(config, hasUnverifiedNames))
+  const context = aclContextOf(config, { anonymous, credentials }, entries, sources.jwt !== undefined)
+  for (const warning of templateWarnings(config, context.hasUnverifiedNames))
     logger.warn(warning, { event: 'auth.template-ineffective' })
+  const acl = await loadAcl(auth, logger, digest, context)
+  if (acl !== undefined) {
+    if (acl.isEmpty)
+      logger.warn(
+        'the ACL file has no rules, so it allows no client to publish or receive; add rules, or remove auth.aclFile',
+        { event: 'auth.acl-empty', aclFile: auth.aclFile },
+      )
+    rules.push(acl)
+  }
   return {
     digest: digest.digest('hex').slice(0, 16),
     fileNames: { logins, acl },
@@ -112,6 +110,28 @@ export async function loadAccess(
     rules: stores.rulesWith(rules),
     authorizer: await loadHttpAuthorizer(auth, ports),
     ...((auth.bindClientIds ?? bindsClientIdsByDefault(auth)) && { userTag }),
+  }
+}
+
+function aclContextOf(
+  config: NodeConfig,
+  main: ListenerAuth,
+  entries: ReadonlyMap<string, ListenerAuth>,
+  hasTokens: boolean,
+): Required<AclContext> {
+  const { jwt, http, directory, tenants } = config.auth
+  const hasMainPort = hasClientListener({ ...config, mqtt: { ...config.mqtt, listeners: [] } })
+  const open = [...(hasMainPort ? [main] : []), ...entries.values()].filter(({ anonymous }) => anonymous)
+  const namesClaim =
+    jwt.usernameClaim !== undefined || jwt.claims.some(claim => /=(?:%u|\$\{username\})$/.test(claim))
+  return {
+    hasAnonymous: open.length > 0,
+    hasUnverifiedNames: open.some(({ credentials }) => credentials === undefined),
+    hasImplicitTokenNames: hasTokens && !namesClaim,
+    hasClientAcls: hasTokens || http.url !== undefined,
+    hasRoles: directory,
+    hasTenants: tenants,
+    hasAuthorizationService: http.authorize.url !== undefined,
   }
 }
 

@@ -245,6 +245,25 @@ describe('A message to $delayed/N/TOPIC', function () {
       assert.deepEqual(subscriber.topics, ['ok/a', 'ok/will'])
     })
 
+    it('is denied by a rule that names $delayed, also as a will, but not by a rule for all other topics', async () => {
+      const node = await startWithUsers()
+      const subscriber = await delay.subscribe(node, '#', ACME)
+      const acl = [
+        { permission: 'deny', action: 'publish', topic: '$delayed/+/ok/now' },
+        { permission: 'allow', action: 'all', topic: 'ok/#' },
+        { permission: 'deny', action: 'all', topic: '#' },
+      ]
+      await edit(({ users }) => users.put('acme:device', { passwordHash: PASSWORD_HASH, acl }, {}))
+      const will = { topic: '$delayed/1/ok/now', payload: 'x', qos: 1 } as const
+      const device = await delay.connect(node, { username: 'acme:device', will })
+      for (const topic of ['ok/now', '$delayed/1/ok/now', '$delayed/1/ok/later']) device.publish(topic)
+      await delay.pass(0.1)
+      device.drop()
+      await delay.pass(2)
+      assert.deepEqual(device.codes, [0, 0x87, 0])
+      assert.deepEqual(subscriber.topics, ['ok/now', 'ok/later'])
+    })
+
     it('passes the hook and the rules under TOPIC when it arrives, and its copies wait too', async () => {
       const node = await startWithUsers()
       const seen: string[] = []

@@ -1,0 +1,82 @@
+/** Reports the rules of an ACL file that cannot work as written, at startup, at a reload and in `grapevine config check`. */
+import { tenantOfName } from '../../core/directory/tenant-names.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+
+const LOGGED_LINES_MAX = 20
+
+/** The settings outside the file that change what its rules do. */
+export interface AclContext {
+  /** A listener accepts clients without a user name. */
+  readonly hasAnonymous?: boolean
+  /** A listener accepts every user name, because it has no source of users. */
+  readonly hasUnverifiedNames?: boolean
+  /** A token's claim replaces the user name in CONNECT, and no setting says which claim. */
+  readonly hasImplicitTokenNames?: boolean
+  /** A token or the authentication service can supply a per-client ACL. */
+  readonly hasClientAcls?: boolean
+  readonly hasRoles?: boolean
+  readonly hasTenants?: boolean
+  readonly hasAuthorizationService?: boolean
+}
+
+/** Collects messages, each with the first lines to which it applies. */
+export class LineNotes {
+  readonly #lines = new Map<string, Set<number>>()
+
+  add(line: number, message: string): void {
+    const lines = this.#lines.get(message) ?? new Set<number>()
+    if (lines.size < LOGGED_LINES_MAX) this.#lines.set(message, lines.add(line))
+  }
+
+  *[Symbol.iterator](): Generator<readonly [message: string, lines: string], undefined> {
+    for (const [message, lines] of this.#lines) yield [message, [...lines].sort((a, b) => a - b).join(',')]
+  }
+}
+
+/** The checks that both file formats share. */
+export class AclWarnings extends LineNotes {
+  readonly context: AclContext
+
+  constructor(context: AclContext) {
+    super()
+    this.context = context
+  }
+
+  checkTopic(line: number, filter: string, isAllowed: boolean): void {
+    if (filter.startsWith('$share/'))
+      this.add(
+        line,
+        'a shared subscription is checked without $share/GROUP/; remove that prefix from the rule',
+      )
+    if (isAllowed && filter.startsWith('$delayed/'))
+      this.add(
+        line,
+        'with a delay connector, $delayed/N/TOPIC needs a rule that allows TOPIC; a rule for $delayed/ only decides who may delay',
+      )
+  }
+
+  /** Call for a rule that depends on the user name. */
+  checkUse(line: number, isAllowed: boolean): void {
+    if (this.context.hasUnverifiedNames !== true) return
+    const effect = isAllowed ? 'gains no right from this rule' : 'can avoid this rule by sending another name'
+    this.add(
+      line,
+      `a listener verifies no user names, so a client there ${effect}; give the listener a source of users, such as auth.passwordFile`,
+    )
+  }
+
+  checkUser(line: number, name: string): void {
+    if (this.context.hasTenants === true && tenantOfName(name) !== undefined)
+      this.add(line, "the file does not apply to a tenant's users; give them a role instead")
+  }
+
+  log(logger: Logger, aclFile: string): void {
+    for (const [problem, lines] of this)
+      logger.warn('a rule of the ACL file cannot work as written', {
+        event: 'auth.acl-ineffective',
+        aclFile,
+        lines,
+        problem,
+      })
+  }
+}

@@ -1,0 +1,99 @@
+/** Finds the first matching rule, for every ACL format. The cost does not depend on the rules for other clients or topics. */
+import type { AccessClient } from '../../../core/ports/access-policy.ts'
+import { hasWildcard, levelsMatch } from '../../../core/topic.ts'
+import { EVERYONE, levelsFor, RECEIVE, SUBSCRIBE, type AclRule } from './acl-rule.ts'
+import { covers, overlap } from './filter-relations.ts'
+import { RuleTree } from './rule-tree.ts'
+
+export const ONLY_EVERYONE: ReadonlySet<number> = new Set([EVERYONE])
+
+/** `levels` is the rule's filter with the client's values, and `asked` is the topic or filter in question. */
+export type RuleTest = (rule: AclRule, levels: readonly string[], asked: readonly string[]) => boolean
+
+/** Accepts a rule only if it matches every topic of the filter in question. */
+export const coversFilter: RuleTest = (_rule, levels, asked) => covers(levels, asked)
+
+export class RuleMatcher {
+  readonly #tree = new RuleTree()
+
+  constructor(rules: Iterable<AclRule> = []) {
+    for (const rule of rules) this.add(rule)
+  }
+
+  add(rule: AclRule): void {
+    if (rule.actions !== 0) this.#tree.add(rule)
+  }
+
+  /**
+   * Returns the first rule for the action that matches the topic and passes `test`. A subscription's filter is matched like a topic
+   * name, so a `+` in a rule also matches a `#`. `conditions` are the values of `AclRule.who` that the client meets.
+   */
+  first(
+    action: number,
+    topic: string,
+    client: AccessClient,
+    test?: RuleTest,
+    conditions = ONLY_EVERYONE,
+  ): AclRule | undefined {
+    const asked = levelsOf(topic)
+    const candidates: AclRule[] = []
+    this.#tree.collect({ levels: asked, openFrom: Infinity, client, conditions }, 0, candidates)
+    let first: AclRule | undefined
+    for (const rule of candidates) {
+      if (rule.position >= (first?.position ?? Infinity) || !applies(rule, action, topic)) continue
+      const levels = levelsFor(rule, client, asked[0])
+      if (levels !== undefined && levelsMatch(levels, asked) && test?.(rule, levels, asked) !== false)
+        first = rule
+    }
+    return first
+  }
+
+  /** Returns, in order, the rules for the action that share a topic with the filter. Examines all rules below its first wildcard. */
+  overlapping(
+    action: number,
+    filter: string,
+    client: AccessClient,
+  ): { readonly rule: AclRule; readonly levels: readonly string[] }[] {
+    const asked = levelsOf(filter)
+    const openFrom = hasWildcard(filter) ? asked.findIndex(hasWildcard) : Infinity
+    const candidates: AclRule[] = []
+    this.#tree.collect({ levels: asked, openFrom, client, conditions: ONLY_EVERYONE }, 0, candidates)
+    return candidates
+      .flatMap(rule => {
+        const levels = applies(rule, action, filter) ? levelsFor(rule, client, asked[0]) : undefined
+        return levels !== undefined && overlap(levels, asked) ? { rule, levels } : []
+      })
+      .sort((a, b) => a.rule.position - b.rule.position)
+  }
+
+  /** Returns false only if the rules let a subscription with this filter read no topic. */
+  mayReadSome(filter: string, client: AccessClient): boolean {
+    const covering = this.first(SUBSCRIBE, filter, client, coversFilter)
+    if (covering?.isAllowed === true) return true
+    const isOverruled = ({ position }: AclRule, levels: readonly string[]): boolean =>
+      position > (covering?.position ?? Infinity) ||
+      this.first(
+        SUBSCRIBE,
+        levels.join('/'),
+        client,
+        (rule, wide) => !rule.isAllowed && !rule.isExact && rule.position < position && covers(wide, levels),
+      ) !== undefined
+    return this.overlapping(SUBSCRIBE, filter, client).some(
+      ({ rule, levels }) => rule.isAllowed && !isOverruled(rule, levels),
+    )
+  }
+}
+
+function applies({ actions, isExact, levels }: AclRule, action: number, topic: string): boolean {
+  return (actions & action) !== 0 && (!isExact || action === RECEIVE || levels.join('/') === topic)
+}
+
+let lastTopic = ''
+let lastLevels: readonly string[] = ['']
+
+/** Splits a topic only once for all of a client's roles, and for all receivers of a message. */
+function levelsOf(topic: string): readonly string[] {
+  if (topic !== lastTopic) lastLevels = topic.split('/')
+  lastTopic = topic
+  return lastLevels
+}

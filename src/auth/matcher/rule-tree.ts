@@ -1,0 +1,116 @@
+/**
+ * An index of rules by topic level, and then by client condition. It returns candidates, which the caller must still match.
+ *
+ * A node is a plain list until it has more than `LIST_MAX` rules, so the many small ACLs of users and tokens need no maps.
+ */
+import type { AccessClient } from '../../../core/ports/access-policy.ts'
+import { PLACEHOLDER, valueOf, type AclRule } from './acl-rule.ts'
+
+const LIST_MAX = 4
+/** Bounds the recursion. */
+const DEPTH_MAX = 64
+const PLACEHOLDER_OR_CHARACTER = new RegExp(`${PLACEHOLDER.source}|[^]`, 'g')
+
+export interface RuleQuery {
+  readonly levels: readonly string[]
+  /** The index of the level from which on every rule is a candidate, or Infinity. */
+  readonly openFrom: number
+  readonly client: AccessClient
+  /** The values of `AclRule.who` that the client meets. */
+  readonly conditions: ReadonlySet<number>
+}
+
+export class RuleTree {
+  #list: AclRule[] = []
+  #children: Map<string, RuleTree> | undefined
+  /** The children's levels that have placeholders, with a dot for each literal character. Many levels share few shapes. */
+  #shapes: Set<string> | undefined
+  /** The rules whose filter ends here, by `AclRule.who`. */
+  #ends: Map<number, AclRule[]> | undefined
+
+  /** Rules that differ only in their actions and position must be added in the order of their positions. */
+  add(rule: AclRule, depth = 0): void {
+    if (this.#children === undefined) {
+      this.#list.push(rule)
+      if (this.#list.length <= LIST_MAX || depth === DEPTH_MAX) return
+      this.#children = new Map()
+      for (const listed of this.#list.splice(0)) this.add(listed, depth)
+      return
+    }
+    const level = rule.levels[depth]
+    if (level === undefined) return this.#addEnd(rule)
+    if (level.includes('\0')) (this.#shapes ??= new Set()).add(shapeOf(level))
+    const child = this.#children.get(level) ?? new RuleTree()
+    this.#children.set(level, child)
+    child.add(rule, depth + 1)
+  }
+
+  /** Appends the candidates for the query's levels from the index `at` on. */
+  collect(query: RuleQuery, at: number, found: AclRule[]): void {
+    const children = this.#children
+    if (children === undefined) {
+      for (const rule of this.#list) if (query.conditions.has(rule.who)) found.push(rule)
+      return
+    }
+    const { levels, openFrom } = query
+    const level = levels[at]
+    if (level === undefined || at >= openFrom) this.#collectEnds(query.conditions, found)
+    if (at >= openFrom) {
+      for (const child of children.values()) child.collect(query, at, found)
+      return
+    }
+    children.get('#')?.collect(query, levels.length, found)
+    if (level === undefined) return
+    children.get('+')?.collect(query, at + 1, found)
+    if (level !== '+' && level !== '#') children.get(level)?.collect(query, at + 1, found)
+    for (const shape of this.#shapes ?? []) this.#collectShape(shape, query, at, found)
+  }
+
+  #collectShape(shape: string, query: RuleQuery, at: number, found: AclRule[]): void {
+    const { levels, openFrom, client } = query
+    const valueFor = (placeholder: string): string => valueOf(placeholder, client) ?? ''
+    // A value with `/` makes the rule's level span several of the query's.
+    const end = at + shape.replace(PLACEHOLDER, valueFor).split('/').length
+    if (end > openFrom) {
+      for (const [level, child] of this.#children ?? [])
+        if (shapeOf(level) === shape) child.collect(query, openFrom, found)
+      return
+    }
+    const text = levels.slice(at, end).join('/')
+    let offset = 0
+    const level = shape.replace(PLACEHOLDER_OR_CHARACTER, part => {
+      if (part === '.') return text.charAt(offset++)
+      offset += valueFor(part).length
+      return part
+    })
+    if (offset === text.length) this.#children?.get(level)?.collect(query, end, found)
+  }
+
+  #collectEnds(conditions: ReadonlySet<number>, found: AclRule[]): void {
+    const ends = this.#ends
+    if (ends === undefined) return
+    for (const who of ends.size < conditions.size ? ends.keys() : conditions)
+      if (conditions.has(who)) for (const rule of ends.get(who) ?? []) found.push(rule)
+  }
+
+  /** Leaves out a rule that earlier ones repeat, so that each list stays short. */
+  #addEnd(rule: AclRule): void {
+    const rules = (this.#ends ??= new Map<number, AclRule[]>()).get(rule.who) ?? []
+    const decided = rules.reduce((all, other) => (areAlike(rule, other) ? all | other.actions : all), 0)
+    if ((rule.actions & ~decided) !== 0) this.#ends.set(rule.who, [...rules, rule])
+  }
+}
+
+function shapeOf(level: string): string {
+  return level.replace(PLACEHOLDER_OR_CHARACTER, part => (part.length === 1 ? '.' : part))
+}
+
+function areAlike(a: AclRule, b: AclRule): boolean {
+  return (
+    a.isAllowed === b.isAllowed &&
+    a.isExact === b.isExact &&
+    a.dollarTopics === b.dollarTopics &&
+    a.ifUnresolved === b.ifUnresolved &&
+    a.origin === b.origin
+  )
+}

@@ -1,0 +1,24 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { RuleSource } from '../../core/ports/access-policy.ts'
+import { loadAcl, type AclSettings } from '../../src/auth/load-acl.ts'
+import { silentLogger } from '../support/silent-logger.ts'
+
+/** Calls `use` with the path of a temporary file that has this text. */
+export async function withAclFile<Result>(
+  text: string,
+  use: (path: string) => Promise<Result>,
+): Promise<Result> {
+  const directory = await mkdtemp(join(tmpdir(), 'grapevine-acl-'))
+  try {
+    await writeFile(join(directory, 'acl'), text)
+    return await use(join(directory, 'acl'))
+  } finally {
+    await rm(directory, { recursive: true })
+  }
+}
+
+export function aclOf(aclFormat: AclSettings['aclFormat'], text: string): Promise<RuleSource> {
+  return withAclFile(text, async aclFile => (await loadAcl({ aclFile, aclFormat }, silentLogger))!)
+}

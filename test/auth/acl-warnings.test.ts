@@ -1,0 +1,96 @@
+import assert from 'node:assert/strict'
+import type { Logger } from '../../core/ports/logger.ts'
+import { configSchema } from '../../src/config/schema.ts'
+import { fileFaults } from '../../src/node/wiring/file-faults.ts'
+import { silentLogger } from '../support/silent-logger.ts'
+import { withAclFile } from './acl-files.ts'
+
+const url = 'http://127.0.0.1/'
+const TOKENS = { jwt: { jwks: url, usernameClaim: 'sub' } }
+const SERVICE = { http: { authorize: { url } }, anonymous: true }
+const OPEN = { anonymous: true }
+/** Verifies user names, and supplies no ACLs. Its file is empty. */
+const PASSWORDS = { passwordFile: '' }
+
+/** Returns the warnings of `grapevine config check` about the ACL file, as `LINES: TEXT`. */
+function warningsOf(aclFormat: string, text: string, sources: object): Promise<string[]> {
+  return withAclFile('', passwordFile =>
+    withAclFile(text, async aclFile => {
+      const warnings: string[] = []
+      const logger: Logger = {
+        ...silentLogger,
+        warn(_message, { lines, difference, problem }) {
+          if (lines !== undefined) warnings.push([lines, difference ?? problem].join(': '))
+        },
+      }
+      const auth = { ...(sources === PASSWORDS ? { passwordFile } : sources), aclFile, aclFormat }
+      assert.deepEqual(await fileFaults(configSchema.parse({ auth }), logger), [])
+      return warnings
+    }),
+  )
+}
+
+function itWarns(format: string, text: string, sources: object, ...expected: RegExp[]): void {
+  it(`${expected.length === 0 ? 'accepts' : 'reports'} ${text.replaceAll('\n', ' ')} with ${JSON.stringify(sources)}`, async () => {
+    const warnings = await warningsOf(format, text, sources)
+    assert.equal(warnings.length, expected.length, warnings.join('\n'))
+    for (const [index, pattern] of expected.entries()) assert.match(warnings[index]!, pattern)
+  })
+}
+
+describe('the check of an acl.conf', () => {
+  const rule = (text: string, sources: object, ...expected: RegExp[]): void =>
+    itWarns('emqx', `${text}\n{deny, all}.`, sources, ...expected)
+
+  rule('{allow, {user, "u"}, all, ["a/${username}/#"]}.\n{deny, all, all, ["#"]}.', PASSWORDS)
+  rule('{allow, {user, "u"}, all, ["a"]}.', OPEN, /^1: a listener verifies no user names.* gains no right/)
+  rule('{allow, all, all, ["${username}"]}.', OPEN, /^1: a listener verifies no user names/)
+  rule(
+    '{deny, all, publish, ["a/${username}"]}.',
+    OPEN,
+    /^1: .* denies everything from/,
+    /^1: .* another name/,
+  )
+  rule('{deny, all, all, ["#"]}.', TOKENS, /^1: the rule overrides .* a token/)
+  rule('{allow, all, all, ["a"]}.', TOKENS, /^1: the rule grants nothing to a client whose own ACL/)
+  rule('{allow, all, all, ["a"]}.', { directory: true })
+  rule('{allow, all, all, ["#"]}.', { directory: true }, /^1: .* roles do not mention/)
+  rule(
+    '{deny, {user, "u"}, all, ["#"]}.',
+    { jwt: { jwks: url } },
+    /^1: .* the claim sub/,
+    /^1: the rule overrides/,
+  )
+  rule('{allow, {user, "acme:u"}, all, ["a"]}.', { directory: true, tenants: true }, /^1: .* tenant's users/)
+  rule('{deny, all, all, ["#"]}.', SERVICE, /^1: .* overrides what the service/, /^2: .* even if the service/)
+  itWarns('emqx', '{allow, all}.', SERVICE, /^1: .* "ignore" denies/)
+  itWarns('emqx', '{allow, all}.', OPEN)
+  itWarns('emqx', '{allow, all}.\n{deny, all, all, ["a"]}.', OPEN, /^2: no rule after/)
+  rule('{allow, all, all, ["a/#"]}.\n{deny, {client, "c"}, publish, ["a/b"]}.', OPEN, /^2: an earlier rule/)
+  rule('{deny, all, all, ["a/b"]}.\n{allow, all, all, ["a/#"]}.', OPEN, /^1: .* wider subscription/)
+  rule('{deny, all, all, ["$SYS/#", {eq, "#"}]}.\n{allow, all, all, ["#"]}.', OPEN)
+  rule('{deny, all, subscribe, ["$share/g/a"]}.', OPEN, /^1: .* without \$share/)
+  rule('{allow, all, publish, ["$delayed/#"]}.', OPEN, /^1: .* needs a rule that allows TOPIC/)
+  rule('{deny, all, publish, ["$delayed/#"]}.', OPEN, /^1: the rule denies delayed publishing/)
+  rule('{allow, all, all, ["$SYS/#"]}.', OPEN, /^1: no client can publish below \$SYS/)
+  rule('{deny, all, publish, [{eq, "a/#"}]}.', OPEN, /^1: the rule matches no operation/)
+  rule('{deny, all, all, []}.', OPEN, /^1: the list of topics is empty/)
+  rule('{allow, all, {subscribe, [{retain, false}]}, ["a"]}.', OPEN, /^1: retain has no effect/)
+  rule('{allow, all, all, ["a/%c"]}.', OPEN, /^1: %u and %c are replaced/)
+  for (const topic of ['"a-%c"', '"${clientid"', '{eq, "${clientid}"}'])
+    rule(`{deny, all, all, [${topic}]}.`, OPEN, /^1: a placeholder is taken as literal text/)
+})
+
+describe("the check of Mosquitto's ACL file", () => {
+  itWarns('mosquitto', 'topic a\nuser u\ntopic $SYS/#\npattern %u/%c', PASSWORDS)
+  itWarns(
+    'mosquitto',
+    'topic a\nuser u\ntopic b\npattern %u',
+    OPEN,
+    /^3,4: a listener verifies no user names/,
+  )
+  itWarns('mosquitto', 'topic deny a/%u', OPEN, /^1: %c and %u are literal text/)
+  itWarns('mosquitto', 'pattern a/${clientid}', OPEN, /^1: .* is literal text/)
+  itWarns('mosquitto', 'topic deny $share/g/#', OPEN, /^1: .* without \$share/)
+  itWarns('mosquitto', 'topic write $SYS/a', OPEN, /^1: no client can publish/)
+})
