@@ -21,31 +21,18 @@ import { SimBroker, type SimBrokerOptions } from './sim-broker.ts'
 import { openIntegrity, SimStartup, type StartConditions } from './sim-startup.ts'
 import { TraceLogger } from './trace-logger.ts'
 import type { OwnerIntegrity } from '../../src/storage/integrity/owner-integrity.ts'
+import { DRAIN, type SimProcess, stopAfterFailure, stopGracefully } from './sim-process.ts'
 import { SimPromotions } from './sim-promotions.ts'
 
 const RESTART_MS = 1000
 const GRACEFUL = 'graceful shutdown'
 /** Time allowed for a broker to persist a jump of its wall clock. If it exits sooner, it may miscalculate its downtime on restart. */
 const CLOCK_SAVED_MS = 2000
-/** Maximum drain time during a graceful shutdown. */
-const DRAIN_MS = 10_000
-const DRAIN = { ratePerSecond: 100, isForced: false }
 const REPLICATION = { lagMs: 1000, backlogBytesMax: 100_000, changesBytesMax: 100_000 }
 
 export interface DiskSnapshot {
   readonly entries: ReadonlyMap<string, Uint8Array>
   readonly lastName: NodeId
-}
-
-/** The state of one process, from start to exit. */
-interface SimProcess {
-  readonly clock: ProcessClock
-  readonly main: SimBroker
-  readonly broker: BrokerNode
-  /** Promoted replicas running in this process. */
-  readonly promotedReplicas: Set<SimBroker>
-  readonly sockets: Set<ClientSocket>
-  isStopping: boolean
 }
 
 export class SimNode {
@@ -225,7 +212,7 @@ export class SimNode {
       configuredId: name === this.nodeId ? undefined : this.nodeId,
       ...(replication ?? { store: integrity.store }),
     })
-    const { broker, store } = main
+    const { broker } = main
     const process = {
       clock,
       main,
@@ -237,18 +224,20 @@ export class SimNode {
     this.#process = process
     this.#world.onProcess(broker)
     const end = (why: string): void => {
-      // Act as a supervisor: kill the process so that it restarts.
       if (this.#process === process) this.crash(why)
     }
-    store.onFailed(error => clock.defer(() => end(errorMessage(error))))
-    broker.onFailed(error => clock.defer(() => end(errorMessage(error))))
+    const onFailed = (error: Error): void =>
+      void stopAfterFailure(process).then(() => clock.deliver(() => end(errorMessage(error))))
     broker.whenServing(() => {
       trace.note(this.nodeId, 'serves clients')
       this.#world.noteServing(this)
     })
     Promise.resolve(main.restartNotice?.announceStart(name, this.diskId, () => 0))
       .then(() => broker.start({ mqttAddress: this.nodeId, adminUrl: '' }))
-      .then(() => (this.#lastName = name))
+      .then(() => {
+        this.#lastName = name
+        broker.onFailed(onFailed)
+      })
       .catch((error: unknown) => clock.deliver(() => end(`failed to start: ${errorMessage(error)}`)))
   }
 
@@ -426,15 +415,13 @@ export class SimNode {
     this.#operate(({ broker }) => void broker.control.cancelDrain())
   }
 
-  /** Shuts the broker down as SIGTERM does when a node is ready, with `onStop` as `sessions.onStop`. The supervisor then restarts it. */
+  /** Ends the process with `stopGracefully`. The supervisor then restarts it. */
   restart(onStop: 'drain' | 'keep' = 'drain'): void {
     this.#operate(async process => {
       if (process.isStopping) return
       process.isStopping = true
-      const { broker, main } = process
-      const isKept = onStop === 'keep' && (await broker.prepareRestart({ ...DRAIN, timeoutMs: DRAIN_MS }))
-      if (!isKept) await broker.control.drainWithin(DRAIN, DRAIN_MS)
-      await broker.stop()
+      const { main } = process
+      await stopGracefully(process, onStop)
       // A real node closes its mesh before its store. The order matters when the store takes long to close.
       if (this.#disk.volume.isHung) await main.transport.close()
       await main.store.close()

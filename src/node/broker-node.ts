@@ -64,6 +64,8 @@ import { damageMetrics } from './metrics/damage-metrics.ts'
 const LOAD_INTERVAL_MS = 5000
 /** How long a stopping node waits for its published wills. By default, forwards to an unresponsive member are spooled in half that time. */
 const WILLS_TIMEOUT_MS = 2000
+/** Time allowed for each component to close when a node fails with a stalled disk. It exceeds the broker's wait for its wills. */
+export const STALLED_CLOSE_MS = 3000
 
 export class BrokerNode implements NodeStatusSource {
   readonly coordinator: Coordinator
@@ -96,6 +98,7 @@ export class BrokerNode implements NodeStatusSource {
   readonly #metrics: readonly Metric[]
   readonly #onServing: (() => void)[] = []
   readonly #onFailed: ((error: Error) => void)[] = []
+  #failure: Error | undefined
   readonly #replicaManager: ReplicaManager | undefined
   readonly #journalUpgrade: JournalUpgrade
   readonly #routeRecovery: RouteRecovery
@@ -257,9 +260,10 @@ export class BrokerNode implements NodeStatusSource {
     else this.#onServing.push(listener)
   }
 
-  /** Calls back on a fatal error, after which the node must be stopped. */
+  /** Calls back on a fatal error, after which the node must be stopped. Calls back at once if one has already occurred. */
   onFailed(listener: (error: Error) => void): void {
-    this.#onFailed.push(listener)
+    if (this.#failure === undefined) this.#onFailed.push(listener)
+    else listener(this.#failure)
   }
 
   /** Status of this node's replica; undefined if the node is not replicated or has not joined yet. */
@@ -406,6 +410,7 @@ export class BrokerNode implements NodeStatusSource {
   }
 
   #fail(error: Error): void {
+    this.#failure ??= error
     for (const listener of this.#onFailed) listener(error)
   }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { mock } from 'node:test'
 import { payloadOf } from '../../sim/clients/history.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
+import { advanceUntil, brokerOf } from './support.ts'
 
 describe('A node that has yet to stop after a failed write', () => {
   for (const publisherNode of ['node-0', 'node-1'])
@@ -13,18 +13,13 @@ describe('A node that has yet to stop after a failed write', () => {
       const first = await world.connect('first', 'node-2')
       const late = await world.connect('late', publisherNode)
 
-      // A simulated node crashes at once, but a real one takes some time to stop.
-      const crash = mock.method(node, 'crash', () => undefined)
       node.disk.isFull = true
       first.publish('t', 1)
-      await world.clock.advance(100)
-      assert.ok(crash.mock.callCount() > 0, 'the write has failed')
+      await advanceUntil(world, () => brokerOf(node).hasFailed, 1)
       late.publish('t', 1)
-      await world.clock.advance(100)
+      await advanceUntil(world, () => !node.isRunning)
 
-      crash.mock.restore()
       node.disk.isFull = false
-      node.crash('test')
       await world.clock.advance(30_000)
       subscriber.connect()
       await world.clock.advance(5000)

@@ -119,6 +119,11 @@ const scripted: readonly (readonly [bug: PlantedBug, scene: FaultScene, ...compl
     'one of two group members is offline',
     /^shared-groups: .* though .* of the same group was connected/m,
   ],
+  [
+    'a failed store’s discarded writes are acknowledged',
+    'a write fails while messages arrive for an offline session',
+    /^acknowledged-means-kept: late-1 .* never reached sub/m,
+  ],
 ]
 
 /** Bugs that need the retained workload, each with the faults of its seed that expose it. */

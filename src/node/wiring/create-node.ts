@@ -26,6 +26,7 @@ import { SystemRandom } from '../../system/system-random.ts'
 import { CrashHistory } from '../crash-history.ts'
 import { claimDataDir, crashFile, saveJoinedName, setDiscardsReplica } from '../data-dir.ts'
 import { FileReload } from '../file-reload.ts'
+import { STALLED_CLOSE_MS } from '../broker-node.ts'
 import type { GrapevineNode } from '../grapevine-node.ts'
 import { RunningNode } from '../running-node.ts'
 import { AdminCertificate } from './admin-certificate.ts'
@@ -56,9 +57,6 @@ import { checkTlsEngine, TlsEngines } from './tls-engines.ts'
 import { brokerClock } from './tune-process.ts'
 import { UserStores } from './user-stores.ts'
 import type { UserControl } from '../../../core/ports/operator/users.ts'
-
-/** Time allowed for each component to close when a node fails with a stalled disk. It exceeds the broker's wait for its wills. */
-const STALLED_CLOSE_MS = 3000
 
 /**
  * Starts a node. Resolves when it has joined its cluster and is listening; `whenReady` resolves when it serves clients. Rejects with a

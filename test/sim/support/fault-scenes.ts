@@ -189,12 +189,34 @@ const scenes = {
     // QoS 0, because a queued message would be moved to the connected member.
     for (let i = 0; i < 20; i++) publisher.publish('t', 0)
   },
+
+  async 'a write fails while messages arrive for an offline session'(scene) {
+    const subscriber = await scene.connect('sub', 'node-1')
+    subscriber.subscribe({ filter: 't', qos: 1, barrier: 'all' })
+    await scene.pass(1)
+    subscriber.disconnect()
+    const first = await scene.connect('first', 'node-0')
+    const late = await scene.connect('late', 'node-1')
+    const { disk } = scene.world.node('node-1')
+    await scene.during(async () => {
+      disk.isFull = true
+      first.publish('t', 1)
+      await scene.pass(0.05)
+      late.publish('t', 1)
+      await scene.pass(0.5)
+      disk.isFull = false
+      await scene.pass(10)
+    })
+    subscriber.connect('node-1')
+    await scene.pass(2)
+  },
 } satisfies Record<string, (scene: Scene) => Promise<void>>
 
 export type FaultScene = keyof typeof scenes
 
 /** The scenes end without healing their faults, so the checkers that need a settled cluster do not apply. */
 const CHECKERS = new Set([
+  'acknowledged-means-kept',
   'session-present',
   'fences-itself',
   'wills',

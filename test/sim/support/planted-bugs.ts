@@ -48,6 +48,12 @@ function skipDiskCheck({ nodes }: World): void {
     Object.defineProperty(node, 'nextStart', { get: () => ({ discardsReplica: true }), set: () => undefined })
 }
 
+/** Routing takes an unchanged `appended` to mean that a message needs no commit. */
+function ignoreDiscardedWrites(broker: BrokerNode): void {
+  const { journal } = broker.localRouter
+  broker.onFailed(() => Object.defineProperty(journal, 'appended', { value: journal.appended }))
+}
+
 function forwardNotAll({ forwarder }: BrokerNode): void {
   let count = 0
   const forward = forwarder.forward.bind(forwarder)
@@ -350,6 +356,7 @@ export const plantedBugs = {
   'a node that lost its log tail overwrites its replica': skipDiskCheck,
   'a node with an older disk overwrites its replica': skipDiskCheck,
   'messages to other nodes are acknowledged and not sent': inBrokers(forwardNotAll),
+  'a failed store’s discarded writes are acknowledged': inBrokers(ignoreDiscardedWrites),
   'messages are fabricated': inBrokers(fabricateMessages),
   'a QoS 2 message is delivered twice': inBrokers(deliverTwice(2)),
   'a QoS 1 message is delivered twice': inBrokers(deliverTwice(1)),
