@@ -87,8 +87,9 @@ describe('config check', () => {
     const jwks = 'http://127.0.0.1/keys'
     const warningsOf = async (auth: NonNullable<NodeConfigInput['auth']>): Promise<string> => {
       const messages: string[] = []
-      const warn: Logger['warn'] = (message, { event }) =>
-        void (event === 'auth.template-ineffective' && messages.push(message))
+      const warn: Logger['warn'] = (message, { event }) => {
+        if (event === 'auth.template-ineffective') messages.push(message)
+      }
       assert.deepEqual(await fileFaults(parseConfig({ auth }), { ...silentLogger, warn }), [])
       return messages.join('\n')
     }
@@ -101,7 +102,9 @@ describe('config check', () => {
       [{ http: { url, authorize, headers: ['X=${password}'] } }, /set auth.http.authorize.headers$/],
       [{ http: { url, authorize: { url, headers: [] }, headers: ['X=${password}'] } }, /^$/],
       [{ anonymous: true, http: { authorize } }, /no source verifies user names/],
-      [{ jwt: { jwks }, http: { authorize } }, /set auth.jwt.usernameClaim/],
+      [{ jwt: { jwks }, directory: true, http: { authorize } }, /set auth.jwt.usernameClaim/],
+      [{ jwt: { jwks } }, /set auth.jwt.usernameClaim/],
+      [{ jwt: { jwks }, directory: true }, /^$/],
       [{ jwt: { jwks, claims: ['name=${username}'] }, http: { authorize } }, /^$/],
       [{ jwt: { jwks, claims: ['aud=${AUDIENCE}'] } }, /^auth.jwt.claims: \$\{AUDIENCE\} has no value/],
     ]

@@ -37,8 +37,9 @@ export function templateWarnings(config: NodeConfig, hasUnverifiedNames: boolean
   return [
     ...Object.entries({ ...login, ...authorization }).flatMap(([key, text = '']) => textWarnings(key, text)),
     ...Object.entries(headerLists).flatMap(([key, list]) => headerWarnings(key, list)),
-    ...authorizationWarnings(config, hasUnverifiedNames),
+    ...authorizationWarnings(auth, hasUnverifiedNames),
     ...claimWarnings(auth.jwt),
+    ...(givenSources(config).jwt === undefined ? [] : tokenNameWarnings(auth)),
   ]
 }
 
@@ -62,8 +63,7 @@ function headerWarnings(key: string, headers: readonly string[]): string[] {
   return warnings
 }
 
-function authorizationWarnings(config: NodeConfig, hasUnverifiedNames: boolean): string[] {
-  const { http, jwt } = config.auth
+function authorizationWarnings({ http }: NodeConfig['auth'], hasUnverifiedNames: boolean): string[] {
   const { url, body, headers = http.headers } = http.authorize
   if (url === undefined) return []
   const uses = (placeholder: string): boolean => [url, body, ...headers].join().includes(placeholder)
@@ -72,21 +72,22 @@ function authorizationWarnings(config: NodeConfig, hasUnverifiedNames: boolean):
     warnings.push(
       'auth.http.headers: ${password} is empty in authorization requests; set auth.http.authorize.headers',
     )
-  if (http.format !== 'emqx' || !uses('${username}')) return warnings
-  if (hasUnverifiedNames)
+  if (hasUnverifiedNames && http.format === 'emqx' && uses('${username}'))
     warnings.push(
       'auth.http.authorize: no source verifies user names, so unlike in EMQX the service must also allow each operation with an empty ${username}; configure authentication, or remove that placeholder',
     )
-  const hasTokens = givenSources(config).jwt !== undefined
-  if (
-    hasTokens &&
-    jwt.usernameClaim === undefined &&
-    !jwt.claims.some(claim => /=(%u|\$\{username\})$/.test(claim))
-  )
-    warnings.push(
-      "auth.http.authorize: ${username} is a token's claim sub, whereas EMQX sends the user name of the CONNECT; set auth.jwt.usernameClaim to the claim that holds the name",
-    )
   return warnings
+}
+
+/** Applies only where user names matter to something that was written for EMQX: an authorization service, or the ACLs in tokens alone. */
+function tokenNameWarnings({ jwt, http, aclFile, directory }: NodeConfig['auth']): string[] {
+  if (jwt.usernameClaim !== undefined || jwt.claims.some(claim => /=(%u|\$\{username\})$/.test(claim)))
+    return []
+  const hasOnlyTokenAcls = aclFile === undefined && !directory
+  if (http.authorize.url === undefined ? !hasOnlyTokenAcls : http.format !== 'emqx') return []
+  return [
+    "auth.jwt: ${username} in a token's ACL and in authorization requests is the claim sub, whereas EMQX uses the user name of the CONNECT; set auth.jwt.usernameClaim to sub, or to the claim that holds the name",
+  ]
 }
 
 function claimWarnings({ claims, from }: NodeConfig['auth']['jwt']): string[] {
