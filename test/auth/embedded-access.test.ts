@@ -52,6 +52,21 @@ describe('access control of an embedded node', () => {
     await assert.rejects(open({}), { code: 0x87 })
   })
 
+  for (const [what, hasAclFile, expected] of [
+    ['warns at the start that a login service restricts no topics', false, ['auth.unrestricted']],
+    ['accepts an empty ACL file as the remedy for that', true, []],
+  ] as const)
+    it(what, async () => {
+      const aclFile = join(directory, 'acl')
+      await writeFile(aclFile, '')
+      await start({ http: { url: 'http://127.0.0.1:1/' }, ...(hasAclFile && { aclFile }) })
+      const events = logger.lines.map(({ fields }) => String(fields['event']))
+      assert.deepEqual(
+        events.filter(event => event.startsWith('auth.')),
+        expected,
+      )
+    })
+
   it('refuses to start with neither an authentication source nor anonymous access', async () => {
     await assert.rejects(start({}), {
       code: 'CONFIG_INVALID',

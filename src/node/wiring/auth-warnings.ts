@@ -1,7 +1,7 @@
 /** Warnings about settings under `auth` that are valid, but probably not what the operator meant, such as those copied from EMQX. */
 import type { Logger } from '../../../core/ports/logger.ts'
+import type { AclContext } from '../../auth/acl-warnings.ts'
 import { contentTypeOf, FORM_TYPE } from '../../auth/http-request-template.ts'
-import { givenSources } from '../../config/listener-rules.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 
 /** The placeholders of EMQX 4, and their current forms. */
@@ -24,9 +24,8 @@ export function warnIfUnrestricted({ auth }: NodeConfig, logger: Logger): void {
   )
 }
 
-/** Each warning names its key and the remedy. `hasUnverifiedNames`: some listener accepts clients without checking their user names. */
-export function templateWarnings(config: NodeConfig, hasUnverifiedNames: boolean): string[] {
-  const { auth } = config
+/** Each warning names its key and the remedy. */
+export function templateWarnings(auth: NodeConfig['auth'], context: Required<AclContext>): string[] {
   const { url, body, headers, authorize } = auth.http
   const login = { 'auth.http.url': url, 'auth.http.body': body }
   const authorization = {
@@ -37,9 +36,9 @@ export function templateWarnings(config: NodeConfig, hasUnverifiedNames: boolean
   return [
     ...Object.entries({ ...login, ...authorization }).flatMap(([key, text = '']) => textWarnings(key, text)),
     ...Object.entries(headerLists).flatMap(([key, list]) => headerWarnings(key, list)),
-    ...authorizationWarnings(auth, hasUnverifiedNames),
+    ...authorizationWarnings(auth, context.hasUnverifiedNames),
     ...claimWarnings(auth.jwt),
-    ...(givenSources(config).jwt === undefined ? [] : tokenNameWarnings(auth)),
+    ...(context.hasImplicitTokenNames ? tokenNameWarnings(auth) : []),
   ]
 }
 
@@ -80,9 +79,7 @@ function authorizationWarnings({ http }: NodeConfig['auth'], hasUnverifiedNames:
 }
 
 /** Applies only where user names matter to something that was written for EMQX: an authorization service, or the ACLs in tokens alone. */
-function tokenNameWarnings({ jwt, http, aclFile, directory }: NodeConfig['auth']): string[] {
-  if (jwt.usernameClaim !== undefined || jwt.claims.some(claim => /=(%u|\$\{username\})$/.test(claim)))
-    return []
+function tokenNameWarnings({ http, aclFile, directory }: NodeConfig['auth']): string[] {
   const hasOnlyTokenAcls = aclFile === undefined && !directory
   if (http.authorize.url === undefined ? !hasOnlyTokenAcls : http.format !== 'emqx') return []
   return [

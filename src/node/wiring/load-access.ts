@@ -90,11 +90,12 @@ export async function loadAccess(
     })
   }
   const context = aclContextOf(config, { anonymous, credentials }, entries, sources.jwt !== undefined)
-  for (const warning of templateWarnings(config, context.hasUnverifiedNames))
+  for (const warning of templateWarnings(auth, context))
     logger.warn(warning, { event: 'auth.template-ineffective' })
   const acl = await loadAcl(auth, logger, digest, context)
   if (acl !== undefined) {
-    if (acl.isEmpty)
+    // Beside per-client ACLs, an empty file has a purpose: it denies everything to a client without one.
+    if (acl.isEmpty && !context.hasClientAcls)
       logger.warn(
         'the ACL file has no rules, so it allows no client to publish or receive; add rules, or remove auth.aclFile',
         { event: 'auth.acl-empty', aclFile: auth.aclFile },
