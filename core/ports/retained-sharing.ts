@@ -45,6 +45,12 @@ export interface RetainedSharing {
   readonly hasSpace: boolean | undefined
   /** Undefined if this member's own index is complete. */
   readonly view: SharedIndexView | undefined
+  /** Returns the version of the topic that this worker has recently published or delivered, while it uses a shared index. */
+  recentOf(topic: string): RetainedEntry | undefined
+  /** True if this worker uses a shared index, and its subscribers have received a newer version. */
+  hasDeliveredNewer(entry: RetainedEntry): boolean
+  /** See `LatestRetained.mayBeAhead`. */
+  mayBeAhead(entry: RetainedEntry): boolean
   /** Asks another member for the topic's entry. Returns undefined if this member's own index is complete. */
   findElsewhere(topic: string): Promise<RetainedEntry | undefined> | undefined
   /** Asks another member for the messages that match a narrow filter. Resolves to none without a response. See `complete` for payloads. */

@@ -20,6 +20,8 @@ export interface LocalMatch {
   readonly group?: string | undefined
   /** The shared subscription's filter without `$share/<group>/`. Set whenever `group` is. */
   readonly filter?: string | undefined
+  /** The subscriptions that were merged, if there are several. */
+  readonly parts?: readonly LocalSubscription[] | undefined
 }
 
 /** Creates the subscriber of a slot when the index first needs it, even during a match. Of the index, it may call only `setSubscriber`. */

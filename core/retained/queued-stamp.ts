@@ -1,6 +1,6 @@
 /**
  * Keeps a retained message's stamp while it is in a client's stored or migrating queue, so that a late migration tail can be ordered
- * against wills (PROTOCOL 11.7).
+ * against wills (PROTOCOL 11.7), and an outdated write is recognized when it is sent (10.13).
  *
  * The stamp takes the place of `publisher`, which a queued message no longer needs and which every release stores and migrates unchanged.
  * Format: NUL, which no client id contains [MQTT-1.5.4-2], `@`, and the time and origin in decimal, separated by a comma.
@@ -12,15 +12,15 @@ import { publisherForKey } from '../shared-members.ts'
 
 const MARK = '\u0000@'
 
-/** Returns the publication to serialize. A retained replay has no id and is unchanged. A shared-subscription message keeps its `sticky` key instead. */
+/** Returns the publication to serialize. A shared-subscription message keeps its `sticky` key instead. */
 export function withQueuedStamp({
   publication,
   target,
 }: Pick<QueuedRecord, 'publication' | 'target'>): Publication {
-  const { stamp, id, publisher, publisherKey = 0 } = publication
+  const { stamp, publisher, publisherKey = 0 } = publication
   if (target !== undefined && publisher === '' && publisherKey !== 0)
     return { ...publication, publisher: publisherForKey(publisherKey) }
-  if (stamp === undefined || id === undefined || target !== undefined) return publication
+  if (stamp === undefined || target !== undefined) return publication
   return { ...publication, publisher: `${MARK}${decimal(stamp.time)},${decimal(stamp.origin)}` }
 }
 

@@ -59,10 +59,15 @@ export function withOwnPayload(entry: RetainedEntry): RetainedEntry {
   return { ...entry, payload }
 }
 
-/** Returns the tombstone that takes the place of an expired entry. It has the same stamp, so checksums do not change. */
+/** Returns a deletion with the entry's stamp. */
 export function tombstoneOf({ topic, qos, stamp }: RetainedEntry): RetainedEntry {
   const empty = { payload: NO_PAYLOAD, properties: undefined, expiresAtMs: undefined }
   return { topic, qos, retain: true, publisher: '', stamp, ...empty }
+}
+
+/** Returns the tombstone that takes the place of an expired entry. It has the same stamp, so checksums do not change. */
+export function expiryOf(entry: RetainedEntry): RetainedEntry {
+  return { ...tombstoneOf(entry), isExpiry: true }
 }
 
 /** No publication has this origin: it is above all incarnations, and below the origins with a publisher (retained-origin.ts). */

@@ -6,6 +6,7 @@
  * lists each subscriber once, however many of its subscriptions match, and omits subscribers whose ACL denies the topic.
  */
 import { chain } from '../../core/collections/chain.ts'
+import { mergeSubscriptions } from '../../core/merged-match.ts'
 import type {
   InterestListener,
   LocalDelivery,
@@ -382,22 +383,6 @@ function isOnlyOf(entry: FilterSubscriptions, subscriber: LocalDelivery): boolea
 }
 
 function mergePerSubscriber(matched: readonly FilterSubscriptions[]): readonly LocalMatch[] {
-  const merged = new Map<LocalDelivery, LocalMatch>()
-  for (const entry of matched) {
-    for (const subscription of subscriptionsOf(entry)) {
-      const other = merged.get(subscription.subscriber)
-      merged.set(subscription.subscriber, other === undefined ? subscription : merge(other, subscription))
-    }
-  }
-  return [...merged.values()]
-}
-
-function merge(a: LocalMatch, b: LocalMatch): LocalMatch {
-  return {
-    subscriber: a.subscriber,
-    qos: a.qos >= b.qos ? a.qos : b.qos,
-    noLocal: a.noLocal && b.noLocal,
-    retainAsPublished: a.retainAsPublished || b.retainAsPublished,
-    subscriptionIdentifiers: [...a.subscriptionIdentifiers, ...b.subscriptionIdentifiers],
-  }
+  const bySubscriber = Map.groupBy(matched.flatMap(subscriptionsOf), ({ subscriber }) => subscriber)
+  return Array.from(bySubscriber.values(), mergeSubscriptions)
 }

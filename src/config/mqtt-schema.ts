@@ -47,6 +47,12 @@ export const mqttSchema = z.strictObject({
   retainAvailable: z.boolean().default(true).describe('enable retained messages'),
   wildcardAvailable: z.boolean().default(true).describe('enable wildcard subscriptions'),
   sharedAvailable: z.boolean().default(true).describe('enable shared subscriptions'),
+  overlappingSubscriptions: z
+    .enum(['merged', 'separate'])
+    .default('merged')
+    .describe(
+      'what a client receives if several of its subscriptions match a message: merged sends one copy with all subscription identifiers and the highest QoS; separate sends one copy for each identifier, at its own QoS, which Node-RED needs on MQTT 5',
+    ),
   onUnavailable: z
     .enum(['close', 'refuse'])
     .default('close')

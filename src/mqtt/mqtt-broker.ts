@@ -21,6 +21,8 @@ import { PresenceEvents } from './presence-events.ts'
 import { QueueReader } from './session/queue-reader.ts'
 import { OutputScheduler } from './connection/output-scheduler.ts'
 import { RefusedRequests } from './connection/refused-requests.ts'
+import { OverlappingSubscriptions } from './session/overlapping-subscriptions.ts'
+import { RetainedRepeats } from './retained/retained-repeats.ts'
 import { deliverLate } from './retained/late-delivery.ts'
 import { RetainedMessages } from './retained/retained-messages.ts'
 import { SessionRegistry } from './session/session-registry.ts'
@@ -68,6 +70,7 @@ const SWEEP_RETAINED_MS = 60_000
 export class MqttBroker {
   readonly sessions: SessionRegistry
   readonly retained: RetainedMessages
+  readonly repeats: RetainedRepeats
   readonly ingress: PublishIngress
   readonly publications: OwnPublications
   /** Undefined unless `mqtt.presenceEvents` is set. */
@@ -106,6 +109,7 @@ export class MqttBroker {
       scheduler: this.#scheduler,
     }
     this.retained = new RetainedMessages(retainedIndex, retainedJournal, retainedPayloads, shared)
+    this.repeats = new RetainedRepeats(this.retained, shared)
     const ingress = (this.ingress = new PublishIngress({ ...shared, retained: this.retained }))
     this.publications = new OwnPublications({
       ...shared,
@@ -129,6 +133,8 @@ export class MqttBroker {
       presence: this.presence,
       reader: this.#reader,
       windows: this.windows,
+      overlaps: new OverlappingSubscriptions(options, ports.logger),
+      repeats: this.repeats,
       retained: this.retained,
       pool: new BufferPool(),
       connectMemory: new ConnectMemory(),
@@ -153,7 +159,7 @@ export class MqttBroker {
         )
       }),
     })
-    const late = { index: ports.index, clock: ports.clock, retained: this.retained }
+    const late = { index: ports.index, clock: ports.clock, retained: this.retained, repeats: this.repeats }
     this.retained.unroutedListeners.add(entry => {
       if (this.retained.sharing?.storedUnrouted(entry) !== true) deliverLate(late, entry)
     })
@@ -277,6 +283,7 @@ export class MqttBroker {
     this.presence?.stop()
     this.#retainedSweep.cancel()
     this.retained.stop()
+    this.repeats.stop()
     this.publications.stop()
     this.sessions.stop()
     this.ended.summarize(true)

@@ -17,6 +17,8 @@ export interface MqttOptions {
   readonly retainAvailable: boolean
   readonly wildcardAvailable: boolean
   readonly sharedAvailable: boolean
+  /** Whether a client gets one copy of a message for all its matching subscriptions (the default), or one for each identifier. */
+  readonly overlappingSubscriptions?: 'merged' | 'separate'
   /** Prefix of the Response Information for clients that request it; empty to send none. */
   readonly responseTopicPrefix: string
   readonly connectionsMax: number

@@ -28,6 +28,8 @@ import type { PublishDecoder } from './wire/publish-decoder.ts'
 import type { PublishEncoder } from './wire/publish-encoder.ts'
 import type { MqttOptions } from './mqtt-options.ts'
 import type { InflightWindows } from './session/inflight-windows.ts'
+import type { OverlappingSubscriptions } from './session/overlapping-subscriptions.ts'
+import type { RepeatPort } from './retained/repeat-port.ts'
 import type { MqttStats } from './mqtt-stats.ts'
 
 /** Holds the current access policy. Changed only by `MqttBroker.setAccess`, which rechecks every client. */
@@ -73,6 +75,8 @@ export interface MqttServices {
   readonly encoder: PublishEncoder
   readonly stats: MqttStats
   readonly slow: SlowSubscribers
+  readonly overlaps: OverlappingSubscriptions
+  readonly repeats: RepeatPort
   /** The sessions that have been given a shared-subscription message since the last check of `SharedMemberMonitor`. */
   readonly sharedRecipients: Set<string>
   readonly ended: ConnectionEndLog

@@ -31,6 +31,10 @@ export interface MqttStats {
   /** Times that a migrated session stopped waiting for a previous owner's messages, so that order is not guaranteed. */
   tailsLate: number
   retainedRefused: number
+  /** Stored retained writes that were sent to a client again, because it had received an older one last. */
+  retainedRepeated: number
+  /** Estimated memory of the live messages that wait for a retained replay or, at QoS 0, for queued messages. */
+  heldBytes: number
   /** Retained messages from peers or linked clusters, rejected because their stamp is too far ahead of this node's clock. */
   retainedFromFuture: number
   /** SUBSCRIBEs answered 0x80 because their barrier was not reached in time. */
@@ -84,6 +88,8 @@ export function newMqttStats(): MqttStats {
     willsSuperseded: 0,
     tailsLate: 0,
     retainedRefused: 0,
+    retainedRepeated: 0,
+    heldBytes: 0,
     retainedFromFuture: 0,
     barriersMissed: 0,
     subacksUnsettled: 0,

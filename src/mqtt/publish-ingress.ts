@@ -244,15 +244,14 @@ export class PublishIngress {
     else if (origin.source === sources.will) stats.willsSuperseded++
   }
 
-  /** Returns the message to route. A will that is too old to be retained loses its RETAIN flag. */
+  /** Returns the message to route. A will that is too old to be retained loses its RETAIN flag, but has a stamp (PROTOCOL 10.13). */
   #retain({ late }: PublishOrigin, message: Publication, slot: AcknowledgementSlot | undefined): Publication {
     const { options, retained, journal } = this.#services
     if (!message.retain || !options.retainAvailable) return message
-    const time = late && stampTimeOf(retained, message, late)
-    if (late !== undefined && time === undefined) return { ...message, retain: false }
-    retained.publish(message, slot !== undefined && message.qos > 0, time) // [MQTT-3.1.2-15]
+    const backdated = late && stampTimeOf(retained, message, late)
+    retained.publish(message, slot !== undefined && message.qos > 0, backdated?.time) // [MQTT-3.1.2-15]
     slot?.requireCommitted(journal.appended)
-    return message
+    return backdated?.isTooOld === true ? { ...message, retain: false } : message
   }
 
   #publishFinal(
@@ -295,7 +294,8 @@ export class PublishIngress {
     // A superseded message still reaches the subscribers, but not as the topic's retained value.
     const current = retained.entryOf(topic)?.stamp
     const isCurrent = isWanted && current?.time === stamp.time && current.origin === stamp.origin
-    this.#route(origin, isCurrent ? entry : { ...message, retain: false }, slot)
+    const isSuperseded = difference < 0 || (current !== undefined && compareStamps(current, stamp) > 0)
+    this.#route(origin, isCurrent ? entry : { ...(isSuperseded ? entry : message), retain: false }, slot)
     return undefined
   }
 

@@ -40,8 +40,9 @@ describe('a subscriber whose retained messages are still pending', () => {
     return reader.of('publish').flatMap(packet => (packet.topic === topic ? [String(packet.payload)] : []))
   }
 
-  /** Subscribes, and returns a topic whose stored message waits for the client. */
+  /** Repeats a subscription, whose live messages are then not held. Returns a topic whose stored message waits for the client. */
   async function subscribe(): Promise<string> {
+    reader.send({ cmd: 'subscribe', messageId: 2, subscriptions: [{ topic: 's/#', qos: 1, rh: 2 }] })
     await harness.subscribe(reader, 's/#')
     return reader.of('publish')[0]?.topic === 's/1' ? 's/2' : 's/1'
   }

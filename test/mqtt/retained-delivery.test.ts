@@ -3,6 +3,7 @@ import { TopicTreeRetainedIndex } from '../../routing/retained/retained-index.ts
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { LocalSubscription } from '../../core/ports/routing.ts'
 import type { Publication } from '../../core/publication.ts'
+import { LatestChange } from '../../src/mqtt/retained/latest-change.ts'
 import { RetainedDelivery } from '../../src/mqtt/retained/retained-delivery.ts'
 import { ScanBudget } from '../../src/mqtt/retained/scan-budget.ts'
 
@@ -29,6 +30,7 @@ describe('RetainedDelivery', () => {
       get canTakeRetained(): boolean {
         return room > 0
       },
+      pump() {},
       isExpired: () => false,
       mayRead: (topic: string) => topic !== denied,
       deliverRetained({ topic, payload }: Publication): void {
@@ -45,11 +47,16 @@ describe('RetainedDelivery', () => {
     delivery = new RetainedDelivery(
       session as never,
       {
-        complete,
-        publishedBy,
-        cursor: filter => index.cursor(filter),
-        get: topic => index.get(topic),
-        budget: new ScanBudget(new VirtualClock()),
+        clock: new VirtualClock(),
+        stats: { heldBytes: 0 },
+        retained: {
+          latestChange: new LatestChange(),
+          complete,
+          publishedBy,
+          cursor: filter => index.cursor(filter),
+          get: topic => index.get(topic),
+          budget: new ScanBudget(new VirtualClock()),
+        },
       },
       () => assert.fail('a replay was lost'),
     )
@@ -57,7 +64,7 @@ describe('RetainedDelivery', () => {
 
   const add = (messages: Publication[], options: LocalSubscription): void => {
     for (const each of messages) index.set(each)
-    delivery.release(delivery.hold(options), true)
+    delivery.release(delivery.hold(options, true), true)
   }
 
   const come = (topic: string, payload?: string): void => {

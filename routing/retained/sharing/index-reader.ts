@@ -117,6 +117,10 @@ export class IndexReader implements CursorSource {
     this.source.send({ type: 'lookup', request: this.#lastId, topics })
   }
 
+  recentOf(topic: string): RetainedEntry | undefined {
+    return this.#recent.get(topic)
+  }
+
   /** Returns the recently routed version of the entry's topic, unless that is older than the entry. */
   recentAtLeast(entry: RetainedEntry): RetainedEntry | undefined {
     return this.#recent.atLeast(entry)

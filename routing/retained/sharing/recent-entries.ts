@@ -24,6 +24,10 @@ export class RecentEntries {
     this.#clock = clock
   }
 
+  get(topic: string): RetainedEntry | undefined {
+    return this.#recent.get(topic)?.entry
+  }
+
   /** Returns the topic's entry if it is this version or a newer one. */
   atLeast({ topic, stamp }: RetainedEntry): RetainedEntry | undefined {
     const known = this.#recent.get(topic)?.entry

@@ -328,6 +328,14 @@ export class SharedIndex implements RetainedSharing {
     return this.#reader?.recentAtLeast(entry) ?? this.#context.replica.entryOf(entry.topic)
   }
 
+  recentOf(topic: string): RetainedEntry | undefined {
+    return this.#reader?.recentOf(topic)
+  }
+
+  hasDeliveredNewer(entry: RetainedEntry): boolean {
+    return this.#reader?.late.isSuperseded(entry) === true
+  }
+
   findForgotten(entry: RetainedEntry): Promise<RetainedEntry | undefined> | undefined {
     if (this.#reader?.mayHaveForgottenNewer(entry) !== true) return undefined
     return this.findElsewhere(entry.topic)?.then(found => {

@@ -87,7 +87,7 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
 
   /** Returns the sender of new subscriptions' retained messages, creating it on first use. */
   retainedDelivery(session: Session): RetainedDelivery {
-    return (this.pendingRetained ??= new RetainedDelivery(session, this.services.retained, () =>
+    return (this.pendingRetained ??= new RetainedDelivery(session, this.services, () =>
       // Deferred, because a message may be in the middle of being routed to this session.
       this.services.clock.defer(() =>
         this.disconnect(

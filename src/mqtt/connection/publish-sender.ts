@@ -5,7 +5,6 @@
  * It makes no session decisions. Invariant: a topic alias maps to one topic for the lifetime of the connection.
  */
 import { limits } from '../../../core/limits.ts'
-import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { PlainPacket, Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { packetIdOf, type QueuedMessage } from '../session/delivery-queue.ts'
@@ -13,7 +12,7 @@ import type { PublishGate } from './publish-gate.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { ProtocolVersion } from '../wire/packet-types.ts'
 import { NO_EXTRAS, type EncodedPublish, type PublishExtras } from '../wire/publish-encoder.ts'
-import type { SessionClient } from '../session/session-client.ts'
+import type { IdentifiedCopy, SessionClient } from '../session/session-client.ts'
 import { mayCopyRun } from './output-buffer.ts'
 import { isWorthSharing, lastingPayload } from './payload-sharing.ts'
 
@@ -65,6 +64,8 @@ type Delivery = Pick<QueuedMessage, 'position' | 'qos' | 'retain' | 'duplicate' 
 
 export class PublishSender implements SessionClient {
   liveTopics: SessionClient['liveTopics']
+  waitingQos0: SessionClient['waitingQos0']
+  replayedBytes = 0
   isStalled = false
   readonly #output: PacketOutput
   readonly #services: SenderServices
@@ -127,11 +128,12 @@ export class PublishSender implements SessionClient {
   }
 
   #isCongested(): boolean {
-    return this.#output.outputLength + this.unreadBytes > limits.clientOutputBytesMax
+    return this.#output.outputLength + this.unreadBytes > limits.clientOutputBytesMax + this.replayedBytes
   }
 
   /** Called when the stream drains. Resamples even if output is buffered: a stale sample would stall queued messages, as no drain may follow. */
   drained(): void {
+    this.replayedBytes = 0
     this.#pendingBytes = this.#output.pendingBytes
   }
 
@@ -146,7 +148,7 @@ export class PublishSender implements SessionClient {
     return this.#mayAct && !this.#isCongested()
   }
 
-  sendUnacknowledged(publication: Publication, retain: boolean, match: LocalMatch): boolean {
+  sendUnacknowledged(publication: Publication, retain: boolean, options: IdentifiedCopy): boolean {
     if (this.#isCongested()) {
       this.#services.stats.droppedSlowConsumer++
       this.#output.noteDropped('the client reads too slowly: QoS 0 messages are dropped')
@@ -155,14 +157,14 @@ export class PublishSender implements SessionClient {
     const { packet } = publication
     if (
       packet !== undefined &&
-      this.#canSendAsIs(packet, match) &&
+      this.#canSendAsIs(packet, options) &&
       !this.#wouldBufferCopy(publication, packet)
     ) {
       this.#output.appendRun(packet.bytes, packet.start, packet.end)
       this.#services.stats.payloadBytesSent += packet.end - packet.payloadStart
       return true
     }
-    const { subscriptionIdentifiers } = match
+    const { subscriptionIdentifiers } = options
     if (this.#sharesPayload(publication)) {
       const delivery = { qos: 0, retain, subscriptionIdentifiers, position: 0, duplicate: false } as const
       return this.#sendWithSharedPayload(delivery, publication) || this.#dropTooLarge()
@@ -252,7 +254,10 @@ export class PublishSender implements SessionClient {
     this.#output.onBackpressureChanged()
   }
 
-  #canSendAsIs({ start, end, isVersion5 }: PlainPacket, { subscriptionIdentifiers }: LocalMatch): boolean {
+  #canSendAsIs(
+    { start, end, isVersion5 }: PlainPacket,
+    { subscriptionIdentifiers }: IdentifiedCopy,
+  ): boolean {
     const { version, packetBytesMax } = this.#output
     if (isVersion5 !== (version === 5) || end - start > packetBytesMax) return false
     return this.topicAliasMax === 0 && subscriptionIdentifiers.length === 0

@@ -107,7 +107,10 @@ export function handleSubscribe(
     // Queue subscriptions need no routes, so they do not wait for the barrier.
     if (!isQueueFilter(granted.text)) created.push({ index: i, ...granted })
     emitChange(connection, session, granted.text, requested.qos)
-    if (granted.sendsRetained) retained.push(connection.retainedDelivery(session).hold(granted.subscription))
+    if (granted.sendsRetained)
+      retained.push(
+        connection.retainedDelivery(session).hold(granted.subscription, granted.before === undefined),
+      )
     return granted.qos
   })
   const early = connection.backlog?.routes?.take()

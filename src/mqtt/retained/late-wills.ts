@@ -7,14 +7,17 @@ import type { RetainedMessages } from './retained-messages.ts'
 
 type Retained = Pick<RetainedMessages, 'entryOf' | 'publishedBy'>
 
-/** Returns the time with which to stamp a late will, or a rule's copy of it; undefined if it is too old to be retained. */
-export function stampTimeOf(retained: Retained, message: Publication, late: LateWill): number | undefined {
+/** Returns the time with which to stamp a late will, or a rule's copy of it. One that is too old to be retained gets a time that loses. */
+export function stampTimeOf(
+  retained: Retained,
+  message: Publication,
+  late: LateWill,
+): { readonly time: number; readonly isTooOld: boolean } {
   const current = currentOf(retained, message, late)
-  return lateStampTime(
-    late,
-    current,
-    current !== undefined && retained.publishedBy(message.publisher)(current),
-  )
+  const isFromSameClient = current !== undefined && retained.publishedBy(message.publisher)(current)
+  const time = lateStampTime(late, current, isFromSameClient)
+  if (time !== undefined) return { time, isTooOld: false }
+  return { time: Math.min(late.latest, (current as RetainedEntry).stamp.time - 1), isTooOld: true }
 }
 
 /** True if the will's own client has published another value to the topic since. */

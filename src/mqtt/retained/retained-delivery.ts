@@ -1,8 +1,10 @@
-import type { LocalSubscription } from '../../../core/ports/routing.ts'
+import type { LocalMatch, LocalSubscription } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { levelsMatch } from '../../../core/topic.ts'
+import type { HoldServices } from '../session/held-messages.ts'
 import type { Session } from '../session/session.ts'
 import { LiveTopics } from './live-topics.ts'
+import { ReplayHold } from './replay-hold.ts'
 import { RetainedReplay, type ReplaySource } from './retained-replay.ts'
 
 /** With more unfinished replays than this, a replay is dropped as soon as its subscription is replaced or removed. */
@@ -14,36 +16,57 @@ const PREFETCHED_REPLAYS_MAX = 10
  * Sends retained messages to one connection, one subscription after another and at the client's pace, so that a wildcard subscription
  * neither overwhelms the client nor fills its session queue. Messages still pending when the connection closes are dropped.
  *
- * Live messages do not wait. Invariant: a topic's stored message is never sent after a newer live one (PROTOCOL 10.5).
+ * Live messages wait as `ReplayHold` decides. Invariant: a topic's stored message is never sent after a newer live one (PROTOCOL 10.5).
  */
 export class RetainedDelivery {
   readonly #session: Session
   readonly #retained: ReplaySource
   readonly #onLost: () => void
+  readonly #live: ReplayHold
   /** Oldest first. */
   readonly #replays = new Set<RetainedReplay>()
   readonly #resume = (): void => this.pump()
   #isPumping = false
+  /** True if a replay has ended since live messages were last released. */
+  #hasEndedReplays = false
 
   /** `onLost` is called if a replay cannot be finished. */
-  constructor(session: Session, retained: ReplaySource, onLost: () => void) {
+  constructor(
+    session: Session,
+    services: HoldServices & { readonly retained: ReplaySource },
+    onLost: () => void,
+  ) {
     this.#onLost = onLost
     this.#session = session
-    this.#retained = retained
+    this.#retained = services.retained
+    this.#live = new ReplayHold(session, services.retained, services)
   }
 
   get isDone(): boolean {
     return this.#replays.size === 0
   }
 
+  get isHolding(): boolean {
+    return !this.#live.isEmpty
+  }
+
+  /** Returns true if it has taken the live message, to deliver it after the retained messages. */
+  holds(publication: Publication, match: LocalMatch): boolean {
+    return this.#live.takes(publication, match)
+  }
+
   isReplaying(subscription: LocalSubscription): boolean {
     return [...this.#replays].some(replay => replay.subscription === subscription)
   }
 
-  /** Registers a new subscription. The index is read after `release`, so the client also gets messages that arrive during the barrier. */
-  hold(subscription: LocalSubscription): RetainedReplay {
+  /**
+   * Registers a subscription. The index is read after `release`, so the client also gets messages that arrive during the barrier. `isNew`
+   * is false if it replaces one, whose flow of live messages must not be interrupted [MQTT-3.8.4-4].
+   */
+  hold(subscription: LocalSubscription, isNew: boolean): RetainedReplay {
     const replay = new RetainedReplay(subscription, this.#session, this.#retained, this.#resume, this.#onLost)
     this.#replays.add(replay)
+    if (isNew) this.#live.begin(replay)
     return replay
   }
 
@@ -105,7 +128,8 @@ export class RetainedDelivery {
       replay.onSent?.()
     }
     if (this.#replays.size > 1 && this.#session.canTakeRetained) this.#prefetch()
-    this.#isPumping = false
+    if (this.#hasEndedReplays) this.#live.release()
+    this.#hasEndedReplays = this.#isPumping = false
   }
 
   #prefetch(): void {
@@ -118,10 +142,13 @@ export class RetainedDelivery {
 
   close(): void {
     for (const replay of this.#replays) this.#drop(replay)
+    this.#live.end(false)
     this.#retained.budget.cancel(this.#resume)
   }
 
   #drop(replay: RetainedReplay): void {
-    if (this.#replays.delete(replay)) replay.close()
+    if (!this.#replays.delete(replay)) return
+    replay.close()
+    this.#hasEndedReplays = true
   }
 }

@@ -31,6 +31,7 @@ export function entryOf(publication: Publication, stamp: RetainedStamp): Retaine
     publisher: '',
     stamp,
   }
+  if ((publication as RetainedEntry).isExpiry === true) return { ...entry, isExpiry: true }
   return isAbsent(publication) ? { ...entry, absentBytes: publication.absentBytes } : entry
 }
 

@@ -29,11 +29,11 @@ import { publisherKeyOf, RetainedOrigins } from '../../../core/retained/retained
 import {
   compareStamps,
   erasureOf,
+  expiryOf,
   isAbsent,
   isErasure,
   isTombstone,
   payloadBytesOf,
-  tombstoneOf,
   withoutPayload,
   wholeOf,
   withOwnPayload,
@@ -41,6 +41,7 @@ import {
 } from '../../../core/retained/retained-entry.ts'
 import { BackgroundScans } from './background-scans.ts'
 import { CoverageTracker, estimatedCoverage } from './coverage-tracker.ts'
+import { LatestChange } from './latest-change.ts'
 import { RetainedLimits } from './retained-limits.ts'
 import { RetainedTombstones } from './retained-tombstones.ts'
 import { RetainedChecksums } from './retained-checksums.ts'
@@ -71,6 +72,7 @@ export class RetainedMessages implements RetainedReplica {
   readonly #stored: StoredPayloads
   readonly hybridClock: HybridClock
   readonly checksums = new RetainedChecksums()
+  readonly latestChange = new LatestChange()
   readonly #origins = new RetainedOrigins()
   readonly #tombstones = new RetainedTombstones()
   incarnation: Incarnation = 1
@@ -183,7 +185,8 @@ export class RetainedMessages implements RetainedReplica {
    * Handles a PUBLISH with RETAIN: replaces the topic's message, or deletes it if the payload is empty [MQTT-3.3.1-6],
    * and stamps the publication so that peers do the same. If a limit prevents storing it, keeps the old message, reports
    * that and returns false. The caller must wait for the journal commit before acknowledging. A large payload stays on this
-   * node until its assigned nodes have it. For `isAdmitted`, see `RetainedLimits.hasRoomFor`. `time` backdates the stamp.
+   * node until its assigned nodes have it. For `isAdmitted`, see `RetainedLimits.hasRoomFor`. `time` backdates the stamp,
+   * so that the publication may lose against the stored one.
    */
   publish(publication: Publication, isAdmitted = false, time?: number): boolean {
     const { topic, payload, properties, publisher } = publication
@@ -196,7 +199,8 @@ export class RetainedMessages implements RetainedReplica {
     const stamp = { time: time ?? this.hybridClock.next(), origin }
     this.hybridClock.restore(stamp.time)
     stampWith(publication, stamp)
-    if (hasRoom) this.#store(entryOf(publication, stamp))
+    const isNewest = time === undefined || time > (this.entryOf(topic)?.stamp.time ?? 0)
+    if (hasRoom && isNewest) this.#store(entryOf(publication, stamp))
     return true
   }
 
@@ -240,7 +244,7 @@ export class RetainedMessages implements RetainedReplica {
     const { topic, stamp } = received
     const known = this.entryOf(topic)?.stamp
     const difference = known === undefined ? 1 : compareStamps(stamp, known)
-    const entry = this.#isExpired(received) ? tombstoneOf(received) : received
+    const entry = this.#isExpired(received) ? expiryOf(received) : received
     const isKeptHere = this.#payloads.keepsHere(topic, payloadBytesOf(entry))
     if (difference === 0 && isKeptHere && !isAbsent(entry)) return this.hold(topic, stamp, entry.payload)
     if (difference < 0) this.checksums.superseded(topic, stamp)
@@ -386,7 +390,7 @@ export class RetainedMessages implements RetainedReplica {
   *#expire(tombstonesUntilMs: number): Generator<void> {
     for (const topic of this.#index.expiredAt(this.#services.timeline.now())) {
       const entry = topic === undefined ? undefined : this.entryOf(topic)
-      if (entry !== undefined) this.#store(tombstoneOf(entry))
+      if (entry !== undefined) this.#store(expiryOf(entry))
       else if (topic !== undefined) this.discard(topic)
       yield
     }
@@ -431,6 +435,7 @@ export class RetainedMessages implements RetainedReplica {
 
   #set(topic: string, entry: RetainedEntry | undefined): void {
     const before = this.entryOf(topic)
+    this.latestChange.record(before, entry)
     if (before !== undefined) this.#stored.forget(before)
     this.checksums.change(topic, before?.stamp, entry?.stamp)
     this.limits.changed(topic, before, entry)

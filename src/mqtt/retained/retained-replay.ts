@@ -6,7 +6,10 @@ import { compareStamps, isAbsent, payloadBytesOf, wholeOf } from '../../../core/
 import type { Session } from '../session/session.ts'
 import type { RetainedMessages } from './retained-messages.ts'
 
-export type ReplaySource = Pick<RetainedMessages, 'cursor' | 'get' | 'complete' | 'publishedBy' | 'budget'> &
+export type ReplaySource = Pick<
+  RetainedMessages,
+  'cursor' | 'get' | 'complete' | 'publishedBy' | 'budget' | 'latestChange'
+> &
   Partial<Pick<RetainedMessages, 'sharing'>>
 
 /** Size at which a batch is complete. */
@@ -36,6 +39,7 @@ export class RetainedReplay {
   readonly filterLevels: readonly string[]
   /** True until the subscription's SUBACK is written. */
   isHeld = true
+  isClosed = false
   /** Called once every message has been sent or queued, and not if the replay is dropped or lost. */
   onSent: (() => void) | undefined
   readonly #session: Session
@@ -58,6 +62,8 @@ export class RetainedReplay {
   /** False once topics have been moved from `#live` to the cursor. */
   #isLiveComplete = true
   #isUnsubscribed = false
+  /** By topic: the first retained write that is held behind this replay, and the message that it replaced, which is sent instead of it. */
+  #replaced: Map<string, { readonly by: RetainedStamp; message: Publication | undefined }> | undefined
 
   /** `resume` is called when `send` can make progress again, unless it waited for the client. For `onLost`, see `RemoteCursorListener`. */
   constructor(
@@ -122,6 +128,19 @@ export class RetainedReplay {
     if (this.#liveBytes > LIVE_BYTES_MAX) this.#moveToCursor(live)
   }
 
+  /** Call for a live message that is held behind this replay. The replay then sends neither that write nor a newer one of its topic. */
+  keepReplaced({ topic, stamp }: Publication, message: Publication | undefined): void {
+    if (stamp === undefined || this.#replaced?.has(topic) === true) return
+    // A write that has lost against the stored message changes nothing.
+    if (compareStamps(this.#retained.get(topic)?.stamp ?? stamp, stamp) > 0) return
+    ;(this.#replaced ??= new Map()).set(topic, { by: stamp, message })
+  }
+
+  /** Call once the held messages have been delivered, and so have superseded their topics' stored ones. */
+  forgetReplaced(): void {
+    this.#replaced = undefined
+  }
+
   /** Requests the first batch of a shared index. Returns true while that is on its way, when `unsubscribe` would come too early. */
   awaitFirstBatch(): boolean {
     return this.#remote?.prefetch() === true
@@ -136,6 +155,7 @@ export class RetainedReplay {
 
   /** Must be called exactly once. */
   close(): void {
+    this.isClosed = true
     this.#cursor.close()
     this.#retained.sharing?.replayEnded(this.#remote)
   }
@@ -203,11 +223,20 @@ export class RetainedReplay {
   }
 
   /** Delivers the message, or drops it if it is no longer wanted. Returns false if it must wait for its payload. */
-  #deliver(message: Publication): boolean {
-    if (!this.#isWanted(message)) return true
+  #deliver(stored: Publication): boolean {
+    const message = this.#versionBeforeHeld(stored)
+    if (message === undefined || !this.#isWanted(message)) return true
     const whole = wholeOf(message)
     if (whole !== undefined) this.#session.deliverRetained(whole, this.subscription)
     return whole !== undefined
+  }
+
+  #versionBeforeHeld(stored: Publication): Publication | undefined {
+    const replaced = this.#replaced?.get(stored.topic)
+    if (replaced === undefined || compareStamps(stored.stamp ?? NEWEST, replaced.by) < 0) return stored
+    const { message } = replaced
+    replaced.message = undefined // the cursor returns a topic again if it is deleted and written
+    return message
   }
 
   #isWanted(message: Publication): boolean {

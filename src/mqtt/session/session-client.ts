@@ -1,7 +1,10 @@
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { QueuedMessage } from './delivery-queue.ts'
+import type { HeldMessages } from './held-messages.ts'
 import type { LiveTopics } from '../retained/live-topics.ts'
+
+export type IdentifiedCopy = Pick<LocalMatch, 'subscriptionIdentifiers'>
 
 /** The client's end of a session, while it is connected. */
 export interface SessionClient {
@@ -36,6 +39,8 @@ export interface SessionClient {
   /** Retained messages that wait to be sent. They must be told of every live message, so that none follows a newer one. */
   readonly pendingRetained?:
     | {
+        readonly isHolding: boolean
+        holds(publication: Publication, match: LocalMatch): boolean
         beforeLive(publication: Publication): void
         afterLive(publication: Publication): void
         pump(): void
@@ -45,10 +50,14 @@ export interface SessionClient {
     | undefined
   /** Records topics only if the client's first message is a stored retained one, so that other clients do not pay for it. */
   liveTopics?: LiveTopics | undefined
+  /** QoS 0 messages that wait until the queue has been sent up to their position. Undefined while there are none. */
+  waitingQos0?: HeldMessages | undefined
+  /** The size of the last stored retained message, until the output has drained. It is no sign of a slow client. */
+  replayedBytes?: number
   /** Whether QoS ≥ 1 may be sent now. For a connection, that requires that the output is not congested and the node not suspended. */
   canSendAcknowledged(): boolean
   /** Sends at QoS 0. Returns false if the message is dropped: the client is too slow or the packet too large. */
-  sendUnacknowledged(publication: Publication, retain: boolean, match: LocalMatch): boolean
+  sendUnacknowledged(publication: Publication, retain: boolean, options: IdentifiedCopy): boolean
   /** Returns false if the message exceeds the client's maximum packet size [MQTT-3.1.2-24]. */
   sendAcknowledged(message: QueuedMessage, publication: Publication): boolean
   /** Sends PUBREL. For a journaled session it first waits until all changes so far are committed. */

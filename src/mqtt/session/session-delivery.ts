@@ -1,27 +1,32 @@
 /**
- * The outgoing messages of a `Session`: decides whether each is sent, queued or dropped, and completes its exchange. It is a base class,
- * so that a session costs no further object.
+ * The messages that reach a `Session`: decides whether each is sent, held, queued or dropped. It is a base class, so that a session costs
+ * no further object.
  *
- * Invariant: a journaled session appends each queued message to the journal before the message can be acknowledged.
+ * Invariant: a journaled session appends each message at QoS ≥ 1 to the journal before the message can be acknowledged.
  */
 import type { NodeId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import { isWillId, queuedBytes, type Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
-import { packetIdOf, type DeliveryQueue, type QueuedMessage } from './delivery-queue.ts'
+import type { HeldMessage } from './held-messages.ts'
 import { hasWindowSpace } from './inflight-windows.ts'
 import type { SessionClient } from './session-client.ts'
-import { SessionQueue } from './session-queue.ts'
+import { keepsRetain, SessionSending } from './session-sending.ts'
 import type { SessionHistory } from '../migration/session-history.ts'
 import { LiveTopics } from '../retained/live-topics.ts'
 
-export abstract class SessionDelivery extends SessionQueue {
+/** The parts of the queue's limits that a retained replay, and the live messages that wait behind it, may use. Together they leave room. */
+const REPLAY_FRACTION = 1 / 2
+const HELD_FRACTION = 1 / 4
+
+export abstract class SessionDelivery extends SessionSending {
   /** Takes the place of the client's `pendingRetained` while the broker subscribes a session that has no client attached. */
   detachedRetained: SessionClient['pendingRetained']
 
   abstract disconnectedAtMs: number | undefined
   protected abstract get isDormant(): boolean
-  abstract mayRead(topic: string, group?: string): boolean
   abstract get history(): SessionHistory
 
   /** True if another retained message can be sent without overrunning the client or its queue. */
@@ -29,10 +34,16 @@ export abstract class SessionDelivery extends SessionQueue {
     const { client } = this
     // A migration tail is inserted ahead of the held messages, so a newer live message could overtake a retained one among them.
     if ((this.existingQueue?.holdFrom ?? Infinity) < Infinity) return false
-    if (client !== undefined) return client.canSendAcknowledged() && hasWindowSpace(this, client)
+    if (client !== undefined) return client.canSendAcknowledged() && this.#leavesRoomForLive(client)
     // Before CONNACK they wait for the client, because QoS 0 messages are not queued.
     if (this.detachedRetained === undefined || this.disconnectedAtMs === undefined) return false
     return this.departure === undefined && this.hasRoom && !this.services.room.isFull
+  }
+
+  #leavesRoomForLive(client: SessionClient): boolean {
+    if ((client.unreadBytes ?? 0) > limits.replayOutputBytesMax || client.waitingQos0 !== undefined)
+      return false
+    return this.isWithin(REPLAY_FRACTION) && hasWindowSpace(this, client)
   }
 
   endDetachedRetained(): void {
@@ -68,13 +79,25 @@ export abstract class SessionDelivery extends SessionQueue {
       if (this.existingHistory?.takes(publication, match, from, isPossiblyMissed) === false) return
       if (match.group === undefined && !this.recordWill(publication)) return
     }
-    const retained =
-      this.attachedClient === undefined ? this.detachedRetained : this.attachedClient.pendingRetained
+    const options = match.parts === undefined ? match : this.services.overlaps.resolve(match, publication)
+    if (this.attachedClient?.pendingRetained?.holds(publication, options) !== true)
+      this.#deliverLive(publication, options)
+  }
+
+  #deliverLive(publication: Publication, match: LocalMatch): void {
+    if (this.isEnded) return // the session ended while this publication was being delivered to other sessions
+    const client = this.attachedClient
+    const retained = client === undefined ? this.detachedRetained : client.pendingRetained
     retained?.beforeLive(publication)
-    if (this.attachedClient !== undefined && publication.stamp === undefined)
-      (this.attachedClient.liveTopics ??= LiveTopics.unknown).add(publication.topic)
-    if (this.#sendOrQueue(publication, match, match.retainAsPublished && publication.retain))
-      retained?.afterLive(publication)
+    if (client !== undefined && publication.stamp === undefined)
+      (client.liveTopics ??= LiveTopics.unknown).add(publication.topic)
+    const isTaken =
+      qosOf(publication, match) > 0
+        ? this.#enqueue(publication, match, keepsRetain(publication, match))
+        : this.sendQos0InOrder(publication, match)
+    if (isTaken) retained?.afterLive(publication)
+    if (isTaken && publication.stamp !== undefined && match.group === undefined && this.isClient)
+      this.services.repeats.delivered(this, publication as RetainedEntry)
   }
 
   /**
@@ -102,32 +125,67 @@ export abstract class SessionDelivery extends SessionQueue {
 
   /** Delivers a message that was retained before the client subscribed, with RETAIN set ([MQTT-3.3.1-8] of 3.1.1). */
   deliverRetained(publication: Publication, match: LocalMatch): void {
-    if (this.attachedClient !== undefined) this.attachedClient.liveTopics ??= new LiveTopics()
-    this.#sendOrQueue(publication, match, true)
+    if (this.isEnded) return
+    const client = this.attachedClient
+    if (client !== undefined) {
+      client.liveTopics ??= new LiveTopics()
+      client.replayedBytes = publication.payload.length
+    }
+    if (qosOf(publication, match) > 0) this.#enqueue(publication, match, true)
+    else this.sendQos0(publication, match, true)
   }
 
-  /** Returns false if the message is dropped. */
-  #sendOrQueue(publication: Publication, match: LocalMatch, retain: boolean): boolean {
-    if (this.isEnded) return false // the session ended while this publication was being delivered to other sessions
-    const qos = Math.min(publication.qos, match.qos) as QoS
-    if (qos > 0) {
-      const byteCount = queuedBytes(publication)
-      if (!this.makeRoom(this.queue, byteCount)) return false
-      this.#enqueue(publication, match, qos, retain, byteCount)
-    } else if (this.client?.sendUnacknowledged(publication, retain, match) === true) {
-      this.services.stats.publishesSent++
-    } else {
-      if (this.attachedClient !== undefined) this.droppedDeliveries++
-      return false
+  /** True if this many messages may wait behind a retained replay, and then enter the queue without filling it. */
+  mayHold(count: number, byteCount: number): boolean {
+    const { queueMessagesMax, queueBytesMax } = this.services.options
+    return count <= queueMessagesMax * HELD_FRACTION && byteCount <= queueBytesMax * HELD_FRACTION
+  }
+
+  /** Journals a message at QoS ≥ 1 that waits behind a retained replay, outside the queue. */
+  storeHeld({ publication, match, position }: HeldMessage): void {
+    if (!this.isJournaled) return
+    const { subscriptionIdentifiers } = match
+    const options = { qos: qosOf(publication, match), retain: keepsRetain(publication, match) }
+    this.services.journal.enqueue(this.clientId, {
+      position,
+      ...options,
+      subscriptionIdentifiers,
+      publication,
+    })
+  }
+
+  /** Delivers a message that has waited behind a retained replay. Without `maySend`, it can only be queued. */
+  deliverHeld({ publication, match, position }: HeldMessage, maySend: boolean): void {
+    if (this.isEnded) return
+    if (qosOf(publication, match) === 0) {
+      if (maySend && this.mayStillSend(publication)) this.#deliverLive(publication, match)
+      return
     }
+    this.services.journal.atomically(() => {
+      // The client's rights may have changed meanwhile.
+      if (!this.mayRead(publication.topic)) this.countDrop('droppedDenied')
+      else if (maySend) this.#deliverLive(publication, match)
+      else this.#enqueue(publication, match, keepsRetain(publication, match), false)
+      this.forget(position)
+    })
+  }
+
+  /** Delivers a topic's stored write again (PROTOCOL 10.13). Returns false if the match rules that out. */
+  deliverRepeat(write: Publication, match: LocalMatch): boolean {
+    if (qosOf(write, match) === 2 || (match.noLocal && write.publisher === this.clientId)) return false
+    this.deliver(write, match)
     return true
   }
 
-  #enqueue(publication: Publication, match: LocalMatch, qos: QoS, retain: boolean, byteCount: number): void {
+  /** Returns false if the message is dropped. */
+  #enqueue(publication: Publication, match: LocalMatch, retain: boolean, maySend = true): boolean {
     const queue = this.queue
+    const byteCount = queuedBytes(publication)
+    if (!this.makeRoom(queue, byteCount)) return false
     const { subscriptionIdentifiers, group, filter } = match
-    const { journal } = this.services
+    const { journal, overlaps } = this.services
     const position = queue.nextPosition
+    const qos = qosOf(publication, match)
     const message = {
       position,
       qos,
@@ -141,126 +199,17 @@ export abstract class SessionDelivery extends SessionQueue {
       storeSequence: qos === 2 && group !== undefined ? journal.appended : 0,
     }
     if (this.isJournaled) message.storeSequence = journal.enqueue(this.clientId, message, this.isDormant)
-    if (this.#sendAtOnce(queue, message, publication)) return
+    const copyCount = overlaps.copyCount(match)
+    if (maySend && copyCount === 1 && this.sendAtOnce(queue, message, publication)) return true
     const mayUnload = this.isJournaled && group === undefined && this.tails.length === 0
     if (mayUnload && (this.isDormant || queue.isBeyondWindow(position))) queue.addStored(position, byteCount)
     else queue.add(message)
-    this.pump()
-  }
-
-  /** Fast path: sends a new QoS 1 message, bypassing the waiting list. Returns false if it must be queued instead. */
-  #sendAtOnce(queue: DeliveryQueue, message: QueuedMessage, publication: Publication): boolean {
-    const client = this.attachedClient
-    if (client === undefined || message.qos !== 1 || client.requiresCommit || !this.isClient) return false
-    if (!queue.isClear || !this.services.windows.isOpen(queue, client, this.isClient)) return false
-    if (this.isExpired(publication) || !client.canSendAcknowledged()) return false
-    queue.addSent(message)
-    if (client.sendAcknowledged(message, publication)) {
-      this.services.stats.publishesSent++
-    } else {
-      this.countDrop('droppedTooLarge')
-      this.#complete(message)
-    }
+    queue.skipTo(position + copyCount) // each copy will need a packet identifier
+    if (maySend) this.pump()
     return true
   }
+}
 
-  /** Sends waiting messages, as far as flow control allows. */
-  pump(): void {
-    this.#send()
-    this.services.slow.onQueueShrunk(this)
-    if (this.client !== undefined && this.existingQueue?.isLow === true) this.services.reader.read(this)
-  }
-
-  isExpired({ expiresAtMs }: Publication): boolean {
-    return expiresAtMs !== undefined && expiresAtMs <= this.services.timeline.now()
-  }
-
-  #send(): void {
-    const { client } = this
-    const queue = this.existingQueue
-    if (client === undefined || queue === undefined) return
-    while (this.services.windows.isOpen(queue, client, this.isClient)) {
-      const message = queue.peek()
-      if (message === undefined || !client.canSendAcknowledged()) return
-      const { publication } = message
-      const mustBeCommitted = message.qos === 2 || client.requiresCommit
-      if (mustBeCommitted && message.storeSequence > this.services.journal.committed) {
-        // If sent before the commit, the message could be delivered again as a new one after a crash.
-        client.awaitStore()
-        return
-      }
-      if (publication === undefined) {
-        client.sendRelease(packetIdOf(message.position))
-        queue.markSent()
-      } else if (
-        message.position < this.reauthorizeBelow &&
-        !this.mayRead(publication.topic, message.target?.group)
-      ) {
-        this.#dropDenied(message, client)
-      } else if (!(message.duplicate && this.isClient) && this.isExpired(publication)) {
-        // Drop it [MQTT-3.3.2-5], unless it is a retransmission to a client [MQTT-4.3.3-7]. A durable queue always sends a new PUBLISH.
-        this.countDrop('droppedExpired')
-        this.forget(queue.dropNext())
-      } else if (client.sendAcknowledged(message, publication)) {
-        queue.markSent()
-        this.services.stats.publishesSent++
-      } else {
-        this.countDrop('droppedTooLarge')
-        this.forget(queue.dropNext())
-      }
-    }
-  }
-
-  /** A QoS 2 message that the client may have needs a PUBREL, or the next message with its packet identifier would pass for a duplicate. */
-  #dropDenied({ qos, duplicate, position }: QueuedMessage, client: SessionClient): void {
-    this.countDrop('droppedDenied')
-    if (qos < 2 || !duplicate) return this.forget(this.queue.dropNext())
-    this.queue.markSent()
-    this.release(packetIdOf(position))
-    client.sendRelease(packetIdOf(position))
-  }
-
-  /**
-   * Handles PUBACK, or PUBREC with an error, which ends the exchange. Unknown identifiers are ignored. Returns false if
-   * the in-flight message expects a different packet.
-   */
-  acknowledge(packetId: number, qos: QoS): boolean {
-    const message = this.existingQueue?.inflight(packetId)
-    if (message === undefined) return true
-    if (message.qos !== qos || message.publication === undefined) return false
-    this.existingHistory?.saveDeliveredId(message)
-    this.#complete(message)
-    return true
-  }
-
-  /** Handles PUBREC. Returns false if the identifier is not in flight, and undefined if its message is not at QoS 2. */
-  release(packetId: number): boolean | undefined {
-    const message = this.existingQueue?.inflight(packetId)
-    if (message === undefined) return false
-    if (message.qos !== 2) return undefined
-    if (message.publication !== undefined) {
-      this.existingHistory?.saveDeliveredId(message)
-      this.existingQueue?.release(message)
-      if (this.isJournaled) this.services.journal.release(this.clientId, message.position)
-    }
-    return true
-  }
-
-  /** Handles PUBCOMP. Unknown identifiers are ignored. Returns false if the message expects a different packet. */
-  complete(packetId: number): boolean {
-    const message = this.existingQueue?.inflight(packetId)
-    if (message === undefined) return true
-    if (message.qos !== 2 || message.publication !== undefined) return false
-    this.#complete(message)
-    return true
-  }
-
-  #complete(message: QueuedMessage): void {
-    this.existingQueue?.complete(message)
-    // QoS 1 permits a duplicate after a crash. A durable queue instead confirms acknowledgements once they are committed.
-    if (message.qos === 1 && this.isJournaled && this.isClient)
-      this.services.journal.dequeueLazily(this.clientId, message.position)
-    else this.forget(message.position)
-    this.pump()
-  }
+function qosOf(publication: Publication, match: LocalMatch): QoS {
+  return Math.min(publication.qos, match.qos) as QoS
 }

@@ -30,6 +30,8 @@ export type SessionServices = Pick<
   | 'reader'
   | 'access'
   | 'queues'
+  | 'overlaps'
+  | 'repeats'
 >
 
 /** Held publishers resume once a full session has drained to this fraction of its limits, or earlier on a timeout or disconnect. */
@@ -63,6 +65,10 @@ export abstract class SessionQueue {
   abstract get client(): SessionClient | undefined
   abstract get tails(): readonly TailMark[]
 
+  get isConnected(): boolean {
+    return this.attachedClient !== undefined
+  }
+
   /** The delivery queue, created on first use. Exposed for migration, durable queues and inspection. */
   get queue(): DeliveryQueue {
     if (this.existingQueue === undefined) {
@@ -95,8 +101,8 @@ export abstract class SessionQueue {
   hasRoomFor(publication: Publication): boolean {
     if (this.attachedClient === undefined && this.services.room.isFull) return false
     const { queueMessagesMax, queueBytesMax } = this.services.options
-    const byteCount = this.existingQueue?.byteCount ?? 0
-    return this.queuedCount < queueMessagesMax && byteCount + queuedBytes(publication) <= queueBytesMax
+    const { messageCount = 0, byteCount = 0 } = this.existingQueue ?? {}
+    return messageCount < queueMessagesMax && byteCount + queuedBytes(publication) <= queueBytesMax
   }
 
   get isNodeSuspended(): boolean {
@@ -121,9 +127,14 @@ export abstract class SessionQueue {
 
   /** True if the queue is far enough below its limits for publishers under backpressure to resume. */
   get hasRoom(): boolean {
+    return this.isWithin(RESUME_FRACTION)
+  }
+
+  /** True if the queue uses at most this fraction of its limits. */
+  protected isWithin(fraction: number): boolean {
     const { queueMessagesMax, queueBytesMax } = this.services.options
-    const { size = 0, byteCount = 0 } = this.existingQueue ?? {}
-    return size <= queueMessagesMax * RESUME_FRACTION && byteCount <= queueBytesMax * RESUME_FRACTION
+    const { messageCount = 0, byteCount = 0 } = this.existingQueue ?? {}
+    return messageCount <= queueMessagesMax * fraction && byteCount <= queueBytesMax * fraction
   }
 
   /** True if no message is waiting; some may be in flight. */
@@ -137,9 +148,9 @@ export abstract class SessionQueue {
     const { queueMessagesMax, queueBytesMax, queueDrop } = options
     // A shortage of disk or memory is handled before routing (PROTOCOL 1.7). By now the message may have been acknowledged.
     if (this.attachedClient === undefined) room.noteStored?.()
-    while (queue.size >= queueMessagesMax || queue.byteCount + byteCount > queueBytesMax) {
+    while (queue.messageCount >= queueMessagesMax || queue.byteCount + byteCount > queueBytesMax) {
       const isWithinExcess =
-        queue.size < queueMessagesMax + limits.sessionExcessMessagesMax &&
+        queue.messageCount < queueMessagesMax + limits.sessionExcessMessagesMax &&
         queue.byteCount + byteCount <= queueBytesMax + limits.sessionExcessBytesMax
       if (isWithinExcess && slow.mayExceed(this)) return true
       this.countDrop('droppedQueueFull')

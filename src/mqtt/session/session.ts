@@ -1,7 +1,7 @@
 /**
  * One client's session, whether the client is connected or offline: its identity, subscriptions, will and stored record.
  *
- * Its outgoing messages are in `SessionDelivery`. A session does not talk to other nodes or encode packets.
+ * Its outgoing messages are in its base classes. A session does not talk to other nodes or encode packets.
  */
 import type { ClientId, FencingToken, Incarnation } from '../../../core/ids.ts'
 import { STAMP_AHEAD_MS_MAX } from '../../../core/hybrid-clock.ts'
@@ -189,10 +189,6 @@ export class Session extends SessionDelivery implements LocalDelivery {
     if (this.isConnected !== wasConnected) this.subscriptions.connectionChanged()
   }
 
-  get isConnected(): boolean {
-    return this.attachedClient !== undefined
-  }
-
   get canTakeShared(): boolean {
     return this.#freeWindow > 0
   }
@@ -366,6 +362,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
     this.subscriptions.unroute(mayReturn)
     this.arrival?.end()
     this.services.slow.forget(this)
+    this.services.repeats.forget(this)
     this.existingQueue?.leaveTotals()
     this.existingQueue = undefined
     this.isEnded = true
@@ -373,6 +370,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
 
   /** Called on disconnect. In-flight messages are requeued for the next connection. */
   detach(): void {
+    this.client?.pendingRetained?.close()
+    this.client?.waitingQos0?.take()
     this.client = undefined
     this.queueDeliveries?.connectionEnded()
     this.existingQueue?.rewind()

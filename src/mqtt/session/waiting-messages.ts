@@ -25,6 +25,8 @@ export interface QueuedMessage {
    * shared subscription gets the journal's latest sequence even if the session is not journaled.
    */
   readonly storeSequence: number
+  /** Marks a further copy of a message that is being sent to overlapping subscriptions. It does not count towards the queue's limits. */
+  readonly isCopy?: true
 }
 
 /** Running totals over all delivery queues of a node, so that statistics need no scan. */
@@ -48,6 +50,7 @@ export abstract class WaitingMessages {
   #passed = -1
   /** Total `queuedBytes` of the messages in this queue. */
   byteCount = 0
+  #copyCount = 0
   #totals: QueueTotals
   /** Positions of the messages that are on disk only. */
   #stored: PositionSet | undefined
@@ -97,6 +100,16 @@ export abstract class WaitingMessages {
 
   get size(): number {
     return this.sentCount + this.waitingCount
+  }
+
+  /** Like `size`, as counted for the queue's limit. */
+  get messageCount(): number {
+    return this.size - this.#copyCount
+  }
+
+  /** Position of the first waiting message, or Infinity. */
+  get firstWaiting(): number {
+    return Math.min(this.firstInMemory?.position ?? Infinity, this.firstStored)
   }
 
   /** Called when the session ends. Removes this queue, including later additions, from the node's totals. */
@@ -401,6 +414,7 @@ export abstract class WaitingMessages {
 
   protected count(message: QueuedMessage, sign: 1 | -1): void {
     this.#totals.messages += sign
+    if (message.isCopy === true) this.#copyCount += sign
     this.countBytes(message, sign)
   }
 
@@ -436,6 +450,6 @@ export abstract class WaitingMessages {
   }
 }
 
-export function bytesOf({ publication }: QueuedMessage): number {
-  return publication === undefined ? 0 : queuedBytes(publication)
+export function bytesOf({ publication, isCopy }: QueuedMessage): number {
+  return publication === undefined || isCopy === true ? 0 : queuedBytes(publication)
 }

@@ -44,6 +44,7 @@ export class AutoSubscriptions {
       connection,
       session,
       readable.map(one => one.subscription),
+      true,
     )
   }
 
@@ -113,7 +114,7 @@ export function sendPendingRetained(connection: ClaimingConnection, session: Ses
     } else if (isPending) {
       const subscription = subscriptions.get(filter) as LocalSubscription
       if (!connection.retainedDelivery(session).isReplaying(subscription))
-        holdRetained(connection, session, [subscription])?.(true)
+        holdRetained(connection, session, [subscription], false)?.(true)
     }
   }
 }
@@ -123,11 +124,12 @@ function holdRetained(
   connection: ClaimingConnection,
   session: Session,
   subscriptions: readonly LocalSubscription[],
+  areNew: boolean,
 ): ReturnType<typeof retainedStarter> {
   const delivery = connection.retainedDelivery(session)
   const replays = subscriptions.map(subscription => {
     const { filter } = subscription
-    const replay = delivery.hold(subscription)
+    const replay = delivery.hold(subscription, areNew)
     replay.onSent = () => session.subscriptions.setRetainedPending(filter, !isReadable(session, filter))
     return replay
   })

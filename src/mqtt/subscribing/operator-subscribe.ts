@@ -86,11 +86,12 @@ function subscriberOf(
 async function routeAndReplay(
   subscriber: Subscriber,
   session: Session,
-  { subscription, sendsRetained }: GrantedSubscription,
+  { subscription, sendsRetained, before }: GrantedSubscription,
   delivery: RetainedDelivery | undefined,
 ): Promise<boolean> {
   const { barrier, options } = subscriber.services
-  const replays = sendsRetained && delivery !== undefined ? [delivery.hold(subscription)] : []
+  const replays =
+    sendsRetained && delivery !== undefined ? [delivery.hold(subscription, before === undefined)] : []
   const start = retainedStarter(subscriber, session, delivery, replays)
   const level = options.subackBarrier === 'local' ? 'settled' : options.subackBarrier
   const isRouted = await new Promise<boolean>(resolve => barrier.whenApplied(level, ROUTED_MS, resolve))
@@ -105,12 +106,12 @@ class OfflineRetained {
   readonly #session: Session
   #isLost = false
 
-  constructor({ clock, retained }: ConnectionServices, session: Session) {
-    this.#clock = clock
+  constructor(services: ConnectionServices, session: Session) {
+    this.#clock = services.clock
     this.#session = session
     this.delivery = session.detachedRetained = new RetainedDelivery(
       session,
-      retained,
+      services,
       () => (this.#isLost = true),
     )
   }

@@ -1,8 +1,8 @@
-import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { localTopic } from '../../../core/directory/tenant-names.ts'
 import { PublishSender } from '../connection/publish-sender.ts'
 import type { QueuedMessage } from '../session/delivery-queue.ts'
+import type { IdentifiedCopy } from '../session/session-client.ts'
 
 /** Sends messages under the tenant's local topics. It never sends one from outside the tenant, whatever the session holds. */
 export class TenantSender extends PublishSender {
@@ -13,9 +13,9 @@ export class TenantSender extends PublishSender {
     this.#tenant = tenant
   }
 
-  override sendUnacknowledged(publication: Publication, retain: boolean, match: LocalMatch): boolean {
+  override sendUnacknowledged(publication: Publication, retain: boolean, options: IdentifiedCopy): boolean {
     const local = this.#localize(publication)
-    return local !== undefined && super.sendUnacknowledged(local, retain, match)
+    return local !== undefined && super.sendUnacknowledged(local, retain, options)
   }
 
   override sendAcknowledged(message: QueuedMessage, publication: Publication): boolean {

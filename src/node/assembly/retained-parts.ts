@@ -30,7 +30,7 @@ export function assembleRetained(
 ): RetainedReplication {
   const { clock, logger, journal, transport } = ports
   const { coordinator, timeline, secret, localIndex, router, forwarder, interest, mqtt, placement } = parts
-  const late = { index: localIndex, clock, retained: mqtt.retained }
+  const late = { index: localIndex, clock, retained: mqtt.retained, repeats: mqtt.repeats }
   mqtt.retained.limits.mayLackTopics = trackStartAlone(coordinator, options.nodeId)
   return new RetainedReplication(
     {

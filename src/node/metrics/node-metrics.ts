@@ -34,6 +34,11 @@ export function nodeMetrics(
       'Bytes of queued messages, as counted for the queue limit: topic, payload, properties and 64 per message.',
       () => stats.queued.bytes,
     ),
+    gauge(
+      'mqtt_held_bytes',
+      'Estimated memory of live messages that wait, for up to ten seconds, behind retained messages or older queued ones.',
+      () => stats.heldBytes,
+    ),
     counter('mqtt_connections_accepted', 'Client connections accepted.', () => stats.connectionsAccepted),
     counter(
       'mqtt_connections_closed',

@@ -62,6 +62,11 @@ export function retainedMetrics({
       () => clients.retainedRefused,
     ),
     counter(
+      'repeated',
+      'Stored retained messages and deletions that were sent to a subscriber again, because its last one on the topic was older.',
+      () => clients.retainedRepeated,
+    ),
+    counter(
       'from_future',
       'Retained messages rejected because the clock of the sending node is too far ahead.',
       () => clients.retainedFromFuture,

@@ -70,6 +70,7 @@ describe('config from-mosquitto', () => {
       'mqtt.ws.port': 9001,
       'mqtt.ws.path': '*',
       'mqtt.listeners': [{ name: 'port-1884', host: '127.0.0.1', port: 1884 }],
+      'mqtt.overlappingSubscriptions': 'separate',
       'mqtt.packetBytesMax': 16_777_216,
       'sessions.expiryIntervalMax': 4_294_967_295,
     })

@@ -173,10 +173,10 @@ describe('the in-flight window', () => {
       assert.equal(harness.broker.sessions.sessions.get('s')?.canTakeShared, false)
     })
 
-    it('does not let retained messages overfill the queue', async () => {
+    it('lets retained messages fill only half of the queue', async () => {
       await start({ queueMessagesMax: 16 })
       publish(publisher, 40, { retain: true })
-      assert.equal((await consume(64, 0)).of('publish').length, 15)
+      assert.equal((await consume(64, 0)).of('publish').length, 9)
     })
   })
 

@@ -207,11 +207,19 @@ export class MqttHarness {
   readonly journal: StoreSessionJournal
   readonly broker: MqttBroker
 
+  readonly #disk: Map<string, Uint8Array>
+
   /** If `serves` is false, the constructor does not call `broker.serve`. */
-  constructor(options: Partial<MqttOptions> = {}, store?: Store, serves = true) {
+  constructor(
+    options: Partial<MqttOptions> = {},
+    store?: Store,
+    serves = true,
+    disk = new Map<string, Uint8Array>(),
+  ) {
+    this.#disk = disk
     const { local } = this
     const tickets = new SharedTickets('round-robin', new SeededRandom(2))
-    const writer = new JournalWriter(store ?? new MemoryStore({ clock: this.clock }))
+    const writer = new JournalWriter(store ?? new MemoryStore({ clock: this.clock, entries: disk }))
     this.journal = new StoreSessionJournal(writer)
     const isBusy = (): boolean => this.admission?.isBusy === true
     this.broker = new MqttBroker(
@@ -276,6 +284,14 @@ export class MqttHarness {
   async restore(): Promise<void> {
     await this.broker.restore()
     for (const { clientId, token } of this.broker.sessions.unclaimed()) this.ownership.own(clientId, token)
+  }
+
+  /** Returns a serving node that has started from what this one has committed to its default store. */
+  async afterCrash(options: Partial<MqttOptions> = {}): Promise<MqttHarness> {
+    const next = new MqttHarness(options, undefined, false, new Map(this.#disk))
+    await next.restore()
+    next.broker.serve('0.0.0')
+    return next
   }
 
   open(version: ProtocolVersion = 5): MemoryClient {

@@ -5,11 +5,12 @@ import { ClusterWorld } from '../../node/support/cluster-world.ts'
 
 describe('A retained status that is delayed in an outbox', () => {
   let world: ClusterWorld
+  let watcher: SimClient
   let device: SimClient
 
   beforeEach(async () => {
     world = await ClusterWorld.start(1, { nodes: 4 })
-    await world.subscribe('watcher', 'node-0', 'status')
+    watcher = await world.subscribe('watcher', 'node-0', 'status')
     world.conditions.block('node-1', 'node-0')
     device = await world.connect('device', 'node-1')
     device.publish('status', 1, { retain: true })
@@ -50,7 +51,8 @@ describe('A retained status that is delayed in an outbox', () => {
     assert.deepEqual(world.receivedBy('watcher'), ['device-1', 'device-2', 'device-3'])
   })
 
-  it('causes no repeat of its client’s newer QoS 2 message', async () => {
+  it('causes no repeat of its client’s newer QoS 2 message to a QoS 2 subscription', async () => {
+    watcher.subscribe({ filter: '+', qos: 2, barrier: 'local' })
     const socket = dial('node-2')
     const status = { topic: 'status', retain: true, qos: 2, payload: 'newer' } as const
     socket.send(generate({ cmd: 'connect', clientId: 'device', keepalive: 0 }))

@@ -1,0 +1,19 @@
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import type { LocalDelivery } from '../../../core/ports/routing.ts'
+import type { Publication } from '../../../core/publication.ts'
+
+export type Recipient = Pick<LocalDelivery, 'isConnected'>
+
+/** What a client's session tells `RetainedRepeats` about the messages of its non-shared subscriptions. */
+export interface RepeatPort {
+  /** The session has sent or queued a live retained write. */
+  delivered(session: Recipient, write: RetainedEntry): void
+  /** The session has sent a message that had been waiting. */
+  sentFromQueue(session: Recipient, message: Publication): void
+  /** True if `caughtUp` has work to do. */
+  hasSentOutdated(session: Recipient): boolean
+  /** No message waits for the session's client any more. */
+  caughtUp(session: Recipient): void
+  /** The session has ended or left. */
+  forget(session: Recipient): void
+}

@@ -1,0 +1,180 @@
+/**
+ * Repeats a topic's stored write to the clients whose last retained write on that topic is an older one (PROTOCOL 10.13).
+ *
+ * Invariant: a write that is stored but whose forward may still arrive is not repeated, because it would overtake messages that are in order.
+ */
+import { subscriptionsIn } from '../../../core/merged-match.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
+import type { RetainedEntry, TopicSet } from '../../../core/ports/retained.ts'
+import type { LocalMatch } from '../../../core/ports/routing.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { queuedStampOf } from '../../../core/retained/queued-stamp.ts'
+import type { MqttServices } from '../mqtt-services.ts'
+import { Session } from '../session/session.ts'
+import type { Recipient, RepeatPort } from './repeat-port.ts'
+import type { RetainedMessages } from './retained-messages.ts'
+import { StoredWrites } from './stored-writes.ts'
+
+/** The delay of a flush round, and the margin for the difference between two nodes' clocks. */
+const FLUSH_DELAY_MS = 1000
+
+type RepeatServices = Pick<MqttServices, 'clock' | 'timeline' | 'index' | 'forwarder' | 'stats'>
+
+export class RetainedRepeats implements RepeatPort {
+  readonly #services: RepeatServices
+  readonly #retained: RetainedMessages
+  readonly #stored: StoredWrites
+  /** The topics on which a session's queue has sent an outdated write. The stored one usually follows in the queue. */
+  readonly #outdated = new Map<Recipient, TopicSet>()
+  /** The sessions that get a topic's stored write once it has been read. */
+  readonly #due = new Map<string, Set<Recipient>>()
+  /** The topics whose stored write has arrived in a batch or through anti-entropy, and whose forward may still follow. */
+  readonly #awaited: TopicSet
+  /** The awaited topics to repeat if no forward comes, each with the monotonic time before which a subscription must have begun. */
+  readonly #postponed = new Map<string, number>()
+  /** Set from the scheduling of a flush round until the members have responded. */
+  #flush: Timer | undefined
+  #isStopped = false
+
+  constructor(retained: RetainedMessages, services: RepeatServices) {
+    this.#services = services
+    this.#retained = retained
+    this.#stored = new StoredWrites(retained, services.timeline)
+    this.#awaited = retained.newTopicSet()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#flush?.cancel()
+  }
+
+  delivered(session: Recipient, write: RetainedEntry): void {
+    const { topic } = write
+    if (this.#stored.isCurrent(write)) {
+      this.#settle(session, topic)
+      if (this.#awaited.size > 0 && this.#awaited.delete(topic)) this.#postponed.delete(topic)
+    } else if (this.#stored.hasSameContent(write)) this.#settle(session, topic)
+    // An offline session's queue reports the write again when it is sent.
+    else if (session.isConnected) this.#repeat(session, topic)
+  }
+
+  sentFromQueue(session: Recipient, message: Publication): void {
+    const stamp = queuedStampOf(message)
+    if (stamp === undefined) return
+    const write = stamp === message.stamp ? (message as RetainedEntry) : { ...message, stamp }
+    if (this.#stored.isCurrent(write) || this.#stored.hasSameContent(write))
+      this.#settle(session, write.topic)
+    else this.#repeatWhenCaughtUp(session, write.topic)
+  }
+
+  hasSentOutdated(session: Recipient): boolean {
+    return this.#outdated.size > 0 && this.#outdated.has(session)
+  }
+
+  caughtUp(session: Recipient): void {
+    for (const topic of this.#outdated.get(session) ?? []) this.#repeat(session, topic)
+    this.forget(session)
+  }
+
+  forget(session: Recipient): void {
+    this.#outdated.get(session)?.clear()
+    this.#outdated.delete(session)
+  }
+
+  /** Call for a write that was stored without being routed, with a match that its publisher's node may have known. */
+  expectForward({ topic, qos }: RetainedEntry, match: LocalMatch, publishedAtMs: number): void {
+    // The forward of a QoS 0 write is lost with its link.
+    const mayBeLost = qos === 0 && wasSubscribedAt(match, publishedAtMs)
+    if (qos === 0 && !match.subscriber.isConnected) return
+    if (mayBeLost) this.#postpone(topic, publishedAtMs)
+    this.#awaited.add(topic)
+    this.#scheduleFlush()
+  }
+
+  #settle(session: Recipient, topic: string): void {
+    if (this.#outdated.size > 0) this.#outdated.get(session)?.delete(topic)
+    if (this.#due.size > 0) this.#due.get(topic)?.delete(session)
+  }
+
+  #postpone(topic: string, atMs: number): void {
+    this.#postponed.set(topic, Math.max(atMs, this.#postponed.get(topic) ?? atMs))
+  }
+
+  /** Deferred, so that one repeat follows all older writes of an event loop turn. */
+  #repeat(session: Recipient, topic: string): void {
+    const { clock } = this.#services
+    if (this.#awaited.has(topic)) return this.#postpone(topic, clock.now())
+    const due = this.#due.get(topic)
+    if (due !== undefined) return void due.add(session)
+    this.#due.set(topic, new Set([session]))
+    clock.defer(() => {
+      if (!this.#isStopped) this.#stored.read(topic, write => this.#deliver(topic, write))
+    })
+  }
+
+  #deliver(topic: string, write: Publication | undefined): void {
+    const { index, stats, clock } = this.#services
+    const due = this.#due.get(topic)
+    this.#due.delete(topic)
+    if (write === undefined || due === undefined || due.size === 0 || this.#isStopped) return
+    if (this.#awaited.has(topic)) return this.#postpone(topic, clock.now())
+    for (const match of index.match(topic, false)) {
+      const session = match.subscriber
+      if (!(session instanceof Session) || !due.has(session)) continue
+      const isOwn = this.#retained.publishedBy(session.clientId)(write)
+      const message = isOwn ? { ...write, publisher: session.clientId } : write
+      // A repeat must not displace a message. One that an empty queue cannot take is given up.
+      if (session.isConnected && session.hasRoom && session.hasRoomFor(write)) {
+        if (session.deliverRepeat(message, match)) stats.retainedRepeated++
+      } else if (session.queuedCount > 0 || !session.isConnected) this.#repeatWhenCaughtUp(session, topic)
+    }
+  }
+
+  #repeatWhenCaughtUp(session: Recipient, topic: string): void {
+    const topics = this.#outdated.get(session) ?? this.#retained.newTopicSet()
+    this.#outdated.set(session, topics)
+    topics.add(topic)
+  }
+
+  #scheduleFlush(): void {
+    const { clock, forwarder } = this.#services
+    this.#flush ??= clock.schedule(FLUSH_DELAY_MS, () => {
+      const startedAtMs = clock.now()
+      let isFirst = true
+      if (this.#awaited.size === 0) this.#flush = undefined
+      else
+        forwarder.whenFlushed(offline => {
+          if (isFirst) this.#flush = undefined
+          isFirst = false
+          if (!this.#isStopped) this.#endWaits(startedAtMs, offline.length > 0)
+        })
+    })
+  }
+
+  /** No write from before `flushedAtMs` is still to be forwarded, except from an offline node's outbox. */
+  #endWaits(flushedAtMs: number, hasOfflineNodes: boolean): void {
+    const { clock, index } = this.#services
+    const ageMsMin = clock.now() - flushedAtMs + FLUSH_DELAY_MS
+    for (const topic of [...this.#awaited]) {
+      const write = this.#stored.latestOf(topic)
+      if (write !== undefined && this.#retained.hybridClock.ageMs(write.stamp.time) < ageMsMin)
+        this.#scheduleFlush()
+      else if (!hasOfflineNodes || write?.qos === 0) {
+        const atMs = this.#postponed.get(topic)
+        this.#awaited.delete(topic)
+        this.#postponed.delete(topic)
+        for (const match of atMs === undefined ? [] : index.match(topic, false))
+          if (match.subscriber.isConnected && wasSubscribedAt(match, atMs as number))
+            this.#repeat(match.subscriber, topic)
+      }
+    }
+  }
+}
+
+function wasSubscribedAt(match: LocalMatch, atMs: number): boolean {
+  const session = match.subscriber
+  if (!(session instanceof Session) || !session.isClient) return false
+  return subscriptionsIn(match).some(
+    ({ routedFromMs }) => (routedFromMs ?? session.subscriptions.addedAtMs) < atMs,
+  )
+}

@@ -1,0 +1,253 @@
+/**
+ * Sends a `Session`'s messages to its client, and completes their exchanges. It is a base class, so that a session costs no further object.
+ */
+import { limits } from '../../../core/limits.ts'
+import type { LocalMatch, LocalSubscription } from '../../../core/ports/routing.ts'
+import type { QueuedRecord } from '../../../core/ports/storage/session-journal.ts'
+import type { Publication } from '../../../core/publication.ts'
+import type { QoS } from '../../../core/qos.ts'
+import { packetIdOf, type DeliveryQueue, type QueuedMessage } from './delivery-queue.ts'
+import { heldBytesOf, HeldMessages, type HeldMessage } from './held-messages.ts'
+import type { Copy } from './overlapping-subscriptions.ts'
+import type { IdentifiedCopy, SessionClient } from './session-client.ts'
+import { SessionQueue } from './session-queue.ts'
+
+/** True if a live message is sent with RETAIN set [MQTT-3.3.1-12] [MQTT-3.3.1-13]. */
+export function keepsRetain({ retain }: Publication, { retainAsPublished }: LocalMatch): boolean {
+  return retain && retainAsPublished
+}
+
+export abstract class SessionSending extends SessionQueue {
+  abstract readonly subscriptions: Iterable<readonly [filter: string, LocalSubscription]>
+  abstract mayRead(topic: string, group?: string): boolean
+
+  /**
+   * Sends a live message at QoS 0. A retained write waits for the queued messages, which may include an older write of its topic, and
+   * later QoS 0 messages wait behind it (PROTOCOL 10.13). Returns false if the message is dropped.
+   */
+  protected sendQos0InOrder(publication: Publication, match: LocalMatch): boolean {
+    const client = this.attachedClient
+    if (client === undefined) return false
+    const mustWait =
+      client.waitingQos0 !== undefined || (publication.stamp !== undefined && this.#firstUnsent < Infinity)
+    if (mustWait && this.#delayQos0(client, publication, match)) return true
+    return this.sendQos0(publication, match, keepsRetain(publication, match))
+  }
+
+  /** Returns false at the limit, after sending the messages that were waiting. */
+  #delayQos0(client: SessionClient, publication: Publication, match: LocalMatch): boolean {
+    const waiting = (client.waitingQos0 ??= new HeldMessages(this.services, () =>
+      this.#sendWaitingQos0(true),
+    ))
+    const untilMs = this.services.clock.now() + limits.heldMsMax
+    const position = this.queue.nextPosition
+    if (waiting.add({ publication, match, position, byteCount: heldBytesOf(publication), untilMs }))
+      return true
+    this.#sendWaitingQos0(true)
+    return false
+  }
+
+  /** Sends the QoS 0 messages whose turn has come, or with `isForced` all of them. */
+  #sendWaitingQos0(isForced = false): void {
+    const client = this.attachedClient
+    const waiting = client?.waitingQos0
+    if (client === undefined || waiting === undefined) return
+    while (waiting.first !== undefined) {
+      if (!isForced && (waiting.first.position > this.#firstUnsent || !client.canSendAcknowledged())) return
+      const { publication, match } = waiting.shift() as HeldMessage
+      if (!this.mayStillSend(publication, match.group)) continue
+      if (this.sendQos0(publication, match, keepsRetain(publication, match)) && match.group === undefined)
+        this.services.repeats.sentFromQueue(this, publication)
+    }
+    client.waitingQos0 = undefined
+  }
+
+  /** For a QoS 0 message that has waited. Counts a drop if it has expired, or the client may no longer read it. */
+  protected mayStillSend(publication: Publication, group?: string): boolean {
+    if (this.isExpired(publication)) this.countDrop('droppedExpired')
+    else if (!this.mayRead(publication.topic, group)) this.countDrop('droppedDenied')
+    else return true
+    return false
+  }
+
+  /** Returns false if the message is dropped. */
+  protected sendQos0(publication: Publication, match: LocalMatch, retain: boolean): boolean {
+    if (this.services.overlaps.copyCount(match) === 1) return this.#write(publication, match, retain)
+    const message = { qos: 0, retain, subscriptionIdentifiers: match.subscriptionIdentifiers } as const
+    return this.#copiesOf(message, publication)
+      .map(copy => this.#write(publication, copy, copy.retain))
+      .includes(true)
+  }
+
+  #write(publication: Publication, options: IdentifiedCopy, retain: boolean): boolean {
+    const isSent = this.client?.sendUnacknowledged(publication, retain, options) === true
+    if (isSent) this.services.stats.publishesSent++
+    else if (this.attachedClient !== undefined) this.droppedDeliveries++
+    return isSent
+  }
+
+  /** Fast path: sends a new QoS 1 message, bypassing the waiting list. Returns false if it must be queued instead. */
+  protected sendAtOnce(queue: DeliveryQueue, message: QueuedMessage, publication: Publication): boolean {
+    const client = this.attachedClient
+    if (client === undefined || message.qos !== 1 || client.requiresCommit || !this.isClient) return false
+    if (!queue.isClear || !this.services.windows.isOpen(queue, client, this.isClient)) return false
+    if (this.isExpired(publication) || !client.canSendAcknowledged()) return false
+    queue.addSent(message)
+    if (client.sendAcknowledged(message, publication)) {
+      this.services.stats.publishesSent++
+    } else {
+      this.countDrop('droppedTooLarge')
+      this.#complete(message)
+    }
+    return true
+  }
+
+  /** Sends waiting messages, as far as flow control allows. */
+  pump(): void {
+    this.#send()
+    this.#sendWaitingQos0()
+    if (this.services.repeats.hasSentOutdated(this) && this.#hasSentAll) this.services.repeats.caughtUp(this)
+    this.services.slow.onQueueShrunk(this)
+    if (this.client !== undefined && this.existingQueue?.isLow === true) this.services.reader.read(this)
+  }
+
+  get #hasSentAll(): boolean {
+    const client = this.attachedClient
+    if (client === undefined || client.waitingQos0 !== undefined) return false
+    return this.#firstUnsent === Infinity && client.pendingRetained?.isHolding !== true
+  }
+
+  /** The position of the first waiting message; -1 while older messages may still arrive in a migration tail. */
+  get #firstUnsent(): number {
+    const queue = this.existingQueue
+    if (queue === undefined) return Infinity
+    return queue.holdFrom < Infinity ? -1 : queue.firstWaiting
+  }
+
+  isExpired({ expiresAtMs }: Publication): boolean {
+    return expiresAtMs !== undefined && expiresAtMs <= this.services.timeline.now()
+  }
+
+  #send(): void {
+    const { client } = this
+    const queue = this.existingQueue
+    if (client === undefined || queue === undefined) return
+    while (this.services.windows.isOpen(queue, client, this.isClient)) {
+      const message = queue.peek()
+      if (message === undefined || !client.canSendAcknowledged()) return
+      if (client.waitingQos0 !== undefined) this.#sendWaitingQos0()
+      const { publication } = message
+      const mustBeCommitted = message.qos === 2 || client.requiresCommit
+      if (mustBeCommitted && message.storeSequence > this.services.journal.committed) {
+        // If sent before the commit, the message could be delivered again as a new one after a crash.
+        client.awaitStore()
+        return
+      }
+      if (publication === undefined) {
+        client.sendRelease(packetIdOf(message.position))
+        queue.markSent()
+      } else if (
+        message.position < this.reauthorizeBelow &&
+        !this.mayRead(publication.topic, message.target?.group)
+      ) {
+        this.#dropDenied(message, client)
+      } else if (!(message.duplicate && this.isClient) && this.isExpired(publication)) {
+        // Drop it [MQTT-3.3.2-5], unless it is a retransmission to a client [MQTT-4.3.3-7]. A durable queue always sends a new PUBLISH.
+        this.countDrop('droppedExpired')
+        this.forget(queue.dropNext())
+      } else if (this.services.overlaps.copyCount(message) > 1) {
+        this.services.journal.atomically(() => this.#replaceWithCopies(message, publication))
+      } else if (client.sendAcknowledged(message, publication)) {
+        queue.markSent()
+        this.services.stats.publishesSent++
+        if (this.isClient && message.target === undefined)
+          this.services.repeats.sentFromQueue(this, publication)
+      } else {
+        this.countDrop('droppedTooLarge')
+        this.forget(queue.dropNext())
+      }
+    }
+  }
+
+  /**
+   * Turns the next message into one for each subscription identifier, so that each copy has an exchange that survives a reconnect. The first
+   * keeps the position, the QoS and the id. The others take the next positions, or later ones if another node did not leave those free.
+   */
+  #replaceWithCopies(message: QueuedMessage, publication: Publication): void {
+    const { queue } = this
+    const [first, ...others] = this.#copiesOf(message, publication)
+    queue.drop(message.position)
+    const freeBelow = queue.firstWaiting
+    this.#insertCopy({ ...message, ...first, qos: message.qos, publication })
+    const copied = { publication: { ...publication, id: undefined }, duplicate: false, isCopy: true } as const
+    for (const [index, copy] of others.entries()) {
+      const next = message.position + 1 + index
+      if (copy.qos === 0) this.#write(publication, copy, copy.retain)
+      else this.#insertCopy({ ...copy, ...copied, position: next < freeBelow ? next : queue.nextPosition })
+    }
+  }
+
+  #insertCopy(copy: QueuedRecord & Pick<QueuedMessage, 'duplicate' | 'isCopy'>): void {
+    const storeSequence = this.isJournaled ? this.services.journal.enqueue(this.clientId, copy) : 0
+    this.queue.insert({ ...copy, storeSequence })
+    this.reauthorizeBelow = Math.max(this.reauthorizeBelow, copy.position + 1)
+  }
+
+  #copiesOf(message: Copy, { topic }: Publication): Copy[] {
+    const subscriptions = Array.from(this.subscriptions, ([, subscription]) => subscription)
+    return this.services.overlaps.copiesOf(message, topic, subscriptions)
+  }
+
+  /** A QoS 2 message that the client may have needs a PUBREL, or the next message with its packet identifier would pass for a duplicate. */
+  #dropDenied({ qos, duplicate, position }: QueuedMessage, client: SessionClient): void {
+    this.countDrop('droppedDenied')
+    if (qos < 2 || !duplicate) return this.forget(this.queue.dropNext())
+    this.queue.markSent()
+    this.release(packetIdOf(position))
+    client.sendRelease(packetIdOf(position))
+  }
+
+  /**
+   * Handles PUBACK, or PUBREC with an error, which ends the exchange. Unknown identifiers are ignored. Returns false if
+   * the in-flight message expects a different packet.
+   */
+  acknowledge(packetId: number, qos: QoS): boolean {
+    const message = this.existingQueue?.inflight(packetId)
+    if (message === undefined) return true
+    if (message.qos !== qos || message.publication === undefined) return false
+    this.existingHistory?.saveDeliveredId(message)
+    this.#complete(message)
+    return true
+  }
+
+  /** Handles PUBREC. Returns false if the identifier is not in flight, and undefined if its message is not at QoS 2. */
+  release(packetId: number): boolean | undefined {
+    const message = this.existingQueue?.inflight(packetId)
+    if (message === undefined) return false
+    if (message.qos !== 2) return undefined
+    if (message.publication !== undefined) {
+      this.existingHistory?.saveDeliveredId(message)
+      this.existingQueue?.release(message)
+      if (this.isJournaled) this.services.journal.release(this.clientId, message.position)
+    }
+    return true
+  }
+
+  /** Handles PUBCOMP. Unknown identifiers are ignored. Returns false if the message expects a different packet. */
+  complete(packetId: number): boolean {
+    const message = this.existingQueue?.inflight(packetId)
+    if (message === undefined) return true
+    if (message.qos !== 2 || message.publication !== undefined) return false
+    this.#complete(message)
+    return true
+  }
+
+  #complete(message: QueuedMessage): void {
+    this.existingQueue?.complete(message)
+    // QoS 1 permits a duplicate after a crash. A durable queue instead confirms acknowledgements once they are committed.
+    if (message.qos === 1 && this.isJournaled && this.isClient)
+      this.services.journal.dequeueLazily(this.clientId, message.position)
+    else this.forget(message.position)
+    this.pump()
+  }
+}

@@ -1,0 +1,157 @@
+import assert from 'node:assert/strict'
+import { generate } from 'mqtt-packet'
+import { limits } from '../../core/limits.ts'
+import type { QoS } from '../../core/qos.ts'
+import type { SimClient } from '../../sim/clients/sim-client.ts'
+import { ClusterWorld } from '../node/support/cluster-world.ts'
+import type { MemoryClient } from './support/memory-stream.ts'
+import { MqttHarness } from './support/mqtt-harness.ts'
+import { payloadsOf, PERSISTENT, publish, receiveAll } from './support/subscriber.ts'
+
+describe('A subscriber’s last retained write', () => {
+  describe('on one node', () => {
+    let harness: MqttHarness
+    let device: MemoryClient
+    let reader: MemoryClient
+    const write = (payload: string, qos: QoS, more = {}) =>
+      publish(harness, device, 'status', payload, { qos, retain: true, ...more })
+    const received = async (): Promise<string[]> => payloadsOf(await receiveAll(harness, reader))
+
+    beforeEach(async () => {
+      harness = new MqttHarness({ inflightMax: 1 })
+      device = await harness.connect('device')
+      reader = await harness.connect('reader', PERSISTENT)
+      await harness.subscribe(reader, '#')
+    })
+
+    it('does not overtake a queued one at QoS 0, and neither do the QoS 0 messages behind it', async () => {
+      await publish(harness, device, 'other', 'in flight')
+      await write('offline', 1)
+      await write('online', 0)
+      await publish(harness, device, 'other', 'event', { qos: 0 })
+      await publish(harness, device, 'other', 'queued')
+      assert.deepEqual(await received(), ['in flight', 'offline', 'online', 'event', 'queued'])
+      assert.equal(harness.broker.stats.heldBytes, 0)
+    })
+
+    it('overtakes at QoS 0 after ten seconds, and is then repeated', async () => {
+      await publish(harness, device, 'other', 'in flight')
+      await write('offline', 1)
+      await write('online', 0)
+      await harness.clock.advance(limits.heldMsMax)
+      assert.deepEqual(await received(), ['in flight', 'online', 'offline', 'online'])
+    })
+
+    for (const stored of ['online', ''])
+      it(`is the QoS 0 write "${stored}" that it missed while an older one was queued`, async () => {
+        reader.vanish()
+        await write('offline', 1)
+        await write(stored, 0)
+        reader = await harness.connect('reader', PERSISTENT)
+        assert.deepEqual(await received(), ['offline', stored])
+      })
+
+    it('is repeated after the retransmission of an older one', async () => {
+      await write('offline', 1)
+      await write('online', 0)
+      reader = await harness.connect('reader', PERSISTENT)
+      assert.deepEqual(await received(), ['offline', 'online'])
+    })
+
+    it('is not repeated if it follows in the queue', async () => {
+      reader.vanish()
+      for (const payload of ['1', '2', '3']) await write(payload, 1)
+      reader = await harness.connect('reader', PERSISTENT)
+      assert.deepEqual(await received(), ['1', '2', '3'])
+    })
+
+    for (const waitMs of [2000, 120_000])
+      it(`is not followed by a deletion if the stored one expired ${waitMs} ms ago`, async () => {
+        reader.vanish()
+        await write('older', 1)
+        await write('expiring', 1, { properties: { messageExpiryInterval: 1 } })
+        await harness.clock.advance(1000 + waitMs)
+        reader = await harness.connect('reader', PERSISTENT)
+        assert.deepEqual(await received(), ['older'])
+      })
+  })
+
+  for (const isIndexShared of [false, true])
+    describe(isIndexShared ? 'on a worker without an index' : 'in a cluster', () => {
+      let world: ClusterWorld
+      let watcher: SimClient
+      let first: SimClient
+      let second: SimClient
+      const watcherNode = isIndexShared ? 'node-0.w1' : 'node-0'
+      const received = (): string[] => world.receivedBy('watcher')
+
+      beforeEach(async () => {
+        world = await ClusterWorld.start(1, isIndexShared ? { workers: 2, retained: { isIndexShared } } : {})
+        if (isIndexShared) {
+          await world.clock.advance(20_000)
+          assert.notEqual(world.node(watcherNode).broker?.mqtt.retained.sharing?.view, undefined)
+        }
+        watcher = await world.subscribe('watcher', watcherNode, 'light')
+        first = await world.connect('first', 'node-1')
+        second = await world.connect('second', 'node-2')
+      })
+
+      /** The first writer's message reaches the watcher after the second writer's, which is newer. */
+      async function race(qos: QoS, more: { isEmpty?: boolean; isLarge?: boolean } = {}): Promise<void> {
+        world.conditions.block('node-1', watcherNode)
+        first.publish('light', 1, { retain: true })
+        await world.clock.advance(100)
+        second.publish('light', qos, { retain: true, ...more })
+        await world.clock.advance(100)
+        world.conditions.unblock('node-1', watcherNode)
+        await world.clock.advance(12_000)
+      }
+
+      for (const qos of [0, 1, 2] as const)
+        it(`is the stored one at QoS ${qos}, although an older write arrives after it`, async () => {
+          await race(qos)
+          assert.deepEqual(received(), ['second-1', 'first-1', 'second-1'])
+        })
+
+      it('is a large stored message', async () => {
+        await race(1, { isLarge: true })
+        assert.deepEqual(received(), ['second-1', 'first-1', 'second-1'])
+      })
+
+      it('is the stored deletion', async () => {
+        await race(1, { isEmpty: true })
+        assert.deepEqual(received(), ['', 'first-1', ''])
+      })
+
+      it('is not repeated at QoS 2', async () => {
+        watcher.subscribe({ filter: '+', qos: 2, barrier: 'all' })
+        await world.clock.advance(500)
+        await race(2)
+        assert.deepEqual(received(), ['second-1', 'first-1'])
+      })
+
+      it('is the stored one after a will that is too old to be retained', async () => {
+        const socket = world.node('node-1').dial({ onData() {}, onClose() {} }) ?? assert.fail()
+        const will = { topic: 'light', retain: true, qos: 1, payload: Buffer.from('will') } as const
+        socket.send(generate({ cmd: 'connect', clientId: 'device', keepalive: 0, will }))
+        await world.clock.advance(2000)
+        world.node('node-1').crash('killed by the test')
+        await world.clock.advance(2000)
+        second.publish('light', 1, { retain: true })
+        await world.clock.advance(30_000)
+        assert.deepEqual(received(), ['second-1', 'will', 'second-1'])
+      })
+
+      it('is a QoS 0 write whose forward was lost with its link', async () => {
+        first.publish('light', 1, { retain: true })
+        await world.clock.advance(1000)
+        world.conditions.block('node-2', watcherNode)
+        await world.clock.advance(20_000)
+        second.publish('light', 0, { retain: true })
+        await world.clock.advance(10_000)
+        world.conditions.unblock('node-2', watcherNode)
+        await world.clock.advance(20_000)
+        assert.deepEqual(received(), ['first-1', 'second-1'])
+      })
+    })
+})
