@@ -94,6 +94,7 @@ export class LocalRouter {
   async restore(): Promise<readonly Incarnation[]> {
     const { ids, shared, incarnations } = await this.#seenJournal.load()
     for (const id of ids) this.#seen.add(id, id.isRelayed)
+    this.#seen.restored()
     for (const { will } of ids) if (will !== undefined) this.wills.noteDelivered(will, will.stamp)
     for (const key of shared) if (!this.dispatches.restore(key)) this.#seenShared.add(shortened(key))
     return incarnations
@@ -101,6 +102,11 @@ export class LocalRouter {
 
   noteArrival(): void {
     this.#seenJournal.noteArrival()
+  }
+
+  /** Implements `PublishRouter.noteSubscription`. */
+  noteSubscription(): void {
+    this.#seen.storeHighest(id => this.#seenJournal.remember({ ...id, isRelayed: false }))
   }
 
   /** Called when the node has joined, after `restore`. */
@@ -159,8 +165,15 @@ export class LocalRouter {
    * its origin, it is a will's, or `isOvertaken` is true), or at QoS 2, since this node may have crashed before acknowledging. A delivery
    * that writes to the journal also persists the id in three cases: a QoS 2 forward, a forward whose sender is not the origin, and any
    * will, because the leader republishes unconfirmed wills.
+   *
+   * `mayBeRetried` is true if this node may have refused the publication before, so that higher numbers say nothing about it.
    */
-  deliverOnce(publication: Publication, id: MessageId, sender: Sender | undefined): number {
+  deliverOnce(
+    publication: Publication,
+    id: MessageId,
+    sender: Sender | undefined,
+    mayBeRetried = false,
+  ): number {
     // Messages moved between queues, such as dead letters, are not deduplicated here. The queue does that, and may accept one that it
     // refused earlier.
     if (id.incarnation >= DEAD_LETTERS_FROM) return this.deliverOrdinary(publication, sender)
@@ -174,12 +187,13 @@ export class LocalRouter {
       return DUPLICATE
     }
     this.#seen.add(id, wasRelayed)
+    const isResent = mayBeRepeated && sender !== undefined && !mayBeRetried && this.#seen.precedesRestored(id)
     const isNoted = sender === undefined ? isWillId(id) : wasRelayed || qos === 2
-    if (!isNoted) return this.#deliverFirst(publication, sender, wasRelayed)
+    if (!isNoted) return this.#deliverFirst(publication, sender, wasRelayed, isResent)
     let matchCount = 0
     this.journal.atomically(() => {
       const before = this.journal.appended
-      matchCount = this.#deliverFirst(publication, sender, wasRelayed)
+      matchCount = this.#deliverFirst(publication, sender, wasRelayed, isResent)
       if (this.journal.appended > before)
         this.#seenJournal.remember({ ...id, isRelayed: wasRelayed, will: storableWill(publication) })
     })
@@ -192,11 +206,32 @@ export class LocalRouter {
    * Delivers a publication whose id is new here. After a queue resize, a relayed QoS 2 publication also goes to `deliverIfMissed`, because
    * it may be a retransmission that now belongs to another partition.
    */
-  #deliverFirst(publication: Publication, sender: Sender | undefined, wasRelayed: boolean): number {
+  #deliverFirst(
+    publication: Publication,
+    sender: Sender | undefined,
+    wasRelayed: boolean,
+    isResent: boolean,
+  ): number {
+    if (isResent) return this.#deliverResent(publication, sender)
     const matchCount = this.deliverOrdinary(publication, sender)
     if (wasRelayed && publication.qos === 2 && publication.resizeNumber !== undefined)
       this.deliverIfMissed(publication, sender)
     return matchCount
+  }
+
+  /**
+   * Handles a forward that an earlier incarnation of this node has received if it was routed here. Only a migrated session can lack it,
+   * because the original may have gone to its previous owner. Any other subscription has it, or began after it had arrived.
+   */
+  #deliverResent(publication: Publication, sender: Sender | undefined): typeof DUPLICATE {
+    this.stats.duplicateIds++
+    for (const match of this.#index.match(publication.topic)) {
+      const { subscriber } = match
+      if (match.noLocal && subscriber.clientId === publication.publisher) continue
+      if ((subscriber.tails?.length ?? 0) > 0) subscriber.deliver(publication, match, sender?.nodeId)
+      else subscriber.deliverIfMissed?.(publication, match, sender?.nodeId)
+    }
+    return DUPLICATE
   }
 
   /** Delivers a retransmitted publication to the matching sessions that may have missed it in a migration or a queue resize. */
@@ -323,7 +358,7 @@ export class LocalRouter {
     const { id } = publication
     if (id === undefined || (this.#isQueueFull(publication) && !this.#seen.has(id))) return undefined
     const before = this.journal.appended
-    const matchCount = this.deliverOnce(publication, id, sender)
+    const matchCount = this.deliverOnce(publication, id, sender, true)
     const { appended } = this.journal
     return matchCount === DUPLICATE || appended > before ? appended : 0
   }

@@ -113,6 +113,10 @@ export class MeshRouter implements PublishRouter {
     this.#local.noteArrival()
   }
 
+  noteSubscription(): void {
+    this.#local.noteSubscription()
+  }
+
   #withOwn(others: readonly MessageId[]): readonly MessageId[] {
     const { last } = this.#ids
     return last === undefined ? others : [last, ...others.filter(id => id.incarnation !== last.incarnation)]

@@ -89,6 +89,8 @@ export interface LocalDelivery {
   deliver(publication: Publication, match: LocalMatch, from?: NodeId): void
   /** Delivers a retransmitted publication only if the session may have missed it in a migration or queue resize. */
   deliverIfMissed?(publication: Publication, match: LocalMatch, from?: NodeId): void
+  /** The previous owners whose messages the session still awaits after a migration. */
+  readonly tails?: readonly unknown[]
   /** Queues a forward that expired before it arrived, but only if the session is migrating away. */
   deliverExpired?(publication: Publication, match: LocalMatch, from?: NodeId): void
 }
@@ -434,6 +436,8 @@ export interface PublishRouter {
   receivedBeyond(): readonly MessageId[]
   /** Call before a session that has migrated here is activated; see `SeenEarlier.incarnations`. */
   noteArrival(): void
+  /** Call before a new subscription is journaled, so that it gets no earlier forward that is resent after a crash (PROTOCOL 6.2). */
+  noteSubscription(): void
   readonly wills: StatusOrder
   /**
    * Registers a shared-subscription member that is migrating away. Until `memberGone`, if its group has no other local member, it can still

@@ -45,6 +45,26 @@ export class SeenMessages {
     else this.#last?.add(number)
   }
 
+  /** Call after adding the stored ids. Only some ids are stored, but each direct one implies that the lower numbers had been delivered. */
+  restored(): void {
+    for (const numbers of this.#incarnations.values())
+      numbers.restoredUpTo = numbers.storedUpTo = numbers.highest
+  }
+
+  /** True if this id, or a higher one that came directly from the same incarnation, was delivered before this process started. */
+  precedesRestored({ incarnation, number }: MessageId): boolean {
+    return number <= (this.#incarnations.get(incarnation)?.restoredUpTo ?? 0)
+  }
+
+  /** Calls `store` with each id of `highest` that has risen since the last call. */
+  storeHighest(store: (id: MessageId) => void): void {
+    for (const [incarnation, numbers] of this.#incarnations) {
+      if (numbers.highest === numbers.storedUpTo) continue
+      numbers.storedUpTo = numbers.highest
+      store({ incarnation, number: numbers.highest })
+    }
+  }
+
   /** Returns each incarnation's highest number that came directly from it, ignoring wills; most recently used incarnation first. */
   highest(): MessageId[] {
     return this.#idsBy(({ highest }) => highest)
@@ -86,6 +106,9 @@ export class SeenMessages {
 }
 
 class SeenNumbers {
+  /** The values of `highest` at the calls of `SeenMessages.restored` and `SeenMessages.storeHighest`. */
+  restoredUpTo = 0
+  storedUpTo = 0
   /** A ring buffer, ascending from `#start`. It has four bytes per number while the numbers fit. */
   #ring: Uint32Array | Float64Array = new Uint32Array(FIRST_CAPACITY)
   #start = 0

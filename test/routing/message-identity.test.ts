@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../core/limits.ts'
 import { MessageIds } from '../../routing/forward/message-ids.ts'
-import { FIRST_WILL_NUMBER } from '../../core/publication.ts'
+import { FIRST_WILL_NUMBER, type MessageId, type Publication } from '../../core/publication.ts'
+import { DUPLICATE } from '../../routing/local-router.ts'
 import { SeenMessages } from '../../routing/forward/seen-messages.ts'
 import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
@@ -125,6 +126,29 @@ describe('message ids', () => {
       assert.deepEqual([again.local.receivedUpTo(), again.local.receivedBeyond()], [[], [id]])
       await again.kill()
     }
+  })
+
+  it('below a stored one are duplicates after a restart, except for a queue or a session that awaits a tail', async () => {
+    const [a] = nodes as [ForwardingNode]
+    const origin = { nodeId: 'c', incarnation: 9 }
+    const numbered = (number: number): Publication & { id: MessageId } => ({
+      ...publication(String(number), 1),
+      id: { incarnation: 9, number },
+    })
+    a.local.deliverOnce(numbered(5), numbered(5).id, origin)
+    a.local.noteSubscription()
+    await clock.advance(1)
+    const again = new ForwardingNode({ network, clock, nodeId: 'again', incarnation: 10, disk: a.disk })
+    await again.local.restore()
+    const isDuplicate = (number: number): boolean =>
+      again.local.deliverOnce(numbered(number), numbered(number).id, origin) === DUPLICATE
+    assert.deepEqual([3, 5, 7, 6].map(isDuplicate), [true, true, false, false])
+    again.local.offerToQueue(numbered(4), origin)
+    assert.deepEqual(again.received, ['7', '6', '4'])
+    for (const { subscriber } of again.index.match('t')) Object.assign(subscriber, { tails: [{}] })
+    isDuplicate(2)
+    assert.deepEqual(again.received, ['7', '6', '4', '2'])
+    await again.kill()
   })
 
   it('delay the acceptance of a duplicate until the first delivery is on disk', async () => {

@@ -192,6 +192,7 @@ export class SessionSubscriptions {
     const subscription = fromPosition === undefined ? wanted : { ...wanted, fromPosition }
     // Many devices repeat all their subscriptions after every reconnect.
     const isStored = before !== undefined && hasSameOptions(before, wanted)
+    if (session.isJournaled && before === undefined) this.#services.router.noteSubscription()
     if (session.isJournaled && !isStored)
       this.#services.journal.putSubscription(session.clientId, subscription)
     return this.#index(subscription)
