@@ -108,7 +108,8 @@ export class ClusterOwnership implements SessionOwnership {
   /** Implements `SessionOwnership.claim`. Also confirms a migration to the old owner, or discards staged state that was not used. */
   async claim(request: ClaimRequest): Promise<ClaimAnswer> {
     const answer = await this.claims.claim(request)
-    const { clientId } = request
+    const { clientId, expiryIntervalSeconds } = request
+    if (answer.status === 'claimed' && expiryIntervalSeconds > 0) this.#context.epoch.noteClaim(answer.token)
     if (answer.status === 'claimed' && answer.isTransferred) this.transfer.taken(clientId)
     // Keep the staged state if a write of a refused claim may have made this node the session's owner, or still may.
     else if (!this.claims.isUnsettled(clientId)) this.transfer.discardStaged(clientId)

@@ -123,7 +123,11 @@ export class OwnershipCheck {
     const isRenewal = ({ node, incarnation, how }: StoredOwnership): boolean =>
       how === 'reconnect' && registration.isProvenDead({ nodeId: node, incarnation })
     const context = { ...this.#components, memberKey: registration.key, epoch: epoch.current }
-    const { superseded, renewed } = await readBack(context, sessions, isRenewal)
+    const { superseded, renewed, hasRegressed } = await readBack(context, sessions, isRenewal)
+    if (hasRegressed) {
+      if (epoch.current === context.epoch) epoch.onRegressed()
+      throw new GrapevineError('COORDINATION_UNAVAILABLE', 'the coordination store was replaced')
+    }
     for (const { clientId, token } of renewed) this.#components.held.renew(clientId, token)
     return superseded
   }

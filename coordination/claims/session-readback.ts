@@ -26,6 +26,8 @@ interface ReadBack {
   readonly superseded: ClientId[]
   /** Sessions that this node claimed again without persisting the new token, each with that token. */
   readonly renewed: readonly OwnedSession[]
+  /** True if a record has an older token of the current epoch. Tokens only increase, so the store was restored from a backup. */
+  readonly hasRegressed: boolean
 }
 
 interface ReadBackContext extends Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'> {
@@ -48,12 +50,18 @@ export async function readBack(
 ): Promise<ReadBack> {
   const superseded: ClientId[] = []
   const renewed: OwnedSession[] = []
+  let hasRegressed = false
   // The readers share one generator. If one fails, its loop closes the generator, which stops the others.
   const pages = pagesOf(sessions)
   const readPages = async (): Promise<void> => {
     for (const page of pages) {
       if (await areUnchanged(context, page)) continue
+      const tokens = page.map(({ token }) => token) // a session that is claimed during the read gets a newer one
       const records = await readRecords(context, page)
+      hasRegressed ||= tokens.some((token, index) => {
+        const stored = records[index]?.token
+        return stored?.epoch === context.epoch && compareTokens(stored, token) < 0
+      })
       page.forEach(({ clientId, token }, index) => {
         const record = records[index]
         const order = record === undefined ? -1 : compareTokens(record.token, token)
@@ -65,7 +73,7 @@ export async function readBack(
     }
   }
   await Promise.all(Array.from({ length: CONCURRENT_READS }, readPages))
-  return { superseded, renewed }
+  return { superseded, renewed, hasRegressed }
 }
 
 function* pagesOf(sessions: Iterable<OwnedSession>): Generator<OwnedSession[], void> {

@@ -98,6 +98,11 @@ export class CoordinationKeys {
     return this.incarnations + nodeId
   }
 
+  /** An empty key that the node rewrites after claiming persistent sessions; see `EpochMark.lastClaim`. */
+  lastClaim(nodeId: NodeId): string {
+    return `${this.root}last-claim/${nodeId}`
+  }
+
   parseIncarnation(key: string): NodeId | undefined {
     const nodeId = key.startsWith(this.incarnations) ? key.slice(this.incarnations.length) : ''
     return isNodeId(nodeId) ? nodeId : undefined

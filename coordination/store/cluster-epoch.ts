@@ -2,20 +2,23 @@
  * The coordination store's epoch: an integer in the store that is raised after the store was restored from a backup or
  * emptied (PROTOCOL 14).
  *
- * Each node persists the epoch and the highest revision it has seen; a store that is behind them has been replaced. The
+ * Each node persists the epoch, the highest revision it has seen and its `lastClaim`; a store that is behind them has been replaced. The
  * first node to notice raises the epoch, and the others see that through a watch. The listener re-registers and
  * reclaims. Invariant: `current` only increases, and only in `settle`. `settle` can adopt a new epoch without notifying the listener, so
  * only code that goes on to register and reclaim may call it; other code calls `isCurrent`.
  */
 import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
-import type { NodeId } from '../../core/ids.ts'
+import type { FencingToken, NodeId } from '../../core/ids.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { PrimaryDiskMark, EpochMark, EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
 import type { AwaitedOwners } from '../members/awaited-owners.ts'
 import { entryOf, isAtRevision, keyOf, readOnly, resultOf } from './store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
-interface ClusterEpochContext extends Pick<CoordinationContext, 'store' | 'clock' | 'logger'> {
+interface ClusterEpochContext extends Pick<
+  CoordinationContext,
+  'store' | 'clock' | 'logger' | 'keys' | 'nodeId'
+> {
   readonly memory: EpochMemory
   readonly owners: AwaitedOwners
   /** The key that holds the epoch. */
@@ -25,6 +28,8 @@ interface ClusterEpochContext extends Pick<CoordinationContext, 'store' | 'clock
 }
 
 const SAVE_MS = 10_000
+/** The claims of this period share one write of the `last-claim/` key. */
+const LAST_CLAIM_DELAY_MS = 1000
 /** Delay before warning about nodes that have not reclaimed their sessions, which gives running nodes time to finish. */
 const CLAIMED_AFTER_MS = 15_000
 
@@ -39,6 +44,7 @@ export class ClusterEpoch {
   #currentAtRevision = 0
   #claimed = 0
   #diskMark: PrimaryDiskMark | undefined
+  #lastClaim: EpochMark['lastClaim']
   #resizeNumber = 0
   #replacedMs = -Infinity
   /** Set once the store is known to have lost data, so that `settle` raises the epoch even if it is unchanged. Cleared by `#adopt`. */
@@ -48,6 +54,7 @@ export class ClusterEpoch {
   #watch: CoordinationWatch | undefined
   #saving: Timer | undefined
   #awaiting: Timer | undefined
+  #lastClaimDue: Timer | undefined
 
   constructor(context: ClusterEpochContext) {
     this.#context = context
@@ -101,6 +108,27 @@ export class ClusterEpoch {
     )
   }
 
+  /** Call with the token of each persistent session that this node claims. */
+  noteClaim({ epoch, revision }: FencingToken): void {
+    if (epoch !== this.#current || revision <= (this.#lastClaim?.revision ?? 0)) return
+    this.#lastClaimDue ??= this.#context.clock.schedule(
+      LAST_CLAIM_DELAY_MS,
+      () => void this.#writeLastClaim(),
+    )
+  }
+
+  /** A failed write is not retried before the next claim: it only makes the detection of a restore less exact. */
+  async #writeLastClaim(): Promise<void> {
+    const { store, keys, nodeId } = this.#context
+    const epoch = this.#current
+    this.#lastClaimDue = undefined
+    const put = { type: 'put', key: keys.lastClaim(nodeId), value: new Uint8Array() } as const
+    const outcome = await store.transact({ compare: [], success: [put], failure: [] })
+    if (outcome.outcome !== 'done' || epoch !== this.#current || this.#isAnnounced) return
+    this.#lastClaim = { nodeId, revision: outcome.result.revision }
+    this.#save()
+  }
+
   /** Persists the epoch and generation of a replica record that lists this node's disk. */
   saveDiskMark({ epoch, generation }: PrimaryDiskMark): void {
     this.#diskMark = { epoch, generation }
@@ -138,12 +166,14 @@ export class ClusterEpoch {
     this.#saved = this.#remembered
     this.#context.owners.restore(this.#remembered?.owners ?? [])
     this.#claimed = this.#remembered?.claimedEpoch ?? this.#remembered?.epoch ?? 0
+    this.#lastClaim = this.#remembered?.lastClaim
     this.#diskMark = this.#remembered?.title
     this.#resizeNumber = this.#remembered?.resizeNumber ?? 0
   }
 
   /** Reads the epoch, creating or raising it if necessary. Throws COORDINATION_UNAVAILABLE. */
   async settle(): Promise<void> {
+    if (this.#current === 0 && (await this.#lacksLastClaim())) this.#hasRegressed = true
     const { entry, revision } = await this.#read()
     const stored = decodeEpoch(entry)
     const known = Math.max(this.#current, this.#remembered?.epoch ?? 0)
@@ -186,7 +216,7 @@ export class ClusterEpoch {
     this.#saving = clock.repeat(SAVE_MS, () => this.#save())
   }
 
-  /** Called when the store returned a lower revision than before. */
+  /** Called when the store, or one of its keys, has a lower revision than before. */
   onRegressed(): void {
     if (this.#current === 0 || this.#hasRegressed) return
     this.#hasRegressed = true
@@ -197,6 +227,7 @@ export class ClusterEpoch {
     this.#watch?.close()
     this.#saving?.cancel()
     this.#awaiting?.cancel()
+    this.#lastClaimDue?.cancel()
     if (this.#current > 0 && !this.#hasRegressed) this.#save()
   }
 
@@ -204,6 +235,13 @@ export class ClusterEpoch {
     const { store, key } = this.#context
     const { results, revision } = resultOf(await store.transact(readOnly([key])))
     return { entry: entryOf(results[0]), revision }
+  }
+
+  async #lacksLastClaim(): Promise<boolean> {
+    if (this.#lastClaim === undefined) return false
+    const { store, keys } = this.#context
+    const { nodeId, revision } = this.#lastClaim
+    return ((await store.get(keys.lastClaim(nodeId))).entry?.modRevision ?? 0) < revision
   }
 
   #isBehind(revision: number): boolean {
@@ -238,6 +276,7 @@ export class ClusterEpoch {
     this.#currentAtRevision = revision
     // A node that has never seen the store has nothing to reclaim.
     if (before === 0) this.#claimed = epoch
+    if (before !== epoch) this.#lastClaim = undefined
     this.#hasRegressed = false
     this.#save()
     this.#isAnnounced = false
@@ -277,6 +316,7 @@ export class ClusterEpoch {
     const mark = {
       epoch: this.#current,
       revision: this.#context.revision(),
+      ...(this.#lastClaim && { lastClaim: this.#lastClaim }),
       claimedEpoch: this.#claimed,
       owners: this.#context.owners.claims(),
       ...(this.#diskMark && { title: this.#diskMark }),
@@ -290,8 +330,17 @@ export class ClusterEpoch {
 }
 
 /** Serializes the persisted epoch state without its revision, for comparison. */
-function contentOf({ epoch, claimedEpoch = epoch, owners = [], title, resizeNumber = 0 }: EpochMark): string {
-  return JSON.stringify([epoch, claimedEpoch, owners, title?.epoch, title?.generation, resizeNumber])
+function contentOf(mark: EpochMark): string {
+  const { epoch, lastClaim, claimedEpoch = epoch, owners = [], title, resizeNumber = 0 } = mark
+  return JSON.stringify([
+    epoch,
+    lastClaim,
+    claimedEpoch,
+    owners,
+    title?.epoch,
+    title?.generation,
+    resizeNumber,
+  ])
 }
 
 /** Returns 0 if there is no entry. Throws if the value is not an epoch, which means something else uses the key. */

@@ -28,10 +28,11 @@ export class StoreEpochMemory implements EpochMemory {
     const value = await this.#store.get(KEY)
     if (value === undefined) return undefined
     const mark = parse(value[0] === UNSEALED ? value : bodyOf(value))
-    const { epoch, revision, claimedEpoch, owners, title, resizeNumber } = mark
+    const { epoch, revision, lastClaim, claimedEpoch, owners, title, resizeNumber } = mark
     const counts = [
       epoch,
       revision,
+      lastClaim?.revision ?? 0,
       claimedEpoch ?? 0,
       title?.epoch ?? 0,
       title?.generation ?? 0,
@@ -44,6 +45,7 @@ export class StoreEpochMemory implements EpochMemory {
     return {
       epoch,
       revision,
+      ...(lastClaim === undefined ? {} : { lastClaim }),
       ...(claimedEpoch === undefined ? {} : { claimedEpoch }),
       ...(owners === undefined ? {} : { owners }),
       ...(title === undefined ? {} : { title }),

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { AwaitedOwners } from '../../coordination/members/awaited-owners.ts'
 import { ClusterEpoch } from '../../coordination/store/cluster-epoch.ts'
 import type { CoordinationEntry, CoordinationStore } from '../../core/ports/coordination-store.ts'
@@ -39,7 +40,12 @@ describe('ClusterEpoch', () => {
     }
     const memory = { load: () => Promise.resolve(undefined), save() {} }
     const context = { store, clock, logger: new RecordingLogger(), memory, key: 'epoch', revision: () => 0 }
-    const epoch = new ClusterEpoch({ ...context, owners: new AwaitedOwners('a') })
+    const epoch = new ClusterEpoch({
+      ...context,
+      keys: new CoordinationKeys('test'),
+      nodeId: 'a',
+      owners: new AwaitedOwners('a'),
+    })
     await cluster.settled(epoch.settle())
     epoch.start()
     assert.equal(epoch.current, 1)
