@@ -23,26 +23,30 @@ class RecordingStore extends MemoryStore {
 
 describe('a message whose copies for offline clients exceed limits.atomicWriteBytesMax', () => {
   const copyKeys = DEVICES.map(device => queuedKey(clientPrefix(device), 0))
-  let payload: Buffer
+  const { atomicWriteBytesMax } = limits
+  // A larger payload would be stored once for all copies.
+  const payload = Buffer.alloc(limits.sharedPayloadBytesMin - 1)
   let commits: (() => void)[] | undefined
   let store: RecordingStore
   let harness: MqttHarness
 
   beforeEach(async () => {
-    payload = Buffer.alloc(limits.atomicWriteBytesMax / COPIES_PER_WRITE)
+    Object.assign(limits, { atomicWriteBytesMax: COPIES_PER_WRITE * payload.length })
     commits = undefined
     const defer = (task: () => void): void => {
       if (commits === undefined) queueMicrotask(task)
       else commits.push(task)
     }
     store = new RecordingStore({ clock: { defer } })
-    harness = new MqttHarness({ packetBytesMax: 2 ** 25, queueBytesMax: 2 ** 26 }, new PacedStore(store))
+    harness = new MqttHarness({}, new PacedStore(store, { operations: Infinity, bytes: payload.length }))
     for (const device of DEVICES) {
       const client = await harness.connect(device, PERSISTENT)
       await harness.subscribe(client, 'a', 2)
       client.vanish()
     }
   })
+
+  afterEach(() => Object.assign(limits, { atomicWriteBytesMax }))
 
   const writtenCopies = (): string[] => store.batches.flat().filter(key => copyKeys.includes(key))
 

@@ -6,7 +6,7 @@ import { MqttHarness } from '../support/mqtt-harness.ts'
 
 const PERSISTENT = { clean: false, properties: { sessionExpiryInterval: 600 } }
 const COUNT = 100
-const PAYLOAD = Buffer.alloc(64 * 1024)
+const PAYLOAD_BYTES = 64 * 1024
 
 describe('a store that commits more slowly than a client publishes', () => {
   for (const [qos, response] of [
@@ -29,8 +29,9 @@ describe('a store that commits more slowly than a client publishes', () => {
       const stall = Promise.withResolvers()
       disk = stall.promise
       const packet = { cmd: 'publish', topic: 'a', qos, dup: false, retain: false } as const
+      // The payloads differ, because equal ones would be stored once.
       for (let messageId = 1; messageId <= COUNT; messageId++)
-        bulk.send({ ...packet, payload: PAYLOAD, messageId })
+        bulk.send({ ...packet, payload: Buffer.alloc(PAYLOAD_BYTES, messageId), messageId })
       await harness.settle()
       assert.equal(stats.payloadBytesReceived, limits.writeBytesMax)
       for (const messageId of [1, 2]) device.send({ ...packet, payload: 'small', messageId })
