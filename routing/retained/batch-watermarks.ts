@@ -2,9 +2,10 @@
  * Keeps this node's coverage from including a time for which another member may still hold deferred messages (PROTOCOL 10.2).
  *
  * An open stream of batches is complete up to its *watermark*, the time in its last batch. If its link is lost, each missing message that
- * was acknowledged is also on one other member. The stream therefore counts as complete once this node has compared with all of them.
+ * was acknowledged is also on one other member. The stream therefore counts as complete once this node has compared with all of them,
+ * or with its sender.
  */
-import type { NodeId } from '../../core/ids.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Member } from '../../core/ports/membership.ts'
 import type { OwnCoverage } from '../../core/ports/retained.ts'
@@ -17,6 +18,7 @@ interface OpenStream {
 }
 
 interface LostStream {
+  readonly sender: Incarnation
   readonly watermarkMs: number
   /** The latest stamp time that a lost message can have. */
   readonly endMs: number
@@ -52,7 +54,7 @@ export class BatchWatermarks {
     this.update()
   }
 
-  linkDown(from: NodeId): void {
+  linkDown({ nodeId: from, incarnation }: Pick<Member, 'nodeId' | 'incarnation'>): void {
     const stream = this.#open.get(from)
     if (stream === undefined) return
     this.#open.delete(from)
@@ -60,12 +62,16 @@ export class BatchWatermarks {
     uncompared.delete(from)
     const endMs = this.#clock.wallNow() + STAMP_AHEAD_MS_MAX
     const deadlineMs = this.#clock.now() + this.#repairMs
-    this.#lost.add({ watermarkMs: stream.watermarkMs, endMs, uncompared, deadlineMs })
+    this.#lost.add({ sender: incarnation, watermarkMs: stream.watermarkMs, endMs, uncompared, deadlineMs })
   }
 
   /** Records that this node has all of the peer's messages that are stamped before `untilMs`. */
-  compared(nodeId: NodeId, untilMs: number): void {
-    for (const { endMs, uncompared } of this.#lost) if (endMs <= untilMs) uncompared.delete(nodeId)
+  compared({ nodeId, incarnation }: Member, untilMs: number): void {
+    for (const { sender, endMs, uncompared } of this.#lost) {
+      if (endMs > untilMs) continue
+      if (sender === incarnation) uncompared.clear()
+      else uncompared.delete(nodeId)
+    }
     if (this.#lost.size > 0) this.update()
   }
 

@@ -1,5 +1,5 @@
 /** Decides when an anti-entropy pass begins with a peer whose digest differed, and as of which second it compares. */
-import type { NodeId } from '../../core/ids.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { RateLimit } from '../../core/rate-limit.ts'
 import { SyncPass, type PassContext } from './sync-pass.ts'
 import { isServing, type Digest, type SyncPeer } from './sync-peer.ts'
@@ -56,7 +56,7 @@ export class PassScheduler {
       const second = this.settledSecond(peer, digest)
       // A pass with another peer may have removed the difference.
       if (this.agreesBefore(second, digest)) continue
-      if (peer.needsPass || this.#unexplainedPasses.take(1)) this.#begin(peer, second)
+      if (needsPass(peer, second, peers) || this.#unexplainedPasses.take(1)) this.#begin(peer, second)
       else this.#sync.stats.postponed++
     }
   }
@@ -74,4 +74,13 @@ export class PassScheduler {
     peer.pump.add(peer.coverageFrames())
     peer.pass.begin()
   }
+}
+
+/** False if messages in transit can explain why the peer's digest differs. */
+function needsPass(peer: SyncPeer, second: number, peers: readonly SyncPeer[]): boolean {
+  if (!peer.isCompared || peer.coverage.knowsBetter) return true
+  // A member that is linked again has all messages that its link has lost, so the pass with that member suffices.
+  const canResend = (member: Incarnation): boolean =>
+    peers.some(other => other !== peer && other.isLinkUp && other.member.incarnation === member)
+  return peer.loss.exists(second === 0 ? Infinity : second * 1000, canResend)
 }

@@ -239,9 +239,9 @@ export class RetainedSync {
   #onPeerDown({ nodeId, incarnation }: PeerAddress): void {
     if (this.#links.get(nodeId)?.incarnation === incarnation) this.#links.delete(nodeId)
     this.#linkLostMs = this.#clock.wallNow()
-    this.#watermarks.linkDown(nodeId)
+    this.#watermarks.linkDown({ nodeId, incarnation })
     for (const other of this.#peers.values()) {
-      other.loss.failed(this.#clock.wallNow())
+      other.loss.failed(incarnation, this.#clock.wallNow())
       other.wasEqual = false
     }
     const peer = this.#peers.get(nodeId)
@@ -253,9 +253,10 @@ export class RetainedSync {
 
   /** The messages of an unlinked member still reach its other peers, so it is enough to compare with those in turn. */
   #bypassMissingLinks(): void {
-    if ([...this.#incarnations.keys()].every(nodeId => this.#links.has(nodeId))) return
+    const [, missing] = [...this.#incarnations].find(([nodeId]) => !this.#links.has(nodeId)) ?? []
+    if (missing === undefined) return
     const linked = [...this.#peers.values()].filter(isServing)
-    linked[this.#bypassCount++ % linked.length]?.loss.failed(this.#clock.wallNow())
+    linked[this.#bypassCount++ % linked.length]?.loss.failed(missing, this.#clock.wallNow(), true)
   }
 
   /** Keeps the changes that settled checksums may have to exclude until the next call. A single node keeps none. */
@@ -392,8 +393,7 @@ export class RetainedSync {
   #onMark(nodeId: NodeId, peer: SyncPeer, step: number): void {
     const { pass, pump } = peer
     if (step === markStep.areYouDone) {
-      pump.add(peer.coverageFrames())
-      pump.add([encodeRetainedFrame({ type: 'mark', step: markStep.done })])
+      pump.add(this.#endResponse(peer, peer.requestedUntilMs))
     } else if (step === markStep.done && pass?.isEnding === true) {
       peer.pass = undefined
       this.#logger.debug('retained messages compared', { event: 'retained.compared', peer: nodeId })
@@ -408,6 +408,13 @@ export class RetainedSync {
     }
   }
 
+  /** Runs after the entries that the peer wanted have been sent. Its own newer entries have arrived, so this node needs no pass with it. */
+  *#endResponse(peer: SyncPeer, untilMs: number): Iterable<Uint8Array> {
+    this.#recordRepair(peer, untilMs)
+    yield* peer.coverageFrames()
+    yield encodeRetainedFrame({ type: 'mark', step: markStep.done })
+  }
+
   #logDiscarded(nodeId: NodeId, peer: SyncPeer): void {
     if (peer.discarded === 0) return
     this.#logger.info('discarded retained messages that were deleted while this node was offline', {
@@ -419,9 +426,15 @@ export class RetainedSync {
     peer.discarded = 0
   }
 
+  /** Records that this node has the peer's messages that are stamped before `untilMs`. */
+  #recordRepair({ member, loss }: SyncPeer, untilMs: number): void {
+    this.#watermarks.compared(member, untilMs)
+    loss.compared(untilMs)
+    for (const other of this.#peers.values()) other.loss.recovered(member.incarnation, untilMs)
+  }
+
   #setCompared(peer: SyncPeer, untilMs: number): void {
-    this.#watermarks.compared(peer.member.nodeId, untilMs)
-    peer.loss.compared(untilMs)
+    this.#recordRepair(peer, untilMs)
     const own = this.#replica.coverage.current()
     for (const { coverage } of this.#peers.values()) coverage.compare(own)
     if (peer.isCompared) return

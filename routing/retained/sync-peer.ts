@@ -38,6 +38,8 @@ export class SyncPeer implements PassPeer {
   agreedUntilMs = 0
   /** The running pass that this node requested. */
   pass: SyncPass | undefined
+  /** The peer's latest pass compares the entries stamped before this wall clock time. */
+  requestedUntilMs = 0
   /** The peer's last digest, if it differed and no pass has begun since. */
   differing: Digest | undefined
   /** How far this node's clock is ahead of the peer's, as last reported by the peer; 0 if it never reported. */
@@ -60,11 +62,6 @@ export class SyncPeer implements PassPeer {
   /** True if either node has too many entries for concurrent passes. */
   get isLarge(): boolean {
     return Math.max(this.entryCount, this.#context.replica.entryCount) > CONCURRENT_ENTRIES_MAX
-  }
-
-  /** False if messages in transit can explain why the peer's digest differs. */
-  get needsPass(): boolean {
-    return !this.isCompared || this.coverage.knowsBetter || this.loss.exists
   }
 
   /** True if the peer has the messages that reached this node before it last lost a link, as from a member that then failed. */
@@ -91,7 +88,7 @@ export class SyncPeer implements PassPeer {
   /** Forgets the state that belongs to the peer's link. */
   reset(): void {
     this.isLinkUp = this.isCompared = false
-    this.agreedUntilMs = 0
+    this.agreedUntilMs = this.requestedUntilMs = 0
     this.pass?.cancel()
     this.pass = this.differing = undefined
     this.pump.clear()
@@ -99,9 +96,10 @@ export class SyncPeer implements PassPeer {
 
   /** Returns undefined if the request is invalid. */
   responseTo(frame: Request): Iterable<Uint8Array | undefined> | undefined {
-    const { replica } = this.#context
+    const { replica, clock } = this.#context
     switch (frame.type) {
       case 'compare':
+        this.requestedUntilMs = frame.second === 0 ? clock.wallNow() : frame.second * 1000
         return this.#responder.checksums(frame.pass, frame.second)
       case 'list':
         if (frame.bucket >= replica.bucketCount) return undefined

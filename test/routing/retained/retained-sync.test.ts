@@ -89,6 +89,27 @@ describe('retained message synchronization', () => {
       assert.equal(passes(), before)
     })
 
+    it('compares with each peer at most once after a crash', async () => {
+      const before = passes()
+      nodes.pop()?.kill()
+      meet(nodes)
+      await advance(20_000)
+      assert.ok(passes() - before <= 3 * 2, `${passes() - before} passes`)
+    })
+
+    it('compares only with the member whose link was lost, if it is linked again', async () => {
+      const [a, b, c, d] = nodes as [Node, Node, Node, Node]
+      const before = passes()
+      b.publish('lost', 'x', undefined, [c, d])
+      a.transport.disconnect(b.nodeId, 'closed by the test')
+      await advance(10_000)
+      assert.ok(a.holds('lost'))
+      assert.equal(a.sync.isAheadOf([c.nodeId]), false)
+      await advance(10_000)
+      // On each side, one pass for the new link and one that covers the time of the loss.
+      assert.ok(passes() - before <= 2 * 2, `${passes() - before} passes`)
+    })
+
     it('fetches the messages of an unlinked member from its other peers', async () => {
       const [a, b, c, d] = nodes as [Node, Node, Node, Node]
       a.transport.setMembers(
