@@ -41,6 +41,8 @@ export interface LabOptions {
   readonly smallDisks?: Readonly<Record<string, number>>
   /** Path of the checkout that each node runs until `upgrade` is called for it. Default: this repository. */
   readonly software?: string
+  /** Nodes that start one at a time after the others, so that their replica hosts do not depend on which node was first. */
+  readonly lateNodes?: readonly string[]
   /** Aborts the start and every `until`. */
   readonly signal?: AbortSignal
 }
@@ -90,7 +92,7 @@ export class ClusterLab {
     extra: Readonly<Record<string, object>> = {},
     options: LabOptions = {},
   ): Promise<ClusterLab> {
-    const { etcdMembers = 1, smallDisks = {}, software = here, workers } = options
+    const { etcdMembers = 1, smallDisks = {}, software = here, workers, lateNodes = [] } = options
     const nodeIds = Array.from({ length: nodeCount }, (_, index) => `n${index}`)
     const etcdHosts = Array.from({ length: etcdMembers }, (_, index) =>
       index === 0 ? 'etcd' : `etcd${index}`,
@@ -104,7 +106,8 @@ export class ClusterLab {
       await lab.startEtcd()
       for (const nodeId of nodeIds) await lab.#prepare(nodeId, software, nodeIds, workers)
       if (etcdMembers === 0) await lab.#initManagedEtcd()
-      await Promise.all(nodeIds.map(nodeId => lab.startNode(nodeId)))
+      await Promise.all(nodeIds.filter(id => !lateNodes.includes(id)).map(nodeId => lab.startNode(nodeId)))
+      for (const nodeId of lateNodes) await lab.startNode(nodeId)
       return lab
     } catch (error) {
       await lab.close()

@@ -7,6 +7,7 @@ import { IdleSessions } from './idle-sessions.ts'
 import { DEFAULT_SETTINGS, LoadedCluster } from './loaded-cluster.ts'
 
 const NODE_IDS = ['n0', 'n1', 'n2', 'n3', 'n4']
+const LOST = ['n2', 'n0']
 
 /** Drops all inbound traffic except for the lab's mesh port and the range in the manual's port table. Clients connect over loopback. */
 function firewallRules(): string {
@@ -38,7 +39,11 @@ describe('five brokers whose firewalls allow only the documented ports', functio
   beforeEach(async () => {
     // The long lag limit keeps a slow machine from dropping a replica just before the losses.
     const sessions = { replicationFactor: 3, inSyncReplicasMin: 2, replicaLagMsMax: 10_000 }
-    cluster = await LoadedCluster.start({}, { ...DEFAULT_SETTINGS, sessions }, NODE_IDS.length)
+    cluster = await LoadedCluster.start(
+      { lateNodes: LOST },
+      { ...DEFAULT_SETTINGS, sessions },
+      NODE_IDS.length,
+    )
     for (const nodeId of NODE_IDS) assert.equal(await run('nft', nodeId, firewallRules()), 0)
   })
 
@@ -48,17 +53,17 @@ describe('five brokers whose firewalls allow only the documented ports', functio
 
   it('complete two simultaneous failovers on different hosts, and lose no acknowledged message', async () => {
     const { lab } = cluster
-    const idle = NODE_IDS.map(nodeId => new IdleSessions(nodeId, 50))
-    for (const [index, nodeId] of NODE_IDS.entries()) await idle[index]?.begin(lab.node(nodeId).mqtt)
+    const idle = LOST.map(nodeId => new IdleSessions(nodeId, 100))
+    for (const [index, nodeId] of LOST.entries()) await idle[index]?.begin(lab.node(nodeId).mqtt)
     cluster.pace(100)
     await cluster.connectAll()
     await cluster.progress()
-    let lost: string[] = []
-    const isPairFound = async (): Promise<boolean> => (lost = await pairWithoutCommonHost()).length === 2
-    await lab.until('two nodes have in-sync replicas on different hosts', isPairFound, 180_000)
+    await lab.until('the nodes to be lost have in-sync replicas on four different hosts', async () => {
+      return new Set((await Promise.all(LOST.map(inSyncHostsOf))).flat()).size === 4
+    })
 
-    await Promise.all(lost.map(nodeId => lab.kill(nodeId)))
-    await Promise.all(lost.map(nodeId => lab.destroyDisk(nodeId)))
+    await Promise.all(LOST.map(nodeId => lab.kill(nodeId)))
+    await Promise.all(LOST.map(nodeId => lab.destroyDisk(nodeId)))
 
     const completed = /"node":"(\w+)".*"event":"failover.complete"/g
     const hosts = new Set<string | undefined>()
@@ -67,7 +72,7 @@ describe('five brokers whose firewalls allow only the documented ports', functio
       return hosts.size === 2
     }
     await lab.until('two hosts have completed a failover', haveBothCompleted, 180_000)
-    const survivors = NODE_IDS.filter(nodeId => !lost.includes(nodeId))
+    const survivors = NODE_IDS.filter(nodeId => !LOST.includes(nodeId))
     await cluster.connectAll(index => survivors[index] as string)
     await cluster.progress()
     await cluster.assertDeliveries({ isOrderKept: false })
@@ -76,16 +81,6 @@ describe('five brokers whose firewalls allow only the documented ports', functio
 
   function run(program: string, nodeId: string, argument: string): Promise<number | null> {
     return cluster.lab.run(nodeId, [program, argument])
-  }
-
-  async function pairWithoutCommonHost(): Promise<string[]> {
-    const nodes = await Promise.all(
-      NODE_IDS.map(async nodeId => ({ nodeId, hosts: await inSyncHostsOf(nodeId) })),
-    )
-    for (const one of nodes)
-      for (const other of nodes)
-        if (new Set([...one.hosts, ...other.hosts]).size === 4) return [one.nodeId, other.nodeId]
-    return []
   }
 
   async function inSyncHostsOf(nodeId: string): Promise<string[]> {
