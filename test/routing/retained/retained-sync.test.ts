@@ -101,7 +101,7 @@ describe('retained message synchronization', () => {
       const [a, b, c, d] = nodes as [Node, Node, Node, Node]
       const before = passes()
       b.publish('lost', 'x', undefined, [c, d])
-      a.transport.disconnect(b.nodeId, 'closed by the test')
+      a.transport.disconnect(b.nodeId)
       await advance(10_000)
       assert.ok(a.holds('lost'))
       assert.equal(a.sync.isAheadOf([c.nodeId]), false)
