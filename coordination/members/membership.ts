@@ -128,6 +128,11 @@ export class Membership {
     return this.#members.has(key) || this.#kept.has(key)
   }
 
+  /** False for a member whose key is gone, and that stays only because it is still running. */
+  isRegistered({ nodeId, incarnation }: Member): boolean {
+    return this.#members.has(this.#keys.member(nodeId, incarnation))
+  }
+
   close(): void {
     this.#watch?.close()
   }

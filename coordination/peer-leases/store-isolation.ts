@@ -1,5 +1,5 @@
 /**
- * Detects that this node is cut off from a coordination store that most machines still reach (PROTOCOL 3.14). Its clients are then better
+ * Detects that this node, or another worker of its machine, is cut off from a coordination store that most machines still reach (PROTOCOL 3.14). Its clients are then better
  * served by other nodes, so it fails readiness. The result has no effect on leases or ownership.
  */
 import type { NodeId } from '../../core/ids.ts'
@@ -19,7 +19,7 @@ interface StoreIsolationContext {
 
 export class StoreIsolation {
   readonly #context: StoreIsolationContext
-  /** Monotonic ms since when most machines have reached the store and this node has not. */
+  /** Monotonic ms since when most machines have reached the store and this one has not. */
   #sinceMs: number | undefined
   #isIsolated = false
 
@@ -35,7 +35,7 @@ export class StoreIsolation {
   check(isOnPeerLeases: boolean): void {
     const { clock, logger, delayMs } = this.#context
     const nowMs = clock.now()
-    this.#sinceMs = isOnPeerLeases && this.#doMostMachinesReachStore() ? (this.#sinceMs ?? nowMs) : undefined
+    this.#sinceMs = this.#isMachineIsolated(isOnPeerLeases) ? (this.#sinceMs ?? nowMs) : undefined
     const wasIsolated = this.#isIsolated
     this.#isIsolated = this.#sinceMs !== undefined && nowMs - this.#sinceMs >= delayMs
     if (this.#isIsolated && !wasIsolated)
@@ -46,12 +46,15 @@ export class StoreIsolation {
   }
 
   /** A machine counts if all its workers reach the store. A promoted replica is not a machine. */
-  #doMostMachinesReachStore(): boolean {
+  #isMachineIsolated(isOnPeerLeases: boolean): boolean {
+    const { nodeId } = this.#context
     const members = this.#context.members().filter(({ standIn }) => standIn === undefined)
-    const cutOff = members.filter(
-      member => member.nodeId === this.#context.nodeId || !this.#context.reachesStore(member),
+    const cutOff = members.filter(member =>
+      member.nodeId === nodeId ? isOnPeerLeases : !this.#context.reachesStore(member),
     )
-    return 2 * machineCount(cutOff) < machineCount(members)
+    const machine = machineOf(members.find(member => member.nodeId === nodeId) ?? { nodeId })
+    const isCutOff = isOnPeerLeases || cutOff.some(member => machineOf(member) === machine)
+    return isCutOff && 2 * machineCount(cutOff) < machineCount(members)
   }
 }
 

@@ -76,8 +76,41 @@ describe('A node without etcd', () => {
     cut('node-0', 'node-1')
     await assertAllStayReady(20_000)
     restore('node-1')
-    await advanceUntil(world, () => unready().length > 0, 250)
-    assert.deepEqual(unready(), ['node-0'])
+    await advanceUntil(world, () => unready().length > 1, 250)
+    assert.deepEqual(unready(), ['node-0', 'node-0.w1'])
+  })
+
+  it('fails the readiness of its first worker, which answers for the node, if only a later worker lacks etcd', async () => {
+    world = await ClusterWorld.start(1, { workers: 2 })
+    cut('node-0.w1')
+    await world.clock.advance(20_000)
+    assert.deepEqual(unready(), ['node-0', 'node-0.w1'])
+    restore('node-0.w1')
+    await world.clock.advance(15_000)
+    assert.deepEqual(unready(), [])
+  })
+
+  it('is ready again after all its workers have lost etcd, and stays ready if one loses it briefly', async () => {
+    world = await ClusterWorld.start(1, { workers: 2 })
+    cut('node-0', 'node-0.w1')
+    await advanceUntil(world, () => unready().length === 2, 250)
+    restore('node-0', 'node-0.w1')
+    await advanceUntil(world, () => unready().length === 0, 250)
+    cut('node-0.w1')
+    await assertAllStayReady(2000)
+    restore('node-0.w1')
+    await assertAllStayReady(10_000)
+  })
+
+  it('stays ready during a general outage that ends later for some workers', async () => {
+    world = await ClusterWorld.start(1, { workers: 2 })
+    const nodeIds = world.nodes.map(({ nodeId }) => nodeId)
+    cut(...nodeIds)
+    await assertAllStayReady(15_000)
+    restore(...nodeIds.filter(nodeId => nodeId !== 'node-0.w1'))
+    await assertAllStayReady(3000)
+    restore('node-0.w1')
+    await assertAllStayReady(15_000)
   })
 
   it('stays ready if the other machines are suspended', async () => {
