@@ -285,6 +285,7 @@ export class SimNode {
         clock,
         held: () => replication.held(),
         isLinked: owner => transport.isUp(owner),
+        isOwnerRunning: replica => promotedReplicas.isOwnerRunning(replica),
         members: () => this.broker?.coordinator.members ?? [],
       },
       replica => promotions.prepare(replica),

@@ -70,7 +70,7 @@ describe('The process of a promoted replica', function () {
 
   for (const [earlier, title] of [
     ['nothing', 'loads the sessions while the lease runs out'],
-    ['pause', 'loads the sessions while the lease runs out, also if it was started by an earlier pause'],
+    ['pause', 'is not started by a pause, and loads the sessions after a later crash'],
     ['crash', 'discards preloaded sessions if the node has returned meanwhile'],
   ] as const)
     it(title, async () => {
@@ -99,9 +99,8 @@ describe('The process of a promoted replica', function () {
       if (earlier === 'pause') {
         const children = `/proc/${host.pid}/task/${host.pid}/children`
         process.kill(brokers.get('a')!.pid, 'SIGSTOP')
-        await until(async () => (await readFile(children, 'utf8')) !== '')
-        // Lets the child find that the node still accepts connections.
         await pause(3000)
+        assert.equal(await readFile(children, 'utf8'), '')
         process.kill(brokers.get('a')!.pid, 'SIGCONT')
         await storeSession('later')
         await pause(1500)

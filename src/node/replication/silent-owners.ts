@@ -14,6 +14,8 @@ interface SilentOwnersContext {
   readonly clock: Clock
   held(): readonly HostedReplica[]
   isLinked(nodeId: string): boolean
+  /** See `PromotedReplicas.isOwnerRunning`. */
+  isOwnerRunning(replica: HostedReplica): Promise<boolean>
   members(): readonly Pick<Member, 'nodeId' | 'state' | 'copy'>[]
 }
 
@@ -21,7 +23,8 @@ interface SilentOwnersContext {
  * Calls `onSuspected` repeatedly while a registered node whose replica is hosted here has no link or misses its heartbeats, so that a
  * failover may follow. A joining node is not suspected. A node that stops cleanly normally deregisters before it would be suspected.
  *
- * Preparing a failover costs seconds of CPU time, so an overloaded node suspects only a node without a link.
+ * Preparing a failover costs seconds of CPU time, so a node that merely stalls, and whose port still accepts connections, is not suspected.
+ * An overloaded node suspects only a node without a link.
  */
 export function watchSilentOwners(
   context: SilentOwnersContext,
@@ -36,11 +39,25 @@ export function watchSilentOwners(
     return member !== undefined && member.state !== 'joining' && isReplicatedTo(member, nodeId)
   }
   let wasSilent = false
-  return clock.repeat(CHECK_INTERVAL_MS, () => {
+  let isProbing = false
+  let isCancelled = false
+  const suspectUnlessRunning = async (replica: HostedReplica): Promise<void> => {
+    isProbing = true
+    if (!(await context.isOwnerRunning(replica)) && !isCancelled) onSuspected(replica)
+    isProbing = false
+  }
+  const timer = clock.repeat(CHECK_INTERVAL_MS, () => {
     pauses.tick()
     const silent = context.held().find(isSilent)
     // A linked node must fail two consecutive checks: after a stall of this node, the first one runs before pending heartbeats are read.
-    if (silent !== undefined && (wasSilent || !context.isLinked(silent.nodeId))) onSuspected(silent)
+    if (silent !== undefined && !isProbing && (wasSilent || !context.isLinked(silent.nodeId)))
+      void suspectUnlessRunning(silent)
     wasSilent = silent !== undefined
   })
+  return {
+    cancel: () => {
+      isCancelled = true
+      timer.cancel()
+    },
+  }
 }

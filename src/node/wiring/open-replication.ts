@@ -123,8 +123,14 @@ export async function openReplication(
       archiveCheck = clock.repeat(ARCHIVE_CHECK_MS, () => void reportArchive(coordinator))
       if (children === undefined) return
       const owners = { nodeId, clock, held: () => replication.held(), members: () => coordinator.members }
-      const isLinked = (owner: string): boolean => transport.isUp(owner)
-      suspicion = watchSilentOwners({ ...owners, isLinked }, replica => children.prepare(replica))
+      suspicion = watchSilentOwners(
+        {
+          ...owners,
+          isLinked: owner => transport.isUp(owner),
+          isOwnerRunning: replica => promotedReplicas.isOwnerRunning(replica),
+        },
+        replica => children.prepare(replica),
+      )
     },
     close: async () => {
       isClosed = true

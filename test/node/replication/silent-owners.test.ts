@@ -10,12 +10,20 @@ describe('A replica host', () => {
     members: Pick<Member, 'nodeId' | 'state' | 'copy'>[],
     silentMs: number,
     isLinked = true,
+    isRunning = false,
   ): Promise<boolean> {
     const clock = new VirtualClock()
     const held = [{ nodeId: 'a', name: 'replica', disk: 'disk', heardMs: clock.now() }]
     let isSuspected = false
     watchSilentOwners(
-      { nodeId: 'b', clock, held: () => held, members: () => members, isLinked: () => isLinked },
+      {
+        nodeId: 'b',
+        clock,
+        held: () => held,
+        members: () => members,
+        isLinked: () => isLinked,
+        isOwnerRunning: () => Promise.resolve(isRunning),
+      },
       () => {
         isSuspected = true
       },
@@ -33,13 +41,24 @@ describe('A replica host', () => {
     assert.equal(await suspects([owner], 600, false), true)
   })
 
+  it('does not suspect a stalled node whose port still accepts connections, even if its link is down', async () => {
+    for (const isLinked of [true, false]) assert.equal(await suspects([owner], 5000, isLinked, true), false)
+  })
+
   it('suspects a linked node only once its own overload has ended', async () => {
     const clock = new VirtualClock()
     const now = clock.now.bind(clock)
     const held = [{ nodeId: 'a', name: 'replica', disk: 'disk', heardMs: now() }]
     let suspicions = 0
     watchSilentOwners(
-      { nodeId: 'b', clock, held: () => held, members: () => [owner], isLinked: () => true },
+      {
+        nodeId: 'b',
+        clock,
+        held: () => held,
+        members: () => [owner],
+        isLinked: () => true,
+        isOwnerRunning: () => Promise.resolve(false),
+      },
       () => suspicions++,
     )
     clock.now = () => now() + 1000 // the event loop has stalled

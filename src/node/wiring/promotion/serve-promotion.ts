@@ -1,5 +1,6 @@
 /** The child side of `PromotionProcesses`. */
 import { writeFile } from 'node:fs/promises'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 // Preloads the etcd client while the child is idle, so that loading it does not delay the failover.
 import '../../../../coordination/etcd/etcd-coordination-store.ts'
 import { CoordinationKeys } from '../../../../coordination/records/keys.ts'
@@ -11,7 +12,6 @@ import type { Incarnation } from '../../../../core/ids.ts'
 import type { AccessRules } from '../../../../core/ports/access-policy.ts'
 import type { Logger } from '../../../../core/ports/logger.ts'
 import { nursery, withLoadingHeap } from '../../../listeners/nursery.ts'
-import { isListening } from '../../../mesh/is-listening.ts'
 import { SystemClock } from '../../../system/system-clock.ts'
 import { SystemRandom } from '../../../system/system-random.ts'
 import { SystemResources } from '../../../system/system-resources.ts'
@@ -75,7 +75,8 @@ async function promote(first: PromoteMessage, logger: Logger, host: HostChannel)
   }
   for (let order = first; ; order = await nextOrder()) {
     if (order.type === 'promote') return attempt(order)
-    if (!(await Promise.race([host.promotion.then(() => false), mayPreload(order)]))) continue
+    // A promotion may have been ordered while this process loaded its modules.
+    if (!(await Promise.race([host.promotion.then(() => false), nextTurn(mayPreload(order))]))) continue
     const preload = new ReplicaPreload(
       host.promotion.then(({ replica }) => replica),
       host.childPid,
@@ -94,9 +95,8 @@ async function promote(first: PromoteMessage, logger: Logger, host: HostChannel)
 }
 
 /** With two replicas, the promoted one must open its change log before its first write, which a clone cannot do. */
-async function mayPreload({ config, replica: { line, addresses = [] } }: PromoteMessage): Promise<boolean> {
-  if (line === undefined || config.sessions.replicationFactor > 2) return false
-  return !(await isListening(addresses, []))
+function mayPreload({ config, replica }: PromoteMessage): boolean {
+  return replica.line !== undefined && config.sessions.replicationFactor <= 2
 }
 
 async function run(
