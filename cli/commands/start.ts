@@ -6,6 +6,8 @@ import { workerConfig, workerIndices } from '../../src/config/worker-plan.ts'
 import { discardsReplica, setDiscardsReplica } from '../../src/node/data-dir.ts'
 import { writeEarlyRestartNotice } from '../../src/node/wiring/early-restart-notice.ts'
 import { createLogger } from '../../src/observability/logger.ts'
+import { SystemClock } from '../../src/system/system-clock.ts'
+import { SystemRandom } from '../../src/system/system-random.ts'
 import { hasWorkers } from '../../src/workers/former-workers.ts'
 import { addConfigFlags, configSources } from '../config-flags.ts'
 import { nodeLine } from '../views/node-line.ts'
@@ -36,24 +38,33 @@ export const startCommand = defineCommand({
       for (const index of await workerIndices(config.node.dataDir))
         await setDiscardsReplica(workerConfig(config, index, '').node.dataDir, true)
     const run = (await hasWorkers(config)) ? (await import('../run-workers.ts')).runWorkers : runNode
+    let hasListened = false as boolean
     const serve = (): Promise<number> =>
       run(
         config,
         { logger, configOrigin },
         {
-          onListening: ({ nodeId, listeners, adminUrl }) =>
-            print(nodeLine({ nodeId, listeners, adminUrl, pid: process.pid })),
+          onListening: ({ nodeId, listeners, adminUrl }) => {
+            hasListened = true
+            print(nodeLine({ nodeId, listeners, adminUrl, pid: process.pid }))
+          },
           onReady: () => print('ready'),
         },
       )
     const isVoter = votersOf(config.coordination.etcd).some(({ nodeId }) => nodeId === config.node.id)
+    const workers = Array.from({ length: workerCount(config) }, (_, index) => workerConfig(config, index, ''))
     // Postpone the failover first, because loading the etcd supervisor takes time.
-    if (isVoter)
-      await Promise.all(
-        Array.from({ length: workerCount(config) }, (_, index) =>
-          writeEarlyRestartNotice(workerConfig(config, index, '')),
-        ),
-      )
-    setExitCode(await (isVoter ? withEtcdMember(config, logger, serve) : serve()))
+    if (isVoter) await Promise.all(workers.map(writeEarlyRestartNotice))
+    try {
+      setExitCode(await (isVoter ? withEtcdMember(config, logger, serve) : serve()))
+    } catch (error) {
+      // A single process withdraws its notice itself, unless its etcd member was refused.
+      if (!hasListened && (isVoter || run !== runNode)) {
+        const { withdrawRefusedStart } = await import('../../src/node/wiring/failed-start.ts')
+        const ports = { clock: new SystemClock(), random: new SystemRandom(), logger }
+        await Promise.all(workers.map(worker => withdrawRefusedStart(worker, ports, error)))
+      }
+      throw error
+    }
   },
 })

@@ -34,19 +34,22 @@ export function postponesFailover(entry: CoordinationEntry | undefined): boolean
   return entry !== undefined && startsOf(entry) <= STARTS_MAX
 }
 
-export function encodeRestartNotice(starts: number): Uint8Array {
-  return encodeRecord({ starts })
+/** `createdBy` identifies the starting process that created the notice; later starts keep it. A planned stop has none. */
+export function encodeRestartNotice(starts: number, createdBy?: string): Uint8Array {
+  return encodeRecord({ starts, createdBy })
 }
 
 export class RestartNotice {
   readonly #context: RestartNoticeContext
   readonly #graceMs: number
+  readonly #processId: string
   /** The lease and renewal timer of the current notice, until `stopRenewing` or `withdraw`. */
   #written: WrittenNotice | undefined
 
-  constructor(context: RestartNoticeContext, graceMs: number) {
+  constructor(context: RestartNoticeContext, graceMs: number, processId = '') {
     this.#context = context
     this.#graceMs = graceMs
+    this.#processId = processId
   }
 
   /** Writes the notice for a planned stop, and renews it until `stopRenewing`. Withdraws it if `isStopping` becomes false. */
@@ -55,7 +58,7 @@ export class RestartNotice {
     let isWriting = true
     const write = async (): Promise<void> => {
       if (written.leaseId === undefined || (await store.keepAlive(written.leaseId)) === 'expired')
-        written.leaseId = await this.#put(nodeId, 0)
+        written.leaseId = await this.#put(nodeId, encodeRestartNotice(0))
     }
     const renew = async (): Promise<void> => {
       if (isWriting) return
@@ -70,8 +73,11 @@ export class RestartNotice {
     isWriting = false
   }
 
-  /** Writes the notice at startup if this disk is current and has a replica. Renews it while `progress()` changes. */
-  async announceStart(nodeId: NodeId, dataDirId: string, progress: () => number): Promise<void> {
+  /**
+   * Writes the notice at startup if this disk is current and has a replica. Renews it while `progress()` changes. It counts at least
+   * `crashes` starts, because the count in the key is lost when the node serves briefly or the key expires.
+   */
+  async announceStart(nodeId: NodeId, dataDirId: string, progress: () => number, crashes = 0): Promise<void> {
     const { store, keys, clock } = this.#context
     await this.#attempt(async () => {
       const key = keys.restarting(nodeId)
@@ -86,7 +92,9 @@ export class RestartNotice {
         if (earlier !== undefined) await store.revokeLease(earlier.leaseId)
         return
       }
-      const leaseId = await this.#put(nodeId, (earlier === undefined ? 0 : startsOf(earlier)) + 1)
+      const starts = Math.max(crashes, (earlier === undefined ? 0 : startsOf(earlier)) + 1)
+      const createdBy = earlier === undefined ? this.#processId : creatorOf(earlier)
+      const leaseId = await this.#put(nodeId, encodeRestartNotice(starts, createdBy))
       let last = progress()
       const renewals = clock.repeat(this.#graceMs / RENEWALS_PER_GRACE, () => {
         const before = last
@@ -104,10 +112,24 @@ export class RestartNotice {
       const { entry } = await store.get(keys.restarting(nodeId))
       if (entry === undefined) return
       const { key, leaseId, modRevision } = entry
-      const put = { type: 'put', key, value: encodeRestartNotice(startsOf(entry) + 1), leaseId } as const
+      const put = {
+        type: 'put',
+        key,
+        value: encodeRestartNotice(startsOf(entry) + 1, creatorOf(entry)),
+        leaseId,
+      } as const
       resultOf(
         await store.transact({ compare: [isAtRevision(key, modRevision)], success: [put], failure: [] }),
       )
+    })
+  }
+
+  /** Deletes the notice if this process created it, and not a planned stop or another process. Call it when the start is refused. */
+  async withdrawIfCreated(nodeId: NodeId): Promise<void> {
+    const { store, keys } = this.#context
+    await this.#attempt(async () => {
+      const { entry } = await store.get(keys.restarting(nodeId))
+      if (entry !== undefined && creatorOf(entry) === this.#processId) await store.revokeLease(entry.leaseId)
     })
   }
 
@@ -124,10 +146,9 @@ export class RestartNotice {
     this.#written = undefined
   }
 
-  async #put(nodeId: NodeId, starts: number): Promise<string> {
+  async #put(nodeId: NodeId, value: Uint8Array): Promise<string> {
     const { store, keys } = this.#context
     const { leaseId } = await store.grantLease(this.#graceMs)
-    const value = encodeRestartNotice(starts)
     const put = { type: 'put', key: keys.restarting(nodeId), value, leaseId } as const
     resultOf(await store.transact({ compare: [], success: [put], failure: [] }))
     return leaseId
@@ -148,4 +169,9 @@ export class RestartNotice {
 function startsOf({ value }: CoordinationEntry): number {
   const starts = parseRecord(value)?.['starts']
   return typeof starts === 'number' ? starts : Infinity
+}
+
+function creatorOf({ value }: CoordinationEntry): string | undefined {
+  const createdBy = parseRecord(value)?.['createdBy']
+  return typeof createdBy === 'string' ? createdBy : undefined
 }

@@ -23,6 +23,8 @@ export class CrashHistory {
     'Starts within the last hour that followed a crash, a kill or a fatal error.',
     () => this.#recent().length,
   )
+  /** The number of recent crashes if the previous process crashed too, or else 0. Set by `open`. */
+  loopLength = 0
   readonly #file: NoteFile
   readonly #ports: Ports
   /** In `Clock.now` time, so that a change of the wall clock cannot prolong the warning. */
@@ -40,10 +42,11 @@ export class CrashHistory {
     const lines = (await this.#file.read().catch(this.#logFailure))?.split('\n') ?? []
     const agesMs = lines.map(line => (line === RUNNING ? 0 : clock.wallNow() - Number(line)))
     this.#crashesMs = agesMs.filter(ageMs => ageMs >= 0).map(ageMs => clock.now() - ageMs)
-    if (lines.includes(RUNNING))
+    this.loopLength = lines.includes(RUNNING) ? this.#recent().length : 0
+    if (this.loopLength > 0)
       logger.warn('the previous process ended without a clean stop', {
         event: 'node.crash-detected',
-        crashesInLastHour: this.#recent().length,
+        crashesInLastHour: this.loopLength,
       })
     await this.#save([RUNNING])
   }

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { writeFile } from 'node:fs/promises'
-import { spawn, type ChildProcess } from 'node:child_process'
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { EtcdEndpoint } from '../../coordination/etcd/etcd-endpoints.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
@@ -132,6 +132,16 @@ describe('grapevine start on etcd', function () {
     )
     assertFault(await start('b', 'a'), /belongs to node "a", this node has node "b"/)
     assertFault(await start('a', 'a', ['--coordination.store', 'embedded']), /belongs to coordination "etcd"/)
+  })
+
+  it('leaves no restart notice when a second start of a node with workers is refused', async () => {
+    const flags = ['--node.workers', '2', '--node.cluster', 'refused']
+    const child = await run('double', 'double', flags)
+    assert.equal((await start('double', 'double', flags)).code, 1)
+    const list = ['--endpoints', etcd.url, 'get', '--prefix', '--keys-only', '/grapevine/refused/restarting/']
+    assert.equal(execFileSync('etcdctl', list, { encoding: 'utf8' }), '')
+    child.kill('SIGTERM')
+    await once(child, 'exit')
   })
 
   it('exits with 1 when a live node has the same id, and leaves that node running', async () => {

@@ -33,7 +33,7 @@ import { AdminCertificate } from './admin-certificate.ts'
 import { CertificateMonitor } from './certificate-monitor.ts'
 import { CERTIFICATE_POLL_MS, CertificateWatcher } from './certificate-watcher.ts'
 import { Closers } from './closers.ts'
-import { countFailedStart } from './failed-start.ts'
+import { countFailedStart, withdrawRefusedStart } from './failed-start.ts'
 import { EtcdMonitor } from './etcd-monitor.ts'
 import { isFailedOver } from './joining-name.ts'
 import { listenerOptions } from './listener-options.ts'
@@ -76,11 +76,14 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
   const logger: Logger = (components.logger ?? createLogger(config.log)).child({ node: config.node.id })
   const ports = { clock: brokerClock(config.mqtt.coalesceInput), random: new SystemRandom(), logger }
   const closers = new Closers(logger)
-  const failEarly = async (error: unknown): Promise<never> => {
-    if (components.coordinationStore === undefined) await countFailedStart(config, ports, error)
-    throw error
-  }
-  const hooks = await NodeHooks.load(config, ports, components).catch(failEarly)
+  const failAfter =
+    (updateNotice: typeof countFailedStart) =>
+    async (error: unknown): Promise<never> => {
+      if (components.coordinationStore === undefined) await updateNotice(config, ports, error)
+      throw error
+    }
+  const [failEarly, refuse] = [failAfter(countFailedStart), failAfter(withdrawRefusedStart)]
+  const hooks = await NodeHooks.load(config, ports, components).catch(failEarly).catch(refuse)
   hooks.stopWith(closers)
   const startup = { config, components, ports, closers, hooks }
   let storage: NodeStorage | undefined
@@ -105,10 +108,10 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     )
     const etcdConnection = await openEtcd(startup)
     storage = await openStorage(startup).catch(failEarly)
-    membership = await openMembership(startup, storage, etcdConnection)
     const crashes = new CrashHistory(crashFile(dataDir), ports)
     await crashes.open()
     closers.add(() => crashes.close())
+    membership = await openMembership(startup, storage, etcdConnection, crashes.loopLength)
     const etcd = await EtcdMonitor.open(startup, etcdConnection)
     const metrics = [...etcd.metrics, ...certificate.metrics, crashes.metric]
     const opened = await openBroker(startup, access, storage, membership, stores, metrics)
@@ -168,7 +171,7 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const mustRetry = membership !== undefined && (await isCausedByFailover(error, config, membership))
     await closers.closeAll()
     if (storage?.integrity.shouldRestart === true) return openNode(config, components)
-    if (!mustRetry) throw error
+    if (!mustRetry) return refuse(error)
     logger.warn('a failover of this node began during startup; starting again', {
       event: 'failover.during-start',
     })

@@ -1,4 +1,5 @@
 /** Keep this module's imports light: it runs before the broker's modules are loaded, which can take longer than a failover waits. */
+import { randomUUID } from 'node:crypto'
 import { access } from 'node:fs/promises'
 import { join } from 'node:path'
 import { readEtcdAccess } from '../../../coordination/etcd/etcd-access.ts'
@@ -11,6 +12,8 @@ import { isTrialDirectory } from './trial.ts'
 
 /** The early notice lasts at most this many lease TTLs; on a busy machine, startup can take several. */
 const LEASES = 5
+/** Marks the restart notices that this process creates. */
+export const PROCESS_ID = randomUUID()
 
 /**
  * Postpones the failover of a node that is about to restart, to give the node time to write its own restart notice (PROTOCOL 16.10). An
@@ -26,7 +29,7 @@ export async function writeEarlyRestartNotice({ node, coordination, sessions }: 
     if (await isTrialDirectory(node.dataDir)) return
     await putIfAbsent(etcd.endpoints, await readEtcdAccess(etcd, etcd.endpoints), {
       key: new CoordinationKeys(node.cluster).restarting(await lastJoinedName(node.dataDir, node.id)),
-      value: encodeRestartNotice(0),
+      value: encodeRestartNotice(0, PROCESS_ID),
       ttlMs: Math.min(sessions.restartGraceMs, LEASES * leaseTtlMs),
     })
   } catch {

@@ -14,6 +14,7 @@ import {
   saveOpenBootId,
   wasLeftOpen,
 } from '../data-dir.ts'
+import { PROCESS_ID } from './early-restart-notice.ts'
 import { joiningName } from './joining-name.ts'
 import { openNodeCoordination } from './node-coordination.ts'
 import { guardCoordination, type OpenedCoordination } from './open-coordination.ts'
@@ -39,11 +40,15 @@ export interface NodeMembership {
   }
 }
 
-/** Opens an embedded store if needed, postpones failover while the node starts, checks the disk, and determines the member id to join under. */
+/**
+ * Opens an embedded store if needed, postpones failover while the node starts, checks the disk, and determines the member id to join under.
+ * `crashes` is `CrashHistory.loopLength`.
+ */
 export async function openMembership(
   { config, components, ports, closers }: Startup,
   { disk, integrity, replicated, journals, boot }: NodeStorage,
   etcd: OpenedCoordination | undefined,
+  crashes = 0,
 ): Promise<NodeMembership> {
   const { id, cluster, dataDir } = config.node
   let { coordinationStore } = etcd ?? components
@@ -60,9 +65,9 @@ export async function openMembership(
 
   const ownDirId = await dataDirId(dataDir)
   const lastName = await lastJoinedName(dataDir, id)
-  const restartNotice = replicated && new RestartNotice(context, config.sessions.restartGraceMs)
+  const restartNotice = replicated && new RestartNotice(context, config.sessions.restartGraceMs, PROCESS_ID)
   closers.add(() => restartNotice?.stopRenewing())
-  await restartNotice?.announceStart(lastName, ownDirId, () => disk.rowsRead)
+  await restartNotice?.announceStart(lastName, ownDirId, () => disk.rowsRead, crashes)
   const isDamaged = await integrity.needsFailover()
   const diskMark = (await journals.epochMemory.load())?.title
   const { store: storeKind, leaseTtlMs } = config.coordination
