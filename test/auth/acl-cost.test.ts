@@ -81,6 +81,7 @@ const FORMS: Record<string, Form> = {
   "'and' with a common part": emqx(k => `deny, {'and', [{user, "ops"}, {client, "c${k}"}]}, all, ["#"]`),
   "'or' with a common part": emqx(k => `deny, {'or', [{user, "ops"}, {client, "c${k}"}]}, all, ["d/${k}/#"]`),
   'patterns with a prefix': emqx(k => `deny, {client, {re, "^l\\\\.${k}-(a|b)$"}}, all, ["#"]`),
+  'patterns with a prefix in a group': emqx(k => `deny, {client, {re, "^(l${k}-[0-9]+)$"}}, all, ["#"]`),
   'one pattern and many topics': emqx(k => `deny, {user, {re, "p"}}, all, ["d/${k}/#"]`),
   'topics for all clients': emqx(k => `deny, all, all, ["d/${k}/#", "+/+/${k}"]`),
   placeholders: emqx(k => `deny, all, all, ["d/\${clientid}/${k}", "\${username}/${k}/#"]`),

@@ -8,7 +8,21 @@ import { CachedRights } from '../../src/auth/client-rules.ts'
 import { sharedAclOf, sourcesOf } from '../../src/auth/directory/shared-acl.ts'
 import { aclOf } from './acl-files.ts'
 
-const PATTERNS = ['^a', '^ab?$', '^a|b', '^a(b|/b)', '^[(]|b', '^a\\/*b', '^\\Q(\\E|b', '^ab{0}$', 'b$']
+const PATTERNS = [
+  '^a',
+  '^ab?$',
+  '^a|b',
+  '^a(b|/b)',
+  '^[(]|b',
+  '^a\\/*b',
+  '^\\Q(\\E|b',
+  '^ab{0}$',
+  'b$',
+  '^(ab?)$',
+  '^(a)?b',
+  '^(a|b)',
+  '^(?i)A',
+]
 const name = fc.constantFrom('a', 'b', 'ab', 'a/b', '+')
 const clients = fc.record({ clientId: name, username: fc.option(name, { nil: undefined }) })
 const topics = fc

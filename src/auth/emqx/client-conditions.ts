@@ -79,7 +79,11 @@ function literalPrefixOf(pattern: string): string {
     if (token === '(') depth++
     else if (token === ')') depth--
   }
-  return LITERAL_START.exec(pattern)?.[1]?.replace(/\\(.)/gu, '$1') ?? ''
+  // Leading groups do not matter unless one may be repeated, or may have alternatives.
+  const ungrouped = /\||\)(?:[?*{]|\(\?|\\Q)/.test(pattern)
+    ? pattern
+    : pattern.replace(/^\^(?:\((?:\?:)?)+/, '^')
+  return LITERAL_START.exec(ungrouped)?.[1]?.replace(/\\(.)/gu, '$1') ?? ''
 }
 
 interface Condition {
