@@ -1,4 +1,4 @@
-/** Reports the rules of an ACL file that cannot work as written, at startup, at a reload and in `grapevine config check`. */
+/** Reports the ACL rules that cannot work as written. For a file, that happens at startup, at a reload and in `grapevine config check`. */
 import { tenantOfName } from '../../core/directory/tenant-names.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 
@@ -33,7 +33,7 @@ export class LineNotes {
   }
 }
 
-/** The checks that both file formats share. */
+/** The checks that the formats share. */
 export class AclWarnings extends LineNotes {
   readonly context: AclContext
 
@@ -70,11 +70,11 @@ export class AclWarnings extends LineNotes {
       this.add(line, "the file does not apply to a tenant's users; give them a role instead")
   }
 
-  log(logger: Logger, aclFile: string): void {
+  log(logger: Logger, place: { aclFile: string } | { role: string }): void {
     for (const [problem, lines] of this)
-      logger.warn('a rule of the ACL file cannot work as written', {
+      logger.warn('an ACL rule cannot work as written', {
         event: 'auth.acl-ineffective',
-        aclFile,
+        ...place,
         lines,
         problem,
       })

@@ -24,6 +24,6 @@ export async function loadAcl(
     const { loadAclConf } = await import('./emqx/acl-conf.ts')
     acl = await loadAclConf(aclFileAt(aclFile, digest), logger, warnings)
   }
-  warnings.log(logger, aclFile)
+  warnings.log(logger, { aclFile })
   return acl
 }

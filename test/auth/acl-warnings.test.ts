@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict'
+import type { DirectoryHead } from '../../core/ports/directory.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { configSchema } from '../../src/config/schema.ts'
 import { fileFaults } from '../../src/node/wiring/file-faults.ts'
+import { UserStores } from '../../src/node/wiring/user-stores.ts'
+import { SystemClock } from '../../src/system/system-clock.ts'
+import { SystemRandom } from '../../src/system/system-random.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import { withAclFile } from './acl-files.ts'
 
@@ -93,4 +97,28 @@ describe("the check of Mosquitto's ACL file", () => {
   itWarns('mosquitto', 'pattern a/${clientid}', OPEN, /^1: .* is literal text/)
   itWarns('mosquitto', 'topic deny $share/g/#', OPEN, /^1: .* without \$share/)
   itWarns('mosquitto', 'topic write $SYS/a', OPEN, /^1: no client can publish/)
+})
+
+describe('the check of a role', () => {
+  it('names the rules that cannot work when the node loads the role', () => {
+    const places: unknown[] = []
+    const logger: Logger = {
+      ...silentLogger,
+      warn: (_message, { role, lines }) => places.push([role, lines]),
+    }
+    const config = configSchema.parse({ auth: { directory: true } })
+    const { cache } = new UserStores(config, { clock: new SystemClock(), random: new SystemRandom(), logger })
+    const acl = [
+      { permission: 'deny', action: 'subscribe', topic: '$share/g/a' },
+      { permission: 'deny', action: 'subscribePattern', topic: '$share/g/a' },
+      { permission: 'deny', action: 'publish', topics: ['a', 'eq a/#'] },
+      { permission: 'allow', action: 'all', topic: '${username}/#' },
+    ]
+    const changes: DirectoryHead['changes'] = [{ kind: 'roles', name: 'anonymous', record: { acl } }]
+    cache.advance({ id: 'directory', sequence: 1, nonce: 'first', parent: '', changes })
+    assert.deepEqual(
+      places,
+      ['1', '3', '4'].map(lines => ['anonymous', lines]),
+    )
+  })
 })

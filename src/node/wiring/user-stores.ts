@@ -3,6 +3,7 @@ import type { AccessRules, RuleSource } from '../../../core/ports/access-policy.
 import { ClientRules } from '../../auth/client-rules.ts'
 import { DirectoryRules } from '../../auth/directory/directory-rules.ts'
 import { DirectoryUsers } from '../../auth/directory/directory-users.ts'
+import { warnOfRoles } from '../../auth/directory/role-warnings.ts'
 import type { KeySetCache } from '../../auth/jwt-keys.ts'
 import { PasswordVerifier } from '../../auth/password-verifier.ts'
 import { UserListeners } from '../../auth/directory/user-listeners.ts'
@@ -40,6 +41,7 @@ export class UserStores implements UserPorts {
     this.cache.constraint = changes => {
       if (this.tenants.isEnforced) assertWithinTenants(users, this.tenants.active, changes)
     }
+    warnOfRoles(this.cache, ports.logger)
     this.verifier = new PasswordVerifier(ports.random)
     if (postgres.url !== undefined) {
       const openLookup = () => openUserLookup(config)
