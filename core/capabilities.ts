@@ -14,6 +14,8 @@ export const capabilities = {
   releaseCheck: { protocolLevel: 4 },
   /** The member gives a moved backlog only to clients that receive it at QoS ≥ 1 and accept its size (PROTOCOL 12.6). */
   backlogRecipients: { protocolLevel: 4 },
+  /** The member reads the filters in a HOLD frame (routing/WIRE.md). */
+  holdFilters: { protocolLevel: 4 },
 } as const
 
 export type Capability = keyof typeof capabilities

@@ -310,11 +310,14 @@ export interface Acceptance {
   onFull?(): void
   /**
    * Pauses the publisher until a matching `releaseHold`, independently of `expect` and `settle`. Absent, or without effect, if the
-   * publisher cannot be paused.
+   * publisher cannot be paused. Both calls get the same `filters`.
    */
-  hold?(): void
-  releaseHold?(): void
+  hold?(filters: HoldFilters): void
+  releaseHold?(filters: HoldFilters): void
 }
+
+/** Topic filters that cover all subscriptions of the slow subscribers for which a publisher is held. Empty if they may match any topic. */
+export type HoldFilters = readonly string[]
 
 /**
  * A publisher paused for a slow subscriber: its acknowledgement and its next QoS ≥ 1 PUBLISH wait until each `hold` is matched by a

@@ -11,7 +11,7 @@ import type { Clock } from '../../core/ports/clock.ts'
 import type { PlainPacketReader } from '../../core/ports/plain-packet-reader.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedSink } from '../../core/ports/retained.ts'
-import type { BackPressure, PendingForward, HeldPublisher } from '../../core/ports/routing.ts'
+import type { BackPressure, PendingForward, HeldPublisher, HoldFilters } from '../../core/ports/routing.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../core/publication.ts'
 import type { Timeline } from '../../core/timeline.ts'
@@ -25,6 +25,7 @@ import {
   traceContextOf,
   type ForwardedPublish,
 } from '../wire/forward-codec.ts'
+import { encodeHold } from '../wire/hold-codec.ts'
 import { BacklogReporter } from './backlog-reporter.ts'
 import { DeferredForwards, type DeferredForward } from './deferred-forwards.ts'
 import { IncomingForwards } from './incoming-forwards.ts'
@@ -33,7 +34,7 @@ import { DUPLICATE, type LocalRouter, type Sender } from '../local-router.ts'
 export interface ReceiverComponents {
   /** True if that node has confirmed on its current link that it has this node's interest. If omitted, all nodes count as confirmed. */
   readonly isKnownTo?: (nodeId: NodeId) => boolean
-  readonly transport: Pick<PeerTransport, 'send' | 'isUp' | 'addPeerListener'>
+  readonly transport: Pick<PeerTransport, 'send' | 'isUp' | 'addPeerListener' | 'capabilities'>
   readonly local: LocalRouter
   readonly packets: PlainPacketReader
   readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
@@ -363,16 +364,18 @@ class RemotePublisher implements HeldPublisher {
     this.#sequence = sequence
   }
 
-  hold(): void {
-    if (this.#count++ === 0) this.#send(frameKind.hold)
+  hold(filters: HoldFilters): void {
+    if (this.#count++ > 0) return
+    const readsFilters = this.#transport.capabilities.supports(this.#nodeId, 'holdFilters')
+    this.#send(encodeHold({ sequence: this.#sequence, filters: readsFilters ? filters : [] }))
   }
 
   releaseHold(): void {
-    if (--this.#count === 0) this.#send(frameKind.go)
+    if (--this.#count === 0) this.#send(encodePosition(frameKind.go, this.#sequence))
   }
 
-  /** Sends HOLD or GO. A failed send is not retried; if GO is lost, the other node resumes the publisher after a timeout. */
-  #send(kind: typeof frameKind.hold | typeof frameKind.go): void {
-    this.#transport.send(this.#nodeId, 'forward', encodePosition(kind, this.#sequence))
+  /** A failed send is not retried; if GO is lost, the other node resumes the publisher after a timeout. */
+  #send(frame: Uint8Array): void {
+    this.#transport.send(this.#nodeId, 'forward', frame)
   }
 }

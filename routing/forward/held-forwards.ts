@@ -5,7 +5,8 @@
  * Invariant: each hold is released exactly once: by GO, by link loss or by timeout.
  */
 import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { Acceptance } from '../../core/ports/routing.ts'
+import type { Acceptance, HoldFilters } from '../../core/ports/routing.ts'
+import type { Hold } from '../wire/hold-codec.ts'
 
 /** All of a peer's holds are released once it has had at least one for this long without a break, in case a GO is lost. */
 const HOLD_TIMEOUT_MS = 15_000
@@ -14,7 +15,7 @@ export class HeldForwards {
   readonly #clock: Clock
   readonly #onTimeout: () => void
   /** The paused publisher by sequence; undefined for a publication from the outbox. */
-  readonly #publishers = new Map<number, Acceptance | undefined>()
+  readonly #publishers = new Map<number, { publisher: Acceptance | undefined; filters: HoldFilters }>()
   #stored = 0
   #timer: Timer | undefined
 
@@ -29,28 +30,29 @@ export class HeldForwards {
     return this.#stored > 0
   }
 
-  hold(sequence: number, publisher: Acceptance | undefined, isStored: boolean): void {
+  hold({ sequence, filters }: Hold, publisher: Acceptance | undefined, isStored: boolean): void {
     if (this.#publishers.has(sequence) || (publisher === undefined && !isStored)) return
     this.#timer ??= this.#clock.schedule(HOLD_TIMEOUT_MS, () => {
       this.releaseAll()
       this.#onTimeout()
     })
-    this.#publishers.set(sequence, publisher)
+    this.#publishers.set(sequence, { publisher, filters })
     if (publisher === undefined) this.#stored++
-    publisher?.hold?.()
+    publisher?.hold?.(filters)
   }
 
   /** Ignores a sequence that is not held, since the link may have been replaced. */
   release(sequence: number): void {
-    if (!this.#publishers.has(sequence)) return
-    const publisher = this.#publishers.get(sequence)
+    const held = this.#publishers.get(sequence)
+    if (held === undefined) return
+    const { publisher, filters } = held
     this.#publishers.delete(sequence)
     if (publisher === undefined) this.#stored--
     if (this.#publishers.size === 0) {
       this.#timer?.cancel()
       this.#timer = undefined
     }
-    publisher?.releaseHold?.()
+    publisher?.releaseHold?.(filters)
   }
 
   releaseAll(): void {

@@ -35,6 +35,7 @@ import {
   stampPublish,
 } from '../wire/forward-codec.ts'
 import { isDemandFrame } from '../wire/demand-codec.ts'
+import { decodeHold } from '../wire/hold-codec.ts'
 import { DemandQueries } from './demand-queries.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 import { ForwardPeers } from './forward-peers.ts'
@@ -430,17 +431,18 @@ export class PeerForwarder implements Forwarder {
       peer.isLeaving = true
       return frame.length === 1
     }
+    if (kind === frameKind.hold) {
+      const hold = decodeHold(frame)
+      const entry = hold && peer.queue.find(hold.sequence)
+      peer.held ??= new HeldForwards(this.#components.clock, peer.onRefilled)
+      if (hold && entry) peer.held.hold(hold, entry.acceptance, entry.position > 0)
+      return hold !== undefined
+    }
     const sequence = decodePosition(frame)
     if (sequence === undefined) return false
     if (kind === frameKind.refuse) {
       const undelivered = peer.queue.refused(sequence)
       if (undelivered !== undefined) this.#redispatch(peer.nodeId, undelivered, true)
-      return true
-    }
-    if (kind === frameKind.hold) {
-      const entry = peer.queue.find(sequence)
-      peer.held ??= new HeldForwards(this.#components.clock, peer.onRefilled)
-      if (entry !== undefined) peer.held.hold(sequence, entry.acceptance, entry.position > 0)
       return true
     }
     if (kind === frameKind.go) {

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
-import type { Acceptance, LocalMatch, SharedTarget } from '../../core/ports/routing.ts'
+import type { Acceptance, HoldFilters, LocalMatch, SharedTarget } from '../../core/ports/routing.ts'
 import type { Publication } from '../../core/publication.ts'
 import { encodePublish } from '../wire/forward-codec.ts'
 import type { OpenSpan } from './open-span.ts'
@@ -107,12 +107,12 @@ export class TracedAcceptance implements Acceptance {
     this.#acceptance?.onFull?.()
   }
 
-  hold(): void {
+  hold(filters: HoldFilters): void {
     this.#span.event('held') // a slow subscriber is pausing the publisher
-    this.#acceptance?.hold?.()
+    this.#acceptance?.hold?.(filters)
   }
 
-  releaseHold(): void {
-    this.#acceptance?.releaseHold?.()
+  releaseHold(filters: HoldFilters): void {
+    this.#acceptance?.releaseHold?.(filters)
   }
 }

@@ -388,10 +388,10 @@ export function forgetFrame(): Uint8Array {
 
 const POSITION_BYTES = 9
 
-type PositionKind = 'accept' | 'resume' | 'refuse' | 'flush' | 'flushed' | 'hold' | 'go'
+type PositionKind = 'accept' | 'resume' | 'refuse' | 'flush' | 'flushed' | 'go'
 
 /**
- * Encodes a frame that carries one number: a cumulative sequence (ACCEPT, RESUME), a single sequence (REFUSE, HOLD, GO)
+ * Encodes a frame that carries one number: a cumulative sequence (ACCEPT, RESUME), a single sequence (REFUSE, GO)
  * or a token (FLUSH, FLUSHED).
  */
 export function encodePosition(kind: (typeof frameKind)[PositionKind], sequence: number): Uint8Array {

@@ -1,4 +1,5 @@
 /** The sources of messages, and the checks that `PublishIngress` applies to each. */
+import type { HeldPublisher } from '../../core/ports/routing.ts'
 import type { ClientId } from '../../core/ids.ts'
 import type { ClientRights } from '../../core/ports/access-policy.ts'
 import type { LateWill } from '../../core/retained/late-will.ts'
@@ -98,8 +99,8 @@ export interface PublishOrigin {
   readonly username?: string | undefined
   /** Absent if no ACL applies. */
   readonly rights?: Pick<ClientRights, 'mayWrite' | 'mayWriteDelayed'> | undefined
-  /** True if the outcome does not wait for slow subscribers, because there is no publisher to slow down. */
-  readonly ignoresBackpressure?: boolean
+  /** If set, the outcome does not wait for slow subscribers. They hold this instead. */
+  readonly backpressure?: HeldPublisher | undefined
   /** Set for a will or other message that is published some time after its connection ended. */
   readonly late?: LateWill | undefined
   /** The session of a connected client. */

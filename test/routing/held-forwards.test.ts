@@ -23,13 +23,13 @@ class Subscribers implements BackPressure {
   #held: HeldPublisher[] = []
 
   hold(publisher: HeldPublisher): void {
-    publisher.hold()
+    publisher.hold([])
     this.#held.push(publisher)
   }
 
   catchUp(): void {
     this.isDue = false
-    for (const publisher of this.#held.splice(0)) publisher.releaseHold()
+    for (const publisher of this.#held.splice(0)) publisher.releaseHold([])
   }
 }
 

@@ -10,6 +10,7 @@ import type { SenderStatus } from '../../../core/ports/connectors.ts'
 import type { Refusal } from '../../../core/ports/local-publisher.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { Delivery, QueueConsumer } from '../../../core/ports/queues.ts'
+import type { HeldPublisher } from '../../../core/ports/routing.ts'
 import { exceedsShare, type TenantRegistry } from '../../../core/ports/tenants.ts'
 import { queuedBytes, type Publication } from '../../../core/publication.ts'
 import { isEnvelopeTopic, type DelayDefinition } from '../../../core/queues/delay-queue.ts'
@@ -18,6 +19,7 @@ import { headerOf, unwrap, type EnvelopeHeader } from '../../mqtt/delayed/envelo
 import { awaitedBacklogPosition } from '../../mqtt/migration/tail-marks.ts'
 import { lacksSpace } from '../../mqtt/publish-refusals.ts'
 import type { QueueDispatcher } from '../../queues/partition/queue-dispatcher.ts'
+import { PausedTopics } from './paused-topics.ts'
 import { isDeleted, TenantUsage, type Usage } from './tenant-usage.ts'
 
 /** Messages that are published but not yet accepted. A change of owner can repeat this many. */
@@ -25,6 +27,8 @@ const INFLIGHT_MAX = 1000
 /** Interval for noticing deleted tenants, a change of the cluster time and the end of a suspension. */
 const SWEEP_INTERVAL_MS = 1000
 const RETRY_MS = 1000
+/** Due messages that are examined in one turn, including those that are set aside for a slow subscriber. */
+const DUE_PER_TURN_MAX = 5000
 
 export interface DelayPorts {
   readonly nodeId: NodeId
@@ -32,8 +36,8 @@ export interface DelayPorts {
   readonly logger: Logger
   /** False while this node may have lost the queue, or has not compared its clock with the cluster's. */
   mayPublish(): boolean
-  /** Resolves when a client would be acknowledged. */
-  publish(message: Publication): Promise<Refusal | undefined>
+  /** Resolves when a client would be acknowledged, without waiting for slow subscribers. They hold `backpressure`. */
+  publish(message: Publication, backpressure: HeldPublisher): Promise<Refusal | undefined>
   whenCommitted(): Promise<void>
   isBanned(publisher: Pick<EnvelopeHeader, 'clientId' | 'username'>): boolean
   tenants(): TenantRegistry | undefined
@@ -55,7 +59,11 @@ export class DelayScheduler {
   readonly #waiting = new MinHeap<DelayedMessage>(
     (a, b) => a.attemptAtMs - b.attemptAtMs || a.delivery.position - b.delivery.position,
   )
-  /** The messages that are in flight or await a retry. */
+  readonly #paused = new PausedTopics<DelayedMessage>(resumed => {
+    for (const message of resumed) this.#waiting.add(message)
+    if (!this.#isStopped) this.#scheduleWake()
+  })
+  /** The messages that are in flight, or have waited for a retry or a slow subscriber. */
   readonly #overdue = new Set<DelayedMessage>()
   readonly #tenants = new TenantUsage()
   readonly #sweepTimer: Timer
@@ -182,7 +190,7 @@ export class DelayScheduler {
   #publishDue(): void {
     if (!this.#ports.mayPublish() || this.#isLoading) return
     const nowMs = this.#ports.clock.wallNow()
-    while (this.#inflight < INFLIGHT_MAX) {
+    for (let count = 0; count < DUE_PER_TURN_MAX && this.#inflight < INFLIGHT_MAX; count++) {
       const next = this.#waiting.first
       if (next === undefined || next.attemptAtMs > nowMs) break
       this.#waiting.removeFirst()
@@ -200,9 +208,10 @@ export class DelayScheduler {
       ports.isBanned(header) ||
       (header.tenant !== undefined && isDeleted(header.tenant, ports.tenants()))
     if (isObsolete) return this.#settle(message, 'expired')
-    this.#inflight++
     this.#overdue.add(message)
-    const refusal = await ports.publish(unwrap(envelope, header))
+    if (this.#paused.setAside(header.topic, message)) return
+    this.#inflight++
+    const refusal = await ports.publish(unwrap(envelope, header), this.#paused)
     this.#inflight--
     if (this.#isStopped) return
     if (refusal !== undefined && lacksSpace(refusal)) this.#retry(message, refusal)
@@ -226,7 +235,7 @@ export class DelayScheduler {
   }
 
   #discard(matches: (message: DelayedMessage) => boolean): number {
-    const removed = this.#waiting.removeWhere(matches)
+    const removed = [...this.#waiting.removeWhere(matches), ...this.#paused.removeWhere(matches)]
     for (const message of removed) this.#settle(message, 'expired')
     return removed.length
   }

@@ -7,15 +7,15 @@
  *
  * PUBREL packets have an order of their own [MQTT-4.6.0-4]. They continue deliveries to the client, which must not wait for its publishes.
  */
-import type { Acceptance } from '../../../core/ports/routing.ts'
+import type { Acceptance, HeldPublisher, HoldFilters } from '../../../core/ports/routing.ts'
 import { limits } from '../../../core/limits.ts'
 import { packetType } from '../wire/packet-types.ts'
 
 const PUBREL = packetType.pubrel
 
 interface AcknowledgementOwner {
-  /** True if slow subscribers do not delay the slots. */
-  readonly ignoresBackpressure?: boolean
+  /** If set, slow subscribers hold this instead of delaying the slots. */
+  readonly backpressure?: HeldPublisher | undefined
   /** Called when a slot's message has been accepted by all its destinations, or a SUBACK's barrier wait has ended. */
   onSettled(): void
   /** Called when a slow subscriber starts or stops delaying a slot's acknowledgement. */
@@ -90,15 +90,17 @@ export class AcknowledgementSlot implements Acceptance {
     this.isFull = true
   }
 
-  hold(): void {
-    if (this.#queue.owner.ignoresBackpressure === true) return
+  hold(filters: HoldFilters): void {
+    const { backpressure } = this.#queue.owner
+    if (backpressure !== undefined) return backpressure.hold(filters)
     this.heldCount++
     this.#queue.heldCount++
     this.#queue.owner.onBackpressureChanged()
   }
 
-  releaseHold(): void {
-    if (this.#queue.owner.ignoresBackpressure === true) return
+  releaseHold(filters: HoldFilters): void {
+    const { backpressure } = this.#queue.owner
+    if (backpressure !== undefined) return backpressure.releaseHold(filters)
     this.heldCount--
     this.#queue.heldCount--
     this.#queue.owner.onBackpressureChanged()

@@ -332,7 +332,7 @@ function disconnectUnacknowledged(connection: PublishingConnection, slot: Acknow
   slot.bytes = NO_RESPONSE
   slot.afterwards = () => connection.services.clock.defer(() => connection.disconnect(reasonCode, detail))
   // This hold is never released, so that no later message overtakes the refused one.
-  connection.openSlot(0, 0, NO_RESPONSE).hold()
+  connection.openSlot(0, 0, NO_RESPONSE).hold([])
 }
 
 /** Copies the packet's bytes, so that a queued message does not keep the whole network chunk alive. */

@@ -32,8 +32,8 @@ export class PendingPublishes implements Flushable {
     this.#onProgress = onProgress
   }
 
-  get ignoresBackpressure(): boolean {
-    return this.#origin.ignoresBackpressure === true
+  get backpressure(): PublishOrigin['backpressure'] {
+    return this.#origin.backpressure
   }
 
   /**

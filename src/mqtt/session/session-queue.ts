@@ -9,6 +9,7 @@ import { queuedBytes, type Publication } from '../../../core/publication.ts'
 import { DeliveryQueue, PACKET_IDS } from './delivery-queue.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionClient } from './session-client.ts'
+import type { Subscriber } from './slow-subscribers.ts'
 import type { SessionHistory } from '../migration/session-history.ts'
 import { endOfGap } from '../migration/tail-marks.ts'
 
@@ -62,6 +63,7 @@ export abstract class SessionQueue {
     this.services = services
   }
 
+  abstract readonly subscriptions: Subscriber['subscriptions']
   abstract get client(): SessionClient | undefined
   abstract get tails(): readonly TailMark[]
 

@@ -11,7 +11,12 @@
 import type { ClientEvents } from '../../../core/ports/operator/client-events.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
-import type { BackPressure, HeldPublisher } from '../../../core/ports/routing.ts'
+import type {
+  BackPressure,
+  HeldPublisher,
+  HoldFilters,
+  LocalSubscription,
+} from '../../../core/ports/routing.ts'
 import { limits } from '../../../core/limits.ts'
 import { printable } from '../../../core/logging/printable.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
@@ -21,11 +26,16 @@ import type { SessionClient } from './session-client.ts'
 /** Total time for which one slow subscriber may pause publishers. It starts afresh once the subscriber has caught up. */
 export const BACKPRESSURE_TIMEOUT_MS = 10_000
 
+/** Total length of the filters of one hold. They are sent to the publisher's node with each held message. */
+const HOLD_FILTERS_LENGTH_MAX = 1024
+const HOLD_FILTER_LEVELS_MAX = 8
+
 /** The part of a session that backpressure needs. */
 export interface Subscriber {
   readonly clientId: ClientId
   readonly client: Pick<SessionClient, 'remote' | 'username' | 'onQueueFull' | 'unresponsiveMs'> | undefined
   readonly queuedCount: number
+  readonly subscriptions: Iterable<readonly [string, LocalSubscription]> & { readonly addedAtMs: number }
   /** False for a durable queue, whose consumers may be offline for days. */
   readonly isClient: boolean
   /** True if the queue is far enough below its limits for held publishers to resume. */
@@ -41,7 +51,9 @@ interface Backlog {
   /** Runs while publishers are held, which began at `sinceMs`. */
   timer: Timer | undefined
   sinceMs: number
-  held: HeldPublisher[]
+  held: { readonly publisher: HeldPublisher; readonly filters: HoldFilters }[]
+  /** Caches `filtersOf`, because a client may have thousands of subscriptions. */
+  cached?: { readonly filters: HoldFilters; readonly addedAtMs: number }
   dropped: number
 }
 
@@ -86,13 +98,14 @@ export class SlowSubscribers implements BackPressure {
    * skipped: a client may wait for its own acknowledgement before it acknowledges the deliveries that would drain its queue.
    */
   hold(publisher: HeldPublisher, own?: Subscriber): void {
-    const reached = this.#reached
+    const reached = this.#reached.filter(({ subscriber, timer }) => subscriber !== own && timer !== undefined)
     this.#reached = []
+    const lists = reached.map(filtersOf)
+    const filters = lists.some(list => list.length === 0) ? [] : cover(lists.flat())
     for (const backlog of reached) {
-      if (backlog.subscriber === own || backlog.timer === undefined) continue
       this.heldTotal++
-      backlog.held.push(publisher)
-      publisher.hold()
+      backlog.held.push({ publisher, filters })
+      publisher.hold(filters)
     }
   }
 
@@ -226,8 +239,31 @@ export class SlowSubscribers implements BackPressure {
     backlog.leftMs = leftMs
     const { held } = backlog
     backlog.held = []
-    for (const publisher of held) publisher.releaseHold()
+    for (const { publisher, filters } of held) publisher.releaseHold(filters)
   }
+}
+
+function filtersOf(backlog: Backlog): HoldFilters {
+  const { subscriptions } = backlog.subscriber
+  const { addedAtMs } = subscriptions
+  if (backlog.cached?.addedAtMs !== addedAtMs)
+    backlog.cached = { filters: cover(Array.from(subscriptions, ([, { filter }]) => filter)), addedAtMs }
+  return backlog.cached.filters
+}
+
+/** Returns the distinct filters. While they are too long in total, their last levels are replaced by `#`. */
+function cover(filters: readonly string[]): HoldFilters {
+  let covering = [...new Set(filters)]
+  for (let depth = HOLD_FILTER_LEVELS_MAX; covering.join().length > HOLD_FILTERS_LENGTH_MAX; depth--) {
+    if (depth === 0) return []
+    covering = [...new Set(covering.map(filter => cutTo(depth, filter)))]
+  }
+  return covering
+}
+
+function cutTo(depth: number, filter: string): string {
+  const levels = filter.split('/', depth + 1)
+  return levels.length > depth ? levels.with(depth, '#').join('/') : filter
 }
 
 function named(clientText: string): string {

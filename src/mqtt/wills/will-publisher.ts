@@ -14,6 +14,9 @@ import type { RetainedMessages } from '../retained/retained-messages.ts'
 import { SessionRights } from '../session/session-rights.ts'
 import type { Will } from './will.ts'
 
+/** A will has no publisher that a slow subscriber could pause. */
+const IGNORED = { hold: () => undefined, releaseHold: () => undefined }
+
 export interface PublisherServices extends Pick<
   MqttServices,
   'clock' | 'timeline' | 'logger' | 'stats' | 'access' | 'clockSync'
@@ -44,7 +47,7 @@ export class WillPublisher {
     }
     const clientId = message.publisher
     const username = rights.username || undefined
-    const origin = { source: sources.will, clientId, username, rights, late, ignoresBackpressure: true }
+    const origin = { source: sources.will, clientId, username, rights, late, backpressure: IGNORED }
     await publications.publishAndWait(message, origin, refusal => {
       if (refusal === undefined) stats.willsPublished++
       else this.#refused.note(`${printable(clientId, limits.loggedNameLengthMax)}: ${refusal.detail}`)

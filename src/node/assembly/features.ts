@@ -71,11 +71,11 @@ export function assembleFeatures(
 
 function delayPorts({ context, coordinator, clockSync, mqtt, bans }: ClusterParts & MqttParts): DelayPorts {
   const { nodeId, clock, logger } = context
-  const origin = { source: sources.delayed }
   return {
     ...{ nodeId, clock, logger },
     mayPublish: () => coordinator.mayAcknowledge() && clockSync.whenSynchronized() === undefined,
-    publish: message => mqtt.publications.publishAndWait(message, origin),
+    publish: (message, backpressure) =>
+      mqtt.publications.publishAndWait(message, { source: sources.delayed, backpressure }),
     whenCommitted: () => new Promise(resolve => mqtt.sessions.commits.whenCommitted(resolve)),
     isBanned: ({ clientId, username }) =>
       bans.isBanned({ clientId, username, claimedUsername: undefined, remote: '' }),

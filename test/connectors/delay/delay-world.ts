@@ -11,7 +11,7 @@ import { ClusterWorld } from '../../node/support/cluster-world.ts'
 export const delayConnector = (keys: object = {}) =>
   connectorSchema.parse({ name: 'later', type: 'delay', ...keys })
 
-/** A client that exchanges packets with one simulated node. It acknowledges what it receives, and never reconnects. */
+/** A client that exchanges packets with one simulated node. It acknowledges what it receives unless it is paused, and never reconnects. */
 class PacketClient {
   readonly messages: (IPublishPacket & { readonly atMs: number })[] = []
   /** The reason codes of its PUBACK, PUBREC and SUBACK packets. */
@@ -20,6 +20,7 @@ class PacketClient {
   readonly send: (packet: Packet) => void
   readonly drop: () => void
   #packetId = 0
+  #withheld: Packet[] | undefined
 
   constructor(world: ClusterWorld, node: SimNode, connect: Partial<IConnectPacket>) {
     const { protocolVersion = 5, clientId = `c${world.clock.now()}`, username } = connect
@@ -30,7 +31,10 @@ class PacketClient {
       if (cmd === 'suback') this.codes.push(packet.granted[0] as number)
       if (cmd !== 'publish') return
       this.messages.push({ ...packet, atMs: world.clock.wallNow() })
-      if (packet.qos > 0) this.send({ cmd: packet.qos === 1 ? 'puback' : 'pubrec', messageId })
+      const response = { cmd: packet.qos === 1 ? 'puback' : 'pubrec', messageId } as const
+      if (packet.qos === 0) return
+      if (this.#withheld === undefined) this.send(response)
+      else this.#withheld.push(response)
     })
     const socket = node.dial({ onData: chunk => packets.parse(Buffer.from(chunk)), onClose: () => undefined })
     assert.ok(socket, `${node.nodeId} is down`)
@@ -43,6 +47,15 @@ class PacketClient {
   publish(topic: string, payload = 'x', more: Partial<IPublishPacket> = {}): void {
     const messageId = ++this.#packetId
     this.send({ cmd: 'publish', topic, payload, qos: 1, dup: false, retain: false, messageId, ...more })
+  }
+
+  pause(): void {
+    this.#withheld = []
+  }
+
+  resume(): void {
+    for (const response of this.#withheld ?? []) this.send(response)
+    this.#withheld = undefined
   }
 
   get topics(): string[] {
