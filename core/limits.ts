@@ -343,6 +343,8 @@ export const limits = {
   sharedStallMs: 2000,
   /** Like `sharedStallMs`, under `sticky` and `hash-topic`, where skipping a member costs the order of its keys. */
   sharedKeyedStallMs: 5000,
+  /** Replaces `sharedKeyedStallMs` until a member's first acknowledgement has shown its pace. */
+  sharedKeyedFirstStallMs: 10_000,
   /** The most to which `sharedKeyedStallMs` is extended for a member that is known to be slow. */
   sharedKeyedStallMsMax: 60_000,
   /** Time for a disconnected member to return before its QoS 1 messages in flight move to another member. */

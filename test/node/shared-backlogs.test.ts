@@ -100,7 +100,7 @@ describe('The backlog of a shared subscription', function () {
       await join('hung', 0, 1, hung)
       await join('working', 1, 1, slow(100))
       const count = await report(15)
-      await world.clock.advance(10_000)
+      await world.clock.advance(sharedStrategy === 'sticky' ? limits.sharedKeyedFirstStallMs + 5000 : 10_000)
       assert.equal(countOf('working'), count - RECEIVE_MAX)
     })
 
@@ -119,7 +119,13 @@ describe('The backlog of a shared subscription', function () {
         const stopped = await join('stopped', 0, qos, { version: 4 })
         stopped.setStalled(true)
         await report(qos === 0 ? 12 : 1, qos, true)
-        await join('working', 1, qos, {}, limits.sharedKeyedStallMs + 1500)
+        await join(
+          'working',
+          1,
+          qos,
+          {},
+          (qos === 0 ? limits.sharedKeyedStallMs : limits.sharedKeyedFirstStallMs) + 1500,
+        )
         const count = await report(2, qos)
         assert.equal(countOf('working'), count)
         stopped.setStalled(false)
@@ -337,6 +343,32 @@ describe('The backlog of a shared subscription', function () {
       assertDeliveredOnce(count)
     })
   }
+
+  it('stays with a sticky member that needs eight seconds from its first acknowledgement on', async () => {
+    await start({ sharedStrategy: 'sticky' })
+    await join('slow', 0, 1, slow(8000))
+    await join('idle', 1)
+    const count = await report(4)
+    await world.clock.advance(30_000)
+    assertDeliveredOnce(count)
+    assertKeysAreKept()
+  })
+
+  it('stays with a sticky member that is known to need 15 seconds, also after a reconnect', async () => {
+    await start({ sharedStrategy: 'sticky' })
+    const member = await join('slow', 0, 1, slow(15_000))
+    await join('idle', 1)
+    let count = await report(1)
+    await world.clock.advance(16_000)
+    member.disconnect()
+    await world.clock.advance(100)
+    member.connect()
+    await world.clock.advance(500)
+    count += await report(3)
+    await world.clock.advance(35_000)
+    assertDeliveredOnce(count)
+    assertKeysAreKept()
+  })
 
   describe('of a sticky member that has needed eight seconds to acknowledge', () => {
     let delayMs: number

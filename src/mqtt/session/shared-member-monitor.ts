@@ -39,7 +39,7 @@ export class SharedMemberMonitor {
   readonly #backlogs: SharedBacklogs
   readonly #members = new Map<Session, MemberState>()
   /** The stall timeouts under a keyed strategy. Unlike a `MemberState`, they outlast an empty queue. */
-  readonly #keyedStallMs = new WeakMap<SessionClient, number>()
+  readonly #keyedStallMs = new WeakMap<Session, number>()
   readonly #stallLog: ThrottledLog
   readonly #timer: Timer
   /** Time since the node began to serve or resumed. Before that, a disconnected member had no chance to return. */
@@ -114,13 +114,13 @@ export class SharedMemberMonitor {
     const isReading = unreadBytes === 0 || unreadBytes < state.unreadBytes
     const hasProgressed = queue.hasProgressed || (!awaitsAcknowledgement && isReading && !isHeld(session))
     const { isKeyed } = this.#services.router.moves
-    if (isKeyed && queue.hasProgressed) this.#adaptStallTimeout(client, state.stuckMs)
+    if (isKeyed && queue.hasProgressed) this.#adaptStallTimeout(session, state.stuckMs)
     queue.hasProgressed = false
     state.unreadBytes = unreadBytes
     state.stuckMs = hasProgressed ? 0 : state.stuckMs + CHECK_INTERVAL_MS
-    const stallMs = isKeyed
-      ? Math.max(limits.sharedKeyedStallMs, this.#keyedStallMs.get(client) ?? 0)
-      : limits.sharedStallMs
+    const extendedMs =
+      this.#keyedStallMs.get(session) ?? (awaitsAcknowledgement ? limits.sharedKeyedFirstStallMs : 0)
+    const stallMs = isKeyed ? Math.max(limits.sharedKeyedStallMs, extendedMs) : limits.sharedStallMs
     // Other nodes must learn of congestion before QoS 0 messages are dropped, because those cannot be refused.
     const isStalled = state.stuckMs > stallMs || (session.isCongested && !awaitsAcknowledgement)
     if (isStalled === session.isStalled) return
@@ -131,9 +131,9 @@ export class SharedMemberMonitor {
   }
 
   /** Allows a member twice the time that its acknowledgement took, so that a slow member keeps its keys. */
-  #adaptStallTimeout(client: SessionClient, waitedMs: number): void {
-    const decayedMs = (this.#keyedStallMs.get(client) ?? 0) * STALL_TIMEOUT_DECAY
-    this.#keyedStallMs.set(client, Math.min(limits.sharedKeyedStallMsMax, Math.max(decayedMs, 2 * waitedMs)))
+  #adaptStallTimeout(session: Session, waitedMs: number): void {
+    const decayedMs = (this.#keyedStallMs.get(session) ?? 0) * STALL_TIMEOUT_DECAY
+    this.#keyedStallMs.set(session, Math.min(limits.sharedKeyedStallMsMax, Math.max(decayedMs, 2 * waitedMs)))
   }
 }
 
