@@ -16,6 +16,8 @@ export const capabilities = {
   backlogRecipients: { protocolLevel: 4 },
   /** The member reads the filters in a HOLD frame (routing/WIRE.md). */
   holdFilters: { protocolLevel: 4 },
+  /** The member can load a replica in which shared payloads include their messages' properties (PROTOCOL 1.15). */
+  sharedProperties: { protocolLevel: 4 },
 } as const
 
 export type Capability = keyof typeof capabilities

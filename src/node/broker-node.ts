@@ -46,6 +46,7 @@ import type { ClusterEventLog } from './events/cluster-event-log.ts'
 import { describeCluster } from './operator/cluster-status.ts'
 import { ownReplicaMetrics } from './metrics/replica-metrics.ts'
 import { nodeMetrics } from './metrics/node-metrics.ts'
+import { FormatSupport } from './replication/format-support.ts'
 import { JournalUpgrade } from './replication/journal-upgrade.ts'
 import type { ReplicaManager } from './replication/replica-manager.ts'
 import type { NodeEventReporter } from './events/node-event-reporter.ts'
@@ -101,6 +102,7 @@ export class BrokerNode implements NodeStatusSource {
   #failure: Error | undefined
   readonly #replicaManager: ReplicaManager | undefined
   readonly #journalUpgrade: JournalUpgrade
+  readonly #sharedProperties = new FormatSupport('sharedProperties')
   readonly #routeRecovery: RouteRecovery
   readonly #meshPeers: MeshPeers
   readonly #eviction: SessionEviction | undefined
@@ -360,7 +362,9 @@ export class BrokerNode implements NodeStatusSource {
     this.coordinator.addListener({
       onMembersChanged: members => this.#membersChanged(members),
       onKnownNodesChanged: () => {
-        if (this.#phase !== 'stopping') this.offlineNodes.update()
+        if (this.#phase === 'stopping') return
+        this.offlineNodes.update()
+        this.#updateStoredFormat()
       },
       onUnseenChanged: () => this.interest.setUnseen(this.coordinator.unseen.list.length),
       onLeaderChanged: leader => {
@@ -425,12 +429,18 @@ export class BrokerNode implements NodeStatusSource {
       peers,
       members.map(({ incarnation }) => incarnation),
     )
+    this.#updateStoredFormat()
     this.#replicaManager?.setMembers(this.coordinator.members)
     this.retainedReplication.setMembers(this.coordinator.members)
     this.offlineNodes.update()
     this.interest.setMembers(peers, this.coordinator.mayAcknowledge())
     this.#meshPeers.update()
     this.#serveWhenSynchronized()
+  }
+
+  #updateStoredFormat(): void {
+    const { members, knownNodes } = this.coordinator
+    this.#ports.journal.payloads.includesProperties = this.#sharedProperties.update(members, knownNodes)
   }
 
   #reportLoad(): void {

@@ -26,12 +26,16 @@ export class QueueRows {
     const isNew = rows.addPosition(message.position)
     const key = queuedKey(rows.prefix, message.position)
     const shared = this.#payloads.put(message.publication)
+    const reference = shared && {
+      ...shared,
+      propertyBytes: shared.length - message.publication.payload.length,
+    }
     const endsBatch = maySplit && writer.atomicBytes > limits.atomicWriteBytesMax
     let sequence: number
     if (endsBatch || writer.isBacklogged)
-      sequence = writer.putLazily(key, lazyEncoder(key, message, shared), isNew, endsBatch)
-    else if (isNew) sequence = writer.putNew(key, encodeQueued(key, message, shared))
-    else sequence = writer.put(key, encodeQueued(key, message, shared))
+      sequence = writer.putLazily(key, lazyEncoder(key, message, reference), isNew, endsBatch)
+    else if (isNew) sequence = writer.putNew(key, encodeQueued(key, message, reference))
+    else sequence = writer.put(key, encodeQueued(key, message, reference))
     this.#payloads.setReference(rows, message.position, shared)
     return sequence
   }

@@ -9,12 +9,7 @@ import type {
   WillRecord,
 } from '../../core/ports/storage/session-journal.ts'
 import { withQueuedStamp } from '../../core/retained/queued-stamp.ts'
-import {
-  decodeReference,
-  encodeReference,
-  REFERENCE_BYTES,
-  type PayloadReference,
-} from './payloads/payload-rows.ts'
+import { decodeReference, encodeReference, type PayloadReference } from './payloads/payload-rows.ts'
 import {
   PUBLICATION_BYTES_MIN,
   publicationBytes,
@@ -38,7 +33,8 @@ import { marksFormat, stringifyMarks, type SessionMarks } from './session-marks.
  *   queued message       flags (1: bits 0–1 QoS of the delivery, 2 its retain, 3 came by a shared subscription), count of
  *                        subscription identifiers (4), each of them (4), [group (2 + n), filter (2 + n)],
  *                        publication (publication-codec.ts)
- *   queued reference     like a queued message, with the SHA-256 (32) and length (4) of a shared payload in place of the payload
+ *   queued reference     like a queued message, with the SHA-256 (32) and length (4) of a shared payload in place of the payload.
+ *                        If the shared payload begins with the message's properties, their length (4) follows, and the row has none.
  *   released message     empty (a QoS 2 delivery after PUBREC)
  *   received identifier  empty, or the message id: incarnation (8), number (8), then a byte 1 if a previous owner received it
  *   known publication    empty (the id of a delivered message is in the key)
@@ -182,7 +178,14 @@ export function encodeQueued(
 ): Uint8Array {
   const { qos, retain, subscriptionIdentifiers, target } = record
   const stamped = withQueuedStamp(record)
-  const publication = reference === undefined ? stamped : { ...stamped, payload: encodeReference(reference) }
+  const publication =
+    reference === undefined
+      ? stamped
+      : {
+          ...stamped,
+          properties: reference.propertyBytes ? undefined : stamped.properties,
+          payload: encodeReference(reference),
+        }
   const targetBytes =
     target === undefined ? 0 : 4 + Buffer.byteLength(target.group) + Buffer.byteLength(target.filter)
   const bytes = allocate(
@@ -211,8 +214,8 @@ export function decodeQueueEntry(key: string, record: Uint8Array, position: numb
   const message = readQueued(key, unseal(key, record, kind, 5 + PUBLICATION_BYTES_MIN), position)
   if (kind === 'queued message') return message
   const { publication } = message
-  if (publication.payload.length !== REFERENCE_BYTES) throw corrupt(key, 'its length fields are inconsistent')
   const reference = decodeReference(publication.payload)
+  if (reference === undefined) throw corrupt(key, 'its length fields are inconsistent')
   return { ...message, publication: { ...publication, payload: NO_PAYLOAD }, reference }
 }
 

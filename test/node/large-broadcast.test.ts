@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { payloadOf } from '../../sim/clients/history.ts'
 import type { SimClient } from '../../sim/clients/sim-client.ts'
 import type { CrashDisk } from '../../sim/world/crash-disk.ts'
+import { brokerMessage } from '../../src/mqtt/own-publications.ts'
+import { encodeUserProperty } from '../../src/mqtt/wire/properties.ts'
 import { ClusterWorld } from './support/cluster-world.ts'
 
 const DEVICES = Array.from({ length: 8 }, (_, index) => `device-${index}`)
@@ -78,6 +80,37 @@ describe('a large broadcast to offline devices', function () {
       assert.equal(copiesMax(), 1)
       await assertDelivered('node-2')
     })
+
+  describe('whose size is in its properties', () => {
+    async function publishProperties(): Promise<void> {
+      const properties = Buffer.concat(['a', 'b'].map(name => encodeUserProperty(name, 'x'.repeat(40_000))))
+      const message = { ...brokerMessage('firmware', payloadOf('backend', 1), 1, false), properties }
+      world.node('node-0').broker!.mqtt.publications.publish(message)
+      await world.clock.advance(500)
+    }
+
+    it('is stored once per member through a failover', async () => {
+      await start(2)
+      await publishProperties()
+      assert.equal(copiesMax(), 1)
+      world.node('node-0').loseMachine()
+      await world.clock.advance(40_000)
+      assert.equal(copiesMax(), 1)
+      await assertDelivered('node-2')
+    })
+
+    it('is stored for each session while the release of an offline node is unknown', async () => {
+      await start(1)
+      world.node('node-2').shouldRestart = false
+      world.node('node-2').crash('test')
+      await world.clock.advance(20_000)
+      world.node('node-0').crash('test')
+      world.node('node-0').boot()
+      await world.clock.advance(20_000)
+      await publishProperties()
+      assert.equal(copiesMax(), DEVICES.length)
+    })
+  })
 
   it('crosses a link once when the sessions migrate, in snapshots and in tails', async () => {
     await start(1, { isDetailed: true })

@@ -16,13 +16,13 @@ export function isWorthSharing(byteCount: number, isRepeated: boolean, isBufferi
   )
 }
 
-/** Returns the payload in a buffer that does not change, and that is the same for all receivers. */
-export function lastingPayload({ payload, qos }: Publication): Uint8Array {
-  if (qos > 0) return payload
-  const known = copies.get(payload)
+/** Returns the publication's payload or properties in a buffer that does not change, and that is the same for all receivers. */
+export function lastingPayload({ payload, qos }: Publication, bytes = payload): Uint8Array {
+  if (qos > 0) return bytes
+  const known = copies.get(bytes)
   // The publisher may have reused its buffer for another message.
-  if (known?.equals(payload) === true) return known
-  const copy = Buffer.from(payload)
-  copies.set(payload, copy)
+  if (known?.equals(bytes) === true) return known
+  const copy = Buffer.from(bytes)
+  copies.set(bytes, copy)
   return copy
 }

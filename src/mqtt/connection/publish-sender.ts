@@ -211,9 +211,17 @@ export class PublishSender implements SessionClient {
     return true
   }
 
-  #sharesPayload({ payload }: Publication): boolean {
-    if (payload.length < limits.sharedPayloadBytesMin) return false
-    return isWorthSharing(payload.length, this.#services.encoder.isRepeated(payload), this.#pendingBytes > 0)
+  #sharesPayload(publication: Publication): boolean {
+    const { payload } = publication
+    const byteCount = payload.length + (this.#largeProperties(publication)?.length ?? 0)
+    if (byteCount < limits.sharedPayloadBytesMin) return false
+    return isWorthSharing(byteCount, this.#services.encoder.isRepeated(payload), this.#pendingBytes > 0)
+  }
+
+  /** Returns the properties if this client is sent them, and they are large enough to be shared with the payload. */
+  #largeProperties({ properties }: Publication): Uint8Array | undefined {
+    const isLarge = properties !== undefined && properties.length >= limits.sharedPayloadBytesMin
+    return isLarge && this.#output.version === 5 ? properties : undefined
   }
 
   /** True if `appendRun` may copy a shareable payload that has other receivers, and the stream would keep that copy. */
@@ -233,11 +241,24 @@ export class PublishSender implements SessionClient {
     const length = encoder.measure(publication, version, qos, extras)
     if (length > packetBytesMax) return false
     this.#assignAlias(topic, extras)
-    const buffer = this.#output.reserve(length - payload.length)
+    const properties = this.#largeProperties(publication)
+    const sharedBytes = payload.length + (properties?.length ?? 0)
+    const buffer = this.#output.reserve(length - sharedBytes)
     const nowMs = this.#nowFor(publication)
-    const packetIdAt = encoder.write(buffer, at, publication, version, qos, retain, nowMs, extras, true)
+    const packetIdAt = encoder.write(
+      buffer,
+      at,
+      publication,
+      version,
+      qos,
+      retain,
+      nowMs,
+      extras,
+      sharedBytes,
+    )
     if (qos > 0) patchHeader(buffer, at, packetIdAt, delivery)
-    this.#output.sendShared(lastingPayload(publication), qos > 0)
+    if (properties !== undefined) this.#output.sendShared(lastingPayload(publication, properties), qos > 0)
+    if (payload.length > 0) this.#output.sendShared(lastingPayload(publication), qos > 0)
     stats.payloadBytesSent += payload.length
     return true
   }

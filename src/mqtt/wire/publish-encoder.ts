@@ -111,7 +111,10 @@ export class PublishEncoder {
     return 1 + varintBytes(this.#remaining) + this.#remaining
   }
 
-  /** Writes the measured packet at `start` with packet identifier 0. Returns that field's offset; -1 at QoS 0. */
+  /**
+   * Writes the measured packet at `start` with packet identifier 0. Returns that field's offset; -1 at QoS 0. `omittedBytes` at its end are
+   * left to the caller: none, the payload, or the payload and the publication's properties.
+   */
   write(
     bytes: Buffer,
     start: number,
@@ -121,8 +124,9 @@ export class PublishEncoder {
     retain: boolean,
     nowMs: number,
     extras = NO_EXTRAS,
-    omitsPayload = false,
+    omittedBytes = 0,
   ): number {
+    const { properties, payload } = publication
     const topic = this.#topicBuffer
     const topicBytes = this.#topicBytes
     bytes[start] = (packetType.publish << 4) | (qos << 1) | (retain ? 1 : 0)
@@ -140,9 +144,13 @@ export class PublishEncoder {
     }
     if (version === 5) {
       at = writeVarint(bytes, at, this.#propertyBytes)
-      at = writeProperties(bytes, at, publication, extras, nowMs)
+      at = writeOwnProperties(bytes, at, publication, extras, nowMs)
+      if (properties !== undefined && omittedBytes <= payload.length) {
+        bytes.set(properties, at)
+        at += properties.length
+      }
     }
-    if (!omitsPayload) bytes.set(publication.payload, at)
+    if (omittedBytes === 0) bytes.set(payload, at)
     return packetIdAt
   }
 
@@ -183,10 +191,11 @@ function propertiesLength({ properties, expiresAtMs }: Publication, extras: Publ
   return length
 }
 
-function writeProperties(
+/** Writes the properties that the broker adds to those of the publisher. */
+function writeOwnProperties(
   bytes: Buffer,
   start: number,
-  { properties, expiresAtMs }: Publication,
+  { expiresAtMs }: Publication,
   { topicAlias, subscriptionIdentifiers }: PublishExtras,
   nowMs: number,
 ): number {
@@ -202,10 +211,6 @@ function writeProperties(
   for (const identifier of subscriptionIdentifiers) {
     bytes[at++] = property.subscriptionIdentifier
     at = writeVarint(bytes, at, identifier)
-  }
-  if (properties !== undefined) {
-    bytes.set(properties, at)
-    at += properties.length
   }
   return at
 }

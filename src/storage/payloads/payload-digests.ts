@@ -16,7 +16,7 @@ export class PayloadDigests {
   #copied = new Set<number>()
 
   /** Returns undefined if the payload is not worth sharing. With `isStored`, the call counts as a copy of the message. */
-  of({ payload, id }: Publication, isStored: boolean): string | undefined {
+  of(payload: Uint8Array, { id }: Publication, isStored: boolean): string | undefined {
     if (payload.length < limits.sharedPayloadBytesMin) return undefined
     const known = this.#digests.get(payload)
     if (known !== undefined) return known

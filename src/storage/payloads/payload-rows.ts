@@ -11,10 +11,12 @@ export interface PayloadReference {
   /** SHA-256 of the payload, in base64url. */
   readonly digest: string
   readonly length: number
+  /** The length of the message's properties if they precede its payload in the shared row; otherwise 0 or absent. */
+  readonly propertyBytes?: number
 }
 
 const DIGEST_BYTES = 32
-export const REFERENCE_BYTES = DIGEST_BYTES + 4
+const REFERENCE_BYTES = DIGEST_BYTES + 4
 
 export function payloadKey({ digest }: PayloadReference): string {
   return PAYLOADS_PREFIX + digest
@@ -31,14 +33,22 @@ export function decodePayload(key: string, row: Uint8Array): Uint8Array {
   return unseal(key, row, 'shared payload', 0).subarray(BODY_AT, bodyEnd(row))
 }
 
-export function encodeReference({ digest, length }: PayloadReference): Uint8Array {
-  const bytes = Buffer.allocUnsafe(REFERENCE_BYTES)
+export function encodeReference({ digest, length, propertyBytes = 0 }: PayloadReference): Uint8Array {
+  const bytes = Buffer.allocUnsafe(REFERENCE_BYTES + (propertyBytes > 0 ? 4 : 0))
   bytes.write(digest, 'base64url')
   bytes.writeUInt32BE(length, DIGEST_BYTES)
+  if (propertyBytes > 0) bytes.writeUInt32BE(propertyBytes, REFERENCE_BYTES)
   return bytes
 }
 
-export function decodeReference(encoded: Uint8Array): PayloadReference {
+/** Returns undefined if the length is wrong. */
+export function decodeReference(encoded: Uint8Array): PayloadReference | undefined {
+  const hasProperties = encoded.length === REFERENCE_BYTES + 4
+  if (encoded.length !== REFERENCE_BYTES && !hasProperties) return undefined
   const bytes = Buffer.from(encoded)
-  return { digest: bytes.toString('base64url', 0, DIGEST_BYTES), length: bytes.readUInt32BE(DIGEST_BYTES) }
+  return {
+    digest: bytes.toString('base64url', 0, DIGEST_BYTES),
+    length: bytes.readUInt32BE(DIGEST_BYTES),
+    propertyBytes: hasProperties ? bytes.readUInt32BE(REFERENCE_BYTES) : 0,
+  }
 }

@@ -9,6 +9,7 @@ import { corrupt } from '../record-seal.ts'
 import { queuedKey } from '../session-keys.ts'
 import type { QueueRow, ReferringRow } from '../session-record-codec.ts'
 import type { RowsByClient, SessionRows } from '../session-rows.ts'
+import { MessageBodies } from './message-bodies.ts'
 import { PayloadDigests } from './payload-digests.ts'
 import { PayloadReader, type ReadablePayload } from './payload-reader.ts'
 import { decodePayload, encodePayload, payloadKey, PAYLOADS_PREFIX } from './payload-rows.ts'
@@ -33,9 +34,11 @@ interface SharedPayload extends ReadablePayload {
  * leave an unreferenced payload, which `deleteUnused` deletes, but no dangling reference.
  */
 export class StoreSharedPayloads implements SharedPayloads {
+  includesProperties = false
   readonly #writer: JournalWriter
   readonly #active: Pick<RowsByClient, 'peek'>
   readonly #digests = new PayloadDigests()
+  readonly #bodies = new MessageBodies()
   readonly #reader: PayloadReader
   readonly #byDigest = new Map<string, SharedPayload>()
   /** The payload that each queue position refers to. */
@@ -68,14 +71,14 @@ export class StoreSharedPayloads implements SharedPayloads {
     if (payload === undefined) throw corrupt(queuedKey(rows.prefix, row.position), 'its payload is missing')
     payload.expiresAtMs = Math.max(payload.expiresAtMs, row.publication.expiresAtMs ?? Infinity)
     this.setReference(rows, row.position, payload)
-    return isNeeded ? withPayload(row, this.#reader.readSync(payload)) : row
+    return isNeeded ? this.#withPayload(row, this.#reader.readSync(payload)) : row
   }
 
   /** Stores the payload unless it is stored already. Returns undefined if it belongs in the message's row instead. */
   put(publication: Publication): SharedPayload | undefined {
-    const digest = this.#digests.of(publication, true)
+    const bytes = this.#sharedPartOf(publication)
+    const digest = this.#digests.of(bytes, publication, true)
     if (digest === undefined) return undefined
-    const bytes = publication.payload
     const known = this.#byDigest.get(digest)
     const isMedium = bytes.length <= limits.mediumPayloadBytesMax
     if (known === undefined && isMedium && this.count >= MEDIUM_PAYLOADS_MAX) return undefined
@@ -121,14 +124,26 @@ export class StoreSharedPayloads implements SharedPayloads {
   }
 
   intern<Message extends { readonly publication: Publication }>(message: Message): Message {
+    if (this.count === 0) return message
     const { publication } = message
-    const digest = this.count === 0 ? undefined : this.#digests.of(publication, false)
+    const bytes = this.#sharedPartOf(publication)
+    const digest = this.#digests.of(bytes, publication, false)
     const known = digest === undefined ? undefined : this.#byDigest.get(digest)
     if (known === undefined) return message
-    return {
-      ...message,
-      publication: { ...publication, payload: this.#reader.intern(known, publication.payload) },
-    }
+    const parts = this.#bodies.split(
+      this.#reader.intern(known, bytes),
+      bytes.length - publication.payload.length,
+    )
+    return { ...message, publication: { ...publication, ...parts } }
+  }
+
+  #sharedPartOf(publication: Publication): Uint8Array {
+    return this.includesProperties ? this.#bodies.join(publication) : publication.payload
+  }
+
+  #withPayload({ reference, ...row }: ReferringRow, bytes: Uint8Array): QueuedRecord {
+    const parts = this.#bodies.split(bytes, reference.propertyBytes ?? 0)
+    return { ...row, publication: { ...row.publication, ...parts } }
   }
 
   /** Adds the payloads to the first rows of `page`. A message whose payload is deleted or lost becomes undefined. */
@@ -142,7 +157,7 @@ export class StoreSharedPayloads implements SharedPayloads {
     if (!('reference' in row)) return row
     const payload = this.#byDigest.get(row.reference.digest)
     const bytes = payload && (await this.#reader.read(payload))
-    return bytes && withPayload(row, bytes)
+    return bytes && this.#withPayload(row, bytes)
   }
 
   /** Like `RecoverRow`, for a message's row and the payload that it refers to. */
@@ -180,8 +195,4 @@ export class StoreSharedPayloads implements SharedPayloads {
     const key = payloadKey(payload)
     this.#writer.deleteLazily(key, key)
   }
-}
-
-function withPayload({ reference: _reference, ...row }: ReferringRow, payload: Uint8Array): QueuedRecord {
-  return { ...row, publication: { ...row.publication, payload } }
 }

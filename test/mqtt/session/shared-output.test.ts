@@ -61,6 +61,25 @@ describe('the output buffers of a broadcast', () => {
         }
       })
 
+    for (const text of ['', 'small'])
+      it(`share large properties beside the payload '${text}' at QoS ${qos}`, async () => {
+        const fleet = await subscribeFleet(qos)
+        const correlationData = IMAGE.subarray(0, 60_000)
+        const properties = { correlationData, contentType: 'x'.repeat(10_000) }
+        const backend = await harness.connect('backend')
+        const packet = { topic: 'firmware', payload: text, qos, retain: false, dup: false, messageId: 1 }
+        backend.send({ cmd: 'publish', ...packet, properties })
+        await harness.settle()
+        // Each property has an identifier and a length.
+        const writes = written.filter(bytes => bytes.length === 70_000 + 2 * 3)
+        assert.deepEqual([writes.length, new Set(writes.map(({ buffer }) => buffer)).size], [8, 1])
+        for (const [i, client] of fleet.entries())
+          assert.deepEqual(
+            client.of('publish').map(each => [String(each.payload), each.properties?.correlationData]),
+            [[text, i % 3 === 0 ? undefined : correlationData]],
+          )
+      })
+
     it(`share a medium-sized payload among slow clients at QoS ${qos}`, async () => {
       for (const client of await subscribeFleet(qos)) client.isStalled = true
       await publish(Buffer.from('notice'), qos)
