@@ -23,6 +23,8 @@ describe('A node that has yet to stop after a failed write', () => {
       await world.clock.advance(30_000)
       subscriber.connect()
       await world.clock.advance(5000)
-      assert.deepEqual(world.receivedBy('subscriber').sort(), [payloadOf('first', 1), payloadOf('late', 1)])
+      // The failed write may have reached the disk, in which case its QoS 1 message arrives twice (PROTOCOL 15.4).
+      const received = new Set(world.receivedBy('subscriber'))
+      assert.deepEqual(received, new Set([payloadOf('first', 1), payloadOf('late', 1)]))
     })
 })
