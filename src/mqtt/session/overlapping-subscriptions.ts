@@ -33,7 +33,7 @@ export class OverlappingSubscriptions {
   resolve(given: LocalMatch, { publisher }: Publication): LocalMatch {
     const { clientId } = given.subscriber
     const match =
-      publisher === clientId
+      publisher === clientId && !given.noLocal
         ? mergeSubscriptions(subscriptionsIn(given).filter(({ noLocal }) => !noLocal)) // [MQTT-3.8.3-3]
         : given
     if (match.parts === undefined || match.subscriptionIdentifiers.length === 0) return match
