@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import { RE2JS } from 're2js'
 import type { RuleSource } from '../../core/ports/access-policy.ts'
 import { ClientAcl } from '../../src/auth/client-acl.ts'
 import { CachedRights } from '../../src/auth/client-rules.ts'
 import { sharedAclOf, sourcesOf } from '../../src/auth/directory/shared-acl.ts'
 import { ClientConditions, nameMatches } from '../../src/auth/emqx/client-conditions.ts'
+import { RuleMatcher } from '../../src/auth/matcher/rule-matcher.ts'
 import { aclOf } from './acl-files.ts'
 
 const FEW = 10
@@ -129,9 +131,19 @@ describe('the cost of an ACL check', () => {
       assert.equal((await costsWith(form, MANY)).message, (await costsWith(form, FEW)).message)
   })
 
+  it('includes no memory for each pair of the clients and topics of one rule', async () => {
+    const listOf = (item: (k: number) => string) => Array.from({ length: 100 }, (_, k) => item(k)).join()
+    const add = mock.method(RuleMatcher.prototype, 'add')
+    const text = `{allow, {'or', [${listOf(k => `{user, "u${k}"}`)}]}, all, [${listOf(k => `"t${k}"`)}]}.`
+    const acl = await aclOf('emqx', text).finally(() => mock.restoreAll())
+    assert.equal(add.mock.callCount(), 100)
+    const mayRead = (username: string) => new CachedRights([acl], { clientId: 'c', username }).mayRead('t7')
+    assert.deepEqual(['u0', 'u99', 'u100'].map(mayRead), [true, true, false])
+  })
+
   it('includes no memory per client for conditions that many clients meet', () => {
     const conditions = new ClientConditions()
-    for (let k = 0; k < MANY; k++) conditions.idOf(nameMatches('username', `ops|${k}`, () => true)[0]!)
+    for (let k = 0; k < MANY; k++) conditions.idOf(nameMatches('username', `ops|${k}`, () => true))
     const [one, other] = ['a', 'b'].map(clientId => conditions.metBy({ clientId, username: 'ops' }))
     assert.equal(one?.size, MANY + 1)
     assert.equal(one, other)

@@ -41,6 +41,8 @@ const FORMER_PLACEHOLDERS = new Map(
   Object.entries({ '%u': '${username}', '%c': '${clientid}', '%cida': '${%cida}', '%cna': '${%cna}' }),
 )
 const PLACEHOLDER = /\$\{([^{}]*)\}/g
+/** Keeps a rule with many alternatives and many topics from needing memory for each pair. */
+const SPLIT_MAX = 8
 
 type TopicSpec = Pick<RuleSpec, 'filter' | 'isExact' | 'dollarTopics'>
 
@@ -97,8 +99,10 @@ class AclConf {
     this.acl.isEmpty = false
     if (actions === undefined) return
     const position = this.#position++
-    for (const tests of who) {
-      const id = this.acl.conditions.idOf(tests)
+    // With a condition for each alternative, a client that many rules name beside others meets only one condition.
+    const isSplit = Math.min(who.length, topics.length) <= SPLIT_MAX
+    for (const alternatives of isSplit ? who.map(tests => [tests]) : [who]) {
+      const id = this.acl.conditions.idOf(alternatives)
       for (const topic of topics) this.#addRule(line, { position, isAllowed, actions, who: id, ...topic })
     }
   }

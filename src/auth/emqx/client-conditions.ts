@@ -55,15 +55,15 @@ export function allOf(parts: readonly Who[]): Who {
 
 function asOneTest(who: Who): NameTest {
   return {
-    key: who.map(keyOf).join(),
+    key: keyOf(who),
     field: 'clientId',
     prefix: '',
     passes: client => who.some(tests => tests.every(({ passes }) => passes(client))),
   }
 }
 
-function keyOf(tests: readonly NameTest[]): string {
-  return JSON.stringify(tests.map(({ key }) => key))
+function keyOf(who: Who): string {
+  return JSON.stringify(who.map(tests => tests.map(({ key }) => key)))
 }
 
 /** The literal characters after `^`, except for one that a repetition may apply to. */
@@ -92,20 +92,26 @@ interface Condition {
 }
 
 export class ClientConditions {
-  readonly #ids = new Map([[keyOf([]), EVERYONE]])
-  /** Each condition is listed under the prefix of one of its tests. */
+  readonly #ids = new Map<string, number>()
+  /** Each alternative is listed under the prefix of one of its tests. */
   readonly #byPrefix = { username: new Map<string, Condition[]>(), clientId: new Map<string, Condition[]>() }
   readonly #prefixLengths = new Set<number>()
   readonly #byClient = new WeakMap<AccessClient, ReadonlySet<number>>()
   readonly #sharedSets = new Map<string, ReadonlySet<number>>()
 
-  /** Returns the `AclRule.who` for the clients that pass all these tests. */
-  idOf(tests: readonly NameTest[]): number {
-    const key = keyOf(tests)
+  /** Returns the `AclRule.who` for these clients. */
+  idOf(who: Who): number {
+    if (who.some(tests => tests.length === 0)) return EVERYONE
+    const key = keyOf(who)
     const known = this.#ids.get(key)
     if (known !== undefined) return known
-    const id = this.#ids.size
+    const id = this.#ids.size + 1
     this.#ids.set(key, id)
+    for (const tests of who) this.#list(id, tests)
+    return id
+  }
+
+  #list(id: number, tests: readonly NameTest[]): void {
     const costOf = ({ field, prefix }: NameTest): number =>
       prefix === '' ? Infinity : (this.#byPrefix[field].get(prefix)?.length ?? 0)
     const { field, prefix } = tests.reduce((best, test) => (costOf(test) < costOf(best) ? test : best))
@@ -113,12 +119,11 @@ export class ClientConditions {
     listed.push({ id, tests })
     this.#byPrefix[field].set(prefix, listed)
     this.#prefixLengths.add(prefix.length)
-    return id
   }
 
   /** The result is cached, so that regular expressions run once per client instead of once per topic. */
   metBy(client: AccessClient): ReadonlySet<number> {
-    if (this.#ids.size === 1) return ONLY_EVERYONE
+    if (this.#ids.size === 0) return ONLY_EVERYONE
     let met = this.#byClient.get(client)
     if (met === undefined) {
       met = this.#setOf([EVERYONE, ...this.#find('username', client), ...this.#find('clientId', client)])
