@@ -158,8 +158,12 @@ export interface RetainedReplica {
   readonly entryCount: number
   /** True if entries were rejected for lack of space and space is still short, so anti-entropy would not help. */
   readonly isShort: boolean
-  /** `hasSpareQuota` is true for a tenant's topic while the tenant is far from its limits. */
-  readonly limits: { hasSpareQuota(topic: string): boolean }
+  readonly limits: {
+    /** True for a tenant's topic while the tenant is far from its limits. */
+    hasSpareQuota(topic: string): boolean
+    /** True if the latest change created the topic, while the store is near `retained.messagesMax` or `retained.bytesMax`. */
+    isNewNearLimit(topic: string): boolean
+  }
   newTopicSet(): TopicSet
   /** Sum of all buckets' checksums, unsigned 32 bits. */
   readonly checksum: number

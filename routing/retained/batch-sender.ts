@@ -133,8 +133,10 @@ export class BatchSender {
       holders.find(this.#isBackup) ?? interested.find(this.#isBackup) ?? this.#bestOf(this.#backups)
     const lastBackup = backup === undefined ? undefined : this.#lastBackup(backup)
     // Members read the broker's own topics, such as the interest summaries of cluster links, without subscribing. They also need a
-    // tenant's current usage near its quota.
-    const isUrgent = entry.topic.startsWith('$') && !replica.limits.hasSpareQuota(entry.topic)
+    // tenant's current usage near its quota. A member at a limit accepts an update only if it knows the topic.
+    const isUrgent =
+      (entry.topic.startsWith('$') && !replica.limits.hasSpareQuota(entry.topic)) ||
+      replica.limits.isNewNearLimit(entry.topic)
     const isForAll = lastBackup === undefined || isUrgent
     const nowMs = clock.now()
     const mayBeBackdated = this.#isRecentWill(entry)

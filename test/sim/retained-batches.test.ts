@@ -47,6 +47,22 @@ describe('batches of retained messages', function () {
     assert.equal(stats.batches, batches, 'an idle node sends no batches')
   })
 
+  for (const retained of [{ retainedMessagesMax: 10 }, { retainedBytesMax: 200 }])
+    it(`omit a new topic near ${Object.keys(retained).join()}, so that any node accepts its update`, async () => {
+      await startWithPending({ retained })
+      const { limits } = stage.broker(0).mqtt.retained
+      let topic = ''
+      for (let count = 0; limits.hasRoomFor('another', 1, 0); count++)
+        await stage.publish(0, (topic = `device/${count}`), 'online')
+      await stage.pass(10)
+      // Fill node 2 too, if the other new topics are still in a batch.
+      for (let count = 0; stage.broker(2).mqtt.retained.limits.hasRoomFor('another', 1, 0); count++)
+        await stage.publish(2, `filler/${count}`, 'online')
+      await stage.publish(2, topic, 'offline')
+      await stage.pass(3000)
+      for (const node of [0, 1, 2]) assert.equal(await stage.valueOn(node, topic), 'offline')
+    })
+
   it('carry a backdated will, unless it is nearly as old as the oldest tombstones', async () => {
     await startWithPending()
     const { sessions, retained } = stage.broker(0).mqtt

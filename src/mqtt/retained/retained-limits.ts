@@ -28,9 +28,9 @@ const STATUS_BYTES_MAX = 128
  * margin keeps that error from causing a refusal.
  */
 const LOOKUP_MARGIN_MESSAGES = 64
-/** Other members count batched messages about two seconds late, so a tenant's messages are batched only this far from its limits. */
+/** Other members count batched messages about two seconds late, so new topics and a tenant's messages are batched only this far from a limit. */
 const SPARE_MESSAGES_MIN = 10_000
-const SPARE_BYTES_SHARE_MIN = 0.1
+const SPARE_SHARE_MIN = 0.1
 
 /** Its `LimitUsage` describes this member's own store. */
 export class RetainedLimits implements LimitUsage {
@@ -46,6 +46,7 @@ export class RetainedLimits implements LimitUsage {
   readonly #services: LimitServices
   readonly #sharing: () => RetainedSharing | undefined
   readonly #log: ThrottledLog
+  #newestTopic: string | undefined
 
   constructor(index: RetainedIndex, services: LimitServices, sharing: () => RetainedSharing | undefined) {
     this.#sharing = sharing
@@ -114,9 +115,20 @@ export class RetainedLimits implements LimitUsage {
   hasSpareQuota(topic: string): boolean {
     const tenant = this.#activeTenantOf(topic)
     if (tenant === undefined || this.#sharing()?.view?.hasTenantUsage === false) return false
-    const spareBytes = SPARE_BYTES_SHARE_MIN * this.#services.options.retainedBytesMax
+    const spareBytes = SPARE_SHARE_MIN * this.#services.options.retainedBytesMax
     return (
       !this.#exceedsTenantCount(tenant, SPARE_MESSAGES_MIN) && !this.#exceedsTenantBytes(tenant, spareBytes)
+    )
+  }
+
+  /** True if the topic was just created, and some member may be near a limit. Each one stores a different part of the large payloads. */
+  isNewNearLimit(topic: string): boolean {
+    if (topic !== this.#newestTopic) return false
+    const { retainedMessagesMax, retainedBytesMax } = this.#services.options
+    const { count, byteCount } = this.#usage
+    return (
+      retainedMessagesMax - count <= Math.min(SPARE_MESSAGES_MIN, SPARE_SHARE_MIN * retainedMessagesMax) ||
+      retainedBytesMax - byteCount - this.absentBytes <= SPARE_SHARE_MIN * retainedBytesMax
     )
   }
 
@@ -166,6 +178,7 @@ export class RetainedLimits implements LimitUsage {
   changed(topic: string, before: RetainedEntry | undefined, after: RetainedEntry | undefined): void {
     const added = messageCount(after) - messageCount(before)
     const absentBytes = (after?.absentBytes ?? 0) - (before?.absentBytes ?? 0)
+    this.#newestTopic = added > 0 ? topic : undefined
     this.count += added
     this.absentBytes += absentBytes
     const tenant = tenantOfTopic(topic)
