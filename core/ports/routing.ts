@@ -432,10 +432,7 @@ export interface PublishRouter {
    * numbers may therefore be missing.
    */
   seenUpTo(): readonly MessageId[]
-  /**
-   * Returns the remembered ids of relayed messages (see `seenUpTo`), except wills, that are above the highest id received directly from
-   * their incarnation.
-   */
+  /** Returns the remembered ids of relayed messages (see `seenUpTo`), except wills, that are above those of `receivedUpTo`. */
   receivedBeyond(): readonly MessageId[]
   /** Call before a session that has migrated here is activated; see `SeenEarlier.incarnations`. */
   noteArrival(): void
