@@ -14,6 +14,15 @@ export const eligibility = {
 
 export type Eligibility = (typeof eligibility)[keyof typeof eligibility]
 
+/** The facts about a waiting shared-subscription message that decide which members it may move to. */
+export interface BacklogEntry {
+  /** The hash of its key; 0 unless the strategy is keyed. */
+  readonly ticket: number
+  readonly topic: string
+  /** See `packetBytesOf`. */
+  readonly packetBytes: number
+}
+
 /** Member counts up to this value are announced exactly. */
 const EXACT_MAX = 16
 

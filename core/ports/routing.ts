@@ -1,7 +1,7 @@
 import type { ClientId, Incarnation, NodeId } from '../ids.ts'
 import type { MessageId, Publication } from '../publication.ts'
 import type { QoS } from '../qos.ts'
-import type { Eligibility } from '../shared-members.ts'
+import type { BacklogEntry, Eligibility } from '../shared-members.ts'
 import type { RemoteNodeInterest } from './remote-node-interest.ts'
 import type { StatusOrder } from './retained.ts'
 
@@ -93,15 +93,6 @@ export interface LocalDelivery {
   readonly tails?: readonly unknown[]
   /** Queues a forward that expired before it arrived, but only if the session is migrating away. */
   deliverExpired?(publication: Publication, match: LocalMatch, from?: NodeId): void
-}
-
-/** The facts about a waiting shared-subscription message that decide which members it may move to. */
-export interface BacklogEntry {
-  /** The hash of its key; 0 unless the strategy is keyed. */
-  readonly ticket: number
-  readonly topic: string
-  /** See `packetBytesOf`. */
-  readonly packetBytes: number
 }
 
 export interface SharedGroup {

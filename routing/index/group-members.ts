@@ -1,7 +1,7 @@
 import { limits } from '../../core/limits.ts'
-import type { BacklogEntry, LocalDelivery, LocalSubscription, SharedGroup } from '../../core/ports/routing.ts'
+import type { LocalDelivery, LocalSubscription, SharedGroup } from '../../core/ports/routing.ts'
 import { packetBytesOf, type Publication } from '../../core/publication.ts'
-import { eligibility, type Eligibility } from '../../core/shared-members.ts'
+import { eligibility, type BacklogEntry, type Eligibility } from '../../core/shared-members.ts'
 
 /**
  * The local members of one shared subscription, sorted by client id. The search for a recipient starts at the

@@ -1,7 +1,8 @@
 /** The ASK_DEMAND and DEMAND frames (WIRE.md). Decoders return undefined for a malformed frame. */
 import { ByteReader, malformed } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
-import type { BacklogEntry, SharedTarget } from '../../core/ports/routing.ts'
+import type { SharedTarget } from '../../core/ports/routing.ts'
+import type { BacklogEntry } from '../../core/shared-members.ts'
 import { frameKind } from './forward-codec.ts'
 
 /** Describes waiting messages of one shared subscription. */

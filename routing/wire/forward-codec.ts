@@ -146,7 +146,8 @@ function encodeTarget(target: SharedTarget, { publisherKey, isBacklog }: Publica
   const { group, filter, among } = target
   const isTooLong = publisherKey !== undefined && Buffer.byteLength(group) > HASHED_GROUP_BYTES_MAX
   const key = isTooLong ? '0' : publisherKey?.toString(16)
-  const marks = (isBacklog === true ? BACKLOG_MARK : '') + (among === undefined ? '' : AMONG_MARK + among)
+  const marks =
+    (isBacklog === true ? BACKLOG_MARK : '') + (among === undefined ? '' : `${AMONG_MARK}${among}`)
   const rest = marks === '' ? key : `${key ?? 0}${marks}`
   const name = rest === undefined ? group : group + KEY_MARK + rest
   const texts = [encoder.encode(name), encoder.encode(filter)]

@@ -88,9 +88,7 @@ describe('shared payloads in the session journal', () => {
         ...(await journal.readQueue('a', 0, 1)),
       ]
       assert.deepEqual(entries, Array.from({ length: DEVICES.length + 1 }, record))
-      const buffers = new Set(
-        entries.slice(0, -1).map(entry => (entry as QueuedRecord).publication.properties),
-      )
+      const buffers = new Set(entries.slice(0, -1).map(entry => entry.publication.properties))
       assert.equal(buffers.size, isEnabled ? 1 : DEVICES.length)
       for (const device of DEVICES) restarted.journal.dequeue(device, 0)
       assert.equal(await store.copiesOf(IMAGE), 0)

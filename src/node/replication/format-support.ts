@@ -10,7 +10,7 @@ interface KnownNodes {
 /** Tracks whether every node that may come to host a replica can read a stored format. */
 export class FormatSupport {
   readonly #capability: Capability
-  /** The nodes that had the capability when they were last members, and those that lacked it. */
+  /** Whether each node had the capability when it was last a member. */
   readonly #isSupported = new Map<NodeId, boolean>()
 
   constructor(capability: Capability) {
