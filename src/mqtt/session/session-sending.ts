@@ -2,7 +2,7 @@
  * Sends a `Session`'s messages to its client, and completes their exchanges. It is a base class, so that a session costs no further object.
  */
 import { limits } from '../../../core/limits.ts'
-import type { LocalMatch, LocalSubscription } from '../../../core/ports/routing.ts'
+import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { QueuedRecord } from '../../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
@@ -18,7 +18,6 @@ export function keepsRetain({ retain }: Publication, { retainAsPublished }: Loca
 }
 
 export abstract class SessionSending extends SessionQueue {
-  abstract readonly subscriptions: Iterable<readonly [filter: string, LocalSubscription]>
   abstract mayRead(topic: string, group?: string): boolean
 
   /**
