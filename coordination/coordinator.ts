@@ -137,11 +137,8 @@ export class Coordinator {
       ...context,
       delayMs: leaseTtlMs / 2,
       members: () => this.members,
-      // Only a node on peer leases gets current reports from its witnesses. Any other sees whose key has expired.
-      reachesStore: (member): boolean =>
-        this.presence.isOnPeerLeases
-          ? peerLeases.reachesStore(member)
-          : this.#membership.isRegistered(member),
+      isRegistered: member => this.#membership.isRegistered(member),
+      peerLeases,
     })
     const presenceContext = { ...context, epoch, clock: ports.systemClock ?? clock }
     const presence = (this.presence = new Presence(presenceContext, lease, registration, peerLeases, {

@@ -14,7 +14,8 @@ interface StoreIsolationContext {
   /** Nodes notice the start and the end of a general outage at different times. This delay covers the difference. */
   readonly delayMs: number
   members(): readonly Member[]
-  reachesStore(member: Member): boolean
+  isRegistered(member: Member): boolean
+  readonly peerLeases: { reachesStore(member: Member): boolean }
 }
 
 export class StoreIsolation {
@@ -47,10 +48,13 @@ export class StoreIsolation {
 
   /** A machine counts if all its workers reach the store. A promoted replica is not a machine. */
   #isMachineIsolated(isOnPeerLeases: boolean): boolean {
-    const { nodeId } = this.#context
+    const { nodeId, peerLeases } = this.#context
     const members = this.#context.members().filter(({ standIn }) => standIn === undefined)
+    // Only a node on peer leases gets current reports from its witnesses. Any other sees whose key has expired.
     const cutOff = members.filter(member =>
-      member.nodeId === nodeId ? isOnPeerLeases : !this.#context.reachesStore(member),
+      isOnPeerLeases
+        ? member.nodeId === nodeId || !peerLeases.reachesStore(member)
+        : member.nodeId !== nodeId && !this.#context.isRegistered(member),
     )
     const machine = machineOf(members.find(member => member.nodeId === nodeId) ?? { nodeId })
     const isCutOff = isOnPeerLeases || cutOff.some(member => machineOf(member) === machine)
