@@ -83,10 +83,13 @@ function withoutRepeats(deliveries: readonly Delivery[]): Delivery[] {
   const contents = new Map<string, string>()
   const lastWrites = new Map<string, string>()
   return deliveries.filter(delivery => {
-    const { isWrite, label, qos, content } = delivery
+    const { isWrite, isEmpty, label, qos, content } = delivery
     if (!isWrite) return true
     const stream = streamOf(delivery)
-    const isRepeat = contents.get(`${stream} ${label}`) === content && lastWrites.get(stream) !== label
+    const original = contents.get(`${stream} ${label}`)
+    // A tombstone keeps no properties.
+    const isUnchanged = original === content || (original !== undefined && isEmpty)
+    const isRepeat = isUnchanged && lastWrites.get(stream) !== label
     contents.set(`${stream} ${label}`, content)
     lastWrites.set(stream, label)
     return !isRepeat || qos === 2

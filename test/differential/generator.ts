@@ -314,10 +314,12 @@ class Generator {
 
   #subscribeApp(app: Client, name: string): Step {
     const filter = `${this.#name}/${name}`
-    const other = [...app.subscriptions.values()].find(old => old.filter.startsWith(`${this.#name}/`))
-    const qos = other?.qos ?? this.#pick(QOS)
-    if (app.version === 4) return this.#subscribe(app, { filter, qos })
-    const { nl = this.#chance(0.2), rap = this.#chance(0.3) } = other ?? {}
+    if (app.version === 4) {
+      const other = [...app.subscriptions.values()].find(old => old.filter.startsWith(`${this.#name}/`))
+      return this.#subscribe(app, { filter, qos: other?.qos ?? this.#pick(QOS) })
+    }
+    const qos = this.#pick(QOS)
+    const { nl = this.#chance(0.2), rap = this.#chance(0.3) } = app.subscriptions.get(filter) ?? {}
     const identifier = FILTERS.indexOf(name) + 1
     return this.#subscribe(app, { filter, qos, identifier, nl, rap, rh: nl ? 2 : this.#pick([0, 0, 1, 2]) })
   }

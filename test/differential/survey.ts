@@ -30,7 +30,7 @@ export function compareWithMosquitto(from: number, seeds: number): void {
   before(async function () {
     this.timeout(600_000)
     directory = await mkdtemp(join(tmpdir(), 'grapevine-differential-'))
-    const flags = { ...strictBarrierFlags }
+    const flags = { ...strictBarrierFlags, 'mqtt.overlappingSubscriptions': 'separate' }
     mosquitto = await Mosquitto.start(['allow_duplicate_messages false', 'set_tcp_nodelay true'])
     cluster = await ProcessCluster.create({ ...flags, ...LONG_LEASE, 'node.workers': '2' })
     single = BrokerProcess.withFlags(directory, flags)
