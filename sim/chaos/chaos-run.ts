@@ -37,6 +37,7 @@ import { droppedOf, finalStateOf, readRetained, watchOwnerships } from './observ
 import { ProbeWorkload } from './probe-workload.ts'
 import { QueueWorkload, simulatedQueues } from './queue-workload.ts'
 import { watchQueues } from './queue-watch.ts'
+import { CONTESTED_FILTER } from './contested-workload.ts'
 import { retainedSettings, RetainedWorkload } from './retained-workload.ts'
 import { waitForQuiescence } from './quiescence.ts'
 import { STATUS_FILTER, StatusWorkload } from './status-workload.ts'
@@ -177,6 +178,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     queueWork,
     connectorWork,
     retainedWork,
+    retainedWork?.contested,
     statusWork,
     consumers,
     probes,
@@ -204,6 +206,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
       history,
       work?.history,
       retainedWork?.history,
+      retainedWork?.contested.history,
       statusWork?.history,
       consumers?.history,
       probes?.history,
@@ -222,6 +225,11 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     holderCount: Math.max(2, Math.min(world.copies, world.machines.length)),
     lostMachines: world.machines.reduce((sum, [first]) => sum + (first?.lostMachines ?? 0), 0),
     values: unsettled.length === 0 ? await readRetained(world, 'k/#') : [],
+  }
+  const contested = longLived && {
+    ...longLived,
+    history: retainedWork.contested.history,
+    values: unsettled.length === 0 ? await readRetained(world, CONTESTED_FILTER) : [],
   }
   const deviceStatus = statusWork && {
     history: statusWork.history,
@@ -242,6 +250,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     work,
     connectors: connectorWork?.outcome,
     longLived,
+    contested,
     deviceStatus,
     consumers: consumers?.history,
     availability: probes && { ...probes.outcome(faults), warnings },

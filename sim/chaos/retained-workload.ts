@@ -8,6 +8,7 @@ import { History } from '../clients/history.ts'
 import type { SimClient } from '../clients/sim-client.ts'
 import type { RetainedSettings } from '../world/node-options.ts'
 import type { World } from '../world/world.ts'
+import { ContestedWorkload } from './contested-workload.ts'
 import { workloadClient } from './workload-client.ts'
 
 /** Topics per writer: several times what a subscriber may have in flight, so that retained messages have to wait. */
@@ -23,6 +24,7 @@ export function retainedSettings(seed: number): RetainedSettings {
 export class RetainedWorkload {
   readonly history = new History()
   readonly lasting: SimClient[] = []
+  readonly contested: ContestedWorkload
   readonly #world: World
   readonly #random: Random
   #isOver = false
@@ -30,6 +32,7 @@ export class RetainedWorkload {
   constructor(world: World) {
     this.#world = world
     this.#random = world.random('retained')
+    this.contested = new ContestedWorkload(world)
   }
 
   start(): void {
@@ -67,7 +70,7 @@ export class RetainedWorkload {
     return {
       retain: lot > 0.2,
       isEmpty: lot > 0.2 && lot < 0.45 && !isLimited,
-      isLarge: lot > 0.7 && areAllCreated,
+      isLarge: lot > 0.7 && areAllCreated && (!isLimited || this.contested.areAllCreated),
     }
   }
 

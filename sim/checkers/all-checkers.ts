@@ -13,6 +13,7 @@ import { expires } from './expiry.ts'
 import { fencesItself } from './fences-itself.ts'
 import { flowControlHolds } from './flow-control.ts'
 import { lastConnectWins } from './last-connect-wins.ts'
+import { lastValueIsStored, onlyStoredWritesRepeat } from './last-value.ts'
 import { noPhantoms } from './no-phantoms.ts'
 import { oneOwner } from './one-owner.ts'
 import { inOrder } from './order.ts'
@@ -40,6 +41,8 @@ const checkers: Readonly<Record<string, Checker>> = {
   'retained-converges': retainedConverges,
   'retained-survives': retainedSurvives,
   'retained-order': retainedInOrder,
+  'last-value': lastValueIsStored,
+  'retained-repeats': onlyStoredWritesRepeat,
   wills: willsFire,
   'device-status': deviceStatusIsCorrect,
   'shared-groups': sharedGroupsServe,

@@ -113,6 +113,8 @@ export interface Outcome {
   readonly namespaces?: readonly NamespaceOutcome[]
   /** The outcome of the retained workload; absent if the run has none. */
   readonly longLived?: RetainedOutcome | undefined
+  /** The same for the topics that have two writers. */
+  readonly contested?: RetainedOutcome | undefined
   /** The outcome of the device status workload; absent if the run has none. */
   readonly deviceStatus?: Pick<RetainedOutcome, 'history' | 'values'> | undefined
   /** The history of the consumers that hang and are replaced, and of their publishers. */

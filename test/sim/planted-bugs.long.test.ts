@@ -137,6 +137,7 @@ const retainedCases: readonly (readonly [
   ['a returning node keeps retained messages that were deleted', 23, [0, 2], 'retained-survives'],
   ['a retained update at the limit is acknowledged and not stored', 3, [], 'retained-survives'],
   ['stored retained messages ignore live ones', 2, [], 'retained-order'],
+  ['a stored write is not repeated after an older one', 2, [], 'last-value'],
 ]
 
 /** Bugs that need a machine fault, each with the index of that fault in its seed. */

@@ -383,6 +383,7 @@ export const plantedBugs = {
   'stored retained messages ignore live ones': () => {
     RetainedDelivery.prototype.beforeLive = RetainedDelivery.prototype.afterLive = () => undefined
   },
+  'a stored write is not repeated after an older one': () => (Session.prototype.deliverRepeat = () => false),
   'a retained update at the limit is acknowledged and not stored': inBrokers(({ mqtt }) => {
     mqtt.retained.limits.blocksUpdate = () => false
   }),
