@@ -109,7 +109,7 @@ describe('deployment', function () {
     })
 
     it('the unit can write to the etcd disk that the manual recommends, and starts without it', async () => {
-      const manual = await readFile(join(deploy, '../docs/operate/DEPLOY.md'), 'utf8')
+      const manual = await readFile(join(deploy, '../docs/operate/SYSTEMD.md'), 'utf8')
       const [, path] = /`coordination.etcd.managed.dataDir: (\S+)`/.exec(manual) ?? assert.fail()
       assert.equal(await setting('ReadWritePaths'), `-${path!}`)
     })

@@ -132,7 +132,7 @@ describe('the package, installed in an empty folder', function () {
     })
   }
 
-  it('runs on the Node.js runtime installed next to it with npm 12, as docs/operate/DEPLOY.md describes @soak', async () => {
+  it('runs on the Node.js runtime installed next to it with npm 12, as docs/operate/SYSTEMD.md describes @soak', async () => {
     const project = join(directory, 'opt')
     await mkdir(project)
     await writeFile(join(project, 'package.json'), '{ "allowScripts": { "node": true } }')

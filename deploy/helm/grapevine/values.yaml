@@ -56,7 +56,7 @@ service:
   # Use LoadBalancer for clients outside Kubernetes.
   type: ClusterIP
   annotations: {}
-  # Sends a returning client to the same pod, by its address. See "Balancers" in docs/operate/DEPLOY.md.
+  # Sends a returning client to the same pod, by its address. See docs/operate/BALANCERS.md.
   sticky: false
 
 # Each node's volume, which also holds the replica that it hosts. An empty className selects the default storage class, which is often network
