@@ -114,6 +114,15 @@ describe('Overlapping subscriptions', () => {
       )
     })
 
+    it('get a repeat of a stored QoS 2 write unless their own QoS is 2', async () => {
+      await start(SEPARATE)
+      await send('older', { retain: true })
+      await send('stored', { retain: true, qos: 2 })
+      await receiveAll(harness, reader, 2) // leaves both copies of the older write unacknowledged
+      reader = await harness.connect('reader', PERSISTENT)
+      assert.deepEqual((await received()).slice(2), ['stored id 1 qos 1'])
+    })
+
     it('get their copies of messages that were queued while the subscriptions were merged', async () => {
       await start({})
       reader.vanish()

@@ -123,6 +123,25 @@ describe('A subscriber’s last retained write', () => {
         assert.deepEqual(received(), ['', 'first-1', ''])
       })
 
+      it('is not repeated after a migration whose tail has put the older write first', async () => {
+        watcher.dropConnection(false)
+        watcher.connect('node-2')
+        while (!watcher.isConnected) await world.clock.advance(0.1)
+        world.conditions.block(watcherNode, 'node-2')
+        await world.clock.advance(100)
+        world.conditions.block('node-1', 'node-2')
+        for (const writer of [first, second]) {
+          writer.publish('light', 1, { retain: true })
+          await world.clock.advance(100)
+        }
+        for (const node of ['node-1', watcherNode]) {
+          world.conditions.unblock(node, 'node-2')
+          await world.clock.advance(1000)
+        }
+        await world.clock.advance(12_000)
+        assert.deepEqual(received(), ['first-1', 'second-1'])
+      })
+
       it('is not repeated at QoS 2', async () => {
         watcher.subscribe({ filter: '+', qos: 2, barrier: 'all' })
         await world.clock.advance(500)

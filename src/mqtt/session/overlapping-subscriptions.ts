@@ -46,6 +46,16 @@ export class OverlappingSubscriptions {
     return { ...match, subscriptionIdentifiers: identifiers }
   }
 
+  /** Returns the part of a match whose copies are sent below QoS 2, if there is one. */
+  belowQos2(match: LocalMatch): LocalMatch | undefined {
+    if (match.qos < 2) return match
+    if (!this.#isSeparate) return undefined
+    const parts = subscriptionsIn(match)
+    const atQos2 = new Set(parts.filter(({ qos }) => qos === 2).map(identifierOf))
+    const others = parts.filter(part => !atQos2.has(identifierOf(part)))
+    return others.length === 0 ? undefined : mergeSubscriptions(others)
+  }
+
   /** Returns the number of packets in which a message with these options is sent. */
   copyCount({ subscriptionIdentifiers }: Pick<Copy, 'subscriptionIdentifiers'>): number {
     return this.#isSeparate ? Math.max(1, subscriptionIdentifiers.length) : 1

@@ -97,7 +97,11 @@ export abstract class SessionDelivery extends SessionSending {
         : this.sendQos0InOrder(publication, match)
     if (isTaken) retained?.afterLive(publication)
     if (isTaken && publication.stamp !== undefined && match.group === undefined && this.isClient)
-      this.services.repeats.delivered(this, publication as RetainedEntry)
+      this.services.repeats.delivered(
+        this,
+        publication as RetainedEntry,
+        this.isLastWaiting(qosOf(publication, match)),
+      )
   }
 
   /**
@@ -171,8 +175,9 @@ export abstract class SessionDelivery extends SessionSending {
   }
 
   /** Delivers a topic's stored write again (PROTOCOL 10.13). Returns false if the match rules that out. */
-  deliverRepeat(write: Publication, match: LocalMatch): boolean {
-    if (qosOf(write, match) === 2 || (match.noLocal && write.publisher === this.clientId)) return false
+  deliverRepeat(write: Publication, given: LocalMatch): boolean {
+    const match = write.qos === 2 ? this.services.overlaps.belowQos2(given) : given
+    if (match === undefined || (match.noLocal && write.publisher === this.clientId)) return false
     this.deliver(write, match)
     return true
   }

@@ -110,6 +110,11 @@ export abstract class SessionSending extends SessionQueue {
     if (this.client !== undefined && this.existingQueue?.isLow === true) this.services.reader.read(this)
   }
 
+  /** True if the message that the session has just taken at this QoS has not been sent yet. */
+  protected isLastWaiting(qos: QoS): boolean {
+    return qos > 0 ? this.#firstUnsent < Infinity : this.attachedClient?.waitingQos0 !== undefined
+  }
+
   get #hasSentAll(): boolean {
     const client = this.attachedClient
     if (client === undefined || client.waitingQos0 !== undefined) return false
