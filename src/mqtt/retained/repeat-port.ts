@@ -7,7 +7,7 @@ export type Recipient = Pick<LocalDelivery, 'isConnected'>
 /** What a client's session tells `RetainedRepeats` about the messages of its non-shared subscriptions. */
 export interface RepeatPort {
   /** The session has sent or queued a live retained write. */
-  delivered(session: Recipient, write: RetainedEntry, isWaiting: boolean): void
+  delivered(session: Recipient, write: RetainedEntry, mayBeReordered: boolean): void
   /** The session has sent a message that had been waiting. */
   sentFromQueue(session: Recipient, message: Publication): void
   /** True if `caughtUp` has work to do. */

@@ -48,14 +48,14 @@ export class RetainedRepeats implements RepeatPort {
     this.#flush?.cancel()
   }
 
-  delivered(session: Recipient, write: RetainedEntry, isWaiting: boolean): void {
+  delivered(session: Recipient, write: RetainedEntry, mayBeReordered: boolean): void {
     const { topic } = write
     if (this.#stored.isCurrent(write)) {
       this.#settle(session, topic)
       if (this.#awaited.size > 0 && this.#awaited.delete(topic)) this.#postponed.delete(topic)
     } else if (this.#stored.hasSameContent(write)) this.#settle(session, topic)
-    // A waiting write is reported again when it is sent. It may be dropped as a duplicate instead, or the stored one may follow it.
-    else if (!isWaiting) this.#repeat(session, topic)
+    // Otherwise the write is reported again when it is sent. A repeat that is queued now survives a crash or migration.
+    else if (session.isConnected && !mayBeReordered) this.#repeat(session, topic)
   }
 
   sentFromQueue(session: Recipient, message: Publication): void {

@@ -100,7 +100,7 @@ export abstract class SessionDelivery extends SessionSending {
       this.services.repeats.delivered(
         this,
         publication as RetainedEntry,
-        this.isLastWaiting(qosOf(publication, match)),
+        this.mayReorderLast(qosOf(publication, match)),
       )
   }
 

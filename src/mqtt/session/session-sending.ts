@@ -110,8 +110,9 @@ export abstract class SessionSending extends SessionQueue {
     if (this.client !== undefined && this.existingQueue?.isLow === true) this.services.reader.read(this)
   }
 
-  /** True if the message that the session has just taken at this QoS has not been sent yet. */
-  protected isLastWaiting(qos: QoS): boolean {
+  /** True if the message that the session has just taken at this QoS is unsent, and a migration tail can still change its place. */
+  protected mayReorderLast(qos: QoS): boolean {
+    if (this.tails.length === 0) return false
     return qos > 0 ? this.#firstUnsent < Infinity : this.attachedClient?.waitingQos0 !== undefined
   }
 

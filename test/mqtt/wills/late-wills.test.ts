@@ -38,7 +38,7 @@ describe('A late will', () => {
             old.dropConnection(false)
             await world.connect('new', 'node-2', profile)
             await world.clock.advance(30_000)
-            assert.deepEqual(statusesSeenBy('watcher'), ['online', 'online', 'offline'])
+            assert.deepEqual(statusesSeenBy('watcher'), ['online', 'online', 'offline', 'online'])
             assert.deepEqual(await retainedStatuses(), ['online'])
           })
         }
