@@ -8,8 +8,10 @@ export const eligibility = {
   connected: 2,
   /** Connected, stalled or offline members whose session has space to store the message. */
   keeping: 3,
+  /** Members that would be sent the message if their session had space. */
+  suitable: 4,
   /** All members that may read the topic, even those that would drop the message. */
-  any: 4,
+  any: 5,
 } as const
 
 export type Eligibility = (typeof eligibility)[keyof typeof eligibility]

@@ -130,10 +130,11 @@ export class LocalRouter {
     const { topic } = publication
     if (target === undefined) return this.#index.match(topic)
     if (isForQueue(target)) return this.#isQueueFull(publication) ? [] : this.#index.match(topic)
-    if ((target.among ?? eligibility.any) !== eligibility.any) return []
+    const { among = eligibility.any } = target
+    if (among < eligibility.suitable) return []
     return this.groups(topic)
       .filter(group => (isEveryGroup(target) ? !isExcluded(group, target) : isSame(group, target)))
-      .flatMap(group => group.peek(undefined, eligibility.any, publication) ?? [])
+      .flatMap(group => group.peek(undefined, among, publication) ?? [])
   }
 
   /** Delivers to all local subscribers and to one local member of each shared subscription. */

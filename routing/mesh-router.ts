@@ -410,7 +410,7 @@ export class MeshRouter implements PublishRouter {
       // The new choice is committed first. Otherwise a restart could send the message to a second node.
       if (isRerouted && mayBeResent && publication.qos === 2 && acceptance !== undefined)
         acceptance.sendAfter = Math.max(acceptance.sendAfter ?? 0, this.#local.journal.appended)
-      const asked = this.#shared.targetOf(group, target, publication)
+      const asked = this.#shared.targetOf(group, target, publication, nodeId)
       this.#forwardToGroup(nodeId, publication, asked, acceptance, attempt)
       return
     }

@@ -6,9 +6,9 @@ import { eligibility, type BacklogEntry, type Eligibility } from '../../core/sha
 /**
  * The local members of one shared subscription, sorted by client id. The search for a recipient starts at the
  * round-robin position, or at the caller's `ticket` (see `SharedTickets`). A message goes to the first member that can receive it now,
- * else to a busy one with queue space, else to a stalled or, after that, an offline one whose session can store it, else to any that may
- * read it. A member that `isUnverified` is chosen only if every other one would drop the message. Invariant: `#connected` reflects each
- * member's state at its first `put` or latest `refresh`.
+ * else to a busy one with queue space, else to a stalled or, after that, an offline one whose session can store it, else to a full one
+ * that `isSuitable`, else to any that may read it. A member that `isUnverified` is chosen only if no other one has space. Invariant:
+ * `#connected` reflects each member's state at its first `put` or latest `refresh`.
  */
 export class GroupMembers implements SharedGroup {
   readonly group: string
@@ -150,13 +150,16 @@ export class GroupMembers implements SharedGroup {
       if (member.subscriber.isUnverified !== true) return index
       if (unverified === -1) unverified = index
     }
-    if (among !== eligibility.any) return -1
+    if (among === eligibility.keeping) return -1
     if (unverified !== -1) return unverified
+    let reader = -1
     for (let i = 0; i < count; i++) {
       const index = (first + i) % count
-      if (mayRead(this.#members[index] as LocalSubscription, publication?.topic)) return index
+      const member = this.#members[index] as LocalSubscription
+      if (publication === undefined || isSuitable(member, publication)) return index
+      if (reader === -1 && mayRead(member, publication.topic)) reader = index
     }
-    return -1
+    return among === eligibility.any ? reader : -1
   }
 
   /** Converts an index of `#members` to that of the next member in `#connected`. */
@@ -220,23 +223,28 @@ export function mayTakeOver(member: LocalSubscription, { topic, packetBytes }: B
   return member.qos > 0 && packetBytes <= sizeLimitOf(member) && mayRead(member, topic)
 }
 
-/** True if the member may read the message, accepts its size and has queue space. At QoS 0 it must be connected, and takes no backlog. */
-function hasRoom(member: LocalSubscription, publication: Publication | undefined): boolean {
-  if (publication === undefined) return true
+/** True if the member may read the message and accepts its size. At QoS 0 it must be connected, and takes no backlog. */
+function isSuitable(member: LocalSubscription, publication: Publication): boolean {
   if (!mayRead(member, publication.topic)) return false
   const { qos, subscriber } = member
   if (publication.qos === 0 || qos === 0) return subscriber.isConnected && publication.isBacklog !== true
   const sizeLimit = sizeLimitOf(member)
-  if (sizeLimit < Infinity && packetBytesOf(publication) > sizeLimit) return false
-  return subscriber.hasRoomFor(publication)
+  return sizeLimit === Infinity || packetBytesOf(publication) <= sizeLimit
+}
+
+/** True if the member `isSuitable` and, unless it receives the message at QoS 0, has queue space. */
+function hasRoom(member: LocalSubscription, publication: Publication | undefined): boolean {
+  if (publication === undefined) return true
+  if (!isSuitable(member, publication)) return false
+  return publication.qos === 0 || member.qos === 0 || member.subscriber.hasRoomFor(publication)
 }
 
 function sizeLimitOf({ subscriber, subscriptionIdentifiers }: LocalSubscription): number {
   return subscriber.sizeLimit?.(subscriptionIdentifiers) ?? Infinity
 }
 
-function mayRead({ subscriber, group }: LocalSubscription, topic: string | undefined): boolean {
-  return topic === undefined || (subscriber.mayRead?.(topic, group) ?? true)
+function mayRead({ subscriber, group }: LocalSubscription, topic: string): boolean {
+  return subscriber.mayRead?.(topic, group) ?? true
 }
 
 function insert(members: LocalSubscription[], member: LocalSubscription): void {

@@ -225,9 +225,14 @@ export class SharedGroups {
     return this.#chooseBest(group, publication, among === eligibility.any ? tried : undefined, isLast)
   }
 
-  /** Returns the forwarding target for the latest choice. At QoS ≥ 1 it carries `among`, unless that is `any`. */
-  targetOf(group: MatchedGroup, target: SharedTarget, { qos }: Publication): SharedTarget {
-    const { among } = this
+  /**
+   * Returns the forwarding target for the latest choice. At QoS ≥ 1 it carries `among`, unless that is `any`. A group's only node must not
+   * refuse for lack of space: the message would return to it, behind later ones.
+   */
+  targetOf(group: MatchedGroup, target: SharedTarget, { qos }: Publication, nodeId: NodeId): SharedTarget {
+    const { local, remote } = group
+    const isOnlyNode = local === undefined && remote?.members.size === 1 && remote.members.has(nodeId)
+    const among = isOnlyNode && this.among < eligibility.suitable ? eligibility.suitable : this.among
     const { group: name, filter } = target
     if (qos === 0 || among === eligibility.any)
       return target.among === undefined ? target : { group: name, filter }
@@ -274,6 +279,8 @@ export class SharedGroups {
       // A backlog waits in an outbox rather than go to a member that may lose it.
       if (total === 0 && publication.isBacklog === true)
         total = this.#gatherUnless(this.#components.isResponsive, group.remote, except)
+      if (total === 0 && publication.qos > 0)
+        total = this.#gather(group, publication, except, eligibility.suitable)
     }
     return (
       total ||
@@ -312,7 +319,7 @@ export class SharedGroups {
       const offline = remote.offline?.get(nodeId)
       if (nodeId === except || (among <= eligibility.connected && offline !== undefined)) continue
       if (isStalledOnly && offline === undefined) continue
-      if (!(among === eligibility.any ? isLive(nodeId) : isResponsive(nodeId))) continue
+      if (!(among >= eligibility.suitable ? isLive(nodeId) : isResponsive(nodeId))) continue
       if (refusals !== undefined && this.#isSkipped(refusals, nodeId, among)) continue
       total += this.#insert(nodeId, isConnected ? connectedOf(members, offline) : (offline ?? members))
     }

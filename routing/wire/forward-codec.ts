@@ -328,8 +328,8 @@ function amongOf(name: string): Eligibility | undefined {
   const mark = name.lastIndexOf(AMONG_MARK)
   if (mark < name.indexOf(KEY_MARK)) return undefined
   const among = Number(name.slice(mark + 1))
-  return among === eligibility.ready || among === eligibility.connected || among === eligibility.keeping
-    ? among
+  return Number.isInteger(among) && among >= eligibility.ready && among < eligibility.any
+    ? (among as Eligibility)
     : undefined
 }
 

@@ -176,8 +176,53 @@ describe('The backlog of a shared subscription', function () {
           assert.equal(countOf('offline'), count)
         })
       }
+
+      for (const node of [0, 1]) {
+        it(`goes from an ended session to a full offline member (node ${node})`, async () => {
+          await start({ queueBytesMax: 16_000 })
+          const full = await joinAndLeave('full', node)
+          await report(1, 1, true)
+          const clean = await join('clean', 0, 1, { ...hung, cleanStart: true, expirySeconds: 0 }, 0)
+          await world.clock.advance(limits.sharedStallMs)
+          await report(1, 1, true)
+          await join('visitor', node, qos, profile)
+          const orphaned = world.receivedBy('clean')
+          clean.disconnect()
+          await world.clock.advance(1000)
+          full.connect()
+          await world.clock.advance(2000)
+          assert.ok(orphaned.length > 0)
+          assert.deepEqual(
+            orphaned.filter(payload => !world.receivedBy('full').includes(payload)),
+            [],
+          )
+        })
+      }
+
+      it('goes from an outbox to an offline member', async () => {
+        await start()
+        await joinAndLeave('old', 1)
+        world.node('node-1').crash('test')
+        await world.clock.advance(200)
+        const publisher = await world.connect('publisher', 'node-0')
+        for (let i = 0; i < 6; i++) publisher.publish('up/0', 1, { isLarge: true })
+        await world.clock.advance(1000)
+        await join('visitor', 0, qos, profile, 1000)
+        await restart(1)
+        await join('new', 2, 1, {}, limits.sharedGraceMs + 2000)
+        assert.equal(countOf('new'), 6)
+      })
     })
   }
+
+  it('grows at a full member rather than at one that accepts only small packets', async () => {
+    await start({ queueBytesMax: 16_000 })
+    await join('full', 0, 1, slow(500))
+    await join('visitor', 0, 1, { maximumPacketSize: 200 })
+    const count = await report(1, 1, true)
+    await world.clock.advance(5000)
+    assert.equal(countOf('full'), count)
+  })
 
   it('goes from an ended session to a QoS 0 member if the group has no other', async () => {
     await start()

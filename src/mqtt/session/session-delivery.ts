@@ -186,7 +186,7 @@ export abstract class SessionDelivery extends SessionSending {
   #enqueue(publication: Publication, match: LocalMatch, retain: boolean, maySend = true): boolean {
     const queue = this.queue
     const byteCount = queuedBytes(publication)
-    if (!this.makeRoom(queue, byteCount)) return false
+    if (!this.makeRoom(queue, byteCount, publication.isBacklog)) return false
     const { subscriptionIdentifiers, group, filter } = match
     const { journal, overlaps } = this.services
     const position = queue.nextPosition

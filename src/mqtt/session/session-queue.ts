@@ -144,8 +144,11 @@ export abstract class SessionQueue {
     return (this.existingQueue?.waitingCount ?? 0) === 0
   }
 
-  /** Applies the queue limits and the drop policy. Returns false if the new message is dropped. */
-  protected makeRoom(queue: DeliveryQueue, byteCount: number): boolean {
+  /**
+   * Applies the queue limits and the drop policy. Returns false if the new message is dropped. A message that `isBacklog` may exceed the
+   * limits, because it was acknowledged when another queue had room for it.
+   */
+  protected makeRoom(queue: DeliveryQueue, byteCount: number, isBacklog = false): boolean {
     const { slow, room, options } = this.services
     const { queueMessagesMax, queueBytesMax, queueDrop } = options
     // A shortage of disk or memory is handled before routing (PROTOCOL 1.7). By now the message may have been acknowledged.
@@ -154,7 +157,7 @@ export abstract class SessionQueue {
       const isWithinExcess =
         queue.messageCount < queueMessagesMax + limits.sessionExcessMessagesMax &&
         queue.byteCount + byteCount <= queueBytesMax + limits.sessionExcessBytesMax
-      if (isWithinExcess && slow.mayExceed(this)) return true
+      if (isWithinExcess && (slow.mayExceed(this) || isBacklog)) return true
       this.countDrop('droppedQueueFull')
       slow.dropped(this)
       // In-flight messages cannot be dropped.

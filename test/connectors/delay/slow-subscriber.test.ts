@@ -28,6 +28,7 @@ describe('Delayed messages beside a slow subscriber', function () {
   for (const [kind, isRemote, filters] of [
     ['on the owner', false, ['$share/g/site/valves/#']],
     ['on another node', true, ['site/valves/+']],
+    ['in a group on another node', true, ['$share/g/site/valves/#']],
     ['with many subscriptions', true, Array.from({ length: 100 }, (_, i) => `site/valves/${i}`)],
   ] as const)
     it(`wait only if it matches them, and arrive complete and in order (${kind})`, async () => {
