@@ -27,6 +27,8 @@ export class DeliveryQueue extends WaitingMessages {
   holdFrom = Infinity
   /** Set whenever an exchange advances. `SharedMemberMonitor` clears it. */
   hasProgressed = false
+  /** The waiting messages below this position were in flight on an earlier connection, so the drop policy spares them. */
+  unacknowledgedBelow = 0
 
   /** Positions that are equal modulo this cannot be in flight together. For a client it is the number of packet identifiers. */
   readonly #span: number
@@ -144,6 +146,7 @@ export class DeliveryQueue extends WaitingMessages {
     this.#inflight = NONE_IN_FLIGHT
     if (unfinished.length === 0) return
     for (const message of unfinished) message.duplicate = true
+    this.unacknowledgedBelow = Math.max(this.unacknowledgedBelow, unfinished.at(-1)!.position + 1)
     this.prepend(unfinished)
     this.countInflight(-this.inflightBytes)
   }

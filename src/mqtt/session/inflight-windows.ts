@@ -29,20 +29,21 @@ export class InflightWindows {
   /** True if one more of the queue's messages may be put in flight. `isClient` is false for a durable queue, which has its own limits. */
   isOpen(queue: DeliveryQueue, client: SessionClient, isClient: boolean): boolean {
     const { inflightCount, inflightBytes } = queue
-    if (inflightCount >= client.inflightMax || (isClient && this.#hasUsedItsShare(queue))) return false
+    if (inflightCount >= client.inflightMax) return false
+    if (isClient && this.fillsShare(queue.size - queue.waitingCount, inflightBytes)) return false
     if (inflightCount < (client.standardWindow ?? Infinity)) return true
     const isScarce = this.#totals.inflightBytes >= limits.inflightBytesTotalMax
     return inflightBytes < (isScarce ? limits.wideWindowBytesMin : limits.wideWindowBytesMax)
   }
 
   /**
-   * The policy `oldest` can drop only waiting messages, so those in flight must leave room for them. The last message sent can exceed the
-   * share of bytes, and a third still leaves room for another of its size.
+   * True if so many messages in flight close the window. The policy `oldest` can drop only waiting messages, so those in flight must leave
+   * room for them. The last message sent can exceed the share of bytes, and a third still leaves room for another of its size.
    */
-  #hasUsedItsShare(queue: DeliveryQueue): boolean {
+  fillsShare(count: number, byteCount: number): boolean {
     const { queueDrop, queueMessagesMax, queueBytesMax } = this.#options
     if (queueDrop !== 'oldest') return false
-    return queue.size - queue.waitingCount >= queueMessagesMax / 2 || queue.inflightBytes >= queueBytesMax / 3
+    return count >= queueMessagesMax / 2 || byteCount >= queueBytesMax / 3
   }
 }
 

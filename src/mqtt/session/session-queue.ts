@@ -158,11 +158,16 @@ export abstract class SessionQueue {
         queue.messageCount < queueMessagesMax + limits.sessionExcessMessagesMax &&
         queue.byteCount + byteCount <= queueBytesMax + limits.sessionExcessBytesMax
       if (isWithinExcess && (slow.mayExceed(this) || isBacklog)) return true
+      const keepsNew = queueDrop === 'oldest' && byteCount <= queueBytesMax
+      const dropped = keepsNew
+        ? queue.dropFirstFrom(this.isClient ? queue.unacknowledgedBelow : 0)
+        : undefined
+      // All other messages are in flight. The newest may still wait behind them, so that the client ends with it.
+      if (keepsNew && dropped === undefined && this.isClient) return true
       this.countDrop('droppedQueueFull')
       slow.dropped(this)
-      // In-flight messages cannot be dropped.
-      if (queueDrop === 'newest' || queue.waitingCount === 0) return false
-      this.forget(queue.dropNext())
+      if (dropped === undefined) return false
+      this.forget(dropped)
     }
     return true
   }

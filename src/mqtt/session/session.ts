@@ -309,7 +309,10 @@ export class Session extends SessionDelivery implements LocalDelivery {
     // The journal has no sent flags. Without `sent`, assume that the first `window` messages were sent, except those held for a tail.
     for (const entry of stored.queue) {
       const mayBeSent = this.queuedCount < window && entry.position < Math.min(held, unsentFrom ?? Infinity)
-      this.queue.restore(entry, sent?.has(entry.position) ?? mayBeSent)
+      const wasSent = sent?.has(entry.position) ?? mayBeSent
+      if (wasSent && !this.services.windows.fillsShare(this.queuedCount, this.queue.byteCount))
+        this.queue.unacknowledgedBelow = entry.position + 1
+      this.queue.restore(entry, wasSent)
       if ('target' in entry && entry.target !== undefined) this.services.sharedRecipients.add(this.clientId)
     }
     if (stored.rest !== undefined) this.queue.restoreRest(stored.rest)

@@ -334,6 +334,23 @@ export abstract class WaitingMessages {
     return message.position
   }
 
+  /** Like `dropNext`, but spares the messages below `start`. Returns undefined if no other waits. */
+  dropFirstFrom(start: number): number | undefined {
+    const index = this.#indexOf(start)
+    const inMemory = this.#waiting[index]
+    const position = Math.min(inMemory?.position ?? Infinity, this.#stored?.firstFrom(start) ?? Infinity)
+    if (position === Infinity) return undefined
+    if (position === inMemory?.position) {
+      // Moving the spared messages up costs less than moving all later ones down.
+      this.#waiting.copyWithin(this.#head + 1, this.#head, index)
+      this.#head++
+      this.count(inMemory, -1)
+      this.freeConsumed()
+    } else this.#dropStored(position)
+    this.pass(position)
+    return position
+  }
+
   /**
    * Returns the position of the first unsent message that is preceded by `messagesMax` unsent messages or `bytesMax`
    * bytes of them; undefined if there is none. A disk-only message counts as `#largestStoredBytes`. Call only while nothing is in flight.

@@ -77,6 +77,8 @@ describe('the in-flight window', () => {
     for (const [limit, options, receiveMaximum, payloadBytes] of [
       ['count', { queueMessagesMax: 20 }, 50, 1],
       ['count, below the standard window', { queueMessagesMax: 4 }, undefined, 1],
+      ['a single message', { queueMessagesMax: 1 }, undefined, 1],
+      ['bytes, which one message nearly fills', { queueBytesMax: 1500 }, 50, 900],
       ['bytes', { queueBytesMax: 20_000 }, 50, 900],
       ['bytes, which two messages nearly fill', { queueBytesMax: 2500 }, 50, 900],
     ] as const) {
@@ -93,6 +95,41 @@ describe('the in-flight window', () => {
         assert.deepEqual([topics[0], topics.at(-1), topics.length < 60], ['a/1', 'a/60', true])
       })
     }
+
+    for (const qos of [1, 2] as const)
+      for (const event of ['a disconnect', 'a crash'])
+        it(`[MQTT-4.4.0-1] is resent after ${event}, although the policy oldest has dropped messages (QoS ${qos})`, async () => {
+          const options = { queueMessagesMax: 4, queueDrop: 'oldest' } as const
+          await start(options)
+          const client = await harness.connect('s', termsOf())
+          client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'a/#', qos }] })
+          await harness.settle()
+          publish(publisher, 4, { qos, topic: 'a/old' })
+          await harness.settle()
+          if (event === 'a crash') await start(options)
+          else client.vanish()
+          publish(await harness.connect('later'), 10)
+          await harness.settle()
+          const returned = await harness.connect('s', termsOf())
+          for (const { messageId = 0 } of returned.of('publish')) {
+            returned.send({ cmd: qos === 1 ? 'puback' : 'pubrec', messageId })
+            if (qos === 2) returned.send({ cmd: 'pubcomp', messageId })
+          }
+          await harness.settle()
+          assert.deepEqual(
+            returned.of('publish').map(({ topic }) => topic),
+            ['a/old', 'a/old', 'a/9', 'a/10'],
+          )
+        })
+
+    it('loses no waiting message to one that exceeds the whole limit under the policy oldest', async () => {
+      await start({ queueBytesMax: 1000, queueDrop: 'oldest' })
+      ;(await consume(undefined, 0)).vanish()
+      publish(publisher, 3)
+      publish(publisher, 1, { payload: 'x'.repeat(1000), messageId: 4 })
+      await harness.settle()
+      assert.equal((await consume(undefined, 0)).of('publish').length, 3)
+    })
 
     it('[MQTT-4.4.0-1] is resent after a crash, even if a narrower connection came in between', async () => {
       await start()
