@@ -94,19 +94,31 @@ export const onlyStoredWritesRepeat: Checker = (outcome, onExempt) => {
   if (outcome.contested === undefined) return []
   const { history } = outcome.contested
   const writes = new Map(history.publishes.map(write => [contentOf(write), write]))
+  const qos0Writes = Map.groupBy(
+    history.publishes.filter(({ qos }) => qos === 0),
+    ({ topic }) => topic,
+  )
   const previous = new Map<string, string>()
   const seen = new Set<string>()
 
   /** True for a second delivery, below QoS 2, that directly follows another write of its topic which may be older. */
-  const isRepeat = ({ clientId, topic, payload, qos }: DeliveryRecord): boolean => {
+  const isRepeat = ({ clientId, connection, topic, payload, qos }: DeliveryRecord): boolean => {
     const before = previous.get(`${clientId} ${topic}`)
     const wasSeen = seen.has(`${clientId} ${payload}`)
     previous.set(`${clientId} ${topic}`, payload)
     seen.add(`${clientId} ${payload}`)
-    if (!wasSeen || qos === 2 || before === undefined || before === payload) return false
-    const [write, other] = [writes.get(payload), writes.get(before)]
-    if (write === undefined || other === undefined || before === '' || outcome.clockAheadMs > 0) return true
-    return !isNewer(other, write)
+    const write = writes.get(payload)
+    if (!wasSeen || qos === 2 || write === undefined || before === undefined) return false
+    // A deletion cannot be identified.
+    const mayBeOlder = (other: PublishRecord | undefined): boolean =>
+      other !== undefined &&
+      other !== write &&
+      (other.isEmpty || outcome.clockAheadMs > 0 || !isNewer(other, write))
+    // A queued repeat survives a reconnect, but an older write that was sent at QoS 0 before it does not.
+    const mayBeLost = (other: PublishRecord): boolean =>
+      (other.isEmpty || !seen.has(`${clientId} ${contentOf(other)}`)) &&
+      [other, write].every(({ sends: [first] }) => (first?.atMs ?? 0) < (connection.connackMs ?? 0))
+    return [writes.get(before), ...(qos0Writes.get(topic) ?? []).filter(mayBeLost)].some(mayBeOlder)
   }
 
   // A new session gets the stored messages again, also at QoS 2.

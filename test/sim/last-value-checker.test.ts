@@ -8,6 +8,7 @@ interface Race {
   /** The writes in the order in which the subscriber receives them. */
   readonly received: readonly ('stored' | 'other')[]
   readonly qos?: QoS
+  readonly otherQos?: QoS
   /** Both writes are concurrent, unless this delays the one that is not stored. */
   readonly otherDelayMs?: number
   readonly connection?: Partial<ConnectionRecord>
@@ -18,6 +19,7 @@ interface Race {
 function reports({
   received,
   qos = 1,
+  otherQos = 1,
   otherDelayMs = 0,
   connection,
   isStoredDeletion = false,
@@ -31,7 +33,10 @@ function reports({
       qos,
       isEmpty: isStoredDeletion,
     }),
-    other: race.publish(race.connect('b', 'node-2', 0), 1, 100 + otherDelayMs, { retain: true, qos: 1 }),
+    other: race.publish(race.connect('b', 'node-2', 0), 1, 100 + otherDelayMs, {
+      retain: true,
+      qos: otherQos,
+    }),
   }
   for (const [index, name] of received.entries())
     race.deliver(subscriber, writes[name], 2000 + index, writes[name].isEmpty ? { payload: '' } : {})
@@ -48,6 +53,15 @@ describe('the checkers of retained topics with two writers', () => {
     [
       'accept a missed QoS 0 write if the connection ended soon afterwards',
       { received: ['other'], qos: 0, connection: { lastWrittenMs: 2000, closedMs: 3000 } },
+    ],
+    [
+      'accept a repeat whose older QoS 0 write was lost with the previous connection',
+      { received: ['stored', 'stored'], otherQos: 0, connection: { connackMs: 1900 } },
+    ],
+    [
+      'report that repeat without a reconnect',
+      { received: ['stored', 'stored'], otherQos: 0 },
+      'retained-repeats',
     ],
     ['report an older write last', { received: ['stored', 'other'] }, 'last-value'],
     [
