@@ -382,6 +382,7 @@ export const plantedBugs = {
   },
   'stored retained messages ignore live ones': () => {
     RetainedDelivery.prototype.beforeLive = RetainedDelivery.prototype.afterLive = () => undefined
+    RetainedDelivery.prototype.holds = () => false
   },
   'a stored write is not repeated after an older one': () => (Session.prototype.deliverRepeat = () => false),
   'a retained update at the limit is acknowledged and not stored': inBrokers(({ mqtt }) => {
