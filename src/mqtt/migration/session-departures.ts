@@ -26,14 +26,10 @@ import type { HeldSessions } from '../session/held-sessions.ts'
 import type { Wills } from '../wills/wills.ts'
 import type { SessionArrivals } from './session-arrivals.ts'
 import { deliveryKey, idKey } from './delivery-ids.ts'
+import { endOfGap } from './tail-marks.ts'
 import type { Session } from '../session/session.ts'
 import { willRecord } from '../wills/will.ts'
 
-/**
- * Queue positions left free between the messages queued before the departure and later ones. If the session returns to a previous owner,
- * they make room for that owner's unforwarded messages that cannot keep their positions. Positions suffice for 2^26 migrations.
- */
-const GAP = 2 ** 26
 /**
  * Maximum wait for all nodes to route to the session here: long enough for two routing digests, at their default interval, to repair a lost
  * update, and shorter than the freeze timeout (`FREEZE_MS` in session-transfer-owner.ts).
@@ -93,7 +89,8 @@ export class SessionDepartures implements DepartingSessions {
     if (session.departure === undefined) {
       held.stopServing(session)
       wills.report(session, 'frozen')
-      const restTo = session.queue.nextPosition + GAP
+      // The gap is for a previous owner's unforwarded messages, in case the session returns there (`gapAfterReturn`).
+      const restTo = endOfGap(session.queue.nextPosition)
       session.departure = { to, nextPosition: snapshotEndOf(session) ?? restTo, restTo }
       session.queue.skipTo(restTo)
       session.isClaimed = false

@@ -13,7 +13,10 @@ import type { DeliveryQueue } from '../session/delivery-queue.ts'
 
 type Tails = readonly TailMark[]
 
-/** Queue positions reserved for a migration tail: more than the messages that can arrive while routes change. */
+/**
+ * Queue positions reserved for a migration tail: more than the messages that can arrive while routes change. Positions suffice for 2^26
+ * migrations.
+ */
 const GAP = 2 ** 26
 
 export function markOf(tails: Tails, { nodeId, token }: StagedOrigin): TailMark | undefined {
@@ -60,6 +63,16 @@ function heldAt(tails: Tails): number {
 /** Returns the start of the first reserved range that may take late messages of this tail, or Infinity. Earlier owners' ranges may not. */
 export function gapFor(tails: Tails, mark: TailMark | undefined): number {
   return heldAt(tails.slice(mark === undefined ? 0 : Math.max(0, tails.indexOf(mark))))
+}
+
+/**
+ * Like `gapFor`, for the messages that this node still had for a session that has returned to it; `own` is not in `tails`. Each later owner
+ * left a gap before its tail, and the first that delivery has not passed is used. The end of the queue may lie within such a tail, whose
+ * next messages would then find their positions taken and be overtaken by the rest.
+ */
+export function gapAfterReturn(tails: Tails, own: TailMark, queue: DeliveryQueue): number {
+  const next = tails.find(({ restTo = 0 }) => restTo > Math.max(own.position, queue.unsentFrom))
+  return Math.min(heldAt(tails), (next?.restTo ?? Infinity) - GAP)
 }
 
 /**

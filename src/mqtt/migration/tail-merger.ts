@@ -16,7 +16,7 @@ import { queuedStampOf } from '../../../core/retained/queued-stamp.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { Session } from '../session/session.ts'
 import { deliveryId, deliveryKey } from './delivery-ids.ts'
-import { gapFor } from './tail-marks.ts'
+import { gapAfterReturn, gapFor } from './tail-marks.ts'
 
 export type MergerServices = Pick<MqttServices, 'router' | 'stats' | 'clock'>
 
@@ -48,8 +48,9 @@ export class TailMerger {
     this.#services = services
     this.#from = mark?.position ?? Infinity
     this.#restTo = mark?.restTo ?? 0
-    this.#gap = gapFor(session.tails, mark)
-    this.#isOwnTail = mark !== undefined && !session.tails.includes(mark)
+    const isOwnTail = mark !== undefined && !session.tails.includes(mark)
+    this.#gap = isOwnTail ? gapAfterReturn(session.tails, mark, session.queue) : gapFor(session.tails, mark)
+    this.#isOwnTail = isOwnTail
   }
 
   /**
