@@ -62,7 +62,7 @@ const POLL_FIRST_MS = 10
 /** Applies while many sessions migrate to the node, when a tail's steps take longer and earlier polls would be wasted. */
 const BUSY_POLL_FIRST_MS = 100
 const POLL_LAST_MS = 500
-/** After this many unanswered frames, the ownership record is read in case the session has migrated again. */
+/** After this many unanswered or deferred frames, the ownership record is read in case the session has migrated again. */
 const UNANSWERED_MAX = 3
 
 export class TransferTail implements WaitingTail {
@@ -190,8 +190,9 @@ export class TransferTail implements WaitingTail {
     const { epoch, revision, position, state, isRouted, end, lastJoin } = fields
     if (!isCount(epoch) || !isCount(revision) || !isJoin(lastJoin)) return false
     if (from.nodeId !== this.#to || compareTokens({ epoch, revision }, this.#subject.token) !== 0) return true
-    this.#unanswered = 0
     this.#isDeferred = state === 'later' && this.#pollMs === POLL_LAST_MS
+    // A node that has passed the session on answers `later` until its own tail ends, which takes as long as any node is down.
+    if (!this.#isDeferred) this.#unanswered = 0
     if (state === 'gone') {
       this.#endTurn()
       this.#lookUp(true)

@@ -99,3 +99,21 @@ describe('A session that returns through two other nodes, with unfinished tails 
       assert.deepEqual(from('late'), ['late-1', 'late-2', 'late-3', 'late-4', 'late-5', 'late-6'])
     })
 })
+
+describe('A session that migrates twice while a node is down', () => {
+  it('gets the first owner’s tail without waiting for the second owner to finish', async () => {
+    const world = await ClusterWorld.start(1, { nodes: 4 })
+    const device = await world.subscribe('device', 'node-0', 'commands')
+    const publisher = await world.connect('p', 'node-0')
+    world.node('node-3').shouldRestart = false
+    world.node('node-3').crash('test')
+    await move(world, device, 'node-1')
+    await move(world, device, 'node-2')
+    await advanceUntil(world, () => world.node('node-2').broker?.coordinator.members.length === 3)
+    publisher.publish('commands', 1)
+    await world.clock.advance(4000)
+
+    assert.deepEqual(world.receivedBy('device'), ['p-1'])
+    assert.equal(brokerOf(world.node('node-2')).mqtt.stats.tailsLate, 0)
+  })
+})
