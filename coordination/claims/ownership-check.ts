@@ -123,13 +123,23 @@ export class OwnershipCheck {
     const isRenewal = ({ node, incarnation, how }: StoredOwnership): boolean =>
       how === 'reconnect' && registration.isProvenDead({ nodeId: node, incarnation })
     const context = { ...this.#components, memberKey: registration.key, epoch: epoch.current }
-    const { superseded, renewed, hasRegressed } = await readBack(context, sessions, isRenewal)
+    const { superseded, successors, renewed, hasRegressed } = await readBack(context, sessions, isRenewal)
     if (hasRegressed) {
       if (epoch.current === context.epoch) epoch.onRegressed()
       throw new GrapevineError('COORDINATION_UNAVAILABLE', 'the coordination store was replaced')
     }
     for (const { clientId, token } of renewed) this.#components.held.renew(clientId, token)
+    for (const [clientId, record] of successors)
+      if (this.#hasSettledWill(record)) this.#components.held.willTaken(clientId, true)
     return superseded
+  }
+
+  /**
+   * True if the takeover that `record` stands for has published or cancelled the will on this disk (PROTOCOL 11.4). A takeover in this
+   * node's last epoch found the will in the store or waited for a failover, whose trace a replaced store has lost along with the record.
+   */
+  #hasSettledWill({ how, token }: StoredOwnership): boolean {
+    return how === 'reclaimed' && token.epoch <= this.#components.epoch.claimed
   }
 
   /**

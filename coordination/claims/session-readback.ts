@@ -24,6 +24,8 @@ const PAGE_RETRY_MS = 15_000
 interface ReadBack {
   /** Sessions whose record is missing or has another token, except those in `renewed`. */
   readonly superseded: ClientId[]
+  /** The records of the `superseded` sessions that have a newer token. */
+  readonly successors: ReadonlyMap<ClientId, StoredOwnership>
   /** Sessions that this node claimed again without persisting the new token, each with that token. */
   readonly renewed: readonly OwnedSession[]
   /** True if a record has an older token of the current epoch. Tokens only increase, so the store was restored from a backup. */
@@ -49,6 +51,7 @@ export async function readBack(
   isRenewal: (record: StoredOwnership) => boolean = () => false,
 ): Promise<ReadBack> {
   const superseded: ClientId[] = []
+  const successors = new Map<ClientId, StoredOwnership>()
   const renewed: OwnedSession[] = []
   let hasRegressed = false
   // The readers share one generator. If one fails, its loop closes the generator, which stops the others.
@@ -66,14 +69,17 @@ export async function readBack(
         const record = records[index]
         const order = record === undefined ? -1 : compareTokens(record.token, token)
         if (order === 0) return
-        if (record !== undefined && order > 0 && isRenewal(record))
-          renewed.push({ clientId, token: record.token })
-        else superseded.push(clientId)
+        if (record === undefined || order < 0) superseded.push(clientId)
+        else if (isRenewal(record)) renewed.push({ clientId, token: record.token })
+        else {
+          superseded.push(clientId)
+          successors.set(clientId, record)
+        }
       })
     }
   }
   await Promise.all(Array.from({ length: CONCURRENT_READS }, readPages))
-  return { superseded, renewed, hasRegressed }
+  return { superseded, successors, renewed, hasRegressed }
 }
 
 function* pagesOf(sessions: Iterable<OwnedSession>): Generator<OwnedSession[], void> {
