@@ -9,6 +9,11 @@ import type { Clock } from '../../core/ports/clock.ts'
 
 const FAILURES_MAX = 5
 const PROBE_INTERVAL_MS = 5_000
+/**
+ * Probes per interval while the failures have few user names and addresses. They may come from a fleet in an outage, or from one device that
+ * changes its client id. This is more than one device uses up, and leaves connections free for failing the others without delay.
+ */
+const SAME_ORIGIN_PROBES_MAX = 32
 const REMEMBERED_VALUES_MAX = 256
 
 export interface BreakerClient {
@@ -29,7 +34,7 @@ export class CircuitBreaker {
   readonly #failed = new Map(TRAITS.map(trait => [trait, new Set<string | undefined>()]))
   #failureCount = 0
   /** Clients that have failed take turns separately, so that their retries cannot use up the probes of the others. */
-  readonly #probeAtMs = { failed: 0, other: 0 }
+  readonly #probes = { failed: { count: 0, untilMs: 0 }, other: { count: 0, untilMs: 0 } }
 
   constructor(clock: Pick<Clock, 'now'>) {
     this.#clock = clock
@@ -43,15 +48,18 @@ export class CircuitBreaker {
       if (values.size < FAILURES_MAX && !values.has(traits[trait])) return true
     const turn = this.#failed.get('clientId')!.has(client.clientId) ? 'failed' : 'other'
     const nowMs = this.#clock.now()
-    if (nowMs < this.#probeAtMs[turn]) return false
-    this.#probeAtMs[turn] = nowMs + PROBE_INTERVAL_MS
-    return true
+    if (nowMs >= this.#probes[turn].untilMs)
+      this.#probes[turn] = { count: 0, untilMs: nowMs + PROBE_INTERVAL_MS }
+    const isSameOrigin = [...this.#failed].every(
+      ([trait, { size }]) => trait === 'clientId' || size < FAILURES_MAX,
+    )
+    return ++this.#probes[turn].count <= (turn === 'other' && isSameOrigin ? SAME_ORIGIN_PROBES_MAX : 1)
   }
 
   noteFailure(client: BreakerClient): void {
     if (++this.#failureCount === FAILURES_MAX) {
-      this.#probeAtMs.failed = this.#clock.now() + PROBE_INTERVAL_MS
-      this.#probeAtMs.other = 0
+      this.#probes.failed = { count: 1, untilMs: this.#clock.now() + PROBE_INTERVAL_MS }
+      this.#probes.other.untilMs = 0
     }
     const traits = this.#traitsOf(client)
     for (const [trait, values] of this.#failed)

@@ -31,7 +31,7 @@ describe('CircuitBreaker', () => {
 
   for (const [what, traits] of [
     ['their own user names and addresses', {}],
-    ['one user name and address', { username: 'fleet', remote: '10.0.0.1:1000' }],
+    ['one address', { remote: '10.0.0.1:1000' }],
     ['no user name', { username: undefined }],
   ] as const)
     it(`opens in an outage for clients with ${what}, probes, and closes on a response`, async () => {
@@ -43,8 +43,24 @@ describe('CircuitBreaker', () => {
       assert.ok(clients.every(client => breaker.admit(client)))
     })
 
+  const alike = { username: 'fleet', remote: '10.0.0.1:1000' }
+
+  it('admits a fleet with one user name and address while one device fails with ever new client ids', async () => {
+    for (let index = 0; index < 1000; index++) {
+      fail([device(index, alike)])
+      await clock.advance(250)
+    }
+    assert.ok(
+      Array.from({ length: 10 }, (_, index) => device(-1 - index, alike)).every(each => breaker.admit(each)),
+    )
+  })
+
+  it('limits the requests of such a fleet in an outage', () => {
+    assert.equal(fail(fleet(1000, alike)), 5 + 32)
+  })
+
   it('opens in an outage for connections that it has served', () => {
-    const clients = fleet(100)
+    const clients = fleet(100, alike)
     for (const client of clients) breaker.noteResponse(client)
     assert.equal(fail(clients), 5 + 1)
   })

@@ -321,6 +321,16 @@ describe('HttpCredentials', () => {
     assert.equal((await verdictOn(source, device)).type, 'refused')
   })
 
+  it('still asks about the others of a fleet with one user name while one device fails with several client ids', async () => {
+    const source = await open({ onFailure: 'allow' })
+    for (const answer of [{ status: 503 }, { status: 302 }, { status: 200 }]) {
+      server.answer = () => answer
+      for (let i = 0; i < 10; i++) await verdictOn(source, { ...device, clientId: `odd-${i}` })
+      server.answer = () => json({ result: 'deny' })
+      assert.equal((await verdictOn(source, device)).type, 'refused')
+    }
+  })
+
   it('opens the circuit breaker after five consecutive HTTP 503 responses, then probes with one client', async () => {
     server.answer = () => ({ status: 503 })
     const source = await open()
