@@ -137,6 +137,16 @@ function check({ filter, permission, isPattern, user }: AclLine, line: number, w
   if (!isPattern && user !== undefined) warnings.checkUser(line, user)
   if (!isPattern && /%[cu]/.test(filter))
     warnings.add(line, '%c and %u are literal text in a topic line; use a pattern line')
+  if (isPattern && user !== undefined && isAllowed && !/%[cu]/.test(filter))
+    warnings.add(
+      line,
+      'a pattern applies to all clients; use a topic line, or move it before the first user line',
+    )
+  if (!isPattern && user === undefined && !isAllowed && warnings.context.hasAnonymous === false)
+    warnings.add(
+      line,
+      'a topic line before any user line applies only to clients without a user name; use a pattern line',
+    )
   if (filter.includes('${')) warnings.add(line, '${…} is literal text; use %c or %u in a pattern line')
   if (permission === 'write' && isReservedTopic(filter))
     warnings.add(line, 'no client can publish below $SYS; remove the rule')
