@@ -31,7 +31,7 @@ const checkCommand = defineCommand({
     try {
       const { config, origins } = await loadConfig(configSources(argv.file, argv))
       const { fileFaults } = await import('../../src/node/wiring/file-faults.ts')
-      const faults = await fileFaults(config, commandLogger({ level: 'warn', format: config.log.format }))
+      const faults = await fileFaults(config, commandLogger({ level: 'info', format: config.log.format }))
       if (faults.length > 0) throw invalidConfig(faults)
       if (origins.get('routing.mode') !== 'default')
         say(

@@ -1,5 +1,6 @@
 import { claimText } from '../../core/jwt-claims.ts'
 import type { AccessClient, Grant } from '../../core/ports/access-policy.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 import { ClientAcl, flagOf, isAbsent, type ClientAttributes } from './client-acl.ts'
 
 /** Unvalidated claims about a client, from a token, an HTTP response or a hook. */
@@ -25,6 +26,19 @@ export function grantOf(
   return {
     expiresAtMs: isAbsent(seconds) ? undefined : (seconds as number) * 1000,
     rules: flagOf(isSuperuser) === true ? 'any' : rules,
+  }
+}
+
+/** Returns a check of EMQX's field `clientid_override`, which warns of the first one that would change a client id. */
+export function overrideCheck(logger: Logger): (override: unknown, clientId: string) => void {
+  let hasWarned = false
+  return (override, clientId) => {
+    if (hasWarned || !override || override === clientId) return
+    hasWarned = true
+    logger.warn(
+      'clientid_override is ignored, so sessions and ${clientid} use the id that the client chose; verify that id at login instead',
+      { event: 'auth.emqx-differs', clientId },
+    )
   }
 }
 

@@ -6,7 +6,7 @@ import { addressOf } from '../../core/address-of.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { AccessClient, CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
 import type { Clock } from '../../core/ports/clock.ts'
-import { grantOf } from './client-grant.ts'
+import { grantOf, overrideCheck } from './client-grant.ts'
 import { readCaFile } from './http-caller.ts'
 import { fillRequest, type RequestTemplate } from './http-request-template.ts'
 import { HttpService, type HttpFormat, type ServicePorts } from './http-service.ts'
@@ -36,18 +36,20 @@ export async function loadHttpCredentials(
     { purpose: 'authentication', url, timeoutMs, format, ca, connectionsMax: CONNECTIONS_MAX },
     ports,
   )
-  return new HttpCredentials({ ...http, url }, service, ports.clock)
+  return new HttpCredentials({ ...http, url }, service, ports)
 }
 
 class HttpCredentials implements CredentialSource {
   readonly #options: HttpOptions
   readonly #service: HttpService
   readonly #clock: Clock
+  readonly #checkOverride: ReturnType<typeof overrideCheck>
 
-  constructor(options: HttpOptions, service: HttpService, clock: Clock) {
+  constructor(options: HttpOptions, service: HttpService, { clock, logger }: ServicePorts) {
     this.#options = options
     this.#service = service
     this.#clock = clock
+    this.#checkOverride = overrideCheck(logger)
   }
 
   check(credentials: Credentials, done: (verdict: Verdict) => void, isLast = false): void {
@@ -76,6 +78,7 @@ class HttpCredentials implements CredentialSource {
 
   #allowed(client: AccessClient, fields: Readonly<Record<string, unknown>> | undefined): Verdict {
     if (fields === undefined) return { type: 'allowed', username: client.username }
+    this.#checkOverride(fields['clientid_override'], client.clientId)
     const { expire_at: expiresAt, is_superuser: isSuperuser, acl, client_attrs: attributes } = fields
     try {
       const grant = grantOf({ expiresAt, isSuperuser, acl, attributes }, client)

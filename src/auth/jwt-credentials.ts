@@ -8,7 +8,7 @@ import { claimText, hasClaim, parseClaim } from '../../core/jwt-claims.ts'
 import type { CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import { grantOf } from './client-grant.ts'
+import { grantOf, overrideCheck } from './client-grant.ts'
 import { readCaFile } from './http-caller.ts'
 import {
   KeysMissing,
@@ -40,7 +40,7 @@ export async function loadJwtCredentials(
       'auth.jwt.jwks is set without an issuer or audience, so tokens of every tenant and application that shares these keys are accepted; add iss=… and aud=… to auth.jwt.claims',
       { event: 'auth.jwt-unrestricted' },
     )
-  return verify && new JwtCredentials(jwt, verify, ports.clock)
+  return verify && new JwtCredentials(jwt, verify, ports.clock, ports.logger)
 }
 
 export class JwtCredentials implements CredentialSource {
@@ -49,14 +49,16 @@ export class JwtCredentials implements CredentialSource {
   readonly #claims: readonly (readonly [name: string, value: string])[]
   readonly #verify: TokenVerifier
   readonly #clock: Clock
+  readonly #checkOverride: ReturnType<typeof overrideCheck>
   readonly #clockToleranceMs: number
 
-  constructor(options: JwtOptions, verify: TokenVerifier, clock: Clock) {
+  constructor(options: JwtOptions, verify: TokenVerifier, clock: Clock, logger: Logger) {
     const { from, claims, usernameClaim, clockToleranceMs = 0 } = options
     this.#clockToleranceMs = clockToleranceMs
     this.#from = from
     this.#verify = verify
     this.#clock = clock
+    this.#checkOverride = overrideCheck(logger)
     this.#claims = claims.map(claim =>
       parseClaim(claim.replaceAll('${username}', '%u').replaceAll('${clientid}', '%c')),
     )
@@ -82,6 +84,7 @@ export class JwtCredentials implements CredentialSource {
           throw new Error(`its claim ${name} is not ${JSON.stringify(expected)}`)
       }
       const client = { clientId, username: this.#usernameOf(payload, claimedName) }
+      this.#checkOverride(payload['clientid_override'], clientId)
       const { exp, acl, client_attrs: attributes } = payload
       return {
         type: 'allowed',

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import type { DirectoryHead } from '../../core/ports/directory.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { LogEventFields, Logger } from '../../core/ports/logger.ts'
 import { configSchema } from '../../src/config/schema.ts'
 import { fileFaults } from '../../src/node/wiring/file-faults.ts'
+import { loadAccess } from '../../src/node/wiring/load-access.ts'
 import { UserStores } from '../../src/node/wiring/user-stores.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { SystemRandom } from '../../src/system/system-random.ts'
@@ -93,10 +94,59 @@ describe("the check of Mosquitto's ACL file", () => {
     OPEN,
     /^3,4: a listener verifies no user names/,
   )
+  itWarns('mosquitto', 'pattern read a\nuser u\npattern #', PASSWORDS, /^3: .* applies to all clients/)
+  itWarns('mosquitto', 'topic deny a\npattern #', PASSWORDS, /^1: .* only to clients without a user name/)
   itWarns('mosquitto', 'topic deny a/%u', OPEN, /^1: %c and %u are literal text/)
   itWarns('mosquitto', 'pattern a/${clientid}', OPEN, /^1: .* is literal text/)
   itWarns('mosquitto', 'topic deny $share/g/#', OPEN, /^1: .* without \$share/)
   itWarns('mosquitto', 'topic write $SYS/a', OPEN, /^1: no client can publish/)
+})
+
+describe('the check of settings that come from EMQX', () => {
+  /** Returns the lines about differences, as `LEVEL: TEXT`. */
+  function differencesOf(auth: object, tls = {}): Promise<string> {
+    return withAclFile('{deny, all}.', async aclFile => {
+      const lines: string[] = []
+      const log = (level: string) => (message: string, fields: LogEventFields) => {
+        if (fields.event === 'auth.emqx-differs') lines.push(`${level}: ${message}`)
+      }
+      const config = configSchema.parse({ auth: 'aclFormat' in auth ? { ...auth, aclFile } : auth })
+      const logger = { ...silentLogger, info: log('info'), warn: log('warn') }
+      const ports = { clock: new SystemClock(), random: new SystemRandom(), logger }
+      await loadAccess({ ...config, mqtt: { ...config.mqtt, tls: { ...config.mqtt.tls, ...tls } } }, ports)
+      return lines.join('\n')
+    })
+  }
+
+  it('names the differences of each source that is in use, without a warning', async () => {
+    for (const [auth, expected] of [
+      [TOKENS, /^info: auth.jwt: .*wrongly signed.*is_superuser/m],
+      [TOKENS, /^info: .*per-client ACL.*qos/m],
+      [{ http: { url } }, /^info: auth.http.url: .*clientid_override/m],
+      [SERVICE, /^info: auth.http.authorize: .*ignore[^\n]*$/],
+      [{ http: { url, authorize: { url }, format: 'go-auth-json' } }, /^$/],
+      [{ directory: true }, /^$/],
+    ] as const) {
+      const differences = await differencesOf({ ...auth, refuseUnreadable: true })
+      assert.match(differences, expected)
+      assert.doesNotMatch(differences, /^warn/m)
+    }
+  })
+
+  it('warns that a denied subscription is granted, if clients have only their own ACLs', async () => {
+    for (const auth of [TOKENS, { http: { url } }, { ...TOKENS, aclFormat: 'emqx' }])
+      assert.match(await differencesOf(auth), /^warn: .*set auth.refuseUnreadable/m)
+    for (const others of [{ directory: true }, SERVICE])
+      assert.doesNotMatch(await differencesOf({ ...TOKENS, ...others }), /^warn/m)
+  })
+
+  it('warns that a certificate replaces the credentials in CONNECT', async () => {
+    const tls = { clientCaFile: 'ca.pem' }
+    for (const auth of [TOKENS, { http: { url } }, { aclFormat: 'emqx', anonymous: true }])
+      assert.match(await differencesOf(auth, tls), /^warn: .*leave certificate out of auth.order/m)
+    for (const auth of [{ ...TOKENS, order: ['jwt'] }, { directory: true }])
+      assert.doesNotMatch(await differencesOf(auth, tls), /certificate/)
+  })
 })
 
 describe('the check of a role', () => {

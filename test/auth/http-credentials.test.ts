@@ -293,6 +293,19 @@ describe('HttpCredentials', () => {
     })
   })
 
+  it('warns once that it ignores a clientid_override', async () => {
+    const warn = mock.fn()
+    const { auth } = configSchema.parse({ auth: { http: { url: server.url } } })
+    const source = await loadHttpCredentials(auth, { clock, logger: { ...silentLogger, warn } })
+    const counts = []
+    for (const id of [undefined, '', 'c1', 'c2', 'c3']) {
+      server.answer = () => json({ result: 'allow', clientid_override: id })
+      assert.equal((await verdictOn(source!, device)).type, 'allowed')
+      counts.push(warn.mock.callCount())
+    }
+    assert.deepEqual(counts, [0, 0, 0, 1, 1])
+  })
+
   it('keeps the circuit breaker closed when one client causes HTTP 500', async () => {
     const source = await open()
     server.answer = () => ({ status: 500 })

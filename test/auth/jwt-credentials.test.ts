@@ -67,6 +67,17 @@ describe('JwtCredentials', () => {
     return verdictOn(source, { username, password: Buffer.from(await token) })
   }
 
+  it('warns that it ignores a clientid_override', async () => {
+    const events: string[] = []
+    const source = await loadJwtCredentials(
+      { jwt: { from: 'password', claims: [], secretFile: join(directory, 'secret') } },
+      { clock, logger: { ...silentLogger, warn: (_message, { event }) => events.push(event) } },
+    )
+    const token = await sign({ clientid_override: 'other' }, SECRET, { alg: 'HS256' })
+    assert.equal((await verdictOn(source!, { password: Buffer.from(token) })).type, 'allowed')
+    assert.deepEqual(events, ['auth.emqx-differs'])
+  })
+
   function assertRefused(verdict: Verdict, detail: RegExp): void {
     assert.equal(verdict.type, 'refused')
     assert.equal(verdict.reasonCode, 0x87)

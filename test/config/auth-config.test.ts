@@ -103,8 +103,7 @@ describe('config check', () => {
       [{ http: { url, authorize: { url, headers: [] }, headers: ['X=${password}'] } }, /^$/],
       [{ anonymous: true, http: { authorize } }, /no source verifies user names/],
       [{ jwt: { jwks }, directory: true, http: { authorize } }, /set auth.jwt.usernameClaim/],
-      [{ jwt: { jwks } }, /set auth.jwt.usernameClaim/],
-      [{ jwt: { jwks }, directory: true }, /^$/],
+      [{ jwt: { jwks } }, /^$/],
       [{ jwt: { jwks, claims: ['name=${username}'] }, http: { authorize } }, /^$/],
       [{ jwt: { jwks, claims: ['aud=${AUDIENCE}'] } }, /^auth.jwt.claims: \$\{AUDIENCE\} has no value/],
     ]

@@ -36,9 +36,8 @@ export function templateWarnings(auth: NodeConfig['auth'], context: Required<Acl
   return [
     ...Object.entries({ ...login, ...authorization }).flatMap(([key, text = '']) => textWarnings(key, text)),
     ...Object.entries(headerLists).flatMap(([key, list]) => headerWarnings(key, list)),
-    ...authorizationWarnings(auth, context.hasUnverifiedNames),
+    ...authorizationWarnings(auth, context),
     ...claimWarnings(auth.jwt),
-    ...(context.hasImplicitTokenNames ? tokenNameWarnings(auth) : []),
   ]
 }
 
@@ -62,7 +61,7 @@ function headerWarnings(key: string, headers: readonly string[]): string[] {
   return warnings
 }
 
-function authorizationWarnings({ http }: NodeConfig['auth'], hasUnverifiedNames: boolean): string[] {
+function authorizationWarnings({ http }: NodeConfig['auth'], context: Required<AclContext>): string[] {
   const { url, body, headers = http.headers } = http.authorize
   if (url === undefined) return []
   const uses = (placeholder: string): boolean => [url, body, ...headers].join().includes(placeholder)
@@ -71,20 +70,16 @@ function authorizationWarnings({ http }: NodeConfig['auth'], hasUnverifiedNames:
     warnings.push(
       'auth.http.headers: ${password} is empty in authorization requests; set auth.http.authorize.headers',
     )
-  if (hasUnverifiedNames && http.format === 'emqx' && uses('${username}'))
+  if (http.format !== 'emqx' || !uses('${username}')) return warnings
+  if (context.hasImplicitTokenNames)
+    warnings.push(
+      'auth.http.authorize: for a client with a token, ${username} is the claim sub, whereas EMQX sends the user name of the CONNECT; set auth.jwt.usernameClaim to sub, or to the claim that holds the name',
+    )
+  if (context.hasUnverifiedNames)
     warnings.push(
       'auth.http.authorize: no source verifies user names, so unlike in EMQX the service must also allow each operation with an empty ${username}; configure authentication, or remove that placeholder',
     )
   return warnings
-}
-
-/** Applies only where user names matter to something that was written for EMQX: an authorization service, or the ACLs in tokens alone. */
-function tokenNameWarnings({ http, aclFile, directory }: NodeConfig['auth']): string[] {
-  const hasOnlyTokenAcls = aclFile === undefined && !directory
-  if (http.authorize.url === undefined ? !hasOnlyTokenAcls : http.format !== 'emqx') return []
-  return [
-    "auth.jwt: ${username} in a token's ACL and in authorization requests is the claim sub, whereas EMQX uses the user name of the CONNECT; set auth.jwt.usernameClaim to sub, or to the claim that holds the name",
-  ]
 }
 
 function claimWarnings({ claims, from }: NodeConfig['auth']['jwt']): string[] {
@@ -94,4 +89,55 @@ function claimWarnings({ claims, from }: NodeConfig['auth']['jwt']): string[] {
     placeholder =>
       `auth.jwt.claims: ${placeholder} has no value, so tokens are refused; write the value itself, or use ${known.join(' or ')}`,
   )
+}
+
+/**
+ * Names the decisions that differ from EMQX's, for the sources that use its formats. A difference that a setting removes is a warning, and
+ * the others are informational. `hasFileRules` is true if the ACL file has rules.
+ */
+export function logEmqxDifferences(
+  { auth, mqtt }: NodeConfig,
+  hasTokens: boolean,
+  hasFileRules: boolean,
+  logger: Logger,
+): void {
+  const fields = { event: 'auth.emqx-differs' } as const
+  const { http } = auth
+  const hasLogins = http.format === 'emqx' && http.url !== undefined
+  const hasAuthorizer = http.format === 'emqx' && http.authorize.url !== undefined
+  const hasClientAcls = hasTokens || hasLogins
+  if (hasTokens)
+    logger.info(
+      'auth.jwt: unlike in EMQX, a wrongly signed token is refused instead of passed to the next source; iat, is_superuser and clientid_override are ignored; and the user name is the claim of auth.jwt.usernameClaim (by default sub), not the name in CONNECT',
+      fields,
+    )
+  if (hasLogins)
+    logger.info(
+      'auth.http.url: unlike in EMQX, clientid_override is ignored, and a failed request goes to the next source only with auth.http.onFailure: ignore',
+      fields,
+    )
+  if (hasClientAcls)
+    logger.info(
+      'auth: unlike in EMQX, a per-client ACL filters deliveries instead of refusing a subscription; qos does not limit a subscribe rule; a condition such as ipaddr disables an allow rule and widens a deny rule; and whatever no ACL allows is denied',
+      fields,
+    )
+  if (hasAuthorizer)
+    logger.info(
+      'auth.http.authorize: unlike in EMQX, ignore and status 4xx deny the operation, a failed request closes the connection, and both the service and any ACL must allow an operation',
+      fields,
+    )
+  if (hasClientAcls && !hasFileRules && !hasAuthorizer && !auth.directory && !auth.refuseUnreadable)
+    logger.warn(
+      "auth: a subscription that a client's own ACL denies is granted and delivers nothing; to refuse it as EMQX does, set auth.refuseUnreadable",
+      fields,
+    )
+  const hasCertificateLogins = [{ tls: mqtt.tls, auth }, ...mqtt.listeners].some(
+    ({ tls, auth: { order = auth.order } }) =>
+      tls?.clientCaFile !== undefined && order.includes('certificate'),
+  )
+  if (hasCertificateLogins && (hasClientAcls || hasAuthorizer || auth.aclFormat === 'emqx'))
+    logger.warn(
+      'auth.order: unlike in EMQX, a client certificate replaces the user name and password in CONNECT; to check those instead, leave certificate out of auth.order',
+      fields,
+    )
 }

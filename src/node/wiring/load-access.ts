@@ -26,7 +26,7 @@ import type {
 } from '../../../core/ports/access-policy.ts'
 import type { AuthenticationMethod } from '../../../core/ports/enhanced-authentication.ts'
 import type { BasePorts } from '../broker-ports.ts'
-import { templateWarnings } from './auth-warnings.ts'
+import { logEmqxDifferences, templateWarnings } from './auth-warnings.ts'
 import { readPostgresSecrets } from './open-postgres-users.ts'
 import { UserStores } from './user-stores.ts'
 
@@ -93,6 +93,7 @@ export async function loadAccess(
   for (const warning of templateWarnings(auth, context))
     logger.warn(warning, { event: 'auth.template-ineffective' })
   const acl = await loadAcl(auth, logger, digest, context)
+  logEmqxDifferences(config, sources.jwt !== undefined, acl?.isEmpty === false, logger)
   if (acl !== undefined) {
     // Beside per-client ACLs, an empty file has a purpose: it denies everything to a client without one.
     if (acl.isEmpty && !context.hasClientAcls)
