@@ -48,11 +48,11 @@ export async function readLimitedFile(path: string, bytesMax: number): Promise<B
 
 /**
  * Calls `visit` with each trimmed line and its number, skipping empty lines and comments. Rejects with AUTH_FILE_INVALID if the file
- * is unreadable, is too large, has an overlong line, or is unlikely to fit into the free heap.
+ * is unreadable, is too large, has an overlong line, or is unlikely to fit into the free heap. `visit` can charge the heap budget with `spend`.
  */
 export async function forEachAuthLine(
   file: AuthFile,
-  visit: (text: string, number: number) => void,
+  visit: (text: string, number: number, spend: (heapBytes: number) => void) => void,
 ): Promise<void> {
   const budget = Math.max(HEAP_BUDGET_MIN, freeHeapBytes())
   let spent = 0
@@ -76,7 +76,7 @@ export async function forEachAuthLine(
         throw lineError(file, number, `the line is longer than ${LINE_LENGTH_MAX} characters`)
       spend(ENTRY_HEAP_BYTES + LEVEL_HEAP_BYTES * text.split('/').length)
       file.digest?.update(`,${JSON.stringify(text)}`)
-      visit(text, number)
+      visit(text, number, spend)
     }
     if (start < yieldAt) continue
     yieldAt = start + SLICE_LENGTH

@@ -68,6 +68,23 @@ describe('authentication files', () => {
     }
   })
 
+  it('count the patterns and topics of an acl.conf against the heap', async function () {
+    this.timeout(120_000)
+    const listOf = (count: number, item: (index: number) => string): string[] =>
+      Array.from({ length: count }, (_, index) => item(index))
+    for (const rules of [
+      listOf(10_000, k => `{allow, {user, {re, "^device-${k}-[0-9]+$"}}, all, ["a"]}.`),
+      listOf(100, k => `{allow, {user, "${k}"}, all, [${listOf(3000, topic => `"${k}-${topic}"`).join()}]}.`),
+    ]) {
+      await writeFile(path, rules.join('\n'))
+      const script = `const { loadAcl } = await import('${import.meta.resolve('../../src/auth/load-acl.ts')}')
+        await loadAcl({ aclFile: process.argv[1], aclFormat: 'emqx' }, { warn() {} }).catch(error => console.log(error.message))`
+      const flags = ['--max-old-space-size=48', '--input-type=module', '-e', script, path]
+      const { stdout } = await promisify(execFile)(process.execPath, flags)
+      assert.match(stdout, /it needs more than the \d+ MiB of heap/)
+    }
+  })
+
   it('yield to the event loop while they are parsed', async () => {
     await writeFile(path, 'topic a\n'.repeat(20_000))
     let [count, countAtNextTurn] = [0, Infinity]

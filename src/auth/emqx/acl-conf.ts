@@ -43,6 +43,9 @@ const FORMER_PLACEHOLDERS = new Map(
 const PLACEHOLDER = /\$\{([^{}]*)\}/g
 /** Keeps a rule with many alternatives and many topics from needing memory for each pair. */
 const SPLIT_MAX = 8
+/** Estimated heap of one topic of a rule, and of one instruction of a compiled regular expression. */
+const TOPIC_HEAP_BYTES = 400
+const INSTRUCTION_HEAP_BYTES = 600
 
 type TopicSpec = Pick<RuleSpec, 'filter' | 'isExact' | 'dollarTopics'>
 
@@ -51,8 +54,8 @@ export async function loadAclConf(file: AuthFile, logger: Logger, warnings: AclW
   const reader = new TermReader()
   const conf = new AclConf(warnings)
   try {
-    await forEachAuthLine({ ...file, commentPrefix: '%' }, (text, line) => {
-      for (const term of reader.read(text, line)) conf.add(term)
+    await forEachAuthLine({ ...file, commentPrefix: '%' }, (text, line, spend) => {
+      for (const term of reader.read(text, line)) conf.add(term, spend)
     })
     reader.end()
   } catch (error) {
@@ -74,6 +77,9 @@ class AclConf {
   readonly differences = new LineNotes()
   readonly #warnings: AclWarnings
   readonly #checks: ConfChecks
+  readonly #patterns = new Map<string, RE2JS>()
+  /** The heap for patterns that has not been charged yet. */
+  #patternBytes = 0
   #position = 0
   /** True after the first `{allow, all}` or `{deny, all}`. No later rule can take effect. */
   #isComplete = false
@@ -84,9 +90,11 @@ class AclConf {
     this.#checks = new ConfChecks(this.differences, warnings)
   }
 
-  add(term: Term): void {
+  add(term: Term, spend: (heapBytes: number) => void): void {
     const { line } = term
     const { isAllowed, who, actions, topics } = this.#rule(term)
+    spend(this.#patternBytes)
+    this.#patternBytes = 0
     if (this.#isComplete)
       return this.#warnings.add(line, 'no rule after {allow, all} or {deny, all} takes effect; move it up')
     this.#lastLine = line
@@ -103,6 +111,7 @@ class AclConf {
     const isSplit = Math.min(who.length, topics.length) <= SPLIT_MAX
     for (const alternatives of isSplit ? who.map(tests => [tests]) : [who]) {
       const id = this.acl.conditions.idOf(alternatives)
+      spend(topics.length * TOPIC_HEAP_BYTES)
       for (const topic of topics) this.#addRule(line, { position, isAllowed, actions, who: id, ...topic })
     }
   }
@@ -163,7 +172,7 @@ class AclConf {
     if (field === 'username') this.#checkUse(term, isAllowed)
     if (tagOf(operand) === 're') {
       const source = operandOf(operand) ?? operand
-      const pattern = compilePattern(source)
+      const pattern = this.#pattern(source)
       return nameMatches(field, textOf(source), name => pattern.test(asBytes(name)))
     }
     const name = textOf(operand)
@@ -172,6 +181,15 @@ class AclConf {
       this.#warnings.checkUser(term.line, name)
     }
     return nameEquals(field, name)
+  }
+
+  #pattern(term: Term): RE2JS {
+    const known = this.#patterns.get(textOf(term))
+    if (known !== undefined) return known
+    const pattern = compilePattern(term)
+    this.#patterns.set(textOf(term), pattern)
+    this.#patternBytes += pattern.programSize() * INSTRUCTION_HEAP_BYTES
+    return pattern
   }
 
   /** Returns undefined if an unsupported option leaves no action. */
