@@ -22,6 +22,10 @@ const PATTERNS = [
   '^(a)?b',
   '^(a|b)',
   '^(?i)A',
+  '^(a)(b|/b)',
+  '^((a)|b)',
+  '^((a)b)*',
+  '\\Aab',
 ]
 const name = fc.constantFrom('a', 'b', 'ab', 'a/b', '+')
 const clients = fc.record({ clientId: name, username: fc.option(name, { nil: undefined }) })

@@ -66,24 +66,27 @@ function keyOf(who: Who): string {
   return JSON.stringify(who.map(tests => tests.map(({ key }) => key)))
 }
 
-/** The literal characters after `^`, except for one that a repetition may apply to. */
-const LITERAL_START = /^\^((?:(?:[^\\.+*?()|[\]{}^$]|\\[^\w\s])(?![?*{]|\(\?|\\Q))*)/u
+/** The anchor, and the groups that open right after it. */
+const PATTERN_START = /^(?:\^|\\A)(?:\((?:\?:)?)*/
+/** A repetition that may make the preceding item optional, or syntax that one could follow. */
+const OPTIONAL = /^(?:[?*{]|\(\?|\\Q)/
+/** The leading literal characters, except for an optional one. */
+const LITERAL_START = /^(?:(?:[^\\.+*?()|[\]{}^$]|\\[^\w\s])(?![?*{]|\(\?|\\Q))*/u
 /** Quoted text, an escape, a character class, or one of the characters that matter outside these. */
 const PATTERN_TOKEN = /\\Q.*?(?:\\E|$)|\\.|\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]\\])*\]|[()|]/gs
 
 /** Returns a text, possibly empty, with which every match of a valid regular expression begins. */
 function literalPrefixOf(pattern: string): string {
+  const rest = pattern.replace(PATTERN_START, '')
+  if (rest === pattern) return ''
+  // The depth is 0 in the leading groups too. They do not matter unless one has alternatives or is optional.
   let depth = 0
-  for (const [token] of pattern.matchAll(PATTERN_TOKEN)) {
-    if (token === '|' && depth === 0) return ''
+  for (const { 0: token, index } of rest.matchAll(PATTERN_TOKEN)) {
     if (token === '(') depth++
-    else if (token === ')') depth--
+    else if (depth > 0) depth -= Number(token === ')')
+    else if (token === '|' || (token === ')' && OPTIONAL.test(rest.slice(index + 1)))) return ''
   }
-  // Leading groups do not matter unless one may be repeated, or may have alternatives.
-  const ungrouped = /\||\)(?:[?*{]|\(\?|\\Q)/.test(pattern)
-    ? pattern
-    : pattern.replace(/^\^(?:\((?:\?:)?)+/, '^')
-  return LITERAL_START.exec(ungrouped)?.[1]?.replace(/\\(.)/gu, '$1') ?? ''
+  return LITERAL_START.exec(rest)?.[0].replace(/\\(.)/gu, '$1') ?? ''
 }
 
 interface Condition {
