@@ -90,13 +90,16 @@ class RuleList implements RuleSource {
   }
 
   judgeFilter(filter: string, client: AccessClient): FilterVerdict {
-    const exact = this.#exactFilters?.overlapping(SUBSCRIBE, filter, client) ?? []
-    if (exact.length === 0) return 'accepted'
+    const exact = this.#exactFilters
+    if (exact === undefined) return 'accepted'
+    const overlapsDenied = exact.hasOverlapping(SUBSCRIBE, false, filter, client)
+    const overlapsAllowed = exact.hasOverlapping(SUBSCRIBE, true, filter, client)
+    if (!overlapsDenied && !overlapsAllowed) return 'accepted'
     const first = this.#rules.first(SUBSCRIBE, filter, client, coversFilter)
     if (first !== undefined) return first.isAllowed ? 'accepted' : 'refused'
     // No applicable rule covers the whole filter. A wildcard filter that overlaps a denied `eq` filter could bypass the denial.
-    if (hasWildcard(filter) && exact.some(({ rule }) => !rule.isAllowed)) return 'refused'
-    return exact.some(({ rule }) => rule.isAllowed) ? 'if-readable' : 'accepted'
+    if (hasWildcard(filter) && overlapsDenied) return 'refused'
+    return overlapsAllowed ? 'if-readable' : 'accepted'
   }
 }
 

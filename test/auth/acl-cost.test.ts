@@ -84,6 +84,10 @@ const FORMS: Record<string, Form> = {
   "'or' with a common part": emqx(k => `deny, {'or', [{user, "ops"}, {client, "c${k}"}]}, all, ["d/${k}/#"]`),
   'patterns with a prefix': emqx(k => `deny, {client, {re, "^l\\\\.${k}-(a|b)$"}}, all, ["#"]`),
   'patterns with a prefix in a group': emqx(k => `deny, {client, {re, "^(l${k}-[0-9]+)$"}}, all, ["#"]`),
+  'patterns with a prefix in a group before alternatives': emqx(
+    k => `deny, {client, {re, "^(l${k})-(a|b)$"}}, all, ["#"]`,
+  ),
+  'patterns with a prefix after \\A': emqx(k => `deny, {client, {re, "\\\\Al${k}-"}}, all, ["#"]`),
   'one pattern and many topics': emqx(k => `deny, {user, {re, "p"}}, all, ["d/${k}/#"]`),
   'topics for all clients': emqx(k => `deny, all, all, ["d/${k}/#", "+/+/${k}"]`),
   placeholders: emqx(k => `deny, all, all, ["d/\${clientid}/${k}", "\${username}/${k}/#"]`),
@@ -121,6 +125,31 @@ describe('the cost of an ACL check', () => {
         many.connect <= 2 * few.connect && many.message <= 2 * few.message,
         JSON.stringify({ few, many }),
       )
+    })
+
+  const ruleOf =
+    (permission: string, action: string): Form =>
+    numbers =>
+      sourcesOf([sharedAclOf(numbers.map(k => ({ permission, action, topic: `d/${k}/+` })))])
+  for (const [name, form] of Object.entries({
+    readable: ruleOf('allow', 'all'),
+    'write-only': ruleOf('allow', 'publish'),
+    denied: ruleOf('deny', 'all'),
+    dynsec: ruleOf('allow', 'subscribePattern'),
+  }))
+    it(`does not grow for a wildcard subscription above many ${name} topics`, async () => {
+      const work = []
+      for (const count of [FEW, MANY]) {
+        const sources = await form(Array.from({ length: count }, (_, k) => k))
+        const rights = new CachedRights(sources, { clientId: 'lamp', username: 'ops' })
+        const isReadable = name === 'readable' || name === 'dynsec'
+        const subscribe = (): void => {
+          rights.maySubscribe('d/+/state')
+          assert.equal(rights.mayReadSome('d/+/state'), isReadable)
+        }
+        work.push(workOf(subscribe, { count: 0 }))
+      }
+      assert.ok(work[1]! <= 2 * work[0]!, work.join())
     })
 
   it('includes patterns without a literal prefix only at connect', async () => {

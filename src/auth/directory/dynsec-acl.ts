@@ -101,9 +101,13 @@ export class DynsecAcl implements RuleSource {
 
   mayReadSome(client: AccessClient, filter: string): boolean {
     return this.#roles.some((role, index) =>
-      role
-        .overlapping(REACH, filter, client)
-        .some(({ rule: { origin } }) => origin !== undefined && this.#isInEffect(origin, index, client)),
+      role.hasOverlapping(
+        REACH,
+        true,
+        filter,
+        client,
+        ({ origin }) => origin !== undefined && this.#isInEffect(origin, index, client),
+      ),
     )
   }
 

@@ -3,7 +3,7 @@ import type { AccessClient } from '../../../core/ports/access-policy.ts'
 import { hasWildcard, levelsMatch } from '../../../core/topic.ts'
 import { EVERYONE, levelsFor, RECEIVE, SUBSCRIBE, type AclRule } from './acl-rule.ts'
 import { covers, overlap } from './filter-relations.ts'
-import { RuleTree } from './rule-tree.ts'
+import { kindsOf, RuleTree } from './rule-tree.ts'
 
 export const ONLY_EVERYONE: ReadonlySet<number> = new Set([EVERYONE])
 
@@ -36,34 +36,36 @@ export class RuleMatcher {
     conditions = ONLY_EVERYONE,
   ): AclRule | undefined {
     const asked = levelsOf(topic)
-    const candidates: AclRule[] = []
-    this.#tree.collect({ levels: asked, openFrom: Infinity, client, conditions }, 0, candidates)
     let first: AclRule | undefined
-    for (const rule of candidates) {
-      if (rule.position >= (first?.position ?? Infinity) || !applies(rule, action, topic)) continue
+    const visit = (rule: AclRule): boolean => {
+      if (rule.position >= (first?.position ?? Infinity) || !applies(rule, action, topic)) return false
       const levels = levelsFor(rule, client, asked[0])
       if (levels !== undefined && levelsMatch(levels, asked) && test?.(rule, levels, asked) !== false)
         first = rule
+      return false
     }
+    const kinds = kindsOf(action, true) | kindsOf(action, false)
+    this.#tree.search({ levels: asked, openFrom: Infinity, client, conditions, kinds, visit }, 0)
     return first
   }
 
-  /** Returns, in order, the rules for the action that share a topic with the filter. Examines all rules below its first wildcard. */
-  overlapping(
+  /** True if a rule with this action and permission shares a topic with the filter, and passes `test`. */
+  hasOverlapping(
     action: number,
+    isAllowed: boolean,
     filter: string,
     client: AccessClient,
-  ): { readonly rule: AclRule; readonly levels: readonly string[] }[] {
+    test?: RuleTest,
+  ): boolean {
     const asked = levelsOf(filter)
     const openFrom = hasWildcard(filter) ? asked.findIndex(hasWildcard) : Infinity
-    const candidates: AclRule[] = []
-    this.#tree.collect({ levels: asked, openFrom, client, conditions: ONLY_EVERYONE }, 0, candidates)
-    return candidates
-      .flatMap(rule => {
-        const levels = applies(rule, action, filter) ? levelsFor(rule, client, asked[0]) : undefined
-        return levels !== undefined && overlap(levels, asked) ? { rule, levels } : []
-      })
-      .sort((a, b) => a.rule.position - b.rule.position)
+    const visit = (rule: AclRule): boolean => {
+      if (rule.isAllowed !== isAllowed || !applies(rule, action, filter)) return false
+      const levels = levelsFor(rule, client, asked[0])
+      return levels !== undefined && overlap(levels, asked) && test?.(rule, levels, asked) !== false
+    }
+    const kinds = kindsOf(action, isAllowed)
+    return this.#tree.search({ levels: asked, openFrom, client, conditions: ONLY_EVERYONE, kinds, visit }, 0)
   }
 
   /** Returns false only if the rules let a subscription with this filter read no topic. */
@@ -78,9 +80,7 @@ export class RuleMatcher {
         client,
         (rule, wide) => !rule.isAllowed && !rule.isExact && rule.position < position && covers(wide, levels),
       ) !== undefined
-    return this.overlapping(SUBSCRIBE, filter, client).some(
-      ({ rule, levels }) => rule.isAllowed && !isOverruled(rule, levels),
-    )
+    return this.hasOverlapping(SUBSCRIBE, true, filter, client, (rule, levels) => !isOverruled(rule, levels))
   }
 }
 

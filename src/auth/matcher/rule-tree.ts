@@ -1,5 +1,5 @@
 /**
- * An index of rules by topic level, and then by client condition. It returns candidates, which the caller must still match.
+ * An index of rules by topic level, and then by client condition. It finds candidates, which the caller must still match.
  *
  * A node is a plain list until it has more than `LIST_MAX` rules, so the many small ACLs of users and tokens need no maps.
  */
@@ -18,9 +18,19 @@ export interface RuleQuery {
   readonly client: AccessClient
   /** The values of `AclRule.who` that the client meets. */
   readonly conditions: ReadonlySet<number>
+  /** Subtrees without a rule of one of these kinds are skipped. See `kindsOf`. */
+  readonly kinds: number
+  /** Called with each candidate, until it returns true. */
+  readonly visit: (rule: AclRule) => boolean
+}
+
+/** Returns a bit for each action, with separate bits for allowing and denying it. */
+export function kindsOf(actions: number, isAllowed: boolean): number {
+  return isAllowed ? actions : actions << 16
 }
 
 export class RuleTree {
+  #kinds = 0
   #list: AclRule[] = []
   #children: Map<string, RuleTree> | undefined
   /** The children's levels that have placeholders, with a dot for each literal character. Many levels share few shapes. */
@@ -30,6 +40,7 @@ export class RuleTree {
 
   /** Rules that differ only in their actions and position must be added in the order of their positions. */
   add(rule: AclRule, depth = 0): void {
+    this.#kinds |= kindsOf(rule.actions, rule.isAllowed)
     if (this.#children === undefined) {
       this.#list.push(rule)
       if (this.#list.length <= LIST_MAX || depth === DEPTH_MAX) return
@@ -45,36 +56,39 @@ export class RuleTree {
     child.add(rule, depth + 1)
   }
 
-  /** Appends the candidates for the query's levels from the index `at` on. */
-  collect(query: RuleQuery, at: number, found: AclRule[]): void {
+  /** Visits the candidates for the query's levels from the index `at` on. Returns true if a visit has ended the search. */
+  search(query: RuleQuery, at: number): boolean {
+    if ((this.#kinds & query.kinds) === 0) return false
     const children = this.#children
     if (children === undefined) {
-      for (const rule of this.#list) if (query.conditions.has(rule.who)) found.push(rule)
-      return
+      for (const rule of this.#list) if (query.conditions.has(rule.who) && query.visit(rule)) return true
+      return false
     }
     const { levels, openFrom } = query
     const level = levels[at]
-    if (level === undefined || at >= openFrom) this.#collectEnds(query.conditions, found)
+    if ((level === undefined || at >= openFrom) && this.#searchEnds(query)) return true
     if (at >= openFrom) {
-      for (const child of children.values()) child.collect(query, at, found)
-      return
+      for (const child of children.values()) if (child.search(query, at)) return true
+      return false
     }
-    children.get('#')?.collect(query, levels.length, found)
-    if (level === undefined) return
-    children.get('+')?.collect(query, at + 1, found)
-    if (level !== '+' && level !== '#') children.get(level)?.collect(query, at + 1, found)
-    for (const shape of this.#shapes ?? []) this.#collectShape(shape, query, at, found)
+    if (children.get('#')?.search(query, levels.length)) return true
+    if (level === undefined) return false
+    if (children.get('+')?.search(query, at + 1)) return true
+    if (level !== '+' && level !== '#' && children.get(level)?.search(query, at + 1)) return true
+    for (const shape of this.#shapes ?? []) if (this.#searchShape(shape, query, at)) return true
+    return false
   }
 
-  #collectShape(shape: string, query: RuleQuery, at: number, found: AclRule[]): void {
+  #searchShape(shape: string, query: RuleQuery, at: number): boolean {
     const { levels, openFrom, client } = query
+    const children = this.#children!
     const valueFor = (placeholder: string): string => valueOf(placeholder, client) ?? ''
     // A value with `/` makes the rule's level span several of the query's.
     const end = at + shape.replace(PLACEHOLDER, valueFor).split('/').length
     if (end > openFrom) {
-      for (const [level, child] of this.#children ?? [])
-        if (shapeOf(level) === shape) child.collect(query, openFrom, found)
-      return
+      for (const [level, child] of children)
+        if (shapeOf(level) === shape && child.search(query, openFrom)) return true
+      return false
     }
     const text = levels.slice(at, end).join('/')
     let offset = 0
@@ -83,14 +97,15 @@ export class RuleTree {
       offset += valueFor(part).length
       return part
     })
-    if (offset === text.length) this.#children?.get(level)?.collect(query, end, found)
+    return offset === text.length && children.get(level)?.search(query, end) === true
   }
 
-  #collectEnds(conditions: ReadonlySet<number>, found: AclRule[]): void {
+  #searchEnds({ conditions, visit }: RuleQuery): boolean {
     const ends = this.#ends
-    if (ends === undefined) return
+    if (ends === undefined) return false
     for (const who of ends.size < conditions.size ? ends.keys() : conditions)
-      if (conditions.has(who)) for (const rule of ends.get(who) ?? []) found.push(rule)
+      if (conditions.has(who) && ends.get(who)?.some(visit)) return true
+    return false
   }
 
   /** Leaves out a rule that earlier ones repeat, so that each list stays short. */
