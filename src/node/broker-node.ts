@@ -46,8 +46,8 @@ import type { ClusterEventLog } from './events/cluster-event-log.ts'
 import { describeCluster } from './operator/cluster-status.ts'
 import { ownReplicaMetrics } from './metrics/replica-metrics.ts'
 import { nodeMetrics } from './metrics/node-metrics.ts'
-import { FormatSupport } from './replication/format-support.ts'
 import { JournalUpgrade } from './replication/journal-upgrade.ts'
+import { PropertySharing } from './replication/property-sharing.ts'
 import type { ReplicaManager } from './replication/replica-manager.ts'
 import type { NodeEventReporter } from './events/node-event-reporter.ts'
 import type { OperatorMessages } from './operator/operator-messages.ts'
@@ -102,7 +102,7 @@ export class BrokerNode implements NodeStatusSource {
   #failure: Error | undefined
   readonly #replicaManager: ReplicaManager | undefined
   readonly #journalUpgrade: JournalUpgrade
-  readonly #sharedProperties = new FormatSupport('sharedProperties')
+  readonly #propertySharing: PropertySharing
   readonly #routeRecovery: RouteRecovery
   readonly #meshPeers: MeshPeers
   readonly #eviction: SessionEviction | undefined
@@ -135,7 +135,8 @@ export class BrokerNode implements NodeStatusSource {
     this.#links = mqtt.links
     this.history = mqtt.history
     this.#routeRecovery = new RouteRecovery({ ...ports, interest: this.interest, mqtt: this.mqtt })
-    this.#replicaManager = assembleReplication(ports, options, cluster)
+    this.#propertySharing = new PropertySharing(ports)
+    this.#replicaManager = assembleReplication(ports, options, cluster, this.#propertySharing)
     this.diskWatchdog = new DiskWatchdog(ports, this.#replicaManager)
     this.#journalUpgrade = new JournalUpgrade(ports)
     this.#meshPeers = new MeshPeers({ ...cluster.context, leaseTtlMs: options.coordination.leaseTtlMs })
@@ -352,6 +353,7 @@ export class BrokerNode implements NodeStatusSource {
     if (hadJoined && mayRetire) this.forwarder.announceLeave()
     this.forwarder.stop()
     this.#journalUpgrade.stop()
+    this.#propertySharing.stop()
     this.#replicaManager?.stop()
     if (hadJoined) await this.coordinator.leave(mayRetire, this.mqtt.sessions.haveMigrated)
   }
@@ -362,9 +364,7 @@ export class BrokerNode implements NodeStatusSource {
     this.coordinator.addListener({
       onMembersChanged: members => this.#membersChanged(members),
       onKnownNodesChanged: () => {
-        if (this.#phase === 'stopping') return
-        this.offlineNodes.update()
-        this.#updateStoredFormat()
+        if (this.#phase !== 'stopping') this.offlineNodes.update()
       },
       onUnseenChanged: () => this.interest.setUnseen(this.coordinator.unseen.list.length),
       onLeaderChanged: leader => {
@@ -429,18 +429,13 @@ export class BrokerNode implements NodeStatusSource {
       peers,
       members.map(({ incarnation }) => incarnation),
     )
-    this.#updateStoredFormat()
+    this.#propertySharing.setMembers([...this.coordinator.members, ...this.coordinator.pendingMembers])
     this.#replicaManager?.setMembers(this.coordinator.members)
     this.retainedReplication.setMembers(this.coordinator.members)
     this.offlineNodes.update()
     this.interest.setMembers(peers, this.coordinator.mayAcknowledge())
     this.#meshPeers.update()
     this.#serveWhenSynchronized()
-  }
-
-  #updateStoredFormat(): void {
-    const { members, knownNodes } = this.coordinator
-    this.#ports.journal.payloads.includesProperties = this.#sharedProperties.update(members, knownNodes)
   }
 
   #reportLoad(): void {

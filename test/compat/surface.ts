@@ -14,13 +14,7 @@ import { logEvents } from '../support/log-events.ts'
 import { describedMetrics } from '../support/metrics-document.ts'
 
 /** Events whose condition cannot occur any more, because it needs a member older than 0.6.0. Their ids must not be reused. */
-const RETIRED_EVENTS = [
-  'connector.awaiting-upgrade',
-  'node.waiting-for-failover',
-  'replica.newer',
-  'storage.payloads-unshared',
-  'storage.unsharing-payloads',
-]
+const RETIRED_EVENTS = ['connector.awaiting-upgrade', 'node.waiting-for-failover', 'replica.newer']
 
 export interface Surface {
   readonly promises: readonly string[]

@@ -10,6 +10,8 @@ export interface SharedPayloads {
   readonly count: number
   /** If true, large properties are shared too, in rows that release 0.6.0 cannot read. Initially false. */
   includesProperties: boolean
+  /** True while the store has such rows. */
+  readonly hasProperties: boolean
   /** Deletes the payloads that no message refers to. Call once, after the journal has loaded. */
   deleteUnused(): void
   /** Returns the message with the buffer that other sessions already use for an equal payload, if any. */

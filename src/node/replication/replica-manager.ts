@@ -6,6 +6,7 @@ import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import { machineOf, workerNumberOf, type Member, type MemberReplica } from '../../../core/ports/membership.ts'
 import type { PromotedReplicas, StoreReplication } from '../../../core/ports/replication/store-replication.ts'
+import type { PropertySharing } from './property-sharing.ts'
 import { HOST_OFFLINE_MS, ReplicaAssignment } from './replica-assignment.ts'
 import type { Placed } from './replica-placement.ts'
 import { nextReplicaStatus } from './replica-status.ts'
@@ -18,6 +19,7 @@ interface ReplicaManagerPorts {
   /** Absent on a promoted replica, which never promotes other replicas. */
   readonly promotedReplicas: PromotedReplicas | undefined
   readonly coordinator: Coordinator
+  readonly format: Pick<PropertySharing, 'unfitHosts'>
 }
 
 /** Time allowed to a live host without progress, if acknowledgements require a replica. Otherwise `HOST_OFFLINE_MS` applies. */
@@ -175,8 +177,13 @@ export class ReplicaManager {
     coordinator.replication.saveCheckpoint(checkpoint)
   }
 
+  /** Omits a host that cannot read the store yet, unless the store's conversion needs that replica in order to commit. */
   #hosts(): readonly (NodeId | undefined)[] {
-    return this.#assignments.map(({ host }) => host?.nodeId)
+    const { format, replication } = this.#ports
+    const unfit = replication.isRequired ? [] : format.unfitHosts
+    return this.#assignments.map(({ host }) =>
+      host && !unfit.includes(host.nodeId) ? host.nodeId : undefined,
+    )
   }
 
   /** A replica is reported as in sync only once the replica record names it. */

@@ -43,6 +43,8 @@ export class StoreSharedPayloads implements SharedPayloads {
   readonly #byDigest = new Map<string, SharedPayload>()
   /** The payload that each queue position refers to. */
   readonly #references = new Map<SessionRows, Map<number, SharedPayload>>()
+  /** The payloads that begin with their messages' properties. */
+  readonly #withProperties = new Set<SharedPayload>()
 
   constructor(writer: JournalWriter, active: Pick<RowsByClient, 'peek'>) {
     this.#writer = writer
@@ -52,6 +54,22 @@ export class StoreSharedPayloads implements SharedPayloads {
 
   get count(): number {
     return this.#byDigest.size
+  }
+
+  get hasProperties(): boolean {
+    return this.#withProperties.size > 0
+  }
+
+  hasPropertiesAt(rows: SessionRows, position: number): boolean {
+    const payload = this.#references.get(rows)?.get(position)
+    return payload !== undefined && this.#withProperties.has(payload)
+  }
+
+  /** Yields the messages whose properties are shared. Changes may be made between steps. */
+  *withProperties(): Generator<readonly [SessionRows, position: number]> {
+    for (const [rows, references] of this.#references)
+      for (const [position, payload] of references)
+        if (this.#withProperties.has(payload)) yield [rows, position]
   }
 
   deleteUnused(): void {
@@ -70,6 +88,7 @@ export class StoreSharedPayloads implements SharedPayloads {
     const payload = this.#byDigest.get(row.reference.digest)
     if (payload === undefined) throw corrupt(queuedKey(rows.prefix, row.position), 'its payload is missing')
     payload.expiresAtMs = Math.max(payload.expiresAtMs, row.publication.expiresAtMs ?? Infinity)
+    if ((row.reference.propertyBytes ?? 0) > 0) this.#withProperties.add(payload)
     this.setReference(rows, row.position, payload)
     return isNeeded ? this.#withPayload(row, this.#reader.readSync(payload)) : row
   }
@@ -83,6 +102,7 @@ export class StoreSharedPayloads implements SharedPayloads {
     const isMedium = bytes.length <= limits.mediumPayloadBytesMax
     if (known === undefined && isMedium && this.count >= MEDIUM_PAYLOADS_MAX) return undefined
     const payload = known ?? this.#add(digest, bytes.length)
+    if (bytes !== publication.payload) this.#withProperties.add(payload)
     // A new message must not depend on a row that was lost to damage.
     if (known?.lossCount !== this.#writer.recovery.lossCount) {
       const key = payloadKey(payload)
@@ -191,6 +211,7 @@ export class StoreSharedPayloads implements SharedPayloads {
   #deleteIfUnused(payload: SharedPayload): void {
     if (payload.referenceCount > 0) return
     this.#byDigest.delete(payload.digest)
+    this.#withProperties.delete(payload)
     this.#reader.evict(payload)
     const key = payloadKey(payload)
     this.#writer.deleteLazily(key, key)

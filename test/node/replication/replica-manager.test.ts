@@ -65,6 +65,7 @@ describe('The replica of a node', () => {
     replication = new FakeReplication()
     const { clock } = cluster
     const ports = {
+      format: { unfitHosts: [] },
       clock,
       logger,
       timeline: clock,
@@ -145,6 +146,7 @@ describe('The replica of a node', () => {
     const { clock } = cluster
     replication = new FakeReplication()
     const ports = {
+      format: { unfitHosts: [] },
       clock,
       logger,
       timeline: clock,
@@ -166,6 +168,7 @@ describe('The replica of a node', () => {
     const { clock } = cluster
     replication = new FakeReplication()
     const ports = {
+      format: { unfitHosts: [] },
       clock,
       logger,
       timeline: clock,
