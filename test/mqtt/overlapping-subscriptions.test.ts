@@ -123,17 +123,36 @@ describe('Overlapping subscriptions', () => {
       assert.deepEqual((await received()).slice(2), ['stored id 1 qos 1'])
     })
 
-    it('get their copies of messages that were queued while the subscriptions were merged', async () => {
-      await start({})
+    it('get the copies of a backlog in order if the node restarts again while sending it', async () => {
+      await start(SEPARATE)
       reader.vanish()
-      for (const payload of ['1', '2']) await send(payload)
+      await send('1')
+      harness = await harness.afterCrash(SEPARATE)
+      writer = await harness.connect('writer')
+      await send('2')
+      await harness.connect('reader', {
+        clean: false,
+        properties: { ...PERSISTENT.properties, receiveMaximum: 1 },
+      })
       await restart(SEPARATE)
-      const copies = await received()
-      for (const identifier of [1, 2])
-        assert.deepEqual(
-          copies.filter(copy => copy.includes(`id ${identifier}`)),
-          [`1 id ${identifier} qos 1`, `2 id ${identifier} qos 1`],
-        )
+      assert.deepEqual(await received(), ['1 id 1 qos 1', '1 id 2 qos 1', '2 id 1 qos 1', '2 id 2 qos 1'])
     })
+
+    for (const earlier of ['merged', 'separate'] as const)
+      it(`get their copies in order after a restart of a node with ${earlier}`, async () => {
+        await start({ overlappingSubscriptions: earlier })
+        reader.vanish()
+        for (const payload of ['1', '2']) await send(payload)
+        harness = await harness.afterCrash(SEPARATE)
+        writer = await harness.connect('writer')
+        for (const payload of ['3', '4']) await send(payload)
+        reader = await harness.connect('reader', PERSISTENT)
+        const copies = await received()
+        for (const identifier of [1, 2])
+          assert.deepEqual(
+            copies.filter(copy => copy.includes(`id ${identifier}`)),
+            ['1', '2', '3', '4'].map(payload => `${payload} id ${identifier} qos 1`),
+          )
+      })
   })
 })

@@ -25,6 +25,8 @@ export class DeliveryQueue extends WaitingMessages {
   #inflight = NONE_IN_FLIGHT
   /** Messages from this position on are not sent yet, because earlier ones are still to arrive after a migration. */
   holdFrom = Infinity
+  /** The position of the latest message with `isCopy`. */
+  lastCopyPosition = -1
   /** Set whenever an exchange advances. `SharedMemberMonitor` clears it. */
   hasProgressed = false
   /** The waiting messages below this position were in flight on an earlier connection, so the drop policy spares them. */

@@ -73,7 +73,8 @@ export class OverlappingSubscriptions {
       subscription.group === undefined &&
       topicMatches(subscription.filter, topic)
     const matching = Map.groupBy(subscriptions.filter(isMatching), identifierOf)
-    const copies = [...identifiers].flatMap(identifier => {
+    const ordered = [...identifiers].sort((a, b) => a - b) // the order of matches can differ between nodes
+    const copies = ordered.flatMap(identifier => {
       const parts = matching.get(identifier)
       const subscriptionIdentifiers = identifier === NO_IDENTIFIER ? [] : [identifier]
       if (parts === undefined)

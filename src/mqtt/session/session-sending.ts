@@ -176,13 +176,14 @@ export abstract class SessionSending extends SessionQueue {
 
   /**
    * Turns the next message into one for each subscription identifier, so that each copy has an exchange that survives a reconnect. The first
-   * keeps the position, the QoS and the id. The others take the next positions, or later ones if another node did not leave those free.
+   * keeps the position, the QoS and the id. The others take the next positions, or go to the end of the queue if those were not left free.
+   * While a copy waits there, the copies of later messages follow it, which keeps each subscription's messages in order.
    */
   #replaceWithCopies(message: QueuedMessage, publication: Publication): void {
     const { queue } = this
     const [first, ...others] = this.#copiesOf(message, publication)
     queue.drop(message.position)
-    const freeBelow = queue.firstWaiting
+    const freeBelow = queue.lastCopyPosition > message.position ? 0 : queue.firstWaiting
     this.#insertCopy({ ...message, ...first, qos: message.qos, publication })
     const copied = { publication: { ...publication, id: undefined }, duplicate: false, isCopy: true } as const
     for (const [index, copy] of others.entries()) {
@@ -195,6 +196,7 @@ export abstract class SessionSending extends SessionQueue {
   #insertCopy(copy: QueuedRecord & Pick<QueuedMessage, 'duplicate' | 'isCopy'>): void {
     const storeSequence = this.isJournaled ? this.services.journal.enqueue(this.clientId, copy) : 0
     this.queue.insert({ ...copy, storeSequence })
+    if (copy.isCopy === true) this.queue.lastCopyPosition = copy.position
     this.reauthorizeBelow = Math.max(this.reauthorizeBelow, copy.position + 1)
   }
 

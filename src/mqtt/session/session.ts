@@ -316,6 +316,9 @@ export class Session extends SessionDelivery implements LocalDelivery {
       if ('target' in entry && entry.target !== undefined) this.services.sharedRecipients.add(this.clientId)
     }
     if (stored.rest !== undefined) this.queue.restoreRest(stored.rest)
+    // The positions that were left free for the copies of the last message are not stored.
+    if (this.queuedCount > 0 && this.services.options.overlappingSubscriptions === 'separate')
+      this.queue.skipTo(this.queue.nextPosition + this.subscriptions.size)
     if (unsentFrom !== undefined && unsentFrom > 0) this.queue.skipTo(unsentFrom)
     if (stored.received.length > 0) this.publications.restore(stored.received)
     // In a migration tail, a subscription matches only the positions from its `fromPosition` on, so new messages must not get lower ones.
