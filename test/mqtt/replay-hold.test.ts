@@ -76,6 +76,28 @@ describe('Live messages during the retained replay of a new subscription', () =>
     )
   })
 
+  it('do not count as stored if an overlapping subscription already has its SUBACK', async () => {
+    await start({ subackBarrier: 'all' })
+    await harness.subscribe(reader, 's/#')
+    harness.barrier.isHeld = true
+    await harness.subscribe(reader, '+/1')
+    assert.deepEqual(await received(), stored)
+    await live('s/1', 'update 1', { retain: true })
+    await live('s/1', 'update 2', { retain: true })
+    harness.barrier.asked[0]?.settle(true)
+    const packets = await receiveAll(harness, reader, stored.length)
+    assert.deepEqual(payloadsOf(packets), [...stored, 'stored 1', 'update 1', 'update 2'])
+  })
+
+  it('do not wait for a replay that has nothing to send, although the in-flight window is full', async () => {
+    await start()
+    await harness.subscribe(reader, 'job')
+    await live('job', 'unacknowledged')
+    await harness.subscribe(reader, 'response', 0)
+    await live('response', 'live', { qos: 0 })
+    assert.deepEqual(payloadsOf(reader.of('publish')), ['unacknowledged', 'live'])
+  })
+
   it('do not wait if an established subscription matches them, or only that one does', async () => {
     await start()
     await harness.subscribe(reader, '+/event')

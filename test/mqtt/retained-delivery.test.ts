@@ -27,6 +27,7 @@ describe('RetainedDelivery', () => {
     denied = undefined
     asked = new Map()
     const session = {
+      mayReadRetained: true,
       get canTakeRetained(): boolean {
         return room > 0
       },

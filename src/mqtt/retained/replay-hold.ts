@@ -52,7 +52,7 @@ export class ReplayHold {
     const replays = this.#replaysAheadOf(match)
     const followsHeld = this.#topics.has(publication.topic)
     if (replays.length === 0 && !followsHeld) return false
-    if (!followsHeld && this.#precedesSubscriptions(publication, replays)) return true
+    if (!followsHeld && this.#precedesSubscriptions(publication, match)) return true
     if (replays.length > 0 && this.#add(publication, match, replays)) return true
     this.end()
     return false
@@ -90,9 +90,9 @@ export class ReplayHold {
    * Before SUBACK, another client's retained write counts as older than the subscription, which gets it from the index. The message that
    * it replaced cannot be sent instead, because a newer one may still be on its way to this node (PROTOCOL 10.7).
    */
-  #precedesSubscriptions({ stamp, publisher }: Publication, replays: readonly RetainedReplay[]): boolean {
+  #precedesSubscriptions({ stamp, publisher }: Publication, match: LocalMatch): boolean {
     if (stamp === undefined || publisher === this.#session.clientId) return false
-    return replays.every(({ isHeld }) => isHeld)
+    return subscriptionsIn(match).every(({ filter }) => this.#replays.get(filter)?.isHeld === true)
   }
 
   #add(publication: Publication, match: LocalMatch, replays: readonly RetainedReplay[]): boolean {

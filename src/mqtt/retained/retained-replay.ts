@@ -30,7 +30,7 @@ const CACHED_STEPS_MAX = 10_000
 const NEWEST: RetainedStamp = { time: Number.MAX_VALUE, origin: 0 }
 
 /**
- * Sends the retained messages of one new subscription. It reads the index one batch at a time, when the client can take more. A message
+ * Sends the retained messages of one new subscription. It reads the index one batch at a time, at the client's pace. A message
  * whose payload must be fetched from disk or another node blocks later ones. If the topic's message changes during the fetch, the newer
  * one is delivered.
  */
@@ -96,8 +96,10 @@ export class RetainedReplay {
   /** Returns true once everything is sent; false if it must wait for the client, a payload or its turn. */
   send(): boolean {
     while (this.#next < this.#batch.length || !this.#cursor.isDone) {
-      if (!this.#session.canTakeRetained) return false
+      if (!this.#session.mayReadRetained) return false
+      // Reading does not wait for the client, so that live messages are not held behind a replay that has nothing left.
       if (this.#next === this.#batch.length && !this.#readBatch()) return this.#cursor.isDone
+      if (!this.#session.canTakeRetained) return false
       this.#prefetch()
       const message = this.#batch[this.#next]
       if (message !== undefined && !this.#deliver(message)) return false

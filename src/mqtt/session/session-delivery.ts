@@ -29,11 +29,20 @@ export abstract class SessionDelivery extends SessionSending {
   protected abstract get isDormant(): boolean
   abstract get history(): SessionHistory
 
+  /** True if a replay may read its next batch, even if the client cannot take it yet. */
+  get mayReadRetained(): boolean {
+    return this.client === undefined ? this.canTakeRetained : !this.#awaitsTail
+  }
+
+  /** A migration tail is inserted ahead of the held messages, so a newer live message could overtake a retained one among them. */
+  get #awaitsTail(): boolean {
+    return (this.existingQueue?.holdFrom ?? Infinity) < Infinity
+  }
+
   /** True if another retained message can be sent without overrunning the client or its queue. */
   get canTakeRetained(): boolean {
     const { client } = this
-    // A migration tail is inserted ahead of the held messages, so a newer live message could overtake a retained one among them.
-    if ((this.existingQueue?.holdFrom ?? Infinity) < Infinity) return false
+    if (this.#awaitsTail) return false
     if (client !== undefined) return client.canSendAcknowledged() && this.#leavesRoomForLive(client)
     // Before CONNACK they wait for the client, because QoS 0 messages are not queued.
     if (this.detachedRetained === undefined || this.disconnectedAtMs === undefined) return false
