@@ -32,6 +32,8 @@ export interface RetainedJournal {
   delete(topic: string): number
   /** Returns the committed entry, or undefined, for each topic in order. Throws like `load`. */
   read(topics: readonly string[]): Promise<readonly (RetainedEntry | undefined)[]>
+  /** Like `read` for one topic, but blocks the event loop, and returns undefined for an unreadable row. */
+  readSync(topic: string): RetainedEntry | undefined
   /** Yields every stored entry, in no particular order. For a corrupt row, throws `GrapevineError` STORE_CORRUPT naming the key. */
   load(): AsyncIterable<RetainedEntry>
   /**

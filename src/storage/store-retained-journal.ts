@@ -68,6 +68,16 @@ export class StoreRetainedJournal implements RetainedJournal {
     return values.map((value, index) => value && readEntry(keys[index] as string, value))
   }
 
+  readSync(topic: string): RetainedEntry | undefined {
+    const key = RETAINED_PREFIX + topic
+    try {
+      const value = this.#writer.reader.getSync(key)
+      return value && readEntry(key, value)
+    } catch {
+      return undefined
+    }
+  }
+
   /** Yields every stored entry. Its payload and properties are views into the row that the store returned. */
   async *load(): AsyncIterable<RetainedEntry> {
     for await (const page of pagesOf(this.#writer.reader, RETAINED_PREFIX))

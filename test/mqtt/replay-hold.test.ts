@@ -63,6 +63,45 @@ describe('Live messages during the retained replay of a new subscription', () =>
     assert.deepEqual(await received(), [...stored, 'before', 'update 1', 'update 2', 'new topic'])
   })
 
+  for (const [place, first] of [
+    ['on disk', 'before'],
+    ['on other nodes', 'update'],
+  ] as const)
+    it(`leave no topic out of the replay if the replaced payload was only ${place}`, async () => {
+      await start()
+      const { retained } = harness.broker
+      const stamp = { time: retained.hybridClock.next(), origin: 1 }
+      const rest = { properties: undefined, expiresAtMs: undefined, publisher: '', stamp }
+      retained.apply({ topic: 't', payload: Buffer.from('before'), qos: 1, retain: true, ...rest }, false)
+      if (place === 'on other nodes') retained.release('t', stamp)
+      await subscribe(harness, reader, [
+        { topic: 's/#', qos: 1 },
+        { topic: 't', qos: 1 },
+      ])
+      await live('t', 'update', { retain: true })
+      const packets = await receiveAll(harness, reader)
+      assert.deepEqual(
+        packets.slice(stored.length).map(({ payload, retain }) => [String(payload), retain]),
+        [
+          [first, true],
+          ['update', false],
+        ],
+      )
+    })
+
+  it('do not take the place of a stored message for a subscription that was made after them', async () => {
+    await start({ overlappingSubscriptions: 'separate' })
+    await subscribe(harness, reader, [{ topic: 's/#', qos: 1 }], 1)
+    await live('s/1', 'update', { retain: true })
+    await subscribe(harness, reader, [{ topic: '+/1', qos: 1 }], 2)
+    await harness.clock.advance(limits.heldMsMax)
+    const packets = await receiveAll(harness, reader)
+    assert.deepEqual(
+      payloadsOf(packets.filter(({ properties }) => properties?.subscriptionIdentifier === 2)),
+      ['update'],
+    )
+  })
+
   it('count as stored if another client retains them before SUBACK', async () => {
     await start({ subackBarrier: 'all' })
     harness.barrier.isHeld = true

@@ -51,7 +51,7 @@ describe('RetainedDelivery', () => {
         clock: new VirtualClock(),
         stats: { heldBytes: 0 },
         retained: {
-          latestChange: new LatestChange(),
+          latestChange: new LatestChange({ readSync: () => undefined }),
           complete,
           publishedBy,
           cursor: filter => index.cursor(filter),

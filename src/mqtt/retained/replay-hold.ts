@@ -26,7 +26,8 @@ export class ReplayHold {
   readonly #messages: HeldMessages
   #topics = new Set<string>()
   #untilMs = 0
-  #nextPosition = 0
+  /** Later messages are held at this position or a higher one. */
+  nextPosition = 0
 
   constructor(session: Session, retained: ReplaySource, services: HoldServices) {
     this.#session = session
@@ -103,8 +104,8 @@ export class ReplayHold {
     const willBeQueued = publication.qos > 0 && match.qos > 0
     if (this.#clock.now() >= this.#untilMs) return false
     if (willBeQueued && !session.mayHold(messages.size + 1, messages.byteCount + byteCount)) return false
-    if (this.isEmpty) this.#nextPosition = session.queue.nextPosition + POSITION_OFFSET
-    const message = { publication, match, position: this.#nextPosition++, byteCount, untilMs: this.#untilMs }
+    this.nextPosition = Math.max(this.nextPosition, session.queue.nextPosition + POSITION_OFFSET)
+    const message = { publication, match, position: this.nextPosition++, byteCount, untilMs: this.#untilMs }
     if (!messages.add(message)) return false
     this.#topics.add(publication.topic)
     if (willBeQueued) session.storeHeld(message)

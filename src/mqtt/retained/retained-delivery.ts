@@ -65,6 +65,7 @@ export class RetainedDelivery {
    */
   hold(subscription: LocalSubscription, isNew: boolean): RetainedReplay {
     const replay = new RetainedReplay(subscription, this.#session, this.#retained, this.#resume, this.#onLost)
+    replay.heldFrom = this.#live.nextPosition
     this.#replays.add(replay)
     if (isNew) this.#live.begin(replay)
     return replay
@@ -111,11 +112,11 @@ export class RetainedDelivery {
     }
   }
 
-  /** Call after a live message was sent or queued. Drops its topic's pending message, unless that is newer. */
-  afterLive(message: Publication): void {
+  /** Call after a live message was sent or queued. Drops its topic's pending message, unless that is newer. `heldAt` is a held message's position. */
+  afterLive(message: Publication, heldAt = Infinity): void {
     const levels = message.topic.split('/')
     for (const replay of this.#replays)
-      if (levelsMatch(replay.filterLevels, levels)) replay.supersede(message)
+      if (heldAt >= replay.heldFrom && levelsMatch(replay.filterLevels, levels)) replay.supersede(message)
   }
 
   /** Delivers messages until the client can take no more or the replay must wait. Call again when the client can take more. */

@@ -72,7 +72,7 @@ export class RetainedMessages implements RetainedReplica {
   readonly #stored: StoredPayloads
   readonly hybridClock: HybridClock
   readonly checksums = new RetainedChecksums()
-  readonly latestChange = new LatestChange()
+  readonly latestChange: LatestChange
   readonly #origins = new RetainedOrigins()
   readonly #tombstones = new RetainedTombstones()
   incarnation: Incarnation = 1
@@ -101,6 +101,7 @@ export class RetainedMessages implements RetainedReplica {
         if (compareStamps(current.stamp, entry.stamp) === 0) this.#index.set(entry)
       },
     })
+    this.latestChange = new LatestChange(journal)
     this.hybridClock = new HybridClock(services.clock)
     this.coverage = new CoverageTracker(services.clock, journal)
     this.limits = new RetainedLimits(index, services, () => this.sharing)

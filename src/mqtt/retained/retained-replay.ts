@@ -40,6 +40,8 @@ export class RetainedReplay {
   /** True until the subscription's SUBACK is written. */
   isHeld = true
   isClosed = false
+  /** Live messages that are held below this position are older than the subscription, which therefore does not get them. */
+  heldFrom = 0
   /** Called once every message has been sent or queued, and not if the replay is dropped or lost. */
   onSent: (() => void) | undefined
   readonly #session: Session

@@ -42,7 +42,7 @@ export interface SessionClient {
         readonly isHolding: boolean
         holds(publication: Publication, match: LocalMatch): boolean
         beforeLive(publication: Publication): void
-        afterLive(publication: Publication): void
+        afterLive(publication: Publication, heldAt?: number): void
         pump(): void
         close(): void
         unsubscribed(filter: string): void

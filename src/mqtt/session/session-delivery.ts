@@ -93,7 +93,7 @@ export abstract class SessionDelivery extends SessionSending {
       this.#deliverLive(publication, options)
   }
 
-  #deliverLive(publication: Publication, match: LocalMatch): void {
+  #deliverLive(publication: Publication, match: LocalMatch, heldAt?: number): void {
     if (this.isEnded) return // the session ended while this publication was being delivered to other sessions
     const client = this.attachedClient
     const retained = client === undefined ? this.detachedRetained : client.pendingRetained
@@ -104,7 +104,7 @@ export abstract class SessionDelivery extends SessionSending {
       qosOf(publication, match) > 0
         ? this.#enqueue(publication, match, keepsRetain(publication, match))
         : this.sendQos0InOrder(publication, match)
-    if (isTaken) retained?.afterLive(publication)
+    if (isTaken) retained?.afterLive(publication, heldAt)
     if (isTaken && publication.stamp !== undefined && match.group === undefined && this.isClient)
       this.services.repeats.delivered(
         this,
@@ -171,13 +171,13 @@ export abstract class SessionDelivery extends SessionSending {
   deliverHeld({ publication, match, position }: HeldMessage, maySend: boolean): void {
     if (this.isEnded) return
     if (qosOf(publication, match) === 0) {
-      if (maySend && this.mayStillSend(publication)) this.#deliverLive(publication, match)
+      if (maySend && this.mayStillSend(publication)) this.#deliverLive(publication, match, position)
       return
     }
     this.services.journal.atomically(() => {
       // The client's rights may have changed meanwhile.
       if (!this.mayRead(publication.topic)) this.countDrop('droppedDenied')
-      else if (maySend) this.#deliverLive(publication, match)
+      else if (maySend) this.#deliverLive(publication, match, position)
       else this.#enqueue(publication, match, keepsRetain(publication, match), false)
       this.forget(position)
     })
