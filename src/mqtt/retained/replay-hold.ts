@@ -47,6 +47,10 @@ export class ReplayHold {
     this.#replays.set(replay.subscription.filter, replay)
   }
 
+  waitsFor(replay: RetainedReplay): boolean {
+    return this.#replays.get(replay.subscription.filter) === replay
+  }
+
   /** Returns false if the live message is to be delivered now. */
   takes(publication: Publication, match: LocalMatch): boolean {
     if (this.#replays.size === 0 || match.group !== undefined) return false

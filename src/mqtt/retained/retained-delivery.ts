@@ -124,7 +124,7 @@ export class RetainedDelivery {
     if (this.#isPumping) return
     this.#isPumping = true
     for (const replay of this.#replays) {
-      if (replay.isHeld || !replay.send()) break
+      if (replay.isHeld || !replay.send(this.#live.waitsFor(replay))) break
       this.#drop(replay)
       replay.onSent?.()
     }

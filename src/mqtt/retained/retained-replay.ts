@@ -95,11 +95,13 @@ export class RetainedReplay {
     return this.#remote !== undefined
   }
 
-  /** Returns true once everything is sent; false if it must wait for the client, a payload or its turn. */
-  send(): boolean {
+  /**
+   * Returns true once everything is sent; false if it must wait for the client, a payload or its turn. With `holdsLive`, reading does not
+   * wait for the client, so that live messages are not held behind a replay that has nothing left.
+   */
+  send(holdsLive: boolean): boolean {
     while (this.#next < this.#batch.length || !this.#cursor.isDone) {
-      if (!this.#session.mayReadRetained) return false
-      // Reading does not wait for the client, so that live messages are not held behind a replay that has nothing left.
+      if (!(holdsLive ? this.#session.mayReadRetained : this.#session.canTakeRetained)) return false
       if (this.#next === this.#batch.length && !this.#readBatch()) return this.#cursor.isDone
       if (!this.#session.canTakeRetained) return false
       this.#prefetch()
