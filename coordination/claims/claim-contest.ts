@@ -107,6 +107,7 @@ export class ClaimContest {
   /** When a remote owner was first asked, by `Clock.now`. */
   #askedAtMs: number | undefined
   #awaited: NodeId | undefined
+  #takenFrom: NodeId | undefined
   #hasAwaitedRelease = false
 
   /**
@@ -145,6 +146,11 @@ export class ClaimContest {
   /** The owner whose failover or restart caused the claim to be refused, if any. */
   get awaited(): NodeId | undefined {
     return this.#awaited
+  }
+
+  /** The dead owner from which a successful claim took the session, if any. */
+  get takenFrom(): NodeId | undefined {
+    return this.#takenFrom
   }
 
   get isAbandoned(): boolean {
@@ -389,6 +395,7 @@ export class ClaimContest {
       return this.#rereadAndRefuse('contended')
     }
     stats.claimed++
+    if (kind === 'dead') this.#takenFrom = owner?.node
     const { resumableToken, isTransferred } = gain
     return { status: 'claimed', token: { epoch: self.epoch, revision }, resumableToken, isTransferred }
   }

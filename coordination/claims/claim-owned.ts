@@ -1,4 +1,4 @@
-import type { FencingToken } from '../../core/ids.ts'
+import type { FencingToken, NodeId } from '../../core/ids.ts'
 
 /** This node's cached view of the record of a session it owns. */
 export interface OwnedRecord {
@@ -16,4 +16,6 @@ export interface OwnedRecord {
   willBytes: number
   /** The tag of the user that the session is bound to, if any. */
   user?: string | undefined
+  /** The dead node that the session was taken from without a failover, if any. Its disk may have an unpublished will. */
+  takenFrom?: NodeId
 }

@@ -85,6 +85,7 @@ async function reclaimOne(context: ReclaimContext, clientId: ClientId, owned: Ow
       nonce: newNonce(random),
       expiry: owned.expirySeconds,
       how: 'reclaimed' as const,
+      from: owned.takenFrom,
       sinceMs: clock.wallNow(),
       user: owned.user,
     }

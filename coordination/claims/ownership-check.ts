@@ -135,11 +135,12 @@ export class OwnershipCheck {
   }
 
   /**
-   * True if the takeover that `record` stands for has published or cancelled the will on this disk (PROTOCOL 11.4). A takeover in this
-   * node's last epoch found the will in the store or waited for a failover, whose trace a replaced store has lost along with the record.
+   * True if a session's newer record implies a failover that a replaced store has lost, and that has published or cancelled the will on
+   * this disk (PROTOCOL 11.4). That holds if the session changed owners in this node's last epoch, unless it was taken from this node directly.
    */
-  #hasSettledWill({ how, token }: StoredOwnership): boolean {
-    return how === 'reclaimed' && token.epoch <= this.#components.epoch.claimed
+  #hasSettledWill({ how, from, token }: StoredOwnership): boolean {
+    const { epoch, nodeId } = this.#components
+    return how === 'reclaimed' && token.epoch <= epoch.claimed && from !== nodeId
   }
 
   /**

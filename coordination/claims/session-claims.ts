@@ -177,7 +177,7 @@ export class SessionClaims {
       contest = new ClaimContest(this.#contest, request, will, this.#unsettled.get(clientId), previous)
       const answer = await contest.run()
       if (answer.status === 'claimed') {
-        this.#own(request, will, answer.token, released, contest.user)
+        this.#own(request, will, answer.token, released, contest.user, contest.takenFrom)
         return answer
       }
       this.#abandon(clientId, will, contest.unsettled, released)
@@ -375,6 +375,7 @@ export class SessionClaims {
     token: FencingToken,
     released: Release | undefined,
     user: string | undefined,
+    takenFrom?: NodeId,
   ): void {
     const hasOldWill = will === undefined && released?.willKey !== undefined
     const hasWill = will !== undefined || hasOldWill
@@ -388,6 +389,7 @@ export class SessionClaims {
       willBytes,
     }
     if (user !== undefined) owned.user = user
+    if (takenFrom !== undefined) owned.takenFrom = takenFrom
     this.#owned.add(clientId, owned)
     this.#unsettled.delete(clientId)
     if (hasOldWill) this.#rewrites.deleteWill(clientId, owned)

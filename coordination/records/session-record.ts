@@ -33,7 +33,10 @@ export interface OwnershipRecord {
   /** Session expiry interval in seconds, as last written; 0xFFFFFFFF means never. */
   readonly expiry: number
   readonly how: OwnershipOrigin
-  /** The other node that owned the session before. Kept if the session migrated here and is resumed here again; a reclaim drops it. */
+  /**
+   * The other node that owned the session before. Kept if the session migrated here and is resumed here again. A reclaim keeps it only
+   * if the reclaiming process took the session from a dead owner.
+   */
   readonly from?: NodeId | undefined
   /** Wall clock ms at which the token was issued or the record was reclaimed, even if the owner did not change. */
   readonly sinceMs: number
