@@ -2,6 +2,7 @@
 import {
   type ConnectionRecord,
   type DeliveryRecord,
+  History,
   payloadOf,
   type PublishRecord,
   type SubscriptionRecord,
@@ -124,7 +125,7 @@ export const onlyStoredWritesRepeat: Checker = (outcome, onExempt) => {
   // A new session gets the stored messages again, also at QoS 2.
   const deliveries = history.deliveries.filter(each => !isRepeat(each) && !each.isRetained)
   const all = { ...outcome, history }
-  const live = { ...outcome, history: { ...history, deliveries } }
+  const live = { ...outcome, history: Object.assign(new History(), history, { deliveries }) }
   return [
     ...[acknowledgedMeansKept, noPhantoms, inOrder].flatMap(check => check(all, onExempt)),
     ...[exactlyOnce, noNeedlessDuplicates].flatMap(check => check(live)),
