@@ -252,6 +252,27 @@ describe('A retained replay', () => {
       assert.equal(harness.broker.stats.droppedSlowConsumer, 0)
     })
 
+  it('precedes a live QoS 0 message although its QoS 2 messages wait for their commit', async () => {
+    const harness = new MqttHarness({ subackBarrier: 'all' })
+    const writer = await harness.connect('writer')
+    await publish(harness, writer, 's/1', 'stored', { qos: 2, retain: true })
+    const reader = await harness.connect('reader', PERSISTENT)
+    harness.barrier.isHeld = true
+    await harness.subscribe(reader, 's/#', 2)
+    await publish(harness, writer, 's/1', 'live', { qos: 0 })
+    harness.barrier.asked[0]?.settle(true)
+    assert.deepEqual(payloadsOf(await receiveAll(harness, reader)), ['stored', 'live'])
+  })
+
+  it('precedes a live QoS 0 message although the policy oldest narrows the in-flight window', async () => {
+    const harness = new MqttHarness({ queueDrop: 'oldest', queueMessagesMax: 4 })
+    const writer = await retain(harness, 3, 1)
+    const reader = await harness.connect('reader')
+    await harness.subscribe(reader, 's/#')
+    await publish(harness, writer, 's/live', 'live', { qos: 0 })
+    assert.equal(payloadsOf(await receiveAll(harness, reader)).indexOf('live'), 3)
+  })
+
   it('leaves room in the queue, and so pauses no publisher', async () => {
     const harness = new MqttHarness({ queueMessagesMax: 8 })
     const writer = await retain(harness, 20, 1)

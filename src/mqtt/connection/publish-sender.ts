@@ -66,6 +66,7 @@ export class PublishSender implements SessionClient {
   liveTopics: SessionClient['liveTopics']
   waitingQos0: SessionClient['waitingQos0']
   replayedBytes = 0
+  replayedQos2At: number | undefined
   isStalled = false
   readonly #output: PacketOutput
   readonly #services: SenderServices

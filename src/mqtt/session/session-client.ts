@@ -54,6 +54,8 @@ export interface SessionClient {
   waitingQos0?: HeldMessages | undefined
   /** The size of the last stored retained message, until the output has drained. It is no sign of a slow client. */
   replayedBytes?: number
+  /** The position of the last stored retained message at QoS 2, which is sent only after its commit. */
+  replayedQos2At?: number | undefined
   /** Whether QoS ≥ 1 may be sent now. For a connection, that requires that the output is not congested and the node not suspended. */
   canSendAcknowledged(): boolean
   /** Sends at QoS 0. Returns false if the message is dropped: the client is too slow or the packet too large. */

@@ -52,6 +52,7 @@ export abstract class SessionDelivery extends SessionSending {
   #leavesRoomForLive(client: SessionClient): boolean {
     if ((client.unreadBytes ?? 0) > limits.replayOutputBytesMax || client.waitingQos0 !== undefined)
       return false
+    if (this.services.windows.fillsShare(this.queuedCount, this.existingQueue?.byteCount ?? 0)) return false
     return this.isWithin(REPLAY_FRACTION) && hasWindowSpace(this, client)
   }
 
@@ -143,6 +144,7 @@ export abstract class SessionDelivery extends SessionSending {
     if (client !== undefined) {
       client.liveTopics ??= new LiveTopics()
       client.replayedBytes = publication.payload.length
+      if (qosOf(publication, match) === 2) client.replayedQos2At = this.queue.nextPosition
     }
     if (qosOf(publication, match) > 0) this.#enqueue(publication, match, true)
     else this.sendQos0(publication, match, true)

@@ -22,13 +22,16 @@ export abstract class SessionSending extends SessionQueue {
 
   /**
    * Sends a live message at QoS 0. A retained write waits for the queued messages, which may include an older write of its topic, and
-   * later QoS 0 messages wait behind it (PROTOCOL 10.13). Returns false if the message is dropped.
+   * later QoS 0 messages wait behind it (PROTOCOL 10.13). Any message waits for a replayed one that awaits its commit.
+   * Returns false if the message is dropped.
    */
   protected sendQos0InOrder(publication: Publication, match: LocalMatch): boolean {
     const client = this.attachedClient
     if (client === undefined) return false
     const mustWait =
-      client.waitingQos0 !== undefined || (publication.stamp !== undefined && this.#firstUnsent < Infinity)
+      client.waitingQos0 !== undefined ||
+      (publication.stamp !== undefined && this.#firstUnsent < Infinity) ||
+      (client.replayedQos2At !== undefined && this.queue.firstWaiting <= client.replayedQos2At)
     if (mustWait && this.#delayQos0(client, publication, match)) return true
     return this.sendQos0(publication, match, keepsRetain(publication, match))
   }
