@@ -59,8 +59,8 @@ type StoredRule = readonly [
 ]
 
 /** Applies a list of rules in this format. */
-class RuleList implements RuleSource {
-  readonly #rules = new RuleMatcher()
+export class RuleList implements RuleSource {
+  readonly rules = new RuleMatcher()
   /** The exact filters of the rules for subscribing, as ordinary filters. */
   readonly #exactFilters: RuleMatcher | undefined
 
@@ -69,7 +69,7 @@ class RuleList implements RuleSource {
       const writes = action === 'subscribe' ? 0 : publishActions(qos ?? undefined, retain ?? undefined)
       const spec = { position, isAllowed, filter, actions: writes | (action === 'publish' ? 0 : READ) }
       for (const rule of compileFailingClosed({ ...spec, isExact })) {
-        this.#rules.add(rule)
+        this.rules.add(rule)
         if (rule.isExact) (this.#exactFilters ??= new RuleMatcher()).add({ ...rule, isExact: false })
       }
     }
@@ -82,11 +82,11 @@ class RuleList implements RuleSource {
     qos: QoS,
     isRetained: boolean,
   ): boolean | undefined {
-    return this.#rules.first(actionOf(access, qos, isRetained), topic, client)?.isAllowed
+    return this.rules.first(actionOf(access, qos, isRetained), topic, client)?.isAllowed
   }
 
   mayReadSome(client: AccessClient, filter: string): boolean {
-    return this.#rules.mayReadSome(filter, client)
+    return this.rules.mayReadSome(filter, client)
   }
 
   judgeFilter(filter: string, client: AccessClient): FilterVerdict {
@@ -95,7 +95,7 @@ class RuleList implements RuleSource {
     const overlapsDenied = exact.hasOverlapping(SUBSCRIBE, false, filter, client)
     const overlapsAllowed = exact.hasOverlapping(SUBSCRIBE, true, filter, client)
     if (!overlapsDenied && !overlapsAllowed) return 'accepted'
-    const first = this.#rules.first(SUBSCRIBE, filter, client, coversFilter)
+    const first = this.rules.first(SUBSCRIBE, filter, client, coversFilter)
     if (first !== undefined) return first.isAllowed ? 'accepted' : 'refused'
     // No applicable rule covers the whole filter. A wildcard filter that overlaps a denied `eq` filter could bypass the denial.
     if (hasWildcard(filter) && overlapsDenied) return 'refused'
@@ -104,7 +104,7 @@ class RuleList implements RuleSource {
 }
 
 /** Compiles rules that many clients share, such as those of a role. Throws like `ClientAcl.parse`. */
-export function compileShared(entries: readonly unknown[]): RuleSource {
+export function compileShared(entries: readonly unknown[]): RuleList {
   return new RuleList(entries.flatMap(entry => parseRule(entry, SHARED_VALUES)))
 }
 

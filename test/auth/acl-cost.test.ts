@@ -106,6 +106,14 @@ const FORMS: Record<string, Form> = {
     ])
     return sourcesOf([sharedAclOf(rules)])
   },
+  'many roles': numbers =>
+    sourcesOf([...entries('all', k => `d/${k}/#`, numbers), ALLOW].map(rule => sharedAclOf([rule]))),
+  'many dynsec roles': numbers =>
+    sourcesOf(
+      [...entries('', k => `e/${k}/#`, numbers), ALLOW].map(rule =>
+        sharedAclOf(['publishClientSend', 'subscribePattern'].map(action => ({ ...rule, action }))),
+      ),
+    ),
   'a per-client ACL': numbers => [
     ClientAcl.parse([...entries('all', k => `d/${k}/#`, numbers), ALLOW], {
       clientId: 'lamp',
@@ -121,8 +129,9 @@ describe('the cost of an ACL check', () => {
   for (const [name, form] of Object.entries(FORMS))
     it(`does not grow with rules for other clients or topics: ${name}`, async () => {
       const [few, many] = [await costsWith(form, FEW), await costsWith(form, MANY)]
+      // A login reads the user's list of roles anyway, and a SUBSCRIBE may do so.
       assert.ok(
-        many.connect <= 2 * few.connect && many.message <= 2 * few.message,
+        (name.endsWith('roles') || many.connect <= 2 * few.connect) && many.message <= 2 * few.message,
         JSON.stringify({ few, many }),
       )
     })

@@ -5,6 +5,7 @@ import type { AccessClient } from '../../core/ports/access-policy.ts'
 import { topicMatches } from '../../core/topic.ts'
 import { ClientAcl } from '../../src/auth/client-acl.ts'
 import { CachedRights } from '../../src/auth/client-rules.ts'
+import { RoleIndex } from '../../src/auth/directory/role-index.ts'
 import { sharedAclOf, sourcesOf } from '../../src/auth/directory/shared-acl.ts'
 import { aclOf } from './acl-files.ts'
 
@@ -123,6 +124,40 @@ describe('the rule matcher', () => {
         }
     })
     await fc.assert(property, { numRuns: 50 })
+  })
+
+  it("decides for a client's many roles as for each on its own, and for dynsec roles as for one list", () => {
+    const actions = {
+      publish: 'publishClientSend',
+      subscribe: 'subscribePattern',
+      all: 'publishClientReceive',
+    }
+    const index = new RoleIndex() // shared, so that it also has the roles of other clients
+    const property = fc.property(rules, probes, (list, samples) => {
+      const roles = list.map(({ permission, action, topic }) => sharedAclOf([{ permission, action, topic }]))
+      const dynsec = list.map(({ permission, action, topic }) => ({
+        permission,
+        action: actions[action],
+        topic,
+      }))
+      const dynsecRoles = dynsec.map(rule => sharedAclOf([rule]))
+      for (const pair of [
+        [sourcesOf(roles, index), roles.flatMap(role => sourcesOf([role]))],
+        [sourcesOf(dynsecRoles, index), sourcesOf([sharedAclOf(dynsec)])],
+      ])
+        for (const [client, topic] of samples) {
+          const [actual, expected] = pair
+            .map(sources => new CachedRights(sources, client))
+            .map(rights => [
+              rights.mayWrite(topic, 0, false),
+              rights.mayRead(topic),
+              rights.maySubscribe(`+/${topic}`),
+              rights.mayReadSome(`+/${topic}`),
+            ])
+          assert.deepEqual(actual, expected)
+        }
+    })
+    fc.assert(property, { numRuns: 30 })
   })
 
   it('finds a readable topic below any wildcard, also if the client id spans several levels', async () => {

@@ -66,7 +66,9 @@ export class DirectoryRules implements AccessRules {
       ...roles,
       this.users.role(tenant === undefined ? common : fullName(tenant, common)),
     ].filter(acl => acl !== undefined)
-    const sources = sourcesOf(acls).concat(ClaimedName.sourcesOf(granted, client.clientId, this.#sources))
+    const sources = sourcesOf(acls, this.users.roleIndex).concat(
+      ClaimedName.sourcesOf(granted, client.clientId, this.#sources),
+    )
     if (tenant !== undefined) return tenantRights(tenant, client, sources, this.#sources)
     const all = [...this.#sources, ...sources]
     return isEnforced ? rootRights(client, all) : new CachedRights(all, client)

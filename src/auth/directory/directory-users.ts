@@ -10,6 +10,7 @@ import type { DirectoryEvent, DirectoryReader, UserRecord } from '../../../core/
 import { tenantOfName } from '../../../core/directory/tenant-names.ts'
 import { DirectoryStamps } from './directory-stamps.ts'
 import { DatabaseUser, grantedBySource, LISTED, ListedUser } from './listed-user.ts'
+import { RoleIndex } from './role-index.ts'
 import { sharedAclOf, type SharedAcl } from './shared-acl.ts'
 import type { UserListeners } from './user-listeners.ts'
 import type { RowCache } from '../postgres/row-cache.ts'
@@ -26,6 +27,7 @@ const ASSIGNED_ID = /^auto-[0-9a-f]{24}$/
 export class DirectoryUsers implements UserRegistry {
   readonly tenants: DirectoryTenants
   readonly stamps: DirectoryStamps
+  roleIndex = new RoleIndex()
   readonly #directory: DirectoryReader
   readonly #roles = new Map<string, SharedAcl>()
   readonly #listeners: UserListeners
@@ -100,7 +102,8 @@ export class DirectoryUsers implements UserRegistry {
   }
 
   #onEvents(events: readonly DirectoryEvent[]): Promise<void> {
-    for (const { kind, name } of events) if (kind === 'roles') this.#roles.delete(name)
+    for (const { kind, name } of events)
+      if (kind === 'roles' && this.#roles.delete(name)) this.roleIndex = new RoleIndex()
     const users = events.filter(({ kind }) => kind === 'users')
     return this.#listeners.announce({
       changed: users.length < events.length ? 'all' : users.map(({ name }) => name),

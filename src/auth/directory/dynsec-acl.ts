@@ -10,7 +10,7 @@ import type {
   RuleSource,
 } from '../../../core/ports/access-policy.ts'
 import type { QoS } from '../../../core/qos.ts'
-import { topicFilterFault } from '../../../core/topic.ts'
+import { hasWildcard, topicFilterFault } from '../../../core/topic.ts'
 import { SHARED_VALUES } from '../client-acl.ts'
 import {
   actionOf,
@@ -24,6 +24,7 @@ import {
   type AclRule,
 } from '../matcher/acl-rule.ts'
 import { coversFilter, RuleMatcher, type RuleTest } from '../matcher/rule-matcher.ts'
+import { RoleList, type RoleIndex } from './role-index.ts'
 
 const PLACEHOLDERS = ['${username}', '${clientid}']
 const ACTIONS: Readonly<Record<DynsecRule['action'], number>> = {
@@ -79,11 +80,14 @@ export function compileDynsec(rules: readonly DynsecRule[]): RuleMatcher {
 }
 
 export class DynsecAcl implements RuleSource {
-  readonly #roles: readonly RuleMatcher[]
+  readonly #roles: RoleList<{ readonly rules: RuleMatcher; readonly rank: number }>
 
   /** `roles` has the highest priority first. */
-  constructor(roles: readonly RuleMatcher[]) {
-    this.#roles = roles
+  constructor(roles: readonly RuleMatcher[], index: RoleIndex) {
+    this.#roles = new RoleList(
+      roles.map((rules, rank) => ({ rules, rank })),
+      index,
+    )
   }
 
   judge(
@@ -100,13 +104,14 @@ export class DynsecAcl implements RuleSource {
   }
 
   mayReadSome(client: AccessClient, filter: string): boolean {
-    return this.#roles.some((role, index) =>
-      role.hasOverlapping(
+    const roles = hasWildcard(filter) ? this.#roles.all : this.#roles.matching(REACH, filter, client)
+    return roles.some(({ rules, rank }) =>
+      rules.hasOverlapping(
         REACH,
         true,
         filter,
         client,
-        ({ origin }) => origin !== undefined && this.#isInEffect(origin, index, client),
+        ({ origin }) => origin !== undefined && this.#isInEffect(origin, rank, client),
       ),
     )
   }
@@ -122,15 +127,15 @@ export class DynsecAcl implements RuleSource {
   }
 
   #decide(action: number, filter: string, client: AccessClient): boolean | undefined {
-    for (const role of this.#roles) {
-      const rule = role.first(action, filter, client, coversFilter)
+    for (const { rules } of this.#roles.matching(action, filter, client)) {
+      const rule = rules.first(action, filter, client, coversFilter)
       if (rule !== undefined) return rule.isAllowed
     }
     return undefined
   }
 
-  /** False if an earlier denial decides every filter that this rule, of the role at `index`, would allow. */
-  #isInEffect(rule: AclRule, index: number, client: AccessClient): boolean {
+  /** False if an earlier denial decides every filter that this rule, of the role with `ownRank`, would allow. */
+  #isInEffect(rule: AclRule, ownRank: number, client: AccessClient): boolean {
     const filter = levelsFor(rule, client)?.join('/')
     if (filter === undefined) return false
     const overrides: RuleTest = (denial, ...filters) =>
@@ -138,9 +143,9 @@ export class DynsecAcl implements RuleSource {
       (rule.isExact || !denial.isExact) &&
       (rule.dollarTopics === 'none' || denial.dollarTopics !== 'none') &&
       coversFilter(denial, ...filters)
-    return this.#roles.slice(0, index + 1).every((role, at) => {
-      const denial = role.first(SUBSCRIBE, filter, client, overrides)
-      return denial === undefined || (at === index && denial.position > rule.position)
+    return this.#roles.matching(SUBSCRIBE, filter, client).every(({ rules, rank }) => {
+      const denial = rank > ownRank ? undefined : rules.first(SUBSCRIBE, filter, client, overrides)
+      return denial === undefined || (rank === ownRank && denial.position > rule.position)
     })
   }
 }

@@ -3,7 +3,7 @@ import type { AccessClient } from '../../../core/ports/access-policy.ts'
 import { hasWildcard, levelsMatch } from '../../../core/topic.ts'
 import { EVERYONE, levelsFor, RECEIVE, SUBSCRIBE, type AclRule } from './acl-rule.ts'
 import { covers, overlap } from './filter-relations.ts'
-import { kindsOf, RuleTree } from './rule-tree.ts'
+import { kindsOf, RuleTree, type Conditions } from './rule-tree.ts'
 
 export const ONLY_EVERYONE: ReadonlySet<number> = new Set([EVERYONE])
 
@@ -16,24 +16,24 @@ export const coversFilter: RuleTest = (_rule, levels, asked) => covers(levels, a
 export class RuleMatcher {
   readonly #tree = new RuleTree()
 
-  constructor(rules: Iterable<AclRule> = []) {
-    for (const rule of rules) this.add(rule)
-  }
-
   add(rule: AclRule): void {
     if (rule.actions !== 0) this.#tree.add(rule)
   }
 
+  forEach(visit: (rule: AclRule) => void): void {
+    this.#tree.forEach(visit)
+  }
+
   /**
    * Returns the first rule for the action that matches the topic and passes `test`. A subscription's filter is matched like a topic
-   * name, so a `+` in a rule also matches a `#`. `conditions` are the values of `AclRule.who` that the client meets.
+   * name, so a `+` in a rule also matches a `#`.
    */
   first(
     action: number,
     topic: string,
     client: AccessClient,
     test?: RuleTest,
-    conditions = ONLY_EVERYONE,
+    conditions: Conditions = ONLY_EVERYONE,
   ): AclRule | undefined {
     const asked = levelsOf(topic)
     let first: AclRule | undefined

@@ -11,13 +11,15 @@ const LIST_MAX = 4
 const DEPTH_MAX = 64
 const PLACEHOLDER_OR_CHARACTER = new RegExp(`${PLACEHOLDER.source}|[^]`, 'g')
 
+/** The values of `AclRule.who` that a client meets. */
+export type Conditions = Pick<ReadonlySet<number>, 'has' | 'keys' | 'size'>
+
 export interface RuleQuery {
   readonly levels: readonly string[]
   /** The index of the level from which on every rule is a candidate, or Infinity. */
   readonly openFrom: number
   readonly client: AccessClient
-  /** The values of `AclRule.who` that the client meets. */
-  readonly conditions: ReadonlySet<number>
+  readonly conditions: Conditions
   /** Subtrees without a rule of one of these kinds are skipped. See `kindsOf`. */
   readonly kinds: number
   /** Called with each candidate, until it returns true. */
@@ -54,6 +56,12 @@ export class RuleTree {
     const child = this.#children.get(level) ?? new RuleTree()
     this.#children.set(level, child)
     child.add(rule, depth + 1)
+  }
+
+  forEach(visit: (rule: AclRule) => void): void {
+    this.#list.forEach(visit)
+    this.#ends?.forEach(rules => rules.forEach(visit))
+    this.#children?.forEach(child => child.forEach(visit))
   }
 
   /** Visits the candidates for the query's levels from the index `at` on. Returns true if a visit has ended the search. */
@@ -103,7 +111,7 @@ export class RuleTree {
   #searchEnds({ conditions, visit }: RuleQuery): boolean {
     const ends = this.#ends
     if (ends === undefined) return false
-    for (const who of ends.size < conditions.size ? ends.keys() : conditions)
+    for (const who of (ends.size < conditions.size ? ends : conditions).keys())
       if (conditions.has(who) && ends.get(who)?.some(visit)) return true
     return false
   }
