@@ -14,8 +14,8 @@ import type { QoS } from '../../core/qos.ts'
 import { hasWildcard, isReservedTopic, topicFilterFault } from '../../core/topic.ts'
 import { AclWarnings } from './acl-warnings.ts'
 import { forEachAuthLine, lineError, type AuthFile } from './auth-file.ts'
-import { actionOf, CLIENT_ID, compileRule, PUBLISH, READ, SUBSCRIBE, USERNAME } from './matcher/acl-rule.ts'
-import { coversFilter, RuleMatcher } from './matcher/rule-matcher.ts'
+import { actionOf, CLIENT_ID, compileRule, PUBLISH, READ, USERNAME } from './matcher/acl-rule.ts'
+import { RuleMatcher } from './matcher/rule-matcher.ts'
 
 const ACTIONS = { read: READ, write: PUBLISH, readwrite: READ | PUBLISH, deny: READ | PUBLISH }
 /** The user a/b must not get access to a subtree of the user a. */
@@ -91,15 +91,8 @@ export class AclFile implements RuleSource {
   }
 
   mayReadSome(client: AccessClient, filter: string): boolean {
-    const lists = [
-      this.#rulesByUser.get(client.username),
-      hasWildcardInName(client) ? undefined : this.#patterns,
-    ]
-    // A rule that covers the whole filter is found without a search below the filter's wildcards.
-    return (
-      lists.some(rules => rules?.first(SUBSCRIBE, filter, client, coversFilter)?.isAllowed) ||
-      lists.some(rules => rules?.mayReadSome(filter, client))
-    )
+    if (this.#rulesByUser.get(client.username)?.mayReadSome(filter, client) === true) return true
+    return !hasWildcardInName(client) && this.#patterns?.mayReadSome(filter, client) === true
   }
 
   #ownDecision(action: number, topic: string, client: AccessClient): boolean | undefined {

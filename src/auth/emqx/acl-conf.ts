@@ -155,8 +155,8 @@ class AclConf {
     const tag = tagOf(term) ?? ''
     if (UNSUPPORTED_CONDITIONS.includes(tag)) {
       const effect = isAllowed ? 'no client in an allow rule' : 'every client in a deny rule'
-      this.#noteDifference(
-        term,
+      this.differences.add(
+        term.line,
         `${tag} is not supported, and matches ${effect}; select the clients by user name instead`,
       )
       return isAllowed ? NOBODY : ANYBODY
@@ -202,8 +202,8 @@ class AclConf {
     const isLimitedSubscribe = name !== 'publish' && new Set(levels).size < 3
     if (isLimitedSubscribe) {
       const effect = isAllowed ? 'allows no subscription' : 'denies subscriptions at every QoS'
-      this.#noteDifference(
-        term,
+      this.differences.add(
+        term.line,
         `qos is not supported for subscriptions, so the rule ${effect}; use qos only with publish`,
       )
     }
@@ -233,15 +233,15 @@ class AclConf {
     const dollarTopics = isAllowed ? 'none' : 'all'
     if (isExact) return { filter, isExact, dollarTopics }
     if (/(?:^|\/)%[cu](?:\/|$)/.test(text))
-      this.#noteDifference(
-        term,
+      this.differences.add(
+        term.line,
         '%u and %c are replaced as in EMQX 4, whereas EMQX 5 takes them as literal text; write ${username} and ${clientid}',
       )
     const names = Array.from(filter.matchAll(PLACEHOLDER), ([, name]) => name)
     if (names.some(name => name !== 'username' && name !== 'clientid')) {
       const effect = isAllowed ? 'allows nothing' : 'is denied from that level down'
-      this.#noteDifference(
-        term,
+      this.differences.add(
+        term.line,
         `the only placeholders are \${username}, \${clientid}, %u and %c; a topic with another one ${effect}`,
       )
     }
@@ -254,8 +254,8 @@ class AclConf {
   #checkUse(term: Term, isAllowed: boolean): void {
     this.#warnings.checkUse(term.line, isAllowed)
     if (this.#warnings.context.hasImplicitTokenNames === true)
-      this.#noteDifference(
-        term,
+      this.differences.add(
+        term.line,
         'for a client with a token, the user name is the claim sub, not the name in CONNECT; set auth.jwt.usernameClaim, or add CLAIM=%u to auth.jwt.claims',
       )
   }
@@ -265,10 +265,6 @@ class AclConf {
     if (items.length === 0)
       this.#warnings.add(term.line, `the list of ${what} is empty; fill it or remove the rule`)
     return items
-  }
-
-  #noteDifference({ line }: Term, difference: string): void {
-    this.differences.add(line, difference)
   }
 }
 
