@@ -197,14 +197,9 @@ export interface OwnershipChange {
   readonly atMs: number
 }
 
-/** The exceptions of PROTOCOL 5.7 (message order) and 11 (wills) that the report counts. */
+/** The exceptions of PROTOCOL 5.7 (message order) and 11.1 (wills) that the report counts. */
 export type Exemption =
-  | 'late-tail'
-  | 'unreachable-node'
-  | 'crash-after-migration'
-  | 'returned-session'
-  | 'erased-will'
-  | 'untraced-will'
+  'late-tail' | 'unreachable-node' | 'crash-after-migration' | 'returned-session' | 'erased-will'
 
 /** Returns the invariant violations in a finished run. Calls `onExempt` for each one that an `Exemption` allows. */
 export type Checker = (outcome: Outcome, onExempt?: (exemption: Exemption) => void) => readonly Violation[]

@@ -17,47 +17,6 @@ export function isWillDestroyed(
   return uptimeMs(incarnations, { fromMs: closedMs, toMs: erasedMs }) <= PUBLICATION_MS
 }
 
-/**
- * True if nothing shows any more that `next` replaced a persistent session without a failover (PROTOCOL 11.4): the session's node stayed
- * down until the store was replaced, and before that the session expired, or the new session was claimed again or lost its owner.
- */
-export function isTakeoverUntraced(
-  {
-    clientId,
-    nodeId,
-    expirySeconds,
-    connackWrittenMs: connectedMs = 0,
-    closedMs = Infinity,
-  }: ConnectionRecord,
-  next: ConnectionRecord,
-  { history, incarnations, storeReplacedMs }: Outcome,
-): boolean {
-  const takenMs = next.connackWrittenMs ?? Infinity
-  const replacedMs = storeReplacedMs.find(atMs => atMs > takenMs)
-  if (expirySeconds === 0 || next.sessionPresent || replacedMs === undefined) return false
-  const isBetween = (atMs = Infinity): boolean => atMs > takenMs && atMs < replacedMs
-  const processesOf = (id: string): IncarnationLeases[] =>
-    incarnations.filter(({ machine, isPromoted }) => machine === id && !isPromoted)
-  const hasReturned = processesOf(nodeId).some(({ leases }) => leases.some(({ fromMs }) => isBetween(fromMs)))
-  const hasFailedOver = incarnations.some(
-    ({ name, isPromoted, startedMs }) =>
-      isPromoted && name.startsWith(`${nodeId}/`) && startedMs > connectedMs && startedMs < takenMs,
-  )
-  if (hasReturned || hasFailedOver) return false
-  const hasExpired = closedMs + expirySeconds * 1000 < takenMs
-  const wasClaimedAgain = history.connections.some(
-    other =>
-      other.clientId === clientId &&
-      (other.nodeId !== next.nodeId || !other.sessionPresent) &&
-      isBetween(other.connectReadMs),
-  )
-  const wasOwnerDown = processesOf(next.nodeId).some(({ leases }) => {
-    const last = leases.at(-1)
-    return last !== undefined && last.toMs > takenMs && last.fromMs < replacedMs
-  })
-  return hasExpired || wasClaimedAgain || wasOwnerDown
-}
-
 /** Returns the time within `span` during which at least one node held a lease, and so could have been the leader. */
 function uptimeMs(incarnations: readonly IncarnationLeases[], span: Span): number {
   const leases = incarnations.flatMap(({ leases }) => leases).sort((a, b) => a.fromMs - b.fromMs)

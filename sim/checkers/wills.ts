@@ -1,6 +1,6 @@
 import type { ConnectionRecord } from '../clients/history.ts'
 import { type Checker, type Outcome, seconds, type Span, type Violation } from './checker.ts'
-import { isTakeoverUntraced, isWillDestroyed } from './destroyed-will.ts'
+import { isWillDestroyed } from './destroyed-will.ts'
 
 /** Time from the end of a will delay to delivery without faults: a few hops and one retransmission. */
 const PROMPT_MS = 5000
@@ -23,8 +23,7 @@ const LATEST_MS = 600_000
  * Invariant 11: a will is published in time after its connection is lost, and not before its delay ends. It is never
  * published if the broker read a DISCONNECT or the client resumed its session within the delay. `exactlyOnce` checks
  * that it is published once. A will is due as soon as its session ends, whatever the client does next. Exempt: wills for which
- * `isFromRestoredBackup`, `isWillDestroyed` or `isTakeoverUntraced` holds, and a DISCONNECT that a fault may have kept the broker from
- * recording in the store.
+ * `isFromRestoredBackup` or `isWillDestroyed` holds, and a DISCONNECT that a fault may have kept the broker from recording in the store.
  *
  * Normally a delay starts no earlier than the broker's last write to the connection. If a fault made other nodes consider the
  * broker dead, the delay starts then, although pings may still be answered (PROTOCOL 3). The leader times a dead node's
@@ -60,7 +59,6 @@ export const willsFire: Checker = (outcome, onExempt) => {
     const isResumed = next !== undefined && next.sessionPresent && next.connectSentMs <= deadlineMs
     if (deadlineMs >= endMs || isResumed) continue
     if (isWillDestroyed(connection, history, outcome)) onExempt?.('erased-will')
-    else if (next !== undefined && isTakeoverUntraced(connection, next, outcome)) onExempt?.('untraced-will')
     else {
       const detail =
         `${will.payload} had not arrived by ${seconds(deadlineMs)}, although connection ${number} was lost at ` +

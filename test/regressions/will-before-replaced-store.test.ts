@@ -1,13 +1,11 @@
 import assert from 'node:assert/strict'
-import { willsFire } from '../../sim/checkers/wills.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
-import { OutcomeBuilder } from '../sim/support/outcome-builder.ts'
 import { advanceUntil } from './support.ts'
 
 const PROFILE = { willDelaySeconds: 20 }
 
 /** Returns a cluster in which Clean Start has replaced the session of `device`, whose owner node-0 and replica host are both down. */
-async function startWithReplacedSession(): Promise<{ world: ClusterWorld; survivors: string[] }> {
+async function startWithReplacedSession(): Promise<ClusterWorld> {
   const world = await ClusterWorld.start(2, { nodes: 4 })
   const down = [
     'node-0',
@@ -25,7 +23,7 @@ async function startWithReplacedSession(): Promise<{ world: ClusterWorld; surviv
   await advanceUntil(world, () => returned.isConnected)
   returned.disableReconnect()
   assert.deepEqual(world.receivedBy('will-watch'), [])
-  return { world, survivors }
+  return world
 }
 
 async function returnToEmptiedStore(world: ClusterWorld): Promise<void> {
@@ -38,7 +36,7 @@ async function returnToEmptiedStore(world: ClusterWorld): Promise<void> {
 
 describe('The will of a replicated node whose session was taken before the store was emptied', () => {
   it('is published if there was no failover', async () => {
-    const { world } = await startWithReplacedSession()
+    const world = await startWithReplacedSession()
     await returnToEmptiedStore(world)
     assert.deepEqual(world.receivedBy('will-watch'), ['will:device:2'])
   })
@@ -55,24 +53,5 @@ describe('The will of a replicated node whose session was taken before the store
     await world.clock.advance(5000)
     await returnToEmptiedStore(world)
     assert.deepEqual(world.receivedBy('will-watch'), [])
-  })
-
-  it('is exempt from the will checker only if the next session has migrated too', async () => {
-    const { world, survivors } = await startWithReplacedSession()
-    const { history, clock, storeReplacedMs } = world
-    const before = [...history.connections]
-    await world.connect('device', survivors[1]!)
-    await returnToEmptiedStore(world)
-    const outcome = { ...new OutcomeBuilder().outcome, history, storeReplacedMs, endMs: clock.now() + 60_000 }
-
-    const exemptions: string[] = []
-    assert.deepEqual(
-      willsFire(outcome, name => exemptions.push(name)),
-      [],
-    )
-    assert.deepEqual(exemptions, ['untraced-will'])
-    assert.equal(willsFire({ ...outcome, storeReplacedMs: [] }).length, 1)
-    history.connections.length = before.length
-    assert.equal(willsFire(outcome).length, 1)
   })
 })
