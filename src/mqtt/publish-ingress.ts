@@ -310,9 +310,19 @@ export class PublishIngress {
     const output = this.#transform(origin, message) ?? { message, copies: [] }
     // Some subscribers may have the message already, so it is too late to refuse it.
     if ('reasonCode' in output) return
-    if (output.message !== undefined) router.repeat(output.message, slot, isFromElsewhere)
+    if (output.message !== undefined) router.repeat(this.#asOutdated(output.message), slot, isFromElsewhere)
     if (slow.isDue) slow.hold(slot, origin.session)
     this.#publishCopies(origin, output.copies, slot)
+  }
+
+  /** A retransmitted write has lost its stamp. One just below the stored write's lets that follow it, if the two differ (PROTOCOL 10.13). */
+  #asOutdated(message: Publication): Publication {
+    const { retained } = this.#services
+    const { topic, retain } = message
+    const stored = retain ? (retained.entryOf(topic) ?? retained.sharing?.recentOf(topic)) : undefined
+    return stored === undefined
+      ? message
+      : { ...message, stamp: { ...stored.stamp, time: stored.stamp.time - 1 } }
   }
 
   #route(origin: PublishOrigin, message: Publication, slot: AcknowledgementSlot | undefined): void {

@@ -58,6 +58,21 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(await received(), ['offline', 'online'])
     })
 
+    it('is a write from a migration tail that this node has not stored yet', async () => {
+      reader.vanish()
+      await harness.settle()
+      const session = harness.broker.sessions.sessions.get('reader') ?? assert.fail()
+      const stamp = { time: harness.broker.retained.hybridClock.next() + 1000, origin: 1 }
+      const newer = { topic: 'status', payload: Buffer.from('newer'), qos: 1, retain: true, stamp } as const
+      session.deliver(
+        { ...newer, publisher: '', properties: undefined, expiresAtMs: undefined },
+        session.subscriptions.get('#') ?? assert.fail(),
+      )
+      await write('older', 1)
+      reader = await harness.connect('reader', PERSISTENT)
+      assert.deepEqual(await received(), ['newer', 'older', 'newer'])
+    })
+
     it('is not repeated if it follows in the queue', async () => {
       reader.vanish()
       for (const payload of ['1', '2', '3']) await write(payload, 1)
@@ -173,4 +188,24 @@ describe('A subscriber’s last retained write', () => {
         assert.deepEqual(received(), ['first-1', 'second-1'])
       })
     })
+
+  it('is the stored one after a publisher has retransmitted an older QoS 2 write in a failover', async () => {
+    const world = await ClusterWorld.start(2)
+    const [host = ''] = world.node('node-0').broker!.coordinator.replication.records.inSyncHostsOf('node-0')
+    const watcherNode = host === 'node-1' ? 'node-2' : 'node-1'
+    await world.subscribe('watcher', watcherNode, 'light')
+    const first = await world.connect('first', 'node-0')
+    const second = await world.connect('second', host)
+    world.conditions.block('node-0', watcherNode)
+    first.publish('light', 2, { retain: true })
+    await world.clock.advance(100)
+    first.dropConnection(false)
+    world.node('node-0').shouldRestart = false
+    world.node('node-0').crash('killed by the test')
+    second.publish('light', 1, { retain: true })
+    await world.clock.advance(15_000)
+    first.connect(host)
+    await world.clock.advance(15_000)
+    assert.deepEqual(world.receivedBy('watcher'), ['second-1', 'first-1', 'second-1'])
+  })
 })

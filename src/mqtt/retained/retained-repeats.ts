@@ -39,7 +39,7 @@ export class RetainedRepeats implements RepeatPort {
   constructor(retained: RetainedMessages, services: RepeatServices) {
     this.#services = services
     this.#retained = retained
-    this.#stored = new StoredWrites(retained, services.timeline)
+    this.#stored = new StoredWrites(retained, services.timeline, services.clock)
     this.#awaited = retained.newTopicSet()
   }
 
@@ -62,8 +62,9 @@ export class RetainedRepeats implements RepeatPort {
     const stamp = queuedStampOf(message)
     if (stamp === undefined) return
     const write = stamp === message.stamp ? (message as RetainedEntry) : { ...message, stamp }
-    if (this.#stored.isCurrent(write) || this.#stored.hasSameContent(write))
-      this.#settle(session, write.topic)
+    const isCurrent = this.#stored.isCurrent(write)
+    if (isCurrent) this.#stored.noteQueued(write)
+    if (isCurrent || this.#stored.hasSameContent(write)) this.#settle(session, write.topic)
     else this.#repeatWhenCaughtUp(session, write.topic)
   }
 

@@ -1,3 +1,4 @@
+import type { Clock } from '../../../core/ports/clock.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { Publication } from '../../../core/publication.ts'
 import {
@@ -12,23 +13,37 @@ import type { RetainedMessages } from './retained-messages.ts'
 
 const NO_BYTES = new Uint8Array(0)
 
+/** How long a write may take to reach this member after it has reached a session elsewhere. */
+const AHEAD_MS = 10_000
+
 /** Finds a topic's stored write, a message or a deletion, whether this member has its own index or shares one (PROTOCOL 10.11). */
 export class StoredWrites {
   readonly #retained: RetainedMessages
   readonly #timeline: Pick<Timeline, 'now'>
+  readonly #clock: Clock
+  /** Recent writes that migrated sessions have brought along, and that this member has not stored yet. */
+  readonly #ahead = new Map<string, RetainedEntry>()
 
-  constructor(retained: RetainedMessages, timeline: Pick<Timeline, 'now'>) {
+  constructor(retained: RetainedMessages, timeline: Pick<Timeline, 'now'>, clock: Clock) {
     this.#retained = retained
     this.#timeline = timeline
+    this.#clock = clock
+  }
+
+  /** Call for a current write from a session's queue. */
+  noteQueued(write: RetainedEntry): void {
+    const { topic, stamp } = write
+    if (!write.retain || this.#retained.hybridClock.ageMs(stamp.time) > AHEAD_MS) return
+    const latest = this.latestOf(topic)
+    if (latest !== undefined && compareStamps(stamp, latest.stamp) <= 0) return
+    if (this.#ahead.size === 0) this.#clock.schedule(AHEAD_MS, () => this.#ahead.clear())
+    this.#ahead.set(topic, write)
   }
 
   /** Returns the newest write that this member has in memory. Its payload may be missing. */
   latestOf(topic: string): RetainedEntry | undefined {
-    const own = this.#retained.entryOf(topic)
-    const recent = this.#retained.sharing?.recentOf(topic)
-    return recent === undefined || (own !== undefined && compareStamps(own.stamp, recent.stamp) >= 0)
-      ? own
-      : recent
+    const stored = newerOf(this.#retained.entryOf(topic), this.#retained.sharing?.recentOf(topic))
+    return this.#ahead.size === 0 ? stored : newerOf(stored, this.#ahead.get(topic))
   }
 
   /** True unless this member knows of a newer write. */
@@ -66,7 +81,12 @@ export class StoredWrites {
       done(whole !== undefined && !isExpired && this.isCurrent(whole as RetainedEntry) ? whole : undefined)
     }
     if (isTombstone(entry)) take(entry.isExpiry === true || isErasure(entry) ? undefined : tombstoneOf(entry))
+    else if (entry === this.#ahead.get(entry.topic)) take(entry)
     else if (sharing === undefined || entry.storedBytes !== undefined) retained.complete(entry.topic, take)
     else sharing.complete(entry, take)
   }
+}
+
+function newerOf(a: RetainedEntry | undefined, b: RetainedEntry | undefined): RetainedEntry | undefined {
+  return b === undefined || (a !== undefined && compareStamps(a.stamp, b.stamp) >= 0) ? a : b
 }
