@@ -23,7 +23,7 @@ export function differences(
       ...sequences(deliveries.filter(isCertain)),
     ])
   const expected = factsOf(mosquitto, withoutRedeliveries(mosquitto.deliveries))
-  const actual = factsOf(grapevine, withoutRepeats(withoutRedeliveries(grapevine.deliveries)))
+  const actual = factsOf(grapevine, withoutRepeats(round, withoutRedeliveries(grapevine.deliveries)))
   // Mosquitto itself fails the last three checks for some slow subscribers, so they do not depend on its result.
   const received = grapevine.deliveries.filter(delivery => delivery.round === index)
   return [
@@ -78,18 +78,25 @@ function withoutRedeliveries(deliveries: readonly Delivery[]): Delivery[] {
   })
 }
 
-/** Leaves out the repeats that PROTOCOL 15.4 allows: an unchanged retained write, below QoS 2, right after another write of its topic. */
-function withoutRepeats(deliveries: readonly Delivery[]): Delivery[] {
+/**
+ * Leaves out the repeats that PROTOCOL 15.4 allows: an unchanged retained write, below QoS 2, right after another write of its topic. A
+ * client that is absent in `round` may have lost that other write at QoS 0.
+ */
+function withoutRepeats(round: Round, deliveries: readonly Delivery[]): Delivery[] {
+  const writes = writesOf(round)
   const contents = new Map<string, string>()
   const lastWrites = new Map<string, string>()
   return deliveries.filter(delivery => {
-    const { isWrite, isEmpty, label, qos, content } = delivery
+    const { client, topic, isWrite, isEmpty, label, qos, content } = delivery
     if (!isWrite) return true
     const stream = streamOf(delivery)
     const original = contents.get(`${stream} ${label}`)
     // A tombstone keeps no properties.
     const isUnchanged = original === content || (original !== undefined && isEmpty)
-    const isRepeat = isUnchanged && lastWrites.get(stream) !== label
+    const hasLostWrite =
+      round.absent?.includes(client) === true &&
+      writes.get(topic)?.some(write => write.qos === 0 && !contents.has(`${stream} ${write.label}`)) === true
+    const isRepeat = isUnchanged && (lastWrites.get(stream) !== label || hasLostWrite)
     contents.set(`${stream} ${label}`, content)
     lastWrites.set(stream, label)
     return !isRepeat || qos === 2
