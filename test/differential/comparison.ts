@@ -1,20 +1,40 @@
 /** Compares the results of a round that do not depend on timing. Each function returns one text for each difference. */
 import { topicMatches } from '../support/topic-matches.ts'
 import { BUSY_LABEL, type Delivery, type ScriptRun } from './script-run.ts'
-import { isContested, LATECOMER, publisherOf, READER, type Round, writesOf } from './script.ts'
+import {
+  isContested,
+  LATECOMER,
+  messagesOf,
+  publisherOf,
+  READER,
+  type Round,
+  type Script,
+  writesOf,
+} from './script.ts'
 
 type Facts = ReadonlyMap<string, readonly string[]>
 
 export function differences(
-  round: Round,
+  { rounds }: Script,
   index: number,
   mosquitto: ScriptRun,
   grapevine: ScriptRun,
 ): string[] {
+  const round = rounds[index]!
+  // A retained write that a client has missed can reach it some rounds later.
+  const missable = new Set(
+    rounds.flatMap(each =>
+      (each.absent ?? []).flatMap(client => messagesOf(each).map(({ label }) => `${client} ${label}`)),
+    ),
+  )
+  const mayBeMissedAtQos0 = (client: string, label: string): boolean =>
+    round.absent?.includes(client) === true ||
+    missable.has(`${client} ${label}`) ||
+    grapevine.uncertain.has(label)
   const isCertain = ({ round: number, client, label, qos }: Delivery): boolean =>
     number === index &&
     client !== LATECOMER &&
-    !(qos === 0 && (round.absent?.includes(client) === true || grapevine.uncertain.has(label))) &&
+    !(qos === 0 && mayBeMissedAtQos0(client, label)) &&
     label !== BUSY_LABEL
   const factsOf = (run: ScriptRun, deliveries: readonly Delivery[]): Facts =>
     new Map([

@@ -79,7 +79,7 @@ async function play(
       await run.playNextRound()
       if (reference === undefined) continue
       await polling({ timeoutMs: SETTLE_MS, intervalMs: 20 }).eventually(() => {
-        const found = differences(round, index, reference, run)
+        const found = differences(script, index, reference, run)
         if (found.length > 0)
           throw new Error([`${found.length} differences`, ...found.slice(0, DIFFERENCES_SHOWN)].join('\n'))
       })
