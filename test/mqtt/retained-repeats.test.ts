@@ -157,6 +157,21 @@ describe('A subscriber’s last retained write', () => {
         assert.deepEqual(received(), ['first-1', 'second-1'])
       })
 
+      it('is never an outdated QoS 0 write that has given up waiting for a migration tail', async () => {
+        watcher.dropConnection(false)
+        watcher.connect('node-2')
+        while (!watcher.isConnected) await world.clock.advance(0.1)
+        world.conditions.block(watcherNode, 'node-2')
+        await world.clock.advance(100)
+        first.publish('light', 0, { retain: true })
+        await world.clock.advance(100)
+        second.publish('light', 1, { retain: true })
+        await world.clock.advance(limits.heldMsMax + 1000)
+        world.conditions.unblock(watcherNode, 'node-2')
+        await world.clock.advance(12_000)
+        assert.deepEqual(received(), ['second-1'])
+      })
+
       it('is not repeated at QoS 2', async () => {
         watcher.subscribe({ filter: '+', qos: 2, barrier: 'all' })
         await world.clock.advance(500)

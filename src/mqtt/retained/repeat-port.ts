@@ -10,6 +10,7 @@ export interface RepeatPort {
   delivered(session: Recipient, write: RetainedEntry, mayBeReordered: boolean): void
   /** The session has sent a message that had been waiting. */
   sentFromQueue(session: Recipient, message: Publication): void
+  isOutdated(write: RetainedEntry): boolean
   /** True if `caughtUp` has work to do. */
   hasSentOutdated(session: Recipient): boolean
   /** No message waits for the session's client any more. */

@@ -68,6 +68,10 @@ export class RetainedRepeats implements RepeatPort {
     else this.#repeatWhenCaughtUp(session, write.topic)
   }
 
+  isOutdated(write: RetainedEntry): boolean {
+    return !this.#stored.isCurrent(write)
+  }
+
   hasSentOutdated(session: Recipient): boolean {
     return this.#outdated.size > 0 && this.#outdated.has(session)
   }

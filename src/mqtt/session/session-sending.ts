@@ -2,6 +2,7 @@
  * Sends a `Session`'s messages to its client, and completes their exchanges. It is a base class, so that a session costs no further object.
  */
 import { limits } from '../../../core/limits.ts'
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { QueuedRecord } from '../../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../../core/publication.ts'
@@ -58,10 +59,20 @@ export abstract class SessionSending extends SessionQueue {
       if (!isForced && (waiting.first.position > this.#firstUnsent || !client.canSendAcknowledged())) return
       const { publication, match } = waiting.shift() as HeldMessage
       if (!this.mayStillSend(publication, match.group)) continue
-      if (this.sendQos0(publication, match, keepsRetain(publication, match)) && match.group === undefined)
+      if (this.#isUnrepairable(publication, match)) this.countDrop('droppedExpired')
+      else if (
+        this.sendQos0(publication, match, keepsRetain(publication, match)) &&
+        match.group === undefined
+      )
         this.services.repeats.sentFromQueue(this, publication)
     }
     client.waitingQos0 = undefined
+  }
+
+  /** True for an outdated QoS 0 write during a migration tail. Its repeat would wait for the tail in memory, and be lost in a crash. */
+  #isUnrepairable(publication: Publication, { group }: LocalMatch): boolean {
+    if (this.#firstUnsent !== -1 || publication.qos > 0 || group !== undefined) return false
+    return publication.stamp !== undefined && this.services.repeats.isOutdated(publication as RetainedEntry)
   }
 
   /** For a QoS 0 message that has waited. Counts a drop if it has expired, or the client may no longer read it. */
