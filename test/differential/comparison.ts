@@ -89,12 +89,16 @@ function sequences(deliveries: readonly Delivery[]): [string, string[]][] {
 
 /** Leaves out the QoS 1 messages that a client received on an earlier connection, and again with DUP. */
 function withoutRedeliveries(deliveries: readonly Delivery[]): Delivery[] {
-  const lastConnections = new Map<string, number>()
+  const connections = new Map<string, number[]>()
   return deliveries.filter(delivery => {
-    const key = `${streamOf(delivery)} ${delivery.label}`
-    const lastConnection = lastConnections.get(key) ?? Infinity
-    lastConnections.set(key, delivery.connection)
-    return !(delivery.qos === 1 && delivery.isDuplicate && lastConnection < delivery.connection)
+    const { label, connection, qos, isDuplicate } = delivery
+    const key = `${streamOf(delivery)} ${label}`
+    // A message and its repeat have an entry each, and are redelivered separately.
+    const earlier = connections.get(key) ?? []
+    connections.set(key, earlier)
+    const index = qos === 1 && isDuplicate ? earlier.findIndex(number => number < connection) : -1
+    earlier[index < 0 ? earlier.length : index] = connection
+    return index < 0
   })
 }
 
