@@ -202,6 +202,22 @@ describe('A subscriber’s last retained write', () => {
         await world.clock.advance(20_000)
         assert.deepEqual(received(), ['first-1', 'second-1'])
       })
+
+      it('is a QoS 0 deletion whose forward was lost, although a newer subscription has received it', async () => {
+        first.publish('light', 1, { retain: true })
+        await world.clock.advance(1000)
+        const links = ['node-1', 'node-2', 'node-1.w1', 'node-2.w1'].flatMap(from =>
+          ['node-0', watcherNode].map(to => [from, to] as const),
+        )
+        for (const link of links) world.conditions.block(...link)
+        await world.clock.advance(20_000)
+        second.publish('light', 0, { retain: true, isEmpty: true })
+        await world.subscribe('newcomer', watcherNode, 'light')
+        await world.clock.advance(5000)
+        for (const link of links) world.conditions.unblock(...link)
+        await world.clock.advance(30_000)
+        assert.deepEqual(received(), ['first-1', ''])
+      })
     })
 
   it('is the stored one after a publisher has retransmitted an older QoS 2 write in a failover', async () => {

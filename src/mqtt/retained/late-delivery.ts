@@ -5,7 +5,7 @@
 import { subscriptionsIn } from '../../../core/merged-match.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { LateSource } from '../../../core/ports/retained-sharing.ts'
-import type { LocalSubscription } from '../../../core/ports/routing.ts'
+import type { LocalMatch, LocalSubscription } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { compareStamps, isTombstone, tombstoneOf } from '../../../core/retained/retained-entry.ts'
 import type { MqttServices } from '../mqtt-services.ts'
@@ -21,16 +21,19 @@ interface LateServices extends Pick<MqttServices, 'index' | 'clock'> {
 /** Call when an entry was stored without being routed. Without a `source`, it is in this node's index. */
 export function deliverLate(services: LateServices, entry: RetainedEntry, source?: LateSource): void {
   const { index, retained, clock, repeats } = services
+  const publishedAtMs = clock.now() - retained.hybridClock.ageMs(entry.stamp.time)
+  const waiting: LocalMatch[] = []
   for (const match of index.match(entry.topic, false)) {
     const session = match.subscriber
     if (!(session instanceof Session) || !session.isClient) continue
-    const publishedAtMs = clock.now() - retained.hybridClock.ageMs(entry.stamp.time)
     const lacking = subscriptionsIn(match).filter(subscription => source?.isNeededBy(subscription) !== false)
     const missed = lacking.filter(({ routedFromMs = -Infinity }) => publishedAtMs <= routedFromMs)
-    if (missed.length < lacking.length) repeats.expectForward(entry, match, publishedAtMs)
+    if (missed.length < lacking.length) waiting.push(match)
     if (session.isConnected)
       for (const subscription of missed) deliverTo(session, subscription, entry, retained, source)
   }
+  // Last, because the delivery of a deletion above would be taken for its forward.
+  for (const match of waiting) repeats.expectForward(entry, match, publishedAtMs)
 }
 
 function deliverTo(
