@@ -120,6 +120,11 @@ const scripted: readonly (readonly [bug: PlantedBug, scene: FaultScene, ...compl
     /^shared-groups: .* though .* of the same group was connected/m,
   ],
   [
+    'a returning node keeps retained messages that were deleted',
+    'a node returns after the tombstone of a deletion has expired',
+    /^retained-survives: k\/1 is writer-1 .* although the deletion/m,
+  ],
+  [
     'a failed store’s discarded writes are acknowledged',
     'a write fails while messages arrive for an offline session',
     /^acknowledged-means-kept: late-1 .* never reached sub/m,
@@ -134,7 +139,6 @@ const retainedCases: readonly (readonly [
   checker: string,
 ])[] = [
   ['a node discards its retained messages at startup', 12, [1], 'retained-survives'],
-  ['a returning node keeps retained messages that were deleted', 23, [0, 2], 'retained-survives'],
   ['a retained update at the limit is acknowledged and not stored', 3, [], 'retained-survives'],
   ['stored retained messages ignore live ones', 2, [], 'retained-order'],
   ['a stored write is not repeated after an older one', 2, [], 'last-value'],

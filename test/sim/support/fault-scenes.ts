@@ -4,6 +4,7 @@
  */
 import { check, type FoundViolation } from '../../../sim/checkers/all-checkers.ts'
 import type { Span } from '../../../sim/checkers/checker.ts'
+import { readRetained } from '../../../sim/chaos/observations.ts'
 import type { ClientProfile } from '../../../sim/clients/client-profile.ts'
 import { History } from '../../../sim/clients/history.ts'
 import { SimClient } from '../../../sim/clients/sim-client.ts'
@@ -21,7 +22,10 @@ class Scene {
     ...{ seed: 1, nodes: 3, copies: 2, isDetailed: false },
     latency: { baseMs: 0.2, jitterMs: 0.1, tailShare: 0, tailMs: 0, bytesPerMs: 100_000 },
     gossip: { lost: 0, doubled: 0, delayMs: 1 },
+    retained: { retainedTombstoneTtlMs: 30_000 },
   })
+  /** The retained messages on `k/#` of each node, if the scene has read them. */
+  retained: readonly ReadonlyMap<string, string>[] = []
 
   pass(seconds: number): Promise<void> {
     return this.world.clock.advance(seconds * 1000)
@@ -210,6 +214,21 @@ const scenes = {
     subscriber.connect('node-1')
     await scene.pass(2)
   },
+
+  async 'a node returns after the tombstone of a deletion has expired'(scene) {
+    const writer = await scene.connect('writer', 'node-0')
+    writer.publish('k/1', 1, { retain: true })
+    await scene.pass(20)
+    await scene.during(async () => {
+      scene.kill('node-2')
+      await scene.pass(20)
+      writer.publish('k/1', 1, { retain: true, isEmpty: true })
+      await scene.pass(120)
+      scene.world.node('node-2').boot()
+      await scene.pass(30)
+    })
+    scene.retained = await readRetained(scene.world, 'k/#')
+  },
 } satisfies Record<string, (scene: Scene) => Promise<void>>
 
 export type FaultScene = keyof typeof scenes
@@ -223,6 +242,7 @@ const CHECKERS = new Set([
   'shared-groups',
   'one-owner',
   'comes-to-rest',
+  'retained-survives',
 ])
 
 /** Must run in a simulation thread. `tamper` plants a bug. */
@@ -244,6 +264,7 @@ export async function playFaultScene(
   )
   const { incarnations, starts, uncaughtErrors } = world
   const observed = { history, faultPeriods, incarnations, starts, uncaughtErrors, endMs: world.clock.now() }
-  const found = check({ ...new OutcomeBuilder().outcome, ...observed })
+  const longLived = { history, values: scene.retained, lostMachines: 0, holderCount: 2 }
+  const found = check({ ...new OutcomeBuilder().outcome, ...observed, longLived })
   return { violations: found.filter(({ checker }) => CHECKERS.has(checker)) }
 }
