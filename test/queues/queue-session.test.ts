@@ -6,10 +6,12 @@ import { queueClientId } from '../../core/queues/queue-names.ts'
 import { sumCounters } from '../../core/queues/queue-partitions.ts'
 import { OutputScheduler } from '../../src/mqtt/connection/output-scheduler.ts'
 import { lateMessageOf } from '../../src/queues/partition/dead-letter.ts'
+import { OverlappingSubscriptions } from '../../src/mqtt/session/overlapping-subscriptions.ts'
 import { QueueDispatcher } from '../../src/queues/partition/queue-dispatcher.ts'
 import { QueueSession } from '../../src/queues/partition/queue-session.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 import { defaultOptions, MqttHarness } from '../mqtt/support/mqtt-harness.ts'
+import { silentLogger } from '../support/silent-logger.ts'
 
 const message: Publication = {
   ...{ topic: 't', payload: new Uint8Array(1), qos: 1, retain: false },
@@ -34,6 +36,8 @@ function openQueue(name: string, options: Partial<QueueDeclaration> = {}) {
     slow: { onQueueShrunk: () => undefined },
     stats: broker.stats,
     windows: broker.windows,
+    overlaps: new OverlappingSubscriptions(defaultOptions, silentLogger),
+    repeats: broker.repeats,
     options: defaultOptions,
   }
   const declaration = { name, id: name, inflightMax: 10, ...options } as QueueDeclaration
