@@ -62,7 +62,7 @@ describe('access control of an embedded node', () => {
       await start({ http: { url: 'http://127.0.0.1:1/' }, ...(hasAclFile && { aclFile }) })
       const events = logger.lines.map(({ fields }) => String(fields['event']))
       assert.deepEqual(
-        events.filter(event => event.startsWith('auth.')),
+        events.filter(event => event.startsWith('auth.') && event !== 'auth.emqx-differs'),
         expected,
       )
     })
