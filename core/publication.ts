@@ -83,6 +83,8 @@ export interface Publication {
   readonly publisherKey?: number | undefined
   /** True for a shared-subscription message that comes from another member's session or from an outbox (PROTOCOL 12.3). */
   readonly isBacklog?: boolean | undefined
+  /** Set during delivery for a retained QoS 2 write that its publisher has retransmitted to another node (PROTOCOL 10.13). */
+  readonly isStoredAgain?: true
   /** Undefined until the ingress node assigns it. At QoS 0 only a will has one. */
   readonly id?: MessageId | undefined
   /** Set by the ingress node on a message that replaces its topic's retained message. */

@@ -170,16 +170,18 @@ export class LocalRouter {
    * `mayBeRetried` is true if this node may have refused the publication before, so that higher numbers say nothing about it.
    */
   deliverOnce(
-    publication: Publication,
+    received: Publication,
     id: MessageId,
     sender: Sender | undefined,
     mayBeRetried = false,
   ): number {
     // Messages moved between queues, such as dead letters, are not deduplicated here. The queue does that, and may accept one that it
     // refused earlier.
-    if (id.incarnation >= DEAD_LETTERS_FROM) return this.deliverOrdinary(publication, sender)
-    const { qos } = publication
+    if (id.incarnation >= DEAD_LETTERS_FROM) return this.deliverOrdinary(received, sender)
+    const { qos, stamp } = received
     const wasRelayed = isRelayed(id, sender)
+    const isStoredAgain = wasRelayed && qos === 2 && stamp !== undefined && !isWillId(id)
+    const publication = isStoredAgain ? { ...received, isStoredAgain } : received
     const mayBeRepeated = qos === 2 || wasRelayed || this.#seen.isOvertaken(id)
     if (mayBeRepeated && this.#seen.has(id)) {
       this.stats.duplicateIds++

@@ -234,7 +234,9 @@ export class MeshRouter implements PublishRouter {
       if (appended > before || isDuplicate) acceptance.requireCommitted(appended)
     }
     const nodes = this.interestedIn(publication)
-    for (const nodeId of nodes) this.#forwarder.forward(nodeId, publication, acceptance)
+    const isStoredAgain = isFromElsewhere && publication.stamp !== undefined
+    for (const nodeId of isStoredAgain ? this.#retainingNodes(publication as RetainedEntry, nodes) : nodes)
+      this.#forwarder.forward(nodeId, publication, acceptance)
     const earlier = id === undefined ? NO_DISPATCHES : this.#local.dispatches.of(id, this.#groupsOf(topic))
     const dispatched = earlier.filter(share => this.#mayStillHave(share, topic))
     for (const { target, nodeId } of dispatched) {

@@ -310,12 +310,18 @@ export class PublishIngress {
     const output = this.#transform(origin, message) ?? { message, copies: [] }
     // Some subscribers may have the message already, so it is too late to refuse it.
     if ('reasonCode' in output) return
-    if (output.message !== undefined) router.repeat(this.#asOutdated(output.message), slot, isFromElsewhere)
+    if (output.message !== undefined) {
+      // The node that stored the write may have failed before passing it on, and a replica has no retained messages.
+      const again = isFromElsewhere
+        ? this.#retain(origin, output.message, slot)
+        : this.#asOutdated(output.message)
+      router.repeat(again, slot, isFromElsewhere)
+    }
     if (slow.isDue) slow.hold(slot, origin.session)
     this.#publishCopies(origin, output.copies, slot)
   }
 
-  /** A retransmitted write has lost its stamp. One just below the stored write's lets that follow it, if the two differ (PROTOCOL 10.13). */
+  /** A write that this node has stored before has lost its stamp. One just below the stored write's lets that follow it, if the two differ (PROTOCOL 10.13). */
   #asOutdated(message: Publication): Publication {
     const { retained } = this.#services
     const { topic, retain } = message

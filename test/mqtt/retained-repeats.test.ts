@@ -17,6 +17,15 @@ describe('A subscriber’s last retained write', () => {
       publish(harness, device, 'status', payload, { qos, retain: true, ...more })
     const received = async (): Promise<string[]> => payloadsOf(await receiveAll(harness, reader))
 
+    /** Gives the reader's session a write from another node, without storing it. Its stamp is `offset` after the current one. */
+    function deliverWrite(text: string, offset: number): void {
+      const session = harness.broker.sessions.sessions.get('reader') ?? assert.fail()
+      const stamp = { time: harness.broker.retained.hybridClock.next() + offset, origin: 1 }
+      const message = { topic: 'status', payload: Buffer.from(text), qos: 1, retain: true, stamp } as const
+      const unset = { publisher: '', properties: undefined, expiresAtMs: undefined }
+      session.deliver({ ...message, ...unset }, session.subscriptions.get('#') ?? assert.fail())
+    }
+
     beforeEach(async () => {
       harness = new MqttHarness({ inflightMax: 1 })
       device = await harness.connect('device')
@@ -61,16 +70,28 @@ describe('A subscriber’s last retained write', () => {
     it('is a write from a migration tail that this node has not stored yet', async () => {
       reader.vanish()
       await harness.settle()
-      const session = harness.broker.sessions.sessions.get('reader') ?? assert.fail()
-      const stamp = { time: harness.broker.retained.hybridClock.next() + 1000, origin: 1 }
-      const newer = { topic: 'status', payload: Buffer.from('newer'), qos: 1, retain: true, stamp } as const
-      session.deliver(
-        { ...newer, publisher: '', properties: undefined, expiresAtMs: undefined },
-        session.subscriptions.get('#') ?? assert.fail(),
-      )
+      deliverWrite('newer', 1000)
       await write('older', 1)
       reader = await harness.connect('reader', PERSISTENT)
       assert.deepEqual(await received(), ['newer', 'older', 'newer'])
+    })
+
+    it('is the stored one although the node crashes in the middle of the backlog', async () => {
+      reader.vanish()
+      await write('stored', 1)
+      deliverWrite('older', -10_000_000)
+      await harness.settle()
+      for (const payload of ['a', 'b']) await publish(harness, device, 'other', payload)
+      reader = await harness.connect('reader', PERSISTENT)
+      for (const index of [0, 1]) {
+        reader.send({ cmd: 'puback', messageId: reader.of('publish')[index]?.messageId ?? assert.fail() })
+        await harness.settle()
+      }
+      assert.deepEqual(payloadsOf(reader.of('publish')).slice(0, 2), ['stored', 'older'])
+      await harness.clock.advance(1000)
+      harness = await harness.afterCrash()
+      reader = await harness.connect('reader', PERSISTENT)
+      assert.deepEqual(await received(), ['stored', 'a', 'b'])
     })
 
     it('is not repeated if it follows in the queue', async () => {
@@ -220,23 +241,55 @@ describe('A subscriber’s last retained write', () => {
       })
     })
 
-  it('is the stored one after a publisher has retransmitted an older QoS 2 write in a failover', async () => {
-    const world = await ClusterWorld.start(2)
-    const [host = ''] = world.node('node-0').broker!.coordinator.replication.records.inSyncHostsOf('node-0')
-    const watcherNode = host === 'node-1' ? 'node-2' : 'node-1'
-    await world.subscribe('watcher', watcherNode, 'light')
-    const first = await world.connect('first', 'node-0')
-    const second = await world.connect('second', host)
-    world.conditions.block('node-0', watcherNode)
-    first.publish('light', 2, { retain: true })
-    await world.clock.advance(100)
-    first.dropConnection(false)
-    world.node('node-0').shouldRestart = false
-    world.node('node-0').crash('killed by the test')
-    second.publish('light', 1, { retain: true })
-    await world.clock.advance(15_000)
-    first.connect(host)
-    await world.clock.advance(15_000)
-    assert.deepEqual(world.receivedBy('watcher'), ['second-1', 'first-1', 'second-1'])
+  describe('after a publisher has retransmitted a QoS 2 write in a failover', () => {
+    let world: ClusterWorld
+    let host: string
+    let other: string
+    let first: SimClient
+    let second: SimClient
+
+    beforeEach(async () => {
+      world = await ClusterWorld.start(2)
+      ;[host = ''] = world.node('node-0').broker!.coordinator.replication.records.inSyncHostsOf('node-0')
+      other = host === 'node-1' ? 'node-2' : 'node-1'
+      first = await world.connect('first', 'node-0')
+      second = await world.connect('second', host)
+    })
+
+    /** Only the replica's host gets the first writer's message before node-0 is lost. The second writer then overwrites it. */
+    async function failOver(): Promise<void> {
+      world.conditions.block('node-0', other)
+      first.publish('light', 2, { retain: true })
+      await world.clock.advance(100)
+      first.dropConnection(false)
+      world.node('node-0').shouldRestart = false
+      world.node('node-0').crash('killed by the test')
+      second.publish('light', 1, { retain: true })
+      await world.clock.advance(15_000)
+      first.connect(host)
+      await world.clock.advance(15_000)
+    }
+
+    it('is that write, which is stored again because no node may have it', async () => {
+      await world.subscribe('watcher', other, 'light')
+      await failOver()
+      await world.subscribe('newcomer', other, 'light')
+      assert.deepEqual(world.receivedBy('watcher'), ['second-1', 'first-1'])
+      assert.deepEqual(world.receivedBy('newcomer'), ['first-1'])
+    })
+
+    for (const where of ['the replica’s host', 'the failed node'])
+      it(`is that write although a subscriber on ${where} had received it`, async () => {
+        await world.subscribe('blocker', other, 'light')
+        const watcher = await world.subscribe(
+          'watcher',
+          where === 'the failed node' ? 'node-0' : host,
+          'light',
+        )
+        world.clock.schedule(200, () => watcher.connect(host))
+        world.clock.schedule(90, () => watcher.dropConnection(false))
+        await failOver()
+        assert.deepEqual(world.receivedBy('watcher').slice(-2), ['second-1', 'first-1'])
+      })
   })
 })

@@ -8,6 +8,8 @@ export type Recipient = Pick<LocalDelivery, 'isConnected'>
 export interface RepeatPort {
   /** The session has sent or queued a live retained write. */
   delivered(session: Recipient, write: RetainedEntry, mayBeReordered: boolean): void
+  /** The session has not taken a retransmitted write, because it has had it before. */
+  skipped(session: Recipient, write: RetainedEntry): void
   /** The session has sent a message that had been waiting. */
   sentFromQueue(session: Recipient, message: Publication): void
   isOutdated(write: RetainedEntry): boolean

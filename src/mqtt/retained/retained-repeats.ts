@@ -55,7 +55,12 @@ export class RetainedRepeats implements RepeatPort {
       if (this.#awaited.size > 0 && this.#awaited.delete(topic)) this.#postponed.delete(topic)
     } else if (this.#stored.hasSameContent(write)) this.#settle(session, topic)
     // Otherwise the write is reported again when it is sent. A repeat that is queued now survives a crash or migration.
-    else if (session.isConnected && !mayBeReordered) this.#repeat(session, topic)
+    else if (!mayBeReordered && (session.isConnected || this.#stored.latestOf(topic)?.qos !== 0))
+      this.#repeat(session, topic)
+  }
+
+  skipped(session: Recipient, write: RetainedEntry): void {
+    if (this.#stored.hasChangedContent(write)) this.#repeat(session, write.topic)
   }
 
   sentFromQueue(session: Recipient, message: Publication): void {
@@ -129,7 +134,7 @@ export class RetainedRepeats implements RepeatPort {
       const isOwn = this.#retained.publishedBy(session.clientId)(write)
       const message = isOwn ? { ...write, publisher: session.clientId } : write
       // A repeat must not displace a message. One that an empty queue cannot take is given up.
-      if (session.isConnected && session.hasRoom && session.hasRoomFor(write)) {
+      if (canTake(session, write) && session.hasRoom && session.hasRoomFor(write)) {
         if (session.deliverRepeat(message, match)) stats.retainedRepeated++
       } else if (session.queuedCount > 0 || !session.isConnected) this.#repeatWhenCaughtUp(session, topic)
     }
@@ -174,6 +179,11 @@ export class RetainedRepeats implements RepeatPort {
       }
     }
   }
+}
+
+/** A migrating session's new owner makes its own repeats. */
+function canTake(session: Session, { qos }: Publication): boolean {
+  return session.isConnected || (qos > 0 && session.departure === undefined)
 }
 
 function wasSubscribedAt(match: LocalMatch, atMs: number): boolean {

@@ -62,6 +62,13 @@ export class StoredWrites {
     return payload.length === 0 || Buffer.compare(whole.properties ?? NO_BYTES, properties) === 0
   }
 
+  /** True if the write has just been stored in place of a different one. A member without an index must assume so. */
+  hasChangedContent(write: RetainedEntry): boolean {
+    const { latestChange, sharing } = this.#retained
+    if (!latestChange.is(write)) return sharing?.view !== undefined && this.isCurrent(write)
+    return Buffer.compare(latestChange.replacedBy(write)?.payload ?? NO_BYTES, write.payload) !== 0
+  }
+
   /** Calls `done`, possibly synchronously, with the write and its payload, or with undefined if there is none to deliver. */
   read(topic: string, done: (write: Publication | undefined) => void): void {
     const latest = this.latestOf(topic)

@@ -86,7 +86,8 @@ export abstract class SessionDelivery extends SessionSending {
   ): void {
     if (match.group !== undefined) this.services.sharedRecipients.add(this.clientId)
     if (match.qos > 0) {
-      if (this.existingHistory?.takes(publication, match, from, isPossiblyMissed) === false) return
+      if (this.existingHistory?.takes(publication, match, from, isPossiblyMissed) === false)
+        return this.#skipDuplicate(publication, match)
       if (match.group === undefined && !this.recordWill(publication)) return
     }
     const options = match.parts === undefined ? match : this.services.overlaps.resolve(match, publication)
@@ -127,6 +128,12 @@ export abstract class SessionDelivery extends SessionSending {
     const { id } = publication
     if (id !== undefined && match.group === undefined && this.existingHistory?.isInGap(id) === true)
       this.deliver(publication, match, from)
+    else this.#skipDuplicate(publication, match)
+  }
+
+  #skipDuplicate(publication: Publication, { group }: LocalMatch): void {
+    if (publication.isStoredAgain === true && group === undefined && this.isClient)
+      this.services.repeats.skipped(this, publication as RetainedEntry)
   }
 
   /**
