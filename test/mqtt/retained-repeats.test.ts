@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { generate } from 'mqtt-packet'
 import { limits } from '../../core/limits.ts'
+import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { QoS } from '../../core/qos.ts'
+import { withoutPayload } from '../../core/retained/retained-entry.ts'
 import type { SimClient } from '../../sim/clients/sim-client.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
 import type { MemoryClient } from './support/memory-stream.ts'
@@ -92,6 +94,21 @@ describe('A subscriber’s last retained write', () => {
       harness = await harness.afterCrash()
       reader = await harness.connect('reader', PERSISTENT)
       assert.deepEqual(await received(), ['stored', 'a', 'b'])
+    })
+
+    it('is a write that was stored again over one whose payload is on other nodes', async () => {
+      const { retained, sessions } = harness.broker
+      const entry = (text: string): RetainedEntry => ({
+        ...{ topic: 'status', payload: Buffer.from(text), qos: 2, retain: true, publisher: '' },
+        ...{ properties: undefined, expiresAtMs: undefined },
+        stamp: { time: retained.hybridClock.next(), origin: 1 },
+      })
+      retained.apply(withoutPayload(entry('large')))
+      const again = { ...entry('again'), isStoredAgain: true } as const
+      retained.apply(again)
+      const session = sessions.sessions.get('reader') ?? assert.fail()
+      session.deliverIfMissed(again, session.subscriptions.get('#') ?? assert.fail())
+      assert.deepEqual(await received(), ['again'])
     })
 
     it('is not repeated if it follows in the queue', async () => {

@@ -42,6 +42,14 @@ export class LatestChange {
     return this.#replaced
   }
 
+  /** True if the last change is known to have replaced this payload. A deletion has an empty one. */
+  hasReplaced(payload: Uint8Array): boolean {
+    const replaced = this.#replaced
+    if (replaced === undefined) return payload.length === 0
+    const whole = wholeOf(replaced) ?? this.#read(replaced as RetainedEntry)
+    return whole !== undefined && Buffer.compare(whole.payload, payload) === 0
+  }
+
   /** The read is synchronous, because the write's commit overwrites the row. */
   #read(entry: RetainedEntry): RetainedEntry | undefined {
     const row = isAbsent(entry) ? undefined : this.#journal.readSync(entry.topic)

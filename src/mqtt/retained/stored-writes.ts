@@ -66,7 +66,7 @@ export class StoredWrites {
   hasChangedContent(write: RetainedEntry): boolean {
     const { latestChange, sharing } = this.#retained
     if (!latestChange.is(write)) return sharing?.view !== undefined && this.isCurrent(write)
-    return Buffer.compare(latestChange.replacedBy(write)?.payload ?? NO_BYTES, write.payload) !== 0
+    return !latestChange.hasReplaced(write.payload)
   }
 
   /** Calls `done`, possibly synchronously, with the write and its payload, or with undefined if there is none to deliver. */
