@@ -96,20 +96,25 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(await received(), ['stored', 'a', 'b'])
     })
 
-    it('is a write that was stored again over one whose payload is on other nodes', async () => {
-      const { retained, sessions } = harness.broker
-      const entry = (text: string): RetainedEntry => ({
-        ...{ topic: 'status', payload: Buffer.from(text), qos: 2, retain: true, publisher: '' },
-        ...{ properties: undefined, expiresAtMs: undefined },
-        stamp: { time: retained.hybridClock.next(), origin: 1 },
+    for (const [what, qos, replaced] of [
+      ['one whose payload is on other nodes', 0, (entry: RetainedEntry) => withoutPayload(entry)],
+      ['an equal one, whose repeat may have been lost', 1, (entry: RetainedEntry) => entry],
+    ] as const)
+      it(`is a write that was stored again over ${what}`, async () => {
+        const { retained, sessions } = harness.broker
+        const entry = (): RetainedEntry => ({
+          ...{ topic: 'status', payload: Buffer.from('again'), qos: 2, retain: true, publisher: '' },
+          ...{ properties: undefined, expiresAtMs: undefined },
+          stamp: { time: retained.hybridClock.next(), origin: 1 },
+        })
+        await harness.subscribe(reader, '#', qos)
+        retained.apply(replaced(entry()))
+        const again = { ...entry(), isStoredAgain: true } as const
+        retained.apply(again)
+        const session = sessions.sessions.get('reader') ?? assert.fail()
+        session.deliverIfMissed(again, session.subscriptions.get('#') ?? assert.fail())
+        assert.deepEqual(await received(), ['again'])
       })
-      retained.apply(withoutPayload(entry('large')))
-      const again = { ...entry('again'), isStoredAgain: true } as const
-      retained.apply(again)
-      const session = sessions.sessions.get('reader') ?? assert.fail()
-      session.deliverIfMissed(again, session.subscriptions.get('#') ?? assert.fail())
-      assert.deepEqual(await received(), ['again'])
-    })
 
     it('is not repeated if it follows in the queue', async () => {
       reader.vanish()

@@ -1,6 +1,7 @@
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { LocalDelivery } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
+import type { QoS } from '../../../core/qos.ts'
 
 export type Recipient = Pick<LocalDelivery, 'isConnected'>
 
@@ -9,7 +10,7 @@ export interface RepeatPort {
   /** The session has sent or queued a live retained write. */
   delivered(session: Recipient, write: RetainedEntry, mayBeReordered: boolean): void
   /** The session has not taken a retransmitted write, because it has had it before. */
-  skipped(session: Recipient, write: RetainedEntry): void
+  skipped(session: Recipient, write: RetainedEntry, qos: QoS): void
   /** The session has sent a message that had been waiting. */
   sentFromQueue(session: Recipient, message: Publication): void
   isOutdated(write: RetainedEntry): boolean

@@ -8,6 +8,7 @@ import type { Timer } from '../../../core/ports/clock.ts'
 import type { RetainedEntry, TopicSet } from '../../../core/ports/retained.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
+import type { QoS } from '../../../core/qos.ts'
 import { queuedStampOf } from '../../../core/retained/queued-stamp.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { Session } from '../session/session.ts'
@@ -59,8 +60,11 @@ export class RetainedRepeats implements RepeatPort {
       this.#repeat(session, topic)
   }
 
-  skipped(session: Recipient, write: RetainedEntry): void {
-    if (this.#stored.hasChangedContent(write)) this.#repeat(session, write.topic)
+  /** QoS 1 allows a needless duplicate, so it does not rely on the repeat for an earlier retransmission. */
+  skipped(session: Recipient, write: RetainedEntry, qos: QoS): void {
+    const stored = this.#stored
+    if (qos > 0 ? stored.isCurrent(write) || stored.hasSameContent(write) : stored.hasChangedContent(write))
+      this.#repeat(session, write.topic)
   }
 
   sentFromQueue(session: Recipient, message: Publication): void {

@@ -131,9 +131,9 @@ export abstract class SessionDelivery extends SessionSending {
     else this.#skipDuplicate(publication, match)
   }
 
-  #skipDuplicate(publication: Publication, { group }: LocalMatch): void {
+  #skipDuplicate(publication: Publication, { group, qos }: LocalMatch): void {
     if (publication.isStoredAgain === true && group === undefined && this.isClient)
-      this.services.repeats.skipped(this, publication as RetainedEntry)
+      this.services.repeats.skipped(this, publication as RetainedEntry, qos)
   }
 
   /**
