@@ -1,4 +1,5 @@
 /** Compares the results of a round that do not depend on timing. Each function returns one text for each difference. */
+import { isDeepStrictEqual } from 'node:util'
 import { topicMatches } from '../support/topic-matches.ts'
 import { BUSY_LABEL, type Delivery, type ScriptRun } from './script-run.ts'
 import {
@@ -58,11 +59,21 @@ function differentFacts(expected: Facts, actual: Facts): string[] {
   return [...new Set([...expected.keys(), ...actual.keys()])].flatMap(key => {
     const [wanted = [], got = []] = [expected.get(key), actual.get(key)]
     const first = [...wanted, undefined].findIndex((value, index) => value !== got[index])
-    if (first < 0) return []
+    if (first < 0 || isInPublishOrder(wanted, got)) return []
     const show = (values: readonly string[]): string =>
       `${values[first] ?? 'nothing'}; ${values.length} in all`
     return `${key}, entry ${first + 1}\n  Mosquitto: ${show(wanted)}\n  Grapevine: ${show(got)}`
   })
+}
+
+/**
+ * True if Grapevine has Mosquitto's messages in the order of their publication. Mosquitto sometimes reorders QoS 1 and 2 messages, and two
+ * copies of one message have no order.
+ */
+function isInPublishOrder(wanted: readonly string[], got: readonly string[]): boolean {
+  const numbers = got.map(text => Number(/#(\d+)/.exec(text)?.[1]))
+  const isAscending = numbers.every((number, index) => number >= (numbers[index - 1] ?? 0))
+  return isAscending && isDeepStrictEqual(wanted.toSorted(), got.toSorted())
 }
 
 function uncontestedValues(round: Round, stored: ReadonlyMap<string, string>): [string, string[]][] {
