@@ -86,7 +86,8 @@ export class OwnershipCheck {
     claims.start(incarnation, current)
     if (epoch.claimed === current) {
       this.#takenWills = await claims.wills.findTaken()
-      const taken = await findTakenSessions(store, keys, { nodeId, incarnation }, owned.list())
+      const noted = await findTakenSessions(store, keys, { nodeId, incarnation }, owned.list(), current)
+      const taken = [...noted.taken, ...(await this.#readBack(noted.uncertain))]
       // `findTakenSessions` covers only the sessions that this incarnation claimed, so compare the others on disk with their records.
       const superseded = new Set(await this.#readBack(claims.unclaimed()))
       // List again: a session that began migrating or being claimed here during the read must not be reported as lost.
@@ -176,19 +177,24 @@ export class OwnershipCheck {
 
 /**
  * Returns the sessions in `owned` that other nodes took, or the leader ended, while `owner` was unregistered. Both write a
- * `lost/` key; a session is lost if that key is newer than its token. Rejects with COORDINATION_UNAVAILABLE.
+ * `lost/` key; a session is lost if that key is newer than its token. A token from a replaced store cannot be compared with it, so that
+ * session is `uncertain`. Rejects with COORDINATION_UNAVAILABLE.
  */
 async function findTakenSessions(
   store: CoordinationStore,
   keys: CoordinationKeys,
   owner: IncarnationRef,
   owned: readonly OwnedSession[],
-): Promise<ClientId[]> {
+  epoch: number,
+): Promise<{ taken: ClientId[]; uncertain: OwnedSession[] }> {
   const prefix = keys.lostOf(owner.nodeId, owner.incarnation)
   const { entries } = await store.range(prefix)
-  if (entries.length === 0) return []
   const takenAt = new Map(entries.map(({ key, modRevision }) => [key.slice(prefix.length), modRevision]))
+  const noted = owned.filter(({ clientId }) => takenAt.has(clientId))
   const isTaken = ({ clientId, token }: OwnedSession): boolean =>
-    (takenAt.get(clientId) ?? 0) > token.revision
-  return owned.filter(isTaken).map(({ clientId }) => clientId)
+    token.epoch === epoch && (takenAt.get(clientId) ?? 0) > token.revision
+  return {
+    taken: noted.filter(isTaken).map(({ clientId }) => clientId),
+    uncertain: noted.filter(({ token }) => token.epoch !== epoch),
+  }
 }
