@@ -215,3 +215,16 @@ describe('SessionEstablisher', () => {
     })
   })
 })
+
+describe('A CONNECT that waits for a commit while the node stops', () => {
+  it('writes nothing after the stop, when the store may be closed', async () => {
+    const { slow, commit } = slowHarness()
+    const client = await slow.connect('x', kept(100))
+    assert.equal(client.of('connack').length, 0)
+    slow.broker.stop()
+    const { appended } = slow.journal
+    commit()
+    await slow.settle()
+    assert.equal(slow.journal.appended, appended)
+  })
+})

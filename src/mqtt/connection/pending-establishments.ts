@@ -38,6 +38,10 @@ export class PendingEstablishments {
     return true
   }
 
+  get clientIds(): readonly ClientId[] {
+    return [...this.#pending.keys()]
+  }
+
   requestOf(clientId: ClientId): ConnectRequest | undefined {
     return this.#pending.get(clientId)?.request
   }

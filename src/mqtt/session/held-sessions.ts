@@ -199,6 +199,11 @@ export class HeldSessions implements SessionHolder {
     if (session !== undefined) this.markOffline(session)
   }
 
+  /** Call in a stop, after closing the connections. The commit that a CONNECT waits for may come only as the store closes. */
+  cancelConnects(): void {
+    for (const clientId of this.#pending.clientIds) this.cancelConnect(clientId)
+  }
+
   /** Aborts a CONNECT that waits for its CONNACK, and restores the delayed will that it had cancelled. Returns its session. */
   #abortConnect(clientId: ClientId): Session | undefined {
     const cancelled = this.#pending.cancel(clientId)

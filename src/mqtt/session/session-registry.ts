@@ -343,6 +343,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     for (const connection of [...this.#connections]) {
       connection.disconnect(reason.serverShuttingDown, 'the node is stopping')
     }
+    this.held.cancelConnects()
     this.wills.stop()
     this.#waits.stop(this.held.loaded.values())
     this.orphans.stop()
