@@ -6,6 +6,7 @@ import type {
   CoordinationOperation,
   CoordinationTransactionResult,
 } from '../../core/ports/coordination-store.ts'
+import { forEachConcurrently } from '../../core/promises.ts'
 import { type StoredOwnership, ownershipOf } from '../records/session-record.ts'
 import { isAtRevision, isPresent, resultOf, withRetries } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
@@ -54,31 +55,26 @@ export async function readBack(
   const successors = new Map<ClientId, StoredOwnership>()
   const renewed: OwnedSession[] = []
   let hasRegressed = false
-  // The readers share one generator. If one fails, its loop closes the generator, which stops the others.
-  const pages = pagesOf(sessions)
-  const readPages = async (): Promise<void> => {
-    for (const page of pages) {
-      if (await areUnchanged(context, page)) continue
-      const tokens = page.map(({ token }) => token) // a session that is claimed during the read gets a newer one
-      const records = await readRecords(context, page)
-      hasRegressed ||= tokens.some((token, index) => {
-        const stored = records[index]?.token
-        return stored?.epoch === context.epoch && compareTokens(stored, token) < 0
-      })
-      page.forEach(({ clientId, token }, index) => {
-        const record = records[index]
-        const order = record === undefined ? -1 : compareTokens(record.token, token)
-        if (order === 0) return
-        if (record === undefined || order < 0) superseded.push(clientId)
-        else if (isRenewal(record)) renewed.push({ clientId, token: record.token })
-        else {
-          superseded.push(clientId)
-          successors.set(clientId, record)
-        }
-      })
-    }
-  }
-  await Promise.all(Array.from({ length: CONCURRENT_READS }, readPages))
+  await forEachConcurrently(pagesOf(sessions), CONCURRENT_READS, async page => {
+    if (await areUnchanged(context, page)) return
+    const tokens = page.map(({ token }) => token) // a session that is claimed during the read gets a newer one
+    const records = await readRecords(context, page)
+    hasRegressed ||= tokens.some((token, index) => {
+      const stored = records[index]?.token
+      return stored?.epoch === context.epoch && compareTokens(stored, token) < 0
+    })
+    page.forEach(({ clientId, token }, index) => {
+      const record = records[index]
+      const order = record === undefined ? -1 : compareTokens(record.token, token)
+      if (order === 0) return
+      if (record === undefined || order < 0) superseded.push(clientId)
+      else if (isRenewal(record)) renewed.push({ clientId, token: record.token })
+      else {
+        superseded.push(clientId)
+        successors.set(clientId, record)
+      }
+    })
+  })
   return { superseded, successors, renewed, hasRegressed }
 }
 

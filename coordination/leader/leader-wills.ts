@@ -11,12 +11,13 @@ import type {
   CoordinationOperation,
   CoordinationTransaction,
 } from '../../core/ports/coordination-store.ts'
+import { within } from '../../core/promises.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { ownershipOf, type StoredOwnership } from '../records/session-record.ts'
 import { decodeWill, marked, markedAtMs } from '../records/will-record.ts'
 import { isAbsent, isAtRevision, readOnly, resultOf } from '../store/store-calls.ts'
-import { awaitPublication, type FailureTimes, type WillPublisherSource } from '../wills/due-will.ts'
+import type { FailureTimes, WillPublisherSource } from '../wills/due-will.ts'
 import {
   ENDED_BY_LEADER,
   RETURN_GRACE_MS,
@@ -228,7 +229,8 @@ export class LeaderWills {
     const attempts = wills.map(async will => {
       if (await this.#publish(will)) done.push(will)
     })
-    await awaitPublication(this.#context.clock, Promise.all(attempts), ACCEPTANCE_MS)
+    // A suspended node confirms no publication.
+    await within(this.#context.clock, ACCEPTANCE_MS, Promise.all(attempts))
     const records = done.flatMap(({ record }) => record ?? []).map(deletionOf)
     const { applied } = await term.writeEach([...done.map(({ entry }) => deletionOf(entry)), ...records])
     this.stats.sessionsEnded += records.filter(deletion => applied.includes(deletion)).length

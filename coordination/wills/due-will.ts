@@ -1,5 +1,4 @@
 /** A dead node's will on its way from the coordination store to the MQTT layer. */
-import type { Clock } from '../../core/ports/clock.ts'
 import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
 
 /** Wall clock times between which a will's node failed. */
@@ -17,14 +16,3 @@ export type PublishWill = (will: WillRecord, times: FailureTimes) => Promise<voi
 
 /** Returns undefined while this node cannot route messages, because it is starting or stopping. */
 export type WillPublisherSource = () => PublishWill | undefined
-
-/** Waits for a publication, but at most `timeoutMs`: a suspended node confirms none. */
-export async function awaitPublication(
-  clock: Clock,
-  published: Promise<unknown>,
-  timeoutMs: number,
-): Promise<void> {
-  const timeout = Promise.withResolvers<void>()
-  const timer = clock.schedule(timeoutMs, timeout.resolve)
-  await Promise.race([published, timeout.promise]).finally(() => timer.cancel())
-}

@@ -5,6 +5,7 @@
  */
 import type { Incarnation } from '../../core/ids.ts'
 import type { ClaimRequest } from '../../core/ports/session-ownership.ts'
+import { within } from '../../core/promises.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { deathWrite, logDeath } from '../records/death-record.ts'
 import { decodeWill, markedAtMs } from '../records/will-record.ts'
@@ -13,7 +14,7 @@ import type { ClaimKind, PreviousWill, WillDecision } from '../claims/claim-swap
 import type { RecordObservation } from '../claims/record-observation.ts'
 import type { ClaimBatcher } from '../claims/claim-batcher.ts'
 import { isAtRevision } from '../store/store-calls.ts'
-import { awaitPublication, type WillPublisherSource } from './due-will.ts'
+import type { WillPublisherSource } from './due-will.ts'
 
 interface WillsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'keys' | 'logger'> {
   readonly batcher: ClaimBatcher
@@ -82,7 +83,7 @@ export class PreviousWills {
     const published = publish(will, times).then(() => {
       void batcher.submit(key, () => deletion, clock.now() + DELETE_TIMEOUT_MS)
     })
-    await awaitPublication(clock, published, CONFIRMATION_MS)
+    await within(clock, CONFIRMATION_MS, published) // a suspended node confirms no publication
   }
 
   /**

@@ -14,6 +14,7 @@ import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import { isPlaceholder, PLACEHOLDER_IN_FILE } from '../../core/placeholder.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
+import { within } from '../../core/promises.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from './auth-file.ts'
 import { HttpCaller } from './http-caller.ts'
 
@@ -171,15 +172,8 @@ class KeySetEndpoint {
 
   async #currentKeys(): Promise<JWTVerifyGetKey> {
     if (this.#cache.keys === undefined) return this.#latestKeys()
-    if (this.#clock.now() - this.#fetchedAtMs > MAX_AGE_MS) {
-      this.#refreshWait = new Promise(resolve => {
-        const timer = this.#clock.schedule(REFRESH_WAIT_MS, resolve)
-        void (this.#fetching ??= this.#fetch()).then(() => {
-          timer.cancel()
-          resolve()
-        })
-      })
-    }
+    if (this.#clock.now() - this.#fetchedAtMs > MAX_AGE_MS)
+      this.#refreshWait = within(this.#clock, REFRESH_WAIT_MS, (this.#fetching ??= this.#fetch()))
     await this.#refreshWait
     return this.#cache.keys
   }

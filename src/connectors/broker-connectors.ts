@@ -1,4 +1,5 @@
 /** Runs the connectors whose partitions this node owns, and applies and tests connector definitions. */
+import { within } from '../../core/promises.ts'
 import { connectorQueue, formerRemoteFiltersAfter, hasMapping } from '../../core/queues/connector-queue.ts'
 import { isDelay, SECOND_DELAY_CONNECTOR } from '../../core/queues/delay-queue.ts'
 import { errorMessage } from '../../core/errors.ts'
@@ -141,18 +142,16 @@ export class BrokerConnectors implements ConnectorControl, Feature {
       },
     })
     const timeoutMs = Math.min(definition.timeoutMs, TEST_TIMEOUT_MS_MAX)
-    const timeout = Promise.withResolvers<string>()
-    const timer = context.clock.schedule(timeoutMs, () =>
-      timeout.resolve(`timeout: no connection after ${timeoutMs} ms`),
-    )
-    const attempt = async (): Promise<undefined> => {
+    const attempt = async (): Promise<true> => {
       const destination = await (await loader.load()).open({ lost: () => undefined })
       destination.close()
+      return true
     }
-    const error = await Promise.race([attempt().catch(errorMessage), timeout.promise])
-    timer.cancel()
+    const result = await within(context.clock, timeoutMs, attempt().catch(errorMessage))
     loader.stop()
-    return error === undefined ? undefined : loader.redact(error)
+    return result === true
+      ? undefined
+      : loader.redact(result ?? `timeout: no connection after ${timeoutMs} ms`)
   }
 
   resync(name: string): number {

@@ -4,6 +4,7 @@ import type { Clock } from '../../core/ports/clock.ts'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import type { DirectoryNotice } from '../../core/ports/operator/users.ts'
 import type { TenantCounts, TenantReport } from '../../core/ports/tenants.ts'
+import { within } from '../../core/promises.ts'
 
 interface Exchanges {
   /** The response is the member's sequence number, once the notice is in effect there. */
@@ -56,12 +57,9 @@ export class DirectoryRequests {
     kind: K,
     body: Exchanges[K]['request'],
   ): Promise<Exchanges[K]['response'] | undefined> {
-    return new Promise(resolve => {
-      const timeout = this.#context.clock.schedule(KINDS[kind].timeoutMs, () => resolve(undefined))
-      void this.#send(member, kind, body)
-        .then(resolve, () => resolve(undefined))
-        .finally(() => timeout.cancel())
-    })
+    return within(this.#context.clock, KINDS[kind].timeoutMs, this.#send(member, kind, body)).catch(
+      () => undefined,
+    )
   }
 
   async #send<K extends Kind>(

@@ -1,3 +1,4 @@
+import { within } from '../../core/promises.ts'
 import type { HttpCaller } from '../auth/http-caller.ts'
 import { Backoff } from '../../core/backoff.ts'
 import { errorMessage } from '../../core/errors.ts'
@@ -125,10 +126,7 @@ export class WebhookTarget {
     if (this.#state !== 'open') return
     this.#state = 'closing'
     this.#wake()
-    const { promise: timeout, resolve } = Promise.withResolvers<void>()
-    const timer = this.#ports.clock.schedule(CLOSE_MS, resolve)
-    await Promise.race([this.#sending, timeout])
-    timer.cancel()
+    await within(this.#ports.clock, CLOSE_MS, this.#sending ?? Promise.resolve())
     this.#state = 'closed'
     this.#ports.caller.close()
     this.stats.dropped += eventCount([...this.#inFlight, ...this.#queue])
@@ -254,11 +252,7 @@ export class WebhookTarget {
   /** Waits for `ms`. Shutdown ends or skips the wait. */
   async #pause(ms: number): Promise<void> {
     if (this.#state !== 'open') return
-    const { promise, resolve } = Promise.withResolvers<void>()
-    const timer = this.#ports.clock.schedule(ms, resolve)
-    this.#wake = resolve
-    await promise
-    timer.cancel()
+    await within(this.#ports.clock, ms, new Promise<void>(resolve => (this.#wake = resolve)))
   }
 }
 

@@ -6,6 +6,7 @@
  * current one. The replacement waits for `REMOVAL_DELAY_MS` and for all nodes to be reachable, so that the new owner of a migrated session
  * has announced its filters.
  */
+import { runSlice } from '../../../core/collections/run-slice.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { QueueDeclaration } from '../../../core/ports/queues.ts'
 import type { LocalDelivery, LocalIndex } from '../../../core/ports/routing.ts'
@@ -30,8 +31,8 @@ export interface NodeInterestPorts {
 interface Rebuild {
   readonly summary: InterestSummary
   readonly startedAtMs: number
-  /** The index's filters that are still to be scanned; undefined once the scan is done. */
-  unread: Iterator<string> | undefined
+  /** The index's filters that are still to be scanned. */
+  readonly unread: Iterator<string>
 }
 
 export class NodeInterest {
@@ -84,12 +85,7 @@ export class NodeInterest {
     this.pollQueues()
     const rebuild = this.#rebuild
     if (rebuild === undefined) return
-    for (let count = 0; count < FILTERS_PER_STEP && rebuild.unread !== undefined; count++) {
-      const next = rebuild.unread.next()
-      if (next.done === true) rebuild.unread = undefined
-      else this.added(next.value)
-    }
-    if (rebuild.unread !== undefined) return
+    if (!runSlice(rebuild.unread, FILTERS_PER_STEP, filter => this.added(filter))) return
     this.#isComplete = true
     if (clock.now() - rebuild.startedAtMs < REMOVAL_DELAY_MS || !this.#ports.isClusterComplete()) return
     this.#current = rebuild.summary

@@ -67,7 +67,7 @@ export class ClientDirectory {
   }
 
   /** Returns a live, resumable iterator over all sessions; see `HeldSessions.values`. */
-  held(): Iterator<HeldSession, unknown> {
+  held(): IterableIterator<HeldSession> {
     return this.#registry.sessions.values()
   }
 

@@ -2,6 +2,7 @@
  * Drops expired messages with a shared payload from the queues of offline clients, so that one client that never returns does not keep the
  * payload on disk. Other messages are checked for expiry only when they are due to be sent.
  */
+import { runSlice } from '../../../core/collections/run-slice.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { Session } from './session.ts'
@@ -29,16 +30,13 @@ export class PayloadExpiry {
     const nowMs = timeline.now()
     if (nowMs < this.#nextPassMs) return
     this.#pass ??= journal.payloads.expired(nowMs)
-    for (let steps = 0; steps < STEPS_PER_CHECK;) {
-      const { value } = this.#pass.next()
-      if (value === undefined) {
-        this.#pass = undefined
-        this.#nextPassMs = nowMs + PASS_INTERVAL_MS
-        return
-      }
-      this.#drop(value.clientId, value.positions)
-      steps += 1 + value.positions.length
-    }
+    const hasEnded = runSlice(this.#pass, STEPS_PER_CHECK, ({ clientId, positions }) => {
+      this.#drop(clientId, positions)
+      return 1 + positions.length
+    })
+    if (!hasEnded) return
+    this.#pass = undefined
+    this.#nextPassMs = nowMs + PASS_INTERVAL_MS
   }
 
   #drop(clientId: ClientId, positions: readonly number[]): void {

@@ -1,5 +1,6 @@
 /** Applies changed users and ACLs to the node's sessions, wills and connections. */
 import { pause } from '../../../core/backoff.ts'
+import { runSlice } from '../../../core/collections/run-slice.ts'
 import type { UserListener, UsersChange } from '../../../core/ports/access-policy.ts'
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { isStillAuthenticated, userFaultOf } from '../connection/credential-check.ts'
@@ -76,11 +77,7 @@ export class Reauthorization implements UserListener {
 
   /** Works off `HeldSessions.unsettled`. Call every second while sessions may expire. */
   sweep(): void {
-    let left = SESSIONS_PER_SWEEP
-    for (const session of this.#components.held.unsettled) {
-      if (left-- === 0) return
-      this.#settle(session)
-    }
+    runSlice(this.#components.held.unsettled.values(), SESSIONS_PER_SWEEP, session => this.#settle(session))
   }
 
   stop(): void {

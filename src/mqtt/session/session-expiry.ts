@@ -4,16 +4,17 @@
  * All sessions are scanned once a minute for those that expire before the next scan; only these are checked every second.
  * Both passes run in slices.
  */
+import { runSlice } from '../../../core/collections/run-slice.ts'
 import { NEVER_EXPIRES } from '../../../core/limits.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { Session } from './session.ts'
 
 const SCAN_INTERVAL_MS = 60_000
-/** Maximum number of sessions checked per slice of a pass. Checking them takes under 1 ms. */
-const CHECKED_PER_SLICE = 5000
-/** Maximum number of sessions ended per slice of a pass. Ending them takes about 10 ms. */
-const EXPIRED_PER_SLICE = 100
+/** Checking a session is one step. A slice of checks takes under 1 ms. */
+const STEPS_PER_SLICE = 5000
+/** A slice therefore ends at most 100 sessions, which takes about 10 ms. */
+const STEPS_PER_EXPIRY = 50
 const SLICE_PAUSE_MS = 10
 /**
  * Extra time before a session that is migrating away expires here: its client may be connected to a new owner that is partitioned from this
@@ -58,7 +59,7 @@ export class SessionExpiry {
       this.#pass = this.#sessions.candidates(this.#nextScanMs)
     }
     this.#pass ??= this.#due.values()
-    if (this.#checkSlice(this.#pass, nowMs)) {
+    if (runSlice(this.#pass, STEPS_PER_SLICE, session => this.#checkSession(session, nowMs))) {
       this.#pass = undefined
       return
     }
@@ -69,23 +70,14 @@ export class SessionExpiry {
     })
   }
 
-  /** Expires the due sessions in the next slice of the pass. Returns true if the pass has ended. */
-  #checkSlice(pass: Iterator<Session, undefined>, nowMs: number): boolean {
-    for (
-      let checked = 0, expired = 0;
-      checked < CHECKED_PER_SLICE && expired < EXPIRED_PER_SLICE;
-      checked++
-    ) {
-      const { value: session } = pass.next()
-      if (session === undefined) return true
-      const atMs = expiresAtMs(session)
-      if (atMs > nowMs && atMs < this.#nextScanMs) this.#due.add(session)
-      else this.#due.delete(session)
-      if (atMs > nowMs || this.#sessions.loaded.get(session.clientId) !== session) continue
-      this.#sessions.expire(session)
-      expired++
-    }
-    return false
+  /** Expires the session if it is due. Returns the steps that this took. */
+  #checkSession(session: Session, nowMs: number): number {
+    const atMs = expiresAtMs(session)
+    if (atMs > nowMs && atMs < this.#nextScanMs) this.#due.add(session)
+    else this.#due.delete(session)
+    if (atMs > nowMs || this.#sessions.loaded.get(session.clientId) !== session) return 1
+    this.#sessions.expire(session)
+    return STEPS_PER_EXPIRY
   }
 }
 

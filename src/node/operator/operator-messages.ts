@@ -10,6 +10,7 @@ import type {
 } from '../../../core/ports/operator/message-control.ts'
 import type { Random } from '../../../core/ports/random.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import { within } from '../../../core/promises.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { payloadBytesOf, wholeOf } from '../../../core/retained/retained-entry.ts'
 import type { Timeline } from '../../../core/timeline.ts'
@@ -62,16 +63,10 @@ export class OperatorMessages implements MessageControl {
       expiresAtMs: undefined,
       publisher: '',
     }
-    const late = Promise.withResolvers<PublishOutcome>()
-    const timer = clock.schedule(ACCEPTED_MS, () => late.resolve('under-way'))
-    const outcome = await Promise.race([
-      publications
-        .publishAndWait(message, { source: isDeletion ? sources.adminDeletion : sources.admin })
-        .then(refusal => outcomeOf(refusal, topic)),
-      late.promise,
-    ])
-    timer.cancel()
-    return outcome
+    const outcome = publications
+      .publishAndWait(message, { source: isDeletion ? sources.adminDeletion : sources.admin })
+      .then(refusal => outcomeOf(refusal, topic))
+    return (await within(clock, ACCEPTED_MS, outcome)) ?? 'under-way'
   }
 
   retained(query: RetainedQuery): Page<RetainedMessage> {

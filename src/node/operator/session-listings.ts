@@ -10,7 +10,7 @@ import type { Page } from '../../../core/ports/operator/page.ts'
 
 export interface ListableSessions {
   /** A live iterator: when resumed, it continues over the sessions that exist then. */
-  held(): Iterator<{ readonly clientId: ClientId; readonly isConnected: boolean }, unknown>
+  held(): Iterable<{ readonly clientId: ClientId; readonly isConnected: boolean }>
   describe(clientId: ClientId): LocalSession | undefined
 }
 
@@ -34,9 +34,7 @@ export class SessionListings {
   *#matching(query: SessionQuery): Generator<LocalSession | undefined> {
     const { prefix, connected } = query
     const matches = detailsMatcher(query)
-    const sessions = this.#source.held()
-    for (let next = sessions.next(); next.done !== true; next = sessions.next()) {
-      const { clientId, isConnected } = next.value
+    for (const { clientId, isConnected } of this.#source.held()) {
       if (queueNameOf(clientId) !== undefined) continue // queues are listed by `grapevine queues`
       const isWanted = clientId.startsWith(prefix) && (connected ?? isConnected) === isConnected
       const session = isWanted ? this.#source.describe(clientId) : undefined

@@ -10,6 +10,7 @@ import type {
   RebalanceStep,
   Rebalancing,
 } from '../../../core/ports/operator/rebalancing.ts'
+import { forEachConcurrently, within } from '../../../core/promises.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import type { ClientDirectory, HeldSession } from '../../mqtt/connection/client-directory.ts'
 import { preferredWorker } from '../../../core/preferred-worker.ts'
@@ -92,44 +93,37 @@ export class MemberRebalancing implements Rebalancing {
   /** `first` is the worker number of the first target. */
   async #migrate(count: number, targets: readonly NodeId[], first: number): Promise<number> {
     const { clock, ownership } = this.#ports
-    const sessions = this.#sessions()
     let left = count
     // Includes offers that are pending at the timeout; otherwise the command would request replacements and migrate too many.
     let migrated = 0
-    const offerInTurn = async (): Promise<void> => {
-      while (left > 0 && this.#ports.isReady()) {
-        const { done, value: session } = sessions.next()
-        if (done === true) return
-        const { clientId, isConnected } = session
-        if (isConnected || this.#offered.has(clientId)) continue
-        left--
-        migrated++
-        this.#offered.add(clientId)
-        this.#ports.reconnects.forget(clientId)
-        // A client that returns through the target's plain MQTT acceptor normally reaches the same worker, which saves a second migration.
-        const worker = targets[preferredWorker(clientId, first + targets.length, first) - first] as NodeId
-        if (!(await ownership.offer(clientId, worker).catch(() => false))) migrated--
-        this.#offered.delete(clientId)
-      }
-    }
-    await new Promise<void>(resolve => {
-      const timer = clock.schedule(STEP_TIMEOUT_MS, resolve)
-      void Promise.all(Array.from({ length: CONCURRENT_OFFERS_MAX }, offerInTurn)).then(() => {
-        timer.cancel()
-        resolve()
-      })
+    const offline = this.#offline(() => left > 0 && this.#ports.isReady())
+    const offering = forEachConcurrently(offline, CONCURRENT_OFFERS_MAX, async clientId => {
+      left--
+      migrated++
+      this.#offered.add(clientId)
+      this.#ports.reconnects.forget(clientId)
+      // A client that returns through the target's plain MQTT acceptor normally reaches the same worker, which saves a second migration.
+      const worker = targets[preferredWorker(clientId, first + targets.length, first) - first] as NodeId
+      if (!(await ownership.offer(clientId, worker).catch(() => false))) migrated--
+      this.#offered.delete(clientId)
     })
+    await within(clock, STEP_TIMEOUT_MS, offering)
     left = 0
     return migrated
   }
 
+  /** Yields the offline sessions that have no offer in flight, for as long as `mayContinue`. */
+  *#offline(mayContinue: () => boolean): Generator<ClientId, void> {
+    for (const { clientId, isConnected } of this.#sessions()) {
+      if (!mayContinue()) return
+      if (!isConnected && !this.#offered.has(clientId)) yield clientId
+    }
+  }
+
   /** Yields client sessions, except those that are migrating away, which their new owner counts. */
   *#sessions(): Generator<HeldSession, void> {
-    const held = this.#ports.clients.held()
-    for (let next = held.next(); next.done !== true; next = held.next()) {
-      if (next.value.departure === undefined && queueNameOf(next.value.clientId) === undefined)
-        yield next.value
-    }
+    for (const session of this.#ports.clients.held())
+      if (session.departure === undefined && queueNameOf(session.clientId) === undefined) yield session
   }
 
   /** Returns the node's workers in the order of their worker numbers. */

@@ -10,6 +10,7 @@ import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import { findConfigured, type Member } from '../../../core/ports/membership.ts'
 import { preferredWorker } from '../../../core/preferred-worker.ts'
+import { forEachConcurrently } from '../../../core/promises.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import type { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
 
@@ -56,14 +57,10 @@ export class SessionEviction {
     const offers = this.#offers()
     let migrated = 0
     let refused = 0
-    const offerInTurn = async (): Promise<void> => {
-      for (const [clientId, target] of offers) {
-        if (await ownership.offer(clientId, target).catch(() => false)) migrated++
-        // Leaving the loop also closes the generator for the other callers.
-        else if (++refused >= REFUSALS_PER_PASS_MAX) return
-      }
-    }
-    await Promise.all(Array.from({ length: CONCURRENT_OFFERS_MAX }, offerInTurn))
+    await forEachConcurrently(offers, CONCURRENT_OFFERS_MAX, async ([clientId, target]) => {
+      if (await ownership.offer(clientId, target).catch(() => false)) migrated++
+      else if (++refused >= REFUSALS_PER_PASS_MAX) offers.return()
+    })
     if (migrated > 0)
       logger.info('migrated sessions from the dedicated index worker to the other workers', {
         event: 'worker.sessions-evicted',

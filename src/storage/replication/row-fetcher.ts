@@ -1,6 +1,7 @@
 import type { NodeId } from '../../../core/ids.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
+import { within } from '../../../core/promises.ts'
 import type { FetchedRows } from '../integrity/copy-rows.ts'
 import { encodeFetch, encodeFetched, type FetchRequest } from './replication-frames.ts'
 import type { Scrubber } from '../integrity/scrubber.ts'
@@ -47,11 +48,8 @@ export class RowFetcher {
     const id = ++this.#lastId
     if (requests === undefined || !this.#transport.send(nodeId, 'copies', encodeFetch({ ...request, id })))
       return undefined
-    const { promise, resolve } = Promise.withResolvers<FetchedRows | undefined>()
-    const timeout = this.#clock.schedule(TIMEOUT_MS, () => resolve(undefined))
-    requests.set(id, resolve)
-    const fetched = await promise
-    timeout.cancel()
+    const response = new Promise<FetchedRows | undefined>(resolve => requests.set(id, resolve))
+    const fetched = await within(this.#clock, TIMEOUT_MS, response)
     requests.delete(id)
     return fetched && { ...fetched, isCurrent: isCurrent && fetched.isCurrent }
   }
