@@ -191,8 +191,10 @@ export const limits = {
   changeLogEntriesMax: 4096,
   /** Message ids that `SeenJournal` keeps on disk, and as many for shared subscriptions. A restart forgets older ids. */
   seenIdsKeptMax: 65_536,
-  /** Tombstones of retained messages; beyond it the oldest are dropped as if they had expired (PROTOCOL 10.2). */
-  retainedDeletionsMax: 1_000_000,
+  /** Memory for tombstones of retained messages; beyond it the oldest are dropped as if they had expired (counted; PROTOCOL 10.2). */
+  retainedTombstoneBytesMax: 64 * 1024 * 1024,
+  /** Younger tombstones may exceed that limit: a deletion must reach all members, and their coverage must show it, before it is forgotten. */
+  retainedTombstoneMsMin: 30_000,
   /** Size of the LRU cache for payloads of large retained messages that other nodes store. */
   retainedCacheBytesMax: 64 * 1024 * 1024,
   /** Size of the FIFO cache for retained messages whose payloads are on this node's disk; enough for 100,000 typical ones. */

@@ -120,6 +120,8 @@ export interface EntrySelection {
 
 /** In-memory index of retained messages that matches a filter without scanning every topic. */
 export interface RetainedIndex {
+  /** Returns an empty index of the same kind. */
+  newIndex(): RetainedIndex
   /** A hint at startup that about this many topics will be added. */
   reserve(count: number): void
   /** Stores or replaces the topic's message. */

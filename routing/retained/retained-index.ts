@@ -37,6 +37,7 @@ const PROPERTY_COLUMN_BYTES_MAX = 2 ** 30
 const EXPIRY_CHECKS_PER_STEP = 64
 
 export class TopicTreeRetainedIndex implements RetainedIndex {
+  readonly #secret: number
   readonly #topics: TopicTable
   /** Messages stored as objects, by topic number. */
   readonly #whole = new Map<number, Publication>()
@@ -57,7 +58,12 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
 
   /** `secret`: 32 random bits, so that clients cannot choose topics that collide. */
   constructor(secret = 0) {
+    this.#secret = secret
     this.#topics = new TopicTable(secret)
+  }
+
+  newIndex(): RetainedIndex {
+    return new TopicTreeRetainedIndex(this.#secret)
   }
 
   get size(): number {

@@ -13,7 +13,10 @@ export const LEASE_TTL_MS = 10_000
 export const RESTART_GRACE_MS = 15_000
 
 export type RetainedSettings = Partial<
-  Pick<BrokerOptions['mqtt'], 'retainedTombstoneTtlMs' | 'retainedBytesMax' | 'retainedMessagesMax'>
+  Pick<
+    BrokerOptions['mqtt'],
+    'retainedTombstoneTtlMs' | 'retainedTombstoneBytesMax' | 'retainedBytesMax' | 'retainedMessagesMax'
+  >
 > & { isIndexShared?: boolean }
 
 export type AutoSubscribe = NonNullable<BrokerOptions['mqtt']['autoSubscribe']>

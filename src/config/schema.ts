@@ -362,7 +362,7 @@ export const configSchema = z.strictObject({
       tombstoneTtlMs: milliseconds
         .default(86_400_000)
         .describe(
-          'how long the tombstone of a deleted retained message is kept; a node that was offline for longer discards the messages that its peers once had and now lack',
+          'how long the tombstone of a deleted retained message is kept, within 64 MiB for all of them; a node that was offline for longer discards the messages that its peers once had and now lack',
         ),
       digestIntervalMs: milliseconds
         .default(5000)

@@ -40,6 +40,8 @@ export interface MqttOptions {
   readonly retainedMessagesMax: number
   readonly retainedBytesMax: number
   readonly retainedTombstoneTtlMs: number
+  /** Replaces `limits.retainedTombstoneBytesMax`. Only the simulator and tests set it. */
+  readonly retainedTombstoneBytesMax?: number | undefined
   /** The in-flight window of a client that announces no Receive Maximum. */
   readonly inflightMax: number
   /** The highest Receive Maximum that is honoured. Default: `inflightMax`. */

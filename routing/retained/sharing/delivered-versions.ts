@@ -1,3 +1,4 @@
+import type { RetainedUsage } from '../../../core/ports/retained-sharing.ts'
 import type { RetainedStamp } from '../../../core/publication.ts'
 import { grown } from '../columns.ts'
 import { NodeBits } from '../node-bits.ts'
@@ -26,10 +27,12 @@ const UNDELIVERED: DeliveredVersion = {
   endsAtMs: Infinity,
 }
 const ROW_LENGTH = 4
+/** Memory per topic, in addition to its name. */
+const TOPIC_BYTES = 80
 /** Tree nodes that are checked for each added topic. A topic adds at most two, so the sweep outpaces the growth. */
 const SWEEP_STEPS = 4
 
-/** The newest version of each topic that a reader's subscribers have received. It takes about 80 bytes per topic, plus the name. */
+/** The newest version of each topic that a reader's subscribers have received. */
 export class DeliveredVersions {
   size = 0
   readonly #topics: TopicTable
@@ -41,6 +44,14 @@ export class DeliveredVersions {
   constructor(secret: number, isNeeded: (topic: string, version: DeliveredVersion) => boolean) {
     this.#topics = new TopicTable(secret)
     this.#isNeeded = isNeeded
+  }
+
+  /** Estimates the memory of the deleted topics, given the size of the index. */
+  bytesBeyond({ count, byteCount }: RetainedUsage = { count: 0, byteCount: 0 }): number {
+    const deletedCount = Math.max(0, this.size - count)
+    const nameBytes = this.#topics.names.byteCount
+    const averageNameBytes = nameBytes / Math.max(1, this.size)
+    return deletedCount * TOPIC_BYTES + Math.max(nameBytes - byteCount, deletedCount * averageNameBytes)
   }
 
   get(topic: string): DeliveredVersion | undefined {

@@ -47,7 +47,7 @@ export class IndexReader implements CursorSource {
     this.#selector = new SourceSelector(context)
     this.#recent = new RecentEntries(context.clock)
     this.view = new SourceView(context, this)
-    this.late = new LateMessages(context, () => this.usage?.count ?? 0)
+    this.late = new LateMessages(context, () => this.usage)
   }
 
   get source(): RetainedLink | undefined {

@@ -4,6 +4,7 @@
  */
 import { limits } from '../../../core/limits.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import type { RetainedUsage } from '../../../core/ports/retained-sharing.ts'
 import type { LocalSubscription } from '../../../core/ports/routing.ts'
 import { compareStamps, isTombstone } from '../../../core/retained/retained-entry.ts'
 import { DeliveredVersions, type DeliveredVersion } from './delivered-versions.ts'
@@ -19,14 +20,15 @@ export class LateMessages {
   readonly #numbers = new WeakMap<LocalSubscription, number>()
   #lastSubscription = OWN_INDEX
 
-  /** `messageCount` returns the size of the shared index. */
-  constructor(context: SharingContext, messageCount: () => number) {
+  /** `usage` returns the size of the shared index. */
+  constructor(context: SharingContext, usage: () => RetainedUsage | undefined) {
     const { secret, timeline, replica, hasSubscriber } = context
     this.#context = context
     // A deletion is remembered within the same limits as an index's tombstone.
     this.versions = new DeliveredVersions(secret, (topic, { endsAtMs }) => {
-      const isFull = this.versions.size > messageCount() + limits.retainedDeletionsMax
-      return timeline.now() < endsAtMs + (isFull ? 0 : replica.tombstoneTtlMs) && hasSubscriber(topic)
+      const isFull = this.versions.bytesBeyond(usage()) > limits.retainedTombstoneBytesMax
+      const keptMs = Math.min(replica.tombstoneTtlMs, isFull ? limits.retainedTombstoneMsMin : Infinity)
+      return timeline.now() < endsAtMs + keptMs && hasSubscriber(topic)
     })
   }
 

@@ -26,8 +26,8 @@ export class CoverageTracker implements OwnCoverage {
   readonly #clock: Clock
   readonly #journal: Pick<RetainedJournal, 'saveCoverage'>
   #coverage = NO_COVERAGE
-  /** The coverage with which this process started, and the time of that start. */
-  #atStart = { periods: NO_COVERAGE.periods, wallMs: 0 }
+  /** The periods without those that this process has adopted from peers. */
+  #ownPeriods = NO_COVERAGE.periods
   #reception: Reception | undefined
   /** When the node was last found to be receiving; undefined if it no longer is. */
   #receivedUntilMs: number | undefined
@@ -50,7 +50,7 @@ export class CoverageTracker implements OwnCoverage {
     const isExtended = !isFinal && newestMs > savedUntilMs && newestMs <= savedUntilMs + SAVE_INTERVAL_MS
     const periods = union(saved.periods, isExtended ? [[savedUntilMs, newestMs]] : [])
     this.#coverage = { ...saved, periods }
-    this.#atStart = { periods, wallMs: this.#clock.wallNow() }
+    this.#ownPeriods = periods
     this.save()
   }
 
@@ -79,6 +79,7 @@ export class CoverageTracker implements OwnCoverage {
     this.#receivedUntilMs = nowMs
     const [fromMs, toMs] = [isContinued ? this.#continuesAtMs : nowMs, Math.min(nowMs, this.#limitMs)]
     this.#continuesAtMs = Math.max(fromMs, toMs)
+    if (fromMs <= toMs) this.#ownPeriods = union(this.#ownPeriods, [[fromMs, toMs]])
     this.#coverage = {
       periods: fromMs <= toMs ? union(periods, [[fromMs, toMs]]) : periods,
       forgottenMs,
@@ -95,7 +96,7 @@ export class CoverageTracker implements OwnCoverage {
 
   reset(isOfReader: boolean): void {
     this.#coverage = isOfReader ? READER_COVERAGE : NO_COVERAGE
-    this.#atStart = { periods: [], wallMs: this.#clock.wallNow() }
+    this.#ownPeriods = []
     this.#receivedUntilMs = undefined
     this.#write(this.#coverage)
   }
@@ -128,10 +129,12 @@ export class CoverageTracker implements OwnCoverage {
     if (this.#clock.now() >= this.#saveDueMs) this.save()
   }
 
-  /** Records that the tombstone with this stamp time is gone. Call `save` afterwards. */
+  /** Records that the tombstone with this stamp time is gone. */
   forgot(stampMs: number): void {
     const forgottenMs = Math.min(stampMs, this.#clock.wallNow())
-    if (forgottenMs > this.#coverage.forgottenMs) this.#coverage = { ...this.#coverage, forgottenMs }
+    if (forgottenMs <= this.#coverage.forgottenMs) return
+    this.#coverage = { ...this.#coverage, forgottenMs }
+    this.save()
   }
 
   /** Records that the node could not store a change, so that it no longer vouches for that time or any later one. */
@@ -147,9 +150,9 @@ export class CoverageTracker implements OwnCoverage {
     return this.#coverage.forgottenMs
   }
 
-  /** True if the time is before this process started, and the node then knew nothing about it. */
+  /** True if the node was stopped or cut off at that time. */
   wasOfflineAt(atMs: number): boolean {
-    return atMs < this.#atStart.wallMs && !covers(this.#atStart.periods, atMs)
+    return !covers(this.#ownPeriods, atMs)
   }
 
   save(): void {

@@ -74,7 +74,7 @@ export class RetainedMessages implements RetainedReplica {
   readonly checksums = new RetainedChecksums()
   readonly latestChange: LatestChange
   readonly #origins = new RetainedOrigins()
-  readonly #tombstones = new RetainedTombstones()
+  readonly tombstones: RetainedTombstones
   incarnation: Incarnation = 1
   /** True if a peer's message was rejected because the heap or disk was nearly full. `isShort` resets it once there is space again. */
   #hasRejectedEntries = false
@@ -101,6 +101,7 @@ export class RetainedMessages implements RetainedReplica {
         if (compareStamps(current.stamp, entry.stamp) === 0) this.#index.set(entry)
       },
     })
+    this.tombstones = new RetainedTombstones(index.newIndex(), services.options.retainedTombstoneBytesMax)
     this.latestChange = new LatestChange(journal)
     this.hybridClock = new HybridClock(services.clock)
     this.coverage = new CoverageTracker(services.clock, journal)
@@ -176,7 +177,7 @@ export class RetainedMessages implements RetainedReplica {
       newestMs = Math.max(newestMs, wallMsOf(time))
     }
     this.#index.forEachStampTime(observe)
-    for (const { stamp } of this.#tombstones.values()) observe(stamp.time)
+    this.tombstones.forEachStampTime(observe)
     const saved = await this.#journal.loadCoverage()
     this.coverage.restore(saved ?? estimatedCoverage(this.#services, oldestMs, newestMs), newestMs)
     return newestMs
@@ -371,41 +372,38 @@ export class RetainedMessages implements RetainedReplica {
   }
 
   topicsOf(bucket: number, selection: EntrySelection = {}): Iterable<string> {
-    const { sinceMs = 0, largerThan } = selection
-    const deleted = largerThan === undefined ? [...this.#tombstones.topicsOf(bucket)] : []
-    const isSelected = (topic: string): boolean =>
-      wallMsOf(this.#tombstones.get(topic)?.stamp.time ?? 0) >= sinceMs
-    return [...this.#index.topicsOf(bucket, selection), ...deleted.filter(isSelected)]
+    const deleted =
+      selection.largerThan === undefined ? this.tombstones.topicsOf(bucket, selection.sinceMs) : []
+    return [...this.#index.topicsOf(bucket, selection), ...deleted]
   }
 
   entryOf(topic: string): RetainedEntry | undefined {
     const message = this.#index.get(topic)
-    return message !== undefined && isEntry(message) ? message : this.#tombstones.get(topic)
+    return message !== undefined && isEntry(message) ? message : this.tombstones.get(topic)
   }
 
-  /** Removes expired tombstones. An expired message becomes a tombstone, or a node with the topic's previous message would restore that. */
+  /** Removes expired and excess tombstones. An expired message becomes one, or a node with the topic's previous message would restore that. */
   sweep(tombstonesUntilMs = this.#services.timeline.now()): void {
     if (this.#scans.isIdle) this.#scans.run(this.#expire(tombstonesUntilMs))
   }
 
   *#expire(tombstonesUntilMs: number): Generator<void> {
-    for (const topic of this.#index.expiredAt(this.#services.timeline.now())) {
+    const { clock, timeline } = this.#services
+    const wallMs = clock.wallNow() - (timeline.now() - tombstonesUntilMs)
+    for (const topic of this.#index.expiredAt(timeline.now())) {
       const entry = topic === undefined ? undefined : this.entryOf(topic)
       if (entry !== undefined) this.#store(expiryOf(entry))
       else if (topic !== undefined) this.discard(topic)
       yield
     }
-    for (const tombstone of this.#tombstones.values()) {
-      if ((tombstone.expiresAtMs ?? 0) <= tombstonesUntilMs) this.#forgetTombstones([tombstone])
+    for (const tombstone of this.tombstones.due(tombstonesUntilMs, wallMs)) {
+      if (tombstone !== undefined) {
+        // Saved first, so that no crash leaves a deletion without either record of it.
+        this.coverage.forgot(wallMsOf(tombstone.stamp.time))
+        this.discard(tombstone.topic)
+      }
       yield
     }
-  }
-
-  #forgetTombstones(tombstones: readonly RetainedEntry[]): void {
-    for (const { stamp } of tombstones) this.coverage.forgot(wallMsOf(stamp.time))
-    // Saved first, so that no crash leaves a deletion without either record of it.
-    this.coverage.save()
-    for (const { topic } of tombstones) this.discard(topic)
   }
 
   clockConfirmed(): void {
@@ -417,10 +415,11 @@ export class RetainedMessages implements RetainedReplica {
   /** Like `RetainedIndex.entries`, including tombstones. */
   *entries(): Generator<RetainedEntry | undefined> {
     yield* this.#index.entries()
-    yield* this.#tombstones.values()
+    yield* this.tombstones.entries()
   }
 
   #store(given: RetainedEntry, mayCache = true): void {
+    if (this.tombstones.isOverflowing) this.sweep()
     const whole = isTombstone(given) ? withTombstoneExpiry(this.#services, given) : given
     this.coverage.changing()
     const isLargeStore = this.count >= limits.retainedLargeStoreEntries
@@ -428,10 +427,6 @@ export class RetainedMessages implements RetainedReplica {
     this.#set(entry.topic, entry)
     if (isLargeStore) this.#stored.evictOldestWrite()
     if (!isTombstone(entry)) this.#payloads.changed(entry)
-    if (this.#tombstones.size <= limits.retainedDeletionsMax) return
-    // Evict the oldest tombstones in a batch, down to 99.9 % of the limit, because finding a Map's oldest entry is slow after deletions.
-    const count = Math.ceil(this.#tombstones.size - limits.retainedDeletionsMax * 0.999)
-    this.#forgetTombstones(this.#tombstones.oldest(count))
   }
 
   #set(topic: string, entry: RetainedEntry | undefined): void {
@@ -440,10 +435,10 @@ export class RetainedMessages implements RetainedReplica {
     if (before !== undefined) this.#stored.forget(before)
     this.checksums.change(topic, before?.stamp, entry?.stamp)
     this.limits.changed(topic, before, entry)
-    this.#tombstones.delete(topic)
+    if (before !== undefined && isTombstone(before)) this.tombstones.delete(before)
     if (entry === undefined || isTombstone(entry)) {
       this.#index.delete(topic)
-      if (entry !== undefined) this.#tombstones.add(entry)
+      if (entry !== undefined) this.tombstones.add(entry)
     } else {
       this.#index.set(entry)
     }

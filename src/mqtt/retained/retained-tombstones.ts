@@ -1,52 +1,118 @@
-import type { RetainedEntry } from '../../../core/ports/retained.ts'
-import { retainedBucket, retainedHash } from '../../../core/retained/retained-buckets.ts'
+/** The tombstones of retained messages (PROTOCOL 10.2). They have an index of their own, whose columns are outside the heap. */
+import { wallMsOf } from '../../../core/hybrid-clock.ts'
+import { limits } from '../../../core/limits.ts'
+import type { RetainedEntry, RetainedIndex } from '../../../core/ports/retained.ts'
+import { secondOf } from '../../../core/retained/retained-buckets.ts'
+import { expiryOf, tombstoneOf } from '../../../core/retained/retained-entry.ts'
 
-/** Tombstones of retained messages, in insertion order and indexed by bucket. */
+/** Memory per tombstone, in addition to its topic and properties. */
+const OVERHEAD_BYTES = 100
+/** In multiples of the limit: the size of all tombstones, recent ones included, that needs a sweep at once, and the size after it. */
+const OVERFLOW_FACTOR = 4
+const AFTER_OVERFLOW_FACTOR = 3
+/** Values of `storedBytes`, which makes the index use its columns. A tombstone has no payload size, so the column holds `isExpiry`. */
+const DELETED = 0
+const EXPIRED = 1
+
 export class RetainedTombstones {
-  readonly #entries = new Map<string, RetainedEntry>()
-  readonly #buckets: (Set<string> | undefined)[] = []
+  byteCount = 0
+  /** Tombstones that were dropped at the limit, before they expired. */
+  evictedCount = 0
+  readonly #index: RetainedIndex
+  readonly #bytesMax: number
+  /** By the second of the stamp. */
+  readonly #bytesBySecond = new Map<number, number>()
+
+  constructor(index: RetainedIndex, bytesMax: number = limits.retainedTombstoneBytesMax) {
+    this.#index = index
+    this.#bytesMax = bytesMax
+  }
 
   get size(): number {
-    return this.#entries.size
+    return this.#index.size
+  }
+
+  get isOverflowing(): boolean {
+    return this.byteCount > OVERFLOW_FACTOR * this.#bytesMax
   }
 
   get(topic: string): RetainedEntry | undefined {
-    // A lookup hashes the topic even if the map is empty.
-    return this.size === 0 ? undefined : this.#entries.get(topic)
+    // A lookup encodes the topic even if the index is empty.
+    return this.size === 0 ? undefined : fromRow(this.#index.get(topic) as RetainedEntry | undefined)
   }
 
-  /** Oldest first. Ends even if tombstones are added faster than it is read. */
-  *values(): Generator<RetainedEntry> {
-    let left = this.size
-    for (const entry of this.#entries.values()) {
-      if (left-- === 0) return
-      yield entry
+  /** See `RetainedIndex.entries`. */
+  *entries(): Generator<RetainedEntry | undefined> {
+    for (const row of this.#index.entries()) yield fromRow(row)
+  }
+
+  topicsOf(bucket: number, sinceMs = 0): Iterable<string> {
+    return this.#index.topicsOf(bucket, { sinceMs })
+  }
+
+  forEachStampTime(visit: (time: number) => void): void {
+    this.#index.forEachStampTime(visit)
+  }
+
+  /** The topic must have no tombstone. */
+  add(tombstone: RetainedEntry): void {
+    this.#index.set({
+      ...tombstone,
+      storedBytes: tombstone.isExpiry === true ? EXPIRED : DELETED,
+    } as RetainedEntry)
+    this.#count(tombstone, 1)
+  }
+
+  delete(tombstone: RetainedEntry): void {
+    if (this.#index.delete(tombstone.topic)) this.#count(tombstone, -1)
+  }
+
+  /**
+   * Yields the tombstones that the caller must delete, in steps like `entries`: those that expire by `untilMs` on the node's timeline, and
+   * then the oldest ones above the limit. `wallMs` is the same moment on the wall clock.
+   */
+  *due(untilMs: number, wallMs: number): Generator<RetainedEntry | undefined> {
+    for (const topic of this.#index.expiredAt(untilMs))
+      yield topic === undefined ? undefined : this.get(topic)
+    const keptFromMs = this.#keptFromMs(wallMs)
+    if (keptFromMs === 0) return
+    for (const tombstone of this.entries()) {
+      const isEvicted = tombstone !== undefined && wallMsOf(tombstone.stamp.time) < keptFromMs
+      if (isEvicted) this.evictedCount++
+      yield isEvicted ? tombstone : undefined
     }
   }
 
-  oldest(count: number): RetainedEntry[] {
-    const oldest: RetainedEntry[] = []
-    for (const entry of this.#entries.values()) if (oldest.push(entry) >= count) break
-    return oldest
+  /**
+   * Returns the earliest stamp time that is within the limit. Recent tombstones, which may still be in transit, do not count, so all nodes
+   * compute the same time and their checksums stay equal.
+   */
+  #keptFromMs(wallMs: number): number {
+    if (this.byteCount <= this.#bytesMax) return 0
+    const firstRecentSecond = Math.round((wallMs - limits.retainedTombstoneMsMin) / 1000)
+    let [totalBytes, settledBytes] = [0, 0]
+    for (const second of Float64Array.from(this.#bytesBySecond.keys()).sort().reverse()) {
+      const bytes = this.#bytesBySecond.get(second) as number
+      totalBytes += bytes
+      if (second < firstRecentSecond) settledBytes += bytes
+      if (settledBytes > this.#bytesMax || totalBytes > AFTER_OVERFLOW_FACTOR * this.#bytesMax)
+        return (second + 1) * 1000
+    }
+    return 0
   }
 
-  topicsOf(bucket: number): Iterable<string> {
-    return this.#buckets[bucket] ?? []
+  #count({ topic, properties, stamp }: RetainedEntry, sign: 1 | -1): void {
+    const bytes = sign * (OVERHEAD_BYTES + Buffer.byteLength(topic) + (properties?.length ?? 0))
+    const second = secondOf(stamp)
+    const left = (this.#bytesBySecond.get(second) ?? 0) + bytes
+    if (left === 0) this.#bytesBySecond.delete(second)
+    else this.#bytesBySecond.set(second, left)
+    this.byteCount += bytes
   }
+}
 
-  /** Adds the tombstone as the newest, replacing any earlier one for its topic. */
-  add(entry: RetainedEntry): void {
-    const { topic } = entry
-    this.#entries.delete(topic)
-    this.#entries.set(topic, entry)
-    ;(this.#buckets[retainedBucket(retainedHash(topic))] ??= new Set()).add(topic)
-  }
-
-  delete(topic: string): void {
-    if (this.size === 0 || !this.#entries.delete(topic)) return
-    const bucket = retainedBucket(retainedHash(topic))
-    const topics = this.#buckets[bucket]
-    topics?.delete(topic)
-    if (topics?.size === 0) this.#buckets[bucket] = undefined
-  }
+function fromRow(row: RetainedEntry | undefined): RetainedEntry | undefined {
+  if (row === undefined) return undefined
+  const { properties, expiresAtMs, storedBytes } = row
+  return { ...(storedBytes === EXPIRED ? expiryOf(row) : tombstoneOf(row)), properties, expiresAtMs }
 }

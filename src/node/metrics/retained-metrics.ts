@@ -30,6 +30,17 @@ export function retainedMetrics({
       () => retained.byteCount,
     ),
     gauge(
+      'tombstones',
+      'Tombstones of deleted and expired retained messages.',
+      () => retained.tombstones.size,
+    ),
+    gauge('tombstone_bytes', 'Estimated memory of the tombstones.', () => retained.tombstones.byteCount),
+    counter(
+      'tombstones_evicted',
+      'Tombstones that were dropped at their memory limit, before retained.tombstoneTtlMs had passed.',
+      () => retained.tombstones.evictedCount,
+    ),
+    gauge(
       'cache_bytes',
       'Bytes of cached payloads of large retained messages that other nodes store.',
       () => placement.cache.byteCount,

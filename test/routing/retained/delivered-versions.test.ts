@@ -16,6 +16,14 @@ describe('DeliveredVersions', () => {
       assert.deepEqual(versions.get(`kept/${number >> 1}/${number}`), versionOf(number))
   })
 
+  it('counts the names of the topics that the index no longer has', () => {
+    const versions = new DeliveredVersions(1, () => true)
+    const version = { stamp: { time: 1, origin: 2 }, lastSubscription: 3, endsAtMs: 0 }
+    for (let number = 0; number < 10; number++) versions.set(`${number}`.padEnd(1000, 'x'), version)
+    assert.equal(versions.bytesBeyond({ count: 10, byteCount: 10_500 }), 0)
+    assert.equal(versions.bytesBeyond({ count: 4, byteCount: 4200 }), 6 * 1080)
+  })
+
   it('marks a topic without giving it a version, and does not pass the mark on when the topic is removed', () => {
     const versions = new DeliveredVersions(1, () => false)
     const [marks, others] = [versions.newMarks(), versions.newMarks()]

@@ -238,6 +238,21 @@ describe('retained messages after an absence that outlasts tombstones', () => {
     assertAllHave({})
   })
 
+  it('stay deleted when an outbox delivers the deleted message to a node that was cut off', async () => {
+    await start('a', 'away')
+    const [a, away] = [node('a'), node('away')]
+    away.isReceiving = false
+    await settle()
+    a.publish('deleted', 'value')
+    const spooled = a.messages.entryOf('deleted')?.whole as RetainedEntry
+    a.publish('deleted', '')
+    await outlastTombstones()
+    away.isReceiving = true
+    away.messages.applyForwarded(spooled)
+    await settle()
+    assertAllHave({})
+  })
+
   it('survive if only the returning node ever had them', async () => {
     await startWithData('a', 'last')
     await kill('a')

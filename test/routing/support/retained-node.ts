@@ -37,7 +37,7 @@ export class RetainedNode {
   readonly room = { ...unlimitedCapacity }
   readonly stats = { retainedRefused: 0, retainedFromFuture: 0 }
   readonly warnings: { readonly message: string; readonly fields: LogFields | undefined }[] = []
-  #isRunning = true
+  isReceiving = true
   /** The node's stored data, which survives a restart. */
   readonly disk: Map<string, Uint8Array>
   skewMs = 0
@@ -91,7 +91,7 @@ export class RetainedNode {
       },
     )
     this.placement.serve(this.messages, { latestOf: ({ topic }) => this.messages.entryOf(topic) })
-    this.messages.start(incarnation, { isReceiving: () => this.#isRunning, pauseMsMin: 3 * DIGEST_MS })
+    this.messages.start(incarnation, { isReceiving: () => this.isReceiving, pauseMsMin: 3 * DIGEST_MS })
     const parts = { transport, replica: this.messages, placement: this.placement, clock, timeline }
     const batches = new BatchSender(
       { ...parts, interestedIn: () => [], isResponsive: peer => transport.isUp(peer) },
@@ -155,7 +155,7 @@ export class RetainedNode {
   }
 
   kill(): void {
-    this.#isRunning = false
+    this.isReceiving = false
     this.sync.stop()
     this.placement.stop()
     void this.transport.close()
