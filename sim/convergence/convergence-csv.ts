@@ -22,6 +22,7 @@ const settingColumns: Columns = {
         'warmUpSeconds',
         'nodesPerCore',
         'filtersPerNode',
+        'turnMs',
       ] as const
     ).map(field => [flagOf(field).replaceAll('-', '_'), (run: PointResult) => run.settings[field]]),
   ),

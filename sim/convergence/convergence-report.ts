@@ -32,6 +32,7 @@ function subtitleOf(scenario: Scenario): string {
     `${seconds} s of ${arrivals === 'even' ? 'evenly spaced' : 'randomly spaced'} changes`,
     ...(warmUpSeconds === 0 ? [] : [`${warmUpSeconds} s of warm-up`]),
     nodesPerCore === 1 ? 'one core per member' : `${nodesPerCore} members per core`,
+    ...(scenario.turnMs === 0 ? [] : [`event loop turns of ${scenario.turnMs} ms`]),
     `${filtersPerNode} initial subscriptions per member`,
     ...(partition === undefined
       ? []

@@ -98,7 +98,7 @@ export class EtcdServer {
     const requests = new TcpStream(this.#clock, this.#network, nodeId, STORE)
     const send = (stream: TcpStream, core: CpuCore, bytes: number, deliver: () => void): void => {
       core.spend(frameCostMs(this.#costs, bytes))
-      stream.write(HEADER_BYTES + bytes, core.aheadMs, deliver)
+      stream.write(HEADER_BYTES + bytes, core.outputDelayMs, deliver)
     }
     return {
       request: (bytes, task) => send(requests, process.core, bytes, () => this.#core.run(0, task)),

@@ -154,7 +154,7 @@ export class GossipsubHost implements Gossip {
       if (inputs.get(output)?.push(frame) === true) traffic.duplicates += messages.length
     }
     this.#core.spend(costs.gossipSendMs)
-    output.write(frame.length, this.#core.aheadMs, () => {
+    output.write(frame.length, this.#core.outputDelayMs, () => {
       receiver.lastArrivalMs = inOrder(receiver.lastArrivalMs, clock.now() + hopWaitMs())
       clock.schedule(receiver.lastArrivalMs - clock.now(), () =>
         receiver.core.run(costs.gossipReceiveMs, receive),

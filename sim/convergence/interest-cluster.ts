@@ -43,7 +43,7 @@ export class InterestCluster {
   readonly #context: NodeContext
 
   constructor(clock: VirtualClock, settings: PointSettings, costs: PointCosts) {
-    const { seed, nodes, nodeWorkers, nodesPerCore, profile, latencyMs } = settings
+    const { seed, nodes, nodeWorkers, nodesPerCore, turnMs, profile, latencyMs } = settings
     const random = (purpose: string): Random => SeededRandom.for(seed, purpose)
     this.clock = clock
     const machines = Array.from({ length: nodes }, (_, machine) =>
@@ -53,10 +53,11 @@ export class InterestCluster {
       ),
     )
     this.#nodeIds = machines.flat()
-    this.cores = Array.from(
-      { length: Math.ceil(memberCount(settings) / nodesPerCore) },
-      () => new CpuCore(clock, costs.wakeMs),
-    )
+    const phases = random('turns')
+    this.cores = Array.from({ length: Math.ceil(memberCount(settings) / nodesPerCore) }, () => {
+      const turns = turnMs === 0 ? undefined : { lengthMs: turnMs, offsetMs: phases.fraction() * turnMs }
+      return new CpuCore(clock, costs.wakeMs, turns)
+    })
     this.network = new PlacedNetwork(machines, placements[profile], latencyMs, random('latency'))
     this.gossip = new GossipsubNetwork(clock, settings, costs)
     this.etcd = new EtcdServer(clock, this.network, costs, random('etcd'))

@@ -37,6 +37,8 @@ export interface PointSettings {
   /** Fraction of packets that the network drops once the cluster has formed. TCP retransmits them. */
   readonly loss: number
   readonly nodesPerCore: number
+  /** Length of every member's event loop turns; 0 if members handle each event at once. */
+  readonly turnMs: number
   readonly filtersPerNode: number
   /** True if a node sends its own gossip to all nodes, not only to its mesh neighbours. */
   readonly floodPublish: boolean

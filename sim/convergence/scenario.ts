@@ -6,6 +6,7 @@
  * fields.
  */
 import { z } from 'zod'
+import { FLEET_TURN_MS } from '../../core/coalescing-policy.ts'
 import { routingDefaults } from '../../core/routing-defaults.ts'
 import { bloomBitsFor } from '../../gossip/bloom-sizing.ts'
 import { gossipsubTuning } from '../../gossip/gossipsub-tuning.ts'
@@ -111,6 +112,12 @@ export const scenarioFields = {
     .default('random')
     .describe('Poisson on random nodes, or evenly spaced round-robin'),
   nodesPerCore: z.int().min(1).max(MEMBERS_MAX).default(1).describe('members that share one core'),
+  turnMs: z
+    .number()
+    .min(0)
+    .max(100)
+    .default(0)
+    .describe(`length of each event loop turn; a worker with a large fleet has ${FLEET_TURN_MS}`),
   filtersPerNode: z.int().min(0).max(1_000_000).default(1000).describe('initial subscriptions per member'),
   partition: partition
     .optional()

@@ -143,7 +143,7 @@ export class TcpTransport implements PeerTransport {
 
   /** Runs `receive` in the peer's process when the bytes arrive, unless the peer has closed the connection. */
   #write({ remote, output }: Link, bytes: number, receive?: () => void): void {
-    output.write(bytes, this.#process.core.aheadMs, () =>
+    output.write(bytes, this.#process.core.outputDelayMs, () =>
       remote.#process.deliver(() => {
         const otherEnd = remote.#links.get(this.self.nodeId)
         if (otherEnd?.output !== output.reverse) return

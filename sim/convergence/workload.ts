@@ -158,7 +158,7 @@ export class Workload {
       node.interest.whenApplied(level, timeoutMs, isApplied => {
         if (!isApplied) barrier.timedOut++
         if (!isApplied && level !== 'settled') return
-        barrier.subackMs.push(node.clock.now() - arrivedMs)
+        barrier.subackMs.push(this.#cluster.clock.now() + node.clock.core.outputDelayMs - arrivedMs)
         if (isProbed) this.#probe(node, filter, barrier.misses)
       })
     }
@@ -171,7 +171,7 @@ export class Workload {
   #probe(node: InterestNode, filter: string, misses: MissCount): void {
     const { clock, network } = this.#cluster
     const topic = filter.replace('+', 'x')
-    const nearMs = node.clock.core.aheadMs + network.travelMs(node.nodeId, node.nodeId)
+    const nearMs = node.clock.core.outputDelayMs + network.travelMs(node.nodeId, node.nodeId)
     for (const other of this.#readyNodes()) {
       if (other === node) continue
       clock.schedule(nearMs + network.travelMs(node.nodeId, other.nodeId), () =>

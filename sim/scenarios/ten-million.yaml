@@ -5,5 +5,7 @@ nodes: 20
 nodeWorkers: 15
 changesPerSecond: 2778
 unsubscribeShare: 0.5
+# The turn length that the broker's coalescing policy chooses for this fleet in `sim capacity`.
+turnMs: 6
 warmUpSeconds: 2
 seconds: 2

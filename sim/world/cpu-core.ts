@@ -8,16 +8,27 @@ interface Job {
   readonly task: () => void
 }
 
+/** The event loop turns of a process whose other work never lets it wait for input. They begin at `offsetMs` plus a multiple of `lengthMs`. */
+export interface Turns {
+  readonly lengthMs: number
+  readonly offsetMs: number
+}
+
 /**
  * A CPU core that runs jobs one at a time in FIFO order. It models a Node event loop, or a core shared by several
  * processes.
  *
  * A job's declared cost elapses before its task runs. Time that the task or its promise continuations add with `spend` elapses afterwards.
+ * With `Turns`, an event waits for the next turn, and its output for the end of that turn.
  */
 export class CpuCore {
   readonly #clock: Clock
   readonly #wakeMs: number
+  readonly #turns: Turns | undefined
   readonly #jobs: Job[] = []
+  /** The events that wait for the next turn. */
+  readonly #arrived: Job[] = []
+  #turnEndMs = -Infinity
   #next = 0
   #hasJob = false
   /** The time at which the work of the tasks run so far ends. */
@@ -25,8 +36,9 @@ export class CpuCore {
   #busyMs = 0
 
   /** `wakeMs` is the extra cost that `run` adds to a job if the core is idle. */
-  constructor(clock: Clock, wakeMs = 0) {
+  constructor(clock: Clock, wakeMs = 0, turns?: Turns) {
     this.#clock = clock
+    this.#turns = turns
     this.#wakeMs = wakeMs
   }
 
@@ -40,8 +52,19 @@ export class CpuCore {
     return Math.max(0, this.#freeAtMs - this.#clock.now())
   }
 
-  /** Runs the task after all earlier jobs and a further `costMs` of work. */
+  /** Time until the output of the running task leaves the process, in ms. */
+  get outputDelayMs(): number {
+    return Math.max(this.aheadMs, this.#turnEndMs - this.#clock.now())
+  }
+
+  /** Runs the task of an event after all earlier jobs and a further `costMs` of work. */
   run(costMs: number, task: () => void): void {
+    if (this.#turns === undefined) this.runInTurn(costMs, task)
+    else if (this.#arrived.push({ costMs, task }) === 1) this.#awaitTurn(this.#turns)
+  }
+
+  /** Like `run`, but does not wait for the next turn. */
+  runInTurn(costMs: number, task: () => void): void {
     const isAwake = this.#hasJob || this.#freeAtMs >= this.#clock.now()
     this.#add(isAwake ? costMs : costMs + this.#wakeMs, task)
   }
@@ -60,6 +83,15 @@ export class CpuCore {
   /** Queues a pause, such as a garbage collection or another process being scheduled. */
   stall(ms: number): void {
     this.#add(ms, () => undefined, true)
+  }
+
+  #awaitTurn({ lengthMs, offsetMs }: Turns): void {
+    const nowMs = this.#clock.now()
+    const beginMs = offsetMs + Math.ceil((nowMs - offsetMs) / lengthMs) * lengthMs
+    this.#clock.schedule(beginMs - nowMs, () => {
+      this.#turnEndMs = beginMs + lengthMs
+      for (const { costMs, task } of this.#arrived.splice(0)) this.runInTurn(costMs, task)
+    })
   }
 
   #add(costMs: number, task: () => void, isStall = false): void {
@@ -102,15 +134,21 @@ export class CpuCore {
 /** The clock of a process on a possibly shared core. Every event queues behind the core's other work. */
 export class CoreClock extends ProcessClock {
   readonly core: CpuCore
+  readonly #world: Clock
 
   constructor(world: Clock, core: CpuCore, onThrown: (error: unknown) => void) {
     super(world, 0, onThrown)
     this.core = core
+    this.#world = world
   }
 
   /** Includes the CPU time that the running task has spent so far. */
   override now(): number {
     return super.now() + this.core.aheadMs
+  }
+
+  override defer(task: () => void): void {
+    this.#world.defer(() => this.core.runInTurn(0, () => super.deliver(task)))
   }
 
   override deliver(task: () => void): void {

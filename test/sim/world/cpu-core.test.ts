@@ -31,6 +31,21 @@ describe('CpuCore', () => {
     assert.equal(core.busyMs, 18)
   })
 
+  it('with turns, holds an event until the next turn, and its output and that of deferred tasks until the turn ends', async () => {
+    const clock = new VirtualClock()
+    const core = new CpuCore(clock, 0, { lengthMs: 6, offsetMs: 2 })
+    const process = new CoreClock(clock, core, error => assert.fail(String(error)))
+    const times: Record<string, readonly [handledMs: number, sentMs: number]> = {}
+    const note = (name: string) => () => (times[name] = [clock.now(), clock.now() + core.outputDelayMs])
+    core.run(1, () => {
+      process.defer(note('deferred'))
+      process.deliver(note('arrived during the turn'))
+      process.schedule(20, note('timer'))
+    })
+    await clock.advance(100)
+    assert.deepEqual(times, { deferred: [3, 8], 'arrived during the turn': [8, 14], timer: [26, 32] })
+  })
+
   it('delays later jobs by the extra time that a job spends', async () => {
     const clock = new VirtualClock()
     const core = new CpuCore(clock)
