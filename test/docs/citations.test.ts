@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { PRINTED_PATHS, PRINTED_RUNBOOK_SECTIONS } from './printed-paths.ts'
 
 const root = join(import.meta.dirname, '../..')
 
@@ -53,6 +54,13 @@ function resolves(target: string): boolean {
   )
 }
 
+const { files: packageFiles } = JSON.parse(read('package.json')) as { files: string[] }
+
+function isPacked(target: string): boolean {
+  const packed = [...packageFiles, 'README.md', 'LICENSE'] // npm always adds these two.
+  return packed.some(entry => `${target.split('#')[0]!}/`.startsWith(`${entry}/`))
+}
+
 /** Returns the relative links of a page, as paths from the repository's root. */
 function linksOf(page: string): string[] {
   return [...proseOf(page).matchAll(/\]\((?!\w+:)([^)\s]+)/g)].map(([, target = '']) =>
@@ -83,12 +91,17 @@ describe('links to and from the documents', function () {
     assertAll(trackedFiles('*.md'), pathsOf, resolves)
   })
 
-  it('stay inside the npm package', () => {
-    const { files } = JSON.parse(read('package.json')) as { files: string[] }
-    const packed = [...files, 'README.md', 'LICENSE'] // npm always adds these two.
-    const isPacked = (target: string) =>
-      packed.some(entry => `${target.split('#')[0]!}/`.startsWith(`${entry}/`))
-    assertAll(trackedFiles('*.md').filter(isPacked), linksOf, isPacked)
+  it('stay inside the npm package, except for the links from ARCHITECTURE.md to the source code', () => {
+    const pages = trackedFiles('*.md', ':!ARCHITECTURE.md').filter(isPacked)
+    assertAll(pages, linksOf, isPacked)
+  })
+
+  it('lead from the messages, alerts and deployment files of every release to a packaged page and section', () => {
+    const sections = PRINTED_RUNBOOK_SECTIONS.map(title => `docs/operate/RUNBOOK.md#${anchorOf(title)}`)
+    assert.deepEqual(
+      [...PRINTED_PATHS, ...sections].filter(target => !resolves(target) || !isPacked(target)),
+      [],
+    )
   })
 
   it('lead from messages, comments and deployment files to current pages and sections', () => {

@@ -1,0 +1,50 @@
+/** The pages and sections that released versions name in their messages and deployment files. Add those of each new release. */
+export const PRINTED_PATHS = [
+  // Up to 0.3.0
+  'ARCHITECTURE.md',
+  'docs/CONNECTORS.md',
+  'docs/DEPLOY.md',
+  'docs/METRICS.md',
+  'docs/RUNBOOK.md',
+  // From 0.4.0
+  'docs/README.md',
+  'docs/operate/DEPLOY.md#balancers',
+  'docs/operate/MONITORING.md',
+  'docs/operate/SHARDING.md',
+  'docs/reference/METRICS.md',
+  'docs/secure/TLS.md',
+  'docs/use/SINKS.md#postgresql',
+]
+
+/** The sections that released alerts and health warnings name. docs/RUNBOOK.md links the former titles of 0.1.0 to these. */
+export const PRINTED_RUNBOOK_SECTIONS = [
+  'A TLS certificate expires',
+  'A clock jumps',
+  'A connector is backing up',
+  'A disk does not respond',
+  'A durable queue is backing up',
+  'A member of the managed etcd is down',
+  'A node is down',
+  'A node is low on memory or disk space',
+  'A node is not ready',
+  'A node is overloaded',
+  'A node is paused',
+  'A node is permanently lost and fails over',
+  'A node keeps crashing',
+  'A replica is lagging',
+  'A replica was set aside',
+  'A subscriber is too slow',
+  'All nodes restart on copied data directories',
+  'An etcd certificate expires',
+  'An etcd member is down',
+  'Network partition between nodes',
+  'Prometheus has no targets',
+  'Settings differ between nodes',
+  'Stored data is damaged',
+  'Subscription writes to etcd are paused',
+  'The configuration needs attention',
+  'etcd and another node are unreachable',
+  'etcd is running out of space',
+  'etcd is unreachable',
+  'etcd refuses the node',
+]
