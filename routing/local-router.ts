@@ -109,6 +109,15 @@ export class LocalRouter {
     this.#seen.storeHighest(id => this.#seenJournal.remember({ ...id, isRelayed: false }))
   }
 
+  get seenIncarnationCount(): number {
+    return this.#seen.incarnationCount
+  }
+
+  /** Frees the QoS 1 ids of incarnations that ended some time ago. */
+  setLiveIncarnations(incarnations: readonly Incarnation[]): void {
+    this.#seen.release(incarnations)
+  }
+
   /** Called when the node has joined, after `restore`. */
   start(incarnation: Incarnation): void {
     this.#seenJournal.begin(incarnation)
@@ -189,7 +198,7 @@ export class LocalRouter {
       this.deliverIfMissed(publication, sender)
       return DUPLICATE
     }
-    this.#seen.add(id, wasRelayed)
+    this.#seen.add(id, wasRelayed, qos === 2)
     const isResent = mayBeRepeated && sender !== undefined && !mayBeRetried && this.#seen.precedesRestored(id)
     const isNoted = sender === undefined ? isWillId(id) : wasRelayed || qos === 2
     if (!isNoted) return this.#deliverFirst(publication, sender, wasRelayed, isResent)

@@ -5,6 +5,7 @@
  * A node normally sends its own unreserved numbers in ascending order, so the last `seenNumbersMax` per incarnation are kept in a
  * sorted ring that is cheap to append to. Out-of-order, reserved and relayed numbers go into a set with the same bound.
  * Beyond the bounds, the oldest numbers and the least recently used incarnation (`seenIncarnationsMax`) are evicted.
+ * QoS 2 ids are kept apart, because a publisher can retransmit them long after their incarnation has ended. The others can then go (`release`).
  * Invariant: there are no false positives.
  */
 import type { Incarnation } from '../../core/ids.ts'
@@ -12,7 +13,9 @@ import { evictOldest } from '../../core/collections/evict-oldest.ts'
 import { limits } from '../../core/limits.ts'
 import { FIRST_WILL_NUMBER, type MessageId } from '../../core/publication.ts'
 
-const FIRST_CAPACITY = 64
+/** The successor of a crashed incarnation sends its unacknowledged messages again. */
+const RECENTLY_ENDED_MIN = 4
+const FIRST_CAPACITY = 16
 const UINT32_MAX = 0xffff_ffff
 
 export class SeenMessages {
@@ -38,11 +41,19 @@ export class SeenMessages {
     return numbers !== undefined && number <= Math.max(numbers.highest, numbers.highestRelayed)
   }
 
-  /** Remembers an id. `isRelayed` is true if it may not have come directly from its origin, so that lower numbers may still arrive. */
-  add({ incarnation, number }: MessageId, isRelayed = false): void {
+  /**
+   * Remembers an id. `isRelayed` is true if it may not have come directly from its origin, so that lower numbers may still arrive.
+   * `isLasting` exempts it from `release`.
+   */
+  add({ incarnation, number }: MessageId, isRelayed = false, isLasting = true): void {
     if (this.#last === undefined || incarnation !== this.#lastIncarnation) this.#turnTo(incarnation)
-    if (isRelayed) this.#last?.addRelayed(number)
-    else this.#last?.add(number)
+    this.#last?.add(number, isRelayed, isLasting)
+  }
+
+  /** Drops the ids that are not lasting, except those of the `live` incarnations and of as many recent ones. Their highest numbers stay. */
+  release(live: readonly Incarnation[]): void {
+    const ended = [...this.#incarnations].filter(([incarnation]) => !live.includes(incarnation))
+    for (const [, numbers] of ended.slice(0, -Math.max(live.length, RECENTLY_ENDED_MIN))) numbers.release()
   }
 
   /** Call after adding the stored ids. Only some ids are stored, but each direct one implies that the lower numbers had been delivered. */
@@ -51,7 +62,7 @@ export class SeenMessages {
       numbers.restoredUpTo = numbers.storedUpTo = numbers.highest
   }
 
-  /** True if this id, or a higher one that came directly from the same incarnation, was delivered before this process started. */
+  /** True if this id, or a higher one that came directly from the same incarnation, was delivered before this process started or before `release`. */
   precedesRestored({ incarnation, number }: MessageId): boolean {
     return number <= (this.#incarnations.get(incarnation)?.restoredUpTo ?? 0)
   }
@@ -106,41 +117,47 @@ export class SeenMessages {
 }
 
 class SeenNumbers {
-  /** The values of `highest` at the calls of `SeenMessages.restored` and `SeenMessages.storeHighest`. */
+  /** The values of `highest` at the calls of `SeenMessages.restored` (or `release`) and `SeenMessages.storeHighest`. */
   restoredUpTo = 0
   storedUpTo = 0
+  highest = 0
+  highestRelayed = 0
+  #lasting: NumberSet | undefined
+  #others: NumberSet | undefined
+
+  relayedAbove(least: number): number[] {
+    const numbers = [...(this.#others?.outOfOrder ?? []), ...(this.#lasting?.outOfOrder ?? [])]
+    return numbers.filter(number => number > least && number < FIRST_WILL_NUMBER)
+  }
+
+  add(number: number, isRelayed: boolean, isLasting: boolean): void {
+    const numbers = isLasting ? (this.#lasting ??= new NumberSet()) : (this.#others ??= new NumberSet())
+    if (isRelayed && number < FIRST_WILL_NUMBER) this.highestRelayed = Math.max(number, this.highestRelayed)
+    if (isRelayed || number <= this.highest || number >= FIRST_WILL_NUMBER) numbers.addOutOfOrder(number)
+    else numbers.append((this.highest = number))
+  }
+
+  has(number: number): boolean {
+    return this.#lasting?.has(number) === true || this.#others?.has(number) === true
+  }
+
+  release(): void {
+    if (this.#others === undefined) return
+    this.#others = undefined
+    this.restoredUpTo = this.highest
+  }
+}
+
+class NumberSet {
+  outOfOrder: Set<number> | undefined
   /** A ring buffer, ascending from `#start`. It has four bytes per number while the numbers fit. */
   #ring: Uint32Array | Float64Array = new Uint32Array(FIRST_CAPACITY)
   #start = 0
   #count = 0
-  #highest = 0
-  #highestRelayed = 0
-  #outOfOrder: Set<number> | undefined
 
-  get highest(): number {
-    return this.#highest
-  }
-
-  get highestRelayed(): number {
-    return this.#highestRelayed
-  }
-
-  relayedAbove(least: number): number[] {
-    return [...(this.#outOfOrder ?? [])].filter(number => number > least && number < FIRST_WILL_NUMBER)
-  }
-
-  addRelayed(number: number): void {
-    if (number < FIRST_WILL_NUMBER) this.#highestRelayed = Math.max(number, this.#highestRelayed)
-    this.#addOutOfOrder(number)
-  }
-
-  add(number: number): void {
-    if (number <= this.#highest || number >= FIRST_WILL_NUMBER) {
-      this.#addOutOfOrder(number)
-      return
-    }
-    if (number > UINT32_MAX && this.#highest <= UINT32_MAX) this.#ring = Float64Array.from(this.#ring)
-    this.#highest = number
+  /** `number` must be above all that were appended before. */
+  append(number: number): void {
+    if (number > UINT32_MAX && this.#ring instanceof Uint32Array) this.#ring = Float64Array.from(this.#ring)
     if (this.#count === this.#ring.length && this.#count < limits.seenNumbersMax) this.#grow()
     const capacity = this.#ring.length
     if (this.#count < capacity) {
@@ -152,7 +169,7 @@ class SeenNumbers {
   }
 
   has(number: number): boolean {
-    if (this.#outOfOrder?.has(number) === true) return true
+    if (this.outOfOrder?.has(number) === true) return true
     const capacity = this.#ring.length
     let low = 0
     let high = this.#count - 1
@@ -166,15 +183,15 @@ class SeenNumbers {
     return false
   }
 
-  #addOutOfOrder(number: number): void {
-    const numbers = (this.#outOfOrder ??= new Set())
+  addOutOfOrder(number: number): void {
+    const numbers = (this.outOfOrder ??= new Set())
     numbers.add(number)
     evictOldest(numbers, limits.seenNumbersMax)
   }
 
   #grow(): void {
     const capacity = Math.min(limits.seenNumbersMax, this.#ring.length * 2)
-    const grown = this.#highest > UINT32_MAX ? new Float64Array(capacity) : new Uint32Array(capacity)
+    const grown = this.#ring instanceof Float64Array ? new Float64Array(capacity) : new Uint32Array(capacity)
     for (let i = 0; i < this.#count; i++)
       grown[i] = this.#ring[(this.#start + i) % this.#ring.length] as number
     this.#ring = grown

@@ -425,10 +425,9 @@ export class BrokerNode implements NodeStatusSource {
     const peers = this.#peers()
     // The transport is told last: routing must know a new peer, and treat its interest as unknown, before a link to that peer comes up.
     this.forwarder.setMembers(peers)
-    this.mqtt.sessions.tails.setMembers(
-      peers,
-      members.map(({ incarnation }) => incarnation),
-    )
+    const incarnations = members.map(({ incarnation }) => incarnation)
+    this.localRouter.setLiveIncarnations(incarnations)
+    this.mqtt.sessions.tails.setMembers(peers, incarnations)
     this.#propertySharing.setMembers([...this.coordinator.members, ...this.coordinator.pendingMembers])
     this.#replicaManager?.setMembers(this.coordinator.members)
     this.retainedReplication.setMembers(this.coordinator.members)

@@ -1,6 +1,8 @@
 import { ByteReader } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
+import { evictOldest } from '../../core/collections/evict-oldest.ts'
 import type { ClientId, Incarnation } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
 import type { WatermarkArchive, WatermarkRecord } from '../../core/ports/storage/watermark-archive.ts'
 import type { MessageId } from '../../core/publication.ts'
 import type { JournalWriter } from './journal-writer.ts'
@@ -21,10 +23,12 @@ const CEILINGS_PREFIX = 'seen-ceilings/'
 
 /** Larger groups need less memory, but a message that is slightly older than the latest migration costs a read for each of their sessions. */
 const GROUP_SESSIONS_MAX = 1024
+/** More than any one session has, since the sessions of a group differ in their oldest incarnations. */
+const CEILINGS_MAX = 2 * limits.watermarksMax
 
 interface Group {
   readonly id: number
-  /** Undefined if their row was lost. */
+  /** Least recently raised first. Undefined if their row was lost. */
   ceilings: Map<Incarnation, number> | undefined
   sessionCount: number
 }
@@ -116,10 +120,12 @@ export class StoreWatermarkArchive implements WatermarkArchive {
     let needsWrite = ceilings.size === 0
     for (const { incarnation, number } of [...watermarks, ...beyond, ...gapEnds]) {
       if (number <= (ceilings.get(incarnation) ?? 0)) continue
+      ceilings.delete(incarnation)
       ceilings.set(incarnation, number)
       needsWrite = true
     }
     if (!needsWrite) return
+    evictOldest(ceilings, CEILINGS_MAX)
     const key = ceilingsKey(group)
     const ids = Array.from(ceilings, ([incarnation, number]) => ({ incarnation, number }))
     this.#writer.put(key, encode(key, { watermarks: ids }))

@@ -54,6 +54,20 @@ describe('SeenMessages', () => {
     assert.ok(seen.isOvertaken({ incarnation: 1, number: 5 }))
   })
 
+  it('releases the ids of long-ended incarnations, except lasting ones, and then treats their lower numbers as resent', () => {
+    const seen = new SeenMessages()
+    const incarnations = [1, 2, 3, 4, 5, 6, 7]
+    for (const incarnation of incarnations) {
+      seen.add({ incarnation, number: 1 }, false, true)
+      seen.add({ incarnation, number: 2 }, false, false)
+    }
+    seen.release([1])
+    const having = (number: number) => incarnations.filter(incarnation => seen.has({ incarnation, number }))
+    assert.deepEqual([having(1), having(2)], [incarnations, [1, 4, 5, 6, 7]])
+    assert.ok(seen.precedesRestored({ incarnation: 2, number: 2 }))
+    assert.ok(!seen.precedesRestored({ incarnation: 2, number: 3 }))
+  })
+
   it('evicts the oldest ids beyond its bounds, but ordinary ids do not evict a reserved id of the same incarnation', () => {
     const seen = new SeenMessages()
     seen.add({ incarnation: 1, number: FIRST_WILL_NUMBER })

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { limits } from '../../core/limits.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 import { loaded, session } from '../contract/session-journal-contract.ts'
@@ -44,6 +45,23 @@ describe('StoreWatermarkArchive', () => {
       const included = (group: number) => [5, 9, 10].filter(number => archive.mayInclude(group, id(number)))
       assert.deepEqual([included(early), included(late)], [[5], [5, 9]])
     }
+  })
+
+  it('keeps the ceilings of a bounded number of incarnations for a group that never empties', async () => {
+    const { journal, add, reopen } = start()
+    const group = add('resident', 5)
+    for (let round = 1; round <= 3; round++) {
+      const watermarks = Array.from({ length: limits.watermarksMax }, (_, index) => ({
+        incarnation: round * 10_000 + index,
+        number: 1,
+      }))
+      journal.watermarks.put('visitor', { watermarks })
+    }
+    const archive = await reopen()
+    const included = [10_000, 20_000, 30_000].filter(incarnation =>
+      archive.mayInclude(group, { incarnation, number: 1 }),
+    )
+    assert.deepEqual(included, [20_000, 30_000])
   })
 
   it('rules out nothing for a group whose ceilings were lost, and adds no session to it', async () => {

@@ -395,6 +395,11 @@ export function nodeMetrics(
       'Duplicate publications discarded because the same message had arrived by another path.',
       () => localRouter.stats.duplicateIds,
     ),
+    gauge(
+      'forward_incarnations',
+      'Incarnations whose message ids are remembered for deduplication. Beyond 1,280, the least recently active one is forgotten.',
+      () => localRouter.seenIncarnationCount,
+    ),
     ...forwardQueueMetrics(forwarder, broker.sharedGroups, broker.offlineNodes),
     ...retainedMetrics(broker),
     ...routingMetrics(broker),
