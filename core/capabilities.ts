@@ -18,6 +18,8 @@ export const capabilities = {
   holdFilters: { protocolLevel: 4 },
   /** The member can load a replica in which shared payloads include their messages' properties (PROTOCOL 1.15). */
   sharedProperties: { protocolLevel: 4 },
+  /** The member reads the latest join in the last frame of a migration tail (coordination/WIRE.md). */
+  tailJoin: { protocolLevel: 4 },
 } as const
 
 export type Capability = keyof typeof capabilities

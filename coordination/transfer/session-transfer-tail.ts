@@ -25,7 +25,9 @@ import { isCount, isFields, type Fields } from '../records/json-record.ts'
 export const TAIL_BYTE = 2
 
 /** Progress states of a tail frame, sent as the index in this list. */
-export const tailEnds: readonly TailFrame['end'][] = ['more', 'caught-up', 'complete']
+export const tailEnds: readonly TailFrame['end'][] = ['more', 'caught-up', 'complete', 'complete']
+/** Like `complete`, and followed by the latest member join that the sender has seen. */
+export const COMPLETE_WITH_JOIN = 3
 
 export interface TailPorts {
   readonly channel: SessionChannel
@@ -36,6 +38,8 @@ export interface TailPorts {
   readonly turns: TailTurns
   /** A linked node reports unprompted (frame `routed`) when every node routes a migrated session to it. Polling is then only a fallback. */
   isLinked(nodeId: NodeId): boolean
+  /** Returns the latest member join seen here, or undefined if that node cannot read it in a tail. */
+  lastJoinFor(nodeId: NodeId): FencingToken | undefined
   /** True if this node has seen every member that had joined by that epoch and revision. */
   hasSeen(join: FencingToken): boolean
   /** Lengthens the intervals of polls and retries; see migration-timeouts.ts. */
@@ -159,20 +163,24 @@ export class TransferTail implements WaitingTail {
     const writer = this.#writer
     writer.clear(timeline.now())
     writer.uint8(TAIL_BYTE)
-    writer.uint8(0)
+    this.#writeEnd(isAll)
     writer.double(token.epoch)
     writer.double(token.revision)
     writer.text(clientId)
     writer.ids(this.#phase === 'ending' ? (this.#watermarks ?? []) : [])
     writer.nodes(this.#unflushed ?? [])
     for (const message of messages) writer.message(message, false)
-    if (isAll && this.#phase === 'caught-up') {
-      writer.patch(1, 1, 1)
-      this.#unflushedSent = this.#unflushed
-    }
-    if (isAll && this.#phase === 'ending') writer.patch(1, 2, 1)
+    if (isAll && this.#phase === 'caught-up') this.#unflushedSent = this.#unflushed
     channel.sendParts(this.#to, writer, isAll && messages.length === 0)
     this.#scheduleRun(ANSWER_MS * this.#ports.timeoutFactor())
+  }
+
+  #writeEnd(isAll: boolean): void {
+    const isComplete = isAll && this.#phase === 'ending'
+    const join = isComplete ? this.#ports.lastJoinFor(this.#to) : undefined
+    if (join !== undefined) this.#writer.uint8(COMPLETE_WITH_JOIN).double(join.epoch).double(join.revision)
+    else if (isComplete) this.#writer.uint8(tailEnds.indexOf('complete'))
+    else this.#writer.uint8(tailEnds.indexOf(isAll && this.#phase === 'caught-up' ? 'caught-up' : 'more'))
   }
 
   /** Called when every node routes to the new owner. `lastJoin` is the latest member join that the new owner has seen. */

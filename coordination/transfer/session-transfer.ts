@@ -17,7 +17,7 @@ import { SessionOutcomes } from '../claims/session-outcome.ts'
 import { PartReader } from '../records/part-reader.ts'
 import { TransferClaimant, type ConsentAnswer } from './session-transfer-claimant.ts'
 import { TransferOwner } from './session-transfer-owner.ts'
-import { TAIL_BYTE, tailEnds } from './session-transfer-tail.ts'
+import { COMPLETE_WITH_JOIN, TAIL_BYTE, tailEnds } from './session-transfer-tail.ts'
 import { isCount, type Fields } from '../records/json-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
@@ -91,6 +91,8 @@ export class SessionTransfer {
         transport,
         outcomes: this.outcomes,
         isLinked: nodeId => transport.isUp(nodeId),
+        lastJoinFor: nodeId =>
+          transport.capabilities.supports(nodeId, 'tailJoin') ? context.lastJoin() : undefined,
         hasSeen: join => context.hasSeen(join),
       },
       owned,
@@ -245,7 +247,11 @@ export class SessionTransfer {
 
   #onTail(from: PeerAddress, bytes: Uint8Array, attachments?: readonly Uint8Array[]): boolean {
     const read = new PartReader(bytes, this.#context.timeline.now(), attachments).readAll(reader => {
-      const end = tailEnds[reader.uint8()]
+      const endCode = reader.uint8()
+      const end = tailEnds[endCode]
+      const isMemberListCurrent =
+        endCode !== COMPLETE_WITH_JOIN ||
+        this.#context.hasSeen({ epoch: reader.integer(), revision: reader.integer() })
       const token = { epoch: reader.integer(), revision: reader.integer() }
       const clientId = reader.text()
       const watermarks = reader.ids()
@@ -254,7 +260,7 @@ export class SessionTransfer {
       while (!reader.isAtEnd) entries.push(reader.message())
       return end === undefined
         ? undefined
-        : { token, clientId, tail: { end, watermarks, unflushed, entries } }
+        : { token, clientId, tail: { end, watermarks, unflushed, entries, isMemberListCurrent } }
     })
     if (read === undefined) return false
     const { token, clientId, tail } = read

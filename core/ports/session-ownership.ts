@@ -237,6 +237,8 @@ export interface TailFrame {
   readonly unflushed: readonly NodeId[]
   /** The deduplication watermarks returned by `DepartingSessions.withdraw`; used only with `complete`. */
   readonly watermarks: readonly MessageId[]
+  /** False if the old owner has seen a member join that this node has not seen yet; used only with `complete`. */
+  readonly isMemberListCurrent: boolean
 }
 
 /** Receives migration tails from old owners. */

@@ -4,9 +4,9 @@
  *
  * The missed messages normally arrive with the migration tail (`shrink`). If their node died before forwarding them to the old owner,
  * they arrive when the publisher retransmits. A message that is queued for a non-shared subscription is removed from its gap (`fill`).
- * Beyond `limits.gapsMax` gaps, those of the oldest incarnations are dropped.
+ * After the last tail, only incarnations that have ended keep gaps (`settle`). Beyond `limits.gapsMax` gaps, those of the oldest incarnations are dropped.
  */
-import type { NodeId } from '../../../core/ids.ts'
+import type { Incarnation, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { IngressGap } from '../../../core/ports/storage/watermark-archive.ts'
 import type { MessageId } from '../../../core/publication.ts'
@@ -50,6 +50,18 @@ export class IngressGaps {
         gap.from === from ? { ...gap, above: Math.max(gap.above, numbers.get(gap.incarnation) ?? 0) } : gap,
       ),
     )
+  }
+
+  /** Call after the last tail. Removes the gaps of the `flushed` incarnations, which have sent everything, and joins adjacent ones. */
+  settle(flushed: ReadonlySet<Incarnation>): void {
+    const remaining = this.#gaps.filter(({ incarnation }) => !flushed.has(incarnation))
+    const joined: IngressGap[] = []
+    for (const gap of remaining.sort((a, b) => a.incarnation - b.incarnation || a.above - b.above)) {
+      const last = joined.at(-1)
+      if (last?.incarnation !== gap.incarnation || last.upTo < gap.above) joined.push(gap)
+      else joined[joined.length - 1] = { ...last, upTo: Math.max(last.upTo, gap.upTo) }
+    }
+    this.#gaps = joined
   }
 
   /** True if the session may have missed the message. */

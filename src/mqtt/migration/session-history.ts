@@ -236,8 +236,10 @@ export class SessionHistory {
     }
     const { gaps } = this
     if (gaps === undefined) return
-    if (this.tails.length === 0)
-      for (const { id } of this.arrival?.known() ?? []) if (gaps.has(id)) gaps.fill(id)
+    if (this.tails.length === 0) {
+      gaps.settle(flushed)
+      for (const { id } of this.arrival?.known() ?? []) gaps.fill(id)
+    }
     if (gaps.isEmpty) this.gaps = undefined
   }
 

@@ -10,7 +10,6 @@ import { limits } from '../../../core/limits.ts'
 import type { Member } from '../../../core/ports/membership.ts'
 import type { QueuedRecord, StagedOrigin, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import type { ArrivingTails, TailAnswer, TailFrame } from '../../../core/ports/session-ownership.ts'
-import type { MessageId } from '../../../core/publication.ts'
 import type { ConnectClaims } from '../connection/connect-request.ts'
 import type { SessionEstablisher } from '../connection/session-establisher.ts'
 import type { MqttServices } from '../mqtt-services.ts'
@@ -68,12 +67,9 @@ export class SessionTails implements ArrivingTails {
     }
   }
 
-  take(
-    clientId: ClientId,
-    from: StagedOrigin,
-    { entries, end, unflushed, watermarks }: TailFrame,
-  ): TailAnswer {
+  take(clientId: ClientId, from: StagedOrigin, frame: TailFrame): TailAnswer {
     const { claims, held, arrivals, establisher, waits } = this.#components
+    const { entries, end, unflushed } = frame
     if (claims.has(clientId)) return 'later'
     const expirySeconds = arrivals.expiryOf(clientId)
     if (expirySeconds !== undefined) {
@@ -94,7 +90,7 @@ export class SessionTails implements ArrivingTails {
     }
     const kept = this.#follow(session, mark, entries)
     if (end === 'caught-up') this.#caughtUp(session, kept, unflushed)
-    else if (end === 'complete') this.#end(session, kept, watermarks)
+    else if (end === 'complete') this.#end(session, kept, frame)
     return { position: kept.position, isRouted }
   }
 
@@ -155,8 +151,9 @@ export class SessionTails implements ArrivingTails {
     if (isAwaited && session.waitsForTails) session.arrival?.onHeld()
   }
 
-  #end(session: Session, mark: TailMark, watermarks: readonly MessageId[]): void {
-    session.history.endTail(mark, watermarks, this.#liveIncarnations)
+  #end(session: Session, mark: TailMark, { watermarks, isMemberListCurrent }: TailFrame): void {
+    // In an outdated list, an incarnation may have crashed, so that its successor flushed instead.
+    session.history.endTail(mark, watermarks, isMemberListCurrent ? this.#liveIncarnations : new Set())
     const isLast = session.tails.length === 0
     if (isLast) this.#components.waits.settled(session) // needs the watermarks in memory
     if (!session.history.convertWatermarks()) session.saveRecord()
