@@ -116,6 +116,26 @@ describe('A subscriber’s last retained write', () => {
         assert.deepEqual(await received(), ['again'])
       })
 
+    it('is repeated only to the subscriber that has received an older one while the forward was awaited', async () => {
+      const { retained, sessions } = harness.broker
+      const entry: RetainedEntry = {
+        ...{ topic: 'status', payload: Buffer.from('stored'), qos: 1, retain: true, publisher: '' },
+        ...{ properties: undefined, expiresAtMs: undefined },
+        stamp: { time: retained.hybridClock.next(), origin: 1 },
+      }
+      retained.apply(entry)
+      const session = sessions.sessions.get('reader') ?? assert.fail()
+      session.services.forwarder.whenFlushed = onProgress => onProgress([])
+      session.services.repeats.expectForward(entry, session.subscriptions.get('#') ?? assert.fail(), 0)
+      const newcomer = await harness.connect('newcomer')
+      await harness.subscribe(newcomer, '#')
+      await harness.clock.advance(100)
+      deliverWrite('older', -10_000_000)
+      await harness.clock.advance(5000)
+      assert.deepEqual(await received(), ['older', 'stored'])
+      assert.deepEqual(payloadsOf(await receiveAll(harness, newcomer)), ['stored'])
+    })
+
     it('is not repeated if it follows in the queue', async () => {
       reader.vanish()
       for (const payload of ['1', '2', '3']) await write(payload, 1)

@@ -21,6 +21,12 @@ const FLUSH_DELAY_MS = 1000
 
 type RepeatServices = Pick<MqttServices, 'clock' | 'timeline' | 'index' | 'forwarder' | 'stats'>
 
+interface Postponed {
+  readonly sessions: Set<Recipient>
+  /** The monotonic time of a QoS 0 write whose forward may be lost. Every subscription from before then gets the repeat too. */
+  lostAtMs: number
+}
+
 export class RetainedRepeats implements RepeatPort {
   readonly #services: RepeatServices
   readonly #retained: RetainedMessages
@@ -31,8 +37,8 @@ export class RetainedRepeats implements RepeatPort {
   readonly #due = new Map<string, Set<Recipient>>()
   /** The topics whose stored write has arrived in a batch or through anti-entropy, and whose forward may still follow. */
   readonly #awaited: TopicSet
-  /** The awaited topics to repeat if no forward comes, each with the monotonic time before which a subscription must have begun. */
-  readonly #postponed = new Map<string, number>()
+  /** The repeats of awaited topics that are due if no forward comes. */
+  readonly #postponed = new Map<string, Postponed>()
   /** Set from the scheduling of a flush round until the members have responded. */
   #flush: Timer | undefined
   #isStopped = false
@@ -100,7 +106,10 @@ export class RetainedRepeats implements RepeatPort {
     // The forward of a QoS 0 write is lost with its link.
     const mayBeLost = qos === 0 && wasSubscribedAt(match, publishedAtMs)
     if (qos === 0 && !match.subscriber.isConnected) return
-    if (mayBeLost) this.#postpone(topic, publishedAtMs)
+    if (mayBeLost) {
+      const postponed = this.#postpone(topic)
+      postponed.lostAtMs = Math.max(publishedAtMs, postponed.lostAtMs)
+    }
     this.#awaited.add(topic)
     this.#scheduleFlush()
   }
@@ -108,16 +117,19 @@ export class RetainedRepeats implements RepeatPort {
   #settle(session: Recipient, topic: string): void {
     if (this.#outdated.size > 0) this.#outdated.get(session)?.delete(topic)
     if (this.#due.size > 0) this.#due.get(topic)?.delete(session)
+    if (this.#postponed.size > 0) this.#postponed.get(topic)?.sessions.delete(session)
   }
 
-  #postpone(topic: string, atMs: number): void {
-    this.#postponed.set(topic, Math.max(atMs, this.#postponed.get(topic) ?? atMs))
+  #postpone(topic: string): Postponed {
+    const postponed = this.#postponed.get(topic) ?? { sessions: new Set(), lostAtMs: -Infinity }
+    this.#postponed.set(topic, postponed)
+    return postponed
   }
 
   /** Deferred, so that one repeat follows all older writes of an event loop turn. */
   #repeat(session: Recipient, topic: string): void {
     const { clock } = this.#services
-    if (this.#awaited.has(topic)) return this.#postpone(topic, clock.now())
+    if (this.#awaited.has(topic)) return void this.#postpone(topic).sessions.add(session)
     const due = this.#due.get(topic)
     if (due !== undefined) return void due.add(session)
     this.#due.set(topic, new Set([session]))
@@ -127,11 +139,11 @@ export class RetainedRepeats implements RepeatPort {
   }
 
   #deliver(topic: string, write: Publication | undefined): void {
-    const { index, stats, clock } = this.#services
+    const { index, stats } = this.#services
     const due = this.#due.get(topic)
     this.#due.delete(topic)
     if (write === undefined || due === undefined || due.size === 0 || this.#isStopped) return
-    if (this.#awaited.has(topic)) return this.#postpone(topic, clock.now())
+    if (this.#awaited.has(topic)) return due.forEach(session => this.#repeat(session, topic))
     for (const match of index.match(topic, false)) {
       const session = match.subscriber
       if (!(session instanceof Session) || !due.has(session)) continue
@@ -174,11 +186,13 @@ export class RetainedRepeats implements RepeatPort {
       if (write !== undefined && this.#retained.hybridClock.ageMs(write.stamp.time) < ageMsMin)
         this.#scheduleFlush()
       else if (!hasOfflineNodes || write?.qos === 0) {
-        const atMs = this.#postponed.get(topic)
+        const postponed = this.#postponed.get(topic)
         this.#awaited.delete(topic)
         this.#postponed.delete(topic)
-        for (const match of atMs === undefined ? [] : index.match(topic, false))
-          if (match.subscriber.isConnected && wasSubscribedAt(match, atMs as number))
+        if (postponed === undefined) continue
+        for (const session of postponed.sessions) this.#repeat(session, topic)
+        for (const match of index.match(topic, false))
+          if (match.subscriber.isConnected && wasSubscribedAt(match, postponed.lostAtMs))
             this.#repeat(match.subscriber, topic)
       }
     }
