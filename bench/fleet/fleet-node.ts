@@ -12,25 +12,42 @@ import { respondsOk } from '../peers/launch.ts'
 
 const READY_TIMEOUT_MS = 300_000
 const POLL_MS = 100
+const HEALTH_POLL_MS = 500
 
-/** One `grapevine start` process with `sessions.onStop: keep`. It keeps its ports and data across restarts. */
+interface FleetNodeOptions {
+  /** Configuration keys that differ from the defaults. */
+  readonly settings: Readonly<Record<string, string | number>>
+  readonly nodeArgs?: readonly string[]
+  /** Added to this process's environment. */
+  readonly env?: NodeJS.ProcessEnv
+}
+
+/** One `grapevine start` process. It keeps its ports and data across restarts. */
 export class FleetNode {
   readonly name: string
   readonly mqttPort: number
+  readonly dataDir: string
   readonly #adminPort: number
-  readonly #path: string
+  readonly #options: FleetNodeOptions
   readonly #args: readonly string[]
   #process: ChildProcess | undefined
 
-  private constructor(name: string, directory: string, etcdPort: number, ports: readonly number[]) {
+  private constructor(
+    name: string,
+    directory: string,
+    etcdPort: number,
+    ports: readonly number[],
+    options: FleetNodeOptions,
+  ) {
     const [mqttPort = 0, adminPort = 0, meshPort = 0] = ports
     this.name = name
     this.mqttPort = mqttPort
     this.#adminPort = adminPort
-    this.#path = join(directory, name)
+    this.dataDir = join(directory, name)
+    this.#options = options
     this.#args = Object.entries({
       'node.id': name,
-      'node.dataDir': this.#path,
+      'node.dataDir': this.dataDir,
       'mqtt.host': '127.0.0.1',
       'mqtt.port': mqttPort,
       'admin.port': adminPort,
@@ -39,31 +56,42 @@ export class FleetNode {
       'auth.anonymous': true,
       'coordination.store': 'etcd',
       'coordination.etcd.endpoints': `http://127.0.0.1:${etcdPort}`,
-      'sessions.onStop': 'keep',
+      ...options.settings,
     }).map(([key, value]) => `--${key}=${value}`)
   }
 
-  static async create(name: string, directory: string, etcdPort: number): Promise<FleetNode> {
-    return new FleetNode(name, directory, etcdPort, await freePorts(3))
+  static async create(
+    name: string,
+    directory: string,
+    etcdPort: number,
+    options: FleetNodeOptions,
+  ): Promise<FleetNode> {
+    return new FleetNode(name, directory, etcdPort, await freePorts(3), options)
+  }
+
+  get isRunning(): boolean {
+    return this.#process?.exitCode === null && this.#process.signalCode === null
   }
 
   /** Resident set size in MiB, with child processes such as a promoted replica; 0 if the node is not running. Linux only. */
   get rssMib(): number {
-    return this.#isRunning ? Math.round(rssKib(String(this.#process?.pid)) / 1024) : 0
+    return this.isRunning ? Math.round(rssKib(String(this.#process?.pid)) / 1024) : 0
   }
 
   /** Resolves when the node is ready; rejects with the end of its log otherwise. */
   async start(): Promise<void> {
-    const log = openSync(`${this.#path}.log`, 'a')
-    this.#process = spawn(process.execPath, [launcherPath, 'start', ...this.#args], {
+    const log = openSync(`${this.dataDir}.log`, 'a')
+    const { nodeArgs = [], env } = this.#options
+    this.#process = spawn(process.execPath, [...nodeArgs, launcherPath, 'start', ...this.#args], {
+      env: { ...process.env, ...env },
       stdio: ['ignore', log, log],
     })
     closeSync(log)
     const endMs = performance.now() + READY_TIMEOUT_MS
     while (!(await respondsOk(`http://127.0.0.1:${this.#adminPort}/ready`, 5000))) {
-      if (!this.#isRunning || performance.now() > endMs)
+      if (!this.isRunning || performance.now() > endMs)
         throw new Error(
-          `${this.name} did not become ready: ${readFileSync(`${this.#path}.log`, 'utf8').slice(-2000)}`,
+          `${this.name} did not become ready: ${readFileSync(`${this.dataDir}.log`, 'utf8').slice(-2000)}`,
         )
       await sleep(POLL_MS)
     }
@@ -84,6 +112,21 @@ export class FleetNode {
       if (members.find(member => member.nodeId === nodeId)?.copy?.behindSinceMs === null) return
     }
     throw new Error(`the replica of ${this.name} did not catch up`)
+  }
+
+  /** Resolves when the cluster has exactly `nodes` members, each ready and with an in-sync replica on another of them. */
+  async awaitHealthy(nodes: number, signal: AbortSignal): Promise<void> {
+    const endMs = performance.now() + READY_TIMEOUT_MS
+    for (; performance.now() < endMs; await sleep(HEALTH_POLL_MS, undefined, { signal })) {
+      const { members } = await this.#status()
+      const isHealthy = ({ state, standIn, copy }: (typeof members)[number]): boolean =>
+        state === 'ready' &&
+        standIn === undefined &&
+        copy?.behindSinceMs === null &&
+        members.some(({ nodeId }) => nodeId === copy.at)
+      if (members.length === nodes && members.every(isHealthy)) return
+    }
+    throw new Error('the cluster did not become healthy')
   }
 
   /** Switches the whole cluster. `onProgress` gets the completed share of the phases. Rejects if the switch fails. */
@@ -111,17 +154,13 @@ export class FleetNode {
   }
 
   async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    if (this.#process === undefined || !this.#isRunning) return
+    if (this.#process === undefined || !this.isRunning) return
     this.#process.kill(signal)
     await once(this.#process, 'exit')
   }
 
   deleteData(): void {
-    rmSync(this.#path, { recursive: true, force: true })
-  }
-
-  get #isRunning(): boolean {
-    return this.#process?.exitCode === null && this.#process.signalCode === null
+    rmSync(this.dataDir, { recursive: true, force: true })
   }
 
   #status(): Promise<ClusterStatusView> {

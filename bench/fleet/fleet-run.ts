@@ -62,7 +62,9 @@ export async function runFleet(options: FleetOptions): Promise<void> {
   try {
     server = await etcd.start({ core: null, directory, signal: options.signal, tuneFor: 'throughput' })
     for (let i = 0; i < options.nodes; i++) {
-      const node = await FleetNode.create(`node-${i}`, directory, server.port)
+      const node = await FleetNode.create(`node-${i}`, directory, server.port, {
+        settings: { 'sessions.onStop': 'keep' },
+      })
       nodes.push(node)
       await node.start()
     }

@@ -1,8 +1,9 @@
 import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
 
-/** A port still looks free until its server has started, so none is returned twice. */
+/** A port still looks free until its server has started, so the most recent ones are not returned again. */
 const tried = new Set<number>()
+const TRIED_MAX = 10_000
 
 /**
  * Returns distinct ports on 127.0.0.1 that were just free. They are below the ephemeral range: otherwise an outgoing connection could
@@ -14,6 +15,7 @@ export async function freePorts(count: number): Promise<number[]> {
     const port = randomInt(12_000, 32_000)
     if (tried.has(port)) continue
     tried.add(port)
+    if (tried.size > TRIED_MAX) tried.delete(tried.values().next().value as number)
     if (await isFree(port)) ports.push(port)
   }
   return ports

@@ -29,7 +29,8 @@ export const benchCommand = defineCommand({
       .positional('scenarios', {
         type: 'string',
         array: true,
-        describe: 'scenarios to run (default: all), or fleet to measure restart and failover of a full node',
+        describe:
+          'scenarios to run (default: all); or fleet, for restart and failover of a full node; or age, for state that grows with time',
       })
       .option('sessions', {
         ...TEXT,
@@ -40,7 +41,7 @@ export const benchCommand = defineCommand({
         ...TEXT,
         describe: 'workers per machine; in worker-soak, it determines the share of one worker',
       })
-      .option('devices', { ...TEXT, describe: 'connected devices' })
+      .option('devices', { ...TEXT, describe: 'connected devices; in age, sleeping devices (default: 300)' })
       .option('rate', {
         ...TEXT,
         describe: 'messages per second in the fixed-rate phase; in live-fleet-paced, reconnects per second',
@@ -55,6 +56,8 @@ export const benchCommand = defineCommand({
         describe:
           'fleet only: a list of restart, crash, death, to-etcd and to-gossip (default: the first three)',
       })
+      .option('duration', { ...TEXT, describe: 'age only: length of the run, such as 7d (default: 1h)' })
+      .option('svg', { ...TEXT, describe: 'age only: file for a small plot' })
       .option('list', {
         type: 'boolean',
         default: false,
@@ -74,9 +77,30 @@ export const benchCommand = defineCommand({
       .option('mqtt', { ...TEXT, default: '3.1.1', describe: 'version: 3.1.1 or 5.0' })
       .option('json', { ...TEXT, describe: 'file for the results as JSON, - for stdout' })
       .option('html', { ...TEXT, describe: 'file for a report with charts' }),
-  handler: async ({ scenarios = [], list, events, mload, ...argv }) => {
+  handler: async ({ scenarios = [], list, events, mload, duration, svg, ...argv }) => {
+    const { json, html } = argv
+    const table = json === '-' ? console.error : console.log
+    const output = { table, progress: say, json: (text: string) => process.stdout.write(text) }
+    if (scenarios.includes('age')) {
+      const others = [argv.sessions, argv.nodes, argv.rate, argv.topics, argv.workers, mload, events]
+      if (scenarios.length > 1 || list || others.some(flag => flag !== undefined))
+        throw new UsageError(
+          'bench age runs alone, and takes only --duration, --devices, --json, --html and --svg',
+        )
+      const { planAge, executeAge } = await import('../../bench/age/age-command.ts')
+      const plan = planAge(duration ?? '1h', wholeNumber('devices', argv.devices ?? '300', 10, 10_000), {
+        json,
+        html,
+        svg,
+      })
+      if ('mistake' in plan) throw new UsageError(plan.mistake)
+      process.exitCode = (await executeAge(plan, output, untilInterrupted(new Error('stopped')))) ? 0 : 1
+      return
+    }
+    if ((duration ?? svg) !== undefined)
+      throw new UsageError('--duration and --svg apply only to grapevine bench age')
     if (scenarios.includes('fleet')) {
-      const { sessions, nodes, html, devices, rate, topics, workers } = argv
+      const { sessions, nodes, devices, rate, topics, workers } = argv
       if (
         scenarios.length > 1 ||
         [html, devices, rate, topics, workers, mload].some(flag => flag !== undefined)
@@ -92,7 +116,7 @@ export const benchCommand = defineCommand({
         nodes: wholeNumber('nodes', nodes ?? '3', 3, 20),
         events: parsed,
       }
-      process.exitCode = (await benchFleet(plan, argv.json, untilInterrupted(new Error('stopped')))) ? 0 : 1
+      process.exitCode = (await benchFleet(plan, json, untilInterrupted(new Error('stopped')))) ? 0 : 1
       return
     }
     if (events !== undefined) throw new UsageError('--events applies only to grapevine bench fleet')
@@ -106,18 +130,13 @@ export const benchCommand = defineCommand({
       console.log(bench.listScenarios())
       return
     }
-    const { repeat, against, mqtt, json, html } = argv
+    const { repeat, against, mqtt } = argv
     const runMs = parseQuantity(argv.seconds, 'milliseconds')
     const seconds = runMs === undefined ? argv.seconds : String(runMs / 1000)
     const command = ['grapevine', ...process.argv.slice(2)].join(' ')
     const plan = bench.planBench({ scenarios, seconds, repeat, against, mqtt, flags, json, html, command })
     if ('mistake' in plan) throw new UsageError(plan.mistake)
-    const table = json === '-' ? console.error : console.log
-    const sound = await bench.executeBench(
-      plan,
-      { table, progress: say, json: text => process.stdout.write(text) },
-      untilInterrupted(new Error('stopped')),
-    )
+    const sound = await bench.executeBench(plan, output, untilInterrupted(new Error('stopped')))
     process.exitCode = sound ? 0 : 1
   },
 })

@@ -28,7 +28,7 @@ interface ReplicaCleanupContext extends LostReplicasContext {
 const CHECK_INTERVAL_MS = 60_000
 const SHORTAGE_CHECK_INTERVAL_MS = 5000
 /** Grace period before deletion. A node that drains and stops is normally retired, but may restart soon and reuse its replica. */
-const DELETE_AFTER_MS = 600_000
+export const DELETE_AFTER_MS = 600_000
 /** Applies while a shortage keeps this node drained, which the replica itself may cause. It ends before the next periodic check. */
 const HANDOVER_DELETE_AFTER_MS = CHECK_INTERVAL_MS / 2
 
