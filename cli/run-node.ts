@@ -84,13 +84,13 @@ async function createWhenEtcdAnswers(
 ): Promise<GrapevineNode> {
   // The restart notice in etcd postpones this node's failover. A worker skips it, because its parent process writes it.
   if (components.worker === undefined) await writeEarlyRestartNotice(config)
-  const { createTunedNode } = await import('../src/node/wiring/create-tuned-node.ts')
+  const { createNode } = await import('../src/node/wiring/create-node.ts')
   const { tuneProcess } = await import('../src/node/wiring/tune-process.ts')
   tuneProcess()
   let warnedAtMs = -Infinity
   for (;;) {
     try {
-      return await createTunedNode(config, components)
+      return await createNode(config, components)
     } catch (error) {
       if (config.coordination.store !== 'etcd' || !isEtcdDown(error, config)) throw error
       if (performance.now() - warnedAtMs >= ETCD_WARNING_INTERVAL_MS) {

@@ -357,8 +357,6 @@ export const limits = {
   recentWillIdsMax: 128,
   /** Wills of a node's own clients that await confirmation. Further ones wait for their turn, unless their client returns. */
   willsInFlightMax: 512,
-  /** Growth allowed to a large heap between major collections, while sessions load or the node is overloaded. */
-  busyHeapGrowthPercent: 50,
   /** Number and size of the delivered wills that a node keeps, to repeat one after an older status of its client. */
   deliveredWillsMax: 16_384,
   deliveredWillBytesMax: 1024,

@@ -128,9 +128,8 @@ export function nodeMemory(plan: CapacityPlan, structures: Structures, constants
   }
   // A promoted replica is a second broker whose sessions are all offline. Each worker may host one.
   const promoted = clients * persistentShare * offlineSessionBytes + sumOf(broker) - broker.queued
-  // The constants are sizes after a collection. In a storm, the heap grows by this much before the next one.
-  const garbage =
-    ((sessions.clients + sessions.wills + sessions.subscriptions) * limits.busyHeapGrowthPercent) / 100
+  // The constants are sizes after a collection. This reserve lets the heap grow by half in a storm; it grows further only into spare memory.
+  const garbage = (sessions.clients + sessions.wills + sessions.subscriptions) / 2
   const survivors = nodes / workers - 1
   return {
     process: memory.processMb * 1e6 + garbage + 2 * (writeBufferBytesFor(retained) - writeBufferBytesFor(0)),

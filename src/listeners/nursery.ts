@@ -1,21 +1,14 @@
+import { freemem, totalmem } from 'node:os'
 import { constants, PerformanceObserver, type NodeGCPerformanceDetail } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { limits } from '../../core/limits.ts'
+import { gauge } from '../../core/metric-builders.ts'
+import { thisMachine } from '../config/worker-count.ts'
+import { HeapGrowth, type Heap } from '../system/heap-growth.ts'
 
-/**
- * Growth allowed to a large heap between major collections. By default V8 lets a busy heap grow to four times its live size, and
- * the process keeps that memory.
- */
-const GROWTH_PERCENT_MIN = 20
-/**
- * Growth allowed to a small heap between major collections, capped at the heap's own size. V8's default, about 10 MB, would cause
- * several major collections per second under load.
- */
-const GROWTH_BYTES_MIN = 32 * 1024 * 1024
-/** The same two minimums while sessions load, when a major collection frees almost nothing, and while the node is overloaded. */
-const LOADING_GROWTH_PERCENT_MIN = limits.busyHeapGrowthPercent
-const LOADING_GROWTH_BYTES_MIN = 96 * 1024 * 1024
+const GROWTH_CHECK_INTERVAL_MS = 5000
+/** V8 begins incremental marking once 64 MiB have been allocated outside the heap. */
+const MARKING_TRIGGER_BYTES = 65 * 1024 * 1024
 
 /** V8's young generation. `empty` runs a minor collection. */
 export interface Nursery {
@@ -27,9 +20,26 @@ export interface Nursery {
 const UNTUNED: Nursery = { isHeapMarked: false, empty: () => undefined }
 
 let isTuningAllowed = false
-let isLoading = false
-let isOverloaded = (): boolean => false
 let instance: Nursery | undefined
+let growth: HeapGrowth | undefined
+
+export const heapGrowthMetric = gauge(
+  'heap_extra_growth_percent',
+  'Extra growth allowed to the heap between major collections. Above 0 while collection is costly and there is memory to spare.',
+  () => growth?.extraPercent ?? 0,
+)
+
+export const v8Heap: Heap = {
+  size: () => {
+    const { used_heap_size: usedBytes, heap_size_limit: limitBytes } = getHeapStatistics()
+    return { usedBytes, limitBytes }
+  },
+  freeMemoryShare: () =>
+    Math.min(process.availableMemory() / thisMachine().memoryBytes, freemem() / totalmem()),
+  setGrowth: percent => setFlagsFromString(`--heap-growing-percent=${percent}`),
+  // `gc` would mark the heap in one long pause. The buffer is never touched, so it takes no memory.
+  startMajorCollection: () => void Buffer.allocUnsafeSlow(MARKING_TRIGGER_BYTES),
+}
 
 /** Exposes `gc` and allows `nursery` to set V8 flags. Both affect the whole process, so an embedded node never calls this. */
 export function allowHeapTuning(): void {
@@ -41,22 +51,6 @@ export function allowHeapTuning(): void {
   setFlagsFromString('--no-expose-gc')
 }
 
-/** Lets the heap grow further between major collections while `load` runs. It takes effect once `nursery` has been called. */
-export async function withLoadingHeap<T>(load: () => Promise<T>): Promise<T> {
-  isLoading = true
-  try {
-    return await load()
-  } finally {
-    isLoading = false
-    if (instance !== undefined) tuneHeapGrowth()
-  }
-}
-
-/** In a reconnect storm, each attempt's socket lives long enough to be promoted, so major collections follow each other closely. */
-export function relaxHeapGrowthWhile(condition: () => boolean): void {
-  if (isTuningAllowed) isOverloaded = condition
-}
-
 /** Returns the young generation. Tuning begins at the first call, and modules that are loaded later may miss the compile cache. */
 export function nursery(): Nursery {
   return isTuningAllowed ? (instance ??= openNursery()) : UNTUNED
@@ -64,17 +58,17 @@ export function nursery(): Nursery {
 
 function openNursery(): Nursery {
   let isHeapMarked = false
+  growth = new HeapGrowth(v8Heap)
+  setInterval(() => growth?.check(performance.now()), GROWTH_CHECK_INTERVAL_MS).unref()
   new PerformanceObserver(list => {
     for (const entry of list.getEntries()) {
       const { kind } = (entry as PerformanceEntry & { detail: NodeGCPerformanceDetail }).detail
+      const isMajor = kind === constants.NODE_PERFORMANCE_GC_MAJOR
       if (kind === constants.NODE_PERFORMANCE_GC_INCREMENTAL) isHeapMarked = true
-      else if (kind === constants.NODE_PERFORMANCE_GC_MAJOR) {
-        isHeapMarked = false
-        tuneHeapGrowth()
-      } else if (isLoading || isOverloaded()) tuneHeapGrowth()
+      else if (isMajor) isHeapMarked = false
+      growth?.onPause(entry.startTime, entry.duration, isMajor)
     }
   }).observe({ entryTypes: ['gc'] })
-  tuneHeapGrowth()
   // V8 would collect a nursery that is 80 % full between two event-loop turns. See "CPU and memory" in docs/design/DECISIONS.md.
   setFlagsFromString('--no-minor-gc-task')
   return {
@@ -83,14 +77,4 @@ function openNursery(): Nursery {
     },
     empty: () => globalThis.gc?.({ type: 'minor' }),
   }
-}
-
-/** Sets the heap growth factor. It applies after the next major collection: V8 has already set the current limit. */
-function tuneHeapGrowth(): void {
-  const usedBytes = getHeapStatistics().used_heap_size
-  const percent =
-    isLoading || isOverloaded()
-      ? Math.max(LOADING_GROWTH_PERCENT_MIN, (100 * LOADING_GROWTH_BYTES_MIN) / usedBytes)
-      : Math.min(100, Math.max(GROWTH_PERCENT_MIN, (100 * GROWTH_BYTES_MIN) / usedBytes))
-  setFlagsFromString(`--heap-growing-percent=${Math.round(percent)}`)
 }

@@ -15,7 +15,7 @@ import { meshMetrics } from '../../mesh/mesh-metrics.ts'
 import type { OtlpSpanExporter } from '../../observability/otlp-span-exporter.ts'
 import { compileRules } from '../../rules/pipeline/rule-set.ts'
 import { Webhooks } from '../../webhooks/webhooks.ts'
-import { relaxHeapGrowthWhile } from '../../listeners/nursery.ts'
+import { heapGrowthMetric } from '../../listeners/nursery.ts'
 import { AdmissionControl } from '../admission/admission-control.ts'
 import { BrokerNode } from '../broker-node.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
@@ -68,7 +68,6 @@ export async function openBroker(
     ...(worker && { workers: worker.workers, hasDedicatedWorker: config.node.dedicatedIndexWorker }),
   }
   const admission = new AdmissionControl(ports)
-  relaxHeapGrowthWhile(() => admission.isOverloaded)
   const shedding = new LoadShedder(clock, admission)
   closers.add(() => shedding.stop())
   const shared = { ...ports, room, integrity, shedding, ...coordination }
@@ -123,6 +122,7 @@ export async function openBroker(
       portMetrics: [
         room.metrics,
         shedding.metrics,
+        heapGrowthMetric,
         storeMetrics(coordination.coordinationStore, coordination.storeSize),
         meshMetrics(mesh),
         webhooks.metrics,

@@ -11,7 +11,7 @@ import { errorMessage, GrapevineError } from '../../../../core/errors.ts'
 import type { Incarnation } from '../../../../core/ids.ts'
 import type { AccessRules } from '../../../../core/ports/access-policy.ts'
 import type { Logger } from '../../../../core/ports/logger.ts'
-import { nursery, withLoadingHeap } from '../../../listeners/nursery.ts'
+import { nursery } from '../../../listeners/nursery.ts'
 import { SystemClock } from '../../../system/system-clock.ts'
 import { SystemRandom } from '../../../system/system-random.ts'
 import { SystemResources } from '../../../system/system-resources.ts'
@@ -151,8 +151,7 @@ async function run(
   closers.add(() => progress.cancel())
   void host.stopRequest.then(() => broker.stop())
   nursery()
-  // The process ends with the failover, so it need not keep its heap small afterwards.
-  return withLoadingHeap(() => broker.ended)
+  return broker.ended
 }
 
 /** An invalid ACL file must not prevent a failover. A promoted replica serves no client, so nothing is delivered unchecked. */
