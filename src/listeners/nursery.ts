@@ -37,8 +37,12 @@ export const v8Heap: Heap = {
   freeMemoryShare: () =>
     Math.min(process.availableMemory() / thisMachine().memoryBytes, freemem() / totalmem()),
   setGrowth: percent => setFlagsFromString(`--heap-growing-percent=${percent}`),
-  // `gc` would mark the heap in one long pause. The buffer is never touched, so it takes no memory.
-  startMajorCollection: () => void Buffer.allocUnsafeSlow(MARKING_TRIGGER_BYTES),
+  shrink: () => {
+    // `gc` would mark the heap in one long pause. The buffer is never touched, so it takes no memory.
+    setFlagsFromString('--optimize-for-size')
+    Buffer.allocUnsafeSlow(MARKING_TRIGGER_BYTES)
+    setFlagsFromString('--no-optimize-for-size')
+  },
 }
 
 /** Exposes `gc` and allows `nursery` to set V8 flags. Both affect the whole process, so an embedded node never calls this. */

@@ -23,13 +23,15 @@ export interface Heap {
   freeMemoryShare(): number
   /** Applies after the next major collection: V8 has already set the current limit. */
   setGrowth(percent: number): void
-  startMajorCollection(): void
+  /** Starts a major collection that returns the freed memory to the system. */
+  shrink(): void
 }
 
 export class HeapGrowth {
   /** The part of the latest setting that exceeds the normal growth. */
   extraPercent = 0
   readonly #heap: Heap
+  #normalPercent: number
   #pauseShare = 0
   #pausedAtMs = 0
   #costlyUntilMs = -Infinity
@@ -37,10 +39,13 @@ export class HeapGrowth {
   #measuredAtMs = -Infinity
   /** The size at which the heap would be collected without extra growth; Infinity if V8's own limit has none. */
   #normalLimitBytes = Infinity
+  /** The heap has exceeded that size since it last shrank. V8 keeps the memory, even after an ordinary collection. */
+  #isEnlarged = false
 
   constructor(heap: Heap) {
     this.#heap = heap
-    this.#tune(false)
+    this.#normalPercent = normalPercent(heap.size().usedBytes)
+    heap.setGrowth(this.#normalPercent)
   }
 
   /** Minor pauses count too. They grow with the bytes that are promoted, and so announce a major collection in time. */
@@ -51,31 +56,33 @@ export class HeapGrowth {
     if (this.#pauseShare >= PAUSE_SHARE_MIN) this.#costlyUntilMs = startMs + COSTLY_MS
     if (isMajor) {
       const { usedBytes } = this.#heap.size()
-      this.#normalLimitBytes =
-        this.extraPercent > 0 ? usedBytes * (1 + normalPercent(usedBytes) / 100) : Infinity
+      this.#normalPercent = normalPercent(usedBytes)
+      this.#normalLimitBytes = this.extraPercent > 0 ? usedBytes * (1 + this.#normalPercent / 100) : Infinity
     }
-    const isCostly = startMs < this.#costlyUntilMs
-    if (isCostly && startMs - this.#measuredAtMs >= MEASUREMENT_MS) {
-      this.#freeShare = this.#heap.freeMemoryShare()
-      this.#measuredAtMs = startMs
-    }
-    if (isMajor || isCostly) this.#tune(isCostly)
+    if (isMajor || startMs < this.#costlyUntilMs) this.#tune(startMs)
   }
 
   /** Call periodically. It ends the extra growth, also on a node that has become too idle to cause a collection. */
   check(nowMs: number): void {
-    if (nowMs < this.#costlyUntilMs) return
-    if (this.extraPercent > 0) this.#tune(false)
-    if (this.#heap.size().usedBytes > this.#normalLimitBytes) this.#heap.startMajorCollection()
+    this.#tune(nowMs)
+    if (nowMs < this.#costlyUntilMs || !this.#isEnlarged) return
+    this.#isEnlarged = false
+    this.#normalLimitBytes = Infinity
+    this.#heap.shrink()
   }
 
-  #tune(isCostly: boolean): void {
-    const normal = normalPercent(this.#heap.size().usedBytes)
-    this.extraPercent = isCostly ? Math.max(0, this.#sparePercent() - normal) : 0
-    this.#heap.setGrowth(normal + this.extraPercent)
+  #tune(nowMs: number): void {
+    this.#isEnlarged ||= this.#heap.size().usedBytes > this.#normalLimitBytes
+    const sparePercent = nowMs < this.#costlyUntilMs ? this.#sparePercent(nowMs) : 0
+    this.extraPercent = Math.max(0, sparePercent - this.#normalPercent)
+    this.#heap.setGrowth(this.#normalPercent + this.extraPercent)
   }
 
-  #sparePercent(): number {
+  #sparePercent(nowMs: number): number {
+    if (nowMs - this.#measuredAtMs >= MEASUREMENT_MS) {
+      this.#freeShare = this.#heap.freeMemoryShare()
+      this.#measuredAtMs = nowMs
+    }
     const { usedBytes, limitBytes } = this.#heap.size()
     const withinLimit = (LIMIT_SHARE_MAX * limitBytes) / usedBytes - 1
     // If every process grew by this factor, together they would take half of the free memory. So workers need not know of each other.

@@ -27,29 +27,24 @@ describe('nursery()', () => {
   })
 })
 
-/** Script of an otherwise idle process: requests a major collection, and prints the kinds of collection up to its end. */
-const collecting = `
+/** Script of an otherwise idle process that shrinks its heap, and ends after the major collection. */
+const shrinking = `
   import { constants, PerformanceObserver } from 'node:perf_hooks'
   import { v8Heap } from ${JSON.stringify(new URL('../../src/listeners/nursery.ts', import.meta.url).href)}
   gc()
-  const alive = setTimeout(() => undefined, 60_000)
+  // Node reports a collection only when the event loop wakes.
+  const waking = setInterval(() => undefined, 10)
+  setTimeout(() => clearInterval(waking), 30_000).unref()
   new PerformanceObserver(list => {
-    for (const { detail: { kind } } of list.getEntries()) {
-      if (kind === constants.NODE_PERFORMANCE_GC_INCREMENTAL) console.log('marking')
-      if (kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue
-      console.log('major')
-      clearTimeout(alive)
-    }
+    if (list.getEntries().some(({ detail }) => detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR)) clearInterval(waking)
   }).observe({ entryTypes: ['gc'] })
-  v8Heap.startMajorCollection()
-  // V8 reports a collection only when the event loop wakes.
-  setInterval(() => undefined, 10).unref()
+  v8Heap.shrink()
 `
 
 describe('v8Heap', () => {
-  it('starts a major collection that marks incrementally', async () => {
-    const flags = ['--expose-gc', '--no-memory-reducer', '--input-type=module']
-    const { stdout } = await promisify(execFile)(process.execPath, [...flags, '--eval', collecting])
-    assert.match(stdout, /^(marking\n)+major\n$/)
+  it('shrinks by a collection that marks incrementally and reduces the memory', async () => {
+    const flags = ['--expose-gc', '--trace-gc', '--no-memory-reducer', '--input-type=module']
+    const { stdout } = await promisify(execFile)(process.execPath, [...flags, '--eval', shrinking])
+    assert.match(stdout, /Mark-Compact \(reduce\).* steps since start of marking/)
   })
 })

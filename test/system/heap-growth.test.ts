@@ -8,7 +8,7 @@ class FakeHeap implements Heap {
   limitMib = 10_000
   freeShare = 0.9
   percent = 0
-  collections = 0
+  shrinks = 0
   nowMs = 0
   readonly growth = new HeapGrowth(this)
 
@@ -24,8 +24,8 @@ class FakeHeap implements Heap {
     this.percent = percent
   }
 
-  startMajorCollection(): void {
-    this.collections++
+  shrink(): void {
+    this.shrinks++
   }
 
   /** Runs for five seconds, of which minor collections take `share`. */
@@ -79,7 +79,7 @@ describe('HeapGrowth', () => {
     assert.deepEqual([heap.percent, heap.growth.extraPercent], [20, 0])
   })
 
-  for (const workers of [1, 12]) {
+  for (const workers of [2, 12]) {
     it(`gives ${workers} workers that decide at the same time no more than half of the free memory`, () => {
       const [usedMib, freeMib] = [2400, 4800]
       Object.assign(heap, {
@@ -93,27 +93,37 @@ describe('HeapGrowth', () => {
     })
   }
 
-  it('ends the extra growth on an idle node, and has its garbage collected once', () => {
+  it('ends the extra growth on an idle node, and shrinks the heap once', () => {
     heap.run(0.05)
     heap.collect(200)
     heap.usedMib = 600
     heap.idle(5000)
-    assert.deepEqual([heap.percent, heap.collections], [300, 0])
+    assert.deepEqual([heap.percent, heap.shrinks], [300, 0])
     heap.idle(5000)
-    assert.deepEqual([heap.percent, heap.growth.extraPercent, heap.collections], [20, 0, 1])
+    assert.deepEqual([heap.percent, heap.growth.extraPercent, heap.shrinks], [20, 0, 1])
     heap.collect(500)
     heap.idle(5000)
-    assert.equal(heap.collections, 1)
+    assert.equal(heap.shrinks, 1)
   })
 
-  it('starts no collection before the normal growth is used up', () => {
+  it('shrinks a heap whose extra growth an ordinary collection has already emptied', () => {
+    heap.run(0.05)
+    heap.collect(200)
+    heap.usedMib = 800
+    heap.run(0.05)
+    heap.collect(200)
+    heap.idle(10_000)
+    assert.equal(heap.shrinks, 1)
+  })
+
+  it('does not shrink the heap before the normal growth is used up', () => {
     heap.run(0.05)
     heap.collect(200)
     heap.usedMib = 230
     heap.idle(60_000)
-    assert.equal(heap.collections, 0)
+    assert.equal(heap.shrinks, 0)
     heap.usedMib = 250
     heap.idle(5000)
-    assert.equal(heap.collections, 1)
+    assert.equal(heap.shrinks, 1)
   })
 })
