@@ -11,7 +11,7 @@ const PERCENT_MAX = 300
 /** Extra growth ends at this share of the heap limit, below every stage of `ResourceMonitor`, also on a node that runs etcd. */
 const LIMIT_SHARE_MAX = 0.4
 /** Collection is costly for `COSTLY_MS` after its pauses took this share of the time, in a moving average over `AVERAGE_MS`. */
-const PAUSE_SHARE_MIN = 0.02
+const PAUSE_SHARE_MIN = 0.03
 const AVERAGE_MS = 2000
 const COSTLY_MS = 10_000
 /** Measuring the free memory reads several files, so the result is reused for this long. */
