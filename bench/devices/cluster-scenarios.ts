@@ -2,8 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { cpuSecondsDuring } from '../load/cpu-meter.ts'
 import { startSettledCluster } from '../mesh/linked-nodes.ts'
 import type { RunningBroker } from '../peers/broker-peer.ts'
-import { nats, startNatsCluster } from '../peers/nats.ts'
-import { missingRabbitmq, startRabbitmqCluster } from '../peers/rabbitmq.ts'
+import { peerClusters, type PeerId } from '../peers/peer-clusters.ts'
 import { type Measurement, type RunContext, type Scenario, withFlags } from '../scenarios/scenario.ts'
 import { scoped } from '../scope.ts'
 import { deviceMetrics } from './device-scenarios.ts'
@@ -16,12 +15,6 @@ const guarantees = {
   durable: { title: 'QoS 1, persistent sessions', qos: 1, reconnectsPerSecond: 0 },
   qos2: { title: 'QoS 2, persistent sessions', qos: 2, reconnectsPerSecond: 0 },
 } as const
-
-const peers = {
-  nats: { name: 'NATS', start: startNatsCluster, requirement: { beside: nats } },
-  rabbitmq: { name: 'RabbitMQ', start: startRabbitmqCluster, requirement: { missing: missingRabbitmq } },
-}
-type PeerId = keyof typeof peers
 
 const idleMsMax = 10_000
 
@@ -60,7 +53,7 @@ function clusterScenario(
 
 /** Runs the workload on Grapevine and then on a cluster of the peer. */
 function compared(own: Scenario, peer: PeerId, workload: Workload): Scenario {
-  const { name, start, requirement } = peers[peer]
+  const { name, start, requirement } = peerClusters[peer]
   const columns = [
     [{ key: 'saturatedPerSecond', title: 'saturated', unit: '/s' }, `${peer}PerSecond`],
     [{ key: 'perBrokerCore', title: 'per core at the fixed rate', unit: '/s' }, `${peer}PerCore`],

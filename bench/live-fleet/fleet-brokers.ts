@@ -18,7 +18,7 @@ export interface FleetBrokers {
   readonly nodes: readonly RunningBroker[]
   /** Clients use TLS if this is set. */
   readonly certificate: Certificate | undefined
-  /** Absent if the brokers are independent. */
+  /** Absent for other brokers than Grapevine. */
   readonly cluster?: {
     /** Replicas that have been promoted. Each worker has its own. */
     failovers(): number

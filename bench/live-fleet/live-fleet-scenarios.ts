@@ -3,6 +3,7 @@ import { createCertificate } from '../peers/certificate.ts'
 import { etcd } from '../peers/etcd.ts'
 import { grapevine } from '../peers/grapevine.ts'
 import { mosquitto } from '../peers/mosquitto.ts'
+import { peerClusters, type PeerId } from '../peers/peer-clusters.ts'
 import { type RunContext, type Scenario, type ScenarioFlags, withFlags } from '../scenarios/scenario.ts'
 import { startGrapevines, startMosquittos } from './fleet-brokers.ts'
 import { type LiveFleetWorkload, measureLiveFleet } from './measure-live-fleet.ts'
@@ -123,6 +124,34 @@ async function measure(
   return measureLiveFleet(context, workload, brokers)
 }
 
+/** A storm without a backend, on a cluster of another broker. */
+function peerScenario(peer: PeerId): Scenario {
+  const { name, start, requirement } = peerClusters[peer]
+  return withFlags({ nodes: 3, devices: 18_000 }, ({ nodes, devices }) => {
+    const workload = {
+      devices,
+      rate: Infinity,
+      event: 'storm',
+      cleanSession: false,
+      hasBackend: false,
+    } as const
+    const { metrics } = sizedScenario(peer, name, workload, { ...workload, nodes, workers: 1 })
+    return {
+      id: `live-fleet-${peer}`,
+      title: `A fleet reconnects at once to ${name}`,
+      group: 'live-fleets',
+      description: `${devices} MQTT 3.1.1 devices with persistent sessions and retained wills on ${nodes} ${name} nodes with default settings, over TCP; all connections drop at once; nothing is pinned`,
+      metrics,
+      openFiles: Math.ceil(devices / nodes) + 1000,
+      against: 'own',
+      contestant: name,
+      ...requirement,
+      measure: async context =>
+        measureLiveFleet(context, workload, { nodes: await start(context, nodes), certificate: undefined }),
+    }
+  })
+}
+
 /** Fleets of devices that time out and retry. */
 export const liveFleetScenarios: readonly Scenario[] = [
   liveFleetScenario('live-fleet', 'A fleet reconnects at once', {}),
@@ -147,4 +176,6 @@ export const liveFleetScenarios: readonly Scenario[] = [
   withFlags({ nodes: 3, workers: 1, devices: 18_000, rate: 300 }, size =>
     sizedScenario('live-fleet-paced', 'A fleet reconnects at a fixed rate', { hasBackend: false }, size),
   ),
+  peerScenario('nats'),
+  peerScenario('rabbitmq'),
 ]

@@ -1,0 +1,10 @@
+import { nats, startNatsCluster } from './nats.ts'
+import { missingRabbitmq, startRabbitmqCluster } from './rabbitmq.ts'
+
+/** The other brokers that form a cluster. `requirement` makes a scenario skip one that is not installed. */
+export const peerClusters = {
+  nats: { name: 'NATS', start: startNatsCluster, requirement: { beside: nats } },
+  rabbitmq: { name: 'RabbitMQ', start: startRabbitmqCluster, requirement: { missing: missingRabbitmq } },
+}
+
+export type PeerId = keyof typeof peerClusters
