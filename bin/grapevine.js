@@ -19,7 +19,7 @@ const nodesPerNursery = 5
 const nursery = '--max-semi-space-size=' + Math.min(32, 8 * Math.ceil(nodesHere() / nodesPerNursery))
 
 // By default the heap may quadruple between the last collection during start-up and the next one, and the process keeps that memory.
-// The running node adjusts this figure (src/system/heap-growth.ts).
+// The running node adjusts this figure (src/listeners/heap-growth.ts).
 const growth = '--heap-growing-percent=50'
 
 // After one burst of messages has survived a collection, V8 would allocate all later ones in the old generation, where only a full mark

@@ -3,8 +3,7 @@ import { constants, PerformanceObserver, type NodeGCPerformanceDetail } from 'no
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { gauge } from '../../core/metric-builders.ts'
-import { thisMachine } from '../config/worker-count.ts'
-import { HeapGrowth, type Heap } from '../system/heap-growth.ts'
+import { HeapGrowth, type Heap } from './heap-growth.ts'
 
 const GROWTH_CHECK_INTERVAL_MS = 5000
 /** V8 begins incremental marking once 64 MiB have been allocated outside the heap. */
@@ -34,8 +33,10 @@ export const v8Heap: Heap = {
     const { used_heap_size: usedBytes, heap_size_limit: limitBytes } = getHeapStatistics()
     return { usedBytes, limitBytes }
   },
-  freeMemoryShare: () =>
-    Math.min(process.availableMemory() / thisMachine().memoryBytes, freemem() / totalmem()),
+  freeMemoryShare: () => {
+    const allowedBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity)
+    return Math.min(process.availableMemory() / allowedBytes, freemem() / totalmem())
+  },
   setGrowth: percent => setFlagsFromString(`--heap-growing-percent=${percent}`),
   shrink: () => {
     // `gc` would mark the heap in one long pause. The buffer is never touched, so it takes no memory.

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { HeapGrowth, type Heap } from '../../src/system/heap-growth.ts'
+import { HeapGrowth, type Heap } from '../../src/listeners/heap-growth.ts'
 
 const MIB = 2 ** 20
 
