@@ -105,6 +105,8 @@ export class QueueReader {
           this.#firstRead(queue)
           continue
         }
+        // A stopped reader loads nothing, which must not be taken for damage.
+        if (this.#isStopped) return
         // If messages were evicted or dropped during the read, loading nothing does not mean that a message is missing.
         if (!queue.wantsMore || queue.firstStored !== firstStored) continue
         if (isRetry && firstStored === missing) {

@@ -45,6 +45,25 @@ describe('QueueReader', () => {
     assert.equal(queue.storedCount, 0)
   })
 
+  for (const stoppedRead of [1, 2])
+    it(`reports no damage if it is stopped during read ${stoppedRead} of a message`, async () => {
+      const clock = new VirtualClock()
+      const queue = new DeliveryQueue({ messages: 0, bytes: 0, inflightBytes: 0 }, 2)
+      queue.addStored(0, 1)
+      let reads = 0
+      const readQueue = async (): Promise<readonly StoredQueueEntry[]> => {
+        if (++reads === stoppedRead) reader.stop()
+        return reads < stoppedRead ? [] : [message(0)]
+      }
+      const reported: number[] = []
+      const recoverQueued = async (_clientId: string, position: number) => reported.push(position) === 0
+      const journal = { appended: 1, committed: 1, onCommitted: () => undefined, readQueue, recoverQueued }
+      const reader = new QueueReader({ journal: { ...noDamage, ...journal }, clock, logger: silentLogger })
+      reader.read({ clientId: 'c', queue, pump: () => undefined })
+      await clock.advance(10)
+      assert.deepEqual([reported, reads, queue.storedCount], [[], stoppedRead, 1])
+    })
+
   it('calls back `whenAllRead`, but not `readBelow`, if the read of an entire queue fails', async () => {
     const clock = new VirtualClock()
     const queue = new DeliveryQueue({ messages: 0, bytes: 0, inflightBytes: 0 }, 2)
