@@ -109,7 +109,12 @@ export class BrokerQueues implements QueueControl, Feature {
       },
     })
     const links = new QueueChannel({ ...ports, channel: coordinator.channel })
-    this.partitionConnections = new PartitionConnections({ ...ports, links, find: name => this.#find(name) })
+    this.partitionConnections = new PartitionConnections({
+      ...ports,
+      links,
+      find: name => this.#find(name),
+      isDeleted: name => this.records.isKnown && !this.records.parts.has(name),
+    })
     this.connector = new QueueConnections({
       ...ports,
       partitions: this.partitionConnections,

@@ -17,6 +17,7 @@ const publication: Publication = {
 /** A node with a consumer whose queue is on `owner`. */
 class Scene {
   owner = 'a'
+  isDeleted = false
   readonly clock = new VirtualClock()
   readonly sent: (readonly [nodeId: string, frame: QueueFrame])[] = []
   readonly given: Delivery[] = []
@@ -26,6 +27,7 @@ class Scene {
     clock: this.clock,
     timeline: this.clock,
     journal: { appended: 0, committed: 0 },
+    isDeleted: () => this.isDeleted,
     find: () => Promise.resolve(this.owner),
     links: {
       send: (nodeId, frame) => {
@@ -77,6 +79,19 @@ describe('the consumer of a durable queue that another node owns', () => {
     scene.give('b', 2)
     assert.deepEqual(scene.given.map(({ position }) => position), [1, 2]) // prettier-ignore
     assert.equal(scene.sentTo('a', 'answer').length, 1)
+    scene.connections.stop()
+  })
+
+  it('forgets unconfirmed acknowledgements once their partition has been deleted', async () => {
+    const scene = new Scene()
+    await scene.clock.advance(1)
+    scene.give('a', 1)
+    scene.attachment.settle({ queueId: 'id', position: 1 }, 'done')
+    scene.isDeleted = true
+    await scene.clock.advance(5000)
+    scene.isDeleted = false
+    await scene.clock.advance(5000)
+    assert.deepEqual(scene.sentTo('a', 'finished'), [])
     scene.connections.stop()
   })
 

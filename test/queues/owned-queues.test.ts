@@ -32,4 +32,26 @@ describe('OwnedQueues', () => {
       }
       assert.deepEqual([lookups, claims], [2, failing === 'claim' ? [false, true] : [true]])
     })
+
+  it('forgets that it has looked up the owner of a queue that is deleted', async () => {
+    let lookups = 0
+    const parts = new Map<string, object>()
+    const ports = {
+      nodeId: 'a',
+      queues: { isKnown: true, parts },
+      candidates: () => ['a', 'b'],
+      canOwn: () => true,
+      sessions: { isServing: true, sessions: new Map() },
+      services: { ownership: { mayAcknowledge: () => true } },
+      ownerOf: () => Promise.resolve(++lookups && 'b'),
+    }
+    const owned = new OwnedQueues(ports as unknown as OwnedQueuesPorts)
+    for (const isDeclared of [true, true, false, true, true]) {
+      if (isDeclared) parts.set('q', { name: 'q' })
+      else parts.clear()
+      owned.reconcile()
+      await nextTurn()
+    }
+    assert.equal(lookups, 2)
+  })
 })

@@ -37,6 +37,8 @@ export interface PartitionConnectionsPorts {
   readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
   /** Resolves to the partition's owner, or to undefined if no reachable node owns it. */
   readonly find: (name: string) => Promise<NodeId | undefined>
+  /** True for a partition of a deleted queue, or one that a resize has ended. */
+  readonly isDeleted: (name: string) => boolean
 }
 
 export class PartitionConnections implements PartitionConnector {
@@ -61,7 +63,8 @@ export class PartitionConnections implements PartitionConnector {
       this.#confirm()
       this.attachAll()
       for (const queue of this.#pendingAcks.queuesSince(ports.clock.now() - CONFIRMED_MS))
-        void this.#resendAcks(queue)
+        if (ports.isDeleted(queue)) this.#pendingAcks.forget(queue)
+        else void this.#resendAcks(queue)
     })
   }
 

@@ -22,6 +22,10 @@ export class PendingAcks {
     if (pending?.size === 0) this.#byQueue.delete(queue)
   }
 
+  forget(queue: string): void {
+    this.#byQueue.delete(queue)
+  }
+
   /** Returns the partitions whose first pending acknowledgement was last added at `atMs` or earlier. */
   queuesSince(atMs: number): readonly string[] {
     return [...this.#byQueue].flatMap(([queue, pending]) => {

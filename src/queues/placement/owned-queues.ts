@@ -154,7 +154,10 @@ export class OwnedQueues {
       const session = sessions.sessions.get(queueClientId(name))
       const isDisowned = session instanceof QueueSession && session.isDisowned
       const declaration = isDisowned ? undefined : queues.parts.get(name)
-      if (declaration === undefined && session === undefined) this.#known.delete(name)
+      if (declaration === undefined && session === undefined) {
+        this.#known.delete(name)
+        this.#lookedUp.delete(name)
+      }
       if (!(session instanceof QueueSession)) {
         this.#close(name)
         this.#orphans.close(name)
