@@ -4,12 +4,15 @@ import type { ConnectorAdapters, ConnectorDriver, DriverContext } from '../../..
 import type { ConnectorDefinition } from '../../../core/ports/queues.ts'
 
 const ERROR_LENGTH_MAX = 500
+/** An error may still quote a secret that has just been rotated. */
+const VERSIONS_PER_SECRET = 8
 
 export class DriverLoader {
   readonly #adapters: ConnectorAdapters
   readonly #definition: ConnectorDefinition
   readonly #context: DriverContext
-  readonly #secrets = new Set<string>()
+  /** The latest values of each secret file. */
+  readonly #secrets = new Map<string, readonly string[]>()
   #loading: Promise<ConnectorDriver> | undefined
   #isStopped = false
   /** Undefined until `load` has succeeded. */
@@ -26,7 +29,8 @@ export class DriverLoader {
       ...context,
       readSecret: async file => {
         const secret = await adapters.readSecret(file)
-        if (secret !== '') this.#secrets.add(secret)
+        const earlier = (this.#secrets.get(file) ?? []).filter(other => other !== secret)
+        if (secret !== '') this.#secrets.set(file, [...earlier, secret].slice(-VERSIONS_PER_SECRET))
         return secret
       },
     }
@@ -41,7 +45,8 @@ export class DriverLoader {
   }
 
   redact(text: string): string {
-    const redacted = [...this.#secrets].reduce((rest, secret) => rest.replaceAll(secret, '***'), text)
+    const secrets = [...this.#secrets.values()].flat()
+    const redacted = secrets.reduce((rest, secret) => rest.replaceAll(secret, '***'), text)
     return printable(redacted, ERROR_LENGTH_MAX)
   }
 
