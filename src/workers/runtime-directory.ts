@@ -1,10 +1,10 @@
 /** A private directory for the Unix sockets that connect the processes of one node or `dev` cluster. */
-import { mkdtemp, open, readdir, rm } from 'node:fs/promises'
+import { hash } from 'node:crypto'
+import { mkdtemp, open, readdir, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { basename, join, resolve } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 
-const FALLBACK_PREFIX = 'sockets-'
 /** A socket path may have 103 bytes on macOS and 107 on Linux; this leaves room for a short socket name such as `.coordination`. */
 const PATH_BYTES_MAX = 80
 
@@ -20,8 +20,9 @@ export interface RuntimeDirectory {
  * DATA_DIR_UNWRITABLE if both fail.
  */
 export async function createRuntimeDirectory(dataDir: string): Promise<RuntimeDirectory> {
-  const path = await mkdtemp(resolve(tmpdir(), 'grapevine-'))
-    .catch(() => mkdtemp(resolve(dataDir, FALLBACK_PREFIX)))
+  const [preferred, fallback] = await prefixesFor(dataDir)
+  const path = await mkdtemp(preferred)
+    .catch(() => mkdtemp(fallback))
     .catch((error: unknown) => {
       throw new GrapevineError(
         'DATA_DIR_UNWRITABLE',
@@ -41,10 +42,18 @@ export async function createRuntimeDirectory(dataDir: string): Promise<RuntimeDi
   }
 }
 
-/** Removes socket directories left in `dataDir` by killed processes. Call it only while this node holds the lock on its local store. */
+/** Removes the socket directories that killed processes of this node have left. Call it only while the node holds the lock on its store. */
 export async function removeStaleRuntimeDirectories(dataDir: string, own: RuntimeDirectory): Promise<void> {
-  for (const name of await readdir(dataDir)) {
-    if (name.startsWith(FALLBACK_PREFIX) && name !== basename(own.path))
-      await rm(join(dataDir, name), { recursive: true, force: true })
-  }
+  for (const prefix of await prefixesFor(dataDir))
+    for (const name of await readdir(dirname(prefix)).catch(() => [])) {
+      const path = join(dirname(prefix), name)
+      if (path.startsWith(prefix) && path !== own.path) await rm(path, { recursive: true, force: true })
+    }
+}
+
+/** The data directory is identified by its inode, because containers that share a temporary directory may use the same path. */
+async function prefixesFor(dataDir: string): Promise<[preferred: string, fallback: string]> {
+  const { dev, ino } = await stat(dataDir, { bigint: true })
+  const id = hash('sha256', `${dev}/${ino}`, 'base64url').slice(0, 8)
+  return [resolve(tmpdir(), `grapevine-${id}-`), resolve(dataDir, 'sockets-')]
 }
