@@ -13,8 +13,8 @@ const FILLED_LIMITS = [
   'recentClientsMin',
   'topicCacheEntriesMax',
 ] as const
-const FILLING_RUN_MS = 86_400_000
-const DIVISOR_MAX = 32
+const FILLING_RUN_MS = 2 * 86_400_000
+const DIVISOR_MAX = 64
 
 export interface Horizon {
   readonly name: string

@@ -41,7 +41,7 @@ export const benchCommand = defineCommand({
         ...TEXT,
         describe: 'workers per machine; in worker-soak, it determines the share of one worker',
       })
-      .option('devices', { ...TEXT, describe: 'connected devices; in age, sleeping devices (default: 300)' })
+      .option('devices', { ...TEXT, describe: 'connected devices; in age, sleeping devices (default: 120)' })
       .option('rate', {
         ...TEXT,
         describe: 'messages per second in the fixed-rate phase; in live-fleet-paced, reconnects per second',
@@ -88,7 +88,7 @@ export const benchCommand = defineCommand({
           'bench age runs alone, and takes only --duration, --devices, --json, --html and --svg',
         )
       const { planAge, executeAge } = await import('../../bench/age/age-command.ts')
-      const plan = planAge(duration ?? '1h', wholeNumber('devices', argv.devices ?? '300', 10, 10_000), {
+      const plan = planAge(duration ?? '1h', wholeNumber('devices', argv.devices ?? '120', 10, 10_000), {
         json,
         html,
         svg,
