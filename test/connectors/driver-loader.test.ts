@@ -14,7 +14,11 @@ describe('DriverLoader', () => {
       readSecret: (file: string) => Promise.resolve(file === 'key' ? '<key>' : `<token ${version}>`),
       types: new Map([['sink', { createDriver }]]),
     }
-    const loader = new DriverLoader(adapters as unknown as ConnectorAdapters, { type: 'sink' }, {} as never)
+    const loader = new DriverLoader(
+      adapters as unknown as ConnectorAdapters,
+      { type: 'sink' } as never,
+      {} as never,
+    )
     await loader.load()
     assert.equal(loader.redact('<key> <token 99> <token 98> <token 0>'), '*** *** *** <token 0>')
   })
