@@ -287,8 +287,10 @@ export const limits = {
    * claims that are remembered because their writes may still be applied.
    */
   claimsWaitingMax: 250_000,
-  /** Queued ownership releases; a release beyond it leaves its record, which the next claim takes over. */
+  /** Queued ownership releases; a release beyond it leaves its record to the next claim or scan (PROTOCOL 4.5). */
   releasesWaitingMax: 250_000,
+  /** Pause before each scan for the session records that name this node but have no session (PROTOCOL 4.5). */
+  ownRecordScanIntervalMs: 86_400_000,
   /** Size of a control frame on the `session` channel, such as a request for a session; a longer one closes the link. */
   sessionFrameBytesMax: 4096,
   /** Average rate of session migration frames from one member; beyond it and the burst allowance, its link is closed. */
@@ -401,7 +403,7 @@ export const limits = {
   shownPayloadBytesMax: 4096,
   clientHistoryEventsPerClientMax: 20,
   clientHistoryEventsMax: 20_000,
-  /** Length at which the client history truncates a denied topic, and the names in a refused CONNECT. */
+  /** Length at which the client history truncates names, topics and details. */
   clientHistoryTextLengthMax: 512,
   listedRefusalsMax: 100,
   /** Events queued for one webhook; beyond it, or beyond `webhookBytesMax`, later ones are dropped (counted). */

@@ -27,6 +27,8 @@ import { reclaim } from './claim-reclaim.ts'
 import { ClaimRewrites } from './claim-rewrites.ts'
 import { countWrites, type ClaimStats } from './claim-stats.ts'
 import { firstClaim } from './claim-swap.ts'
+import { OwnRecordScan } from './own-record-scan.ts'
+import type { StoredOwnership } from '../records/session-record.ts'
 import type { Membership } from '../members/membership.ts'
 import type { Presence } from '../members/presence.ts'
 import type { OwnedSessions } from './owned-sessions.ts'
@@ -75,6 +77,7 @@ export class SessionClaims {
   readonly #contest: ContestContext
   readonly #releases: SessionReleases
   readonly #rewrites: ClaimRewrites
+  readonly #scan: OwnRecordScan
   readonly #policy: ClaimPolicy
   readonly #owned: OwnedSessions
   readonly #held: SessionHolder
@@ -124,6 +127,16 @@ export class SessionClaims {
     })
     this.#releases = new SessionReleases(context, keys)
     this.wills = new StoredWills({ ...context, self, rewrites: this.#rewrites })
+    this.#scan = new OwnRecordScan({
+      ...context,
+      memberCount: () => Math.max(1, membership.withPending().length),
+      isActive: () => presence.isActive() && !context.isSettling(),
+      onRecord: (clientId, record) => this.#releaseIfOrphaned(clientId, record),
+      onPassEnd: () => {
+        for (const clientId of this.#unsettled.keys())
+          if (!this.#isInUse(clientId)) this.#unsettled.delete(clientId)
+      },
+    })
     const contest = this.#contest
     this.#failoverWaits = new OwnerWaits(clock, node =>
       contest.liveIncarnation(node) === undefined
@@ -134,6 +147,7 @@ export class SessionClaims {
 
   start(incarnation: Incarnation, epoch: number): void {
     this.#self = { incarnation, epoch }
+    this.#scan.start()
   }
 
   onMembersChanged(): void {
@@ -301,6 +315,7 @@ export class SessionClaims {
     this.#failoverWaits.close()
     this.#linkWaits.close()
     this.#rewrites.close()
+    this.#scan.stop()
     return this.#releases.close()
   }
 
@@ -326,10 +341,25 @@ export class SessionClaims {
     return { token, modRevision, willKey: owned?.hasWill === true ? willKey : undefined }
   }
 
+  #isInUse(clientId: ClientId): boolean {
+    const isClaimed = this.#owned.get(clientId) !== undefined || this.#owned.claiming.has(clientId)
+    return isClaimed || this.#contest.hasState(clientId)
+  }
+
+  /** An earlier incarnation's will is left to the leader. One of this incarnation belongs to a CONNECT that was refused. */
+  #releaseIfOrphaned(clientId: ClientId, { token, modRevision, incarnation }: StoredOwnership): void {
+    const { keys, nodeId } = this.#context
+    if (incarnation > this.#self.incarnation || this.#isInUse(clientId) || this.#releases.isPending(clientId))
+      return
+    const willKey =
+      incarnation === this.#self.incarnation ? keys.will(nodeId, incarnation, clientId) : undefined
+    this.#addRelease(clientId, { token, modRevision, willKey })
+  }
+
   #addRelease(clientId: ClientId, release: Release): void {
     if (this.#releases.add(clientId, release)) return
     this.#context.logger.debug(
-      'too many pending releases; the session record stays until it is claimed again',
+      'too many pending releases; the session record stays until the next claim or scan',
       {
         event: 'session.release-skipped',
         clientId,

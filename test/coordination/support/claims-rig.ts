@@ -38,6 +38,8 @@ export class Claimant {
   mayTakeNow: (() => boolean) | undefined
   isNearlyFull = false
   isLinked = true
+  /** Client ids for which the node has neither a session nor a staged one. */
+  readonly stateless = new Set<ClientId>()
   isFailoverPending = false
   /** Sessions on its disk that this incarnation has not claimed. */
   readonly unclaimed: { readonly clientId: ClientId; readonly token: FencingToken }[] = []
@@ -59,7 +61,7 @@ export class Claimant {
     const held = {
       unclaimed: () => this.unclaimed,
       leaving: () => this.leaving,
-      expiryOf: () => 3600,
+      expiryOf: (clientId: ClientId) => (this.stateless.has(clientId) ? undefined : 3600),
       willOf: (clientId: ClientId) => this.wills.get(clientId),
     }
     this.claims = new SessionClaims({
@@ -89,7 +91,7 @@ export class Claimant {
       willPublisher: () => undefined,
       mayTakeFrom: () => this.mayTakeNow?.() ?? this.mayTake,
       isNearlyFull: () => this.isNearlyFull,
-      isStaged: () => true,
+      isStaged: clientId => !this.stateless.has(clientId),
       isLinked: () => this.isLinked,
       ask: () => {
         this.asks++
