@@ -31,7 +31,7 @@ interface ColdSession {
 
 export class ColdSessions {
   readonly #services: MqttServices
-  readonly #onLoaded: (session: Session) => void
+  readonly #onLoaded: (session: Session, disconnectedAtMs: number | undefined) => void
   /** The slot of each session's subscriptions in the routing index. The other fields are indexed by it too. */
   #slots: StringSlots | undefined
   #numbers = new Float64Array(0)
@@ -46,7 +46,10 @@ export class ColdSessions {
   /** No cold session expires earlier. */
   earliestExpiryMs = Infinity
 
-  constructor(services: MqttServices, onLoaded: (session: Session) => void) {
+  constructor(
+    services: MqttServices,
+    onLoaded: (session: Session, disconnectedAtMs: number | undefined) => void,
+  ) {
     this.#services = services
     this.#onLoaded = onLoaded
     this.#addedAtMs = Math.ceil(services.clock.now())
@@ -147,12 +150,11 @@ export class ColdSessions {
       will: undefined,
     })
     session.subscriptions.restorePacked(slot, subscriptionCount, this.#addedAtMs)
-    session.disconnectedAtMs ??= this.disconnectedAtMs
     session.outlived = this.outlived
     session.mayBeStale = true
     if (this.size > 0) this.#records[slot] = undefined
     else this.#free()
-    this.#onLoaded(session)
+    this.#onLoaded(session, this.disconnectedAtMs)
     return session
   }
 

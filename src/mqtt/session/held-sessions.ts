@@ -22,7 +22,7 @@ import { PayloadExpiry } from './payload-expiry.ts'
 import { SessionExpiry } from './session-expiry.ts'
 import type { Wills } from '../wills/wills.ts'
 import { evictOldest } from '../../../core/collections/evict-oldest.ts'
-import { limits } from '../../../core/limits.ts'
+import { limits, NEVER_EXPIRES } from '../../../core/limits.ts'
 import { TenantCounter } from '../../../core/directory/tenant-counter.ts'
 
 /** How long after a session's expiry `endIfOverdue` ends it. `endExpired` normally ends it within a second. */
@@ -30,6 +30,12 @@ const OVERDUE_MS = 2000
 
 /** CONNECTs that are at most this far apart count as concurrent, and either may take over the other. */
 const CONCURRENT_CONNECT_MS = 1000
+
+/** The rate at which `#unsavedDisconnects` is written. */
+const SAVES_PER_SECOND = 2000
+
+/** A request that is unconfirmed after this time was abandoned: its claim has ended long ago. */
+const CONFIRMATION_MS_MAX = 600_000
 
 export class HeldSessions implements SessionHolder {
   readonly #services: MqttServices
@@ -44,6 +50,8 @@ export class HeldSessions implements SessionHolder {
   readonly unsettled = new Set<Session>()
   /** Other nodes' requests that await confirmation. `hasConnected`: a client has connected here meanwhile. */
   readonly #unconfirmedRequests = new Map<ClientId, { readonly sinceMs: number; hasConnected: boolean }>()
+  /** Restored sessions whose stored record still says "connected". Until that is overwritten, every restart would restart their expiry. */
+  readonly #unsavedDisconnects: Session[] = []
   #isServing = false
   #isStopped = false
   queueCount = 0
@@ -61,9 +69,9 @@ export class HeldSessions implements SessionHolder {
     this.#wills = wills
     this.#orphans = orphans
     this.#pending = pending
-    this.cold = new ColdSessions(services, session => {
+    this.cold = new ColdSessions(services, (session, disconnectedAtMs) => {
       this.#byId.set(session.clientId, session)
-      this.wentOffline(session)
+      this.restored(session, disconnectedAtMs)
     })
     this.#payloadExpiry = new PayloadExpiry(services, this.#byId)
     this.#expiry = new SessionExpiry(services, {
@@ -136,6 +144,7 @@ export class HeldSessions implements SessionHolder {
   }
 
   expectConfirmation(clientId: ClientId): void {
+    this.#unconfirmedRequests.delete(clientId)
     this.#unconfirmedRequests.set(clientId, { sinceMs: this.#services.clock.now(), hasConnected: false })
     evictOldest(this.#unconfirmedRequests, limits.claimsWaitingMax)
   }
@@ -184,6 +193,23 @@ export class HeldSessions implements SessionHolder {
   endExpired(): void {
     this.#expiry.check()
     this.#payloadExpiry.check()
+    for (const session of this.#unsavedDisconnects.splice(-SAVES_PER_SECOND))
+      if (this.#byId.get(session.clientId) === session && isUnclaimed(session)) session.saveRecord()
+    const oldestMs = this.#services.clock.now() - CONFIRMATION_MS_MAX
+    for (const [clientId, { sinceMs }] of this.#unconfirmedRequests) {
+      if (sinceMs > oldestMs) break
+      this.#unconfirmedRequests.delete(clientId)
+    }
+  }
+
+  /** Call for a session from the journal. If its client was connected when the previous incarnation ended, it counts as offline since `sinceMs`. */
+  restored(session: Session, sinceMs = this.#services.timeline.now()): void {
+    // `PresenceEvents` saves the record itself, after it has reported the crash.
+    const mustSave =
+      session.expiryIntervalSeconds !== NEVER_EXPIRES && this.#services.options.presenceEvents !== true
+    if (session.disconnectedAtMs === undefined && mustSave) this.#unsavedDisconnects.push(session)
+    session.disconnectedAtMs ??= sinceMs
+    this.wentOffline(session)
   }
 
   /** Must be called when a client's session stays on this node without a connection. Compacts the session and registers it for expiry. */

@@ -213,9 +213,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     session.restore(stored)
     this.held.put(session)
     this.arrivals.restored(session, stored)
-    // If the process died while the client was connected, the disconnect counts from now.
-    session.disconnectedAtMs ??= this.#services.timeline.now()
-    this.held.wentOffline(session)
+    this.held.restored(session)
   }
 
   /** Returns the stored sessions that this incarnation has not claimed, except those whose verification is deferred. */

@@ -14,11 +14,13 @@ const EXPIRY_SECONDS = 700
 
 describe('Cold sessions', () => {
   let harness: MqttHarness
+  let store: MemoryStore
+  let clock: VirtualClock
   const held = () => harness.broker.sessions.held
 
   beforeEach(async () => {
-    const clock = new VirtualClock()
-    const store = new MemoryStore({ clock })
+    clock = new VirtualClock()
+    store = new MemoryStore({ clock })
     const journal = sessionJournal(store)
     const others = Array.from({ length: LOADED_AT_START }, (_, i) => `a-${i}`)
     for (const name of [...others, 'guest', 'reader']) {
@@ -55,6 +57,21 @@ describe('Cold sessions', () => {
     assert.equal(held().cold.size, 2)
     await harness.clock.advance(72_000)
     assert.deepEqual([held().size, harness.local.subscriptionCount], [0, 0])
+  })
+
+  it('count their expiry from the first restart after a crash, as loaded sessions do', async () => {
+    await harness.restore()
+    harness.broker.serve('0.0.0')
+    const restartedAtMs = ['a-0', 'guest'].map(clientId => held().get(clientId)?.disconnectedAtMs)
+    await harness.clock.advance(2000)
+    await clock.advance(1)
+    const stored = new Map<string, number | undefined>()
+    await sessionJournal(store).load(
+      ({ session }) => stored.set(session.clientId, session.disconnectedAtMs),
+      1,
+    )
+    assert(!restartedAtMs.includes(undefined))
+    assert.deepEqual([stored.get('a-0'), stored.get('guest')], restartedAtMs)
   })
 
   it('are loaded before the node serves if the heap might not hold them', async () => {
