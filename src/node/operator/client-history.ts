@@ -30,8 +30,9 @@ export class ClientHistory implements ClientEvents, ClientHistorySource {
     this.#clock = clock
   }
 
-  record(event: ClientEvent): void {
-    if ('filter' in event) return // subscriptions are not part of the history
+  record(given: ClientEvent): void {
+    if ('filter' in given) return // subscriptions are not part of the history
+    const event = withShortTexts(given)
     // A session that ends with its connection is already covered by the disconnect event.
     if (event.kind === 'session-ended' && event.why === 'connection') return
     const atMs = this.#clock.wallNow()
@@ -41,19 +42,15 @@ export class ClientHistory implements ClientEvents, ClientHistorySource {
   }
 
   /** Consecutive denials share an entry, so that they do not evict the client's other events. */
-  #recordDenial(atMs: number, denial: PublishDenied): void {
-    const event = { ...denial, topic: truncated(denial.topic) }
+  #recordDenial(atMs: number, event: PublishDenied): void {
     const last = this.historyOf(event.clientId).at(-1)
     if (last?.event.kind === event.kind) Object.assign(last, { atMs, event, count: (last.count ?? 1) + 1 })
     else this.#append({ atMs, event })
   }
 
-  #recordRefusal(atMs: number, refusal: ClientDisconnected): void {
-    const clientId = truncated(refusal.clientId)
-    const username = refusal.username && truncated(refusal.username)
-    const event = { ...refusal, clientId, username, detail: truncated(refusal.detail) }
+  #recordRefusal(atMs: number, event: ClientDisconnected): void {
     this.#append({ atMs, event })
-    const key = JSON.stringify([clientId, username, event.cause])
+    const key = JSON.stringify([event.clientId, event.username, event.cause])
     const count = (this.#refusals.get(key)?.count ?? 0) + 1
     this.#refusals.delete(key)
     evictOldest(this.#refusals.set(key, { atMs, event, count }), limits.listedRefusalsMax)
@@ -91,8 +88,15 @@ export class ClientHistory implements ClientEvents, ClientHistorySource {
   }
 }
 
-/** Copies the characters, because a slice would keep the whole text in memory. */
-function truncated(text: string): string {
+/** A client chooses its names and topics, and each can take 64 KiB. */
+function withShortTexts<Event extends ClientEvent>(event: Event): Event {
   const lengthMax = limits.clientHistoryTextLengthMax
-  return text.length > lengthMax ? Buffer.from(`${text.slice(0, lengthMax)}…`).toString() : text
+  let result = event
+  for (const field in event) {
+    const value = event[field]
+    // Copies the characters, because a slice would keep the whole text in memory.
+    if (typeof value === 'string' && value.length > lengthMax)
+      result = { ...result, [field]: Buffer.from(`${value.slice(0, lengthMax)}…`).toString() }
+  }
+  return result
 }

@@ -30,6 +30,19 @@ describe('ClientHistory', () => {
   const refuse = (clientId: string): void =>
     history.record({ ...endpoint, kind: 'refused', clientId, cause: 'lost', detail: '', dropped: 0 })
 
+  it('truncates the user name and the detail of an accepted client', () => {
+    const long = 'x'.repeat(65_000)
+    const ended = { kind: 'disconnected', clientId: 'pump', cause: 'lost', dropped: 0 } as const
+    history.record({ ...endpoint, ...ended, username: long, detail: long })
+    const short = `${long.slice(0, limits.clientHistoryTextLengthMax)}…`
+    assert.deepEqual(history.historyOf('pump')[0]?.event, {
+      ...endpoint,
+      ...ended,
+      username: short,
+      detail: short,
+    })
+  })
+
   it('counts consecutive denied messages in one entry, with a truncated topic', () => {
     happen('pump')
     for (let i = 0; i < 100; i++)
