@@ -197,7 +197,7 @@ export const limits = {
   retainedTombstoneMsMin: 30_000,
   /** Size of the LRU cache for payloads of large retained messages that other nodes store. */
   retainedCacheBytesMax: 64 * 1024 * 1024,
-  /** Size of the FIFO cache for retained messages whose payloads are on this node's disk; enough for 100,000 typical ones. */
+  /** Size of the FIFO cache for retained messages whose payloads are on this node's disk; at most an eighth of the heap. */
   retainedReadBytesMax: 96 * 1024 * 1024,
   /** From this many retained entries, more than that cache can hold, a node checkpoints its index and caches payloads only on reads. */
   retainedLargeStoreEntries: 200_000,

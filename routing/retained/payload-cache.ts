@@ -1,5 +1,8 @@
 import type { RetainedStamp } from '../../core/publication.ts'
 
+/** Memory per entry, in addition to its topic and payload. */
+const OVERHEAD_BYTES = 300
+
 interface Cached {
   readonly stamp: RetainedStamp
   readonly payload: Uint8Array
@@ -30,9 +33,9 @@ export class PayloadCache {
 
   set(topic: string, stamp: RetainedStamp, payload: Uint8Array): void {
     this.delete(topic)
-    if (payload.length > this.#bytesMax) return
+    if (bytesOf(topic, payload) > this.#bytesMax) return
     this.#cached.set(topic, { stamp, payload })
-    this.#byteCount += payload.length
+    this.#byteCount += bytesOf(topic, payload)
     if (this.#byteCount <= this.#bytesMax) return
     // Evict down to 99 % of the limit, so that eviction runs in batches; see `evictOldest`.
     for (const oldest of this.#cached.keys()) {
@@ -42,9 +45,15 @@ export class PayloadCache {
   }
 
   delete(topic: string): void {
-    this.#byteCount -= this.#cached.get(topic)?.payload.length ?? 0
+    const cached = this.#cached.get(topic)
+    if (cached === undefined) return
+    this.#byteCount -= bytesOf(topic, cached.payload)
     this.#cached.delete(topic)
   }
+}
+
+function bytesOf(topic: string, payload: Uint8Array): number {
+  return OVERHEAD_BYTES + topic.length + payload.length
 }
 
 export function isSame(a: RetainedStamp, b: RetainedStamp): boolean {

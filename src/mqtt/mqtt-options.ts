@@ -39,6 +39,8 @@ export interface MqttOptions {
   readonly queueDrop: 'newest' | 'oldest'
   readonly retainedMessagesMax: number
   readonly retainedBytesMax: number
+  /** Replaces `limits.retainedReadBytesMax`, which a small heap cannot hold. */
+  readonly retainedReadBytesMax?: number
   readonly retainedTombstoneTtlMs: number
   /** Replaces `limits.retainedTombstoneBytesMax`. Only the simulator and tests set it. */
   readonly retainedTombstoneBytesMax?: number | undefined

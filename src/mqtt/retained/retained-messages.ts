@@ -90,17 +90,20 @@ export class RetainedMessages implements RetainedReplica {
     this.#journal = journal
     this.#payloads = payloads
     this.#services = services
-    this.#stored = new StoredPayloads({
-      ...services,
-      retainedJournal: journal,
-      // The index stores cached messages as objects but may keep only metadata for the rest, so a cache change updates it.
-      onChanged: entry => {
-        // `release` and expiry keep the stamp, so the stamp alone does not show that the journal still has the payload.
-        const current = this.entryOf(entry.topic)
-        if (current === undefined || isAbsent(current) || isTombstone(current)) return
-        if (compareStamps(current.stamp, entry.stamp) === 0) this.#index.set(entry)
+    this.#stored = new StoredPayloads(
+      {
+        ...services,
+        retainedJournal: journal,
+        // The index stores cached messages as objects but may keep only metadata for the rest, so a cache change updates it.
+        onChanged: entry => {
+          // `release` and expiry keep the stamp, so the stamp alone does not show that the journal still has the payload.
+          const current = this.entryOf(entry.topic)
+          if (current === undefined || isAbsent(current) || isTombstone(current)) return
+          if (compareStamps(current.stamp, entry.stamp) === 0) this.#index.set(entry)
+        },
       },
-    })
+      services.options.retainedReadBytesMax,
+    )
     this.tombstones = new RetainedTombstones(index.newIndex(), services.options.retainedTombstoneBytesMax)
     this.latestChange = new LatestChange(journal)
     this.hybridClock = new HybridClock(services.clock)

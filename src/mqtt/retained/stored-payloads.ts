@@ -35,9 +35,9 @@ interface CachedPayload {
 
 /** Maximum number of topics per journal read. */
 const READ_MAX = 1000
-/** Memory overhead of a cached message, in addition to its payload. */
+/** Memory overhead of a cached message, in addition to its topic, properties and payload. */
 export const OVERHEAD_BYTES = 550
-/** `#cached` is compacted only once it has more than this many evicted items. */
+/** `#cached` is compacted only once its stale items take as much memory as this many with short topics. */
 const STALE_MIN = 1000
 
 export class StoredPayloads {
@@ -48,6 +48,7 @@ export class StoredPayloads {
   #first = 0
   #cachedCount = 0
   #cachedBytes = 0
+  #staleBytes = 0
   readonly #waiting: Reading[] = []
   #isReading = false
   /** The number of unfinished reads of each topic. */
@@ -100,10 +101,10 @@ export class StoredPayloads {
     if (entry.whole === undefined) return
     this.#cachedCount--
     this.#cachedBytes -= bytesOf(entry.whole)
+    this.#staleBytes += bytesOf(entry)
     entry.whole = undefined
     this.#components.onChanged(entry)
-    const staleCount = this.#cached.length - this.#first - this.#cachedCount
-    if (staleCount > Math.max(this.#cachedCount, STALE_MIN)) this.#compact()
+    if (this.#staleBytes > OVERHEAD_BYTES * Math.max(this.#cachedCount, STALE_MIN)) this.#compact()
   }
 
   /**
@@ -205,15 +206,14 @@ export class StoredPayloads {
       this.#first++
       this.forget(held.entry)
     }
-    if (this.#first > Math.max(this.#cachedCount, STALE_MIN)) this.#compact()
   }
 
   #compact(): void {
     this.#cached = this.#cached.slice(this.#first).filter(({ entry }) => entry.whole !== undefined)
-    this.#first = 0
+    this.#first = this.#staleBytes = 0
   }
 }
 
-function bytesOf({ payload }: RetainedEntry): number {
-  return payload.length + OVERHEAD_BYTES
+function bytesOf({ topic, properties, payload }: RetainedEntry): number {
+  return topic.length + (properties?.length ?? 0) + payload.length + OVERHEAD_BYTES
 }

@@ -215,6 +215,7 @@ function brokerOptions(config: NodeConfig): BrokerOptions {
       queueWindow: limits.queueWindow,
       retainedMessagesMax: config.retained.messagesMax,
       retainedBytesMax: config.retained.bytesMax,
+      retainedReadBytesMax: Math.min(limits.retainedReadBytesMax, getHeapStatistics().heap_size_limit / 8),
       subackBarrier: config.routing.subackBarrier,
       barrierTimeoutMs: config.routing.barrierTimeoutMs,
       retainedTombstoneTtlMs: config.retained.tombstoneTtlMs,

@@ -57,6 +57,15 @@ describe('StoredPayloads (retained-message payloads on disk, with a cache in mem
     assert.deepEqual([...new Set((await Promise.all(reads)).map(whole => whole?.payload))], [image.payload])
   })
 
+  it('counts long topics and properties towards its memory limit', async () => {
+    const properties = Buffer.alloc(2000)
+    const kept = Array.from({ length: 5 }, (_, i) =>
+      keep({ ...message(`${i}`.padEnd(1500, 't'), 'x'), properties }),
+    )
+    await clock.advance(5)
+    assert.equal(kept.filter(({ whole }) => whole !== undefined).length, 2)
+  })
+
   it('stays within its memory limit once the journal has committed, and reads the rest from disk', async () => {
     const kept = Array.from({ length: 50 }, (_, i) => keep(message(`t/${i}`)))
     assert(
