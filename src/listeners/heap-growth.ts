@@ -14,6 +14,8 @@ const LIMIT_SHARE_MAX = 0.4
 const PAUSE_SHARE_MIN = 0.03
 const AVERAGE_MS = 2000
 const COSTLY_MS = 10_000
+/** Shrinking pauses the node and slows it for a while, so it waits this much longer, in case the load returns. */
+const SHRINK_DELAY_MS = 50_000
 /** Measuring the free memory reads several files, so the result is reused for this long. */
 const MEASUREMENT_MS = 500
 
@@ -65,7 +67,7 @@ export class HeapGrowth {
   /** Call periodically. It ends the extra growth, also on a node that has become too idle to cause a collection. */
   check(nowMs: number): void {
     this.#tune(nowMs)
-    if (nowMs < this.#costlyUntilMs || !this.#isEnlarged) return
+    if (nowMs < this.#costlyUntilMs + SHRINK_DELAY_MS || !this.#isEnlarged) return
     this.#isEnlarged = false
     this.#normalLimitBytes = Infinity
     this.#heap.shrink()

@@ -100,7 +100,9 @@ describe('HeapGrowth', () => {
     heap.idle(5000)
     assert.deepEqual([heap.percent, heap.shrinks], [300, 0])
     heap.idle(5000)
-    assert.deepEqual([heap.percent, heap.growth.extraPercent, heap.shrinks], [20, 0, 1])
+    assert.deepEqual([heap.percent, heap.growth.extraPercent, heap.shrinks], [20, 0, 0])
+    heap.idle(50_000)
+    assert.equal(heap.shrinks, 1)
     heap.collect(500)
     heap.idle(5000)
     assert.equal(heap.shrinks, 1)
@@ -112,7 +114,7 @@ describe('HeapGrowth', () => {
     heap.usedMib = 800
     heap.run(0.05)
     heap.collect(200)
-    heap.idle(10_000)
+    heap.idle(60_000)
     assert.equal(heap.shrinks, 1)
   })
 
