@@ -191,6 +191,12 @@ export const limits = {
   changeLogEntriesMax: 4096,
   /** Message ids that `SeenJournal` keeps on disk, and as many for shared subscriptions. A restart forgets older ids. */
   seenIdsKeptMax: 65_536,
+  /** Periods in a node's retained coverage; beyond it the shortest gap between two of them is closed. */
+  coveragePeriodsMax: 64,
+  /** Incarnations whose latest retained digest time is kept, for their late wills. */
+  digestTimesMax: INCARNATIONS_MAX,
+  /** Pauses of its process that a `PauseDetector` keeps. Older ones count as running time. */
+  pausesMax: 32,
   /** Memory for tombstones of retained messages; beyond it the oldest are dropped as if they had expired (counted; PROTOCOL 10.2). */
   retainedTombstoneBytesMax: 64 * 1024 * 1024,
   /** Younger tombstones may exceed that limit: a deletion must reach all members, and their coverage must show it, before it is forgotten. */
@@ -199,6 +205,8 @@ export const limits = {
   retainedCacheBytesMax: 64 * 1024 * 1024,
   /** Size of the FIFO cache for retained messages whose payloads are on this node's disk; at most an eighth of the heap. */
   retainedReadBytesMax: 96 * 1024 * 1024,
+  /** That cache is compacted only once its stale items take as much memory as this many with short topics. */
+  retainedStalePayloadsMin: 1000,
   /** From this many retained entries, more than that cache can hold, a node checkpoints its index and caches payloads only on reads. */
   retainedLargeStoreEntries: 200_000,
   /** Unacknowledged batches of retained messages to one member; beyond it, messages are forwarded to that member one by one. */

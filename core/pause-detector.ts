@@ -1,9 +1,8 @@
+import { limits } from './limits.ts'
 import type { Clock } from './ports/clock.ts'
 
 /** A timer that runs later than this shows that its process was paused. Real timers may be 250 ms late by design. */
 export const PAUSE_MS_MIN = 500
-/** Older pauses count as running time. */
-const PAUSES_MAX = 32
 
 /**
  * Finds the periods in which this process did not run, from the gaps between the ticks of a periodic task.
@@ -28,7 +27,7 @@ export class PauseDetector {
     const fromMs = this.#tickedMs + this.#intervalMs
     const toMs = (this.#tickedMs = this.#clock.now())
     if (toMs - fromMs <= PAUSE_MS_MIN) return
-    if (this.#pauses.push({ fromMs, toMs }) > PAUSES_MAX) this.#pauses.shift()
+    if (this.#pauses.push({ fromMs, toMs }) > limits.pausesMax) this.#pauses.shift()
   }
 
   /** Returns for how long the process was paused during the last `periodMs`. */

@@ -1,5 +1,6 @@
 import type { CommandModule } from 'yargs'
 import { COMMAND_MISSING } from '../errors.ts'
+import { ageCommand } from './sim/age.ts'
 import { calibrateCommand } from './sim/calibrate.ts'
 import { capacityCommand } from './sim/capacity.ts'
 import { chaosCommand } from './sim/chaos.ts'
@@ -12,6 +13,7 @@ export const simCommand: CommandModule = {
   describe: 'Simulate clusters by running the production code with virtual time, network, etcd and disks',
   builder: yargs =>
     yargs
+      .command(ageCommand)
       .command(capacityCommand)
       .command(chaosCommand)
       .command(compareCommand)

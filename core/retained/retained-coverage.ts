@@ -4,6 +4,8 @@
  *
  * All times are wall clock ms, as in the messages' stamps.
  */
+import { limits } from '../limits.ts'
+
 export type Period = readonly [fromMs: number, toMs: number]
 
 export interface RetainedCoverage {
@@ -24,8 +26,6 @@ export function isReaderCoverage({ joinedMs, periods }: RetainedCoverage): boole
   return joinedMs === READER_COVERAGE.joinedMs && periods.length === 0
 }
 
-/** Beyond this many periods, the shortest gap between two of them is closed. */
-const PERIODS_MAX = 64
 /** A node may have missed changes for this long before it noticed a failure and ended its period. */
 const UNNOTICED_MS = 15_000
 
@@ -40,7 +40,7 @@ export function union(a: readonly Period[], b: readonly Period[]): Period[] {
     if (last !== undefined && fromMs <= last[1]) last[1] = Math.max(last[1], toMs)
     else merged.push([fromMs, toMs])
   }
-  while (merged.length > PERIODS_MAX) {
+  while (merged.length > limits.coveragePeriodsMax) {
     const gaps = merged.slice(1).map(([fromMs], index) => fromMs - (merged[index] as Period)[1])
     const index = gaps.indexOf(Math.min(...gaps))
     merged.splice(index, 2, [(merged[index] as Period)[0], (merged[index + 1] as Period)[1]])
@@ -114,7 +114,8 @@ export function encodeCoverage({ periods, forgottenMs, joinedMs }: RetainedCover
 /** Returns undefined if the bytes are malformed. */
 export function decodeCoverage(bytes: Uint8Array): RetainedCoverage | undefined {
   // The header takes the space of one period, and so does the mark that `CoverageTracker` may save.
-  if (bytes.length === 0 || bytes.length % 16 !== 0 || bytes.length > 16 * (PERIODS_MAX + 2)) return undefined
+  if (bytes.length === 0 || bytes.length % 16 !== 0 || bytes.length > 16 * (limits.coveragePeriodsMax + 2))
+    return undefined
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const [forgottenMs, joinedMs] = [view.getFloat64(0), view.getFloat64(8)]
   const periods: Period[] = []

@@ -347,7 +347,7 @@ export class RetainedSync {
   #onDigest(nodeId: NodeId, peer: SyncPeer, digest: Digest): void {
     const { checksum, wallMs, count } = digest
     this.lastDigestMs.set(peer.member.incarnation, wallMs)
-    evictOldest(this.lastDigestMs, limits.seenIncarnationsMax)
+    evictOldest(this.lastDigestMs, limits.digestTimesMax)
     // The digest spent time in transit, so the peer's clock is ahead by at least this much.
     const aheadMs = wallMs - this.#clock.wallNow()
     if (aheadMs > STAMP_AHEAD_MS_MAX) {

@@ -11,6 +11,7 @@ import { isolated } from '../world/ambient.ts'
 import { EventsExhausted } from '../ports/virtual-clock.ts'
 import type { LatencyProfile } from '../world/network-conditions.ts'
 import { World } from '../world/world.ts'
+import { clockAheadOf, clusterOutcome } from './cluster-outcome.ts'
 import { ConnectorWorkload, simulatedConnectors } from './connector-workload.ts'
 import { ConsumerWorkload } from './consumer-workload.ts'
 import {
@@ -31,9 +32,8 @@ import {
   waitForEmptyReaders,
   watchSharing,
 } from './index-sharing.ts'
-import { commonPause } from './machine-faults/common-pause.ts'
 import { planMisconfigurations } from './misconfiguration-plan.ts'
-import { droppedOf, finalStateOf, readRetained, watchOwnerships } from './observations.ts'
+import { readRetained, watchOwnerships } from './observations.ts'
 import { ProbeWorkload } from './probe-workload.ts'
 import { QueueWorkload, simulatedQueues } from './queue-workload.ts'
 import { watchQueues } from './queue-watch.ts'
@@ -119,10 +119,6 @@ type Ending = Pick<Outcome, 'unsettled' | 'retained'>
 
 /** Fault-free time at the start, in which clients connect and create their sessions. */
 const QUIET_MS = 6000
-/** Time for links to recover and queues to drain after a fault ends. */
-const RECOVERY_MS = 8000
-/** Seconds that a clogged link may need to drain its backlog, per second for which it was clogged. */
-const CLOG_BACKLOG_FACTOR = 3
 /** Event budget per node and virtual minute, well above normal use. Each run gets one more minute's budget for settling. */
 const EVENTS_PER_NODE_MINUTE_MAX = 300_000
 const STRATEGIES = ['round-robin', 'random', 'local-first', 'sticky', 'hash-topic'] as const
@@ -237,15 +233,8 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
   }
   const warnings =
     probes && unsettled.length === 0 ? await remainingWarnings(world, !faults.every(isDiskFault)) : []
-  const plannedFaults = faults.map(fault => ({
-    fromMs: fault.atMs,
-    toMs:
-      fault.atMs +
-      fault.durationMs * (fault.kind === 'clogged-link' ? 1 + CLOG_BACKLOG_FACTOR : 1) +
-      RECOVERY_MS,
-    isCommonPause: fault.kind === 'machine' && fault.name === commonPause.name,
-  }))
   const outcomeNow = (): Outcome => ({
+    ...clusterOutcome(world, faults),
     history,
     work,
     connectors: connectorWork?.outcome,
@@ -255,34 +244,9 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     consumers: consumers?.history,
     availability: probes && { ...probes.outcome(faults), warnings },
     namespaces,
-    uncaughtErrors: world.uncaughtErrors,
     unsettled,
-    dropped: droppedOf(world),
     retained,
     ownerships,
-    storeReplacedMs: world.storeReplacedMs,
-    erasedWills: world.erasedWills,
-    plannedFaults,
-    faultPeriods: [
-      ...plannedFaults,
-      // Also count observed congestion: the traffic burst after a partition can keep a clogged link busy for longer than estimated above.
-      ...world.conditions.congestionPeriods.map(({ fromMs, toMs }) => ({ fromMs, toMs: toMs + RECOVERY_MS })),
-      // Count peer lag as a fault: a slow network alone can cause it, and a sender then avoids that peer's shared-subscription members.
-      ...world.peerLagTimesMs.map(atMs => ({ fromMs: atMs, toMs: atMs + RECOVERY_MS })),
-    ],
-    incarnations: world.incarnations,
-    renewals: world.renewals,
-    servedDamaged: world.servedDamaged,
-    nodes: world.nodes.map(node => finalStateOf(world, node)),
-    starts: world.starts,
-    permanentEnds: world.permanentEnds,
-    clockAheadMs: clockAheadOf(faults),
-    downtimeErrorMs: world.downtimeErrorMs,
-    lateTails: world.lateTails.all,
-    interruptedTails: world.interruptedTails.all,
-    incompleteTails: world.incompleteTails.all,
-    repairsMs: world.repairsMs,
-    endMs: clock.now(),
   })
   const outcome = await afterWillDeadlines(world, outcomeNow)
   const exemptions: Exemption[] = []
@@ -406,12 +370,7 @@ function makeWorld({
   })
 }
 
-/** Returns the largest clock jump in either direction: one clock behind is equivalent to the others being ahead. */
-function clockAheadOf(faults: readonly Fault[]): number {
-  return Math.max(0, ...faults.map(fault => (fault.kind === 'clock-jump' ? Math.abs(fault.byMs) : 0)))
-}
-
-function stackOf(reason: unknown): string {
+export function stackOf(reason: unknown): string {
   return reason instanceof Error
     ? (reason.stack ?? reason.message).split('\n').slice(0, 6).join(' | ')
     : String(reason)

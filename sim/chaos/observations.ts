@@ -65,10 +65,13 @@ export async function readRetained(
     )
     client.subscribe({ filter, qos: 1, barrier: 'local' })
     client.connect()
-    return history
+    return { client, history }
   })
   await world.clock.advance(SETTLE_STEP_MS)
-  return readers.map(({ deliveries }) => new Map(deliveries.map(({ topic, payload }) => [topic, payload])))
+  for (const { client } of readers) client.disconnect()
+  return readers.map(
+    ({ history }) => new Map(history.deliveries.map(({ topic, payload }) => [topic, payload])),
+  )
 }
 
 export function droppedOf(world: World): Record<string, number> {

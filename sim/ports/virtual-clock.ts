@@ -63,6 +63,11 @@ export class VirtualClock implements Clock {
     this.#wallOffsetMs += byMs
   }
 
+  /** Moves the time forward without running a task. The next `advance` runs those that are overdue, at the new time. */
+  skip(ms: number): void {
+    this.#nowMs += ms
+  }
+
   schedule(delayMs: number, task: () => void): Timer {
     return this.#add(delayMs, 0, task)
   }

@@ -59,6 +59,11 @@ export class ClientSocket {
     this.stream = this.#makeStream()
   }
 
+  /** True if both sides have closed the connection. */
+  get isClosed(): boolean {
+    return this.#isServerClosed && this.#isClientClosed
+  }
+
   /** Sends bytes from the client. `onRead` is called when the broker reads them. */
   send(bytes: Uint8Array, onRead: () => void = () => undefined): void {
     if (this.#isClientClosed) return

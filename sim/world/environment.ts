@@ -49,6 +49,8 @@ export interface WorldOptions {
   readonly copies?: number
   /** Minimum number of in-sync replicas, as in `sessions.inSyncReplicasMin`. */
   readonly copiesMin?: number
+  /** True if nodes delete the replicas that they no longer need to host, which takes ten minutes. */
+  readonly deletesReplicas?: boolean
   /** Durable queues that every node declares. Default: none. */
   readonly queues?: readonly QueueOptions[]
   /** Enables the directory and tenants. `acls` apply besides the roles, like an ACL file or an `authorize` hook. */
@@ -125,6 +127,7 @@ export abstract class Environment {
   readonly mode: SubscriptionMode
   readonly copies: number
   readonly copiesMin: number
+  readonly deletesReplicas: boolean
   readonly queues: readonly QueueOptions[]
   readonly users: WorldOptions['users']
   readonly autoSubscribe: AutoSubscribe
@@ -157,6 +160,7 @@ export abstract class Environment {
     mode,
     copies = 1,
     copiesMin = 1,
+    deletesReplicas = false,
     queues = [],
     users,
     autoSubscribe = [],
@@ -174,6 +178,7 @@ export abstract class Environment {
     this.cluster = cluster
     this.copies = copies
     this.copiesMin = copiesMin
+    this.deletesReplicas = deletesReplicas
     this.queues = queues
     this.users = users
     this.autoSubscribe = autoSubscribe

@@ -7,7 +7,7 @@ import type { MeshContext, MeshTransport } from './mesh-network.ts'
 import { Pipe } from './pipe.ts'
 
 interface Server {
-  readonly transport: MeshTransport
+  readonly transport: Pick<MeshTransport, 'nodeId' | 'clock'>
   readonly respond: (request: Uint8Array) => Promise<Uint8Array>
 }
 
@@ -25,6 +25,14 @@ export class RequestNetwork {
       ask: (nodeId, request) => this.#ask(transport, nodeId, request),
       serve: respond => this.#servers.set(transport.self.peerId, { transport, respond }),
     }
+  }
+
+  /** Lets a broker that has ended be garbage-collected. Requests to it time out. */
+  leave({ self, nodeId, clock }: MeshTransport): void {
+    this.#servers.set(self.peerId, {
+      transport: { nodeId, clock },
+      respond: () => new Promise(() => undefined),
+    })
   }
 
   async #ask(from: MeshTransport, nodeId: NodeId, request: Uint8Array): Promise<Uint8Array> {

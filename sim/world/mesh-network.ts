@@ -42,6 +42,8 @@ export class MeshNetwork {
   readonly features = new Map<NodeId, number>()
   /** The machine of each worker. Workers of one machine share an address, which makes them siblings. */
   readonly machines = new Map<NodeId, string>()
+  /** Bytes sent on the `session` channel, which carries migrations. */
+  sessionBytes = 0
   readonly #context: MeshContext
   readonly #transports = new Map<string, MeshTransport>()
   #made = 0
@@ -83,6 +85,11 @@ export class MeshNetwork {
     here.join(there)
     there.join(here)
     return true
+  }
+
+  /** Restarts the idle timeout of every link. */
+  keepAlive(): void {
+    for (const transport of this.#transports.values()) transport.keepAlive()
   }
 
   forget(transport: MeshTransport): void {
@@ -188,15 +195,15 @@ class LinkEnd {
       this.close()
       return
     }
-    this.#pipe('control').push(HEARTBEAT_BYTES, () => this.#other.arrive(() => this.#other.#markReceived()))
+    this.#pipe('control').push(HEARTBEAT_BYTES, () => this.#other.arrive(() => this.#other.markReceived()))
   }
 
-  #markReceived(): void {
+  markReceived(): void {
     this.#lastReceivedMs = this.owner.clock.now()
   }
 
   #receive(channel: PeerChannel, frame: Uint8Array): void {
-    this.#markReceived()
+    this.markReceived()
     if (this.#state !== 'up') return
     this.owner.frameListeners.get(channel)?.(this.peer, frame)
   }
@@ -305,6 +312,10 @@ export class MeshTransport implements PeerTransport {
     this.#dialSoon(true)
   }
 
+  keepAlive(): void {
+    for (const end of this.#ends.values()) end.markReceived()
+  }
+
   hasEndTo(peerId: string): boolean {
     return this.#ends.has(peerId)
   }
@@ -339,7 +350,9 @@ export class MeshTransport implements PeerTransport {
   }
 
   send(nodeId: NodeId, channel: PeerChannel, frame: Uint8Array): boolean {
-    return this.#upEnd(nodeId)?.send(channel, frame) === true
+    const isSent = this.#upEnd(nodeId)?.send(channel, frame) === true
+    if (isSent && channel === 'session') this.#network.sessionBytes += frame.length
+    return isSent
   }
 
   /** Sends `head` and `source[start, end)` as one frame, without coalescing consecutive calls. */

@@ -12,6 +12,8 @@ export class ProcessClock implements Clock {
   readonly #onThrown: (error: unknown) => void
   #state: 'running' | 'stopped' | 'dead' = 'running'
   #held: (() => void)[] = []
+  /** The task of every timer that may still fire. */
+  readonly #tasks = new Map<ProcessTimer, () => void>()
   #stoppedAtMs = 0
   #suspendedMs = 0
   #wallOffsetMs: number
@@ -31,6 +33,10 @@ export class ProcessClock implements Clock {
     return this.#state === 'stopped'
   }
 
+  get pendingTasks(): readonly (() => void)[] {
+    return [...this.#tasks.values()]
+  }
+
   now(): number {
     return this.#world.now() - this.#suspendedMs
   }
@@ -48,20 +54,16 @@ export class ProcessClock implements Clock {
   }
 
   schedule(delayMs: number, task: () => void): Timer {
-    const timer = new ProcessTimer()
-    this.#arm(timer, this.now() + Math.max(0, delayMs), task)
+    const timer = new ProcessTimer(this.#tasks, task)
+    this.#arm(timer, this.now() + Math.max(0, delayMs))
     return timer
   }
 
   /** Repeats the task. As with real timers, ticks missed while the process was paused collapse into one. */
   repeat(intervalMs: number, task: () => void): Timer {
     if (!(intervalMs > 0)) throw new Error(`interval must be > 0 ms, got ${intervalMs}`)
-    const timer = new ProcessTimer()
-    const again = (): void => {
-      this.#arm(timer, this.now() + intervalMs, again)
-      task()
-    }
-    this.#arm(timer, this.now() + intervalMs, again)
+    const timer = new ProcessTimer(this.#tasks, task)
+    this.#arm(timer, this.now() + intervalMs, intervalMs)
     return timer
   }
 
@@ -98,18 +100,23 @@ export class ProcessClock implements Clock {
   kill(): void {
     this.#state = 'dead'
     this.#held = []
+    this.#tasks.clear()
   }
 
-  #arm(timer: ProcessTimer, dueMs: number, task: () => void): void {
+  #arm(timer: ProcessTimer, dueMs: number, intervalMs?: number): void {
     this.#world.schedule(dueMs - this.now(), () => {
-      if (timer.isCancelled) return
-      this.deliver(() => {
-        if (timer.isCancelled) return
-        // A suspension halts this clock, so the timer may not be due yet and must then be scheduled again.
-        if (this.now() < dueMs - 1e-6) this.#arm(timer, dueMs, task)
-        else task()
-      })
+      if (this.#tasks.has(timer)) this.deliver(() => this.#fire(timer, dueMs, intervalMs))
     })
+  }
+
+  #fire(timer: ProcessTimer, dueMs: number, intervalMs: number | undefined): void {
+    const task = this.#tasks.get(timer)
+    if (task === undefined) return
+    // A suspension halts this clock, so the timer may not be due yet and must then be scheduled again.
+    if (this.now() < dueMs - 1e-6) return this.#arm(timer, dueMs, intervalMs)
+    if (intervalMs === undefined) timer.cancel()
+    else this.#arm(timer, this.now() + intervalMs, intervalMs)
+    task()
   }
 
   /** Runs held tasks one per world event, so that promises settle between them. */
@@ -133,9 +140,13 @@ export class ProcessClock implements Clock {
 }
 
 class ProcessTimer implements Timer {
-  isCancelled = false
+  readonly #tasks: Map<ProcessTimer, () => void>
+
+  constructor(tasks: Map<ProcessTimer, () => void>, task: () => void) {
+    this.#tasks = tasks.set(this, task)
+  }
 
   cancel(): void {
-    this.isCancelled = true
+    this.#tasks.delete(this)
   }
 }

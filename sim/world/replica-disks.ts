@@ -50,6 +50,10 @@ export class ReplicaDisks {
     }
   }
 
+  get all(): readonly CrashDisk[] {
+    return [...this.#disks.values()]
+  }
+
   of(nodeId: NodeId): CrashDisk | undefined {
     return this.#disks.get(nodeId)
   }

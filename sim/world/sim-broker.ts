@@ -13,8 +13,10 @@ import type {
 } from '../../core/ports/replication/store-replication.ts'
 import { BrokerNode } from '../../src/node/broker-node.ts'
 import { continuedTimeline } from '../../src/node/replication/promoted-replica.ts'
+import { ReplicaCleanup } from '../../src/node/replication/replica-cleanup.ts'
 import { LingeringStore } from '../../src/storage/lingering-store.ts'
 import { PacedStore } from '../../src/storage/paced-store.ts'
+import type { GuardedReplicaStores } from '../../src/storage/replication/guarded-replica-stores.ts'
 import { storeJournals } from '../../src/storage/store-journals.ts'
 import type { Environment } from './environment.ts'
 import type { GossipMember } from './gossip-network.ts'
@@ -51,12 +53,16 @@ export interface SimBrokerOptions {
   readonly transport: MeshTransport
   readonly replication?: StoreReplication | undefined
   readonly promotedReplicas?: PromotedReplicas | undefined
+  /** The stores of the replicas that the broker hosts. */
+  readonly places?: GuardedReplicaStores | undefined
 }
 
 export class SimBroker {
   readonly broker: BrokerNode
   /** Call once this broker's replica is promoted. From then on, the fencing checker sees when it acts. */
   readonly notePromotion: () => void
+  /** Call once the broker has joined the cluster. */
+  readonly startReplicaCleanup: () => void
   readonly transport: MeshTransport
   readonly storeClient: StoreClient
   readonly store: Store
@@ -64,6 +70,7 @@ export class SimBroker {
   readonly restartNotice: RestartNotice | undefined
   readonly #world: Environment
   readonly #gossip: GossipMember
+  readonly #storeSize: StoreSize
 
   constructor(world: Environment, options: SimBrokerOptions) {
     const {
@@ -142,18 +149,27 @@ export class SimBroker {
       world.onPromoted(this.broker)
       logActions(this.broker, leaseLog)
     }
+    this.startReplicaCleanup = () => {
+      const [{ places }, { coordinator }] = [options, this.broker]
+      if (!world.deletesReplicas || !replication || !promotedReplicas || !places) return
+      const ports = { store: guard, keys, clock, random, logger }
+      new ReplicaCleanup({ ...ports, nodeId, coordinator, replication, promotedReplicas, places })
+    }
     this.transport = transport
     this.storeClient = storeClient
     this.store = store
     this.#world = world
     this.#gossip = gossip
+    this.#storeSize = storeSize
   }
 
   /** Disconnects the broker from peers, gossip and the coordination store, as the end of its process would. */
   crash(): void {
     this.transport.crash()
     this.storeClient.crash()
+    this.#storeSize.close()
     this.#world.gossip.leave(this.#gossip)
+    this.#world.requests.leave(this.transport)
   }
 }
 

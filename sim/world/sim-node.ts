@@ -92,6 +92,10 @@ export class SimNode {
     return this.#process?.broker
   }
 
+  get process(): SimProcess | undefined {
+    return this.#process
+  }
+
   /** True if a process exists, running or paused. False while a starting process still determines its member name. */
   get isRunning(): boolean {
     return this.#process !== undefined
@@ -237,6 +241,7 @@ export class SimNode {
       .then(() => {
         this.#lastName = name
         broker.onFailed(onFailed)
+        main.startReplicaCleanup()
       })
       .catch((error: unknown) => clock.deliver(() => end(`failed to start: ${errorMessage(error)}`)))
   }
@@ -250,7 +255,9 @@ export class SimNode {
     }: Pick<SimBrokerOptions, 'integrity' | 'clock' | 'logger' | 'transport'>,
     store: ReplicatedStore,
     running: Set<SimBroker>,
-  ): Pick<SimBrokerOptions, 'replication' | 'promotedReplicas'> & { readonly store: ReplicatedStore } {
+  ): Pick<SimBrokerOptions, 'replication' | 'promotedReplicas' | 'places'> & {
+    readonly store: ReplicatedStore
+  } {
     const disks = this.#replicaDisks.places(clock)
     const places = new GuardedReplicaStores(disks)
     const context = {
@@ -305,7 +312,7 @@ export class SimNode {
           )
       },
     }
-    return { store, replication, promotedReplicas }
+    return { store, replication, promotedReplicas, places }
   }
 
   /** If `name` is this node's current member name, records in `World.permanentEnds` that its sessions might not resume from its disk. */

@@ -82,6 +82,10 @@ export class StoreClient implements CoordinationStore {
     this.#responses = this.#openPipe(STORE, site)
   }
 
+  get watchers(): readonly CoordinationWatcher[] {
+    return Array.from(this.#watched, ({ watcher }) => watcher)
+  }
+
   get(key: string): Promise<{ entry: CoordinationEntry | undefined; revision: number }> {
     const { state } = this.#context.service
     return this.#request(() => ({ entry: state.get(key), revision: state.revision }))

@@ -15,6 +15,7 @@ export class World extends Environment {
   /** The workers of all machines, including added ones. */
   readonly nodes: SimNode[] = []
   readonly #workerCount: number
+  #machinesAdded = 0
   readonly #hasDedicatedWorkers: boolean
   /** By payload, when a replacement of the store erased the will of a process that had already ended. */
   readonly erasedWills = new Map<string, number>()
@@ -29,13 +30,18 @@ export class World extends Environment {
 
   /** Adds a machine and returns its workers, which are not started. */
   addMachine(): readonly SimNode[] {
-    const machine = `node-${this.nodes.length / this.#workerCount}`
+    const machine = `node-${this.#machinesAdded++}`
     const ids = Array.from({ length: this.#workerCount }, (_, i) => workerId(machine, i))
     for (const nodeId of ids) this.mesh.machines.set(nodeId, machine)
     if (this.#hasDedicatedWorkers) this.dedicatedMachines.add(machine)
     const workers = ids.map(nodeId => new SimNode(this, nodeId, ids))
     this.nodes.push(...workers)
     return workers
+  }
+
+  /** Removes a machine whose workers have ended for good. Its name is not used again. */
+  removeMachine(workers: readonly SimNode[]): void {
+    for (const worker of workers) this.nodes.splice(this.nodes.indexOf(worker), 1)
   }
 
   node(nodeId: NodeId): SimNode {
@@ -58,7 +64,8 @@ export class World extends Environment {
   }
 
   acceptsConnections(from: NodeId, name: NodeId): boolean {
-    const { nodeId, isRunning } = this.node(withoutSuffix(name))
+    const nodeId = withoutSuffix(name)
+    const isRunning = this.nodes.some(node => node.nodeId === nodeId && node.isRunning)
     return isRunning && !this.conditions.isBlocked(from, nodeId) && !this.conditions.isBlocked(nodeId, from)
   }
 

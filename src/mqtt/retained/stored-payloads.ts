@@ -37,8 +37,6 @@ interface CachedPayload {
 const READ_MAX = 1000
 /** Memory overhead of a cached message, in addition to its topic, properties and payload. */
 export const OVERHEAD_BYTES = 550
-/** `#cached` is compacted only once its stale items take as much memory as this many with short topics. */
-const STALE_MIN = 1000
 
 export class StoredPayloads {
   readonly #components: StoredPayloadsComponents
@@ -104,7 +102,8 @@ export class StoredPayloads {
     this.#staleBytes += bytesOf(entry)
     entry.whole = undefined
     this.#components.onChanged(entry)
-    if (this.#staleBytes > OVERHEAD_BYTES * Math.max(this.#cachedCount, STALE_MIN)) this.#compact()
+    if (this.#staleBytes > OVERHEAD_BYTES * Math.max(this.#cachedCount, limits.retainedStalePayloadsMin))
+      this.#compact()
   }
 
   /**
