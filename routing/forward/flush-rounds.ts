@@ -14,7 +14,7 @@ import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import { decodePosition, encodePosition, frameKind } from '../wire/forward-codec.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 
-/** FLUSH broadcasts are spaced by this time multiplied by the number of peers, since thousands of migrations may request one. */
+/** FLUSH broadcasts are spaced by this time multiplied by the number of live peers, since thousands of migrations may request one. */
 const FLUSH_MS_PER_PEER = 4
 /**
  * A broadcast that covers several requests delays the next by this much per further request, up to `BUSY_MS_MAX`. Migrations that share a
@@ -92,7 +92,9 @@ export class FlushRounds {
   }
 
   #begin(): void {
-    const intervalMs = flushIntervalMs(this.#peers.size, this.#requests)
+    let members = 0
+    for (const { presence } of this.#peers.values()) if (presence === 'member') members++
+    const intervalMs = flushIntervalMs(members, this.#requests)
     this.#requests = 0
     this.#begun = this.#round
     if (this.#relay !== undefined) this.#askThrough(this.#relay)

@@ -154,6 +154,18 @@ describe('FlushRounds, which waits until peers have delivered what they had queu
     assert.equal(later.isDone, true)
   })
 
+  it('does not pause longer between rounds for the members that have left', async () => {
+    const departed = Array.from({ length: 30 }, (_, index) => node(`scaled-${index}`, 10 + index))
+    a.know(b, c, ...departed)
+    a.know(b, c)
+    for (let index = 0; index < departed.length; index++) a.forwarder.peers.forget(`scaled-${index}`)
+    asked()
+    await clock.advance(1)
+    const second = asked()
+    await clock.advance(30)
+    assert.equal(second.isDone, true)
+  })
+
   it('completes without waiting in a single-node cluster', async () => {
     const alone = node('alone', 9)
     alone.know()
