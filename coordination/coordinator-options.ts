@@ -34,6 +34,8 @@ export interface CoordinatorOptions extends NodeLeaseOptions {
   readonly failoverAfterMs?: number | undefined
   /** True if this node is replicated and is not a promoted replica. Its lease TTL is then capped at `failoverAfterMs`. */
   readonly isReplicated?: boolean | undefined
+  /** How long the leader keeps the keys of a node that is down or retired (PROTOCOL 7.5). Defaults to `limits.memberHorizonMs`. */
+  readonly memberHorizonMs?: number | undefined
   readonly cluster: string
   readonly nodeId: NodeId
   /** Id of the data directory this process has locked. An earlier incarnation on it with the same `lockId` is deregistered without waiting. */

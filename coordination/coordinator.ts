@@ -4,9 +4,10 @@
  * This file wires the components in dependency order, drives the node's lifecycle and fans out shared events. It does
  * not open links (an `onMembersChanged` listener updates the transport) and closes neither the store nor the transport.
  */
-import { PROTOCOL_LEVEL } from '../core/capabilities.ts'
+import { PROTOCOL_LEVEL, supports } from '../core/capabilities.ts'
 import { errorMessage, type GrapevineError } from '../core/errors.ts'
 import type { ClientId, Incarnation, NodeId } from '../core/ids.ts'
+import { limits } from '../core/limits.ts'
 import type { InSyncRecord } from '../core/ports/replication/in-sync-record.ts'
 import type { EpochMemory } from '../core/ports/storage/epoch-memory.ts'
 import {
@@ -20,7 +21,6 @@ import { ClusterOwnership } from './cluster-ownership.ts'
 import type { CoordinatorOptions, CoordinatorPorts } from './coordinator-options.ts'
 import { isNameOf } from './replication/node-name.ts'
 import { ReplicationCoordinator } from './replication/replication-coordinator.ts'
-import { encodeDrained } from './records/death-record.ts'
 import { LeaderDuties } from './leader/leader-duties.ts'
 import type { PublishWill } from './wills/due-will.ts'
 import { Leadership } from './leader/leadership.ts'
@@ -41,7 +41,7 @@ import { StoreIsolation } from './peer-leases/store-isolation.ts'
 import { CoordinationKeys } from './records/keys.ts'
 import { ClusterEpoch } from './store/cluster-epoch.ts'
 import { ObservedStore } from './store/observed-store.ts'
-import { isPresent, withRetries } from './store/store-calls.ts'
+import { withRetries } from './store/store-calls.ts'
 import { SessionChannel } from './transfer/session-channel.ts'
 
 /** Receives cluster events between `join` and `leave`. */
@@ -86,7 +86,6 @@ export class Coordinator {
   readonly renewIntervalMs: number
   readonly #ports: CoordinatorPorts
   readonly #options: CoordinatorOptions
-  readonly #keys: CoordinationKeys
   readonly #store: ObservedStore
   readonly #owners: AwaitedOwners
   readonly #registration: Registration
@@ -106,7 +105,7 @@ export class Coordinator {
     this.renewIntervalMs = lease.renewIntervalMs
     this.#ports = ports
     this.#options = options
-    const keys = (this.#keys = new CoordinationKeys(cluster))
+    const keys = new CoordinationKeys(cluster)
     const store = (this.#store = new ObservedStore(ports.store))
     const channel = (this.channel = new SessionChannel(transport, clock))
     const context = { ...ports, store, keys, nodeId, channel }
@@ -200,7 +199,12 @@ export class Coordinator {
         isAwaited: id =>
           !members().some(({ nodeId: member }) => member === id) &&
           this.#failureStatusOf(id) === 'failing-over',
+        isOver,
+        hasLeftPermanently: id => this.knownNodes.hasLeftPermanently(id),
+        mayOwnUnknownSessions: id => epoch.awaited.includes(id),
+        doAllMembersSupport: feature => membership.withPending().every(member => supports(member, feature)),
       },
+      memberHorizonMs: options.memberHorizonMs ?? limits.memberHorizonMs,
       failoverGraceMs: leaseTtlMs,
       pausedWithin: presence.pausedWithin,
       willPublisher,
@@ -425,8 +429,8 @@ export class Coordinator {
     this.mode.close()
     this.routes.close()
     await this.ownership.close()
-    if (isDrained) await this.#noteDrained()
-    else if (hasMoved) await this.#noteMoved()
+    if (isDrained) await this.#registration.noteDrained()
+    else if (hasMoved) await this.#registration.noteMoved()
     try {
       await this.presence.leave()
       await this.peerLeases.withdraw()
@@ -442,28 +446,9 @@ export class Coordinator {
     }
   }
 
-  /** Records this node as drained and retired. If the write fails, the leader records an ordinary death. */
-  async #noteDrained(): Promise<void> {
-    const { store, clock } = this.#ports
-    const key = this.#keys.dead(this.#options.nodeId, this.incarnation)
-    const { compare, operation } = this.#registration.retirement()
-    await store.transact({
-      compare: [isPresent(this.#registration.key), compare],
-      success: [{ type: 'put', key, value: encodeDrained(clock.wallNow()) }, operation],
-      failure: [],
-    })
-  }
-
-  /** Records that all sessions have migrated, which postpones this node's failover. If the write fails, the normal delay applies. */
-  async #noteMoved(): Promise<void> {
-    const { compare, operation } = this.#registration.removal()
-    const isOurs = [isPresent(this.#registration.key), compare]
-    await this.#ports.store.transact({ compare: isOurs, success: [operation], failure: [] })
-  }
-
   /** Status of a node that is down. `failing-over`: its failover to a replica is pending or in progress. */
   #failureStatusOf(nodeId: NodeId): 'retired' | 'failing-over' | undefined {
-    if (this.knownNodes.retired.has(nodeId)) return 'retired'
+    if (this.knownNodes.isRetired(nodeId)) return 'retired'
     return this.hasReplicaOnMember(nodeId) ? 'failing-over' : undefined
   }
 
@@ -480,7 +465,8 @@ export class Coordinator {
 
   /** Tracks which nodes have reclaimed their sessions since the coordination store was replaced. */
   #observeOwners(): void {
-    if (this.#owners.observe(this.#membership.list(), this.knownNodes.retired)) this.epoch.noteOwners()
+    if (this.#owners.observe(this.#membership.list(), id => this.knownNodes.isRetired(id)))
+      this.epoch.noteOwners()
   }
 
   #onResumed(lost: readonly ClientId[], hasReregistered: boolean): void {

@@ -20,6 +20,8 @@ export const capabilities = {
   sharedProperties: { protocolLevel: 4 },
   /** The member reads the latest join in the last frame of a migration tail (coordination/WIRE.md). */
   tailJoin: { protocolLevel: 4 },
+  /** The member reads the records of former members, and stops if the leader has ended its incarnation (PROTOCOL 7.5). */
+  memberHorizon: { protocolLevel: 4 },
 } as const
 
 export type Capability = keyof typeof capabilities

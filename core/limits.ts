@@ -141,6 +141,10 @@ export const limits = {
    * outbox is forgotten. An outbox that holds messages is never evicted.
    */
   offlineNodesMax: 1024,
+  /** Retired member ids that every node keeps in memory. The oldest become former members before the horizon has passed (PROTOCOL 7.5). */
+  retiredNodesMax: 1024,
+  /** Default of `coordination.memberHorizonMs`: seven days. */
+  memberHorizonMs: 604_800_000,
   /** Refused shared-subscription publications remembered per peer, so that a resend after a link loss is refused too. */
   refusalsMax: 1024,
   /**

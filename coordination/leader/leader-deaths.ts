@@ -7,6 +7,7 @@
  * sessions and their wills alone until `graceEndMs`. A drained node writes its own record, while it is still a member, and a
  * claim may write one too (`PreviousWills`).
  */
+import type { Capability } from '../../core/capabilities.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import type { Timeline } from '../../core/timeline.ts'
@@ -38,6 +39,13 @@ export interface Liveness {
   mayTakeFrom(nodeId: NodeId, incarnation: Incarnation): boolean
   /** True if the node is down and its failover is pending. */
   isAwaited(nodeId: NodeId): boolean
+  /** True if the incarnation is recorded as ended, so that it cannot register again. */
+  isOver(nodeId: NodeId, incarnation: Incarnation): boolean
+  /** True if the node is retired, and all its incarnations are recorded as ended. */
+  hasLeftPermanently(nodeId: NodeId): boolean
+  /** True if the node has not reclaimed its sessions since the store was replaced. */
+  mayOwnUnknownSessions(nodeId: NodeId): boolean
+  doAllMembersSupport(capability: Capability): boolean
 }
 
 interface DeathsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'> {
@@ -94,7 +102,11 @@ export class LeaderDeaths {
     this.#notes = new Map()
     this.#watch = store.watch(keys.deathRecords, {
       onReset: entries => {
-        this.#notes = new Map()
+        // An unchanged record keeps its object, by which the other duties know that they have handled it.
+        const revisions = new Map(entries.map(({ key, modRevision }) => [key, modRevision]))
+        this.#notes = new Map(
+          [...this.#notes].filter(([key, note]) => revisions.get(key) === note.modRevision),
+        )
         for (const entry of entries) this.#put(entry)
         this.#isKnown = true
         onChanged()
@@ -167,7 +179,7 @@ export class LeaderDeaths {
     for (const [key, ref] of [...this.#missed]) {
       const { nodeId, incarnation } = ref
       const isSettled = this.#notes.has(key) || this.#context.liveness.isLive(nodeId, incarnation)
-      if (!isSettled && !(await this.#isFenced(term, ref))) continue
+      if (!isSettled && !(await this.isFenced(term, ref))) continue
       if (!isSettled) await this.#note(term, ref)
       this.#missed.delete(key)
     }
@@ -190,10 +202,10 @@ export class LeaderDeaths {
   }
 
   /**
-   * `mayTakeFrom` turns true asynchronously and only briefly. With a slow store, the other duties could make the leader miss it every time,
-   * so it occasionally waits for the result.
+   * True if the incarnation cannot be running on peer leases. `mayTakeFrom` turns true asynchronously and only briefly. With a slow
+   * store, the other duties could make the leader miss it every time, so it occasionally waits for the result.
    */
-  async #isFenced(term: LeaderTerm, { nodeId, incarnation }: IncarnationRef): Promise<boolean> {
+  async isFenced(term: LeaderTerm, { nodeId, incarnation }: IncarnationRef): Promise<boolean> {
     const { liveness, clock } = this.#context
     for (let polls = 0; !liveness.mayTakeFrom(nodeId, incarnation); polls++) {
       if (polls === FENCE_POLLS_MAX) this.#nextFenceWaitMs = clock.now() + FENCE_WAIT_INTERVAL_MS

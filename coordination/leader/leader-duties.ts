@@ -13,7 +13,7 @@ import type { IncarnationRef } from '../records/keys.ts'
 import { LeaderCompaction } from './leader-compaction.ts'
 import { LeaderDeaths, type Liveness } from './leader-deaths.ts'
 import { LeaderHousekeeping } from './leader-housekeeping.ts'
-import { LeaderSweep, type Census } from './leader-sweep.ts'
+import { LeaderSweep } from './leader-sweep.ts'
 import { LeaderTerm, TermOver } from './leader-term.ts'
 import { LeaderWills } from './leader-wills.ts'
 import { isTransient } from '../store/store-calls.ts'
@@ -24,6 +24,7 @@ interface DutiesContext extends Omit<CoordinationContext, 'nodeId'> {
   readonly timeline: Pick<Timeline, 'now' | 'pastAt'>
   readonly liveness: Liveness
   readonly willPublisher: WillPublisherSource
+  readonly memberHorizonMs: number
   readonly failoverGraceMs?: number
   readonly pausedWithin?: (periodMs: number) => number
 }
@@ -40,7 +41,6 @@ export class LeaderDuties {
   readonly #compaction: LeaderCompaction
   #members: readonly IncarnationRef[] = []
   #term: LeaderTerm | undefined
-  #tidied: Census | undefined
 
   constructor(context: DutiesContext) {
     this.#context = context
@@ -78,7 +78,7 @@ export class LeaderDuties {
     for (const ref of this.#members) {
       if (this.#context.liveness.isLive(ref.nodeId, ref.incarnation)) continue
       this.#deaths.vanished(ref)
-      this.#wills.reset()
+      this.#wills.onVanished(ref)
     }
     this.#members = members.map(({ nodeId, incarnation }) => ({ nodeId, incarnation }))
   }
@@ -125,17 +125,13 @@ export class LeaderDuties {
     }
   }
 
-  /** Runs one round of the due duties. Returns true if more wills or session records may be waiting. */
+  /** Runs one round of the due duties. Returns true if more wills, session records or obsolete keys may be waiting. */
   async #step(term: LeaderTerm): Promise<boolean> {
     await this.#deaths.update(term)
     await this.#compaction.step(term)
     if (await this.#wills.step(term)) return true
-    const isBusy = await this.#sweep.step(term)
+    if (await this.#sweep.step(term)) return true
     const { census } = this.#sweep
-    if (census !== undefined && census !== this.#tidied) {
-      await this.#housekeeping.run(term, census)
-      this.#tidied = census
-    }
-    return isBusy
+    return census !== undefined && this.#housekeeping.step(term, census)
   }
 }

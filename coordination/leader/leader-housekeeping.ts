@@ -1,96 +1,100 @@
 /**
- * Garbage-collects the keys of dead incarnations in the coordination store.
+ * Garbage-collects the keys of ended incarnations and departed nodes in the coordination store (PROTOCOL 7.5).
  *
- * `lost/` keys tell a returning incarnation what it no longer owns; they are deleted once a newer incarnation of the
- * node is registered, because the old one then cannot return. The death record and the witness list (`relies/`) are deleted
- * after that, once no session record, will or peer lease remains; for a drained node they are deleted without a newer incarnation,
- * and any `lost/` keys then stay. Any other node that never returns can leave all three kinds of key behind. Invariant: this class
- * deletes keys only after a complete count of the session records (`Census`) that started after the death.
+ * `lost/` keys tell a returning incarnation what it no longer owns; they are deleted once that incarnation has ended, and so cannot register
+ * again. The death record and the witness list (`relies/`) are deleted after that, once no session record, will or peer lease
+ * remains. Invariant: a death record is deleted only after a complete count of the session records (`Census`) that started after the death.
  */
+import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
-import type { CoordinationContext } from '../coordination-context.ts'
+import type { CoordinationCompare } from '../../core/ports/coordination-store.ts'
 import type { IncarnationRef } from '../records/keys.ts'
-import type { DeathRecord, LeaderDeaths, Liveness } from './leader-deaths.ts'
+import type { DeathRecord } from './leader-deaths.ts'
+import { LeaderDepartures, type DeparturesContext } from './leader-departures.ts'
 import type { Census } from './leader-sweep.ts'
 import type { LeaderTerm } from './leader-term.ts'
 import { isAtRevision } from '../store/store-calls.ts'
 
-interface HousekeepingContext extends Pick<CoordinationContext, 'store' | 'keys'> {
-  readonly liveness: Liveness
-  readonly deaths: LeaderDeaths
-}
-
-/** Pause after each transaction of `lost/` deletes, for at most 1,280 keys per second; also the interval for polling `mayTakeFrom`. */
+/** Pause after each transaction, for at most 1,280 deleted keys per second. */
 const PAUSE_MS = 100
-/** Maximum polls for the end of a dead incarnation's peer leases. If they may still be valid, its cleanup waits for the next census. */
-const CHECK_ATTEMPTS = 5
+
+/** Yields after each transaction, so that the leader's other duties do not wait for a long cleanup. */
+type Steps = AsyncGenerator<void, void>
 
 export class LeaderHousekeeping {
   readonly stats = {
     /** Number of `lost/`, `relies/` and `dead/` keys deleted. */
     keysDeleted: 0,
   }
-  readonly #context: HousekeepingContext
+  readonly #context: DeparturesContext
+  readonly #departures: LeaderDepartures
+  #run: { readonly census: Census; readonly steps: Steps } | undefined
 
-  constructor(context: HousekeepingContext) {
+  constructor(context: DeparturesContext) {
     this.#context = context
+    this.#departures = new LeaderDepartures(context)
   }
 
-  /**
-   * Deletes the obsolete keys of dead incarnations. Throws like `LeaderTerm.write`; remaining keys are found again
-   * by the next run.
-   */
-  async run(term: LeaderTerm, census: Census): Promise<void> {
-    for (const note of [...this.#context.deaths.notes]) {
-      if (note.sinceMs <= census.startedAtMs) await this.#tidy(term, note, census.sessions.get(note.key) ?? 0)
+  /** Takes the next step of the cleanup that follows `census`, and returns false once that is complete. Throws like `LeaderTerm.write`. */
+  async step(term: LeaderTerm, census: Census): Promise<boolean> {
+    if (this.#run?.census !== census) this.#run = { census, steps: this.#clean(term, census) }
+    try {
+      if ((await this.#run.steps.next()).done === true) return false
+    } catch (error) {
+      this.#run = undefined
+      throw error
+    }
+    await term.pause(PAUSE_MS)
+    return true
+  }
+
+  async *#clean(term: LeaderTerm, census: Census): Steps {
+    const departures = this.#departures
+    const nodes = await departures.list(term)
+    for (const node of nodes) if (await departures.end(term, node, census)) yield
+    const deaths = [...this.#context.deaths.notes].filter(({ sinceMs }) => sinceMs <= census.startedAtMs)
+    for (const nodeId of new Set([...nodes, ...deaths].map(({ nodeId }) => nodeId)))
+      yield* this.#deleteLostKeys(term, nodeId)
+    for (const death of deaths) yield* this.#deleteDeathRecord(term, death, census)
+    for (const node of departures.dueForArchive(nodes, census))
+      if (await departures.archive(term, node)) yield
+  }
+
+  /** Reads by node rather than by death record, because release 0.6.0 deletes that of a drained incarnation and leaves its `lost/` keys. */
+  async *#deleteLostKeys(term: LeaderTerm, nodeId: NodeId): Steps {
+    const { store, keys } = this.#context
+    const prefix = keys.lostOfNode(nodeId)
+    const obsolete = (await term.read(store.range(prefix))).entries
+      .map(({ key }) => key)
+      .filter(key => this.#hasEnded({ nodeId, incarnation: Number.parseInt(key.slice(prefix.length)) }))
+    while (obsolete.length > 0) {
+      await this.#delete(term, [], obsolete.splice(-limits.coordinationTransactionOpsMax))
+      yield
     }
   }
 
-  async #tidy(term: LeaderTerm, note: DeathRecord, sessions: number): Promise<void> {
-    const { store, keys, liveness } = this.#context
-    const { nodeId, incarnation, isDrained } = note
-    const isSucceeded = (liveness.liveIncarnation(nodeId) ?? 0) > incarnation
-    if (isSucceeded) await this.#deleteAll(term, keys.lostOf(nodeId, incarnation))
-    if (sessions > 0) return
-    const wills = await term.read(store.range(keys.willsOf(nodeId, incarnation)))
-    if (wills.entries.length > 0) return
-    // Without a newer incarnation, the death record is needed to find the `lost/` keys later.
-    if (!isSucceeded && !isDrained) return
-    if (!isDrained && !(await this.#mayTakeFrom(term, note))) return
-    const { key, modRevision } = note
-    const relies = keys.relies(nodeId, incarnation)
+  async *#deleteDeathRecord(term: LeaderTerm, death: DeathRecord, census: Census): Steps {
+    const { store, keys, deaths } = this.#context
+    const { key, modRevision, nodeId, incarnation, isDrained } = death
+    if (census.sessions.has(key) || !(isDrained || this.#hasEnded(death))) return
+    if ((await term.read(store.range(keys.willsOf(nodeId, incarnation)))).entries.length > 0) return
+    if (!isDrained && !(await deaths.isFenced(term, death))) return
+    await this.#delete(term, [isAtRevision(key, modRevision)], [key, keys.relies(nodeId, incarnation)])
+    yield
+  }
+
+  #hasEnded({ nodeId, incarnation }: IncarnationRef): boolean {
+    const { liveness } = this.#context
+    return (liveness.liveIncarnation(nodeId) ?? 0) > incarnation || liveness.isOver(nodeId, incarnation)
+  }
+
+  async #delete(term: LeaderTerm, compare: CoordinationCompare[], keys: readonly string[]): Promise<void> {
     const result = await term.write(
-      [isAtRevision(key, modRevision)],
-      [
-        { type: 'delete', key },
-        { type: 'delete', key: relies },
-      ],
+      compare,
+      keys.map(key => ({ type: 'delete', key })),
     )
     for (const answer of result?.results ?? []) {
       if (answer.type === 'delete') this.stats.keysDeleted += answer.deleted
-    }
-  }
-
-  /** True if the incarnation can no longer be running on peer leases. Polls, because that check completes asynchronously. */
-  async #mayTakeFrom(term: LeaderTerm, { nodeId, incarnation }: IncarnationRef): Promise<boolean> {
-    for (let look = 0; look < CHECK_ATTEMPTS; look++) {
-      if (this.#context.liveness.mayTakeFrom(nodeId, incarnation)) return true
-      await term.pause(PAUSE_MS)
-    }
-    return false
-  }
-
-  async #deleteAll(term: LeaderTerm, prefix: string): Promise<void> {
-    const { entries } = await term.read(this.#context.store.range(prefix))
-    const pageSize = limits.coordinationTransactionOpsMax
-    for (let at = 0; at < entries.length; at += pageSize) {
-      const page = entries.slice(at, at + pageSize)
-      await term.write(
-        [],
-        page.map(({ key }) => ({ type: 'delete', key })),
-      )
-      this.stats.keysDeleted += page.length
-      await term.pause(PAUSE_MS)
     }
   }
 }

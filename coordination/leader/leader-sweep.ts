@@ -3,8 +3,9 @@
  *
  * Only one bucket is in memory. Each bucket's next due time is kept, so after the full pass that follows a death, a bucket is
  * reread only for counting or when work may be due. Invariant: the leader never ends a session before its owner's recorded death plus
- * its expiry interval. A persistent session is left to a newer live incarnation of its node, which is assumed to have it on disk
- * (if it does not, the record stays); a session with expiry 0 ends with its incarnation.
+ * its expiry interval, or plus the member horizon if its node has left permanently. A persistent session is left to a newer live
+ * incarnation of its node, which is assumed to have it on disk (if it does not, the record stays); a session with expiry 0 ends with its
+ * incarnation.
  */
 import { NEVER_EXPIRES } from '../../core/limits.ts'
 import type { ClientId } from '../../core/ids.ts'
@@ -21,6 +22,7 @@ interface SweepContext extends Pick<CoordinationContext, 'store' | 'clock' | 'ra
   readonly timeline: Pick<Timeline, 'now'>
   readonly liveness: Liveness
   readonly deaths: LeaderDeaths
+  readonly memberHorizonMs: number
 }
 
 /** Session counts from one pass over all buckets. */
@@ -41,7 +43,7 @@ interface DeadSession {
   readonly note: DeathRecord
 }
 
-/** Shortest interval between passes that run only to count the sessions (`Census`). */
+/** Shortest interval between passes that run only to count the sessions (`Census`), unless the member horizon is shorter. */
 const CENSUS_INTERVAL_MS = 10 * 60_000
 /** While no node dies, the interval grows with the records, so that counting reads at most 500 of them per second on average. */
 const CENSUS_INTERVAL_PER_RECORD_MS = 2
@@ -66,8 +68,9 @@ export class LeaderSweep {
   readonly #dueAtMs = new Float64Array(SESSION_BUCKETS)
   /** No bucket is due before this time. */
   #earliestMs = Infinity
+  readonly #censusIntervalMs: number
   /** Death records already seen in this term. */
-  readonly #noted = new Set<string>()
+  #noted = new WeakSet<DeathRecord>()
   /** Deaths whose full scan is postponed for a pending failover, each with the time (`Timeline.now`) at which to reconsider. */
   readonly #postponed = new Map<DeathRecord, number>()
   #cursor = 0
@@ -79,6 +82,7 @@ export class LeaderSweep {
 
   constructor(context: SweepContext) {
     this.#context = context
+    this.#censusIntervalMs = Math.min(CENSUS_INTERVAL_MS, context.memberHorizonMs)
   }
 
   /** The last complete census of this term. */
@@ -91,7 +95,7 @@ export class LeaderSweep {
     this.#cursor = this.#context.random.uint32() % SESSION_BUCKETS
     this.#dueAtMs.fill(Infinity)
     this.#earliestMs = Infinity
-    this.#noted.clear()
+    this.#noted = new WeakSet()
     this.#postponed.clear()
     this.#census = undefined
     this.#toCount = 0
@@ -103,12 +107,11 @@ export class LeaderSweep {
    * scan is needed if the node was drained or is live again. Death records already seen are ignored.
    */
   onNote(note: DeathRecord): void {
-    const name = `${note.key}@${note.modRevision}`
-    if (this.#noted.has(name)) return
-    this.#noted.add(name)
+    if (this.#noted.has(note)) return
+    this.#noted.add(note)
     const { deaths, liveness, clock } = this.#context
     // Even a death that needs no scan leaves keys that only a census cleans up.
-    this.#nextCensusAtMs = Math.min(this.#nextCensusAtMs, clock.now() + CENSUS_INTERVAL_MS)
+    this.#nextCensusAtMs = Math.min(this.#nextCensusAtMs, clock.now() + this.#censusIntervalMs)
     if (this.#needsNoScan(note)) return
     const atMs = deaths.graceEndMs(note)
     if (!liveness.isAwaited(note.nodeId)) return this.#wakeAll(atMs)
@@ -203,7 +206,7 @@ export class LeaderSweep {
     this.#census = { startedAtMs, endedAtMs: clock.wallNow(), sessions, sessionsOfNode: nodes }
     const records = [...nodes.values()].reduce((sum, count) => sum + count, 0)
     const dueAtMs = Math.min(this.#nextCensusAtMs, clock.now() + records * CENSUS_INTERVAL_PER_RECORD_MS)
-    this.#nextCensusAtMs = Math.max(dueAtMs, clock.now() + CENSUS_INTERVAL_MS)
+    this.#nextCensusAtMs = Math.max(dueAtMs, clock.now() + this.#censusIntervalMs)
   }
 
   async #processBucket(
@@ -272,9 +275,11 @@ export class LeaderSweep {
   #endsAtMs(found: DeadSession): number {
     const { record, note } = found
     if (record.expiry === 0) return note.sinceMs
-    const isBack = this.#context.liveness.liveIncarnation(record.node) !== undefined
-    if (isBack || record.expiry === NEVER_EXPIRES) return Infinity
-    return Math.max(note.sinceMs + record.expiry * 1000, this.#context.deaths.postponedUntilMs(note))
+    const { liveness, deaths, memberHorizonMs } = this.#context
+    if (liveness.liveIncarnation(record.node) !== undefined) return Infinity
+    const expiryMs = record.expiry === NEVER_EXPIRES ? Infinity : record.expiry * 1000
+    const keptMs = liveness.hasLeftPermanently(record.node) ? Math.min(expiryMs, memberHorizonMs) : expiryMs
+    return Math.max(note.sinceMs + keptMs, deaths.postponedUntilMs(note))
   }
 
   #wakeAll(atMs: number): void {

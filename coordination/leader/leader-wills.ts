@@ -14,6 +14,7 @@ import type {
 import { within } from '../../core/promises.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
+import type { IncarnationRef } from '../records/keys.ts'
 import { ownershipOf, type StoredOwnership } from '../records/session-record.ts'
 import { decodeWill, marked, markedAtMs } from '../records/will-record.ts'
 import { isAbsent, isAtRevision, readOnly, resultOf } from '../store/store-calls.ts'
@@ -80,10 +81,18 @@ export class LeaderWills {
     this.#context = context
   }
 
-  /** Starts over, in a new term or after a further death. */
+  /** Starts over in a new term. */
   reset(): void {
     this.#passes = new WeakMap()
     this.#mayHaveFirings = true
+  }
+
+  /** Starts over after a further death. Earlier deaths without wills are not read again, because this one's wills would wait for that. */
+  onVanished({ nodeId, incarnation }: IncarnationRef): void {
+    for (const note of this.#context.deaths.notes) {
+      const hasDiedAgain = note.nodeId === nodeId && note.incarnation === incarnation
+      if (hasDiedAgain || this.#passes.get(note)?.size !== 0) this.#passes.delete(note)
+    }
   }
 
   /** Handles some of the wills that may be due. Returns true if more are waiting. Throws like `LeaderTerm.write`. */

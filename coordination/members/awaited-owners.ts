@@ -42,11 +42,14 @@ export class AwaitedOwners {
   }
 
   /** Records the members' claimed epochs and forgets retired nodes that are not members. Returns true if the state must be persisted. */
-  observe(members: readonly Claimant[], retired: ReadonlySet<NodeId>): boolean {
+  observe(members: readonly Claimant[], isRetired: (nodeId: NodeId) => boolean): boolean {
     let isNews = false
-    for (const nodeId of retired) {
-      const isMember = members.some(member => member.nodeId === nodeId)
-      if (!isMember && this.#claimed.delete(nodeId)) isNews = true
+    const live = new Set(members.map(({ nodeId }) => nodeId))
+    for (const nodeId of this.#claimed.keys()) {
+      if (live.has(nodeId) || !isRetired(nodeId)) continue
+      this.#claimed.delete(nodeId)
+      this.#assumed.delete(nodeId)
+      isNews = true
     }
     for (const { nodeId, claimedEpoch } of members) {
       if (this.#assumed.delete(nodeId)) this.#claimed.delete(nodeId)

@@ -1,14 +1,16 @@
 /**
- * Tracks every node that has been in this cluster, and which of them are retired. No messages are kept for a retired node (PROTOCOL 7).
+ * Tracks the nodes that have been in this cluster, and which of them are retired. No messages are kept for a retired node (PROTOCOL 7).
  *
  * A node is known by its incarnation key, which outlives it. The key marks it retired if it left holding nothing, its
  * failover has completed or an operator ran `grapevine nodes forget`; registering again clears the mark. Invariant: only the mark
  * retires a node; a missing key (an emptied store) does not. If a restored backup has the key without a mark that this process
- * has seen, this class writes the mark again, unless the node has rejoined.
+ * has seen, this class writes the mark again, unless the node has rejoined. The key of a node that was retired long ago is replaced
+ * by the record of a former member, which this class reads only when asked about that id.
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import type { Member } from '../../core/ports/membership.ts'
+import { readFormerMember } from './former-members.ts'
 import { Backoff } from '../../core/backoff.ts'
 import type { StartWrites } from '../replication/disk-authority.ts'
 import { decodeReplicaRecord, encodeReplicaRecord } from '../records/replica-record.ts'
@@ -29,6 +31,16 @@ interface Retirement {
   readonly isForgotten?: boolean
 }
 
+/** The result of reading the record of a former member. */
+interface Lookup {
+  /** The former member's last incarnation; undefined during the read, and if there is no record. */
+  last: Incarnation | undefined
+  usedAtMs: number
+}
+
+/** A lookup that has been unused for this long is dropped when the next node becomes a former member. */
+const LOOKUP_IDLE_MS = 120_000
+
 export class KnownNodes {
   readonly #context: KnownNodesContext
   readonly #onChanged: () => void
@@ -38,7 +50,10 @@ export class KnownNodes {
   readonly #overUpTo = new Map<NodeId, Incarnation>()
   /** The marks of the retired nodes, and those that a restored store has lost and that are being written again. */
   readonly #marks = new Map<NodeId, Retirement>()
+  /** The ids without an incarnation key that this process was asked about, usually because its disk has data for them. */
+  readonly #lookups = new Map<NodeId, Lookup>()
   #watch: CoordinationWatch | undefined
+  #isLoaded = false
   #isClosed = false
 
   /** `onChanged` is called when `retired` may have changed or `known` was reloaded. */
@@ -55,8 +70,19 @@ export class KnownNodes {
     return this.#known
   }
 
+  /** The retired nodes, without the former members. */
   get retired(): ReadonlySet<NodeId> {
     return this.#retired
+  }
+
+  /** True for a retired node or a former member. The latter may first have to be read; `onChanged` is called when it has been. */
+  isRetired(nodeId: NodeId): boolean {
+    return this.#retired.has(nodeId) || this.#lastOfFormerMember(nodeId) !== undefined
+  }
+
+  /** True if the node is retired and all its incarnations have ended. A forgotten node that was only cut off can still resume. */
+  hasLeftPermanently(nodeId: NodeId): boolean {
+    return this.isRetired(nodeId) && this.isOver(nodeId, this.#incarnations.get(nodeId) ?? 0)
   }
 
   retirementOf(nodeId: NodeId): Pick<Retirement, 'revision' | 'isForgotten'> | undefined {
@@ -70,7 +96,7 @@ export class KnownNodes {
 
   /** True if the node's incarnation key records that incarnation as ended; see `IncarnationRecord.overUpTo`. */
   isOver(nodeId: NodeId, incarnation: Incarnation): boolean {
-    return incarnation <= (this.#overUpTo.get(nodeId) ?? -Infinity)
+    return incarnation <= (this.#overUpTo.get(nodeId) ?? this.#lastOfFormerMember(nodeId) ?? -Infinity)
   }
 
   /** Resolves once the nodes are loaded. */
@@ -85,6 +111,7 @@ export class KnownNodes {
           this.#marks.clear()
           this.#incarnations.clear()
           this.#overUpTo.clear()
+          this.#lookups.clear()
           for (const entry of entries) {
             const nodeId = keys.parseIncarnation(entry.key)
             if (nodeId === undefined) continue
@@ -99,12 +126,14 @@ export class KnownNodes {
           }
           this.#known = known
           this.#retired = retired
+          this.#isLoaded = true
           resolve()
           this.#onChanged()
         },
         onEvents: events => {
           for (const event of events) {
             if (event.type === 'put') this.#put(event.entry)
+            else this.#onDeleted(event.key)
           }
           this.#onChanged()
         },
@@ -117,6 +146,7 @@ export class KnownNodes {
    * incarnation keys is behind. A drained incarnation does not count: it writes its own mark while it is still a member.
    */
   onRegistered({ nodeId, incarnation, claimedEpoch = 0 }: Member, revision: number): void {
+    this.#lookups.delete(nodeId)
     const mark = this.#marks.get(nodeId)
     if (mark === undefined || incarnation <= mark.overUpTo) return
     if (revision < mark.revision && claimedEpoch <= mark.epoch) return
@@ -131,13 +161,13 @@ export class KnownNodes {
    * have been applied, and is safe to retry. Without `last`, it also marks the node as forgotten by an operator.
    */
   async retire(nodeId: NodeId, last: Incarnation = Infinity): Promise<'retired' | 'member' | 'over'> {
-    const { store, keys, random } = this.#context
+    const { store, keys, clock, random } = this.#context
     const key = keys.incarnation(nodeId)
     const { entry } = await store.get(key)
     const before = entry && decodeIncarnation(entry, 1)
     // Write the incarnation number explicitly. One derived from the key's new revision would be higher, so a node that was only cut off
     // from the store could not re-register.
-    const { incarnation = 0, dataDirId, sameDirSince, overUpTo } = before ?? {}
+    const { incarnation = 0, dataDirId, sameDirSince, overUpTo, protocolLevel } = before ?? {}
     if (incarnation > last) return 'over'
     if ((await store.range(keys.membersOf(nodeId))).entries.length > 0) return 'member'
     const hasEnded = last !== Infinity
@@ -147,6 +177,8 @@ export class KnownNodes {
       ...(isKeyOutdated ? { incarnation: last } : { incarnation, dataDirId, sameDirSince }),
       overUpTo: hasEnded ? last : overUpTo,
       isRetired: true,
+      endedAtMs: clock.wallNow(),
+      protocolLevel,
       ...((!hasEnded || before?.isForgotten === true) && { isForgotten: true }),
     })
     const invalidation = isKeyOutdated ? await this.#invalidateDisks(nodeId) : { compare: [], operations: [] }
@@ -206,7 +238,44 @@ export class KnownNodes {
     }
   }
 
+  #lastOfFormerMember(nodeId: NodeId): Incarnation | undefined {
+    if (!this.#isLoaded || this.#overUpTo.has(nodeId)) return undefined
+    let lookup = this.#lookups.get(nodeId)
+    if (lookup === undefined) void this.#lookUp(nodeId, (lookup = { last: undefined, usedAtMs: 0 }))
+    lookup.usedAtMs = this.#context.clock.now()
+    return lookup.last
+  }
+
+  /** Retries until the record is read, or the lookup is dropped. Never rejects. */
+  async #lookUp(nodeId: NodeId, lookup: Lookup): Promise<void> {
+    const backoff = new Backoff(this.#context.clock, this.#context.random, 200, 5000)
+    this.#lookups.set(nodeId, lookup)
+    while (!this.#isClosed && this.#lookups.get(nodeId) === lookup) {
+      try {
+        lookup.last = (await readFormerMember(this.#context, nodeId))?.incarnation
+        break
+      } catch {
+        await backoff.pause()
+      }
+    }
+    if (lookup.last !== undefined && !this.#isClosed) this.#onChanged()
+  }
+
+  /** The leader deletes only the keys of retired nodes. Any other is missing because the store is being emptied, which retires no node. */
+  #onDeleted(key: string): void {
+    const { keys, clock } = this.#context
+    const nodeId = keys.parseIncarnation(key)
+    if (nodeId === undefined || !this.#retired.delete(nodeId)) return
+    for (const [id, { usedAtMs }] of this.#lookups)
+      if (clock.now() - usedAtMs > LOOKUP_IDLE_MS) this.#lookups.delete(id)
+    this.#lookups.set(nodeId, { last: this.#overUpTo.get(nodeId), usedAtMs: clock.now() })
+    this.#marks.delete(nodeId)
+    this.#incarnations.delete(nodeId)
+    this.#overUpTo.delete(nodeId)
+  }
+
   #learn(nodeId: NodeId, entry: CoordinationEntry): void {
+    this.#lookups.delete(nodeId)
     const record = decodeIncarnation(entry, this.#context.epoch())
     if (record === undefined) this.#incarnations.delete(nodeId)
     else this.#incarnations.set(nodeId, record.incarnation)

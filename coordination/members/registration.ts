@@ -25,9 +25,11 @@ import {
 import type { StartWrites, DiskAuthority } from '../replication/disk-authority.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { decodeReplicaRecord } from '../records/replica-record.ts'
+import { encodeDrained } from '../records/death-record.ts'
 import { encodeMember } from '../records/member-record.ts'
 import { entryOf, isAtRevision, isPresent, newNonce, resultOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
+import { restoreFormerMember } from './former-members.ts'
 import {
   type EarlierProcessContext,
   findRunningIncarnations,
@@ -41,12 +43,6 @@ interface RegistrationContext extends CoordinationContext, EarlierProcessContext
   readonly diskAuthority: Pick<DiskAuthority, 'begin'>
 }
 
-/** A compare-and-swap of the incarnation key, made when leaving the cluster. */
-interface LeaveWrite {
-  readonly compare: CoordinationCompare
-  readonly operation: CoordinationOperation
-}
-
 export class Registration {
   readonly #context: RegistrationContext
   #incarnation: Incarnation = 0
@@ -56,6 +52,8 @@ export class Registration {
   #sameDirSince: Incarnation = 0
   /** Incarnations of this node up to and including this number are recorded as ended; see `IncarnationRecord.overUpTo`. */
   #overUpTo: Incarnation = 0
+  /** See `IncarnationRecord.protocolLevel`. */
+  #protocolLevel: number | undefined
   /** The fields that the incarnation key has only while this incarnation is pending. */
   #pendingMarks: Pick<IncarnationRecord, 'isPending' | 'isNew' | 'isRetired' | 'isForgotten'> = {}
   #description: MemberDescription | undefined
@@ -173,19 +171,31 @@ export class Registration {
     return [isAtRevision(keys.incarnation(nodeId), this.#claimRevision), isPresent(this.key)]
   }
 
-  /** Returns the write that retires this node. Use it when the node leaves with no state, so that nothing need be kept for it. */
-  retirement(): LeaveWrite {
-    return this.#ending({ overUpTo: this.#incarnation, isRetired: true })
+  /** Records this node as drained and retired, so that nothing need be kept for it. If the write fails, the leader records an ordinary death. */
+  noteDrained(): Promise<void> {
+    const { keys, nodeId, clock } = this.#context
+    const endedAtMs = clock.wallNow()
+    const death = {
+      type: 'put',
+      key: keys.dead(nodeId, this.#incarnation),
+      value: encodeDrained(endedAtMs),
+    } as const
+    return this.#noteEnd({ overUpTo: this.#incarnation, isRetired: true, endedAtMs }, death)
   }
 
-  /** Returns the write that marks all sessions as migrated. The node is not retired, because its outboxes may hold messages. */
-  removal(): LeaveWrite {
-    return this.#ending({ overUpTo: this.#overUpTo, hasMoved: true })
+  /**
+   * Records that all sessions have migrated, which postpones this node's failover. The node is not retired, because its outboxes may hold
+   * messages. If the write fails, the normal delay applies.
+   */
+  noteMoved(): Promise<void> {
+    return this.#noteEnd({ overUpTo: this.#overUpTo, hasMoved: true })
   }
 
-  #ending(how: Pick<IncarnationRecord, 'overUpTo' | 'isRetired' | 'hasMoved'>): LeaveWrite {
-    const { keys, nodeId, random } = this.#context
-    const key = keys.incarnation(nodeId)
+  async #noteEnd(
+    how: Pick<IncarnationRecord, 'overUpTo' | 'isRetired' | 'endedAtMs' | 'hasMoved'>,
+    ...others: CoordinationOperation[]
+  ): Promise<void> {
+    const { store, keys, nodeId, random } = this.#context
     const sameDirSince = this.#sameDirSince > 0 ? this.#sameDirSince : undefined
     const incarnation = this.#incarnation
     const value = encodeIncarnation({
@@ -195,10 +205,8 @@ export class Registration {
       incarnation,
       ...how,
     })
-    return {
-      compare: isAtRevision(key, this.#claimRevision),
-      operation: { type: 'put', key, value },
-    }
+    const put = { type: 'put', key: keys.incarnation(nodeId), value } as const
+    await store.transact({ compare: this.registered(), success: [...others, put], failure: [] })
   }
 
   stop(): void {
@@ -257,7 +265,13 @@ export class Registration {
   /** The fields of the incarnation record that say where this process runs, and whether it is pending. */
   get #ownFields(): Omit<IncarnationRecord, 'nonce'> {
     const { dataDirId, lockId } = this.#context
-    return { dataDirId, lockId, addresses: this.#description?.addresses, ...this.#pendingMarks }
+    return {
+      dataDirId,
+      lockId,
+      addresses: this.#description?.addresses,
+      protocolLevel: this.#protocolLevel,
+      ...this.#pendingMarks,
+    }
   }
 
   /**
@@ -281,8 +295,10 @@ export class Registration {
   async #claimIncarnation(epoch: number): Promise<void> {
     const { store, keys, nodeId, random, dataDirId } = this.#context
     const key = keys.incarnation(nodeId)
-    const before = (await store.get(key)).entry
+    const before = (await store.get(key)).entry ?? (await this.#restoreKey())
     const previous = before && decodeIncarnation(before, epoch)
+    const isPromoted = this.#description?.standIn !== undefined
+    this.#protocolLevel = (isPromoted ? previous : this.#description)?.protocolLevel
     const isSameDir = previous !== undefined && usedSameDirectory(this.#context, previous)
     const sameDirSince = isSameDir ? previous.sameDirSince : undefined
     await this.#decidePending(previous, isSameDir)
@@ -297,15 +313,25 @@ export class Registration {
     this.#sameDirSince = dataDirId === undefined ? 0 : (sameDirSince ?? this.#incarnation)
   }
 
+  /** Returns the missing incarnation key if this node is a former member; see `restoreFormerMember`. */
+  async #restoreKey(): Promise<CoordinationEntry | undefined> {
+    const { store, keys, nodeId } = this.#context
+    await restoreFormerMember(this.#context, nodeId)
+    return (await store.get(keys.incarnation(nodeId))).entry
+  }
+
   /**
-   * Handles an incarnation key that changed since this process wrote it. Throws NODE_ID_TAKEN if the key is unreadable or names a
-   * later incarnation. Otherwise (for example, the store was replaced or the node was retired) rewrites it for this incarnation.
+   * Handles an incarnation key that changed since this process wrote it. Throws NODE_ID_TAKEN if the key is unreadable, names a later
+   * incarnation or has ended this one. Otherwise (for example, the store was replaced or the node was forgotten) rewrites it for this incarnation.
    */
-  async #claimAgain(found: CoordinationEntry | undefined): Promise<void> {
+  async #claimAgain(entry: CoordinationEntry | undefined): Promise<void> {
     const { keys, nodeId, random } = this.#context
     const incarnation = this.#incarnation
-    if (found !== undefined && (decodeIncarnation(found, 1)?.incarnation ?? Infinity) > incarnation) {
-      throw await this.#taken()
+    const found = entry ?? (await this.#restoreKey())
+    if (found !== undefined) {
+      const last = decodeIncarnation(found, 1)
+      if (last === undefined || last.incarnation > incarnation || last.overUpTo >= incarnation)
+        throw await this.#taken(last !== undefined && last.overUpTo >= last.incarnation)
     }
     const nonce = newNonce(random)
     const sameDirSince = this.#sameDirSince > 0 ? this.#sameDirSince : undefined
@@ -314,15 +340,17 @@ export class Registration {
     this.#claimRevision = await this.#putIncarnation(keys.incarnation(nodeId), found, value, nonce)
   }
 
-  /** Builds the NODE_ID_TAKEN error: the id was taken by another process, or by a failover. */
-  async #taken(): Promise<GrapevineError> {
+  /** Builds the NODE_ID_TAKEN error: the id was taken by another process or by a failover, or all its incarnations have ended. */
+  async #taken(hasEnded: boolean): Promise<GrapevineError> {
     const { store, keys, nodeId } = this.#context
     const { entry } = await store.get(keys.replicaRecord(nodeId))
     const standIn = entry && decodeReplicaRecord(entry)?.standIn
-    if (standIn === undefined) return nodeIdTaken(nodeId)
+    if (standIn === undefined && !hasEnded) return nodeIdTaken(nodeId)
     return new GrapevineError(
       'NODE_ID_TAKEN',
-      `${nodeId} failed over to its replica on ${standIn} because it was paused or unreachable for too long; restart it: no acknowledged data is lost`,
+      standIn === undefined
+        ? `${nodeId} was paused or unreachable for longer than coordination.memberHorizonMs and cannot resume; restart it`
+        : `${nodeId} failed over to its replica on ${standIn} because it was paused or unreachable for too long; restart it: no acknowledged data is lost`,
     )
   }
 

@@ -21,7 +21,7 @@ export interface IncarnationRecord {
   readonly overUpTo?: Incarnation | undefined
   /** True if the node was retired: other nodes keep no messages for it until it rejoins. See `known-nodes.ts`. */
   readonly isRetired?: boolean | undefined
-  /** True if an operator ran `grapevine nodes forget`, so that the node is no longer reported as down. */
+  /** True if an operator ran `grapevine nodes forget`, or the member horizon has passed, so that the node is no longer reported as down. */
   readonly isForgotten?: boolean | undefined
   /** True if the node left with all its sessions migrated but was not retired, for example because its outboxes still held messages. */
   readonly hasMoved?: boolean | undefined
@@ -29,6 +29,10 @@ export interface IncarnationRecord {
   readonly isPending?: boolean | undefined
   /** True if all incarnations so far were pending, so that no node expects this one to return. */
   readonly isNew?: boolean | undefined
+  /** When the node was retired, or its incarnation was ended, in ms by the writer's wall clock. */
+  readonly endedAtMs?: number | undefined
+  /** That of the node's last own process, which a promoted replica leaves unchanged. Releases up to 0.6.0 write none. */
+  readonly protocolLevel?: number | undefined
 }
 
 /** Incarnation numbers per epoch, so that a later epoch gives higher incarnations even if the store's revision has gone back. */
@@ -63,13 +67,15 @@ export function decodeIncarnation(
       hasMoved: boolean
       isPending: boolean
       isNew: boolean
+      endedAtMs: number | undefined
+      protocolLevel: number
       /** False if written by a release without replication: any replicas still listed for the node are then stale. */
       mindsCopies: boolean
     }
   | undefined {
   const fields = parseRecord(value)
   if (fields === undefined || typeof fields['nonce'] !== 'string') return undefined
-  const { nonce, dataDirId, lockId, addresses } = fields
+  const { nonce, dataDirId, lockId, addresses, endedAtMs, protocolLevel } = fields
   const given = typeof fields['epoch'] === 'number' ? fields['epoch'] : epoch
   const { incarnation = incarnationAt(given, modRevision) } = fields
   const { sameDirSince = incarnation } = fields
@@ -88,6 +94,8 @@ export function decodeIncarnation(
     hasMoved: fields['hasMoved'] === true,
     isPending: fields['isPending'] === true,
     isNew: fields['isNew'] === true,
+    endedAtMs: typeof endedAtMs === 'number' ? endedAtMs : undefined,
+    protocolLevel: typeof protocolLevel === 'number' ? protocolLevel : 0,
     mindsCopies: fields['mindsCopies'] === true,
   }
 }

@@ -9,7 +9,7 @@ export const SESSION_BUCKETS = 4096
  */
 export class CoordinationKeys {
   readonly members: string
-  /** Prefix of the incarnation keys, one for every node that has ever joined. */
+  /** Prefix of the incarnation keys, one for every node that has joined and is not a former member. */
   readonly incarnations: string
   /** The key that names the leader. It is attached to the leader's lease. */
   readonly leader: string
@@ -98,6 +98,11 @@ export class CoordinationKeys {
     return this.incarnations + nodeId
   }
 
+  /** Key of the record that replaces the keys of a node that was retired long ago; see `former-members.ts`. */
+  formerMember(nodeId: NodeId): string {
+    return `${this.root}former/${nodeId}`
+  }
+
   /** An empty key that the node rewrites after claiming persistent sessions; see `EpochMark.lastClaim`. */
   lastClaim(nodeId: NodeId): string {
     return `${this.root}last-claim/${nodeId}`
@@ -138,7 +143,11 @@ export class CoordinationKeys {
 
   /** Prefix of the sessions taken from one incarnation. The client id follows. */
   lostOf(nodeId: NodeId, incarnation: Incarnation): string {
-    return `${this.root}lost/${nodeId}/${incarnation}/`
+    return `${this.lostOfNode(nodeId)}${incarnation}/`
+  }
+
+  lostOfNode(nodeId: NodeId): string {
+    return `${this.root}lost/${nodeId}/`
   }
 
   /** Prefix of the handoff requests to that incarnation from nodes without a link to it (see `session-handoff.ts`). */

@@ -16,10 +16,14 @@ import {
   withDisk,
 } from '../records/replica-record.ts'
 import { decodeIncarnation } from '../records/incarnation-record.ts'
+import { restoreFormerMember } from '../members/former-members.ts'
 import { isAtRevision, newNonce } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
-interface DiskAuthorityContext extends Pick<CoordinationContext, 'store' | 'random' | 'keys' | 'nodeId'> {
+interface DiskAuthorityContext extends Pick<
+  CoordinationContext,
+  'store' | 'clock' | 'random' | 'keys' | 'nodeId'
+> {
   /** Id of this node's data directory; undefined if it has none, and so nothing to lose. */
   readonly disk: string | undefined
   /** True if the data on disk belongs to another node id, under which this node last joined. */
@@ -45,6 +49,7 @@ export class DiskAuthority {
   /** True if the data on disk is stale and must be deleted before joining. Rejects with COORDINATION_UNAVAILABLE. */
   async isDiskStale(): Promise<boolean> {
     const { store, keys, nodeId } = this.#context
+    await restoreFormerMember(this.#context, nodeId)
     const { entry } = await store.get(keys.replicaRecord(nodeId))
     const record = entry && decodeReplicaRecord(entry)
     this.#isCleared = this.#isElsewhere(record) && (await this.#newerDiskMark(record)) === undefined

@@ -212,7 +212,7 @@ export class Failover {
     { entry, record }: { readonly entry: CoordinationEntry; readonly record: ReplicaRecord },
     last: {
       readonly entry: CoordinationEntry
-      readonly latest: Readonly<Record<'incarnation' | 'sameDirSince' | 'overUpTo', Incarnation>>
+      readonly latest: Readonly<Record<'incarnation' | 'sameDirSince' | 'overUpTo' | 'protocolLevel', number>>
     },
     noticeRevision: number,
   ): Promise<boolean> {
@@ -229,8 +229,15 @@ export class Failover {
       copies: remaining,
     }
     // Treat the failed disk's incarnations as having run on the replica's disk: they are fenced, and their sessions are here.
-    const { sameDirSince, incarnation, overUpTo } = last.latest
-    const fence = encodeIncarnation({ nonce, epoch: epoch.current, dataDirId: disk, sameDirSince, overUpTo })
+    const { sameDirSince, incarnation, overUpTo, protocolLevel } = last.latest
+    const fence = encodeIncarnation({
+      nonce,
+      epoch: epoch.current,
+      dataDirId: disk,
+      sameDirSince,
+      overUpTo,
+      protocolLevel,
+    })
     const outcome = await store.transact({
       compare: [
         isAtRevision(entry.key, entry.modRevision),

@@ -5,6 +5,7 @@ import { decodeReplicaRecord, predatesDiskMark } from '../records/replica-record
 import { decodeIncarnation } from '../records/incarnation-record.ts'
 import { decodeMember } from '../records/member-record.ts'
 import { nodeIdTaken } from '../members/earlier-process.ts'
+import { restoreFormerMember } from '../members/former-members.ts'
 import { withRetries } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
@@ -63,9 +64,11 @@ export async function resolveNodeId(
 
 /** Returns the id that `resolveNodeId` would choose now, without waiting. */
 export async function findAvailableName(
-  { store, keys }: NodeNameContext,
+  context: NodeNameContext,
   { nodeId, disk, lastName, diskMark }: NameHistory,
 ): Promise<AvailableName> {
+  const { store, keys } = context
+  await restoreFormerMember(context, lastName)
   const { entries } = await store.range(keys.copies)
   const records = new Map(
     entries.map(entry => [entry.key.slice(keys.copies.length), decodeReplicaRecord(entry)] as const),

@@ -241,7 +241,10 @@ export class ClusterEpoch {
     if (this.#lastClaim === undefined) return false
     const { store, keys } = this.#context
     const { nodeId, revision } = this.#lastClaim
-    return ((await store.get(keys.lastClaim(nodeId))).entry?.modRevision ?? 0) < revision
+    // The record of a former member is written when its `last-claim/` key is deleted.
+    const read = readOnly([keys.lastClaim(nodeId), keys.formerMember(nodeId)])
+    const { results } = resultOf(await store.transact(read))
+    return results.every(result => (entryOf(result)?.modRevision ?? 0) < revision)
   }
 
   #isBehind(revision: number): boolean {

@@ -1,8 +1,8 @@
 /**
  * The registry of forwarding targets: members, offline nodes and forgotten nodes.
  *
- * It creates their queues and decides what happens to them when membership changes. Peers are never removed, so that
- * sequences continue if one returns. Invariant: unless a former member left holding no sessions or was forgotten, its QoS ≥ 1
+ * It creates their queues and decides what happens to them when membership changes. A peer is removed only once it has
+ * left permanently. Invariant: unless a former member left holding no sessions or was forgotten, its QoS ≥ 1
  * messages are redispatched (see `canRedispatch`) or kept, as far as its outbox has space. If more than
  * `limits.offlineNodesMax` nodes are offline, one is forgotten, but only if its outbox is empty.
  */
@@ -33,6 +33,7 @@ export interface ForwardPeersListener {
   onTakenBack(nodeId: NodeId, undelivered: Undelivered): void
   /** Called when a node has been forgotten. */
   onForgotten(): void
+  onRemoved(nodeId: NodeId): void
 }
 
 export class ForwardPeers {
@@ -46,6 +47,8 @@ export class ForwardPeers {
   readonly #offline = new Set<NodeId>()
   #members: readonly NodeId[] = []
   #isRouting = true
+  /** New queues continue after the sequences of the removed ones, because a restored store can let an ended incarnation resume. */
+  #lastRemovedSequence = 0
 
   constructor(components: PeersComponents, outboxLimits: OutboxLimits, listener: ForwardPeersListener) {
     this.#components = components
@@ -131,6 +134,16 @@ export class ForwardPeers {
     return true
   }
 
+  /** Removes a forgotten node whose incarnations have all ended. Does nothing until `empty` has emptied its queue. */
+  remove(nodeId: NodeId): void {
+    const peer = this.#byId.get(nodeId)
+    if (peer?.presence !== 'forgotten' || peer.queue.count > 0) return
+    this.#lastRemovedSequence = Math.max(this.#lastRemovedSequence, peer.queue.lastSequence)
+    this.#byId.delete(nodeId)
+    this.awaitingCommit.delete(peer)
+    this.#listener.onRemoved(nodeId)
+  }
+
   /**
    * Empties the in-memory window of a forgotten node's queue, and reads the next part of its outbox. Shared-subscription
    * messages go to `onTakenBack`, unless `mayBeDelivered` is true and the node did not announce its departure.
@@ -190,6 +203,7 @@ export class ForwardPeers {
     const onSpooling = (): void => void this.awaitingCommit.add(peer)
     const queue = new PeerQueue({ ...this.#components, limits: this.#limits, onSpooling }, outbox, onRefilled)
     const peer = new ForwardPeer(nodeId, incarnation, queue, onRefilled, () => this.#listener.onRoom())
+    queue.lastSequence = this.#lastRemovedSequence
     this.#byId.set(nodeId, peer)
     if (queue.needsCommits) onSpooling()
     return peer

@@ -131,6 +131,13 @@ export class ForwardReceiver {
     sender.deferred.clear()
   }
 
+  /** Drops the state of a peer that has left permanently. */
+  remove(nodeId: NodeId): void {
+    this.#senders.get(nodeId)?.deferred.clear()
+    this.#senders.delete(nodeId)
+    this.#unanswered.delete(nodeId)
+  }
+
   stop(): void {
     this.reporter.stop()
     for (const { deferred } of this.#senders.values()) deferred.clear()

@@ -5,7 +5,6 @@
  * A peer that was warned about is logged again when it catches up. A peer is warned about at most once per
  * `WARNING_INTERVAL_MS`; repeats are counted and logged at `debug`.
  */
-import type { NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { ForwardPeer } from './forward-peer.ts'
@@ -26,8 +25,8 @@ export class LaggingPeers {
   readonly #acceptTimeoutMs: number
   readonly #makeDurable: (peer: ForwardPeer) => void
   /** Peers that were warned about and have not caught up, with the monotonic time of the warning. */
-  readonly #warnedAtMs = new Map<NodeId, number>()
-  readonly #nextWarningAtMs = new Map<NodeId, number>()
+  readonly #warnedAtMs = new WeakMap<ForwardPeer, number>()
+  readonly #nextWarningAtMs = new WeakMap<ForwardPeer, number>()
 
   /** `makeDurable` moves a peer's queue to disk. */
   constructor(
@@ -46,15 +45,14 @@ export class LaggingPeers {
   }
 
   /** Call when the peer accepts publications. Logs its recovery if it was warned about and has left durable mode. */
-  accepted({ nodeId, queue }: ForwardPeer): void {
-    if (this.#warnedAtMs.size === 0 || queue.isDurable) return
-    const sinceMs = this.#warnedAtMs.get(nodeId)
-    if (sinceMs === undefined) return
-    this.#warnedAtMs.delete(nodeId)
+  accepted(peer: ForwardPeer): void {
+    const sinceMs = this.#warnedAtMs.get(peer)
+    if (sinceMs === undefined || peer.queue.isDurable) return
+    this.#warnedAtMs.delete(peer)
     const { clock, logger } = this.#components
     logger.info('a lagging member has caught up', {
       event: 'member.caught-up',
-      peer: nodeId,
+      peer: peer.nodeId,
       lateMs: Math.round(clock.now() - sinceMs),
     })
   }
@@ -65,9 +63,9 @@ export class LaggingPeers {
     stats.lateness++
     const nowMs = clock.now()
     const details = { peer: nodeId, acceptTimeoutMs: this.#acceptTimeoutMs, waiting: queue.count }
-    if (nowMs >= (this.#nextWarningAtMs.get(nodeId) ?? 0)) {
-      this.#nextWarningAtMs.set(nodeId, nowMs + WARNING_INTERVAL_MS)
-      this.#warnedAtMs.set(nodeId, nowMs)
+    if (nowMs >= (this.#nextWarningAtMs.get(peer) ?? 0)) {
+      this.#nextWarningAtMs.set(peer, nowMs + WARNING_INTERVAL_MS)
+      this.#warnedAtMs.set(peer, nowMs)
       logger.warn(MEMBER_LAGGING, { event: 'member.lagging', ...details })
     } else logger.debug(MEMBER_LAGGING, { event: 'member.lagging', ...details })
     this.#makeDurable(peer)

@@ -47,7 +47,7 @@ export class OutgoingForwards {
   #cursor = 0
   /** Index of the first memory-only entry. The unaccepted entries before it are in the outbox; a later one only if it is resent. */
   #unstored = 0
-  #lastSequence = 0
+  lastSequence = 0
   byteCount = 0
 
   /** `onAccepted` is called for each entry that `accept` covers, in order. */
@@ -70,7 +70,7 @@ export class OutgoingForwards {
   ): void {
     acceptance?.expect()
     this.#entries.push({
-      sequence: ++this.#lastSequence,
+      sequence: ++this.lastSequence,
       frame,
       expiresAtMs,
       atMs,
@@ -141,7 +141,7 @@ export class OutgoingForwards {
 
   /** Releases all entries up to `sequence`, except those to resend. Returns false if that sequence is above the last one assigned. */
   accept(sequence: number): boolean {
-    if (sequence > this.#lastSequence) return false
+    if (sequence > this.lastSequence) return false
     let resent: OutgoingForward[] | undefined
     for (;;) {
       const entry = this.#entries[this.#head]
@@ -177,7 +177,7 @@ export class OutgoingForwards {
     for (const entry of [...resent, ...unsent]) {
       if (entry.isRefused) continue
       entry.isResendDue = false
-      entry.sequence = ++this.#lastSequence
+      entry.sequence = ++this.lastSequence
       this.#entries.push(entry)
     }
     // These were redispatched. Under a new sequence, the peer could deliver them too.

@@ -116,6 +116,7 @@ export class PeerForwarder implements Forwarder {
         },
         onTakenBack: (nodeId, undelivered) => this.#redispatch(nodeId, undelivered, false),
         onForgotten: () => this.flushes.changed(),
+        onRemoved: nodeId => this.#receiver.remove(nodeId),
       },
     )
     this.#byId = this.peers.byId

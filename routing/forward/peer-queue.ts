@@ -100,6 +100,15 @@ export class PeerQueue {
     return this.count === 0 || this.#added - this.count >= end
   }
 
+  /** The last sequence assigned. Set it only before anything is sent. */
+  get lastSequence(): number {
+    return this.#outgoing.lastSequence
+  }
+
+  set lastSequence(sequence: number) {
+    this.#outgoing.lastSequence = sequence
+  }
+
   get outboxCount(): number {
     return this.#outbox.count
   }

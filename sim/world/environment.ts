@@ -68,6 +68,8 @@ export interface WorldOptions {
   readonly verificationStep?: number | undefined
   /** Default: more than any run needs. */
   readonly outboxMessagesMax?: number | undefined
+  /** As in `coordination.memberHorizonMs`. */
+  readonly memberHorizonMs?: number | undefined
   /** See `Volume.hasAtomicWrites`. */
   readonly hasAtomicWrites?: boolean
   /** Maximum number of events; see `VirtualClock`. Ignored if `clock` is given. Default: unlimited. */
@@ -138,6 +140,7 @@ export abstract class Environment {
   readonly sharedStrategy: SharedStrategy | undefined
   readonly queueBytesMax: number | undefined
   readonly outboxMessagesMax: number | undefined
+  readonly memberHorizonMs: number | undefined
   /** True for even seeds with workers. Few runs are large and busy enough to relay by themselves (PROTOCOL 8.8). */
   readonly alwaysRelays: boolean
   readonly #capacities = new Map<NodeId, SimCapacity>()
@@ -169,6 +172,7 @@ export abstract class Environment {
     retained = {},
     verificationStep,
     outboxMessagesMax,
+    memberHorizonMs,
     sharedStrategy,
     queueBytesMax,
     hasAtomicWrites,
@@ -189,6 +193,7 @@ export abstract class Environment {
     this.sharedStrategy = sharedStrategy
     this.queueBytesMax = queueBytesMax
     this.outboxMessagesMax = outboxMessagesMax
+    this.memberHorizonMs = memberHorizonMs
     this.newVolume = () => new Volume(hasAtomicWrites)
     this.mode = mode ?? 'gossip'
     this.alwaysRelays = workers > 1 && seed % 2 === 0

@@ -38,6 +38,7 @@ interface NodeSettings {
   readonly queueBytesMax?: number | undefined
   readonly alwaysRelays?: boolean
   readonly outboxMessagesMax?: number | undefined
+  readonly memberHorizonMs?: number | undefined
 }
 
 /** Returns the options of a simulated broker. Its session queue and outbox limits are set high, so that no run loses messages to them. */
@@ -54,6 +55,7 @@ export function nodeOptions(
     sharedStrategy = 'round-robin',
     queueBytesMax = 268_435_456,
     outboxMessagesMax = 1_000_000,
+    memberHorizonMs,
   }: NodeSettings,
 ): BrokerOptions {
   return {
@@ -68,6 +70,7 @@ export function nodeOptions(
       leaseMarginMs: 1500,
       failoverAfterMs: FAILOVER_AFTER_MS,
       onOwnerLost: 'wait',
+      memberHorizonMs,
     },
     routing: {
       mode,

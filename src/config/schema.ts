@@ -6,6 +6,7 @@ import { rulesSchema } from '../rules/pipeline/rule-schema.ts'
 import { limits } from '../../core/limits.ts'
 import { isNodeId } from '../../core/ids.ts'
 import type { QoS } from '../../core/qos.ts'
+import { WALL_CLOCK_GAP_MS_MAX } from '../../core/timeline.ts'
 import { adminSchema } from './admin-schema.ts'
 import { authSchema } from './auth-schema.ts'
 import { managedEtcdSchema, withVoterEndpoints } from './etcd-voters.ts'
@@ -166,6 +167,11 @@ export const configSchema = z.strictObject({
         .default(30_000)
         .describe(
           'how long a node stays suspended before it closes the connections whose input it has had to pause',
+        ),
+      memberHorizonMs: integer(10_000, WALL_CLOCK_GAP_MS_MAX)
+        .default(limits.memberHorizonMs)
+        .describe(
+          'a node that has been paused or unreachable for this long must restart, and is forgotten if it owns no session; use the same value on all nodes',
         ),
     })
     .prefault({}),

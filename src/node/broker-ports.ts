@@ -126,6 +126,7 @@ export interface BrokerOptions {
     readonly leaseMarginMs: number
     readonly failoverAfterMs: number
     readonly onOwnerLost: OwnerLostPolicy
+    readonly memberHorizonMs?: number | undefined
     /** Limit on this node's wills in the coordination store. Default: 64 MiB. */
     readonly storedWillBytesMax?: number
   }

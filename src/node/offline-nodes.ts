@@ -16,7 +16,10 @@ import type { Logger } from '../../core/ports/logger.ts'
 
 interface OfflineNodesContext {
   readonly coordinator: Pick<Coordinator, 'absentNodes' | 'knownNodes'>
-  readonly peers: Pick<ForwardPeers, 'offlineNodes' | 'expectBack' | 'forget' | 'isMember'>
+  readonly peers: Pick<
+    ForwardPeers,
+    'byId' | 'offlineNodes' | 'expectBack' | 'forget' | 'remove' | 'isMember'
+  >
   readonly keptInterest: Pick<KeptInterest, 'keep'>
   readonly offlineInterest: Pick<OfflineInterest, 'setGone' | 'onKnown'>
   readonly remoteIndex: Pick<HashedRemoteIndex, 'nodes'>
@@ -41,7 +44,11 @@ export class OfflineNodes {
   /** Call when the known nodes change, and on a membership change between `forwarder.setMembers` and `interest.setMembers`. */
   update(): void {
     const { coordinator, peers, keptInterest, offlineInterest } = this.#context
-    for (const nodeId of coordinator.knownNodes.retired) peers.forget(nodeId)
+    for (const { nodeId, presence } of peers.byId.values()) {
+      if (presence === 'member' || !coordinator.knownNodes.isRetired(nodeId)) continue
+      peers.forget(nodeId)
+      if (coordinator.knownNodes.hasLeftPermanently(nodeId)) peers.remove(nodeId)
+    }
     for (const nodeId of coordinator.absentNodes) peers.expectBack(nodeId)
     const { offlineNodes } = peers
     keptInterest.keep(offlineNodes, nodeId => peers.isMember(nodeId))

@@ -178,9 +178,9 @@ export class BrokerQueues implements QueueControl, Feature {
       offer: (clientId, to) => coordinator.ownership.offer(clientId, to),
       ownerOf: async clientId => {
         const owner = await this.#ownerOf(clientId)
-        return owner === undefined || coordinator.knownNodes.retired.has(owner) ? undefined : owner
+        return owner === undefined || coordinator.knownNodes.isRetired(owner) ? undefined : owner
       },
-      isRetired: id => coordinator.knownNodes.retired.has(id) && !this.#ports.transport.isUp(id),
+      isRetired: id => coordinator.knownNodes.isRetired(id) && !this.#ports.transport.isUp(id),
       publish: this.#publish,
       isRouted: name => this.isRouted(name),
       isMember: incarnation => coordinator.members.some(member => member.incarnation === incarnation),

@@ -40,6 +40,21 @@ describe('ForwardPeers', () => {
     assert.equal(a.kept, 0)
   })
 
+  it('continues the sequence if a removed incarnation returns, as it can in a restored store', async () => {
+    a.forwarder.forward('b', publication('1', 1), undefined)
+    await clock.advance(50)
+    a.know()
+    a.forwarder.peers.forget('b')
+    a.forwarder.peers.remove('b')
+    assert.equal(a.forwarder.peers.byId.size, 0)
+    await clock.advance(50)
+    a.know(b)
+    await clock.advance(500)
+    a.forwarder.forward('b', publication('2', 1), undefined)
+    await clock.advance(50)
+    assert.deepEqual(b.received, ['1', '2'])
+  })
+
   it('does not spool for a node that announced with a FORGET frame that it leaves without sessions', async () => {
     const acceptance = new CountedAcceptance()
     b.forwarder.announceLeave()

@@ -221,6 +221,11 @@ export function nodeMetrics(
         { answer },
       ),
     ),
+    gauge(
+      'cluster_retired_members',
+      'Retired member ids that every node still tracks, for coordination.memberHorizonMs.',
+      () => coordinator.knownNodes.retired.size,
+    ),
     counter('leader_terms', 'Leader terms seen by this node.', () => coordinator.leadership.stats.terms),
     counter(
       'leader_terms_won',

@@ -297,7 +297,7 @@ export class BrokerControl implements NodeControl {
     const failedOver = failedOverNodes(cluster).get(nodeId)
     if (failedOver !== undefined)
       return (await coordinator.knownNodes.retire(failedOver)) === 'member' ? 'member' : 'over'
-    if (names.length === 0) return coordinator.knownNodes.retired.has(nodeId) ? 'over' : 'unknown'
+    if (names.length === 0) return coordinator.knownNodes.isRetired(nodeId) ? 'over' : 'unknown'
     const hasReplica = names.some(name => coordinator.replication.records.replicaHostsOf(name).length > 0)
     if (!isForced && hasReplica) return 'goes-on'
     for (const name of names) if ((await coordinator.knownNodes.retire(name)) === 'member') return 'member'

@@ -7,7 +7,10 @@ import type { OfflineNodeStatus } from '../../schemas/admin/node-status.ts'
 
 interface Cluster {
   readonly coordinator: Pick<Coordinator, 'absentNodes' | 'members' | 'hasReplicaOnMember'> & {
-    readonly knownNodes: Pick<Coordinator['knownNodes'], 'retired' | 'incarnationOf' | 'retirementOf'>
+    readonly knownNodes: Pick<
+      Coordinator['knownNodes'],
+      'retired' | 'isRetired' | 'incarnationOf' | 'retirementOf'
+    >
     readonly replication: {
       readonly records: Pick<
         Coordinator['replication']['records'],
@@ -77,7 +80,7 @@ function isOnline(nodeId: NodeId, { coordinator }: Pick<Cluster, 'coordinator'>)
 
 function spooledNames({ coordinator, peers }: Cluster): readonly NodeId[] {
   const names = new Set([...coordinator.absentNodes, ...peers.offlineNodes])
-  return [...names].filter(name => !coordinator.knownNodes.retired.has(name))
+  return [...names].filter(name => !coordinator.knownNodes.isRetired(name))
 }
 
 /** Returns the node id of a worker named `<node>.w<number>`. For any other name or an unknown node, returns `withoutFailoverSuffix`. */

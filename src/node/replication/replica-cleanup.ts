@@ -95,7 +95,7 @@ export class ReplicaCleanup {
   #isUnneeded(owner: NodeId): boolean {
     const { nodeId, coordinator } = this.#context
     const member = coordinator.members.find(other => other.nodeId === owner)
-    if (member === undefined) return coordinator.knownNodes.retired.has(owner)
+    if (member === undefined) return coordinator.knownNodes.isRetired(owner)
     return member.standIn === undefined && !isReplicatedTo(member, nodeId)
   }
 

@@ -75,7 +75,7 @@ export class ReplicaManager {
       replica => {
         const store = replication.release(replica)
         if (store === undefined) return
-        const isGivenUp = (): boolean => coordinator.knownNodes.retired.has(replica.nodeId)
+        const isGivenUp = (): boolean => coordinator.knownNodes.isRetired(replica.nodeId)
         promotedReplicas.start(replica, store, last => this.#retire(replica.nodeId, last), isGivenUp)
       },
       replica => promotedReplicas.isOwnerRunning(replica),

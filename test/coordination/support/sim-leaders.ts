@@ -1,3 +1,4 @@
+import { limits } from '../../../core/limits.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { LeaderDuties } from '../../../coordination/leader/leader-duties.ts'
 import { Leadership } from '../../../coordination/leader/leadership.ts'
@@ -59,7 +60,12 @@ export class SimLeader {
         },
         mayTakeFrom: () => this.mayTake,
         isAwaited: id => this.awaited.has(id),
+        isOver: () => false,
+        hasLeftPermanently: () => false,
+        mayOwnUnknownSessions: () => false,
+        doAllMembersSupport: () => true,
       },
+      memberHorizonMs: limits.memberHorizonMs,
       willPublisher: () => will => this.#publish(will),
     })
     this.leadership = new Leadership(context, {

@@ -26,6 +26,7 @@ function clusterOf(
       hasReplicaOnMember: () => false,
       knownNodes: {
         retired: new Set(),
+        isRetired: () => false,
         retirementOf: () => undefined,
         incarnationOf: nodeId => (known.has(nodeId) ? 1 : undefined),
       },

@@ -1,0 +1,134 @@
+/**
+ * Applies the member horizon (PROTOCOL 7.5) to nodes that are down: it ends their last incarnation, retires those that own no
+ * session, and later replaces a retired node's keys with the record of a former member.
+ *
+ * Invariant: every write finds the node unregistered, and its incarnation key and replica record unchanged since the decision.
+ */
+import { supports } from '../../core/capabilities.ts'
+import type { NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type {
+  CoordinationCompare,
+  CoordinationEntry,
+  CoordinationOperation,
+} from '../../core/ports/coordination-store.ts'
+import type { Timeline } from '../../core/timeline.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
+import { archiveWrites } from '../members/former-members.ts'
+import { decodeIncarnation, encodeIncarnation } from '../records/incarnation-record.ts'
+import { decodeReplicaRecord, type ReplicaRecord } from '../records/replica-record.ts'
+import { isAbsent, isAtRevision, newNonce } from '../store/store-calls.ts'
+import type { LeaderDeaths, Liveness } from './leader-deaths.ts'
+import type { Census } from './leader-sweep.ts'
+import type { LeaderTerm } from './leader-term.ts'
+
+export interface DeparturesContext extends Omit<CoordinationContext, 'nodeId'> {
+  readonly timeline: Pick<Timeline, 'now' | 'pastAt'>
+  readonly liveness: Liveness
+  readonly deaths: LeaderDeaths
+  readonly memberHorizonMs: number
+}
+
+/** A node's incarnation key. */
+export interface KnownNode extends NonNullable<ReturnType<typeof decodeIncarnation>> {
+  readonly nodeId: NodeId
+  readonly entry: CoordinationEntry
+}
+
+export class LeaderDepartures {
+  readonly #context: DeparturesContext
+
+  constructor(context: DeparturesContext) {
+    this.#context = context
+  }
+
+  /** Reads all incarnation keys. */
+  async list(term: LeaderTerm): Promise<KnownNode[]> {
+    const { store, keys } = this.#context
+    const { entries } = await term.read(store.range(keys.incarnations))
+    return entries.flatMap(entry => {
+      const nodeId = keys.parseIncarnation(entry.key)
+      const record = decodeIncarnation(entry, 1)
+      return nodeId === undefined || record === undefined ? [] : [{ ...record, nodeId, entry }]
+    })
+  }
+
+  /** Ends the last incarnation of a node that has been down for the horizon, and retires the node if nothing waits for it. True if it has. */
+  async end(term: LeaderTerm, node: KnownNode, census: Census): Promise<boolean> {
+    const { keys, clock, random, logger, liveness, deaths, timeline, memberHorizonMs } = this.#context
+    const { nodeId, incarnation, dataDirId, lockId, sameDirSince, protocolLevel } = node
+    const isOver = node.overUpTo >= incarnation
+    if (liveness.liveIncarnation(nodeId) !== undefined || (isOver && node.isRetired)) return false
+    const death = deaths.deathRecordOf(nodeId, incarnation)
+    // No leader has seen a pending member leave, or a node that stopped together with the whole cluster.
+    if (death === undefined && !isOver) deaths.miss({ nodeId, incarnation })
+    const sinceMs = death?.sinceMs ?? timeline.pastAt(node.endedAtMs ?? clock.wallNow())
+    if (sinceMs + memberHorizonMs > census.startedAtMs) return false
+
+    const { replicas, compare } = await this.#read(term, node)
+    const awaitsFailover = replicas?.standIn !== undefined || (replicas?.copies.length ?? 0) > 0
+    if (awaitsFailover && !node.isRetired) return false
+    const mayOwnSessions = census.sessionsOfNode.has(nodeId) || liveness.mayOwnUnknownSessions(nodeId)
+    const isRetired = node.isRetired || !mayOwnSessions
+    // Release 0.6.0 is fenced only by a higher incarnation, for which the members would discard an offline node's routes.
+    if (!isRetired && (isOver || !supports(node, 'memberHorizon'))) return false
+    if (!(await deaths.isFenced(term, node))) return false
+    const last = isRetired ? incarnation + 1 : incarnation
+    const value = encodeIncarnation({
+      ...{ nonce: newNonce(random), dataDirId, lockId, sameDirSince, protocolLevel },
+      ...{ incarnation: last, overUpTo: last, endedAtMs: clock.wallNow(), isRetired, isForgotten: isRetired },
+    })
+    if (death !== undefined) compare.push(isAtRevision(death.key, death.modRevision))
+    const put: CoordinationOperation = { type: 'put', key: keys.incarnation(nodeId), value }
+    if ((await term.write(compare, [put])) === undefined) return false
+    if (isRetired && !node.isRetired)
+      logger.info(
+        'forgot a node that owns no session and has been down for coordination.memberHorizonMs: messages are no longer spooled for it',
+        { event: 'member.expired', nodeId },
+      )
+    return true
+  }
+
+  /** Returns the nodes whose keys are due to be replaced: those retired for the horizon, and the oldest beyond `limits.retiredNodesMax`. */
+  dueForArchive(nodes: readonly KnownNode[], census: Census): ReadonlySet<KnownNode> {
+    const { timeline, memberHorizonMs } = this.#context
+    // The ids of a node's other workers, and those that it takes after a failover, are attributed to it by these keys.
+    const inUse = nodes.filter(({ isRetired }) => !isRetired)
+    const ended = nodes
+      .filter(({ isRetired, overUpTo, incarnation }) => isRetired && overUpTo >= incarnation)
+      .filter(({ nodeId }) => !census.sessionsOfNode.has(nodeId))
+      .filter(({ nodeId }) => !inUse.some(other => other.nodeId.startsWith(`${nodeId}.`)))
+      .sort((a, b) => b.entry.modRevision - a.entry.modRevision)
+    // Release 0.6.0 records no time.
+    const isOld = ({ endedAtMs = 0 }: KnownNode): boolean =>
+      timeline.pastAt(endedAtMs) + memberHorizonMs <= timeline.now()
+    return new Set(ended.filter((node, index) => index >= limits.retiredNodesMax || isOld(node)))
+  }
+
+  /** Replaces a retired node's keys with the record of a former member. Returns true if it has. */
+  async archive(term: LeaderTerm, node: KnownNode): Promise<boolean> {
+    const { keys, liveness } = this.#context
+    if (!liveness.doAllMembersSupport('memberHorizon')) return false
+    const { replicas, compare } = await this.#read(term, node)
+    // A process of release 0.6.0 does not read that record. Unless it was drained, it may return and need its keys.
+    const mayReturn = node.isForgotten || replicas?.standIn !== undefined
+    if (mayReturn && !supports(node, 'memberHorizon')) return false
+    return (await term.write(compare, archiveWrites(keys, node.nodeId, node, replicas))) !== undefined
+  }
+
+  /** Reads the node's replica record, and returns it with the comparisons of the invariant. */
+  async #read(
+    term: LeaderTerm,
+    { nodeId, incarnation, entry: last }: KnownNode,
+  ): Promise<{ replicas: ReplicaRecord | undefined; compare: CoordinationCompare[] }> {
+    const { store, keys } = this.#context
+    const key = keys.replicaRecord(nodeId)
+    const { entry } = await term.read(store.get(key))
+    const compare = [
+      isAbsent(keys.member(nodeId, incarnation)),
+      isAtRevision(last.key, last.modRevision),
+      isAtRevision(key, entry?.modRevision ?? 0),
+    ]
+    return { replicas: entry && decodeReplicaRecord(entry), compare }
+  }
+}
