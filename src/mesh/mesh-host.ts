@@ -64,6 +64,8 @@ const DIAL_OPTIONS = { noDelay: true, timeout: 6000 }
 export class MeshHost<Pubsub = unknown> implements PeerRoute {
   readonly #libp2p: Libp2p<Services<Pubsub>>
   readonly #gater: MemberGater
+  /** The peers that libp2p's peer store may have an entry for. */
+  readonly #stored = new Set<string>()
 
   /** Use `createMeshHost`. */
   constructor(libp2p: Libp2p<Services<Pubsub>>, gater: MemberGater) {
@@ -97,10 +99,33 @@ export class MeshHost<Pubsub = unknown> implements PeerRoute {
     for (const { peerId, addresses } of members) {
       admitted.set(peerId, new Set(addresses.map(address => splitPeerId(address)[0])))
     }
+    this.#forgetFormerPeers(admitted)
     this.#gater.admit(admitted)
     for (const connection of this.#libp2p.getConnections()) {
       const peerId = connection.remotePeer.toString()
       if (!admitted.has(peerId)) this.dropConnections(peerId)
+    }
+  }
+
+  /** Keeps the entry of a peer that is still connected, because libp2p needs it to report the disconnect to gossipsub. */
+  #forgetFormerPeers(admitted: ReadonlyMap<string, unknown>): void {
+    for (const peerId of admitted.keys()) this.#stored.add(peerId)
+    for (const peerId of this.#stored) {
+      if (admitted.has(peerId) || this.#gater.isAdmitted(peerId)) continue
+      const isConnected = this.#libp2p
+        .getConnections()
+        .some(({ remotePeer }) => remotePeer.toString() === peerId)
+      if (isConnected) continue
+      this.#stored.delete(peerId)
+      void this.#deletePeer(peerId)
+    }
+  }
+
+  async #deletePeer(peerId: string): Promise<void> {
+    try {
+      await this.#libp2p.peerStore.delete(peerIdFromString(peerId))
+    } catch {
+      // A member record can name an invalid peer id, which has no entry.
     }
   }
 
@@ -195,6 +220,8 @@ export async function createMeshHost<Pubsub>(options: MeshHostOptions<Pubsub>): 
         inboundStreamProtocolNegotiationTimeout: EXCHANGE_TIMEOUT_MS,
         outboundStreamProtocolNegotiationTimeout: EXCHANGE_TIMEOUT_MS,
       },
+      // By default an entry expires after six hours. Gossipsub then misses that peer's disconnect, and keeps the peer forever.
+      peerStore: { maxPeerAge: Infinity },
       // Links have their own heartbeat, and libp2p's monitor throws from its timer on a half-closed connection.
       connectionMonitor: { enabled: false },
       services: { identify: identify({ timeout: EXCHANGE_TIMEOUT_MS }), pubsub: options.pubsub },

@@ -5,6 +5,9 @@ import { connect, createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import { once } from 'node:events'
 import { mock } from 'node:test'
+import type { GossipSub, GossipSubComponents } from '@libp2p/gossipsub'
+import { gossipsubService } from '../../gossip/gossipsub-adapter.ts'
+import { until } from '../support/polling.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import { generateHostKey, openHostKey } from '../../src/mesh/host-key.ts'
 import { createMeshHost } from '../../src/mesh/mesh-host.ts'
@@ -47,6 +50,39 @@ describe('MeshHost', () => {
     await hosts.pop()?.close()
     assert.equal((await host({ key })).peerId, first.peerId)
     assert.notEqual((await host({})).peerId, first.peerId)
+  })
+
+  it('forgets a peer that leaves after a day, in gossipsub and in the peer store', async () => {
+    const gossiping = async () => {
+      let peerStore!: GossipSubComponents['peerStore']
+      const made = await createMeshHost({
+        privateKey: openHostKey(await generateHostKey()),
+        ...{ listenHost: '127.0.0.1', listenPort: 0, logger: new MemoryLogger() },
+        pubsub: (components: GossipSubComponents): GossipSub => {
+          peerStore = components.peerStore
+          return gossipsubService('test')(components)
+        },
+      })
+      hosts.push(made)
+      const address = { nodeId: 'n', incarnation: 1, peerId: made.peerId, addresses: made.addresses }
+      return { made, address, peerStore }
+    }
+    const [staying, leaving] = [await gossiping(), await gossiping()]
+    staying.made.admit([leaving.address])
+    leaving.made.admit([staying.address])
+    await staying.made.connect(leaving.address, AbortSignal.timeout(30_000))
+    await until(() => staying.made.pubsub.getPeers().length === 1)
+    const [peer] = staying.made.pubsub.getPeers()
+    const { now } = Date
+    const later = mock.method(Date, 'now', () => now() + 86_400_000)
+    try {
+      staying.made.admit([])
+      await until(() => staying.made.pubsub.getPeers().length === 0)
+    } finally {
+      later.mock.restore()
+    }
+    staying.made.admit([])
+    await until(async () => peer !== undefined && !(await staying.peerStore.has(peer)))
   })
 
   it('advertises the configured addresses instead of its listen address', async () => {
