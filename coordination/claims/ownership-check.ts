@@ -6,10 +6,11 @@
  */
 import { GrapevineError } from '../../core/errors.ts'
 import type { ClientId } from '../../core/ids.ts'
-import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
+import { limits } from '../../core/limits.ts'
+import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 import type { SessionHolder } from '../../core/ports/session-ownership.ts'
 import { pause } from '../../core/backoff.ts'
-import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
+import { isAtRevision } from '../store/store-calls.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 import type { Presence } from '../members/presence.ts'
 import type { PeerLeases } from '../peer-leases/peer-leases.ts'
@@ -32,9 +33,14 @@ interface CheckComponents extends CoordinationContext {
   readonly held: Pick<SessionHolder, 'renew' | 'willTaken'>
 }
 
+/** Pause after each transaction that deletes `lost/` keys. */
+const DELETE_PAUSE_MS = 100
+
 export class OwnershipCheck {
   readonly #components: CheckComponents
   #takenWills: readonly TakenWill[] = []
+  /** The `lost/` keys that `findLost` has read. */
+  #lostKeys: readonly CoordinationEntry[] = []
   /** Sessions that other nodes claimed first in a replaced store. Kept until the node resumes: a repeated check would not find them. */
   readonly #notReclaimed = new Set<ClientId>()
 
@@ -86,7 +92,10 @@ export class OwnershipCheck {
     claims.start(incarnation, current)
     if (epoch.claimed === current) {
       this.#takenWills = await claims.wills.findTaken()
-      const noted = await findTakenSessions(store, keys, { nodeId, incarnation }, owned.list(), current)
+      const prefix = keys.lostOf(nodeId, incarnation)
+      const sessions = owned.list()
+      this.#lostKeys = (await store.range(prefix)).entries
+      const noted = findTakenSessions(this.#lostKeys, prefix, sessions, current)
       const taken = [...noted.taken, ...(await this.#readBack(noted.uncertain))]
       // `findTakenSessions` covers only the sessions that this incarnation claimed, so compare the others on disk with their records.
       const superseded = new Set(await this.#readBack(claims.unclaimed()))
@@ -96,6 +105,7 @@ export class OwnershipCheck {
         ...new Set([...this.#notReclaimed, ...taken, ...left.filter(clientId => superseded.has(clientId))]),
       ]
     }
+    this.#lostKeys = []
     peerLeases.reset()
     const lost = await (presence.mayHaveLost ? this.#reclaimAfterAbsence() : this.#reclaimStored())
     for (const clientId of lost) this.#notReclaimed.add(clientId)
@@ -116,6 +126,25 @@ export class OwnershipCheck {
     for (const { clientId, isConfirmed } of this.#takenWills) held.willTaken(clientId, isConfirmed)
     this.#takenWills = []
     this.#notReclaimed.clear()
+    void this.#deleteLostKeys([...this.#lostKeys])
+    this.#lostKeys = []
+  }
+
+  /** Stops if a key has changed or the store fails. The next resumption, or the end of this incarnation, deletes the rest. Never rejects. */
+  async #deleteLostKeys(entries: CoordinationEntry[]): Promise<void> {
+    const { store, clock, presence } = this.#components
+    const { generation } = presence
+    while (entries.length > 0) {
+      await pause(clock, DELETE_PAUSE_MS)
+      if (presence.registration !== generation) return
+      const page = entries.splice(-limits.coordinationTransactionOpsMax)
+      const outcome = await store.transact({
+        compare: page.map(({ key, modRevision }) => isAtRevision(key, modRevision)),
+        success: page.map(({ key }) => ({ type: 'delete', key })),
+        failure: [],
+      })
+      if (outcome.outcome !== 'done' || !outcome.result.succeeded) return
+    }
   }
 
   /** Returns the superseded sessions. If an earlier incarnation on this disk resumed one under a newer token, adopts that token instead. */
@@ -176,19 +205,16 @@ export class OwnershipCheck {
 }
 
 /**
- * Returns the sessions in `owned` that other nodes took, or the leader ended, while `owner` was unregistered. Both write a
+ * Returns the sessions in `owned` that other nodes took, or the leader ended, while this node was unregistered. Both write a
  * `lost/` key; a session is lost if that key is newer than its token. A token from a replaced store cannot be compared with it, so that
- * session is `uncertain`. Rejects with COORDINATION_UNAVAILABLE.
+ * session is `uncertain`.
  */
-async function findTakenSessions(
-  store: CoordinationStore,
-  keys: CoordinationKeys,
-  owner: IncarnationRef,
+function findTakenSessions(
+  entries: readonly CoordinationEntry[],
+  prefix: string,
   owned: readonly OwnedSession[],
   epoch: number,
-): Promise<{ taken: ClientId[]; uncertain: OwnedSession[] }> {
-  const prefix = keys.lostOf(owner.nodeId, owner.incarnation)
-  const { entries } = await store.range(prefix)
+): { taken: ClientId[]; uncertain: OwnedSession[] } {
   const takenAt = new Map(entries.map(({ key, modRevision }) => [key.slice(prefix.length), modRevision]))
   const noted = owned.filter(({ clientId }) => takenAt.has(clientId))
   const isTaken = ({ clientId, token }: OwnedSession): boolean =>

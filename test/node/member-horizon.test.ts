@@ -142,7 +142,7 @@ describe('The member horizon (PROTOCOL 7.5)', function () {
     assert.equal(world.service.state.get(keys.session('sleeper')), undefined)
   })
 
-  it('keeps the lost/ keys of a forgotten node until the horizon, because it may resume', async () => {
+  it('keeps the lost/ keys of a forgotten node until it has resumed', async () => {
     await start(1, 4 * HORIZON_MS)
     const clean = await world.connect('clean', 'node-2', { expirySeconds: 0 })
     clean.disableReconnect()
@@ -155,6 +155,8 @@ describe('The member horizon (PROTOCOL 7.5)', function () {
     node.continue(false)
     await advanceUntil(world, () => node.isReady)
     assert.equal(brokerOf(node).coordinator.incarnation, incarnation)
+    await world.clock.advance(1000)
+    assert.deepEqual([world.holdersOf('clean'), keptKeys().includes('lost')], [[], false])
   })
 
   it('tells a node that was down meanwhile that a former member will not return', async () => {
