@@ -57,6 +57,11 @@ export class PeerCapabilities {
     if (this.wasLinked(nodeId)) this.#levels.set(nodeId, 0)
   }
 
+  /** Forgets a peer that has left permanently. */
+  remove(nodeId: NodeId): void {
+    this.#levels.delete(nodeId)
+  }
+
   wasLinked(nodeId: NodeId): boolean {
     return this.#levels.has(nodeId)
   }

@@ -51,6 +51,8 @@ export interface Liveness {
 interface DeathsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'> {
   readonly timeline: Pick<Timeline, 'now' | 'pastAt'>
   readonly liveness: Liveness
+  /** How long a node remembers the members that it saw disappear. */
+  readonly memberHorizonMs: number
   /** Time after a death up to which a pending failover extends `graceEndMs`; default 0. See also `FAILOVER_GRACE_MS`. */
   readonly failoverGraceMs?: number
   /** How long this node was paused during the last `periodMs`, which extends `graceEndMs`; default 0. */
@@ -161,8 +163,13 @@ export class LeaderDeaths {
 
   /** Called when an incarnation stops being a member: its key is gone, and it holds no peer lease from this node. */
   vanished(ref: IncarnationRef): void {
-    const key = this.#context.keys.dead(ref.nodeId, ref.incarnation)
-    remember(this.#ends, key, { sinceMs: this.#context.timeline.now(), modRevision: 0 })
+    const { keys, timeline, memberHorizonMs } = this.#context
+    for (const [key, { sinceMs }] of this.#ends) {
+      if (timeline.now() - sinceMs < memberHorizonMs) continue
+      this.#ends.delete(key)
+      this.#missed.delete(key)
+    }
+    remember(this.#ends, keys.dead(ref.nodeId, ref.incarnation), { sinceMs: timeline.now(), modRevision: 0 })
     this.miss(ref)
   }
 

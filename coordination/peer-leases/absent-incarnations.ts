@@ -117,6 +117,9 @@ export class AbsentIncarnations {
   }
 
   #remember(key: string, observation: Observation): void {
+    const nowMs = this.#context.clock.now()
+    for (const [other, { untilMs }] of this.#observations)
+      if (untilMs <= nowMs) this.#observations.delete(other)
     this.#observations.set(key, observation)
     const [oldest] = this.#observations.keys()
     if (this.#observations.size > OBSERVATIONS_MAX && oldest !== undefined) this.#observations.delete(oldest)

@@ -18,7 +18,7 @@ export class PeerLeaseGrantor {
   /** Expiry of each incarnation's peer lease, in monotonic ms. */
   readonly #granted = new Map<string, number>()
   /** Store revision at which each refused incarnation was seen unregistered. */
-  readonly #refused = new Map<string, number>()
+  readonly #refused = new Map<string, { readonly holder: IncarnationRef; readonly revision: number }>()
 
   /** `onLapsed` is called when a peer lease expires without renewal. */
   constructor(clock: Clock, peerLeaseMs: number, onLapsed: () => void) {
@@ -50,14 +50,19 @@ export class PeerLeaseGrantor {
     if (this.isGranted(holder)) return false
     const key = incarnationName(holder)
     if (!this.#refused.has(key) && this.#refused.size >= REFUSED_MAX) return false
-    this.#refused.set(key, Math.max(revision, this.#refused.get(key) ?? 0))
+    this.#refused.set(key, { holder, revision: Math.max(revision, this.#refused.get(key)?.revision ?? 0) })
     return true
   }
 
   /** Called when `holder` was registered at `revision`; lifts an earlier refusal. */
   onRegistered(holder: IncarnationRef, revision: number): void {
     const key = incarnationName(holder)
-    if (revision > (this.#refused.get(key) ?? Infinity)) this.#refused.delete(key)
+    if (revision > (this.#refused.get(key)?.revision ?? Infinity)) this.#refused.delete(key)
+  }
+
+  /** Drops the refusals of the incarnations that cannot register again. Those have no link on which to request a peer lease. */
+  forgetEnded(hasEnded: (holder: IncarnationRef) => boolean): void {
+    for (const [key, { holder }] of this.#refused) if (hasEnded(holder)) this.#refused.delete(key)
   }
 
   #forgetLapsed(key: string, untilMs: number): void {

@@ -152,6 +152,12 @@ export class PeerLeases {
   /** Makes the other members this node's witnesses, whose peer leases it needs. Must be called on every membership change. */
   onMembersChanged(members: readonly Member[]): void {
     this.#members = members
+    this.#grantor.forgetEnded(({ nodeId, incarnation }) => {
+      const member = members.find(other => other.nodeId === nodeId)
+      return member === undefined
+        ? this.#context.isOver(nodeId, incarnation)
+        : member.incarnation > incarnation
+    })
     this.#witnessList.want(members.filter(({ nodeId }) => nodeId !== this.#context.nodeId))
   }
 

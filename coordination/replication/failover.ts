@@ -85,12 +85,12 @@ export class Failover {
       const held = this.#held()
       for (const replica of held) {
         const { nodeId, heardMs = startedMs } = replica
-        if (isMember(nodeId)) {
-          this.#incarnations.delete(nodeId)
-          this.#outdated.delete(nodeId)
-          this.#deferredMs.delete(nodeId)
-        } else if (!this.#checking.has(nodeId)) void this.#check(replica, this.#runningMsSince(heardMs))
+        if (!isMember(nodeId) && !this.#checking.has(nodeId))
+          void this.#check(replica, this.#runningMsSince(heardMs))
       }
+      for (const byOwner of [this.#incarnations, this.#outdated, this.#deferredMs])
+        for (const owner of byOwner.keys())
+          if (isMember(owner) || !held.some(({ nodeId }) => nodeId === owner)) byOwner.delete(owner)
       const isIdle = held.every(({ nodeId }) => isMember(nodeId))
       const nextMs = isIdle ? IDLE_CHECK_INTERVAL_MS : FAILURE_CHECK_INTERVAL_MS
       if (nextMs !== intervalMs) this.#checkEvery(nextMs, startedMs)

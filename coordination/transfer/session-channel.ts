@@ -110,6 +110,11 @@ export class SessionChannel {
     }
   }
 
+  /** Forgets the rate limits of a member that has left permanently. */
+  remove(nodeId: NodeId): void {
+    this.#allowances.delete(nodeId)
+  }
+
   #allowanceOf({ nodeId, incarnation }: PeerAddress): Allowance {
     const known = this.#allowances.get(nodeId)
     if (known?.incarnation === incarnation) return known

@@ -40,7 +40,9 @@ export class DemandQueries {
   /** Resolves with undefined if the node does not respond, or runs a release that could lose the messages. */
   async ask(nodeId: NodeId, query: DemandQuery): Promise<Demand | undefined> {
     const { transport, clock } = this.#components
-    if (clock.now() < (this.#pausedUntilMs.get(nodeId) ?? -Infinity)) return undefined
+    for (const [paused, untilMs] of this.#pausedUntilMs)
+      if (clock.now() >= untilMs) this.#pausedUntilMs.delete(paused)
+    if (this.#pausedUntilMs.has(nodeId)) return undefined
     if (!transport.capabilities.supports(nodeId, 'backlogRecipients')) return undefined
     const id = ++this.#lastId
     if (!transport.send(nodeId, 'forward', encodeDemandQuery(id, query))) return undefined

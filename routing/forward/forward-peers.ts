@@ -134,14 +134,15 @@ export class ForwardPeers {
     return true
   }
 
-  /** Removes a forgotten node whose incarnations have all ended. Does nothing until `empty` has emptied its queue. */
-  remove(nodeId: NodeId): void {
+  /** Removes a forgotten node whose incarnations have all ended. Returns false until `empty` has emptied its queue. */
+  remove(nodeId: NodeId): boolean {
     const peer = this.#byId.get(nodeId)
-    if (peer?.presence !== 'forgotten' || peer.queue.count > 0) return
+    if (peer?.presence !== 'forgotten' || peer.queue.count > 0) return false
     this.#lastRemovedSequence = Math.max(this.#lastRemovedSequence, peer.queue.lastSequence)
     this.#byId.delete(nodeId)
     this.awaitingCommit.delete(peer)
     this.#listener.onRemoved(nodeId)
+    return true
   }
 
   /**

@@ -23,6 +23,8 @@ interface OfflineNodesContext {
   readonly keptInterest: Pick<KeptInterest, 'keep'>
   readonly offlineInterest: Pick<OfflineInterest, 'setGone' | 'onKnown'>
   readonly remoteIndex: Pick<HashedRemoteIndex, 'nodes'>
+  /** Called when a node has left permanently, so that other components can drop their state for it. */
+  readonly onLeft: (nodeId: NodeId) => void
   readonly clock: Clock
   readonly logger: Logger
 }
@@ -47,7 +49,8 @@ export class OfflineNodes {
     for (const { nodeId, presence } of peers.byId.values()) {
       if (presence === 'member' || !coordinator.knownNodes.isRetired(nodeId)) continue
       peers.forget(nodeId)
-      if (coordinator.knownNodes.hasLeftPermanently(nodeId)) peers.remove(nodeId)
+      if (coordinator.knownNodes.hasLeftPermanently(nodeId) && peers.remove(nodeId))
+        this.#context.onLeft(nodeId)
     }
     for (const nodeId of coordinator.absentNodes) peers.expectBack(nodeId)
     const { offlineNodes } = peers

@@ -82,6 +82,8 @@ export class TopicQueries {
       ({ nodeId, standIn, retainedRole }) =>
         (standIn ?? retainedRole) === undefined && transport.isUp(nodeId),
     )
+    for (const nodeId of this.#unresponsive)
+      if (!peers.some(peer => peer.nodeId === nodeId)) this.#unresponsive.delete(nodeId)
     const source =
       sources.find(({ nodeId, state }) => state !== 'joining' && !this.#unresponsive.has(nodeId)) ??
       sources[0]

@@ -72,6 +72,10 @@ export function assembleRouting(
     clock,
     logger,
     offlineInterest: interest.gone,
+    onLeft: id => {
+      transport.capabilities.remove(id)
+      coordinator.channel.remove(id)
+    },
   })
   const sharedGroups = new SharedGroups(nodeId, {
     tickets,

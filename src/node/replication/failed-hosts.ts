@@ -39,7 +39,8 @@ export class FailedHosts {
   /** Filters out members on recently failed machines. If none remain, the fault may be this node's, so all are returned. */
   without<Member extends Placed>(members: readonly Member[]): readonly Member[] {
     const sinceMs = this.#clock.now() - AVOIDED_MS
-    const others = members.filter(member => (this.#failedMs.get(machineOf(member)) ?? sinceMs) <= sinceMs)
+    for (const [machine, failedMs] of this.#failedMs) if (failedMs <= sinceMs) this.#failedMs.delete(machine)
+    const others = members.filter(member => !this.#failedMs.has(machineOf(member)))
     if (others.length > 0) return others
     this.#failedMs.clear()
     return members

@@ -131,6 +131,8 @@ export class ReplicaAssignment {
   }
 
   #leaveDepleted(machine: string, nowMs: number): void {
+    for (const [other, { atMs, retryAtMs }] of this.#overflows)
+      if (nowMs - atMs >= OVERFLOW_WINDOW_MS && nowMs >= retryAtMs) this.#overflows.delete(other)
     const isRepeated = nowMs - (this.#overflows.get(machine)?.atMs ?? -Infinity) < OVERFLOW_WINDOW_MS
     this.#overflows.set(machine, { atMs: nowMs, retryAtMs: isRepeated ? nowMs + OVERFLOW_RETRY_MS : nowMs })
     this.#mustMove = true

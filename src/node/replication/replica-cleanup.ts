@@ -107,11 +107,12 @@ export class ReplicaCleanup {
     // Keep a replica that cannot be opened or has been promoted.
     if (store === undefined) return
     const isGone = await places.empty(nodeId, store, () => this.#isUnreferenced(replica))
-    if (isGone)
-      logger.info(
-        'deleted an unneeded replica: its node is no longer replicated here or has left permanently',
-        { event: 'replica.deleted', of: nodeId },
-      )
+    if (!isGone) return
+    this.#sinceMs.delete(nodeId)
+    logger.info(
+      'deleted an unneeded replica: its node is no longer replicated here or has left permanently',
+      { event: 'replica.deleted', of: nodeId },
+    )
   }
 
   /**

@@ -82,6 +82,13 @@ export class ReplicaHost {
   linkDown({ nodeId }: PeerAddress): void {
     this.#links.delete(nodeId)
     this.#open.get(nodeId)?.unlinked()
+    this.#forgetIfUnused(nodeId)
+  }
+
+  #forgetIfUnused(nodeId: NodeId): void {
+    if (this.#links.has(nodeId) || this.#replicas.has(nodeId)) return
+    for (const byOwner of [this.#heardMs, this.#timelines, this.#addresses, this.#refused])
+      byOwner.delete(nodeId)
   }
 
   /** Handles a frame from an owner. Returns false if the frame is unexpected in the current state. */
@@ -141,6 +148,7 @@ export class ReplicaHost {
     replica.distrust()
     this.#open.delete(nodeId)
     this.#replicas.delete(nodeId)
+    this.#forgetIfUnused(nodeId)
     return replica.store
   }
 

@@ -268,10 +268,17 @@ export class ReplicaSet implements ReplicationTarget {
   }
 
   #onConfirmed(nodeId: NodeId, state: ReplicaState): void {
+    if (!this.#confirmed.has(state.name)) this.#forgetFormerReplicas()
     this.#confirmed.set(state.name, state.number)
     for (const slot of this.#slots)
       if (slot.host === nodeId && slot.listed?.name !== state.name) this.#tryJoin(slot, nodeId, state)
     this.#context.store.settle()
+  }
+
+  #forgetFormerReplicas(): void {
+    const used = this.#slots.flatMap(({ listed, joining }) => [listed?.name, joining?.replica.name])
+    for (const name of this.#confirmed.keys())
+      if (!used.includes(name) && !this.#mayBeListed(name)) this.#confirmed.delete(name)
   }
 
   /** Adds the replica to the replica record, in place of the slot's earlier one, if it has caught up. */
