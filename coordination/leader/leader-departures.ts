@@ -37,6 +37,8 @@ export interface KnownNode extends NonNullable<ReturnType<typeof decodeIncarnati
 
 export class LeaderDepartures {
   readonly #context: DeparturesContext
+  /** The store's revision at the last two calls of `list`. */
+  #listedAt = { latest: 0, previous: 0 }
 
   constructor(context: DeparturesContext) {
     this.#context = context
@@ -45,7 +47,8 @@ export class LeaderDepartures {
   /** Reads all incarnation keys. */
   async list(term: LeaderTerm): Promise<KnownNode[]> {
     const { store, keys } = this.#context
-    const { entries } = await term.read(store.range(keys.incarnations))
+    const { entries, revision } = await term.read(store.range(keys.incarnations))
+    this.#listedAt = { latest: revision, previous: this.#listedAt.latest }
     return entries.flatMap(entry => {
       const nodeId = keys.parseIncarnation(entry.key)
       const record = decodeIncarnation(entry, 1)
@@ -60,8 +63,10 @@ export class LeaderDepartures {
     const isOver = node.overUpTo >= incarnation
     if (liveness.liveIncarnation(nodeId) !== undefined || (isOver && node.isRetired)) return false
     const death = deaths.deathRecordOf(nodeId, incarnation)
-    // No leader has seen a pending member leave, or a node that stopped together with the whole cluster.
-    if (death === undefined && !isOver) deaths.miss({ nodeId, incarnation })
+    if (death === undefined && !isOver) {
+      await this.#reportUnobserved(term, node)
+      return false
+    }
     const sinceMs = death?.sinceMs ?? timeline.pastAt(node.endedAtMs ?? clock.wallNow())
     if (sinceMs + memberHorizonMs > census.startedAtMs) return false
 
@@ -114,6 +119,14 @@ export class LeaderDepartures {
     const mayReturn = node.isForgotten || replicas?.standIn !== undefined
     if (mayReturn && !supports(node, 'memberHorizon')) return false
     return (await term.write(compare, archiveWrites(keys, node.nodeId, node, replicas))) !== undefined
+  }
+
+  /** No leader sees a pending member leave, or a node that stops together with the whole cluster. A recent incarnation may still register. */
+  async #reportUnobserved(term: LeaderTerm, { nodeId, incarnation, entry }: KnownNode): Promise<void> {
+    const { store, keys, deaths } = this.#context
+    if (entry.modRevision > this.#listedAt.previous) return
+    const member = await term.read(store.get(keys.member(nodeId, incarnation)))
+    if (member.entry === undefined) deaths.miss({ nodeId, incarnation })
   }
 
   /** Reads the node's replica record, and returns it with the comparisons of the invariant. */

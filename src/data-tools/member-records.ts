@@ -10,6 +10,7 @@ import {
   withDisk,
   type ReplicaRecord,
 } from '../../coordination/records/replica-record.ts'
+import { restoreFormerMember } from '../../coordination/members/former-members.ts'
 import { isAbsent, isAtRevision, newNonce, resultOf } from '../../coordination/store/store-calls.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
@@ -32,7 +33,10 @@ export interface MemberState {
   readonly unchanged: readonly CoordinationCompare[]
 }
 
-export async function readMember({ store, keys }: ClusterContext, member: NodeId): Promise<MemberState> {
+/** Restores a former member's keys first, so that an import keeps its stale disks fenced. */
+export async function readMember(context: ClusterContext, member: NodeId): Promise<MemberState> {
+  const { store, keys } = context
+  await restoreFormerMember(context, member)
   const [{ entry, revision }, { entry: copies }, { entries: registered }] = await Promise.all([
     store.get(keys.incarnation(member)),
     store.get(keys.replicaRecord(member)),

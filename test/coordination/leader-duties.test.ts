@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { encodeDrained } from '../../coordination/records/death-record.ts'
 import { encodeOwnership } from '../../coordination/records/session-record.ts'
 import { COMPACTION_INTERVAL_MS, KEPT_HISTORY_MS } from '../../coordination/leader/leader-compaction.ts'
 import { RETURN_GRACE_MS } from '../../coordination/leader/leader-deaths.ts'
@@ -474,6 +475,37 @@ describe('LeaderDuties', () => {
       await cluster.clock.advance(13 * MINUTE_MS)
       assert.deepEqual(cluster.keysWith('/relies/'), [])
       assert.deepEqual(cluster.keysWith('/dead/'), [])
+    }).timeout(20_000)
+
+    it('does not read the wills of earlier deaths again before it publishes those of a new one', async () => {
+      const [a, b, c] = (await cluster.start('a', 'b', 'c')) as [SimLeader, SimLeader, SimLeader]
+      await cluster.own(c, 'x', { delay: 0 })
+      await b.killAtOnce()
+      await cluster.clock.advance(NOTICED_MS)
+      const range = a.store.range.bind(a.store)
+      const read: string[] = []
+      a.store.range = prefix => {
+        if (prefix.startsWith(cluster.keys.wills)) read.push(prefix)
+        return range(prefix)
+      }
+      await c.killAtOnce()
+      await cluster.clock.advance(5000)
+      assert.deepEqual([read, cluster.firings.length], [[cluster.keys.willsOf('c', c.incarnation)], 1])
+    })
+
+    it('publishes wills while it deletes many lost/ keys', async () => {
+      const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
+      await cluster.own(b, 'x', { delay: 0 })
+      await cluster.write([{ type: 'put', key: cluster.keys.dead('a', 1), value: encodeDrained(0) }])
+      for (let page = 0; page < 150; page++) {
+        const lost = Array.from({ length: 100 }, (_, i) => cluster.keys.lost('a', 1, `${page}-${i}`))
+        await cluster.write(lost.map(key => ({ type: 'put', key, value: new Uint8Array(0) })))
+      }
+      while (a.duties.stats.keysDeleted === 0) await cluster.clock.advance(500)
+      await b.killAtOnce()
+      await cluster.clock.advance(5000)
+      assert.equal(cluster.firings.length, 1)
+      assert.ok(cluster.keysWith('/lost/a/').length > 0)
     }).timeout(20_000)
 
     it('counts the sessions of each node', async () => {

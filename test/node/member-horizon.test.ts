@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { encodeIncarnation } from '../../coordination/records/incarnation-record.ts'
 import { encodeRecord, parseRecord } from '../../coordination/records/json-record.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { NEVER_EXPIRES } from '../../core/limits.ts'
@@ -178,6 +179,13 @@ describe('The member horizon (PROTOCOL 7.5)', function () {
     const { forwarder, coordinator } = brokerOf(returning)
     assert.deepEqual([forwarder.areQueuesEmpty, forwarder.peers.offlineNodes], [true, []])
     assert.deepEqual(coordinator.absentNodes, [])
+  })
+
+  it('removes the keys of a node that never got beyond pending', async () => {
+    await start(1)
+    const pending = { nonce: 'n', incarnation: 5, isPending: true, isNew: true, protocolLevel: 4 }
+    await write({ type: 'put', key: keys.incarnation('unreached'), value: encodeIncarnation(pending) })
+    await waitFor(() => world.service.state.get(keys.formerMember('unreached')) !== undefined)
   })
 
   it('removes what release 0.6.0 has left, except for the keys that fence a process of that release', async () => {
