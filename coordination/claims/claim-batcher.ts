@@ -8,6 +8,7 @@
  * batch exceeds the store's size limits or writes a key twice.
  */
 import type { ClientId } from '../../core/ids.ts'
+import { oncePerTurn } from '../../core/once-per-turn.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type {
   CoordinationOutcome,
@@ -63,7 +64,7 @@ export class ClaimBatcher {
   /** Client ids with an operation in flight. */
   readonly #busy = new Set<ClientId>()
   #inFlight = 0
-  #isFlushDue = false
+  readonly #scheduleFlush: () => void
   #linger: Timer | undefined
   #takeoversUntilMs = -Infinity
   #offersUntilMs = -Infinity
@@ -76,6 +77,7 @@ export class ClaimBatcher {
   ) {
     this.#store = store
     this.#clock = clock
+    this.#scheduleFlush = oncePerTurn(clock, () => this.#flush())
     this.#memberKey = memberKey
     this.#stats = stats
   }
@@ -119,15 +121,6 @@ export class ClaimBatcher {
     this.#linger = this.#clock.schedule(lingerMs, () => {
       this.#linger = undefined
       this.#scheduleFlush()
-    })
-  }
-
-  #scheduleFlush(): void {
-    if (this.#isFlushDue) return
-    this.#isFlushDue = true
-    this.#clock.defer(() => {
-      this.#isFlushDue = false
-      this.#flush()
     })
   }
 

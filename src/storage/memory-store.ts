@@ -1,3 +1,4 @@
+import { oncePerTurn } from '../../core/once-per-turn.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
 import { SequencedStore } from './commit-progress.ts'
@@ -14,30 +15,25 @@ interface MemoryStoreOptions {
  * must not modify the values they read.
  */
 export class MemoryStore extends SequencedStore implements Store {
-  readonly #clock: Pick<Clock, 'defer'>
   readonly #entries: Map<string, Uint8Array>
   #pending: StoreOperation[] = []
-  #isCommitDue = false
+  readonly #commitSoon: () => void
   #closed: Promise<void> | undefined
 
   constructor({ clock, entries = new Map() }: MemoryStoreOptions) {
     super()
-    this.#clock = clock
+    this.#commitSoon = oncePerTurn(clock, () => this.#commit())
     this.#entries = entries
   }
 
   append(batch: readonly StoreOperation[]): number {
     const sequence = this.progress.append(batch.length)
     for (const operation of batch) this.#pending.push(operation)
-    if (!this.#isCommitDue) {
-      this.#isCommitDue = true
-      this.#clock.defer(() => this.#commit())
-    }
+    this.#commitSoon()
     return sequence
   }
 
   #commit(): void {
-    this.#isCommitDue = false
     const operations = this.#pending
     this.#pending = []
     for (const operation of operations) {

@@ -14,6 +14,7 @@ import {
   generate,
 } from 'mqtt-packet'
 import { printable } from '../../../core/logging/printable.ts'
+import { oncePerTurn } from '../../../core/once-per-turn.ts'
 import type { ByteStream } from '../../../core/ports/byte-stream.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Publication } from '../../../core/publication.ts'
@@ -108,7 +109,7 @@ export class RemoteClient {
   /** For each unanswered PINGREQ, the callbacks of `afterRoundTrip` that its PINGRESP completes. */
   readonly #pings: (() => void)[][] = []
   #awaitingPing: (() => void)[] = []
-  #isFlushDue = false
+  readonly #flushSoon: () => void
   #isPaused = false
   #sentAtMs = 0
   #receivedAtMs: number
@@ -119,6 +120,7 @@ export class RemoteClient {
   constructor(stream: ByteStream, clock: Clock, options: RemoteOptions, listener: RemoteListener) {
     this.#stream = stream
     this.#clock = clock
+    this.#flushSoon = oncePerTurn(clock, () => this.#flush())
     this.#options = options
     this.#listener = listener
     this.#keepAliveMs = options.keepAliveSeconds * 1000
@@ -302,15 +304,6 @@ export class RemoteClient {
     if (properties.serverKeepAlive) this.#keepAliveMs = properties.serverKeepAlive * 1000
     this.isSessionPresent = packet.sessionPresent
     this.#connack.resolve(properties)
-  }
-
-  #flushSoon(): void {
-    if (this.#isFlushDue) return
-    this.#isFlushDue = true
-    this.#clock.defer(() => {
-      this.#isFlushDue = false
-      this.#flush()
-    })
   }
 
   #flush(): void {

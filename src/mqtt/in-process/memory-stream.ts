@@ -1,4 +1,5 @@
 import { IN_PROCESS_REMOTE } from '../../../core/in-process.ts'
+import { oncePerTurn } from '../../../core/once-per-turn.ts'
 import type { ByteStream, ByteStreamListener } from '../../../core/ports/byte-stream.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 
@@ -9,14 +10,13 @@ const CHUNK_BYTES = 64 * 1024
 export class MemoryStream implements ByteStream {
   readonly remote = IN_PROCESS_REMOTE
   readonly isInProcess = true
-  readonly #clock: Pick<Clock, 'defer'>
   #peer: MemoryStream = this
   #listener: ByteStreamListener | undefined
   /** Chunks that the peer has written and the listener has not received yet. */
   #input: Uint8Array[] = []
   #inputBytes = 0
   #isPaused = false
-  #isScheduled = false
+  readonly #deliverSoon: () => void
   /** True once either end has closed. */
   #isEnding = false
 
@@ -28,7 +28,7 @@ export class MemoryStream implements ByteStream {
   }
 
   private constructor(clock: Pick<Clock, 'defer'>) {
-    this.#clock = clock
+    this.#deliverSoon = oncePerTurn(clock, () => this.#deliver())
   }
 
   get pendingBytes(): number {
@@ -78,12 +78,7 @@ export class MemoryStream implements ByteStream {
   }
 
   #schedule(): void {
-    if (this.#isScheduled || (this.#isPaused && !this.#isEnding)) return
-    this.#isScheduled = true
-    this.#clock.defer(() => {
-      this.#isScheduled = false
-      this.#deliver()
-    })
+    if (!this.#isPaused || this.#isEnding) this.#deliverSoon()
   }
 
   #deliver(): void {

@@ -7,6 +7,7 @@
 import { timeOfWallMs } from '../../../core/hybrid-clock.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
+import { oncePerTurn } from '../../../core/once-per-turn.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { StoredWill } from '../../../core/ports/session-ownership.ts'
 import type { WillRecord } from '../../../core/ports/storage/session-journal.ts'
@@ -60,7 +61,7 @@ export class Wills {
   readonly #unsettled = new Map<ClientId, Unsettled>()
   #phase: 'starting' | 'serving' | 'stopping' = 'starting'
   #isSuspended = false
-  #isPublishingScheduled = false
+  readonly #publishSoon: () => void
   /** When this node last served clients. A connection that it finds closed after a restart or suspension counts as lost at that time. */
   #lastServed: EndBounds = { earliest: 0, latest: 0 }
   /** The unconfirmed wills that waited for their turn. */
@@ -77,6 +78,7 @@ export class Wills {
   /** `claims` lists the clients with a claim in progress. The claim then writes the will in the coordination store. */
   constructor(services: WillServices, claims: Pick<ReadonlySet<ClientId>, 'has'>) {
     this.#services = services
+    this.#publishSoon = oncePerTurn(services.clock, () => this.#publishDue())
     this.#claims = claims
     this.publisher = new WillPublisher(services)
   }
@@ -325,12 +327,7 @@ export class Wills {
   }
 
   #schedulePublishing(): void {
-    if (this.#isPublishingScheduled || this.#due.size === 0) return
-    this.#isPublishingScheduled = true
-    this.#services.clock.defer(() => {
-      this.#isPublishingScheduled = false
-      this.#publishDue()
-    })
+    if (this.#due.size > 0) this.#publishSoon()
   }
 
   #publishDue(): void {

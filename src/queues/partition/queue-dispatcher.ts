@@ -6,6 +6,7 @@
  * transfer, is scheduled in `#retries`, or waits for an earlier message of its key or for the commit of its delivery count.
  */
 import type { NodeId } from '../../../core/ids.ts'
+import { oncePerTurn } from '../../../core/once-per-turn.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type {
   DeadLetterReason,
@@ -63,7 +64,8 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   /** Items awaiting delivery, sorted by `dueMs`. */
   #retries: Item[] = []
   readonly #consumers: QueueConsumers
-  #isWaking = false
+  /** Schedules one delivery round for the end of this event loop turn. */
+  readonly #wake: () => void
   /** The time at which the current delivery round began. */
   #nowMs = 0
   #mayDeliver = false
@@ -85,6 +87,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     this.session = session
     this.#declaration = declaration
     this.#ports = ports
+    this.#wake = oncePerTurn(ports.clock, () => this.#runRound())
     this.#onLost = onLost
     this.#consumers = new QueueConsumers(declaration)
     this.#counter = new DeliveryCounter(session)
@@ -181,26 +184,20 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     return true
   }
 
-  /** Schedules one delivery round for the end of this event loop turn. */
-  #wake(): void {
-    if (this.#isWaking) return
-    this.#isWaking = true
-    this.#ports.clock.defer(() => {
-      this.#isWaking = false
-      this.#nowMs = this.#ports.clock.now()
-      const { part } = this.#declaration()
-      this.#mayDeliver = this.#ports.mayAcknowledge() && this.#pause === undefined
-      this.#consumers.restartTimeouts(this.#nowMs)
-      this.#deliverCounted()
-      this.#deliverRetries()
-      this.monitor.count('expired', this.session.send())
-      if (this.#counter.pendingCount > 0) this.awaitStore()
-      const isBacklogged = this.#mayDeliver && part !== undefined && this.#isWaiting
-      if (isBacklogged && this.#consumers.nextAvailable() === undefined)
-        this.#consumers.requestCredit(this.#ports.nodeId)
-      this.#mayDeliver = false
-      this.#readers.wake()
-    })
+  #runRound(): void {
+    this.#nowMs = this.#ports.clock.now()
+    const { part } = this.#declaration()
+    this.#mayDeliver = this.#ports.mayAcknowledge() && this.#pause === undefined
+    this.#consumers.restartTimeouts(this.#nowMs)
+    this.#deliverCounted()
+    this.#deliverRetries()
+    this.monitor.count('expired', this.session.send())
+    if (this.#counter.pendingCount > 0) this.awaitStore()
+    const isBacklogged = this.#mayDeliver && part !== undefined && this.#isWaiting
+    if (isBacklogged && this.#consumers.nextAvailable() === undefined)
+      this.#consumers.requestCredit(this.#ports.nodeId)
+    this.#mayDeliver = false
+    this.#readers.wake()
   }
 
   get #pause(): QueuePause | undefined {
