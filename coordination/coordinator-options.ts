@@ -1,29 +1,25 @@
 import type { NodeId } from '../core/ids.ts'
+import type { BasePorts } from '../core/ports/base-ports.ts'
 import type { Clock } from '../core/ports/clock.ts'
 import type { CoordinationStore } from '../core/ports/coordination-store.ts'
 import type { EpochMemory } from '../core/ports/storage/epoch-memory.ts'
 import type { LeaseStandby } from '../core/ports/lease-standby.ts'
-import type { Logger } from '../core/ports/logger.ts'
 import type { PeerTransport } from '../core/ports/peer-transport.ts'
-import type { Random } from '../core/ports/random.ts'
 import type { SubscriptionMode } from '../core/ports/subscription-mode.ts'
 import type { Timeline } from '../core/timeline.ts'
 import type { OwnerLostPolicy } from './claims/claim-policy.ts'
 import type { NodeLeaseOptions } from './members/node-lease.ts'
 import type { StoreSizeReader } from './store/store-size.ts'
 
-export interface CoordinatorPorts {
+export interface CoordinatorPorts extends BasePorts {
   readonly store: CoordinationStore
   /** Reports when the coordination store is too full for new persistent sessions. If omitted, it is never full. */
   readonly storeSize?: StoreSizeReader
   readonly leaseStandby?: LeaseStandby | undefined
   readonly transport: PeerTransport
-  readonly clock: Clock
   /** The clock for lease deadlines, if `clock` hides the jumps by which they detect a suspended machine (PROTOCOL 3.1). */
   readonly systemClock?: Clock
   readonly timeline: Pick<Timeline, 'now' | 'pastAt'>
-  readonly random: Random
-  readonly logger: Logger
   /** If omitted, the coordination store found at startup is assumed not to have been replaced. */
   readonly epochMemory?: EpochMemory
 }

@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { GrapevineError } from '../../core/errors.ts'
+import { isObject } from '../../core/json-value.ts'
 import { toHttpsUrl, toHttpUrl } from '../../src/config/host-port.ts'
 import { requestOf, requiredFields, type Operation } from '../../src/schemas/admin/operation.ts'
 import { AdminAccessError, connectionError } from './connection-errors.ts'
@@ -133,12 +134,8 @@ function resembles(answer: unknown, operation: Operation): boolean {
   return isObject(answer) && fields.every(field => field in answer)
 }
 
-function isObject(value: unknown): value is object {
-  return typeof value === 'object' && value !== null
-}
-
 function apiErrorOf(answer: unknown): { readonly code: string; readonly message: string } | undefined {
-  if (!isObject(answer) || !('error' in answer) || !isObject(answer.error)) return undefined
-  const { code, message } = answer.error as { code?: unknown; message?: unknown }
+  if (!isObject(answer) || !isObject(answer['error'])) return undefined
+  const { code, message } = answer['error']
   return typeof code === 'string' && typeof message === 'string' ? { code, message } : undefined
 }

@@ -1,7 +1,7 @@
-import { createServer } from 'node:net'
 import { labelOf, listenAddresses } from '../../src/config/listen-addresses.ts'
 import type { NodeConfig } from '../../src/config/schema.ts'
 import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { reservePort } from '../../src/workers/reserve-port.ts'
 import { shortFlags } from './dev-plan.ts'
 
 /**
@@ -26,23 +26,10 @@ function flagOf(path: string): string {
   return Array.from(shortFlags).find(([, key]) => key === path)?.[0] ?? path
 }
 
-/** Returns a loopback port that was free a moment ago. */
-export async function findFreePort(): Promise<number> {
-  return await new Promise((resolve, reject) => {
-    const server = createServer()
-    server.once('error', reject)
-    server.listen(0, '127.0.0.1', () => {
-      const address = server.address()
-      server.close(() => resolve(typeof address === 'object' && address !== null ? address.port : 0))
-    })
-  })
-}
-
 /** False only for EADDRINUSE; the node's own listener reports other errors with a better message. */
-async function isFree(host: string, port: number): Promise<boolean> {
-  return await new Promise(resolve => {
-    const server = createServer()
-    server.once('error', error => resolve(systemErrorCode(error) !== 'EADDRINUSE'))
-    server.listen({ host, port }, () => server.close(() => resolve(true)))
-  })
+function isFree(host: string, port: number): Promise<boolean> {
+  return reservePort(host, port).then(
+    () => true,
+    (error: unknown) => systemErrorCode(error) !== 'EADDRINUSE',
+  )
 }

@@ -7,7 +7,7 @@ import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { onChildExit } from '../../src/system/child-exit.ts'
 import { checkProgram, spawnGuarded } from '../../src/managed-etcd/etcd-program.ts'
-import { findFreePort } from './port-check.ts'
+import { reservePort } from '../../src/workers/reserve-port.ts'
 import { SupervisedProcess, type ProcessHandle } from '../../src/workers/supervised-process.ts'
 
 /** An etcd server started for one `dev` cluster. */
@@ -31,7 +31,7 @@ const ORPHAN_GRACE_SECONDS = 1.5
  */
 export async function startPrivateEtcd(root: string, clock: Clock, logger: Logger): Promise<PrivateEtcd> {
   await checkProgram('etcd', 'use a running etcd with --etcd URL')
-  const url = `http://127.0.0.1:${await findFreePort()}`
+  const url = `http://127.0.0.1:${await reservePort('127.0.0.1', 0)}`
   const args = etcdArguments(join(root, 'etcd'), url)
   const logFile = join(root, 'etcd.log')
   const supervisor = new SupervisedProcess(clock, () => spawnEtcd(args, logFile), {

@@ -1,3 +1,4 @@
+import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Random } from '../../core/ports/random.ts'
@@ -15,12 +16,6 @@ const SKIPPED_FAULTS: ReadonlySet<EtcdFaultName> = new Set<EtcdFaultName>(['lear
 
 export type Call<T> = (client: EtcdClient, options: { readonly deadline: number }) => Promise<T>
 type Answer<T> = { readonly value: T } | { readonly fault: EtcdFault }
-
-interface EtcdCallsOptions {
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
-}
 
 /**
  * Runs calls against etcd: authenticates, fails over to the next endpoint and retries until the deadline.
@@ -45,7 +40,7 @@ export class EtcdCalls {
     endpoints: EtcdEndpoints,
     cluster: OneCluster,
     timeoutMs: number,
-    { clock, random, logger }: EtcdCallsOptions,
+    { clock, random, logger }: BasePorts,
   ) {
     this.#endpoints = endpoints
     this.#cluster = cluster

@@ -1,5 +1,5 @@
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
-import type { Clock } from '../../core/ports/clock.ts'
+import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type {
   CoordinationEntry,
   CoordinationLease,
@@ -10,8 +10,6 @@ import type {
   CoordinationWatch,
   CoordinationWatcher,
 } from '../../core/ports/coordination-store.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { Random } from '../../core/ports/random.ts'
 import { StoreRefusal } from '../store/store-refusal.ts'
 import { transactionFault } from '../store/transaction-rules.ts'
 import type { EtcdAccess } from './etcd-access.ts'
@@ -44,16 +42,13 @@ const STATUS_HIDDEN: CoordinationStoreStatus = {
   version: 'unknown',
 }
 
-export interface EtcdCoordinationOptions {
+export interface EtcdCoordinationOptions extends BasePorts {
   /** URLs of etcd's client listeners, e.g. `http://10.0.0.1:2379`. */
   readonly endpoints: readonly string[]
   /** Certificates and credentials. Default: none. */
   readonly access?: EtcdAccess
   /** Key read at startup; the etcd user must be allowed to read it. Default `/grapevine/`. */
   readonly probeKey?: string
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
   /**
    * Deadline for each request, including its retries. Each page of a range read has its own. It does not apply to watch streams
    * or to `LeaseThread`. Default 3000.

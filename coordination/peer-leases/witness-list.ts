@@ -11,6 +11,7 @@
  */
 import { isNodeId } from '../../core/ids.ts'
 import { Backoff } from '../../core/backoff.ts'
+import { tryParseJson } from '../../core/json-value.ts'
 import { deathWrite, logDeath } from '../records/death-record.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { incarnationName } from './peer-lease-grantor.ts'
@@ -143,12 +144,7 @@ export function encodeWitnesses(witnesses: readonly IncarnationRef[]): Uint8Arra
 }
 
 export function decodeWitnesses(value: Uint8Array): readonly IncarnationRef[] | undefined {
-  let parsed: unknown
-  try {
-    parsed = JSON.parse(new TextDecoder().decode(value))
-  } catch {
-    return undefined
-  }
+  const parsed = tryParseJson(new TextDecoder().decode(value))
   if (!Array.isArray(parsed)) return undefined
   const witnesses = parsed.map(item => {
     const [nodeId = '', incarnation = ''] = typeof item === 'string' ? item.split('/') : []

@@ -1,7 +1,7 @@
+import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { CoordinationOutcome } from '../../core/ports/coordination-store.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import type { Random } from '../../core/ports/random.ts'
 import { Backoff } from '../../core/backoff.ts'
 
 const FIRST_PAUSE_MS = 1000
@@ -24,10 +24,7 @@ export class PersistentRefusal {
   #isClosed = false
 
   /** `probe` sends a write that changes nothing; its outcome is `done` if the store accepts writes. */
-  constructor(
-    { clock, random, logger }: { clock: Clock; random: Random; logger: Logger },
-    probe: () => Promise<CoordinationOutcome>,
-  ) {
+  constructor({ clock, random, logger }: BasePorts, probe: () => Promise<CoordinationOutcome>) {
     this.#clock = clock
     this.#logger = logger
     this.#backoff = new Backoff(clock, random, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)

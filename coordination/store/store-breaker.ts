@@ -1,6 +1,6 @@
+import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import type { Random } from '../../core/ports/random.ts'
 import { Backoff } from '../../core/backoff.ts'
 
 /** Consecutive failures that open a closed breaker. A half-open one reopens after a single failure. */
@@ -29,7 +29,7 @@ export class StoreBreaker {
   /** Number of transitions from closed to open. */
   opened = 0
 
-  constructor({ clock, random, logger }: { clock: Clock; random: Random; logger: Logger }) {
+  constructor({ clock, random, logger }: BasePorts) {
     this.#clock = clock
     this.#logger = logger
     this.#backoff = new Backoff(clock, random, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)

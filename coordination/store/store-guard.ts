@@ -1,4 +1,5 @@
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type {
   CoordinationLease,
@@ -10,18 +11,10 @@ import type {
   CoordinationWatch,
   CoordinationWatcher,
 } from '../../core/ports/coordination-store.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { Random } from '../../core/ports/random.ts'
 import { PersistentRefusal } from './standing-refusal.ts'
 import { StoreBreaker } from './store-breaker.ts'
 import { StoreRefusal } from './store-refusal.ts'
 import { StoreStats, type StoreCall } from './store-stats.ts'
-
-export interface StoreGuardPorts {
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
-}
 
 /**
  * Wraps a coordination store with metrics and a circuit breaker: after repeated failures, reads and writes fail fast as
@@ -39,7 +32,7 @@ export class StoreGuard implements CoordinationStore {
   readonly #clock: Clock
 
   /** `sessionsPrefix` is the key prefix of session records, which are counted separately. */
-  constructor(store: CoordinationStore, ports: StoreGuardPorts, sessionsPrefix: string) {
+  constructor(store: CoordinationStore, ports: BasePorts, sessionsPrefix: string) {
     this.#store = store
     this.#clock = ports.clock
     this.stats = new StoreStats(sessionsPrefix)

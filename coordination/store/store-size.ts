@@ -1,4 +1,5 @@
 import { errorMessage } from '../../core/errors.ts'
+import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { CoordinationStore, CoordinationStoreStatus } from '../../core/ports/coordination-store.ts'
 import type { Logger } from '../../core/ports/logger.ts'
@@ -29,10 +30,7 @@ export class StoreSize {
   #timer: Timer | undefined
   #closed = false
 
-  constructor(
-    store: Pick<CoordinationStore, 'status'>,
-    { clock, random, logger }: { clock: Clock; random: Random; logger: Logger },
-  ) {
+  constructor(store: Pick<CoordinationStore, 'status'>, { clock, random, logger }: BasePorts) {
     this.#store = store
     this.#clock = clock
     this.#random = random

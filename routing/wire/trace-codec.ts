@@ -4,6 +4,7 @@
  *
  * These frames are rare, so the body is JSON. Input is untrusted: an invalid message decodes to undefined.
  */
+import { isMapping } from '../../core/json-value.ts'
 import type { FinishedSpan, SpanAttributes, SpanEvent, TraceRequest } from '../../core/ports/tracing.ts'
 import { limits } from '../../core/limits.ts'
 import { topicFilterFault } from '../../core/topic.ts'
@@ -37,7 +38,7 @@ export function decodeTrace(frame: Uint8Array): TraceMessage | undefined {
   } catch {
     return undefined
   }
-  if (!isRecord(message)) return undefined
+  if (!isMapping(message)) return undefined
   const { name } = message
   if (!matches(NAME, name)) return undefined
   switch (message['type']) {
@@ -65,7 +66,7 @@ function requestOf({ filter, seconds, count }: Record<string, unknown>): TraceRe
 }
 
 function spanOf(value: unknown): Omit<FinishedSpan, 'nodeId'> | undefined {
-  if (!isRecord(value)) return undefined
+  if (!isMapping(value)) return undefined
   const { traceId, spanId, parentSpanId, name, startMs, endMs, attributes, events, isComplete } = value
   if (!matches(TRACE_ID, traceId) || !matches(NAME, spanId)) return undefined
   if (parentSpanId !== undefined && !matches(NAME, parentSpanId)) return undefined
@@ -88,7 +89,7 @@ function spanOf(value: unknown): Omit<FinishedSpan, 'nodeId'> | undefined {
 
 function isEvent(value: unknown): value is SpanEvent {
   return (
-    isRecord(value) &&
+    isMapping(value) &&
     typeof value['name'] === 'string' &&
     isNumber(value['atMs']) &&
     areAttributes(value['attributes'])
@@ -97,13 +98,9 @@ function isEvent(value: unknown): value is SpanEvent {
 
 function areAttributes(value: unknown): value is SpanAttributes {
   return (
-    isRecord(value) &&
+    isMapping(value) &&
     Object.values(value).every(one => isNumber(one) || typeof one === 'string' || typeof one === 'boolean')
   )
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 function isNumber(value: unknown): value is number {

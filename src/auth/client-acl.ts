@@ -8,6 +8,7 @@
  * wildcard `eq` rule or names a queue, or if `auth.refuseUnreadable` is set. An unresolved placeholder or an unsupported condition
  * widens a deny rule and disables an allow rule.
  */
+import { isObject, tryParseJson } from '../../core/json-value.ts'
 import type {
   AccessClient,
   FilterVerdict,
@@ -130,12 +131,7 @@ export class ClientAcl extends RuleList implements PerClientAcl {
 
   /** Reads the result of `serialize`. Returns undefined if the text is invalid. */
   static restore(text: string): ClientAcl | undefined {
-    let stored: unknown
-    try {
-      stored = JSON.parse(text)
-    } catch {
-      return undefined
-    }
+    const stored = tryParseJson(text)
     return Array.isArray(stored) && stored.every(isStoredRule) ? new ClientAcl(stored) : undefined
   }
 
@@ -258,8 +254,4 @@ export function resolvePlaceholders(
 
 export function isAbsent(value: unknown): value is undefined | null {
   return value === undefined || value === null
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null
 }

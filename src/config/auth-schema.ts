@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { isObject, tryParseJson } from '../../core/json-value.ts'
 import { isPlaceholder } from '../../core/placeholder.ts'
 import { credentialSources, path } from './listener-schema.ts'
 import { entryAndValue, integer, milliseconds, notExpanded } from '../schemas/schema-values.ts'
@@ -39,15 +40,6 @@ export function hasNoPassword(url: string): boolean {
   return !/^https?:\/\/[^/]*@/.test(url)
 }
 
-function isJsonObject(text: string): boolean {
-  try {
-    const json: unknown = JSON.parse(text)
-    return typeof json === 'object' && json !== null
-  } catch {
-    return false
-  }
-}
-
 function serviceUrl(placeholders: readonly string[]) {
   return z
     .url({ protocol: /^https?$/, error: 'expected a URL like http://127.0.0.1:5000/mqtt/auth' })
@@ -74,7 +66,7 @@ function requestBody(placeholders: readonly string[]) {
   return z
     .string()
     .refine(
-      text => isJsonObject(text) && hasOnlyPlaceholders(placeholders, text),
+      text => isObject(tryParseJson(text)) && hasOnlyPlaceholders(placeholders, text),
       `expected a JSON object with ${describePlaceholders(placeholders)}`,
     )
 }

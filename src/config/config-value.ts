@@ -1,6 +1,7 @@
 /** Conversion, validation and display of a single configuration value. */
 import { isPair, visit, type Document } from 'yaml'
 import type { z } from 'zod'
+import { isMapping } from '../../core/json-value.ts'
 import { isPublicPlace, redactedUrl } from '../../core/logging/redaction.ts'
 import { meantKey, spellingsOf, type ConfigKey } from './config-keys.ts'
 import { parseQuantity, quantityForms } from './quantity.ts'
@@ -188,8 +189,4 @@ function itemFaults(
 
 function plain(message: string): string {
   return message.replace(/^Invalid (input|option): |, received \w+$/g, '')
-}
-
-function isMapping(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

@@ -1,6 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { resolve } from 'node:path'
 import { createInterface } from 'node:readline'
+import { tryParseJson } from '../../core/json-value.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { managedQuotaBytes, type Voter } from '../config/etcd-voters.ts'
@@ -123,9 +124,5 @@ export class EtcdProcess {
 }
 
 function parseLogLine(line: string): { level?: string; msg?: string; error?: string } {
-  try {
-    return { ...(JSON.parse(line) as object) }
-  } catch {
-    return {}
-  }
+  return { ...(tryParseJson(line) as object | undefined) }
 }

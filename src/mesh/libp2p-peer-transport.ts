@@ -1,15 +1,14 @@
 import { PeerCapabilities } from '../../core/capabilities.ts'
 import { limits } from '../../core/limits.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { BasePorts } from '../../core/ports/base-ports.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type {
   PeerAddress,
   PeerChannel,
   PeerListener,
   PeerTransport,
 } from '../../core/ports/peer-transport.ts'
-import type { Random } from '../../core/ports/random.ts'
 import { steppedTimeout } from '../../core/stepped-timeout.ts'
 import { streamCarrier } from './channel-carrier.ts'
 import { ChannelStream, nullListener } from './channel-stream.ts'
@@ -22,13 +21,10 @@ import type { PeerLink, PeerLinkListener } from './peer-link.ts'
 import { PeerProbe } from './peer-probe.ts'
 import type { SiblingSockets } from './sibling-sockets.ts'
 
-export interface Libp2pPeerTransportComponents {
+export interface Libp2pPeerTransportComponents extends BasePorts {
   readonly host: MeshHost
   /** Unix sockets to this node's siblings: the nodes that were started on this machine with the same socket directory and secret. */
   readonly siblings?: SiblingSockets | undefined
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
 }
 
 export interface Libp2pPeerTransportOptions {

@@ -1,11 +1,11 @@
 import type { StoreSizeReader } from '../../coordination/store/store-size.ts'
 import type { OwnerLostPolicy } from '../../coordination/claims/claim-policy.ts'
 import type { RestartNotice } from '../../coordination/replication/restart-notice.ts'
+import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { ForwarderOptions } from '../../routing/forward/peer-forwarder.ts'
 import type { SharedStrategy } from '../../routing/index/shared-tickets.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
-import type { Clock } from '../../core/ports/clock.ts'
 import type { ConnectorAdapters } from '../../core/ports/connectors.ts'
 import type { CompileRules, RuleDefinition } from '../../core/ports/rules.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
@@ -14,14 +14,12 @@ import type { Gossip } from '../../core/ports/gossip.ts'
 import type { LeaseStandby } from '../../core/ports/lease-standby.ts'
 import type { Admission } from '../../core/ports/admission.ts'
 import type { LoadShedding } from '../../core/ports/load-shedding.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import type { NodeEvents } from '../../core/ports/operator/node-events.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { QueueOptions } from '../../core/ports/queues.ts'
-import type { Random } from '../../core/ports/random.ts'
 import type { RetainedJournal } from '../../core/ports/retained.ts'
 import type { Capacity } from '../../core/ports/capacity.ts'
 import type { SeenJournal } from '../../core/ports/storage/seen-journal.ts'
@@ -35,10 +33,7 @@ import type { MqttOptions } from '../mqtt/mqtt-options.ts'
 import type { StoreIntegrity } from '../../core/ports/storage/store-integrity.ts'
 import type { UserPorts } from '../directory/broker-directory.ts'
 
-export interface BrokerPorts {
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
+export interface BrokerPorts extends BasePorts {
   readonly room: Capacity
   /** Returns the workers beyond `node.workers` that have data and have not started yet, so that their sessions cannot be resumed. */
   readonly awaitedWorkers?: (() => readonly NodeId[]) | undefined
@@ -89,8 +84,6 @@ export interface BrokerPorts {
   readonly gossip: Gossip
   readonly requests: MemberRequests
 }
-
-export type BasePorts = Pick<BrokerPorts, 'clock' | 'random' | 'logger'>
 
 export interface BrokerOptions {
   readonly nodeId: NodeId

@@ -1,8 +1,8 @@
 import { errorMessage } from '../../core/errors.ts'
 import { gauge } from '../../core/metric-builders.ts'
+import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { Finding } from '../health/health-report.ts'
-import type { BasePorts } from './broker-ports.ts'
 import type { NoteFile } from './data-dir.ts'
 
 const WINDOW_MS = 3_600_000

@@ -4,6 +4,7 @@ import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import type { NodeId, DataDirIdentity } from '../../core/ids.ts'
+import { tryParseJson } from '../../core/json-value.ts'
 import { MANAGED_ETCD_DIR } from '../../core/ports/managed-etcd.ts'
 
 const MARKER_FILE = 'grapevine.json'
@@ -32,12 +33,7 @@ export async function readMarker(dir: string): Promise<Record<string, unknown> |
   const text = await unlessMissing(dir, readFile(join(dir, MARKER_FILE), 'utf8'))
   // Earlier versions left an empty marker if the disk was full during its first write; treat it as missing.
   if (text === undefined || text === '') return undefined
-  let content: unknown
-  try {
-    content = JSON.parse(text)
-  } catch {
-    content = undefined
-  }
+  const content = tryParseJson(text)
   if (typeof content !== 'object' || content === null || !('format' in content)) {
     throw new GrapevineError(
       'DATA_DIR_FOREIGN',

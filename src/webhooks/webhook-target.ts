@@ -1,11 +1,9 @@
+import type { BasePorts } from '../../core/ports/base-ports.ts'
 import { within } from '../../core/promises.ts'
 import type { HttpCaller } from '../auth/http-caller.ts'
 import { Backoff } from '../../core/backoff.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { Random } from '../../core/ports/random.ts'
 import { signatureHeaders, signingKey } from './signature.ts'
 
 /** An event in the send queue. It is serialized only when it is sent. */
@@ -30,11 +28,8 @@ interface TargetOptions {
   readonly lossEvent: (loss: Loss) => QueuedEvent
 }
 
-interface TargetPorts {
+interface TargetPorts extends BasePorts {
   readonly caller: Pick<HttpCaller, 'post' | 'close'>
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
 }
 
 /** `loss` is set if the event is a loss report. */

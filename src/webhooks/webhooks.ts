@@ -1,11 +1,10 @@
+import type { BasePorts } from '../../core/ports/base-ports.ts'
 import { readCaFile } from '../auth/http-caller.ts'
 import { limits } from '../../core/limits.ts'
 import type { ClientEvent } from '../../core/ports/operator/client-events.ts'
 import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import type { NodeEvents, WebhookEvent } from '../../core/ports/operator/node-events.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
-import type { Random } from '../../core/ports/random.ts'
 import type { Publication } from '../../core/publication.ts'
 import { levelsMatch } from '../../core/topic.ts'
 import { clientEventView, messageView, type EventFields } from './event-views.ts'
@@ -31,10 +30,7 @@ interface WebhooksOptions {
   readonly caFile: string | undefined
 }
 
-interface WebhooksPorts {
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
+interface WebhooksPorts extends BasePorts {
   /** Persists the number of undelivered events across restarts; see `LossRecord`. */
   readonly lossFile: PersistentText
 }

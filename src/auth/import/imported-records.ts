@@ -1,3 +1,4 @@
+import { isMapping } from '../../../core/json-value.ts'
 import {
   directoryFull,
   directoryLimits,
@@ -67,7 +68,7 @@ export function parseJson(text: string): unknown {
 }
 
 export function fieldsOf(value: unknown, place: string): Fields {
-  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Fields
+  if (isMapping(value)) return value
   throw new Error(`${place}: expected a JSON object`)
 }
 

@@ -2,9 +2,7 @@
 import { Backoff } from '../../../core/backoff.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
-import type { Clock } from '../../../core/ports/clock.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
-import type { Random } from '../../../core/ports/random.ts'
+import type { BasePorts } from '../../../core/ports/base-ports.ts'
 
 export type Row = Readonly<Record<string, unknown>>
 
@@ -14,10 +12,7 @@ export interface UserLookup {
   close(): void
 }
 
-export interface ReaderPorts {
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
+export interface ReaderPorts extends BasePorts {
   /** Called once, before the first query. */
   openLookup(): Promise<UserLookup>
 }

@@ -8,7 +8,9 @@
 import { Backoff } from '../../../core/backoff.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
-import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import { oncePerTurn } from '../../../core/once-per-turn.ts'
+import type { BasePorts } from '../../../core/ports/base-ports.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import type {
   ConnectorMessage,
   Destination,
@@ -17,9 +19,7 @@ import type {
   SendResult,
   SendFailure,
 } from '../../../core/ports/connectors.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
 import type { Delivery } from '../../../core/ports/queues.ts'
-import type { Random } from '../../../core/ports/random.ts'
 import { RateLimit } from '../../../core/rate-limit.ts'
 import { isPerMessage, SendWindow, type Batch } from './send-window.ts'
 
@@ -32,10 +32,7 @@ const SWEEP_MS = 1000
 /** The rate limit allows a burst of this many milliseconds' worth of messages. */
 const BURST_MS = 100
 
-export interface SenderPorts {
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
+export interface SenderPorts extends BasePorts {
   open(events: DestinationEvents): Promise<Destination>
   isOwner(): boolean
   messageOf(delivery: Delivery): ConnectorMessage
@@ -75,7 +72,8 @@ export class Sender {
   #wake: Timer | undefined
   /** True after a failure, until no batch is in flight: a resent message must not overtake one that may still fail. */
   #isRewinding = false
-  #isScheduled = false
+  /** Defers sending, so that the messages of one event loop turn share a batch. */
+  readonly #schedule: () => void
   #isStopped = false
   #isFailureLogged = false
   #state: SenderStatus['state'] = 'connecting'
@@ -86,6 +84,7 @@ export class Sender {
     const { clock, random, logger } = ports
     const { publishesPerSecond: rate } = options
     this.#ports = ports
+    this.#schedule = oncePerTurn(ports.clock, () => this.#advance())
     this.#options = options
     const { discards } = ports
     const windowPorts = { clock, random, discards, settle: this.#settle, takeToken: this.#takeToken }
@@ -131,16 +130,6 @@ export class Sender {
     this.#pause?.cancel()
     this.#wake?.cancel()
     this.#close()
-  }
-
-  /** Defers sending, so that the messages of one event loop turn share a batch. */
-  #schedule(): void {
-    if (this.#isScheduled) return
-    this.#isScheduled = true
-    this.#ports.clock.defer(() => {
-      this.#isScheduled = false
-      this.#advance()
-    })
   }
 
   #advance(): void {

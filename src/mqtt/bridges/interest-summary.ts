@@ -1,3 +1,4 @@
+import { tryParseJson } from '../../../core/json-value.ts'
 import { asBuffer } from '../wire/utf8.ts'
 
 const ENTRIES_MAX = 1000
@@ -22,12 +23,7 @@ export class InterestSummary {
 
   /** Returns undefined unless `payload` is a JSON array of strings, as `encode` produces. */
   static decode(payload: Uint8Array): InterestSummary | undefined {
-    let filters: unknown
-    try {
-      filters = JSON.parse(asBuffer(payload).toString())
-    } catch {
-      return undefined
-    }
+    const filters = tryParseJson(asBuffer(payload).toString())
     if (!Array.isArray(filters) || filters.some(filter => typeof filter !== 'string')) return undefined
     const summary = new InterestSummary()
     for (const filter of filters as string[]) summary.add(filter)

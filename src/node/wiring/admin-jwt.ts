@@ -1,7 +1,7 @@
 import type { JwtVerifier } from '../../../core/jwt-claims.ts'
+import type { BasePorts } from '../../../core/ports/base-ports.ts'
 import type { KeySetCache } from '../../auth/jwt-keys.ts'
 import type { NodeConfig } from '../../config/schema.ts'
-import type { BasePorts } from '../broker-ports.ts'
 
 /** Returns undefined without `admin.jwt.jwks`. Rejects with AUTH_FILE_INVALID. */
 export async function loadAdminJwtVerifier(

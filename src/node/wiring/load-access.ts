@@ -1,4 +1,5 @@
 import { createHash, type Hash } from 'node:crypto'
+import type { BasePorts } from '../../../core/ports/base-ports.ts'
 import { HookCredentials, HookRules, type AccessHooks } from '../../auth/access-hooks.ts'
 import type { AclContext } from '../../auth/acl-warnings.ts'
 import { CertificateCredentials } from '../../auth/certificate-credentials.ts'
@@ -25,7 +26,6 @@ import type {
   RuleSource,
 } from '../../../core/ports/access-policy.ts'
 import type { AuthenticationMethod } from '../../../core/ports/enhanced-authentication.ts'
-import type { BasePorts } from '../broker-ports.ts'
 import { logEmqxDifferences, templateWarnings } from './auth-warnings.ts'
 import { readPostgresSecrets } from './open-postgres-users.ts'
 import { UserStores } from './user-stores.ts'

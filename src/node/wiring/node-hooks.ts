@@ -1,5 +1,6 @@
 /** Connects the hooks of `hooks.file` or of an embedding program to a broker. */
 import { errorMessage, GrapevineError } from '../../../core/errors.ts'
+import type { BasePorts } from '../../../core/ports/base-ports.ts'
 import type { AccessHooks } from '../../auth/access-hooks.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { NodeEventListener, NodeEventName, NodeEventSource } from '../../embedding/event-api.ts'
@@ -10,7 +11,6 @@ import { PendingCalls } from '../../embedding/pending-calls.ts'
 import { PublishHookCaller } from '../../embedding/publish-hook-caller.ts'
 import { sources } from '../../mqtt/publish-origin.ts'
 import type { BrokerNode } from '../broker-node.ts'
-import type { BasePorts } from '../broker-ports.ts'
 import type { Closers } from './closers.ts'
 
 /** Time allowed for `start` and `stop` each. */

@@ -1,3 +1,4 @@
+import type { BasePorts } from '../../../core/ports/base-ports.ts'
 import { GossipsubGossip, gossipsubService } from '../../../gossip/gossipsub-adapter.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { Store } from '../../../core/ports/storage/store.ts'
@@ -7,7 +8,6 @@ import { MeshRequests } from '../../mesh/member-requests.ts'
 import { createMeshHost } from '../../mesh/mesh-host.ts'
 import { SiblingSockets, type SiblingOptions } from '../../mesh/sibling-sockets.ts'
 import type { Mesh } from '../mesh.ts'
-import type { BasePorts } from '../broker-ports.ts'
 
 const HOST_KEY = 'identity/host-key'
 

@@ -1,3 +1,4 @@
+import type { BasePorts } from '../../../core/ports/base-ports.ts'
 import type { AccessHooks } from '../../auth/access-hooks.ts'
 import type { ConfigOrigin } from '../../config/config-reload.ts'
 import type { NodeConfig } from '../../config/schema.ts'
@@ -8,7 +9,6 @@ import type { ApplicationLogger } from '../../../core/ports/logger.ts'
 import type { Hooks } from '../../embedding/hooks-api.ts'
 import type { HandedSockets } from '../../listeners/listener.ts'
 import type { SiblingOptions } from '../../mesh/sibling-sockets.ts'
-import type { BasePorts } from '../broker-ports.ts'
 import type { Closers } from './closers.ts'
 import type { NodeHooks } from './node-hooks.ts'
 

@@ -1,5 +1,6 @@
 import { errorMessage } from '../../../core/errors.ts'
 import type { Incarnation } from '../../../core/ids.ts'
+import { isObject, tryParseJson } from '../../../core/json-value.ts'
 import type { Random } from '../../../core/ports/random.ts'
 import type { Store, StoreOperation } from '../../../core/ports/storage/store.ts'
 import type { StorePosition } from '../../../core/store-position.ts'
@@ -286,29 +287,19 @@ function stateRow(state: StoredState, { openings }: Store, { machineRun }: Repli
 function decodeState(
   value: Uint8Array,
 ): (StoredState & { readonly machineRun: string; readonly opening: unknown }) | undefined {
-  try {
-    const {
-      name,
-      life: incarnation,
-      number,
-      run,
-      was,
-      machineRun,
-      opening,
-    } = JSON.parse(Buffer.from(value).toString()) as Record<string, unknown>
-    const isState = typeof name === 'string' && typeof machineRun === 'string'
-    return isState && Number.isSafeInteger(incarnation) && Number.isSafeInteger(number)
-      ? {
-          name,
-          incarnation: incarnation as number,
-          number: number as number,
-          run: typeof run === 'string' ? run : undefined,
-          was: typeof was === 'string' ? was : undefined,
-          machineRun,
-          opening,
-        }
-      : undefined
-  } catch {
-    return undefined
-  }
+  const fields = tryParseJson(Buffer.from(value).toString())
+  if (!isObject(fields)) return undefined
+  const { name, life: incarnation, number, run, was, machineRun, opening } = fields
+  const isState = typeof name === 'string' && typeof machineRun === 'string'
+  return isState && Number.isSafeInteger(incarnation) && Number.isSafeInteger(number)
+    ? {
+        name,
+        incarnation: incarnation as number,
+        number: number as number,
+        run: typeof run === 'string' ? run : undefined,
+        was: typeof was === 'string' ? was : undefined,
+        machineRun,
+        opening,
+      }
+    : undefined
 }

@@ -1,9 +1,9 @@
 /** Chooses the mesh port of a promoted replica. Two promoted replicas can link only if a firewall lets one reach the other's port. */
 import { systemErrorCode } from '../../../../core/errors.ts'
+import type { BasePorts } from '../../../../core/ports/base-ports.ts'
 import type { Store } from '../../../../core/ports/storage/store.ts'
 import { parsePortRange, withPort } from '../../../config/host-port.ts'
 import type { NodeConfig } from '../../../config/schema.ts'
-import type { BasePorts } from '../../broker-ports.ts'
 import type { Mesh } from '../../mesh.ts'
 import { openMesh } from '../open-mesh.ts'
 

@@ -1,20 +1,15 @@
 import { Backoff, pause } from '../../../../core/backoff.ts'
 import { errorMessage, systemErrorCode } from '../../../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../../../core/ids.ts'
-import type { Clock } from '../../../../core/ports/clock.ts'
-import type { Logger } from '../../../../core/ports/logger.ts'
-import type { Random } from '../../../../core/ports/random.ts'
+import type { BasePorts } from '../../../../core/ports/base-ports.ts'
 import type { HostedReplica, PromotedReplicas } from '../../../../core/ports/replication/store-replication.ts'
 import type { Store } from '../../../../core/ports/storage/store.ts'
 import { isListening } from '../../../mesh/is-listening.ts'
 import type { GuardedReplicaStores } from '../../../storage/replication/guarded-replica-stores.ts'
 import type { Promotion } from './promoted-broker.ts'
 
-interface PromotedReplicasContext {
+interface PromotedReplicasContext extends BasePorts {
   readonly places: Pick<GuardedReplicaStores, 'empty'>
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
   /** The host node's mesh addresses. */
   addresses(): readonly string[]
   /** Starts one attempt to run the promoted replica, in this process or in a child process. */
