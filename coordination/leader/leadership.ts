@@ -56,7 +56,6 @@ export class Leadership {
     /** Terms seen by this node, including its own. */
     terms: 0,
     termsWon: 0,
-    campaigns: 0,
     /** Campaigns whose transaction did not complete. Losing to another node does not count. */
     campaignsFailed: 0,
   }
@@ -223,7 +222,6 @@ export class Leadership {
   /** Sends one campaign; the watch reports the winner. */
   async #run({ nodeId, memberKey }: Candidate, leaseId: string): Promise<void> {
     const { store, keys } = this.#context
-    this.stats.campaigns++
     const refusedTerm = this.#isVacant ? this.#current?.term : undefined
     const isVacant =
       refusedTerm === undefined ? isAbsent(keys.leader) : isAtRevision(keys.leader, refusedTerm)

@@ -10,6 +10,7 @@ import type {
   PastSwitch,
   SubscriptionMode,
   SwitchPhase,
+  SwitchStatus,
 } from '../../core/ports/subscription-mode.ts'
 import type { SettingKind } from '../settings/setting-kind.ts'
 import { encodeRecord, isFields, parseRecord } from './json-record.ts'
@@ -18,14 +19,7 @@ export const SWITCH_PHASES: readonly SwitchPhase[] = ['write-both', 'compare', '
 const MODES: readonly SubscriptionMode[] = ['gossip', 'etcd']
 const MEMBERS_MAX = 4096
 
-export interface RecordedSwitch {
-  readonly from: SubscriptionMode
-  readonly to: SubscriptionMode
-  readonly phase: SwitchPhase
-  /** When the switch began, in wall clock ms. */
-  readonly startedAtMs: number
-  readonly phaseAtMs: number
-  readonly requestedBy: NodeId
+export interface RecordedSwitch extends Omit<SwitchStatus, 'done' | 'members'> {
   /** Members when the phase began, as `<node>/<incarnation>`. */
   readonly lives: readonly string[]
 }

@@ -45,7 +45,6 @@ interface PendingRequest {
   readonly nodeId: NodeId
   readonly clientId: ClientId
   readonly token: FencingToken
-  readonly cleanStart: boolean
   readonly isOffered: boolean
   readonly attempt: ClaimRequest['attempt']
   readonly frame: SessionFrame
@@ -99,7 +98,6 @@ export class TransferClaimant {
         nodeId,
         clientId,
         token,
-        cleanStart,
         isOffered: request.offeredBy !== undefined,
         attempt: request.attempt,
         frame,

@@ -11,16 +11,7 @@ import { StoreSessionJournal } from './store-session-journal.ts'
 import { StoreTimelineMemory } from './store-timeline-memory.ts'
 
 /** All journals that share a broker's local store. */
-export interface StoreJournals {
-  readonly store: Store
-  readonly journal: StoreSessionJournal
-  readonly retainedJournal: StoreRetainedJournal
-  readonly outboxJournal: StoreOutboxJournal
-  readonly seenJournal: StoreSeenJournal
-  readonly timelineMemory: StoreTimelineMemory
-  readonly epochMemory: StoreEpochMemory
-  clearJournals(): Promise<void>
-}
+export type StoreJournals = Readonly<ReturnType<typeof storeJournals>>
 
 interface JournalOptions {
   /** The store that `store` wraps. Without it, the retained index has no checkpoint. */
@@ -37,7 +28,7 @@ export function storeJournals(
   store: Store,
   logger: Logger,
   { disk, secret, integrity, checkpointEntriesMin }: JournalOptions = {},
-): StoreJournals {
+) {
   const writer = new JournalWriter(store, integrity)
   return {
     store,

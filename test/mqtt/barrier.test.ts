@@ -68,7 +68,6 @@ describe('the SUBACK barrier', () => {
     await harness.settle()
     assert.deepEqual(client.of('suback')[0]?.granted, [0x80])
     assert(!isSubscribed('c', 'a'))
-    assert.equal(harness.broker.stats.barriersMissed, 1)
   })
 
   it('at level `all` restores, on timeout, the subscription that the SUBSCRIBE replaced', async () => {

@@ -189,7 +189,6 @@ function onBarrierTimeout(
     services.stats.subacksUnsettled++
     return
   }
-  services.stats.barriersMissed++
   for (const { index, text, subscription, before } of created) {
     codes[index] = reason.unspecifiedError
     // Skip a subscription that has since been replaced or removed.

@@ -97,7 +97,7 @@ export class OrphanedMessages {
     const { promise, resolve } = Promise.withResolvers<void>()
     journal.atomically(() => {
       const orphanSet = { ...this.#store(session, taken.filter(isOrphaned)), nodes, onDone: resolve }
-      if (session.isJournaled) for (const { position } of taken) journal.dequeue(session.clientId, position)
+      for (const { position } of taken) session.forget(position)
       this.#count += taken.length
       this.#redistributePage(orphanSet, taken.length)
     })
@@ -124,7 +124,7 @@ export class OrphanedMessages {
     const { journal } = this.#services
     journal.atomically(() => {
       this.leave(session, denied as readonly QueuedRecord[])
-      if (session.isJournaled) for (const { position } of denied) journal.dequeue(session.clientId, position)
+      for (const { position } of denied) session.forget(position)
     })
     session.pump()
   }

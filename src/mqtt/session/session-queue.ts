@@ -177,7 +177,8 @@ export abstract class SessionQueue {
     this.droppedDeliveries++
   }
 
-  protected forget(position: number): void {
+  /** Deletes a message that has left the queue from the journal. */
+  forget(position: number): void {
     if (this.isJournaled) this.services.journal.dequeue(this.clientId, position)
   }
 
