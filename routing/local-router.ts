@@ -104,7 +104,7 @@ export class LocalRouter {
     this.#seenJournal.noteArrival()
   }
 
-  /** Implements `PublishRouter.noteSubscription`. */
+  /** Implements `LocalRouting.noteSubscription`. */
   noteSubscription(): void {
     this.#seen.storeHighest(id => this.#seenJournal.remember({ ...id, isRelayed: false }))
   }
@@ -279,7 +279,7 @@ export class LocalRouter {
     this.#seenJournal.remember({ ...id, isRelayed: false })
   }
 
-  /** Registers a shared-subscription member that is migrating away; see `PublishRouter.memberLeaves`. */
+  /** Registers a shared-subscription member that is migrating away; see `LocalRouting.memberLeaves`. */
   memberLeaves(member: LocalSubscription): void {
     const { group } = member
     if (group !== undefined) this.#leaving.add({ ...member, group })

@@ -13,8 +13,6 @@ import type {
   Acceptance,
   PendingForward,
   Forwarder,
-  LocalDelivery,
-  LocalSubscription,
   PublishRouter,
   RemoteGroup,
   RemoteIndex,
@@ -56,7 +54,7 @@ export class MeshRouter implements PublishRouter {
   /** Chooses the nodes that get a retained message at once. If undefined, all members do. */
   retained: Pick<BatchSender, 'distribute'> | undefined
   readonly moves: SharedMovePlanner
-  readonly #local: LocalRouter
+  readonly local: LocalRouter
   readonly #remote: RouterRemote
   readonly #forwarder: RouterForwarder
   readonly #shared: SharedGroups
@@ -73,7 +71,7 @@ export class MeshRouter implements PublishRouter {
     shared: SharedGroups,
     isForPart: IsForPart = () => true,
   ) {
-    this.#local = local
+    this.local = local
     this.#remote = remote
     this.#forwarder = forwarder
     this.#shared = shared
@@ -86,11 +84,7 @@ export class MeshRouter implements PublishRouter {
   /** Called when the node has joined. Publications get ids from then on. */
   start(incarnation: Incarnation): void {
     this.#ids.start(incarnation)
-    this.#local.start(incarnation)
-  }
-
-  get wills(): LocalRouter['wills'] {
-    return this.#local.wills
+    this.local.start(incarnation)
   }
 
   reserveId(): MessageId | undefined {
@@ -98,23 +92,11 @@ export class MeshRouter implements PublishRouter {
   }
 
   receivedUpTo(): readonly MessageId[] {
-    return this.#withOwn(this.#local.receivedUpTo())
+    return this.#withOwn(this.local.receivedUpTo())
   }
 
   seenUpTo(): readonly MessageId[] {
-    return this.#withOwn(this.#local.seenUpTo())
-  }
-
-  receivedBeyond(): readonly MessageId[] {
-    return this.#local.receivedBeyond()
-  }
-
-  noteArrival(): void {
-    this.#local.noteArrival()
-  }
-
-  noteSubscription(): void {
-    this.#local.noteSubscription()
+    return this.#withOwn(this.local.seenUpTo())
   }
 
   #withOwn(others: readonly MessageId[]): readonly MessageId[] {
@@ -125,7 +107,7 @@ export class MeshRouter implements PublishRouter {
   addsToBacklog(publication: Publication): boolean {
     const { topic } = publication
     const isSpooling = (nodeId: NodeId): boolean => this.#forwarder.isSpooling(nodeId)
-    if (this.#local.addsToBacklog(publication) || this.#remote.match(topic).some(isSpooling)) return true
+    if (this.local.addsToBacklog(publication) || this.#remote.match(topic).some(isSpooling)) return true
     // Every partition of a queue counts, because the choice may depend on the id, which is not assigned yet.
     if (this.#remote.matchParts(topic).some(({ members }) => [...members.keys()].some(isSpooling)))
       return true
@@ -150,12 +132,12 @@ export class MeshRouter implements PublishRouter {
   }
 
   publish(publication: Publication, acceptance: Acceptance | undefined): void {
-    if (this.#local.point.isActive) this.#routeObserved(publication, acceptance)
+    if (this.local.point.isActive) this.#routeObserved(publication, acceptance)
     else this.#route(publication, acceptance)
   }
 
   #routeObserved(publication: Publication, acceptance: Acceptance | undefined): void {
-    const { tracer, sampler } = this.#local.point
+    const { tracer, sampler } = this.local.point
     sampler?.(publication)
     const traced = tracer?.begin(publication, acceptance)
     if (tracer === undefined || traced === undefined) {
@@ -174,13 +156,13 @@ export class MeshRouter implements PublishRouter {
       this.#offers.offer(publication, acceptance)
       return
     }
-    const before = acceptance === undefined ? 0 : this.#local.journal.appended
+    const before = acceptance === undefined ? 0 : this.local.journal.appended
     const matchCount =
       existingId === undefined
-        ? this.#local.deliverOrdinary(publication)
-        : this.#local.deliverOnce(publication, existingId, undefined)
+        ? this.local.deliverOrdinary(publication)
+        : this.local.deliverOnce(publication, existingId, undefined)
     if (acceptance !== undefined) {
-      const { appended } = this.#local.journal
+      const { appended } = this.local.journal
       if (appended > before || matchCount === DUPLICATE) acceptance.requireCommitted(appended)
     }
     const interested = this.interestedIn(publication)
@@ -205,7 +187,7 @@ export class MeshRouter implements PublishRouter {
     acceptance: Acceptance | undefined,
     dispatched: readonly SharedDispatch[],
   ): void {
-    const here = without(this.#local.groups(publication.topic), dispatched)
+    const here = without(this.local.groups(publication.topic), dispatched)
     const there = this.#remote.matchShared(publication.topic)
     if (there === undefined) {
       this.#publishToEveryGroup(publication, interested, acceptance, dispatched)
@@ -227,21 +209,21 @@ export class MeshRouter implements PublishRouter {
     const { id, topic } = publication
     if (this.resizeNumber > 0) setResizeNumber(publication, this.resizeNumber)
     if (id !== undefined) {
-      const before = this.#local.journal.appended
-      const isDuplicate = isFromElsewhere && this.#local.deliverRepeated(publication, id) === DUPLICATE
-      if (!isFromElsewhere) this.#local.deliverIfMissed(publication)
-      const { appended } = this.#local.journal
+      const before = this.local.journal.appended
+      const isDuplicate = isFromElsewhere && this.local.deliverRepeated(publication, id) === DUPLICATE
+      if (!isFromElsewhere) this.local.deliverIfMissed(publication)
+      const { appended } = this.local.journal
       if (appended > before || isDuplicate) acceptance.requireCommitted(appended)
     }
     const nodes = this.interestedIn(publication)
     const isStoredAgain = isFromElsewhere && publication.stamp !== undefined
     for (const nodeId of isStoredAgain ? this.#retainingNodes(publication as RetainedEntry, nodes) : nodes)
       this.#forwarder.forward(nodeId, publication, acceptance)
-    const earlier = id === undefined ? NO_DISPATCHES : this.#local.dispatches.of(id, this.#groupsOf(topic))
+    const earlier = id === undefined ? NO_DISPATCHES : this.local.dispatches.of(id, this.#groupsOf(topic))
     const dispatched = earlier.filter(share => this.#mayStillHave(share, topic))
     for (const { target, nodeId } of dispatched) {
       // The message has already been delivered to a local member, so only wait for the journal to commit.
-      if (nodeId === this.self) acceptance.requireCommitted(this.#local.journal.appended)
+      if (nodeId === this.self) acceptance.requireCommitted(this.local.journal.appended)
       else this.#forwardToGroup(nodeId, publication, target, acceptance, 0)
     }
     this.#routeShared(publication, nodes, acceptance, dispatched)
@@ -254,24 +236,12 @@ export class MeshRouter implements PublishRouter {
     return this.#remote.unknownNodes.includes(nodeId) || group?.members.has(nodeId) === true
   }
 
-  memberLeaves(member: LocalSubscription): void {
-    this.#local.memberLeaves(member)
-  }
-
-  memberGone(subscriber: LocalDelivery): void {
-    this.#local.memberGone(subscriber)
-  }
-
   get self(): NodeId {
     return this.#shared.self
   }
 
   takeOver(publisher: ClientId, forwards: readonly PendingForward[], acceptance: Acceptance): void {
     this.#forwarder.takeOver(this.#shared.self, publisher, forwards, acceptance)
-  }
-
-  deliverLocally(publication: Publication): void {
-    this.#local.deliver(publication)
   }
 
   /**
@@ -316,12 +286,12 @@ export class MeshRouter implements PublishRouter {
       return
     }
     this.#shared.stats.redispatched++
-    this.#local.journal.atomically(() => this.#give(chosen, publication, group, target, acceptance, attempt))
+    this.local.journal.atomically(() => this.#give(chosen, publication, group, target, acceptance, attempt))
   }
 
   reassignShared(publication: Publication, target: SharedTarget, acceptance: Acceptance, to?: NodeId): void {
     const { id, topic } = publication
-    const begun = id && this.#local.dispatches.restoredMove(id, target)
+    const begun = id && this.local.dispatches.restoredMove(id, target)
     if (begun?.nodeId === this.self) return
     // Use a new id: the old one could be dropped as a duplicate on a node where a member has had the message.
     const again = { ...publication, id: begun?.id ?? this.#ids.next(), isBacklog: true }
@@ -334,20 +304,20 @@ export class MeshRouter implements PublishRouter {
       return
     }
     this.#shared.stats.redispatched++
-    this.#local.journal.atomically(() => {
+    this.local.journal.atomically(() => {
       if (again.qos === 2 && again.id !== undefined)
-        this.#local.dispatches.note(again.id, target, chosen, true, id)
+        this.local.dispatches.note(again.id, target, chosen, true, id)
       this.#give(chosen, again, group, target, acceptance, 0)
     })
   }
 
   #groupsOf(topic: string): readonly SharedTarget[] {
-    return [...this.#local.groups(topic), ...(this.#remote.matchShared(topic) ?? [])]
+    return [...this.local.groups(topic), ...(this.#remote.matchShared(topic) ?? [])]
   }
 
   #matched(topic: string, target: SharedTarget): MatchedGroup {
     return {
-      local: this.#local.groups(topic).find(found => isSame(found, target)),
+      local: this.local.groups(topic).find(found => isSame(found, target)),
       remote: this.#remote.matchShared(topic)?.find(found => isSame(found, target)),
     }
   }
@@ -411,7 +381,7 @@ export class MeshRouter implements PublishRouter {
       const isRerouted = attempt > 0 || acceptance instanceof CountingAcceptance
       // The new choice is committed first. Otherwise a restart could send the message to a second node.
       if (isRerouted && mayBeResent && publication.qos === 2 && acceptance !== undefined)
-        acceptance.sendAfter = Math.max(acceptance.sendAfter ?? 0, this.#local.journal.appended)
+        acceptance.sendAfter = Math.max(acceptance.sendAfter ?? 0, this.local.journal.appended)
       const asked = this.#shared.targetOf(group, target, publication, nodeId)
       this.#forwardToGroup(nodeId, publication, asked, acceptance, attempt)
       return
@@ -424,8 +394,8 @@ export class MeshRouter implements PublishRouter {
     // Another node may publish the same will (a reserved id), so a will goes through the deduplicating `deliverToGroup`.
     const storeSequence =
       !isWillId(publication.id) && local !== undefined
-        ? this.#local.deliverToMember(publication, local)
-        : this.#local.deliverToGroup(publication, target, undefined)
+        ? this.local.deliverToMember(publication, local)
+        : this.local.deliverToGroup(publication, target, undefined)
     const isStored = storeSequence !== undefined && storeSequence > 0
     if (isStored) acceptance?.requireCommitted(storeSequence)
     // A delivery that wrote nothing to the journal does not survive a restart, so its dispatch record need not be persisted.
@@ -434,8 +404,7 @@ export class MeshRouter implements PublishRouter {
 
   /** Records which node got a QoS 2 shared-subscription message, except a will. `isKept` persists that, for resends after a restart. */
   #noteGiven({ id, qos }: Publication, target: SharedTarget, nodeId: NodeId, isKept: boolean): void {
-    if (qos === 2 && id !== undefined && !isWillId(id))
-      this.#local.dispatches.note(id, target, nodeId, isKept)
+    if (qos === 2 && id !== undefined && !isWillId(id)) this.local.dispatches.note(id, target, nodeId, isKept)
   }
 
   #forwardToGroup(
@@ -473,7 +442,7 @@ export class MeshRouter implements PublishRouter {
     dispatched: readonly SharedDispatch[],
   ): void {
     const target = everyGroupBut(dispatched.map(share => share.target))
-    const storeSequence = this.#local.deliverToGroup(publication, target, undefined)
+    const storeSequence = this.local.deliverToGroup(publication, target, undefined)
     if (storeSequence !== undefined && storeSequence > 0) acceptance?.requireCommitted(storeSequence)
     for (const nodeId of nodes) {
       this.#forwardToGroup(nodeId, publication, target, acceptance, 0)

@@ -423,20 +423,7 @@ export interface PublishRouter {
    * numbers may therefore be missing.
    */
   seenUpTo(): readonly MessageId[]
-  /** Returns the remembered ids of relayed messages (see `seenUpTo`), except wills, that are above those of `receivedUpTo`. */
-  receivedBeyond(): readonly MessageId[]
-  /** Call before a session that has migrated here is activated; see `SeenEarlier.incarnations`. */
-  noteArrival(): void
-  /** Call before a new subscription is journaled, so that it gets no earlier forward that is resent after a crash (PROTOCOL 6.2). */
-  noteSubscription(): void
-  readonly wills: StatusOrder
-  /**
-   * Registers a shared-subscription member that is migrating away. Until `memberGone`, if its group has no other local member, it can still
-   * receive the messages that peers forward to all groups here, as they do while they do not know this node's interest.
-   */
-  memberLeaves(member: LocalSubscription): void
-  /** Undoes `memberLeaves`. Unknown subscribers are ignored. */
-  memberGone(subscriber: LocalDelivery): void
+  readonly local: LocalRouting
   readonly self: NodeId
   /**
    * Reroutes a message that has left its member's session, under a new id, to another member of the shared subscription: on `nodeId` if
@@ -452,8 +439,26 @@ export interface PublishRouter {
   readonly moves: MovePlanner
   /** Reserves an id for a will, which any node may publish later. Returns undefined before the node has joined. */
   reserveId(): MessageId | undefined
+}
+
+/** The part of routing that involves no other node. */
+export interface LocalRouting {
   /** Routes one of the broker's own messages to local subscribers only. */
-  deliverLocally(publication: Publication): void
+  deliver(publication: Publication): void
+  /** Returns the remembered ids of relayed messages (see `PublishRouter.seenUpTo`), except wills, that are above those of `receivedUpTo`. */
+  receivedBeyond(): readonly MessageId[]
+  /** Call before a session that has migrated here is activated; see `SeenEarlier.incarnations`. */
+  noteArrival(): void
+  /** Call before a new subscription is journaled, so that it gets no earlier forward that is resent after a crash (PROTOCOL 6.2). */
+  noteSubscription(): void
+  readonly wills: StatusOrder
+  /**
+   * Registers a shared-subscription member that is migrating away. Until `memberGone`, if its group has no other local member, it can still
+   * receive the messages that peers forward to all groups here, as they do while they do not know this node's interest.
+   */
+  memberLeaves(member: LocalSubscription): void
+  /** Undoes `memberLeaves`. Unknown subscribers are ignored. */
+  memberGone(subscriber: LocalDelivery): void
 }
 
 /** Which members must have applied a change: all linked members, a majority of members, or all members. */

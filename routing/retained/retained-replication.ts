@@ -29,7 +29,7 @@ type ReplicationComponents = SyncComponents &
     readonly clockSync: ClockSync
     /** Built by the caller, because `replica` depends on it. */
     readonly placement: RetainedPlacement
-    readonly router: Pick<MeshRouter, 'retained' | 'wills' | 'interestedIn'>
+    readonly router: Pick<MeshRouter, 'retained' | 'local' | 'interestedIn'>
     readonly forwarder: Pick<PeerForwarder, 'retainIn' | 'flushes' | 'peers'>
     readonly interest: { mayConfirm: SharedIndex['flushMatching'] }
   }
@@ -73,7 +73,7 @@ export class RetainedReplication {
     placement.serve(replica, this.sharedIndex)
     replica.sharing = this.sharedIndex
     router.retained = this.sharedIndex
-    router.wills.retained = this.sharedIndex
+    router.local.wills.retained = this.sharedIndex
     forwarder.retainIn(this.sharedIndex)
     interest.mayConfirm = (peer, confirm, added) => this.sharedIndex.flushMatching(peer, confirm, added)
   }

@@ -138,6 +138,6 @@ export class SysTopics {
     this.#last.set(name, text)
     const publication = brokerMessage(`$SYS/broker/${name}`, text, 0, true)
     this.#sources.retained.announce(publication)
-    this.#sources.router.deliverLocally(publication)
+    this.#sources.router.local.deliver(publication)
   }
 }

@@ -118,7 +118,7 @@ export class SessionArrivals implements ArrivingSessions {
     if (staged === undefined) throw new Error(`the session ${clientId} was not staged`)
     this.#staged.delete(clientId)
     const { journal, router } = this.#services
-    router.noteArrival()
+    router.local.noteArrival()
     const { held, orphans, waits } = this.#components
     const { record, subscriptions, queue, received, known, will, sent } = staged
     const marks = record.tails ?? []

@@ -175,7 +175,7 @@ export class SessionDepartures implements DepartingSessions {
     const { watermarks: seen, gaps } = session.history.readWatermarks()
     const watermarks = new DedupWatermarks(seen?.list(), seen?.beyond())
     watermarks.raise(router.receivedUpTo())
-    watermarks.add(router.receivedBeyond().filter(id => gaps?.has(id) !== true))
+    watermarks.add(router.local.receivedBeyond().filter(id => gaps?.has(id) !== true))
     watermarks.raise(outlived?.map(incarnation => ({ incarnation, number: FIRST_WILL_NUMBER - 1 })) ?? [])
     if (watermarks.isFull || gaps?.isFull === true) this.#logLimit(session.clientId)
     const { watermarkGroup: _group, ...record } = session.record()

@@ -105,12 +105,12 @@ export class TailMerger {
     if (stamp === undefined || session.queue.isOpen(position))
       return session.addTail(entry, this.#gap, wasQueued)
     const late = { ...publication, stamp }
-    if (router.wills.isSuperseded(late)) {
+    if (router.local.wills.isSuperseded(late)) {
       stats.willsSuperseded++
       return
     }
     session.addTail(entry, this.#gap, wasQueued)
-    router.wills.repeatLatest(late, latest => this.#append({ ...entry, qos: 1, publication: latest }))
+    router.local.wills.repeatLatest(late, latest => this.#append({ ...entry, qos: 1, publication: latest }))
   }
 
   /** May be called after this turn. */

@@ -158,7 +158,7 @@ export class SessionSubscriptions {
       return
     }
     for (const record of records) {
-      if (record.isLeft === true) this.#services.router.memberLeaves(this.#localOf(record))
+      if (record.isLeft === true) this.#services.router.local.memberLeaves(this.#localOf(record))
       else this.#index(record)
     }
   }
@@ -192,7 +192,7 @@ export class SessionSubscriptions {
     const subscription = fromPosition === undefined ? wanted : { ...wanted, fromPosition }
     // Many devices repeat all their subscriptions after every reconnect.
     const isStored = before !== undefined && hasSameOptions(before, wanted)
-    if (session.isJournaled && before === undefined) this.#services.router.noteSubscription()
+    if (session.isJournaled && before === undefined) this.#services.router.local.noteSubscription()
     if (session.isJournaled && !isStored)
       this.#services.journal.putSubscription(session.clientId, subscription)
     return this.#index(subscription)
@@ -229,7 +229,7 @@ export class SessionSubscriptions {
       if (subscription.group === undefined) continue
       this.#unindex(subscription)
       this.#byFilter.delete(filter)
-      this.#services.router.memberLeaves(subscription)
+      this.#services.router.local.memberLeaves(subscription)
       if (!isJournaled) continue
       const { qos, noLocal, retainAsPublished, subscriptionIdentifiers } = subscription
       const [subscriptionIdentifier] = subscriptionIdentifiers
@@ -273,7 +273,7 @@ export class SessionSubscriptions {
     const subscriptions = [...this.#byFilter]
     this.#byFilter.clear()
     for (const [, subscription] of subscriptions) this.#unindex(subscription, mayReturn)
-    if (this.#session.departure !== undefined) this.#services.router.memberGone(this.#session)
+    if (this.#session.departure !== undefined) this.#services.router.local.memberGone(this.#session)
   }
 
   /** Returns the kind of subscription that matches a migration tail's message, or undefined if none does. */
