@@ -210,11 +210,6 @@ export class CoordinationKeys {
   parseDead(key: string): IncarnationRef | undefined {
     return parseIncarnationRef(this.deathRecords, key)
   }
-
-  /** Key of a will that the leader is publishing. `incarnation` and `number` form the will's message id. */
-  firing(incarnation: Incarnation, number: number): string {
-    return `${this.firings}${incarnation}/${number}`
-  }
 }
 
 export interface IncarnationRef {

@@ -232,7 +232,7 @@ describe('LeaderDuties', () => {
       const { key, value } = cluster.service.state.get(cluster.keys.will('z', 9, 'x')) ?? assert.fail()
       await cluster.write([
         { type: 'delete', key },
-        { type: 'put', key: cluster.keys.firing(9, 1), value },
+        { type: 'put', key: `${cluster.keys.firings}9/1`, value },
       ])
       await cluster.start('a')
       await cluster.clock.advance(1000)
