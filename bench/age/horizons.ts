@@ -15,6 +15,8 @@ const FILLED_LIMITS = [
 ] as const
 const FILLING_RUN_MS = 2 * 86_400_000
 const DIVISOR_MAX = 64
+/** Longer than a restart, so that the restarted node is not forgotten. */
+const CONFIGURED_MS_MIN = 60_000
 
 export interface Horizon {
   readonly name: string
@@ -34,15 +36,16 @@ export interface ShortenedHorizons {
 
 /** Returns the horizons of a run, and the values that shorten them. A configurable time lasts at most a quarter of the first third. */
 export function horizonsFor(runMs: number): { horizons: Horizon[]; shortened: ShortenedHorizons } {
-  const { retained } = configSchema.parse({})
-  const configured = Object.entries({ 'retained.tombstoneTtlMs': retained.tombstoneTtlMs }).map(
-    ([name, ms]): Horizon => ({
-      name,
-      unit: 'ms',
-      byDefault: ms,
-      inRun: Math.min(ms, Math.round(runMs / 12)),
-    }),
-  )
+  const { retained, coordination } = configSchema.parse({})
+  const configured = Object.entries({
+    'retained.tombstoneTtlMs': retained.tombstoneTtlMs,
+    'coordination.memberHorizonMs': coordination.memberHorizonMs,
+  }).map(([name, ms]): Horizon => ({
+    name,
+    unit: 'ms',
+    byDefault: ms,
+    inRun: Math.min(ms, Math.max(CONFIGURED_MS_MIN, Math.round(runMs / 12))),
+  }))
   const divisor = Math.min(DIVISOR_MAX, 2 ** Math.max(0, Math.ceil(Math.log2(FILLING_RUN_MS / runMs))))
   const counted = FILLED_LIMITS.map((name): Horizon => ({
     name,
