@@ -30,7 +30,8 @@ export class DeltaBacklog {
 
   add(messages: readonly Uint8Array[], lastSequence: number): void {
     const bytes = messages.reduce((sum, { length }) => sum + length, 0)
-    this.#batches.push({ messages, lastSequence, bytes })
+    // A small message is a view of Node's buffer pool, and would keep 64 KiB alive.
+    this.#batches.push({ messages: messages.map(message => new Uint8Array(message)), lastSequence, bytes })
     this.#bytes += bytes
     while (this.#bytes > BYTES_MAX || this.#batches.length > limits.gossipBufferedDeltasMax)
       this.#bytes -= (this.#batches.shift() as Batch).bytes
