@@ -48,11 +48,9 @@ export class AgeCluster {
     return [...this.#ready].filter(node => node.isRunning).map(node => node.mqttPort)
   }
 
-  /** The data directories, or undefined while a node is down or being replaced. */
-  get dataDirs(): string[] | undefined {
-    return this.ports.length === 3 && this.#nodes.length === 3
-      ? this.#nodes.map(node => node.dataDir)
-      : undefined
+  /** Omits a successor until its predecessor has gone. */
+  get dataDirs(): string[] {
+    return this.#nodes.slice(0, 3).map(node => node.dataDir)
   }
 
   choosePort(): number {

@@ -33,7 +33,6 @@ const ETCD_TIMEOUT_MS = 10_000
 
 export async function nodeFigures(cluster: AgeCluster): Promise<Figures> {
   const [steady, restarted, replaced] = await cluster.probe()
-  const { dataDirs } = cluster
   return {
     ...(steady && {
       heapMib: steady.heapBytes / MIB,
@@ -41,13 +40,9 @@ export async function nodeFigures(cluster: AgeCluster): Promise<Figures> {
       openFiles: steady.openFiles,
     }),
     restartedHeapMib: restarted && restarted.heapBytes / MIB,
-    diskMib: dataDirs && sum(dataDirs.map(bytesIn)) / MIB,
+    diskMib: sum(cluster.dataDirs.map(bytesIn)) / MIB,
     rowsKib:
-      dataDirs &&
-      steady &&
-      restarted &&
-      replaced &&
-      (steady.rowBytes + restarted.rowBytes + replaced.rowBytes) / KIB,
+      steady && restarted && replaced && (steady.rowBytes + restarted.rowBytes + replaced.rowBytes) / KIB,
   }
 }
 
