@@ -1,6 +1,6 @@
 /**
- * Fingerprints of the settings that should agree on all nodes. Nodes of different versions compare them, so the encoding must not change,
- * and a key that is added later must be compared only with members that know it.
+ * Fingerprints of the settings that should agree on all nodes. Nodes of different versions compare them, so the encoding must not change.
+ * A member that does not know a key counts as having its default, so the default of a new key must keep the former behaviour.
  */
 import { createHash, pbkdf2 } from 'node:crypto'
 import { once } from 'node:events'

@@ -81,6 +81,36 @@ function read(data: Uint8Array, nowMs = 0): SessionPart[] | undefined {
 }
 
 describe('session part serialization', () => {
+  it('carries every field of a session record, except those that belong to its current owner', () => {
+    const token = { epoch: 1, revision: 2 }
+    const ids = [{ incarnation: 1, number: 2 }]
+    // A new field does not compile until it is either in `migrating` or in this list.
+    type OwnersField = 'token' | 'departure' | 'inflightWindow' | 'unsentFrom' | 'watermarkGroup' | 'queue'
+    const migrating: Required<Omit<SessionRecord, OwnersField | 'grant'>> = {
+      clientId: 'c',
+      expiryIntervalSeconds: 60,
+      disconnectedAtMs: 400,
+      username: 'u',
+      stamp: 's',
+      tails: [{ from: 'a', token, position: 3 }],
+      watermarks: ids,
+      beyond: ids,
+      gaps: [{ from: 'a', incarnation: 1, above: 2, upTo: 3 }],
+      hadWills: ids,
+    }
+    const { username, ...withoutName } = migrating
+
+    // A grant replaces the user name.
+    for (const sent of [migrating, { ...withoutName, grant: { username, rules: 'any' } }]) {
+      const writer = new PartWriter(1000)
+      writer.session({ ...sent, token })
+      writer.identity(sent)
+      writer.stamp(sent)
+      const reader = new PartReader(writer.bytes(), 1000)
+      assert.deepEqual({ ...reader.session(), ...reader.identity() }, { ...sent, nextPosition: 0 })
+    }
+  })
+
   it('round-trips arbitrary parts', () => {
     fc.assert(
       fc.property(fc.array(part), parts =>

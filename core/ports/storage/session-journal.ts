@@ -84,7 +84,7 @@ export interface QueueMark {
 /** Who the session's client is, as far as that is known. */
 export type StoredIdentity = Pick<SessionRecord, 'username' | 'grant' | 'stamp'>
 
-/** The durable state of a session, apart from its subscriptions and messages. */
+/** A session's durable state, apart from its subscriptions and messages. A field migrates only if `PartWriter` sends it. */
 export interface SessionRecord extends WatermarkRecord {
   readonly clientId: ClientId
   /** Token under which this node owns the session, or the old owner's if it is staged. A later claim by another node supersedes it. */
