@@ -55,6 +55,8 @@ export class HistoryBackups {
 
   /** Updates the backups that node `nodeId` is responsible for. Never rejects. */
   async fetch(nodeId: string, nowMs: number): Promise<void> {
+    const keptMs = POINTS_MAX * Math.max(...Object.values(this.#stats.ranges).map(range => range.intervalMs))
+    for (const [process, { atMs }] of this.#backups) if (nowMs - atMs >= keptMs) this.#backups.delete(process)
     const members = this.#members()
     const others = members
       .map(machineOf)

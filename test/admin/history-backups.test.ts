@@ -46,6 +46,14 @@ describe('The backups of chart histories', () => {
     assert.deepEqual(kept(2000), ['5,5,0', '7,7,0'])
   })
 
+  it('are dropped once they have left the longest range', async () => {
+    members = [A]
+    await a.fetch('a', 86_000_000)
+    assert.equal(kept(0).length, 2)
+    await a.fetch('a', 86_400_000)
+    assert.deepEqual(kept(0), [])
+  })
+
   it('cover an unreachable member, unless it has responded to the asking node', () => {
     assert.equal(kept(0, ['b']).length, 2)
     assert.deepEqual(kept(0, ['b'], []), [])

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { encodeIncarnation } from '../../coordination/records/incarnation-record.ts'
 import { encodeRecord, parseRecord } from '../../coordination/records/json-record.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
-import { NEVER_EXPIRES } from '../../core/limits.ts'
+import { limits, NEVER_EXPIRES } from '../../core/limits.ts'
 import type { CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import { STORE } from '../../sim/world/network-conditions.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
@@ -179,6 +179,35 @@ describe('The member horizon (PROTOCOL 7.5)', function () {
     const { forwarder, coordinator } = brokerOf(returning)
     assert.deepEqual([forwarder.areQueuesEmpty, forwarder.peers.offlineNodes], [true, []])
     assert.deepEqual(coordinator.absentNodes, [])
+  })
+
+  it('leaves one small key for each worker of a node that has drained', async () => {
+    world = await ClusterWorld.start(2, { nodes: 2, workers: 2, memberHorizonMs: HORIZON_MS })
+    const workers = world.addMachine()
+    for (const worker of workers) worker.boot()
+    await waitFor(() => workers.every(({ isReady }) => isReady))
+    await world.subscribe('device', 'node-2.w1', 'news')
+    for (const worker of workers) {
+      worker.shouldRestart = false
+      worker.restart('drain')
+    }
+    const left = () => world.service.state.range(keys.root).filter(({ key }) => key.includes('/node-2'))
+    await waitFor(() => left().length === 2 && left().every(({ key }) => key.includes('/former/')))
+    assert.ok(left().every(({ key, value }) => key.length + value.length < 256))
+    assert.deepEqual([...survivor().forwarder.peers.byId.keys()].sort(), ['node-0.w1', 'node-1', 'node-1.w1'])
+  })
+
+  it('replaces the oldest keys before the horizon if too many nodes are retired', async () => {
+    await start(1)
+    const endedAtMs = world.clock.wallNow() + 100 * HORIZON_MS
+    const value = encodeIncarnation({ nonce: 'n', incarnation: 5, overUpTo: 5, isRetired: true, endedAtMs })
+    const put = (index: number) => ({ type: 'put', key: keys.incarnation(`old-${index}`), value }) as const
+    await write(put(0))
+    for (let first = 1; first <= limits.retiredNodesMax; first += 64)
+      await write(...Array.from({ length: 64 }, (_, index) => put(first + index)))
+    await waitFor(() => world.service.state.get(keys.formerMember('old-0')) !== undefined)
+    await world.clock.advance(1000)
+    assert.equal(survivor().coordinator.knownNodes.retired.size, limits.retiredNodesMax)
   })
 
   it('removes the keys of a node that never got beyond pending', async () => {

@@ -84,6 +84,15 @@ describe('A hosted replica', () => {
     assert.equal(kept.length, 0)
   })
 
+  it('gets a grace period of its own if an earlier replica of its owner was deleted', async () => {
+    await record({ nodeId: 'c', name: 'copy-2' }, { at: 'c' })
+    await cluster.advance(LONG_MS)
+    assert.equal(kept.length, 0)
+    kept = [{ nodeId: 'a', name: 'copy-3', disk: 'disk of the next copy' }]
+    await cluster.advance(180_000)
+    assert.equal(kept.length, 1)
+  })
+
   it('is deleted from a full host as soon as its owner has an in-sync replica elsewhere', async () => {
     b.coordinator.setHealth('the disk is nearly full')
     await record(undefined, { at: 'c', behindSinceMs: 1 })
