@@ -56,7 +56,7 @@ export class LeaderDepartures {
     })
   }
 
-  /** Ends the last incarnation of a node that has been down for the horizon, and retires the node if nothing waits for it. True if it has. */
+  /** Ends the last incarnation of a node that has been down for the horizon, and retires the node if it owns no session. Returns true after a write. */
   async end(term: LeaderTerm, node: KnownNode, census: Census): Promise<boolean> {
     const { keys, clock, random, logger, liveness, deaths, timeline, memberHorizonMs } = this.#context
     const { nodeId, incarnation, dataDirId, lockId, sameDirSince, protocolLevel } = node
@@ -95,9 +95,9 @@ export class LeaderDepartures {
   }
 
   /** Returns the nodes whose keys are due to be replaced: those retired for the horizon, and the oldest beyond `limits.retiredNodesMax`. */
-  dueForArchive(nodes: readonly KnownNode[], census: Census): ReadonlySet<KnownNode> {
+  dueForArchive(nodes: readonly KnownNode[], census: Census): KnownNode[] {
     const { timeline, memberHorizonMs } = this.#context
-    // The ids of a node's other workers, and those that it takes after a failover, are attributed to it by these keys.
+    // `<node>.w1` and `<node>.2` are shown to operators as `<node>` only while that id has its keys.
     const inUse = nodes.filter(({ isRetired }) => !isRetired)
     const ended = nodes
       .filter(({ isRetired, overUpTo, incarnation }) => isRetired && overUpTo >= incarnation)
@@ -107,7 +107,7 @@ export class LeaderDepartures {
     // Release 0.6.0 records no time.
     const isOld = ({ endedAtMs = 0 }: KnownNode): boolean =>
       timeline.pastAt(endedAtMs) + memberHorizonMs <= timeline.now()
-    return new Set(ended.filter((node, index) => index >= limits.retiredNodesMax || isOld(node)))
+    return ended.filter((node, index) => index >= limits.retiredNodesMax || isOld(node))
   }
 
   /** Replaces a retired node's keys with the record of a former member. Returns true if it has. */
