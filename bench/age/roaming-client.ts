@@ -54,7 +54,9 @@ export class RoamingClient {
   /** Resolves at the first accepted connection. */
   wake(): Promise<void> {
     this.#isAwake = true
-    return new Promise(resolve => (this.#connections = this.#stayConnected(resolve)))
+    return new Promise(resolve => {
+      this.#connections = this.#stayConnected(resolve)
+    })
   }
 
   /** Disconnects. With `endsSession`, the session ends now if the DISCONNECT arrives, and otherwise when it expires. */
