@@ -6,7 +6,7 @@
  */
 import { STAMP_AHEAD_MS_MAX } from './hybrid-clock.ts'
 import type { NodeId } from './ids.ts'
-import type { Clock, InputCoalescing, Timer } from './ports/clock.ts'
+import type { Clock, DeferKind, InputCoalescing, Timer } from './ports/clock.ts'
 import { Timeline } from './timeline.ts'
 
 /** Nodes that are each this close to the cluster time accept each other's stamps. */
@@ -76,7 +76,7 @@ export class ClusterClock implements Clock {
     return this.system.repeat(intervalMs, task)
   }
 
-  defer(task: () => void, kind?: 'flush'): void {
+  defer(task: () => void, kind?: DeferKind): void {
     this.system.defer(task, kind)
   }
 

@@ -16,6 +16,10 @@ const PER_SECOND_MIN = 250
 /** The share of time that the event loop is busy near saturation. Coalescing itself lowers it, so it ends at a lower share than it begins. */
 const UTILIZATION_TO_BEGIN = 0.9
 const UTILIZATION_TO_CONTINUE = 0.75
+/** Below this share of busy time, most turns handle one or two packets, so their output gains nothing by waiting for the end of the turn. */
+const LIGHT_UTILIZATION_MAX = 0.4
+/** Further output before the event loop next waits is a burst, and shares its writes. */
+const EARLY_WRITES_MAX = 4
 /** Node.js accepts few connections per turn, and the primary hands a worker one per round trip. Sleeping would limit both. */
 const AFTER_ACCEPT_MS = 2
 
@@ -50,6 +54,10 @@ export class CoalescingPolicy implements InputCoalescing {
   #deviceInputs = 0
   #writes = 0
   #acceptedAtMs = -Infinity
+  #isLightlyLoaded = false
+  #earlyWrites = 0
+  /** The total idle time at the latest early write, which identifies the wake-up. */
+  #wokenIdleMs = 0
   #lastSample = { nowMs: 0, idleMs: 0 }
 
   constructor(clock: LoopClock) {
@@ -65,6 +73,7 @@ export class CoalescingPolicy implements InputCoalescing {
   onSustainedInput(nowMs: number): void {
     // Under long turns, a client that merely sends often also looks like this. Shorter turns tell the two apart.
     this.turnMs = this.turnMs === FLEET_TURN_MS ? WRITING_TURN_MS : 0
+    this.#isLightlyLoaded = false
     this.#startWindow(nowMs)
   }
 
@@ -74,6 +83,15 @@ export class CoalescingPolicy implements InputCoalescing {
 
   onAccepted(): void {
     this.#acceptedAtMs = this.#clock.now()
+  }
+
+  /** True if output should be written at once, which saves a callback, and for a TLS link a turn of the event loop. Counts the write. */
+  allowsEarlyWrite(): boolean {
+    if (!this.#isLightlyLoaded || this.turnMs > 0) return false
+    const idleMs = this.#clock.idleMs()
+    if (idleMs !== this.#wokenIdleMs) this.#earlyWrites = 0
+    this.#wokenIdleMs = idleMs
+    return ++this.#earlyWrites <= EARLY_WRITES_MAX
   }
 
   /** Returns how long to sleep after a turn that was busy for `busyMs`. */
@@ -87,8 +105,9 @@ export class CoalescingPolicy implements InputCoalescing {
   #advance(nowMs: number): void {
     const elapsedMs = nowMs - this.#windowStartMs
     if (elapsedMs < WINDOW_MS) return
-    const isNearSaturation =
-      this.#sampleUtilization(nowMs) >= (this.turnMs > 0 ? UTILIZATION_TO_CONTINUE : UTILIZATION_TO_BEGIN)
+    const utilization = this.#sampleUtilization(nowMs)
+    this.#isLightlyLoaded = utilization < LIGHT_UTILIZATION_MAX
+    const isNearSaturation = utilization >= (this.turnMs > 0 ? UTILIZATION_TO_CONTINUE : UTILIZATION_TO_BEGIN)
     const seconds = elapsedMs / 1000
     const traffic = {
       inputs: this.#inputs / seconds,

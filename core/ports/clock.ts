@@ -28,11 +28,15 @@ export interface Clock {
    *
    * A `flush` task passes on output and does not need to yield: it may overtake other tasks, and may follow the flush that requested it
    * without I/O or microtasks in between.
+   *
+   * An `output` task is a flush that writes only to sockets. Under light load it may run right after the current I/O event, in a microtask.
    */
-  defer(task: () => void, kind?: 'flush'): void
+  defer(task: () => void, kind?: DeferKind): void
   /** Present if the clock may sleep between event loop turns, so that each turn handles more input. */
   readonly coalescing?: InputCoalescing
 }
+
+export type DeferKind = 'flush' | 'output'
 
 /** The clock of a real event loop. */
 export interface LoopClock extends Pick<Clock, 'now'> {

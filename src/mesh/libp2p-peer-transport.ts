@@ -226,7 +226,7 @@ export class Libp2pPeerTransport implements PeerTransport {
 
   #markDirty(link: PeerLink): void {
     link.isFlushDue = true
-    if (this.#dirty.push(link) === 1) this.#components.clock.defer(this.#flush, 'flush')
+    if (this.#dirty.push(link) === 1) this.#components.clock.defer(this.#flush, 'output')
   }
 
   readonly #flush = (): void => {

@@ -1,6 +1,6 @@
 import { performance } from 'node:perf_hooks'
 import { CoalescingPolicy } from '../../core/coalescing-policy.ts'
-import type { Timer } from '../../core/ports/clock.ts'
+import type { DeferKind, Timer } from '../../core/ports/clock.ts'
 import { SystemClock } from './system-clock.ts'
 
 const RESOLVED = Promise.resolve()
@@ -42,6 +42,8 @@ export class CoalescingClock extends SystemClock {
   /** Empty unless `#isTurnEndDue`. */
   #timers: PolledTimer[] = []
   #sleptMs = 0
+  /** Not empty exactly while `#writeEarly` is scheduled. */
+  #outputs: (() => void)[] = []
 
   override idleMs(): number {
     return super.idleMs() + this.#sleptMs
@@ -52,6 +54,21 @@ export class CoalescingClock extends SystemClock {
     const timer = new PolledTimer(this.now() + delayMs, task)
     this.#timers.push(timer)
     return timer
+  }
+
+  override defer(task: () => void, kind?: DeferKind): void {
+    if (kind !== 'output' || this.isFlushDue || !this.coalescing.allowsEarlyWrite()) super.defer(task, kind)
+    else if (this.#outputs.push(task) === 1) void RESOLVED.then(this.#writeEarly)
+  }
+
+  readonly #writeEarly = (): void => {
+    const tasks = this.#outputs
+    this.#outputs = []
+    for (const task of tasks) {
+      // A commit or an acceptance adds to the output, and they should share one write.
+      if (this.isFlushDue) super.defer(task, 'flush')
+      else task()
+    }
   }
 
   /** Returns false if the current turn is not coalesced. */

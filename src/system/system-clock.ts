@@ -1,6 +1,6 @@
 import { uptime } from 'node:os'
 import { performance } from 'node:perf_hooks' // the global is an accessor, which is slower
-import type { Clock, LoopClock, Timer } from '../../core/ports/clock.ts'
+import type { Clock, DeferKind, LoopClock, Timer } from '../../core/ports/clock.ts'
 
 /** Longest delay that `setTimeout` supports; a longer one fires immediately. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1
@@ -99,9 +99,13 @@ export class SystemClock implements Clock, LoopClock {
     }
   }
 
-  defer(task: () => void, kind?: 'flush'): void {
+  defer(task: () => void, kind?: DeferKind): void {
     if (kind === undefined) this.afterIo(task)
     else if (this.#flushes.push(task) === 1) this.afterIo(this.#runFlushes)
+  }
+
+  protected get isFlushDue(): boolean {
+    return this.#flushes.length > 0
   }
 
   protected afterIo(task: () => void): void {

@@ -3,6 +3,7 @@ import { reportInput } from '../../src/mqtt/connection/input-pattern.ts'
 import { CoalescingClock } from '../../src/system/coalescing-clock.ts'
 import { keepingAlive } from '../../src/system/keep-alive.ts'
 import { CoalescingPolicy } from '../../core/coalescing-policy.ts'
+import type { DeferKind } from '../../core/ports/clock.ts'
 
 const PUBLISH = Uint8Array.of(0x32)
 const PUBACK = Uint8Array.of(0x40)
@@ -175,6 +176,48 @@ describe('Input coalescing', () => {
       clock.defer(() => steps.push('flush'))
     })
     assert.deepEqual(steps, ['flush', 'write', 'sleep'])
+  })
+
+  it('allows early writes only under light load', () => {
+    const allowed = [0.1, 0.6, 0.1].map(share => {
+      utilization = share
+      runDevices(1)
+      return policy.allowsEarlyWrite()
+    })
+    assert.deepEqual(allowed, [true, false, true])
+    runDevices(1, () => policy.onDelayedWrite())
+    assert.equal(policy.allowsEarlyWrite(), false)
+  })
+
+  it('allows a burst only four early writes, until the event loop has waited again', () => {
+    utilization = 0.1
+    runDevices(1)
+    assert.equal(Array.from({ length: 100 }, () => policy.allowsEarlyWrite()).filter(Boolean).length, 4)
+    idleMs += 1
+    assert.equal(policy.allowsEarlyWrite(), true)
+  })
+
+  describe('Output', () => {
+    /** Returns the order in which the tasks run. A task is named after its kind. */
+    async function orderOf(isEarly: boolean, ...kinds: (DeferKind | undefined)[]): Promise<string[]> {
+      const clock = new CoalescingClock()
+      clock.coalescing.allowsEarlyWrite = () => isEarly
+      const steps: string[] = []
+      for (const kind of kinds) clock.defer(() => steps.push(kind ?? 'other'), kind)
+      steps.push('input handled')
+      await new Promise(resolve => setImmediate(resolve))
+      return steps
+    }
+
+    it('follows its input without waiting for the end of the turn, if the policy allows that', async () => {
+      assert.deepEqual(await orderOf(true, undefined, 'output'), ['input handled', 'output', 'other'])
+      assert.deepEqual(await orderOf(false, undefined, 'output'), ['input handled', 'other', 'output'])
+    })
+
+    it('waits for a flush that may add to it, whichever is requested first', async () => {
+      assert.deepEqual(await orderOf(true, 'output', 'flush'), ['input handled', 'flush', 'output'])
+      assert.deepEqual(await orderOf(true, 'flush', 'output'), ['input handled', 'flush', 'output'])
+    })
   })
 
   describe('A flush timer', () => {

@@ -28,7 +28,7 @@ export class OutputScheduler {
     this.#dirty.push(connection)
     if (this.#scheduled) return
     this.#scheduled = true
-    this.#clock.defer(this.#flushAll, 'flush')
+    this.#clock.defer(this.#flushAll, 'output')
   }
 
   /** Schedules a flush after the journal's next commit. */
