@@ -22,6 +22,8 @@ export const capabilities = {
   tailJoin: { protocolLevel: 4 },
   /** The member reads the records of former members, and stops if the leader has ended its incarnation (PROTOCOL 7.5). */
   memberHorizon: { protocolLevel: 4 },
+  /** The member reads merged acknowledgements among relayed frames (PROTOCOL 8.8). */
+  mergedAcknowledgements: { protocolLevel: 4 },
 } as const
 
 export type Capability = keyof typeof capabilities

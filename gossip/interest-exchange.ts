@@ -85,7 +85,12 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#tracker = new AppliedTracker(clock, stats, () => this.#spreader.acknowledgementDelayMsMax)
     this.#sender = new RepairSender(transport, clock, stats)
     const isClusterBusy = (): boolean => this.#spreader.isClusterBusy
-    const relay = new MachineRelay({ transport, clock, stats, isClusterBusy }, options.alwaysRelays)
+    const onApplied = ({ nodeId }: PeerAddress, sequence: number): void =>
+      this.#onApplied(this.#members.get(nodeId) as MemberInterest, sequence, 'relay')
+    const relay = new MachineRelay(
+      { transport, clock, stats, isClusterBusy, onApplied },
+      options.alwaysRelays,
+    )
     this.relay = relay
     this.#spreader = new DeltaSender({ gossip, transport, relay, clock, stats, members: () => this.#members })
     this.#backlog = new DeltaBacklog(transport, stats)
@@ -316,12 +321,11 @@ export class InterestExchange implements InterestListener, RouteBarrier {
         stats: this.#stats,
         sendPull: pull => transport.send(nodeId, 'interest', encodePull(pull)),
         sendApplied: (sequence, isRelayed) => {
-          const frame = encodeApplied(incarnation, sequence)
           const { count } = remote.added
           const confirm = (): boolean => {
             remote.added.confirmed(count)
-            if (isRelayed) return this.relay.respond(nodeId, 'interest', frame)
-            return transport.send(nodeId, 'interest', frame)
+            if (isRelayed) return this.relay.acknowledge(peer, sequence)
+            return transport.send(nodeId, 'interest', encodeApplied(incarnation, sequence))
           }
           return this.mayConfirm(nodeId, confirm, remote.added) && confirm()
         },
@@ -442,8 +446,9 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       case 'repair-end':
         return remote.onRepair(frame)
       case 'applied':
-        if (via === 'relay' && !member.mayRelay) return undefined
-        return this.#onApplied(member, frame.incarnation, frame.sequence)
+        if (frame.incarnation !== this.#self?.incarnation) return 'an acknowledgement for another incarnation'
+        this.#onApplied(member, frame.sequence, via)
+        return undefined
       case 'delta': {
         const { nodeId, incarnation } = frame.delta
         if (nodeId !== remote.peer.nodeId || incarnation !== remote.peer.incarnation)
@@ -459,17 +464,16 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     }
   }
 
-  #onApplied(member: MemberInterest, incarnation: Incarnation, sequence: number): string | undefined {
-    if (incarnation !== this.#self?.incarnation) return 'an acknowledgement for another incarnation'
+  #onApplied(member: MemberInterest, sequence: number, via: DeltaPath): void {
+    if (via === 'relay' && !member.mayRelay) return
     member.digests.wake()
     if (sequence > this.#local.sequence) {
       // The peer acknowledged a sequence that was never announced. A later digest makes it pull this node's interest again.
       this.#stats.rejected++
-      return undefined
+      return
     }
     this.#tracker.memberApplied(member.remote.peer.nodeId, sequence)
     if (member.applied(sequence)) this.#changed()
-    return undefined
   }
 
   #wakeDigests(): void {

@@ -41,10 +41,8 @@ const CHURN_INTERVAL_MS_MAX = 100
 /** Minimum batch interval during congestion, when SUBACK is late anyway. Each batch costs every peer a read and a write. */
 const CONGESTED_MS_PER_PEER = 10
 const CONGESTED_INTERVAL_MS_MAX = 200
-/** With a wait at each of two relays, this batch interval lets a change reach every member within 100 ms. */
-export const RELAYED_INTERVAL_MS_MAX = 50
-/** Above this rate in the cluster, `RELAYED_INTERVAL_MS_MAX` does not apply: longer batches then save much more CPU time. */
-export const RELAYED_CHANGES_PER_SECOND_MAX = 3000
+/** Below this rate in the cluster, the number of peers does not lengthen relayed batches. Above it, a storm needs the CPU time. */
+export const RELAYED_CHANGES_PER_SECOND_MAX = 10_000
 /** A larger delta is streamed, which keeps a relay's links below `limits.interestBytesPerSecondMax`. */
 const RELAYED_BYTES_MAX = 8 * 1024
 
@@ -135,15 +133,14 @@ export class DeltaSender {
     return this.isClusterBusy ? Math.max(leastMs, streamIntervalMs(peers, changes)) : leastMs
   }
 
-  /** Like `#intervalMs`, but shorter while the relays have capacity to spare, because a relayed delta does not cost a frame per peer. */
+  /** Like `#intervalMs`, but `leastMs` while the relays have capacity to spare, because a relayed delta does not cost a frame per peer. */
   #usualIntervalMs(leastMs: number, changes: number): number {
-    const streamMs = this.#intervalMs(leastMs, changes)
-    const isCapped =
+    const hasCapacity =
       this.#components.relay.isActive &&
       changes <= LARGE_BATCH_CHANGES &&
       this.#recentChanges < CHURN_CHANGES_PER_SECOND &&
       this.#recentChanges + this.#recentPeerChanges < RELAYED_CHANGES_PER_SECOND_MAX
-    return isCapped ? Math.max(leastMs, Math.min(streamMs, RELAYED_INTERVAL_MS_MAX)) : streamMs
+    return hasCapacity ? leastMs : this.#intervalMs(leastMs, changes)
   }
 
   /** The longest time for which batching or a failed relay may currently delay a healthy peer's acknowledgement. */
@@ -211,7 +208,7 @@ export class DeltaSender {
   #relay(message: Uint8Array, to: readonly MemberInterest[], lastSequence: number): void {
     const { relay, stats, members } = this.#components
     const { relayed = [], direct = [] } = Object.groupBy(to, member =>
-      member.mayRelay && relay.reaches(idOf(member)) ? 'relayed' : 'direct',
+      member.mayRelay ? 'relayed' : 'direct',
     )
     this.#stream(message, direct)
     stats.deltasRelayed += relayed.length

@@ -1,22 +1,17 @@
-import type { ByteWriter } from '../../core/byte-writer.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { ControlRelay, RelayedChannel } from '../../core/ports/control-relay.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { InterestStats } from '../interest-stats.ts'
-import { writeEnvelope, type Envelope } from '../wire/envelope-codec.ts'
-import { beginEnvelopes } from '../wire/interest-frame-codec.ts'
+import type { Envelope, RelayedRecord } from '../wire/envelope-codec.ts'
+import { RelayOutput } from './relay-output.ts'
 import { RelayRoutes, type RelayMember } from './relay-routes.ts'
 
-/** A relay collects envelopes for this long. A request and its response wait at most four times. */
-export const RELAY_INTERVAL_MS = 20
+/** A relay collects records for this long, by destination. A write to a sibling costs half as much as one to another machine. */
+export const RELAY_INTERVAL_MS = { machines: 20, siblings: 10 }
 /** An unanswered request is then repeated directly. It must be shorter than `GAP_WAIT_MS`, or a lost delta would cause a repair. */
 export const RELAY_RETRY_MS = 150
-/** A frame of this size is sent without waiting for the interval. */
-const FRAME_BYTES = 56 * 1024
-/** Envelopes for a link with this much queued are dropped, which leaves space for the link's own frames. */
-const QUEUED_BYTES_MAX = 1024 * 1024
 
 /** True if a busy cluster of this shape relays. `workers` is the mean number per machine, so it may be fractional. */
 export function usesRelay(machines: number, workers: number): boolean {
@@ -29,6 +24,8 @@ interface RelayComponents {
   readonly stats: InterestStats
   /** True while the cluster sends too many deltas for gossip. */
   readonly isClusterBusy: () => boolean
+  /** Receives a linked peer's call of `acknowledge`, unless a hop has turned it into an `applied` frame. */
+  readonly onApplied: (from: PeerAddress, sequence: number) => void
 }
 
 type FrameListener = Parameters<ControlRelay['onFrame']>[1]
@@ -42,26 +39,27 @@ export class MachineRelay implements ControlRelay {
   readonly #isForced: boolean
   readonly #listeners = new Map<RelayedChannel, FrameListener>()
   readonly #linked = new Map<NodeId, Incarnation>()
-  /** The unsent frame for each next hop. */
-  readonly #pending = new Map<NodeId, ByteWriter>()
+  readonly #toSiblings: RelayOutput
+  readonly #toMachines: RelayOutput
   readonly #retries = new Set<() => void>()
   #self: PeerAddress | undefined
   #peers: readonly PeerAddress[] = []
   #cachedRoutes: RelayRoutes | undefined
-  #isFlushDue = false
 
   constructor(components: RelayComponents, isForced = false) {
     this.#components = components
     this.#isForced = isForced
-    const { transport } = components
-    transport.addPeerListener({
+    this.#toSiblings = this.#newOutput(RELAY_INTERVAL_MS.siblings)
+    this.#toMachines = this.#newOutput(RELAY_INTERVAL_MS.machines)
+    components.transport.addPeerListener({
       onPeerUp: ({ nodeId, incarnation }) => {
         this.#linked.set(nodeId, incarnation)
         this.#cachedRoutes = undefined
       },
       onPeerDown: ({ nodeId, incarnation }) => {
         if (this.#linked.get(nodeId) === incarnation) this.#linked.delete(nodeId)
-        this.#pending.delete(nodeId)
+        this.#toSiblings.discard(nodeId)
+        this.#toMachines.discard(nodeId)
         this.#cachedRoutes = undefined
       },
     })
@@ -78,7 +76,8 @@ export class MachineRelay implements ControlRelay {
 
   /** Repeats the unanswered requests directly, so that the peers have this member's last deltas before its links close. */
   stop(): void {
-    this.#flush()
+    this.#toSiblings.flush()
+    this.#toMachines.flush()
     for (const retry of this.#retries) retry()
     this.#retries.clear()
   }
@@ -115,22 +114,49 @@ export class MachineRelay implements ControlRelay {
     return true
   }
 
+  /** Like `respond`, for the acknowledgement of a relayed delta. Relays merge those of several members. */
+  acknowledge(
+    { nodeId, incarnation }: Pick<PeerAddress, 'nodeId' | 'incarnation'>,
+    sequence: number,
+  ): boolean {
+    if (!this.#linked.has(nodeId)) return false
+    this.#routeAcknowledgement([this.#routes.self], incarnation, sequence)
+    return true
+  }
+
   onFrame(channel: RelayedChannel, listener: FrameListener): void {
     this.#listeners.set(channel, listener)
   }
 
-  /** Delivers or passes on an envelope. A peer on another machine is trusted only with the frames of that machine. */
-  receive(from: NodeId, envelope: Envelope): void {
-    const { self, byNodeId, byIncarnation } = this.#routes
-    const origin = byIncarnation.get(envelope.origin)
-    const machine = byNodeId.get(from)?.machine
-    if (origin === undefined || origin === self || (machine !== origin.machine && machine !== self.machine)) {
-      this.#components.stats.ignored++
+  /** Delivers or passes on a record that arrived on the link to `from`. */
+  receive(from: NodeId, record: RelayedRecord): void {
+    const { self, byNodeId } = this.#routes
+    const sender = byNodeId.get(from)
+    if (record.channel === 'applied') {
+      const members = record.members
+        .map(member => this.#trusted(sender, member))
+        .filter(member => member !== undefined)
+      if (record.target !== self.address.incarnation)
+        return this.#routeAcknowledgement(members, record.target, record.sequence)
+      for (const { address, isReachable } of members)
+        if (isReachable) this.#components.onApplied(address, record.sequence)
       return
     }
-    this.#route(origin, envelope)
-    if (origin.isReachable && envelope.targets.includes(self.address.incarnation))
-      this.#listeners.get(envelope.channel)?.(origin.address, envelope.frame)
+    const origin = this.#trusted(sender, record.origin)
+    if (origin === undefined) return
+    this.#route(origin, record)
+    if (origin.isReachable && record.targets.includes(self.address.incarnation))
+      this.#listeners.get(record.channel)?.(origin.address, record.frame)
+  }
+
+  /** Returns the member if `sender` may speak for it. A peer on another machine may do so only for the members of that machine. */
+  #trusted(sender: RelayMember | undefined, incarnation: Incarnation): RelayMember | undefined {
+    const { self, byIncarnation } = this.#routes
+    const member = byIncarnation.get(incarnation)
+    const isTrusted = sender?.machine === member?.machine || sender?.machine === self.machine
+    if (member !== undefined && member !== self && isTrusted) return member
+    this.#components.stats.ignored++
+    return undefined
   }
 
   get #routes(): RelayRoutes {
@@ -151,37 +177,38 @@ export class MachineRelay implements ControlRelay {
   /** Queues the envelope once per next hop, with the targets behind that hop. */
   #route(origin: RelayMember, envelope: Envelope): void {
     const routes = this.#routes
-    const hopTo = (incarnation: Incarnation): RelayMember | undefined => {
-      const target = routes.byIncarnation.get(incarnation)
-      return target === undefined || target === routes.self ? undefined : routes.nextHop(origin, target)
-    }
-    // Most envelopes are responses, which need no grouping.
+    const hopTo = (target: Incarnation): RelayMember | undefined => routes.nextHop(origin, target)
+    // An envelope on its last hop needs no grouping.
     if (envelope.targets.length === 1) return this.#queue(hopTo(envelope.targets[0] as Incarnation), envelope)
     for (const [hop, targets] of Map.groupBy(envelope.targets, hopTo))
       this.#queue(hop, { ...envelope, targets })
   }
 
-  #queue(hop: RelayMember | undefined, envelope: Envelope): void {
+  #routeAcknowledgement(from: readonly RelayMember[], target: Incarnation, sequence: number): void {
+    const hop = from[0] && this.#routes.nextHop(from[0], target)
     if (hop === undefined) return
-    const { nodeId } = hop.address
-    let writer = this.#pending.get(nodeId)
-    if (writer === undefined) this.#pending.set(nodeId, (writer = beginEnvelopes()))
-    writeEnvelope(writer, envelope)
-    if (writer.length >= FRAME_BYTES) this.#write(nodeId, writer)
-    if (this.#isFlushDue) return
-    this.#isFlushDue = true
-    const { clock } = this.#components
-    if (this.#routes.isRelay) clock.schedule(RELAY_INTERVAL_MS, () => this.#flush())
-    else clock.defer(() => this.#flush(), 'flush')
+    const members = from.map(({ address }) => address.incarnation)
+    this.#outputTo(hop).addAcknowledgement(hop.address.nodeId, {
+      channel: 'applied',
+      target,
+      sequence,
+      members,
+    })
   }
 
-  #flush(): void {
-    this.#isFlushDue = false
-    for (const [nodeId, writer] of this.#pending) this.#write(nodeId, writer)
+  #queue(hop: RelayMember | undefined, envelope: Envelope): void {
+    if (hop !== undefined) this.#outputTo(hop).addEnvelope(hop.address.nodeId, envelope)
   }
 
-  #write(nodeId: NodeId, writer: ByteWriter): void {
-    this.#pending.delete(nodeId)
-    this.#components.transport.send(nodeId, 'interest', writer.bytes(), QUEUED_BYTES_MAX)
+  #outputTo({ machine }: RelayMember): RelayOutput {
+    return machine === this.#routes.self.machine ? this.#toSiblings : this.#toMachines
+  }
+
+  #newOutput(intervalMs: number): RelayOutput {
+    const { transport, clock } = this.#components
+    return new RelayOutput(transport, flush => {
+      if (this.#routes.isRelay) clock.schedule(intervalMs, flush)
+      else clock.defer(flush, 'flush')
+    })
   }
 }

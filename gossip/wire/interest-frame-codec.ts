@@ -4,7 +4,7 @@ import { ByteReader, malformed } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
 import { decodeDelta, INTEREST_WIRE_VERSION } from './delta-codec.ts'
 import type { InterestDelta } from './delta-codec.ts'
-import { readEnvelope, type Envelope } from './envelope-codec.ts'
+import { readRelayedRecord, type RelayedRecord } from './envelope-codec.ts'
 import { decodePatterns, encodePattern } from './pattern-codec.ts'
 import type { Pattern } from './pattern-codec.ts'
 import { decodeSegments, encodeSegment } from './segment-codec.ts'
@@ -63,7 +63,7 @@ export type InterestFrame =
   | { readonly type: 'delta'; readonly delta: InterestDelta }
   /** The inner frame concerns the last interest of the offline node `nodeId`. */
   | { readonly type: 'about'; readonly nodeId: NodeId; readonly frame: RepairFrame }
-  | { readonly type: 'envelopes'; readonly envelopes: readonly Envelope[] }
+  | { readonly type: 'envelopes'; readonly envelopes: readonly RelayedRecord[] }
 
 /** The frames that answer a pull, in order. */
 export type RepairPart = Extract<
@@ -179,7 +179,7 @@ export function encodeAbout(nodeId: NodeId, frame: Uint8Array): Uint8Array {
   return begin('about').text(nodeId, 1).raw(frame).bytes()
 }
 
-/** Starts an `envelopes` frame, to which `writeEnvelope` appends. */
+/** Starts an `envelopes` frame, to which `writeEnvelope` and `writeAcknowledgement` append. */
 export function beginEnvelopes(): ByteWriter {
   return begin('envelopes')
 }
@@ -232,7 +232,7 @@ function decodeBody(reader: ByteReader): InterestFrame | undefined {
       return frame && nodeId !== '' ? { type: 'about', nodeId, frame } : undefined
     }
     case typeBytes.envelopes:
-      return { type: 'envelopes', envelopes: reader.list(readEnvelope) }
+      return { type: 'envelopes', envelopes: reader.list(readRelayedRecord) }
     default:
       return undefined
   }

@@ -3,7 +3,6 @@ import {
   CHURN_CHANGES_PER_SECOND,
   churnIntervalMs,
   RELAYED_CHANGES_PER_SECOND_MAX,
-  RELAYED_INTERVAL_MS_MAX,
   streamIntervalMs,
 } from '../../gossip/deltas/delta-spreader.ts'
 import { usesRelay } from '../../gossip/relay/machine-relay.ts'
@@ -58,14 +57,16 @@ export function gossipLoad(rates: MemberRates): GossipLoad {
   const isByGossip = !isClusterBusy && changes < CHURN_CHANGES_PER_SECOND && remotePeers > 0
   const usualMs = Math.max(workload.batchIntervalMs, streamIntervalMs(peers, 0))
   const streamMs = Math.max(workload.batchIntervalMs, streamIntervalMs(peers, (changes * usualMs) / 1000))
-  const intervalMs = churnIntervalMs(streamMs, peers, changes, isClusterBusy)
   const isRelayed = isClusterBusy && usesRelay(members / (siblings + 1), siblings + 1)
-  // See `DeltaSender.batchIntervalMs`.
-  const cappedMs = Math.max(workload.batchIntervalMs, RELAYED_INTERVAL_MS_MAX)
-  const isCapped = isRelayed && changes * members < RELAYED_CHANGES_PER_SECOND_MAX
-  const batches = isByGossip
-    ? gathered
-    : throttledBatches(events, isCapped ? Math.min(intervalMs, cappedMs) : intervalMs)
+  // See `DeltaSender.nextIntervalMs`.
+  const hasCapacity = isRelayed && changes * members < RELAYED_CHANGES_PER_SECOND_MAX
+  const intervalMs = churnIntervalMs(
+    hasCapacity ? workload.batchIntervalMs : streamMs,
+    peers,
+    changes,
+    isClusterBusy,
+  )
+  const batches = isByGossip ? gathered : throttledBatches(events, intervalMs)
   const copies = isByGossip ? batches * members * Math.min(peers, GOSSIP_COPIES_PER_NODE) : batches * peers
   const batchBytes = wireBytes.delta + (batches && changes / batches) * EXACT_CHANGE_BYTES
   return {

@@ -96,10 +96,12 @@ function retainedLoad(rates: MemberRates): LinkLoad {
 
 /** Deltas that travel by gossipsub are not link frames, but their acknowledgements are. */
 function deltaLoad(rates: MemberRates): LinkLoad {
-  const { way, batches, batchBytes, sharesWrites } = gossipLoad(rates)
+  const { way, batches, batchBytes, sharesWrites, isRelayed } = gossipLoad(rates)
   if (way === 'gossip') return toEachPeer(rates, batches, batches, batches * wireBytes.applied)
   const writes = sharesWrites ? batches : 2 * batches
-  return toEachPeer(rates, 2 * batches, writes, batches * (batchBytes + wireBytes.applied))
+  // Relays merge the acknowledgements of a machine's workers.
+  const acknowledgements = isRelayed ? batches / (rates.siblings + 1) : batches
+  return toEachPeer(rates, batches + acknowledgements, writes, batches * (batchBytes + wireBytes.applied))
 }
 
 function transferLoad(rates: MemberRates): LinkLoad {
@@ -124,17 +126,22 @@ function flushRounds(rates: MemberRates): number {
 /** A relay writes at most once per interval to each other relay and each sibling. A sibling responds as often, and sends its requests at once. */
 function relayLoad(rates: MemberRates): LinkLoad {
   const { role, siblings, remotePeers } = rates
-  const ticks = 1000 / RELAY_INTERVAL_MS
+  const ticks = 1000 / RELAY_INTERVAL_MS.siblings
   const siblingWrites = (role === 'relay' ? siblings : 1) * (ticks + broadcasts(rates) / 2)
-  const perRelay = tickedBatches(2 * (siblings + 1) * broadcasts(rates), RELAY_INTERVAL_MS)
+  const perRelay = tickedBatches(2 * (siblings + 1) * broadcasts(rates), RELAY_INTERVAL_MS.machines)
   const remoteWrites = role === 'relay' ? (perRelay * remotePeers) / (siblings + 1) : 0
   return { frames: remoteWrites + siblingWrites, remoteWrites, siblingWrites, bytes: 0 }
 }
 
-/** Returns the envelopes per second that a relay passes on: each peer's requests to its siblings, and the responses in both directions. */
-export function relayedEnvelopes(rates: MemberRates): number {
+/** Returns the records per second that a member passes on as a relay, or writes to acknowledge its peers' deltas. */
+export function relayedRecords(rates: MemberRates): number {
   const { role, siblings, remotePeers } = rates
-  return role === 'relay' && gossipLoad(rates).isRelayed ? 3 * siblings * remotePeers * broadcasts(rates) : 0
+  const { isRelayed, batches } = gossipLoad(rates)
+  if (!isRelayed) return 0
+  // For each sibling and peer, a relay passes on the peer's request, the sibling's response and the peer's response.
+  // The peers' acknowledgements arrive merged by machine.
+  const perPair = 3 * flushRounds(rates) + (2 + 1 / (siblings + 1)) * batches
+  return (remotePeers + siblings) * batches + (role === 'relay' ? siblings * remotePeers * perPair : 0)
 }
 
 /** Returns the requests per second that a member sends to all its peers. */

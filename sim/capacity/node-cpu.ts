@@ -5,7 +5,7 @@ import { tickedBatches } from './batching.ts'
 import { durableHops, durablePerSecondHere } from './durable-load.ts'
 import { gossipLoad } from './gossip-load.ts'
 import { clientInputs, clientRequests, coalescingMsOf, turnMsOf, type MemberRates } from './member-rates.ts'
-import { meshLoad, relayedEnvelopes, total, type LinkLoad } from './mesh-load.ts'
+import { meshLoad, relayedRecords, total, type LinkLoad } from './mesh-load.ts'
 import { MIGRATION, replicationLoad, watermarksOf } from './replication-load.ts'
 import { CALIBRATED_TOPICS, retainedTraffic } from './retained-load.ts'
 
@@ -129,9 +129,9 @@ export function operationsOf(rates: MemberRates): Readonly<Record<CpuUse, Operat
     gossip: { ...frames(mesh.gossip), ...subscriptionChanges(rates) },
     relay: {
       ...writes(mesh.relay),
-      // Passing an envelope on is charged like a batched forward.
-      'node.cpuUsPerForwardIn': relayedEnvelopes(rates),
-      'node.cpuUsPerForwardOut': relayedEnvelopes(rates),
+      // A relayed record is charged like a batched forward.
+      'node.cpuUsPerForwardIn': relayedRecords(rates),
+      'node.cpuUsPerForwardOut': relayedRecords(rates),
     },
     digests: frames(mesh.digests),
     wakeups: turns(rates, total(Object.values(mesh))),

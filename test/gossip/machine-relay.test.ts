@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
+import { LEVEL_SHIFT } from '../../core/capabilities.ts'
 import { limits } from '../../core/limits.ts'
 import { RELAY_RETRY_MS, usesRelay } from '../../gossip/relay/machine-relay.ts'
-import { writeEnvelope } from '../../gossip/wire/envelope-codec.ts'
+import { writeAcknowledgement, writeEnvelope, type RelayedRecord } from '../../gossip/wire/envelope-codec.ts'
 import {
   beginEnvelopes,
   decodeInterestFrame,
@@ -18,6 +19,7 @@ interface Sent {
   readonly from: string
   readonly to: string
   readonly type: string | undefined
+  readonly records: readonly RelayedRecord[]
 }
 
 describe('Relaying of subscription changes between machines', () => {
@@ -37,13 +39,26 @@ describe('Relaying of subscription changes between machines', () => {
   const total = (counter: 'repairs' | 'rejected' | 'relayRetries'): number =>
     [...nodes.values()].reduce((sum, { exchange }) => sum + exchange.stats[counter], 0)
 
+  /** Returns the number of members in each merged acknowledgement on a hop. */
+  const mergedOn = (hop: string): number[] =>
+    sent
+      .filter(({ from, to }) => `${from}>${to}` === hop)
+      .flatMap(({ records }) => records)
+      .flatMap(record => (record.channel === 'applied' ? [record.members.length] : []))
+
   function join(from: string, incarnation: number): void {
     world.network.machines.set(from, from.charAt(0))
     nodes.set(from, world.join(from, incarnation))
     const { transport } = node(from)
     const send = transport.send.bind(transport)
     transport.send = (to, channel, frame) => {
-      const record = { from, to, type: decodeInterestFrame(frame)?.type }
+      const decoded = decodeInterestFrame(frame)
+      const record = {
+        from,
+        to,
+        type: decoded?.type,
+        records: decoded?.type === 'envelopes' ? decoded.envelopes : [],
+      }
       if (transport.isUp(to)) sent.push(record)
       return isHeld(record) ? held.push(() => send(to, channel, frame)) > 0 : send(to, channel, frame)
     }
@@ -76,6 +91,20 @@ describe('Relaying of subscription changes between machines', () => {
     await world.advance(1)
   }
 
+  /** Sends `a0` an acknowledgement of its latest change, by way of `to`. */
+  function injectMerged(from: string, to: string, nodeIds: readonly string[]): void {
+    const writer = beginEnvelopes()
+    const { address, exchange } = node('a0')
+    const members = nodeIds.map(nodeId => node(nodeId).address.incarnation)
+    writeAcknowledgement(writer, {
+      channel: 'applied',
+      target: address.incarnation,
+      sequence: exchange.sequence,
+      members,
+    })
+    node(from).transport.send(to, 'interest', writer.bytes())
+  }
+
   async function release(): Promise<void> {
     isHeld = () => false
     for (const send of held.splice(0)) send()
@@ -98,11 +127,68 @@ describe('Relaying of subscription changes between machines', () => {
     assert.deepEqual(await subscribe('a0', 'z'), confirmed)
     await world.advance(500)
     assert.deepEqual([...hopsOf('delta'), ...hopsOf('applied')], [])
-    // A relay acknowledges one interval before the other workers of its machine.
     assert.deepEqual(
       hopsOf('envelopes').filter(hop => hop[0] !== hop[3]),
-      ['a1>b1', 'a1>c1', 'b1>a1', 'b1>a1', 'c1>a1', 'c1>a1'],
+      ['a1>b1', 'a1>c1', 'b1>a1', 'c1>a1'],
     )
+  })
+
+  it('merges the acknowledgements of a machine’s workers, and then those of all machines', async () => {
+    await start()
+    assert.deepEqual(await subscribe('a0', 'x'), confirmed)
+    assert.deepEqual(['b1>a1', 'c1>a1', 'a1>a0'].map(mergedOn), [[3], [2], [1, 1, 5]])
+  })
+
+  it('does not merge the acknowledgements of different sequences', async () => {
+    await start()
+    node('b0').exchange.mayConfirm = (_, confirm) => {
+      held.push(confirm)
+      return false
+    }
+    await subscribe('a0', 'x')
+    const firstAtMs = world.clock.now()
+    const [confirmFirst] = held.splice(0)
+    await world.advance(1)
+    node('b2').exchange.mayConfirm = () => {
+      confirmFirst!()
+      return true
+    }
+    node('a0').subscribe('y')
+    await world.advance(100)
+    const { exchange } = node('a0')
+    assert.deepEqual(
+      [exchange.isAppliedUpTo(firstAtMs), exchange.isAppliedUpTo(world.clock.now())],
+      [true, false],
+    )
+  })
+
+  it('sends a member of release 0.6.0 one envelope for each acknowledgement', async () => {
+    for (const nodeId of ['a0', 'a1', 'a2']) world.network.features.set(nodeId, 3 << LEVEL_SHIFT)
+    await start()
+    assert.deepEqual(await subscribe('a0', 'x'), confirmed)
+    assert.deepEqual([mergedOn('b2>b1'), mergedOn('b1>a1'), total('relayRetries')], [[1], [], 0])
+  })
+
+  it('accepts a merged acknowledgement from another machine only for that machine’s members', async () => {
+    await start()
+    for (const nodeId of ['b0', 'c0']) node(nodeId).exchange.mayConfirm = () => false
+    await subscribe('a0', 'x')
+    const isApplied = (): boolean => node('a0').exchange.isAppliedUpTo(world.clock.now())
+    injectMerged('b1', 'a1', ['b0', 'c0'])
+    await world.advance(30)
+    assert.equal(isApplied(), false)
+    injectMerged('c1', 'a1', ['c0'])
+    await world.advance(30)
+    assert.equal(isApplied(), true)
+  })
+
+  it('splits acknowledgements that together name more members than a record can hold', async () => {
+    await start()
+    const repeated = Array<string>(40_000).fill('b0')
+    injectMerged('b1', 'a1', repeated)
+    injectMerged('b1', 'a1', repeated)
+    await world.advance(30)
+    assert.deepEqual(mergedOn('a1>a0'), [40_000, 40_000])
   })
 
   for (const relay of ['a1', 'b1']) {
@@ -189,6 +275,7 @@ describe('Relaying of subscription changes between machines', () => {
     isHeld = ({ type }) => type === 'applied'
     node('a0').transport.disconnect('b0')
     await world.advance(100)
+    injectMerged('a1', 'a0', ['b0'])
     await inject('a1', 'a0', 'b0', encodeApplied(1, 0))
     assert.equal(node('a0').exchange.isKnownTo('b0'), false)
     await release()
@@ -227,8 +314,8 @@ describe('Relaying of subscription changes between machines', () => {
   })
 
   for (const [when, intervalMs, changesPerPeer, batches] of [
-    ['at a steady load', 50, 1, [1]],
-    ['in a reconnect storm', 100, 20, [1]],
+    ['at about 8,000 changes per second', 20, 43, [1]],
+    ['in a reconnect storm', 100, 60, [1]],
     ['under sustained churn', 100, 1, [90, 90, 90, 90, 90]],
     ['after a large batch', 200, 1, [150]],
   ] as const) {

@@ -122,7 +122,7 @@ export class ForwardingNode {
     this.transport = network.transport(nodeId)
     const stats = createInterestStats()
     this.#relay = new MachineRelay(
-      { transport: this.transport, clock, stats, isClusterBusy: () => false },
+      { transport: this.transport, clock, stats, isClusterBusy: () => false, onApplied: () => {} },
       relays,
     )
     this.#relay.start(nodeId, incarnation)

@@ -113,7 +113,7 @@ describe('a simulation of subscription propagation', function () {
       const large = { nodes: 4, nodeWorkers: 10, changesPerSecond: 400, warmUpSeconds: 1, seconds: 1 }
       const { everywhere, stream, gossip } = await resultOf({ ...fixed, ...large }, { streamFrameMs: 0 })
       assert.deepEqual([gossip.published, stream.deltas, stream.relayed > 0], [0, 0, true])
-      assertTakes(everywhere.max, LATENCY_MS + RELAY_INTERVAL_MS, RELAY_INTERVAL_MS + 0.5)
+      assertTakes(everywhere.max, LATENCY_MS + RELAY_INTERVAL_MS.machines, RELAY_INTERVAL_MS.siblings + 0.5)
     }).timeout(120_000)
 
     it('reaches the workers of the same machine without the network, and partitions whole machines', async () => {
