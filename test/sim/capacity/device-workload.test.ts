@@ -157,6 +157,14 @@ describe('the capacity model of a device fleet', () => {
     assert.equal(sticky({ workers: '1' }).processor.relay, 0)
   })
 
+  it('counts one acknowledgement per machine for a relayed batch, and one per member without relays', () => {
+    const framesPerBatchAndPeer = (workers: number): string => {
+      const { gossip, mesh } = sticky({ workers: String(workers) })
+      return (mesh.gossip.frames / gossip.batches / (20 * workers - 1)).toFixed(2)
+    }
+    assert.deepEqual([4, 1].map(framesPerBatchAndPeer), ['1.25', '2.00'])
+  })
+
   it('charges a shared retained index to the first worker of each machine, or to all workers with only two machines', () => {
     const stored = (nodes: string) => {
       const { cores, mainThread } = loadOf(
