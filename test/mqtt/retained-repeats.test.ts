@@ -125,8 +125,8 @@ describe('A subscriber’s last retained write', () => {
       }
       retained.apply(entry)
       const session = sessions.sessions.get('reader') ?? assert.fail()
-      session.services.forwarder.whenFlushed = onProgress => onProgress([])
-      session.services.repeats.expectForward(entry, session.subscriptions.get('#') ?? assert.fail(), 0)
+      Object.assign(harness.forwarder, { whenFlushed: (onProgress: (offline: []) => void) => onProgress([]) })
+      harness.broker.repeats.expectForward(entry, session.subscriptions.get('#') ?? assert.fail(), 0)
       const newcomer = await harness.connect('newcomer')
       await harness.subscribe(newcomer, '#')
       await harness.clock.advance(100)
