@@ -29,14 +29,15 @@ export class EstablishedPair {
         version: 4,
         clientId: `${this.#topic}-out`,
       })
-      // The barrier, which needs MQTT 5, ensures that the first message is routed.
+      // The barrier, which needs MQTT 5, ensures that the first message is routed between nodes.
+      const isRouted = from.port !== to.port
       this.#subscriber = await LoadConnection.open({
         ...to,
         ...options,
-        version: 5,
+        version: isRouted ? 5 : 4,
         clientId: `${this.#topic}-in`,
       })
-      await this.#subscriber.subscribe(this.#topic, 1, 'all')
+      await this.#subscriber.subscribe(this.#topic, 1, isRouted ? 'all' : undefined)
     } catch (error) {
       throw new RunFailure(errorMessage(error))
     }

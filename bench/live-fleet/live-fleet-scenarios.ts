@@ -134,14 +134,15 @@ function peerScenario(peer: PeerId): Scenario {
       event: 'storm',
       cleanSession: false,
       hasBackend: false,
+      skipsStoredStatuses: true,
     } as const
-    const { metrics } = sizedScenario(peer, name, workload, { ...workload, nodes, workers: 1 })
+    const [first, ...others] = sizedScenario(peer, name, workload, { ...workload, nodes, workers: 1 }).metrics
     return {
       id: `live-fleet-${peer}`,
       title: `A fleet reconnects at once to ${name}`,
       group: 'live-fleets',
       description: `${devices} MQTT 3.1.1 devices with persistent sessions and retained wills on ${nodes} ${name} nodes with default settings, over TCP; all connections drop at once; nothing is pinned`,
-      metrics,
+      metrics: [first, ...others.filter(({ key }) => key !== 'storedOnline' && key !== 'failovers')],
       openFiles: Math.ceil(devices / nodes) + 1000,
       against: 'own',
       contestant: name,

@@ -28,6 +28,8 @@ export interface LiveFleetWorkload {
   event: 'storm' | 'roam' | 'index-loss' | 'kill' | 'stop' | 'restart'
   /** Connections that a storm drops per second; Infinity drops them at once. */
   rate: number
+  /** Reading them needs MQTT 5, and retained messages for a wildcard. */
+  skipsStoredStatuses?: true
 }
 
 interface FleetEvent extends Omit<Interruption, 'brokers'> {
@@ -73,17 +75,18 @@ export async function measureLiveFleet(
   const survivors = nodes.filter((_, index) => index !== removed)
   ensure(survivors.every(isRunning), 'a broker exited')
   const faults = await fleet.losses()
-  context.progress('checking the stored statuses')
-  const storedOnline = await countStoredOnline(
-    addressesOf(brokers, removed).slice(0, cluster ? 1 : undefined),
-    devices,
-  )
-  if (storedOnline < devices) faults.push(`only ${storedOnline} of ${devices} stored statuses are "online"`)
   const metrics = metricsOf(results)
+  const stored: { storedOnline?: number } = {}
+  if (workload.skipsStoredStatuses !== true) {
+    context.progress('checking the stored statuses')
+    const readers = addressesOf(brokers, removed).slice(0, cluster ? 1 : undefined)
+    const count = (stored.storedOnline = await countStoredOnline(readers, devices))
+    if (count < devices) faults.push(`only ${count} of ${devices} stored statuses are "online"`)
+  }
   // A rolling restart has to disconnect the backend too.
   if (event !== 'restart') metrics.disconnectedAgain += fleet.backendDisconnects
   return {
-    metrics: { ...metrics, failovers: cluster?.failovers() ?? 0, storedOnline, rampSeconds, steadyCores },
+    metrics: { ...metrics, failovers: cluster?.failovers() ?? 0, ...stored, rampSeconds, steadyCores },
     connectedCurve: curveOf(results),
     fault: faults.length === 0 ? undefined : faults.join('; '),
   }
