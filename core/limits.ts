@@ -98,6 +98,8 @@ export const limits = {
   listenBacklog: 8192,
   /** Topics in a routing cache. A full cache is cleared, except that `RemoteIndex` overwrites single slots. */
   topicCacheEntriesMax: 8_192,
+  /** Topic names that a PUBLISH decoder caches by their bytes. A power of two. */
+  decodedTopicsMax: 16_384,
   /** Subscribers or nodes across all entries of a routing cache. */
   topicCacheItemsMax: 1_000_000,
   /** Trie nodes visited to match a topic against the peers' wildcard filters; beyond it every peer with such a filter matches (counted). */
@@ -199,6 +201,8 @@ export const limits = {
   coveragePeriodsMax: 64,
   /** Incarnations whose latest retained digest time is kept, for their late wills. */
   digestTimesMax: INCARNATIONS_MAX,
+  /** Dead incarnations that a node tracks for claims. The grace period of an evicted one starts again, or counts from its death record. */
+  noticedDeathsMax: 1024,
   /** Pauses of its process that a `PauseDetector` keeps. Older ones count as running time. */
   pausesMax: 32,
   /** Memory for tombstones of retained messages; beyond it the oldest are dropped as if they had expired (counted; PROTOCOL 10.2). */

@@ -5,6 +5,8 @@
  * the owner is dead. The grace period of one lease TTL only protects state on a disk that may return, so claims that
  * need no state do not wait.
  */
+import { evictOldest } from '../../core/collections/evict-oldest.ts'
+import { limits } from '../../core/limits.ts'
 import { incarnationName } from '../../core/ports/subscription-mode.ts'
 import { NEVER_EXPIRES } from '../../core/limits.ts'
 import type { Clock } from '../../core/ports/clock.ts'
@@ -26,9 +28,6 @@ export interface StoredDeath {
   /** True if the node shut down with no session state left on its disk. */
   readonly drained: boolean
 }
-
-/** Maximum dead incarnations tracked. The grace period of an evicted one starts again, or counts from its death record if it has one. */
-const NOTICED_MAX = 1024
 
 export class ClaimPolicy {
   readonly #clock: Clock
@@ -104,8 +103,7 @@ export class ClaimPolicy {
 
   #notice(key: string, atMs: number, wasMember: boolean): void {
     this.#noticed.set(key, { atMs, wasMember })
-    const [oldest] = this.#noticed.keys()
-    if (this.#noticed.size > NOTICED_MAX && oldest !== undefined) this.#noticed.delete(oldest)
+    evictOldest(this.#noticed, limits.noticedDeathsMax)
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * Ages a simulated cluster week by week. A week is a minute or two of operations under load, after which the cluster settles, the
+ * Ages a simulated cluster week by week. A week is about half a minute of operations under load, after which the cluster settles, the
  * checkers run, and the rest of the week is skipped.
  */
 import { check, type FoundViolation } from '../checkers/all-checkers.ts'
@@ -11,7 +11,7 @@ import { waitForQuiescence } from '../chaos/quiescence.ts'
 import { History } from '../clients/history.ts'
 import { isolated } from '../world/ambient.ts'
 import { World } from '../world/world.ts'
-import { AgingCluster, MACHINES, StepTimeout } from './aging-cluster.ts'
+import { AgingCluster, MACHINES, ClusterStuck } from './aging-cluster.ts'
 import type { Census } from './census.ts'
 import { Fleet } from './fleet.ts'
 import { MigrationProbe } from './migration-probe.ts'
@@ -62,7 +62,7 @@ export function runAge(
   )
 }
 
-/** Returns the weeks after which a census is taken. A short run has only the four that its verdict needs, because each takes seconds. */
+/** Returns the weeks after which a census is taken. A test's short run has only the four that a verdict needs, because each takes seconds. */
 function censusWeeks(weeks: number): readonly number[] {
   const [count, interval] = weeks < 24 ? [4, Math.floor(weeks / 6)] : [12, Math.floor(weeks / 12)]
   return Array.from({ length: count }, (_, i) => weeks - (count - 1 - i) * interval)
@@ -95,7 +95,7 @@ class AgeRun {
         onProgress(week / weeks)
       }
     } catch (error) {
-      if (!(error instanceof StepTimeout)) throw error
+      if (!(error instanceof ClusterStuck)) throw error
       this.#violations.push(...check({ ...this.#outcome([error.message]), history: new History() }))
     }
     this.#count(this.#fleet.history)
@@ -116,6 +116,7 @@ class AgeRun {
     await this.#cluster.operate(week)
     fleet.windDown()
     await workload.windDown()
+    await this.#cluster.untilHealthy()
     const unsettled = await waitForQuiescence(world, [fleet, workload], [fleet.history, history, consumers])
     const retained = unsettled.length === 0 ? await readRetained(world, JOB_STATES) : []
     const outcome = await afterWillDeadlines(world, () => ({
@@ -138,6 +139,8 @@ class AgeRun {
   }
 
   async #takeCensus(week: number): Promise<void> {
+    // Some state is pruned when the next member leaves. Without this restart, it would vary with the week's last events.
+    await this.#cluster.restartNewest()
     const migrations = await this.#probe.measure(this.#fleet.restless)
     await this.#world.clock.advance(CLEANUP_MS)
     this.#censuses.push({ week, ...migrations, ...(await measureState(this.#world)) })

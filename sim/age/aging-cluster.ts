@@ -24,8 +24,8 @@ const DOWNTIME_MS = { from: 500, to: 8000 }
 
 type Machine = readonly SimNode[]
 
-/** Thrown if the cluster does not reach a state in time. */
-export class StepTimeout extends Error {}
+/** Thrown if the cluster does not reach a state in time, or the first node has stopped. */
+export class ClusterStuck extends Error {}
 
 export class AgingCluster {
   readonly world: World
@@ -65,7 +65,7 @@ export class AgingCluster {
 
   async start(): Promise<void> {
     for (const node of this.world.nodes) node.boot()
-    await this.#untilHealthy()
+    await this.untilHealthy()
   }
 
   /** Runs one week's restarts, its crash, its replacement of the oldest replaceable machine, and sometimes a mode switch. */
@@ -81,42 +81,44 @@ export class AgingCluster {
     await (week % 2 === 0 ? this.#lose(oldest) : this.#drain(oldest))
     this.#machines.splice(PERMANENT_MACHINES, 1)
     this.world.removeMachine(oldest)
-    await this.#untilHealthy()
     if (week % 4 === 0) await this.#forget(oldest)
   }
 
-  /** Advances the clock until the condition holds. Throws a `StepTimeout`. */
+  restartNewest(): Promise<void> {
+    return this.#restart('restart', this.#machines.at(-1))
+  }
+
+  /** Advances the clock until the condition holds. Throws a `ClusterStuck`. */
   async until(what: string, condition: () => boolean, pollMs = POLL_MS): Promise<void> {
     const { clock } = this.world
     const deadlineMs = clock.now() + STEP_TIMEOUT_MS
     while (!condition()) {
-      if (clock.now() > deadlineMs) throw new StepTimeout(`timed out waiting until ${what}`)
+      if (clock.now() > deadlineMs) throw new ClusterStuck(`timed out waiting until ${what}`)
       await clock.advance(pollMs)
     }
   }
 
-  async #restart(kind: 'restart' | 'restart-in-place'): Promise<void> {
-    const machine = this.#anyReplaceable()
+  async #restart(kind: 'restart' | 'restart-in-place', machine = this.#anyReplaceable()): Promise<void> {
     const processes = machine.map(({ process }) => process)
     await this.#during(kind, machine, 1, async () => {
       await this.until('a node has stopped', () =>
         machine.every(({ process }) => !processes.includes(process)),
       )
-      await this.#untilHealthy()
+      await this.untilHealthy()
     })
     this.counts.restarts++
   }
 
   async #crash(): Promise<void> {
     const downtimeMs = DOWNTIME_MS.from + this.#random.fraction() * (DOWNTIME_MS.to - DOWNTIME_MS.from)
-    await this.#during('kill', this.#anyReplaceable(), downtimeMs, () => this.#untilHealthy())
+    await this.#during('kill', this.#anyReplaceable(), downtimeMs, () => this.untilHealthy())
     this.counts.crashes++
   }
 
   async #add(): Promise<void> {
     const machine = this.world.addMachine()
     for (const node of machine) node.boot()
-    await this.#untilHealthy()
+    await this.untilHealthy()
     this.#machines.push(machine)
   }
 
@@ -129,11 +131,20 @@ export class AgingCluster {
   }
 
   async #lose(machine: Machine): Promise<void> {
-    const names = machine.map(({ name }) => name)
-    const isFailedOver = (): boolean =>
-      names.every(name => this.#observer.coordinator.knownNodes.retired.has(name))
-    await this.#during('burn', machine, 1, async () => {
-      await this.until('a lost node has been failed over', isFailedOver)
+    const { clock } = this.world
+    const atMs = clock.now()
+    for (const node of machine) {
+      node.shouldRestart = false
+      node.loseMachine()
+    }
+    await this.until('a lost node has been failed over', () =>
+      machine.every(({ name }) => this.#observer.coordinator.knownNodes.retired.has(name)),
+    )
+    this.faults.push({
+      kind: 'burn',
+      node: (machine[0] as SimNode).nodeId,
+      atMs,
+      durationMs: clock.now() - atMs,
     })
     this.counts.lost++
   }
@@ -161,25 +172,20 @@ export class AgingCluster {
 
   /** Injects a fault into all workers of a machine. For the checkers, it lasts until `recovery` has returned. */
   async #during(
-    kind: 'restart' | 'restart-in-place' | 'kill' | 'burn',
+    kind: 'restart' | 'restart-in-place' | 'kill',
     machine: Machine,
     durationMs: number,
     recovery: () => Promise<void>,
   ): Promise<void> {
     const { clock } = this.world
     const fault = { kind, node: (machine[0] as SimNode).nodeId, hitsAllWorkers: true, atMs: clock.now() }
-    if (kind === 'burn') {
-      for (const node of machine) {
-        node.shouldRestart = false
-        node.loseMachine()
-      }
-    } else new FaultInjector(this.world, []).inject({ ...fault, durationMs })
+    new FaultInjector(this.world, []).inject({ ...fault, durationMs })
     await recovery()
     this.faults.push({ ...fault, durationMs: clock.now() - fault.atMs })
   }
 
   /** Waits until every node is ready, has an in-sync replica on a current node, and counts exactly the current nodes as members. */
-  #untilHealthy(): Promise<void> {
+  untilHealthy(): Promise<void> {
     const { nodes } = this.world
     const isCurrent = (name: NodeId): boolean => nodes.some(node => node.name === name)
     return this.until('all nodes are ready and replicated', () =>
@@ -206,7 +212,7 @@ export class AgingCluster {
   /** The broker to which the operator talks. */
   get #observer(): BrokerNode {
     const broker = this.world.nodes[0]?.broker
-    if (broker === undefined) throw new StepTimeout('the first node has stopped')
+    if (broker === undefined) throw new ClusterStuck('the first node has stopped')
     return broker
   }
 }

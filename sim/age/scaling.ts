@@ -9,7 +9,10 @@ const TOMBSTONE_BYTES_MAX = 4096
 /** With its usual limit, each of these would still be filling at the end, and look like a leak. */
 const SMALL_LIMITS = {
   topicCacheEntriesMax: 4,
+  decodedTopicsMax: 4,
+  gossipBufferedDeltasMax: 16,
   clientHistoryEventsMax: 100,
+  listedRefusalsMax: 1,
   recentClientsMin: 20,
   seenNumbersMax: 32,
   seenIdsKeptMax: 64,
@@ -17,7 +20,9 @@ const SMALL_LIMITS = {
   retainedStalePayloadsMin: 1,
   coveragePeriodsMax: 3,
   pausesMax: 2,
-  digestTimesMax: 16,
+  digestTimesMax: 12,
+  noticedDeathsMax: 12,
+  refusalsMax: 2,
 } satisfies Partial<Record<keyof typeof limits, number>>
 
 /** Affects the whole thread. Call before the first broker is created. */

@@ -13,14 +13,14 @@ export const ageCommand = defineCommand({
   builder: yargs =>
     yargs.options({
       seed: { ...TEXT, default: '1', describe: 'the same seed gives the same events' },
-      weeks: { ...TEXT, default: '52', describe: 'simulated weeks, 12 to 520; one node is replaced in each' },
+      weeks: { ...TEXT, default: '52', describe: 'simulated weeks, 52 to 520; one node is replaced in each' },
       'node-workers': { ...TEXT, default: '1', describe: 'workers per broker, 1 to 4' },
       ...reportOptions,
     }),
   handler: async argv => {
     const options = {
       seed: wholeNumber('seed', argv.seed, 0, 2 ** 32 - 1),
-      weeks: wholeNumber('weeks', argv.weeks, 12, 520),
+      weeks: wholeNumber('weeks', argv.weeks, 52, 520),
       workers: wholeNumber('node-workers', argv['node-workers'], 1, 4),
     }
     await checkWritable('html', argv.html)

@@ -5,14 +5,14 @@
  * The cache is direct-mapped. A topic is cached only when its slot sees the same hash twice in a row, so when topics outnumber the slots,
  * most strings stay short-lived and cheap to collect. Invariant: an entry matches only its exact bytes.
  */
+import { limits } from '../../../core/limits.ts'
 import { topicNameFault, type TopicFault } from '../../../core/topic.ts'
 import { decodeUtf8, isMqttString } from './utf8.ts'
 
-const SLOTS = 16_384
 /** Maximum size of a key: a length byte and the topic's bytes. Longer topics are not cached. */
 const KEY_BYTES = 256
-/** Keys are packed, so that lookups touch few memory pages. The cache is emptied when this space is used up. */
-const KEY_SPACE_BYTES = SLOTS * 128
+/** Keys are packed, so that lookups touch few memory pages. The cache is emptied when their space is used up. */
+const KEY_SPACE_BYTES_PER_SLOT = 128
 /** Offset of the empty key, which matches no topic. */
 const NO_KEY = 0
 const FNV_OFFSET = 0x811c9dc5
@@ -21,11 +21,11 @@ const FNV_PRIME = 0x01000193
 export class TopicTable {
   /** Why the topic that `get` last returned is not a valid topic name; undefined if it is valid. */
   fault: TopicFault | undefined = undefined
-  readonly #keys = new Uint8Array(KEY_SPACE_BYTES)
+  readonly #keys = new Uint8Array(limits.decodedTopicsMax * KEY_SPACE_BYTES_PER_SLOT)
   #keysEnd = NO_KEY + 1
-  readonly #topics = new Array<string>(SLOTS).fill('')
+  readonly #topics = new Array<string>(limits.decodedTopicsMax).fill('')
   /** Two values per slot: the offset of its key, and the hash of the latest topic that was hashed to it, cached or not. */
-  readonly #slots = new Int32Array(2 * SLOTS)
+  readonly #slots = new Int32Array(2 * limits.decodedTopicsMax)
   /** The slot of the latest lookup, which is tried before hashing. */
   #latest = 0
   readonly #levelsMax: number
@@ -42,7 +42,7 @@ export class TopicTable {
     if (this.#holds(this.#latest, bytes, start, length)) return this.#topics[this.#latest]
     let hash = FNV_OFFSET | 0
     for (let i = start; i < end; i++) hash = Math.imul(hash ^ (bytes[i] as number), FNV_PRIME)
-    const slot = (this.#latest = (hash ^ (hash >>> 15)) & (SLOTS - 1))
+    const slot = (this.#latest = (hash ^ (hash >>> 15)) & (this.#topics.length - 1))
     const isRepeated = this.#slots[2 * slot + 1] === hash
     this.#slots[2 * slot + 1] = hash
     if (this.#holds(slot, bytes, start, length)) return this.#topics[slot]
@@ -61,7 +61,7 @@ export class TopicTable {
 
   #rememberIfValid(slot: number, topic: string, key: Uint8Array): void {
     if (this.fault !== undefined) return
-    if (this.#keysEnd + KEY_BYTES > KEY_SPACE_BYTES) {
+    if (this.#keysEnd + KEY_BYTES > this.#keys.length) {
       this.#slots.fill(NO_KEY)
       this.#keysEnd = NO_KEY + 1
     }
