@@ -23,6 +23,7 @@ const IGNORED_EDGES = new Set([
 const RECORD_PROPERTIES_MAX = 48
 
 /** Lets the snapshot's reader find the roots. */
+// eslint-disable-next-line @typescript-eslint/no-extraneous-class -- its instances get their properties from the caller
 class Roots {
   static current: Roots | undefined
   constructor(roots: object) {
