@@ -35,13 +35,21 @@ export interface KnownNode extends NonNullable<ReturnType<typeof decodeIncarnati
   readonly entry: CoordinationEntry
 }
 
+/**
+ * The share of the horizon for which a process must run before it forgets a node: one day by default. A death can look old only because
+ * the whole cluster was off, or because the wall clock is wrong.
+ */
+const UPTIME_SHARE_MIN = 1 / 7
+
 export class LeaderDepartures {
   readonly #context: DeparturesContext
+  readonly #mayForgetAtMs: number
   /** The store's revision at the last two calls of `list`. */
   #listedAt = { latest: 0, previous: 0 }
 
   constructor(context: DeparturesContext) {
     this.#context = context
+    this.#mayForgetAtMs = context.clock.now() + context.memberHorizonMs * UPTIME_SHARE_MIN
   }
 
   /** Reads all incarnation keys. */
@@ -74,7 +82,7 @@ export class LeaderDepartures {
     const awaitsFailover = replicas?.standIn !== undefined || (replicas?.copies.length ?? 0) > 0
     if (awaitsFailover && !node.isRetired) return false
     const mayOwnSessions = census.sessionsOfNode.has(nodeId) || liveness.mayOwnUnknownSessions(nodeId)
-    const isRetired = node.isRetired || !mayOwnSessions
+    const isRetired = node.isRetired || (!mayOwnSessions && clock.now() >= this.#mayForgetAtMs)
     // Release 0.6.0 is fenced only by a higher incarnation, for which the members would discard an offline node's routes.
     if (!isRetired && (isOver || !supports(node, 'memberHorizon'))) return false
     if (!(await deaths.isFenced(term, node))) return false

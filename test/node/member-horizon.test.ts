@@ -181,6 +181,34 @@ describe('The member horizon (PROTOCOL 7.5)', function () {
     assert.deepEqual(coordinator.absentNodes, [])
   })
 
+  it('does not forget a node at once when the cluster starts after being off for the horizon', async () => {
+    const horizonMs = 20 * HORIZON_MS
+    await start(1, horizonMs)
+    const [first, owner] = [world.node('node-0'), world.node('node-1')]
+    const sleeper = await world.subscribe('sleeper', 'node-1', 'news', { expirySeconds: NEVER_EXPIRES })
+    sleeper.disconnect()
+    const sender = await world.connect('sender', 'node-2', { expirySeconds: 0 })
+    first.shouldRestart = owner.shouldRestart = false
+    owner.crash('switched off')
+    sender.publish('news', 1)
+    await advanceUntil(world, () => sender.outstanding === 0)
+    sender.disconnect()
+    await world.clock.advance(1000)
+    node.restart('keep')
+    await waitFor(() => keptKeys().includes('dead'))
+    first.crash('switched off')
+    await world.clock.advance(2 * horizonMs)
+
+    for (const starting of [first, owner]) starting.boot()
+    await waitFor(() => first.isReady && owner.isReady)
+    await world.connect('sleeper', 'node-0', { expirySeconds: NEVER_EXPIRES })
+    await world.clock.advance(20_000)
+    node.boot()
+    await waitFor(() => node.isReady)
+    await world.clock.advance(2000)
+    assert.equal(world.receivedBy('sleeper').length, 1)
+  })
+
   it('leaves one small key for each worker of a node that has drained', async () => {
     world = await ClusterWorld.start(2, { nodes: 2, workers: 2, memberHorizonMs: HORIZON_MS })
     const workers = world.addMachine()
