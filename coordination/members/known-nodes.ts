@@ -85,6 +85,11 @@ export class KnownNodes {
     return this.isRetired(nodeId) && this.isOver(nodeId, this.#incarnations.get(nodeId) ?? 0)
   }
 
+  /** Like `hasLeftPermanently`, unless the node may have rejoined before `revision` without this process knowing it. False for a former member. */
+  hasLeftAfter(nodeId: NodeId, revision: number): boolean {
+    return (this.#marks.get(nodeId)?.revision ?? 0) > revision && this.hasLeftPermanently(nodeId)
+  }
+
   retirementOf(nodeId: NodeId): Pick<Retirement, 'revision' | 'isForgotten'> | undefined {
     return this.#marks.get(nodeId)
   }

@@ -220,7 +220,10 @@ export class BrokerNode implements NodeStatusSource {
     if (standIn === undefined) this.#journalUpgrade.start(sessions.arrivals)
     for (const feature of this.#lifecycles) feature.start?.(() => this.#serveWhenSynchronized())
     this.#serveWhenSynchronized()
-    this.#loadReports = clock.repeat(LOAD_INTERVAL_MS, () => this.#reportLoad())
+    this.#loadReports = clock.repeat(LOAD_INTERVAL_MS, () => {
+      this.#reportLoad()
+      sessions.tails.endAbandoned((id, revision) => this.coordinator.knownNodes.hasLeftAfter(id, revision))
+    })
     if (standIn === undefined) return
     // Report the load now, so that the number of sessions the promoted replica has to migrate is visible at once.
     this.#reportLoad()

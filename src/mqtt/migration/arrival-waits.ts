@@ -41,6 +41,8 @@ type WaitServices = Pick<MqttServices, 'barrier' | 'clock' | 'journal' | 'logger
 export class ArrivalWaits {
   /** The other cluster members; undefined until the first membership update. */
   peers: ReadonlySet<NodeId> | undefined
+  /** The sessions with pending tails. One that has ended or migrated stays until `SessionTails.endAbandoned` is called. */
+  readonly withTails = new Set<Session>()
   readonly #services: WaitServices
   readonly #commits: CommitWaiters
   readonly #budget: IdBudget = { left: limits.tailIdsTotalMax }
@@ -77,6 +79,7 @@ export class ArrivalWaits {
   hold(session: Session, arrival: SessionArrival): void {
     const last = session.tails.at(-1)
     if (last === undefined) return
+    this.withTails.add(session)
     session.queue.holdFrom = heldFrom(session.tails)
     session.queue.skipTo(directFrom(last))
     for (const { unflushedNodes = [] } of session.tails)
@@ -151,6 +154,7 @@ export class ArrivalWaits {
    * because duplicates may still arrive directly from other nodes.
    */
   settled(session: Session): void {
+    this.withTails.delete(session)
     const { arrival, watermarks, gaps } = session.history
     if (arrival === undefined) return
     if (watermarks !== undefined) arrival.forgetCovered(watermarks, gaps)

@@ -4,7 +4,8 @@
  *
  * The missed messages normally arrive with the migration tail (`shrink`). If their node died before forwarding them to the old owner,
  * they arrive when the publisher retransmits. A message that is queued for a non-shared subscription is removed from its gap (`fill`).
- * After the last tail, only incarnations that have ended keep gaps (`settle`). Beyond `limits.gapsMax` gaps, those of the oldest incarnations are dropped.
+ * Once no tail is awaited, only incarnations that have ended keep gaps (`close`). Beyond `limits.gapsMax` gaps, those of the oldest
+ * incarnations are dropped.
  */
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
@@ -52,11 +53,15 @@ export class IngressGaps {
     )
   }
 
-  /** Call after the last tail. Removes the gaps of the `flushed` incarnations, which have sent everything, and joins adjacent ones. */
-  settle(flushed: ReadonlySet<Incarnation>): void {
-    const remaining = this.#gaps.filter(({ incarnation }) => !flushed.has(incarnation))
+  /** Removes the gaps of the `flushed` incarnations, which have sent everything. */
+  close(flushed: ReadonlySet<Incarnation>): void {
+    this.#gaps = this.#gaps.filter(({ incarnation }) => !flushed.has(incarnation))
+  }
+
+  /** Joins adjacent gaps, whichever owner they are from. Call after the last tail. */
+  join(): void {
     const joined: IngressGap[] = []
-    for (const gap of remaining.sort((a, b) => a.incarnation - b.incarnation || a.above - b.above)) {
+    for (const gap of this.#gaps.toSorted((a, b) => a.incarnation - b.incarnation || a.above - b.above)) {
       const last = joined.at(-1)
       if (last?.incarnation !== gap.incarnation || last.upTo < gap.above) joined.push(gap)
       else joined[joined.length - 1] = { ...last, upTo: Math.max(last.upTo, gap.upTo) }

@@ -17,7 +17,7 @@ import { deliveryId } from './delivery-ids.ts'
 import { IngressGaps } from './ingress-gaps.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionArrival } from './arrival-state.ts'
-import { closeFinishedTails, endOfGap, heldFrom } from './tail-marks.ts'
+import { closeFinishedTails, endOfGap, heldFrom, isAwaited } from './tail-marks.ts'
 
 export type HistoryRecord = WatermarkRecord & Pick<SessionRecord, 'tails' | 'watermarkGroup' | 'hadWills'>
 
@@ -236,8 +236,10 @@ export class SessionHistory {
     }
     const { gaps } = this
     if (gaps === undefined) return
+    // The tail of a lost owner never ends. What a live node had for that owner is in its outbox by now, and so needs no retransmission.
+    if (!this.tails.some(isAwaited)) gaps.close(flushed)
     if (this.tails.length === 0) {
-      gaps.settle(flushed)
+      gaps.join()
       for (const { id } of this.arrival?.known() ?? []) gaps.fill(id)
     }
     if (gaps.isEmpty) this.gaps = undefined

@@ -19,7 +19,7 @@ import type { OrphanedMessages } from '../session/orphaned-messages.ts'
 import type { Session } from '../session/session.ts'
 import { type ArrivalWaits, releaseHeld } from './arrival-waits.ts'
 import type { SessionArrivals } from './session-arrivals.ts'
-import { withoutWaits, markOf } from './tail-marks.ts'
+import { isAwaited, withoutWaits, markOf } from './tail-marks.ts'
 import { type MergerServices, TailMerger } from './tail-merger.ts'
 
 interface TailComponents {
@@ -35,6 +35,7 @@ interface TailComponents {
 type TailServices = MergerServices & Pick<MqttServices, 'journal' | 'room'>
 
 type Peer = Pick<Member, 'nodeId' | 'state' | 'isHandingOver'>
+type TailEnd = Pick<TailFrame, 'watermarks' | 'isMemberListCurrent'>
 
 export class SessionTails implements ArrivingTails {
   readonly #services: TailServices
@@ -64,6 +65,20 @@ export class SessionTails implements ArrivingTails {
     for (const session of this.#components.held.loaded.values()) {
       if (session.tails.length === 0) continue
       for (const nodeId of back) session.history.awaitPendingForwards(nodeId)
+    }
+  }
+
+  /** Ends the tails whose previous owner has left permanently since it held the session (PROTOCOL 7.5). Call periodically. */
+  endAbandoned(hasLeftAfter: (nodeId: NodeId, revision: number) => boolean): void {
+    const { held, waits } = this.#components
+    for (const session of waits.withTails) {
+      if (held.loaded.get(session.clientId) !== session) waits.withTails.delete(session)
+      else if (session.departure === undefined) {
+        const mark = session.tails.find(
+          tail => !isAwaited(tail) && hasLeftAfter(tail.from, tail.token.revision),
+        )
+        if (mark !== undefined) this.#end(session, mark, { watermarks: [], isMemberListCurrent: true })
+      }
     }
   }
 
@@ -142,16 +157,16 @@ export class SessionTails implements ArrivingTails {
 
   #caughtUp(session: Session, mark: TailMark, unflushed: readonly NodeId[]): void {
     if (mark.isPassed === true && unflushed.length === 0 && mark.unflushedNodes === undefined) return
-    const isAwaited = unflushed.some(nodeId => session.arrival?.senders.has(nodeId))
+    const awaitsSender = unflushed.some(nodeId => session.arrival?.senders.has(nodeId))
     this.#components.waits.change(session, other => {
       if (other !== mark) return other
-      if (isAwaited) return { ...mark, unflushedNodes: unflushed }
+      if (awaitsSender) return { ...mark, unflushedNodes: unflushed }
       return unflushed.length > 0 ? { ...withoutWaits(mark), unflushedNodes: unflushed } : withoutWaits(mark)
     })
-    if (isAwaited && session.waitsForTails) session.arrival?.onHeld()
+    if (awaitsSender && session.waitsForTails) session.arrival?.onHeld()
   }
 
-  #end(session: Session, mark: TailMark, { watermarks, isMemberListCurrent }: TailFrame): void {
+  #end(session: Session, mark: TailMark, { watermarks, isMemberListCurrent }: TailEnd): void {
     // In an outdated list, an incarnation may have crashed, so that its successor flushed instead.
     session.history.endTail(mark, watermarks, isMemberListCurrent ? this.#liveIncarnations : new Set())
     const isLast = session.tails.length === 0

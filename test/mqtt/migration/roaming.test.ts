@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import type { IngressGap } from '../../../core/ports/storage/watermark-archive.ts'
+import type { WorldOptions } from '../../../sim/world/environment.ts'
 import { ClusterWorld } from '../../node/support/cluster-world.ts'
-import { advanceUntil, brokerOf } from '../../regressions/support.ts'
+import { advanceUntil, brokerOf, resultOf } from '../../regressions/support.ts'
 
-async function roamingDevice() {
-  const world = await ClusterWorld.start(1)
+async function roamingDevice(options: Partial<WorldOptions> = {}) {
+  const world = await ClusterWorld.start(1, options)
   const device = await world.subscribe('device', 'node-0', 'commands')
   device.disconnect()
   const gapsOn = (nodeId: string): readonly IngressGap[] => {
@@ -21,7 +22,45 @@ async function roamingDevice() {
   return { world, device, visit }
 }
 
+/** Moves the device to `node-1`. Its previous owner crashes before the tail has ended, and is forgotten. */
+async function deviceWithLostTail(options: Partial<WorldOptions> = {}) {
+  const { world, device, visit } = await roamingDevice(options)
+  const lost = world.node('node-0')
+  const { coordinator, mqtt } = brokerOf(world.node('node-1'))
+  device.connect('node-1')
+  while (!device.isConnected) await world.clock.advance(0.2)
+  lost.shouldRestart = false
+  lost.crash('killed by the test')
+  device.disconnect()
+  await world.clock.advance(15_000)
+  assert.equal(await resultOf(world, coordinator.knownNodes.retire('node-0')), 'retired')
+  const session = mqtt.sessions.sessions.get('device') ?? assert.fail()
+  assert.equal(session.tails.length, 1)
+  return { world, device, visit, session }
+}
+
 describe('A session that roams', () => {
+  it('collects no gaps while it has the tail of a lost node', async () => {
+    const { world, visit } = await deviceWithLostTail()
+    await world.subscribe('backend', 'node-2', 'readings')
+    const sensor = await world.connect('sensor', 'node-1')
+    for (const nodeId of ['node-2', 'node-1', 'node-2']) {
+      sensor.publish('readings', 2)
+      await world.clock.advance(100)
+      assert.deepEqual(await visit(nodeId), [])
+    }
+  })
+
+  it('gives up the tail of a lost node after the member horizon', async () => {
+    const { world, device, session } = await deviceWithLostTail({ memberHorizonMs: 15_000 })
+    ;(await world.connect('sender', 'node-2')).publish('commands', 2)
+    await world.clock.advance(45_000)
+    assert.deepEqual([session.tails, session.history.isArchived], [[], true])
+    device.connect('node-2')
+    await world.clock.advance(1000)
+    assert.equal(world.receivedBy('device').length, 1)
+  })
+
   it('keeps no gaps while no node fails', async () => {
     const { world, visit } = await roamingDevice()
     await world.subscribe('backend', 'node-0', 'readings')
