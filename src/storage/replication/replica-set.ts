@@ -83,6 +83,7 @@ export class ReplicaSet implements ReplicationTarget {
   readonly #removing = new Set<string>()
   #isRequired: boolean
   #lagCheck: Timer | undefined
+  #isStopped = false
   /** The last group that a required replica failed to confirm in time. */
   #overdue = 0
   #lastProbe = 0
@@ -238,6 +239,7 @@ export class ReplicaSet implements ReplicationTarget {
   }
 
   stop(): void {
+    this.#isStopped = true
     this.#beats.cancel()
     this.#lagCheck?.cancel()
   }
@@ -328,7 +330,7 @@ export class ReplicaSet implements ReplicationTarget {
 
   /** If a group awaits confirmation and no lag check is pending, schedules one for the last group, due in at most `lagMs`. */
   #watchLag(): void {
-    if (this.#lagCheck !== undefined || this.confirmed === Infinity) return
+    if (this.#lagCheck !== undefined || this.#isStopped || this.confirmed === Infinity) return
     const { clock, store } = this.#context
     const number = this.#lastGroup
     const { sinceMs, unlinked } = this.#lagStart()
