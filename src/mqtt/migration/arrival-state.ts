@@ -2,8 +2,8 @@
  * Temporary state of a session that has migrated here: the ids of the messages it has received, needed while routes
  * lead to both owners, and whether all nodes have applied the new routes.
  *
- * Invariant: a message whose id is remembered here is not queued again, whichever path its copies take. Ids beyond the
- * per-session and per-node limits are not remembered, so duplicates are then possible.
+ * Invariant: a message whose id is remembered here is not queued again, whichever path its copies take. At the
+ * per-session or per-node limit, new ids are not remembered or old ones are evicted, so duplicates are then possible.
  */
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
@@ -38,13 +38,16 @@ export class SessionArrival {
   /** Starts the timeout of a wait in which new messages are held for a node's pending forwards to a previous owner. */
   readonly onHeld: () => void
   readonly #budget: IdBudget
+  readonly #mayEvict: () => boolean
   readonly #ids = new Map<Incarnation, Set<number>>()
   #count = 0
   /** By topic, a retained will that is the last message to have arrived directly, and that no tail has brought. */
   #directWills: Map<string, { readonly id: MessageId; readonly stamp: RetainedStamp }> | undefined
   readonly #timers: Timer[] = []
 
-  constructor(budget: IdBudget, onHeld: () => void) {
+  /** `mayEvict` returns true if recent ids are more likely to be repeated than old ones. */
+  constructor(budget: IdBudget, onHeld: () => void, mayEvict: () => boolean = () => false) {
+    this.#mayEvict = mayEvict
     this.#budget = budget
     this.onHeld = onHeld
   }
@@ -117,11 +120,23 @@ export class SessionArrival {
   }
 
   #remember({ incarnation, number }: MessageId): void {
-    if (this.#count >= limits.tailIdsMax || this.#budget.left <= 0) return
+    if (this.#count >= limits.tailIdsMax || this.#budget.left <= 0) {
+      if (this.#count === 0 || !this.#mayEvict()) return
+      this.#evict()
+    }
     this.#count++
     this.#budget.left--
     const numbers = this.#ids.get(incarnation)
     if (numbers === undefined) this.#ids.set(incarnation, new Set([number]))
     else numbers.add(number)
+  }
+
+  /** Forgets the oldest eighth of the ids of the incarnation that has the most. */
+  #evict(): void {
+    const most = [...this.#ids.values()].reduce((a, b) => (b.size > a.size ? b : a))
+    const count = Math.ceil(most.size / 8)
+    for (const number of [...most].slice(0, count)) most.delete(number)
+    this.#count -= count
+    this.#budget.left += count
   }
 }

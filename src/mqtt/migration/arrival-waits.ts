@@ -68,7 +68,12 @@ export class ArrivalWaits {
   /** Starts deduplicating by message id. `known`: ids to remember besides those of the queued messages in memory. */
   remember(session: Session, known: readonly KnownRecord[]): SessionArrival {
     session.arrival?.end()
-    const arrival: SessionArrival = new SessionArrival(this.#budget, () => this.#limitWait(session, arrival))
+    const arrival: SessionArrival = new SessionArrival(
+      this.#budget,
+      () => this.#limitWait(session, arrival),
+      // A tail that has caught up stays open while a node is down, and repeats each new message shortly after its direct copy.
+      () => session.tails.some(({ isPassed }) => isPassed === true),
+    )
     for (const { id } of known) arrival.isRepeated(id)
     for (const message of session.queue.waitingFrom(0)) arrival.isRepeated(deliveryId(message))
     session.history.arrival = arrival

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { limits } from '../../../core/limits.ts'
 import type { IngressGap } from '../../../core/ports/storage/watermark-archive.ts'
 import type { WorldOptions } from '../../../sim/world/environment.ts'
 import { ClusterWorld } from '../../node/support/cluster-world.ts'
@@ -59,6 +60,27 @@ describe('A session that roams', () => {
     device.connect('node-2')
     await world.clock.advance(1000)
     assert.equal(world.receivedBy('device').length, 1)
+  })
+
+  it('receives each message once while a node that is down keeps its tail open for very many messages', async () => {
+    const { world, device } = await roamingDevice()
+    const down = world.node('node-2')
+    down.shouldRestart = false
+    down.crash('killed by the test')
+    await world.clock.advance(15_000)
+    device.connect('node-1')
+    const sender = await world.connect('sender', 'node-1')
+    await world.clock.advance(5000)
+    const arrival =
+      brokerOf(world.node('node-1')).mqtt.sessions.sessions.get('device')?.arrival ?? assert.fail()
+    for (let number = 1; number <= limits.tailIdsMax; number++)
+      arrival.isRepeated({ incarnation: 10_000_000, number })
+    for (let count = 0; count < 3; count++) sender.publish('commands', 2)
+    await world.clock.advance(2000)
+    assert.deepEqual(
+      [world.receivedBy('device').length, world.holdersOf('device')],
+      [3, ['node-0', 'node-1']],
+    )
   })
 
   it('keeps no gaps while no node fails', async () => {
