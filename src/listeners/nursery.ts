@@ -67,11 +67,13 @@ function openNursery(): Nursery {
   setInterval(() => growth?.check(performance.now()), GROWTH_CHECK_INTERVAL_MS).unref()
   new PerformanceObserver(list => {
     for (const entry of list.getEntries()) {
-      const { kind } = (entry as PerformanceEntry & { detail: NodeGCPerformanceDetail }).detail
+      const { kind, flags } = (entry as PerformanceEntry & { detail: NodeGCPerformanceDetail }).detail
       const isMajor = kind === constants.NODE_PERFORMANCE_GC_MAJOR
       if (kind === constants.NODE_PERFORMANCE_GC_INCREMENTAL) isHeapMarked = true
       else if (isMajor) isHeapMarked = false
-      growth?.onPause(entry.startTime, entry.duration, isMajor)
+      // A major collection on request, as for a heap snapshot, says nothing about the cost of the node's own work.
+      const isRequested = isMajor && (flags & constants.NODE_PERFORMANCE_GC_FLAGS_FORCED) !== 0
+      growth?.onPause(entry.startTime, isRequested ? 0 : entry.duration, isMajor)
     }
   }).observe({ entryTypes: ['gc'] })
   // V8 would collect a nursery that is 80 % full between two event-loop turns. See "CPU and memory" in docs/design/DECISIONS.md.

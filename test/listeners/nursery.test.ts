@@ -19,7 +19,32 @@ const growing = `
   parentPort.postMessage(said)
 `
 
+/** Script that requests two major collections, and prints the durations that the rule for heap growth is given for them. */
+const requesting = `
+  import { HeapGrowth } from ${JSON.stringify(new URL('../../src/listeners/heap-growth.ts', import.meta.url).href)}
+  import { allowHeapTuning, nursery } from ${JSON.stringify(new URL('../../src/listeners/nursery.ts', import.meta.url).href)}
+  const durations = []
+  HeapGrowth.prototype.onPause = (startMs, durationMs, isMajor) => isMajor && durations.push(durationMs)
+  allowHeapTuning()
+  gc()
+  await new Promise(resolve => setImmediate(resolve))
+  nursery()
+  gc()
+  gc()
+  while (durations.length < 2) await new Promise(resolve => setImmediate(resolve))
+  console.log(durations.join())
+`
+
 describe('nursery()', () => {
+  it('does not count a requested major collection as a cost', async () => {
+    const { stdout } = await promisify(execFile)(process.execPath, [
+      '--input-type=module',
+      '--eval',
+      requesting,
+    ])
+    assert.equal(stdout, '0,0\n')
+  })
+
   it('sets isHeapMarked while V8 is marking incrementally, and clears it afterwards', async () => {
     const thread = new Worker(new URL(`data:text/javascript,${encodeURIComponent(growing)}`))
     const said = await new Promise((resolve, reject) => thread.on('message', resolve).on('error', reject))
