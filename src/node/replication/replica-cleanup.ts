@@ -64,7 +64,7 @@ export class ReplicaCleanup {
       for (const nodeId of await places.list()) {
         const sinceMs = this.#sinceMs.get(nodeId) ?? clock.now()
         if (!this.#isUnneeded(nodeId)) this.#sinceMs.delete(nodeId)
-        else if (clock.now() - sinceMs < this.#graceMs && !this.#isUrgent(nodeId))
+        else if (clock.now() - sinceMs < this.#graceMsOf(nodeId) && !this.#isUrgent(nodeId))
           this.#sinceMs.set(nodeId, sinceMs)
         else await this.#delete(nodeId)
       }
@@ -77,8 +77,10 @@ export class ReplicaCleanup {
     this.#isChecking = false
   }
 
-  get #graceMs(): number {
+  #graceMsOf(owner: NodeId): number {
     const { nodeId, coordinator } = this.#context
+    // A former member has had its grace. The period restarts with this process, so frequent restarts would otherwise keep every replica.
+    if (coordinator.knownNodes.isRetired(owner) && !coordinator.knownNodes.retired.has(owner)) return 0
     const self = coordinator.members.find(member => member.nodeId === nodeId)
     return self?.isHandingOver === true ? HANDOVER_DELETE_AFTER_MS : DELETE_AFTER_MS
   }

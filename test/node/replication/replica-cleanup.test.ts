@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { encodeRecord } from '../../../coordination/records/json-record.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeReplicaRecord } from '../../../coordination/records/replica-record.ts'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
@@ -133,6 +134,15 @@ describe('A hosted replica', () => {
     assert.equal(await cluster.settled(b.coordinator.knownNodes.retire('a')), 'retired')
     await cluster.advance(LONG_MS)
     assert.deepEqual([recorded(), kept], [[], []])
+  })
+
+  it('is deleted without a grace period if its owner is a former member, so that frequent restarts cannot keep it', async () => {
+    const key = new CoordinationKeys('test').formerMember('gone')
+    const put = { type: 'put', key, value: encodeRecord({ incarnation: 1 }) } as const
+    await cluster.settled(b.store.transact({ compare: [], success: [put], failure: [] }))
+    kept = [{ nodeId: 'gone', name: 'copy-1', disk: 'disk of the copy' }]
+    await cluster.advance(125_000)
+    assert.equal(kept.length, 0)
   })
 
   it('is removed from its owner’s replica record if its data is lost or may be incomplete, but only once the owner is offline', async () => {
