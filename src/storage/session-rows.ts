@@ -1,4 +1,5 @@
 import type { ClientId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
 import { PositionSet } from '../../core/collections/position-set.ts'
 import { StringSlots } from '../../core/collections/string-slots.ts'
 import type { FilterSource } from '../../core/ports/storage/session-journal.ts'
@@ -60,6 +61,15 @@ export class SessionRows {
   addKnown(key: string): void {
     this.known ??= new Set()
     this.known.add(key)
+  }
+
+  /** Removes and returns the oldest eighth of `known` if it is over its limit. A tail stays open for as long as any node is down. */
+  evictKnown(): readonly string[] {
+    const { known } = this
+    if (known === undefined || known.size <= limits.tailIdsMax) return []
+    const evicted = [...known].slice(0, known.size / 8)
+    for (const key of evicted) known.delete(key)
+    return evicted
   }
 
   /** Returns the operations that delete all rows, starting with the session record. */

@@ -277,6 +277,7 @@ export class StoreSessionJournal implements SessionJournal {
   #putKnown(rows: SessionRows, { id }: KnownRecord): number {
     const key = knownKey(rows.prefix, id)
     rows.addKnown(key)
+    for (const evicted of rows.evictKnown()) this.#writer.delete(evicted)
     return this.#writer.put(key, encodeKnown(key))
   }
 

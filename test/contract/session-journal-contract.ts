@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { limits } from '../../core/limits.ts'
 import type {
   QueuedRecord,
   SessionJournal,
@@ -196,6 +197,16 @@ export function sessionJournalContract(
       )
       journal.deleteKnown('c')
       assert.deepEqual(await restored(), [bare(session('c'))])
+    })
+
+    it('keeps only the latest deduplication ids of a session whose migration tail never ends', async () => {
+      journal.putSession(session('c'))
+      const count = 1.25 * limits.tailIdsMax
+      for (let number = 1; number <= count; number++)
+        journal.putKnown('c', { id: { incarnation: 3, number } })
+      const numbers = (await restored())[0]?.known.map(({ id }) => id.number) ?? []
+      assert.ok(numbers.length <= limits.tailIdsMax, `${numbers.length} ids`)
+      assert.ok(numbers.includes(count) && !numbers.includes(1))
     })
 
     it('restores the latest will, and none after it is deleted', async () => {

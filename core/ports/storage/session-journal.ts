@@ -314,6 +314,7 @@ export interface SessionJournal {
   putReceived(clientId: ClientId, packetId: number, id: MessageId | undefined): number
   /** Records PUBREL, which frees the packet identifier for reuse. */
   deleteReceived(clientId: ClientId, packetId: number): number
+  /** Beyond `limits.tailIdsMax`, the session's oldest `KnownRecord`s are removed. */
   putKnown(clientId: ClientId, known: KnownRecord): number
   /** Removes all `KnownRecord`s of the session, if any. Called some time after the session's last migration tail has ended. */
   deleteKnown(clientId: ClientId): number
