@@ -8,7 +8,8 @@ export function oncePerTurn(clock: Pick<Clock, 'defer'>, task: () => void): () =
     task()
   }
   return () => {
-    if (!isDue) clock.defer(run)
+    if (isDue) return
     isDue = true
+    clock.defer(run)
   }
 }
