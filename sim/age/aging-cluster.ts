@@ -24,7 +24,7 @@ const DOWNTIME_MS = { from: 500, to: 8000 }
 
 type Machine = readonly SimNode[]
 
-/** Thrown if the cluster does not reach a state in time, or the first node has stopped. */
+/** Thrown if the cluster does not reach a state in time, or a permanent node has stopped. */
 export class ClusterStuck extends Error {}
 
 export class AgingCluster {
@@ -34,6 +34,7 @@ export class AgingCluster {
   /** Oldest first. */
   readonly #machines: Machine[]
   readonly #random: Random
+  #permanentBrokers: readonly (BrokerNode | undefined)[] = []
 
   constructor(world: World) {
     this.world = world
@@ -66,6 +67,7 @@ export class AgingCluster {
   async start(): Promise<void> {
     for (const node of this.world.nodes) node.boot()
     await this.untilHealthy()
+    this.#permanentBrokers = this.#permanentNodes.map(({ broker }) => broker)
   }
 
   /** Runs one week's restarts, its crash, its replacement of the oldest replaceable machine, and sometimes a mode switch. */
@@ -82,6 +84,8 @@ export class AgingCluster {
     this.#machines.splice(PERMANENT_MACHINES, 1)
     this.world.removeMachine(oldest)
     if (week % 4 === 0) await this.#forget(oldest)
+    if (this.#permanentNodes.some(({ broker }) => !this.#permanentBrokers.includes(broker)))
+      throw new ClusterStuck('a permanent node has restarted, which would hide a leak on its heap')
   }
 
   restartNewest(): Promise<void> {
@@ -202,6 +206,10 @@ export class AgingCluster {
         )
       }),
     )
+  }
+
+  get #permanentNodes(): readonly SimNode[] {
+    return this.#machines.slice(0, PERMANENT_MACHINES).flat()
   }
 
   #anyReplaceable(): Machine {

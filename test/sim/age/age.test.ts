@@ -5,10 +5,13 @@ import { SimulationPool } from '../../../sim/world/simulation-pool.ts'
 
 /**
  * After twelve weeks some caches are still filling, and four censuses cannot tell a small leak from noise. So this test looks for the
- * classes that gain two or more items per week, and half as many as they had after six weeks. The long test applies the whole rule.
+ * classes that steadily gain two or more items per week, and half as many as they had after six weeks. The long test applies the whole rule.
  */
 function growsWithAge({ unit, values, growth }: Series): boolean {
-  return unit === 'count' && growth >= 8 && (values.at(-1) ?? 0) >= 1.5 * (values[0] ?? 0)
+  const [first = 0, second = 0, third = 0, last = 0] = values
+  const steps = [third - second, last - third]
+  const isSteady = Math.max(...steps) <= 1.5 * Math.min(...steps)
+  return unit === 'count' && growth >= 8 && isSteady && last >= 1.5 * first
 }
 
 describe('a cluster after twelve weeks', function () {

@@ -21,9 +21,11 @@ function plantLeaks(world: World): void {
   const value = new Uint8Array(1)
   let starts = 0
   world.onProcess = broker => {
-    if (starts++ === 0) {
+    const [first] = world.nodes
+    starts++
+    if (first?.broker === broker) {
       Object.assign(broker, { planted: inField })
-      world.nodes.find(node => node.broker === broker)?.process?.clock.repeat(60_000, timerOf(inTimer))
+      first.process?.clock.repeat(60_000, timerOf(inTimer))
     }
     inField.add()
     inTimer.push(new Receipt())
