@@ -6,12 +6,15 @@ import { DELETE_AFTER_MS } from '../../src/node/replication/replica-cleanup.ts'
 import { WRITE_BUFFER_BYTES } from '../../src/storage/write-buffer.ts'
 import { SHORT_EXPIRY_SECONDS } from './age-workload.ts'
 
-/** The sizes of the caches and ring buffers that the workload fills. With their defaults, it needs a third of `FILLING_RUN_MS`. */
+/** The sizes of the caches, ring buffers and lists of incarnations that the workload fills. With their defaults, it needs a third of `FILLING_RUN_MS`. */
 const FILLED_LIMITS = [
   'seenIdsKeptMax',
   'clientHistoryEventsMax',
   'recentClientsMin',
   'topicCacheEntriesMax',
+  'watermarksMax',
+  'seenIncarnationsMax',
+  'gapsMax',
 ] as const
 const FILLING_RUN_MS = 2 * 86_400_000
 const DIVISOR_MAX = 64
