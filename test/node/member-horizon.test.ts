@@ -163,8 +163,8 @@ describe('The member horizon (PROTOCOL 7.5)', function () {
   it('tells a node that was down meanwhile that a former member will not return', async () => {
     await start(1)
     const returning = world.node('node-1')
-    const keeper = await world.connect('keeper', 'node-1')
-    keeper.disconnect()
+    const resident = await world.connect('resident', 'node-1')
+    resident.disconnect()
     await world.subscribe('device', 'node-2', 'news', { expirySeconds: 0 })
     node.crash('killed by the test')
     ;(await world.connect('sender', 'node-1')).publish('news', 1)
