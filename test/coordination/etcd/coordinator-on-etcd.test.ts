@@ -128,8 +128,9 @@ describe('Coordinator on a real etcd', function () {
     assert.ok(!a.holding.has('moved'))
 
     await a.coordinator.leave()
+    await a.transport.close()
     await until(time, 'b leads', () => b.coordinator.leadership.leader === 'b')
-    // The member list has its own watch, so it may still contain `a` after `b` has become the leader.
-    await until(time, 'b is alone', () => b.coordinator.members.length === 1)
+    // So soon after an outage, `a` stays a member while its link is up or its peer lease lasts (PROTOCOL 3.6, 3.13).
+    await until(time, 'b is alone', () => b.coordinator.members.length === 1, 20_000)
   })
 })
