@@ -40,7 +40,6 @@ export function brokerReadiness(view: BrokerView): ReadinessCheck[] {
   const { isOwner, isOnPeerLeases, isIsolated, storeRefusal, phase, meshObstacle, interest } = view
   const { retained, othersCount, storeError, shortage, copy } = view
   const isServing = phase === 'serving'
-  const { missing, unheard } = interest
   return [
     {
       name: 'coordination',
@@ -56,9 +55,7 @@ export function brokerReadiness(view: BrokerView): ReadinessCheck[] {
     {
       name: 'interest',
       ok: isServing,
-      detail: isServing
-        ? 'subscriptions exchanged with every member'
-        : `waiting for subscriptions from [${missing.join(', ')}] and for [${unheard.join(', ')}] to confirm those of this node`,
+      detail: isServing ? 'subscriptions exchanged with every member' : interestDetail(interest),
     },
     {
       name: 'retained',
@@ -84,6 +81,14 @@ export function brokerReadiness(view: BrokerView): ReadinessCheck[] {
     // Always ok, even if acknowledgements wait for the replica: an orchestrator might not start the replica host until this node is ready.
     ...(copy === undefined ? [] : [{ name: 'copy', ok: true, detail: replicaDetail(copy) } as const]),
   ]
+}
+
+function interestDetail({ missing, unheard }: BrokerView['interest']): string {
+  const awaited: string[] = []
+  if (missing.length > 0) awaited.push(`subscriptions from [${missing.join(', ')}]`)
+  if (unheard.length > 0) awaited.push(`[${unheard.join(', ')}] to confirm the subscriptions of this node`)
+  if (awaited.length === 0) return 'no subscriptions are outstanding, but this node is not serving'
+  return `waiting for ${awaited.join(' and for ')}`
 }
 
 function replicaDetail({ at, behindSinceMs, isAwaited, replicas }: MemberReplica): string {

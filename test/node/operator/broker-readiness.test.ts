@@ -77,6 +77,18 @@ describe('brokerReadiness', () => {
     assert.match(clock ?? '', /^clock: .*700 ms ahead of b, 700 ms ahead of c.*NTP/)
   })
 
+  it('names only the members that the subscription exchange waits for', () => {
+    const detailOf = (missing: string[], unheard: string[]): string | undefined =>
+      failing({ phase: 'joining', interest: { missing, unheard } })[0]
+    assert.equal(detailOf(['b'], []), 'interest: waiting for subscriptions from [b]')
+    assert.equal(detailOf([], ['c']), 'interest: waiting for [c] to confirm the subscriptions of this node')
+    assert.equal(detailOf([], []), 'interest: no subscriptions are outstanding, but this node is not serving')
+    assert.equal(
+      detailOf(['b', 'c'], ['c']),
+      'interest: waiting for subscriptions from [b, c] and for [c] to confirm the subscriptions of this node',
+    )
+  })
+
   it('waits for retained-message synchronization only until the node serves', () => {
     const retained = { progress: undefined, isSynchronized: false, clockComplaints: [] }
     assert.match(failing({ retained, phase: 'joining' }).join('\n'), /^retained: /m)
