@@ -7,11 +7,12 @@ import { isDelay, SECOND_DELAY_CONNECTOR } from '../../core/queues/delay-queue.t
 import { hasWildcard, isSharedFilter } from '../../core/topic.ts'
 import { votersOf } from './etcd-voters.ts'
 import {
+  checkListeners,
   entryFaults,
   givenSources,
   hasClientListener,
-  listenerFaults,
   type ConfigFault,
+  type ReportFault,
 } from './listener-rules.ts'
 import type { NodeConfig } from './schema.ts'
 import { workerCount } from './worker-count.ts'
@@ -20,103 +21,82 @@ import { parseUserQuery } from '../postgres/user-query.ts'
 
 const WORKERS_NODE_ID_LENGTH_MAX = 60
 
+/** In the order in which their faults are listed. */
+const CHECKS = [
+  checkWorkers,
+  checkDedicatedWorker,
+  checkLease,
+  checkReplication,
+  checkExternalEtcd,
+  checkManagedEtcd,
+  checkListeners,
+  checkExposure,
+  checkAdminTls,
+  checkAdminTokens,
+  checkAdminJwt,
+  checkWebhooks,
+  checkDrain,
+  checkOrder,
+  checkAccess,
+  checkPostgres,
+  checkQueues,
+  checkAutoSubscribe,
+  checkConnectors,
+  checkTokens,
+]
+
 /**
  * Checks the rules that involve several keys. Listeners that would refuse every client are reported only if there is no
  * other error. The defaults refuse every client, so this error would otherwise accompany every mistake in a new configuration.
  */
 export function crossFieldFaults(config: NodeConfig, hasNoOtherFaults = true): ConfigFault[] {
-  const faults = [
-    ...workerFaults(config),
-    ...dedicatedWorkerFaults(config),
-    ...leaseFaults(config),
-    ...replicationFaults(config),
-    ...(config.coordination.etcd.managed.voters.length > 0 ? managedEtcdFaults(config) : etcdFaults(config)),
-    ...listenerFaults(config),
-    ...exposureFaults(config),
-    ...adminTlsFaults(config),
-    ...adminTokenFaults(config),
-    ...adminJwtFaults(config),
-    ...webhookFaults(config),
-    ...drainFaults(config),
-    ...orderFaults(config),
-    ...aclFaults(config),
-    ...tenantFaults(config),
-    ...postgresFaults(config),
-    ...queueFaults(config),
-    ...autoSubscribeFaults(config),
-    ...connectorFaults(config),
-    ...tokenFaults(config),
-  ]
+  const faults: ConfigFault[] = []
+  const report: ReportFault = (path, message) => void faults.push({ path, message })
+  for (const check of CHECKS) check(config, report)
   if (faults.length > 0 || !hasNoOtherFaults) return faults
-  if (!hasClientListener(config))
-    return [
-      {
-        path: 'mqtt.enabled',
-        message:
-          'is false and there is no other listener, so nobody could connect; set mqtt.tls.port, or add one to mqtt.listeners',
-      },
-    ]
   // The hooks may authenticate clients; `loadAccess` checks that once they are imported.
-  return config.hooks.file === undefined ? entryFaults(config) : []
+  if (hasClientListener(config)) return config.hooks.file === undefined ? entryFaults(config) : []
+  report(
+    'mqtt.enabled',
+    'is false and there is no other listener, so nobody could connect; set mqtt.tls.port, or add one to mqtt.listeners',
+  )
+  return faults
 }
 
 /** Checks that `node.id` leaves room for the suffix of a worker id (`edge.w1`) within the id length limit. */
-function workerFaults({ node: { id, workers } }: NodeConfig): ConfigFault[] {
-  if (workers === 1 || id.length <= WORKERS_NODE_ID_LENGTH_MAX) return []
-  return [
-    {
-      path: 'node.id',
-      message: `must be at most ${WORKERS_NODE_ID_LENGTH_MAX} characters long with node.workers, got "${id}"`,
-    },
-  ]
+function checkWorkers({ node: { id, workers } }: NodeConfig, report: ReportFault): void {
+  const lengthMax = WORKERS_NODE_ID_LENGTH_MAX
+  if (workers !== 1 && id.length > lengthMax)
+    report('node.id', `must be at most ${lengthMax} characters long with node.workers, got "${id}"`)
 }
 
-function dedicatedWorkerFaults({ node, coordination, retained }: NodeConfig): ConfigFault[] {
-  if (!node.dedicatedIndexWorker) return []
-  const fault = (message: string): ConfigFault[] => [{ path: 'node.dedicatedIndexWorker', message }]
+function checkDedicatedWorker({ node, coordination, retained }: NodeConfig, report: ReportFault): void {
+  if (!node.dedicatedIndexWorker) return
+  const fault = (message: string): void => report('node.dedicatedIndexWorker', message)
   if (workerCount({ node }) === 1) {
     const count = node.workers === 'auto' ? 'auto, which is 1 on this machine' : '1'
-    return fault(
+    fault(
       `leaves no worker for clients, because node.workers is ${count}; set that to 2 or more, or remove this key`,
     )
-  }
-  if (coordination.store !== 'etcd')
-    return fault(
+  } else if (coordination.store !== 'etcd')
+    fault(
       'needs a shared retained index, which only a cluster has; set coordination.store to etcd, or remove this key',
     )
-  if (retained.sharedIndexMessagesMin === 'off')
-    return fault(
-      'needs a shared retained index, but retained.sharedIndexMessagesMin is off; remove one of the two',
-    )
-  return []
+  else if (retained.sharedIndexMessagesMin === 'off')
+    fault('needs a shared retained index, but retained.sharedIndexMessagesMin is off; remove one of the two')
 }
 
-function replicationFaults({
-  sessions: { replicationFactor, inSyncReplicasMin },
-  coordination,
-}: NodeConfig): ConfigFault[] {
+function checkReplication({ sessions, coordination }: NodeConfig, report: ReportFault): void {
+  const { replicationFactor: factor, inSyncReplicasMin } = sessions
   const path = 'sessions.inSyncReplicasMin'
-  if (inSyncReplicasMin > replicationFactor)
-    return [
-      {
-        path,
-        message: `is greater than sessions.replicationFactor (${replicationFactor}); set both to 2, or remove it`,
-      },
-    ]
-  if (inSyncReplicasMin > 1 && coordination.store !== 'etcd')
-    return [
-      {
-        path,
-        message: 'requires a replica on another machine; set coordination.store to etcd, or remove it',
-      },
-    ]
-  return []
+  if (inSyncReplicasMin > factor)
+    report(path, `is greater than sessions.replicationFactor (${factor}); set both to 2, or remove it`)
+  else if (inSyncReplicasMin > 1 && coordination.store !== 'etcd')
+    report(path, 'requires a replica on another machine; set coordination.store to etcd, or remove it')
 }
 
-function autoSubscribeFaults({
-  mqtt,
-  sessions: { autoSubscribe, subscriptionsMax },
-}: NodeConfig): ConfigFault[] {
+function checkAutoSubscribe({ mqtt, sessions }: NodeConfig, report: ReportFault): void {
+  const { autoSubscribe, subscriptionsMax } = sessions
   const conflictOf = (filter: string, qos: number, index: number): string | undefined => {
     if (autoSubscribe.findIndex(entry => entry.filter === filter) < index) return 'is listed twice'
     if (index === subscriptionsMax) return 'exceeds sessions.subscriptionsMax'
@@ -124,124 +104,91 @@ function autoSubscribeFaults({
     if (isSharedFilter(filter) && !mqtt.sharedAvailable) return 'needs mqtt.sharedAvailable'
     return hasWildcard(filter) && !mqtt.wildcardAvailable ? 'needs mqtt.wildcardAvailable' : undefined
   }
-  return autoSubscribe.flatMap(({ filter, qos }, index) => {
+  for (const [index, { filter, qos }] of autoSubscribe.entries()) {
     const fault = templateFault(filter, mqtt.topicLevelsMax) ?? conflictOf(filter, qos, index)
-    return fault === undefined
-      ? []
-      : { path: 'sessions.autoSubscribe', message: `the filter ${JSON.stringify(filter)} ${fault}` }
-  })
+    if (fault !== undefined) report('sessions.autoSubscribe', `the filter ${JSON.stringify(filter)} ${fault}`)
+  }
 }
 
-function queueFaults({ queues: { declared } }: NodeConfig): ConfigFault[] {
-  return declared.flatMap(({ name, deadLetters }, index) => {
+function checkQueues({ queues: { declared } }: NodeConfig, report: ReportFault): void {
+  for (const [index, { name, deadLetters }] of declared.entries()) {
     const path = `queues.declared.${index}`
     const isSecond = declared.findIndex(queue => queue.name === name) < index
-    return [
-      ...(isSecond ? [{ path: `${path}.name`, message: `duplicate queue name ${name}` }] : []),
-      ...(deadLetters === name ? [{ path: `${path}.deadLetters`, message: 'must name another queue' }] : []),
-    ]
-  })
+    if (isSecond) report(`${path}.name`, `duplicate queue name ${name}`)
+    if (deadLetters === name) report(`${path}.deadLetters`, 'must name another queue')
+  }
 }
 
-function connectorFaults({ connectors, node, queues }: NodeConfig): ConfigFault[] {
+function checkConnectors({ connectors, node, queues }: NodeConfig, report: ReportFault): void {
   const names = new Set(queues.declared.map(({ name }) => name))
-  return connectors.flatMap(({ name, type }) => {
-    if (type === 'link' && name === node.cluster)
-      return [{ path: 'connectors', message: `${name}: ${LINK_TO_ITSELF}` }]
-    if (type === 'delay' && name !== connectors.find(isDelay)?.name)
-      return [{ path: 'connectors', message: `${name}: ${SECOND_DELAY_CONNECTOR}` }]
-    const isTaken = names.has(name)
-    names.add(name)
-    return isTaken
-      ? [{ path: 'connectors', message: `${name}: another connector or a queue has this name` }]
-      : []
-  })
+  for (const { name, type } of connectors) {
+    const fault = (message: string): void => report('connectors', `${name}: ${message}`)
+    if (type === 'link' && name === node.cluster) fault(LINK_TO_ITSELF)
+    else if (type === 'delay' && name !== connectors.find(isDelay)?.name) fault(SECOND_DELAY_CONNECTOR)
+    else if (names.has(name)) fault('another connector or a queue has this name')
+    else names.add(name)
+  }
 }
 
-function postgresFaults({ auth: { directory, postgres } }: NodeConfig): ConfigFault[] {
+function checkPostgres({ auth: { directory, postgres } }: NodeConfig, report: ReportFault): void {
   const { url, query, tls } = postgres
   const path = 'auth.postgres.url'
-  if ((url === undefined) !== (query === undefined)) return [{ path, message: 'url and query go together' }]
-  if (url === undefined) return []
-  if (!directory)
-    return [{ path, message: 'needs auth.directory: true, because the directory holds the roles' }]
+  if ((url === undefined) !== (query === undefined)) return report(path, 'url and query go together')
+  if (url === undefined) return
+  if (!directory) return report(path, 'needs auth.directory: true, because the directory holds the roles')
   if ((tls?.certFile === undefined) !== (tls?.keyFile === undefined))
-    return [{ path: 'auth.postgres.tls.keyFile', message: 'certFile and keyFile go together' }]
+    return report('auth.postgres.tls.keyFile', 'certFile and keyFile go together')
   const parsed = parseUserQuery(query ?? '')
-  if (typeof parsed === 'string') return [{ path: 'auth.postgres.query', message: parsed }]
+  if (typeof parsed === 'string') return report('auth.postgres.query', parsed)
   const message = postgresUrlFault(url, tls !== undefined)
-  return message === undefined ? [] : [{ path, message }]
+  if (message !== undefined) report(path, message)
 }
 
-function orderFaults(config: NodeConfig): ConfigFault[] {
+function checkOrder(config: NodeConfig, report: ReportFault): void {
   const { auth, mqtt } = config
   const path = 'auth.order'
-  if (new Set(auth.order).size < auth.order.length) return [{ path, message: 'lists a source twice' }]
+  if (new Set(auth.order).size < auth.order.length) return report(path, 'lists a source twice')
   const given = givenSources(config)
   const asked = [auth.order, ...mqtt.listeners.map(listener => listener.auth.order ?? [])].flat()
-  return (['jwt', 'directory', 'postgres', 'passwordFile', 'http'] as const)
-    .filter(name => given[name] !== undefined && !asked.includes(name))
-    .map(name => ({
-      path,
-      message: `does not list ${name}, so auth.${name} would have no effect; add it, or remove auth.${name}`,
-    }))
+  for (const name of ['jwt', 'directory', 'postgres', 'passwordFile', 'http'] as const)
+    if (given[name] !== undefined && !asked.includes(name))
+      report(
+        path,
+        `does not list ${name}, so auth.${name} would have no effect; add it, or remove auth.${name}`,
+      )
 }
 
-/** Returns which of the settings `secretFile`, `publicKeyFile` and `jwks` are set. */
-function tokenKeys(jwt: NodeConfig['auth']['jwt']): readonly string[] {
-  return (['secretFile', 'publicKeyFile', 'jwks'] as const).filter(key => jwt[key] !== undefined)
+function checkTokens({ auth: { jwt } }: NodeConfig, report: ReportFault): void {
+  const keys = ['secretFile', 'publicKeyFile', 'jwks'] as const
+  const [key, other] = keys.filter(name => jwt[name] !== undefined)
+  const path = 'auth.jwt.claims'
+  if (other !== undefined) report(`auth.jwt.${other}`, `cannot be combined with ${key}; remove one of them`)
+  else if (key === undefined && jwt.claims.length > 0)
+    report(path, 'is set, but no key is configured; set secretFile, publicKeyFile or jwks')
+  else if (jwt.from === 'username' && jwt.claims.some(claim => claim.includes('%u')))
+    report(path, 'has %u, which is unavailable when the user name carries the token (from: username)')
 }
 
-function tokenFaults({ auth: { jwt } }: NodeConfig): ConfigFault[] {
-  const [key, other] = tokenKeys(jwt)
-  if (other !== undefined)
-    return [{ path: `auth.jwt.${other}`, message: `cannot be combined with ${key}; remove one of them` }]
-  if (key === undefined && jwt.claims.length > 0)
-    return [
-      {
-        path: 'auth.jwt.claims',
-        message: 'is set, but no key is configured; set secretFile, publicKeyFile or jwks',
-      },
-    ]
-  if (jwt.from === 'username' && jwt.claims.some(claim => claim.includes('%u')))
-    return [
-      {
-        path: 'auth.jwt.claims',
-        message: 'has %u, which is unavailable when the user name carries the token (from: username)',
-      },
-    ]
-  return []
+function checkDrain({ sessions }: NodeConfig, report: ReportFault): void {
+  const path = 'sessions.serverReference'
+  if (sessions.serverMoved && sessions.serverReference === undefined)
+    report(path, 'is required with serverMoved; set it to the address that clients should use')
 }
 
-function drainFaults({ sessions: { serverMoved, serverReference } }: NodeConfig): ConfigFault[] {
-  if (!serverMoved || serverReference !== undefined) return []
-  return [
-    {
-      path: 'sessions.serverReference',
-      message: 'is required with serverMoved; set it to the address that clients should use',
-    },
-  ]
-}
-
-function leaseFaults({
-  coordination: { leaseTtlMs, renewIntervalMs, leaseMarginMs },
-}: NodeConfig): ConfigFault[] {
+function checkLease({ coordination }: NodeConfig, report: ReportFault): void {
+  const { leaseTtlMs, renewIntervalMs, leaseMarginMs } = coordination
   const needed = renewIntervalMs * 2 + leaseMarginMs
-  if (needed < leaseTtlMs) return []
-  return [
-    {
-      path: 'coordination.leaseTtlMs',
-      message:
-        `${leaseTtlMs} is too short to survive a failed renewal: it must exceed ` +
+  if (needed >= leaseTtlMs)
+    report(
+      'coordination.leaseTtlMs',
+      `${leaseTtlMs} is too short to survive a failed renewal: it must exceed ` +
         `2 × renewIntervalMs (${renewIntervalMs}) + leaseMarginMs (${leaseMarginMs}) = ${needed}`,
-    },
-  ]
+    )
 }
 
-function etcdFaults({ coordination: { etcd } }: NodeConfig): ConfigFault[] {
-  const faults: ConfigFault[] = []
-  const add = (key: keyof typeof etcd, message: string): void =>
-    void faults.push({ path: `coordination.etcd.${key}`, message })
+function checkExternalEtcd({ coordination: { etcd } }: NodeConfig, report: ReportFault): void {
+  if (etcd.managed.voters.length > 0) return
+  const add = (key: keyof typeof etcd, message: string): void => report(`coordination.etcd.${key}`, message)
   for (const endpoint of etcd.endpoints) {
     if (/^https?:\/\/[^/?#@]+:\d+\/?$/.test(endpoint)) continue
     add('endpoints', `${endpoint} must consist of scheme, host and port only, like https://etcd-1:2379`)
@@ -263,13 +210,11 @@ function etcdFaults({ coordination: { etcd } }: NodeConfig): ConfigFault[] {
   ] as const) {
     if (etcd[key] !== undefined && etcd[other] === undefined) add(other, `is required with ${key}`)
   }
-  return faults
 }
 
-function managedEtcdFaults({ node, coordination: { store, etcd } }: NodeConfig): ConfigFault[] {
-  const faults: ConfigFault[] = []
-  const add = (key: string, message: string): void =>
-    void faults.push({ path: `coordination.${key}`, message })
+function checkManagedEtcd({ node, coordination: { store, etcd } }: NodeConfig, report: ReportFault): void {
+  if (etcd.managed.voters.length === 0) return
+  const add = (key: string, message: string): void => report(`coordination.${key}`, message)
   const voters = votersOf(etcd)
   if (store !== 'etcd') add('store', 'must be etcd with coordination.etcd.managed.voters')
   if (voters.length !== 3 && voters.length !== 5)
@@ -295,103 +240,82 @@ function managedEtcdFaults({ node, coordination: { store, etcd } }: NodeConfig):
   const dir = resolve(etcd.managed.dataDir ?? defaultDir)
   if (dir !== defaultDir && (dir + sep).startsWith(resolve(node.dataDir) + sep))
     add('etcd.managed.dataDir', 'must be outside node.dataDir; choose another directory, or remove it')
-  return faults
 }
 
 export function hasAdminToken({ admin }: Pick<NodeConfig, 'admin'>): boolean {
   return admin.token !== undefined || admin.operators.length > 0 || admin.viewers.length > 0
 }
 
-function exposureFaults({ admin }: NodeConfig): ConfigFault[] {
-  if (!admin.enabled || hasAdminToken({ admin }) || isLoopback(admin.host)) return []
-  return [
-    {
-      path: 'admin.token',
-      message: `admin.host ${admin.host} is reachable from other machines, so a token is required; set admin.token, or set admin.host to 127.0.0.1`,
-    },
-  ]
+function checkExposure({ admin }: NodeConfig, report: ReportFault): void {
+  if (admin.enabled && !hasAdminToken({ admin }) && !isLoopback(admin.host))
+    report(
+      'admin.token',
+      `admin.host ${admin.host} is reachable from other machines, so a token is required; set admin.token, or set admin.host to 127.0.0.1`,
+    )
 }
 
-function adminTlsFaults({ admin: { enabled, tls } }: NodeConfig): ConfigFault[] {
+function checkAdminTls({ admin: { enabled, tls } }: NodeConfig, report: ReportFault): void {
   const unset = (['certFile', 'keyFile'] as const).filter(key => tls[key] === undefined)
-  if (unset.length === 2) return []
+  if (unset.length === 2) return
   if (!enabled)
-    return [
-      {
-        path: 'admin.enabled',
-        message: 'is false, so there is no port for admin.tls; remove one of the two',
-      },
-    ]
-  return unset.map(key => ({
-    path: `admin.tls.${key}`,
-    message: 'is required, because HTTPS needs both certFile and keyFile',
-  }))
+    return report('admin.enabled', 'is false, so there is no port for admin.tls; remove one of the two')
+  for (const key of unset)
+    report(`admin.tls.${key}`, 'is required, because HTTPS needs both certFile and keyFile')
 }
 
-function adminJwtFaults({ admin }: NodeConfig): ConfigFault[] {
+function checkAdminJwt({ admin }: NodeConfig, report: ReportFault): void {
   const { jwks, claims, operatorClaims, viewerClaims } = admin.jwt
   const hasRoles = operatorClaims.length + viewerClaims.length > 0
-  const faults: ConfigFault[] = []
-  const add = (key: string, message: string): void => void faults.push({ path: `admin.${key}`, message })
   if (jwks === undefined) {
     if (hasRoles || claims.length > 0)
-      add('jwt.jwks', "is required to verify JWTs; set it to the identity provider's jwks_uri")
-    return faults
+      report('admin.jwt.jwks', "is required to verify JWTs; set it to the identity provider's jwks_uri")
+    return
   }
   if (!hasAdminToken({ admin }))
-    add(
-      'token',
+    report(
+      'admin.token',
       'is required with admin.jwt, because a node without admin tokens treats every caller as an operator',
     )
   if (!['iss=', 'aud='].every(prefix => claims.some(claim => claim.startsWith(prefix))))
-    add(
-      'jwt.claims',
+    report(
+      'admin.jwt.claims',
       'needs iss=<issuer> and aud=<client id>, or the JWTs of other applications would be accepted',
     )
   if (!hasRoles)
-    add(
-      'jwt.operatorClaims',
+    report(
+      'admin.jwt.operatorClaims',
       'is empty, and so is viewerClaims, so nobody could sign in; add a claim such as groups=ops',
     )
-  return faults
 }
 
-function webhookFaults({ webhooks }: NodeConfig): ConfigFault[] {
+function checkWebhooks({ webhooks }: NodeConfig, report: ReportFault): void {
   const names = webhooks.map(({ name }) => name)
-  return names
-    .filter((name, index) => names.indexOf(name) < index)
-    .map(name => ({ path: 'webhooks', message: `${name}: duplicate name` }))
+  for (const [index, name] of names.entries())
+    if (names.indexOf(name) < index) report('webhooks', `${name}: duplicate name`)
 }
 
 /** Names and tokens must be unique so that the audit log identifies the caller. Messages never include a token. */
-function adminTokenFaults({ admin }: NodeConfig): ConfigFault[] {
+function checkAdminTokens({ admin }: NodeConfig, report: ReportFault): void {
   const names = new Set(['admin.token', 'loopback'])
   const tokens = new Set([admin.token])
-  return (['operators', 'viewers'] as const).flatMap(key =>
-    admin[key].flatMap(entry => {
+  for (const key of ['operators', 'viewers'] as const)
+    for (const entry of admin[key]) {
       const name = entry.slice(0, entry.indexOf('='))
       const token = entry.slice(name.length + 1)
-      const faults = [
-        ...(names.has(name) ? [`the name ${name} is taken; each token needs a unique name`] : []),
-        ...(tokens.has(token) ? [`${name} has a duplicate token; each name needs its own`] : []),
-      ]
+      if (names.has(name)) report(`admin.${key}`, `the name ${name} is taken; each token needs a unique name`)
+      if (tokens.has(token)) report(`admin.${key}`, `${name} has a duplicate token; each name needs its own`)
       names.add(name)
       tokens.add(token)
-      return faults.map(message => ({ path: `admin.${key}`, message }))
-    }),
-  )
+    }
 }
 
 function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host)
 }
 
-function aclFaults({ auth }: NodeConfig): ConfigFault[] {
-  if (auth.aclFormat === 'mosquitto' || auth.aclFile !== undefined) return []
-  return [{ path: 'auth.aclFormat', message: 'needs auth.aclFile; set it to the path of acl.conf' }]
-}
-
-function tenantFaults({ auth }: NodeConfig): ConfigFault[] {
-  if (!auth.tenants || auth.directory) return []
-  return [{ path: 'auth.tenants', message: 'needs auth.directory, which stores the tenants; set both' }]
+function checkAccess({ auth }: NodeConfig, report: ReportFault): void {
+  if (auth.aclFormat !== 'mosquitto' && auth.aclFile === undefined)
+    report('auth.aclFormat', 'needs auth.aclFile; set it to the path of acl.conf')
+  if (auth.tenants && !auth.directory)
+    report('auth.tenants', 'needs auth.directory, which stores the tenants; set both')
 }

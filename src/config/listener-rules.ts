@@ -9,17 +9,21 @@ export interface ConfigFault {
   readonly message: string
 }
 
-export function listenerFaults(config: NodeConfig): ConfigFault[] {
+export type ReportFault = (path: string, message: string) => void
+
+export function checkListeners(config: NodeConfig, report: ReportFault): void {
+  checkPorts(config, report)
+  checkTls(config, report)
   const { listeners } = config.mqtt
-  return [
-    ...portFaults(config),
-    ...tlsFaults(config),
-    ...listeners.flatMap((listener, index) => {
-      const isKnown = listeners.slice(0, index).some(({ name }) => name === listener.name)
-      const faults = [...(isKnown ? ['duplicate name'] : []), ...ownFaults(listener)]
-      return faults.map(fault => ({ path: 'mqtt.listeners', message: `${listener.name}: ${fault}` }))
-    }),
-  ]
+  for (const [index, { name, tls, ws, auth }] of listeners.entries()) {
+    const fault = (message: string): void => report('mqtt.listeners', `${name}: ${message}`)
+    if (listeners.findIndex(other => other.name === name) < index) fault('duplicate name')
+    if (tls?.clientCrlFile !== undefined && tls.clientCaFile === undefined)
+      fault('tls.clientCaFile: is required with clientCrlFile')
+    if (tls?.engine === 'native' && ws !== undefined)
+      fault('tls.engine: the native engine does not serve WebSocket; use auto or node')
+    if (new Set(auth.order).size < (auth.order?.length ?? 0)) fault('auth.order: lists a source twice')
+  }
 }
 
 /**
@@ -78,37 +82,22 @@ function hasUsers(
   return config.auth.scram.file !== undefined || order.some(name => given[name] !== undefined)
 }
 
-function ownFaults({ tls, ws, auth }: ListenerConfig): string[] {
-  const faults: string[] = []
-  if (tls?.clientCrlFile !== undefined && tls.clientCaFile === undefined)
-    faults.push('tls.clientCaFile: is required with clientCrlFile')
-  if (tls?.engine === 'native' && ws !== undefined)
-    faults.push('tls.engine: the native engine does not serve WebSocket; use auto or node')
-  if (new Set(auth.order).size < (auth.order?.length ?? 0)) faults.push('auth.order: lists a source twice')
-  return faults
-}
-
-function portFaults(config: NodeConfig): ConfigFault[] {
+function checkPorts(config: NodeConfig, report: ReportFault): void {
   const addresses = listenAddresses(config)
-  return addresses.flatMap((later, index) =>
-    addresses
-      .slice(0, index)
-      .filter(earlier => collide(earlier, later))
-      .map(earlier => ({
-        path: later.path,
-        message:
-          `${later.name === undefined ? '' : `${later.name}: `}${later.port} is also ${labelOf(earlier)}; ` +
+  for (const [index, later] of addresses.entries())
+    for (const earlier of addresses.slice(0, index).filter(other => collide(other, later)))
+      report(
+        later.path,
+        `${later.name === undefined ? '' : `${later.name}: `}${later.port} is also ${labelOf(earlier)}; ` +
           'two listeners cannot share a port; choose another',
-      })),
-  )
+      )
 }
 
-function tlsFaults({ mqtt: { tls, wss } }: NodeConfig): ConfigFault[] {
+function checkTls({ mqtt: { tls, wss } }: NodeConfig, report: ReportFault): void {
   if (tls.clientCrlFile !== undefined && tls.clientCaFile === undefined)
-    return [{ path: 'mqtt.tls.clientCaFile', message: 'is required with clientCrlFile' }]
+    return report('mqtt.tls.clientCaFile', 'is required with clientCrlFile')
   const user = tls.port !== undefined ? 'mqtt.tls.port' : wss.port !== undefined ? 'mqtt.wss.port' : undefined
-  if (user === undefined) return []
-  return (['certFile', 'keyFile'] as const)
-    .filter(key => tls[key] === undefined)
-    .map(key => ({ path: `mqtt.tls.${key}`, message: `${user} is set, so a PEM file is required` }))
+  if (user === undefined) return
+  for (const key of ['certFile', 'keyFile'] as const)
+    if (tls[key] === undefined) report(`mqtt.tls.${key}`, `${user} is set, so a PEM file is required`)
 }
