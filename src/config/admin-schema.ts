@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { hasNoPassword } from './auth-schema.ts'
 import { host, path, port } from './listener-schema.ts'
-import { entryAndValue, secretText } from '../schemas/schema-values.ts'
+import { entryAndValue, secretText, section } from '../schemas/schema-values.ts'
 
 const ADMIN_TOKEN_LENGTH_MIN = 16
 /** Tokens cannot contain commas, which separate list items in flags and variables. */
@@ -17,7 +17,7 @@ const adminTokens = (variable: string) =>
 
 const claimList = z.array(z.string().regex(/^[^=]+=./, 'expected <claim>=<value>')).default([])
 
-export const adminSchema = z.strictObject({
+export const adminSchema = section({
   enabled: z
     .boolean()
     .default(true)
@@ -26,14 +26,12 @@ export const adminSchema = z.strictObject({
     .default('127.0.0.1')
     .describe('bind address of the admin API; any address other than loopback requires a token'),
   port: port.default(8080).describe('port of the admin API; 0 picks a free port'),
-  tls: z
-    .strictObject({
-      certFile: path
-        .optional()
-        .describe('PEM file of the certificate and chain; if set, the admin port serves only HTTPS'),
-      keyFile: path.optional().describe('PEM file of the unencrypted private key'),
-    })
-    .prefault({}),
+  tls: section({
+    certFile: path
+      .optional()
+      .describe('PEM file of the certificate and chain; if set, the admin port serves only HTTPS'),
+    keyFile: path.optional().describe('PEM file of the unencrypted private key'),
+  }),
   token: secretText('GRAPEVINE_ADMIN__TOKEN')
     .min(ADMIN_TOKEN_LENGTH_MIN, `expected at least ${ADMIN_TOKEN_LENGTH_MIN} characters`)
     .regex(/^[\x21-\x7e]*$/, 'expected printable ASCII without spaces')
@@ -50,26 +48,22 @@ export const adminSchema = z.strictObject({
     description: 'read-only tokens, as <name>=<token>',
     secret: true,
   }),
-  jwt: z
-    .strictObject({
-      jwks: path
-        .refine(hasNoPassword, 'a key set is public; give its URL without a password')
-        .optional()
-        .describe(
-          "the identity provider's JSON Web Key Set, as a file or URL; turns on single sign-on with JWTs",
-        ),
-      claims: claimList.describe(
-        'claims that every JWT must have, as <claim>=<value>; iss and aud are required',
+  jwt: section({
+    jwks: path
+      .refine(hasNoPassword, 'a key set is public; give its URL without a password')
+      .optional()
+      .describe(
+        "the identity provider's JSON Web Key Set, as a file or URL; turns on single sign-on with JWTs",
       ),
-      usernameClaim: z
-        .string()
-        .min(1)
-        .default('email')
-        .describe('claim with the name for the audit log; a JWT without it is named by sub'),
-      operatorClaims: claimList.describe(
-        'a JWT with any of these claims, such as groups=ops, has full access',
-      ),
-      viewerClaims: claimList.describe('a JWT with any of these claims has read-only access'),
-    })
-    .prefault({}),
+    claims: claimList.describe(
+      'claims that every JWT must have, as <claim>=<value>; iss and aud are required',
+    ),
+    usernameClaim: z
+      .string()
+      .min(1)
+      .default('email')
+      .describe('claim with the name for the audit log; a JWT without it is named by sub'),
+    operatorClaims: claimList.describe('a JWT with any of these claims, such as groups=ops, has full access'),
+    viewerClaims: claimList.describe('a JWT with any of these claims has read-only access'),
+  }),
 })

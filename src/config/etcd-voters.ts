@@ -3,7 +3,7 @@ import { isIP } from 'node:net'
 import { z } from 'zod'
 import { isNodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
-import { integer } from '../schemas/schema-values.ts'
+import { integer, section } from '../schemas/schema-values.ts'
 
 export interface Voter {
   readonly nodeId: string
@@ -17,33 +17,31 @@ export interface Voter {
 
 const VOTER = /^([^=]+)=(?:\[([\da-f:]+)\]|([\w.-]+))(?::(\d{1,5}))?$/i
 
-export const managedEtcdSchema = z
-  .strictObject({
-    voters: z
-      .array(
-        z
-          .string()
-          .refine(
-            text => parseVoter(text) !== undefined,
-            'expected NODE=HOST or NODE=HOST:PORT, like node-1=10.0.0.1',
-          ),
-      )
-      .default([])
-      .describe(
-        'NODE=HOST for each of the 3 or 5 nodes that run an etcd member; the same on all nodes. Enables managed etcd and replaces endpoints. NODE=HOST:PORT sets the client port of one voter, whose peer port is then the next',
-      ),
-    clientPort: integer(1, 65_535).default(2379).describe('port on which the voters serve the nodes'),
-    peerPort: integer(1, 65_535).default(2380).describe('port on which the voters reach each other'),
-    program: z.string().min(1).default('etcd').describe('the etcd executable: a path, or a name on PATH'),
-    dataDir: z
-      .string()
-      .min(1)
-      .optional()
-      .describe(
-        'directory for the data of this node’s etcd member, preferably on a separate SSD; if unset, etcd in node.dataDir',
-      ),
-  })
-  .prefault({})
+export const managedEtcdSchema = section({
+  voters: z
+    .array(
+      z
+        .string()
+        .refine(
+          text => parseVoter(text) !== undefined,
+          'expected NODE=HOST or NODE=HOST:PORT, like node-1=10.0.0.1',
+        ),
+    )
+    .default([])
+    .describe(
+      'NODE=HOST for each of the 3 or 5 nodes that run an etcd member; the same on all nodes. Enables managed etcd and replaces endpoints. NODE=HOST:PORT sets the client port of one voter, whose peer port is then the next',
+    ),
+  clientPort: integer(1, 65_535).default(2379).describe('port on which the voters serve the nodes'),
+  peerPort: integer(1, 65_535).default(2380).describe('port on which the voters reach each other'),
+  program: z.string().min(1).default('etcd').describe('the etcd executable: a path, or a name on PATH'),
+  dataDir: z
+    .string()
+    .min(1)
+    .optional()
+    .describe(
+      'directory for the data of this node’s etcd member, preferably on a separate SSD; if unset, etcd in node.dataDir',
+    ),
+})
 
 interface EtcdSection {
   readonly endpoints: readonly string[]

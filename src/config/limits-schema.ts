@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { limits } from '../../core/limits.ts'
-import { integer } from '../schemas/schema-values.ts'
+import { integer, section } from '../schemas/schema-values.ts'
 
 const most = (describedAs: string): z.ZodDefault<z.ZodInt> =>
   integer(0, 2 ** 40)
@@ -8,7 +8,7 @@ const most = (describedAs: string): z.ZodDefault<z.ZodInt> =>
     .describe(`${describedAs}; 0 for no limit`)
 
 /** Rate limits and quotas per client, user and address. */
-export const limitsSchema = z.strictObject({
+export const limitsSchema = section({
   publishesPerSecond: most('rate limit: messages per second that one client may publish'),
   publishBytesPerSecond: most('rate limit: bytes of PUBLISH packets per second per client'),
   publishExcess: z

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { identifier, integer } from '../schemas/schema-values.ts'
+import { identifier, integer, section } from '../schemas/schema-values.ts'
 
 export const port = integer(0, 65_535)
 export const host = z.string().min(1)
@@ -72,15 +72,13 @@ export const listenerSchema = z.strictObject({
       ...clientCertificateKeys,
     })
     .optional(),
-  auth: z
-    .strictObject({
-      anonymous: z.boolean().optional().describe('overrides auth.anonymous for this listener'),
-      order: z
-        .array(z.enum(credentialSources))
-        .optional()
-        .describe('overrides auth.order for this listener; [] checks no credentials'),
-    })
-    .prefault({}),
+  auth: section({
+    anonymous: z.boolean().optional().describe('overrides auth.anonymous for this listener'),
+    order: z
+      .array(z.enum(credentialSources))
+      .optional()
+      .describe('overrides auth.order for this listener; [] checks no credentials'),
+  }),
   connectionsMax: integer(1, 10_000_000)
     .optional()
     .describe('maximum concurrent connections on this listener, per worker; further ones are closed'),

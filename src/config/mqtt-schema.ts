@@ -10,9 +10,9 @@ import {
   tlsEngine,
   webSocketPath,
 } from './listener-schema.ts'
-import { integer } from '../schemas/schema-values.ts'
+import { integer, section } from '../schemas/schema-values.ts'
 
-export const mqttSchema = z.strictObject({
+export const mqttSchema = section({
   enabled: z
     .boolean()
     .default(true)
@@ -86,36 +86,30 @@ export const mqttSchema = z.strictObject({
     .describe(
       'addresses and networks of HTTP proxies whose X-Forwarded-For header sets the client address on WebSocket listeners',
     ),
-  tls: z
-    .strictObject({
-      host: host.default('0.0.0.0').describe('bind address for MQTT over TLS'),
-      port: port
-        .optional()
-        .describe('port for MQTT over TLS, usually 8883; 0 picks a free port; disabled if unset'),
-      certFile: path
-        .optional()
-        .describe('PEM file of the server certificate and its chain, for TLS and secure WebSocket'),
-      keyFile: path.optional().describe('PEM file of the server certificate’s private key'),
-      engine: tlsEngine,
-      ...clientCertificateKeys,
-    })
-    .prefault({}),
-  ws: z
-    .strictObject({
-      host: host.default('0.0.0.0').describe('bind address for WebSocket'),
-      port: port.optional().describe('port for MQTT over WebSocket; 0 picks a free port; disabled if unset'),
-      path: webSocketPath.describe('WebSocket path, or * for any'),
-    })
-    .prefault({}),
-  wss: z
-    .strictObject({
-      host: host.default('0.0.0.0').describe('bind address for secure WebSocket'),
-      port: port
-        .optional()
-        .describe('port for MQTT over secure WebSocket; 0 picks a free port; disabled if unset'),
-      path: webSocketPath.describe('secure WebSocket path, or * for any'),
-    })
-    .prefault({}),
+  tls: section({
+    host: host.default('0.0.0.0').describe('bind address for MQTT over TLS'),
+    port: port
+      .optional()
+      .describe('port for MQTT over TLS, usually 8883; 0 picks a free port; disabled if unset'),
+    certFile: path
+      .optional()
+      .describe('PEM file of the server certificate and its chain, for TLS and secure WebSocket'),
+    keyFile: path.optional().describe('PEM file of the server certificate’s private key'),
+    engine: tlsEngine,
+    ...clientCertificateKeys,
+  }),
+  ws: section({
+    host: host.default('0.0.0.0').describe('bind address for WebSocket'),
+    port: port.optional().describe('port for MQTT over WebSocket; 0 picks a free port; disabled if unset'),
+    path: webSocketPath.describe('WebSocket path, or * for any'),
+  }),
+  wss: section({
+    host: host.default('0.0.0.0').describe('bind address for secure WebSocket'),
+    port: port
+      .optional()
+      .describe('port for MQTT over secure WebSocket; 0 picks a free port; disabled if unset'),
+    path: webSocketPath.describe('secure WebSocket path, or * for any'),
+  }),
   listeners: z
     .array(listenerSchema)
     .default([])

@@ -11,6 +11,12 @@ export function integer(min: number, max: number): z.ZodInt {
 
 export const milliseconds = integer(1, MS_MAX)
 
+/** A section of the configuration that may be left out, in which case its keys have their defaults. */
+export function section<Shape extends z.ZodRawShape>(shape: Shape) {
+  const schema = z.strictObject(shape)
+  return schema.prefault({} as never)
+}
+
 export const IDENTIFIER_EXPECTED = 'expected 1–64 of A-Z a-z 0-9 . _ -, a letter or digit first'
 
 /** The name of a cluster, listener or webhook. */
