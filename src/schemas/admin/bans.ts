@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { fullClientId, fullName, localClientId, localName } from '../../../core/directory/tenant-names.ts'
-import { responderSchema } from './common-schemas.ts'
+import { responderSchema, responseSchema } from './common-schemas.ts'
 import { operation, type TenantMapping } from './operation.ts'
 
 const VALUE_LENGTH_MAX = 65_535
@@ -28,19 +28,16 @@ const banAnswerSchema = banSchema
   .extend({ nodeId: responderSchema })
   .describe('The request applies to all nodes.')
 
-const bansSchema = z
-  .object({
-    nodeId: responderSchema,
-    bans: z.array(
-      banSchema.extend({
-        untilMs: z
-          .number()
-          .nullable()
-          .describe('End of the ban in Unix milliseconds; null if it is permanent.'),
-      }),
-    ),
-  })
-  .describe('The bans of the cluster.')
+const bansSchema = responseSchema('The bans of the cluster.', {
+  bans: z.array(
+    banSchema.extend({
+      untilMs: z
+        .number()
+        .nullable()
+        .describe('End of the ban in Unix milliseconds; null if it is permanent.'),
+    }),
+  ),
+})
 
 export type BansView = z.output<typeof bansSchema>
 

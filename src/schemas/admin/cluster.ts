@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { responderSchema, timeSchema, totals } from './common-schemas.ts'
+import { responderSchema, responseSchema, timeSchema, totals } from './common-schemas.ts'
 import { operation, type WorkerViews } from './operation.ts'
 import { goneNodesSchema, memberSchema } from './status.ts'
 
@@ -42,69 +42,63 @@ const forgetQuerySchema = z.strictObject({
     .describe('Forget the node even if it has an in-sync replica. Its sessions are then lost.'),
 })
 
-const forgottenSchema = z
-  .object({
-    nodeId: responderSchema,
-    forgotten: z.string().describe('The node that was forgotten.'),
-    hadNothing: z
-      .boolean()
-      .optional()
-      .describe(
-        'True if nothing was kept for the node: its sessions had migrated, or it was already forgotten.',
-      ),
-  })
-  .describe('The data kept for the offline node has been discarded.')
+const forgottenSchema = responseSchema('The data kept for the offline node has been discarded.', {
+  forgotten: z.string().describe('The node that was forgotten.'),
+  hadNothing: z
+    .boolean()
+    .optional()
+    .describe(
+      'True if nothing was kept for the node: its sessions had migrated, or it was already forgotten.',
+    ),
+})
 
-const leaderSchema = z
-  .object({
-    nodeId: responderSchema,
-    leader: z.string().nullable().describe('The leader; null if there is none.'),
-    term: z.number().nullable().describe('Increases with every change of leader.'),
-    sinceMs: timeSchema
-      .nullable()
-      .describe('When the responding node learned of this leader, in Unix milliseconds.'),
-    previous: z
-      .array(z.object({ leader: z.string(), term: z.number(), sinceMs: timeSchema, untilMs: timeSchema }))
-      .describe('Earlier terms that the responding node saw, oldest first.'),
-    duties: z
-      .object({
-        bucketsRead: z.number().describe('Buckets of session records read; a full pass has 4096.'),
-        sessionsEnded: z.number().describe('Ended sessions of dead nodes whose records were deleted.'),
-        willsPublished: z.number().describe('Wills of clients of dead nodes, repeats included.'),
-        willsLeftOut: z.number().describe('Wills skipped because they were too large to store.'),
-        keysDeleted: z.number().describe('Obsolete keys deleted.'),
-        compactions: z.number(),
-        compactionsFailed: z.number(),
-      })
-      .describe('Work that the responding node has done as leader since it started.'),
-    census: z
-      .object({
-        sessions: z
-          .array(z.object({ nodeId: z.string(), sessions: z.number() }))
-          .nullable()
-          .describe('Session records per node, live or not; null before the first count.'),
-        countedAtMs: timeSchema.nullable().describe('When the records were counted, in Unix milliseconds.'),
-        store: z
-          .object({
-            sizeBytes: z.number().describe('Size on disk, including history.'),
-            sizeInUseBytes: z.number(),
-            quotaBytes: z
-              .number()
-              .nullable()
-              .describe('Size at which the store rejects writes; null if there is no quota.'),
-            alarm: z.string().nullable().describe('Why the store rejects writes; null if it accepts them.'),
-            version: z.string(),
-          })
-          .nullable()
-          .describe('Status of the coordination store; null before the first query.'),
-        dead: z
-          .array(z.object({ nodeId: z.string(), incarnation: z.number(), atMs: timeSchema }))
-          .describe('Dead nodes whose sessions, wills or keys still await cleanup, with the time of death.'),
-      })
-      .nullable()
-      .describe('The census of the coordination store; null unless the responding node is the leader.'),
-  })
-  .describe('The leader of the cluster.')
+const leaderSchema = responseSchema('The leader of the cluster.', {
+  leader: z.string().nullable().describe('The leader; null if there is none.'),
+  term: z.number().nullable().describe('Increases with every change of leader.'),
+  sinceMs: timeSchema
+    .nullable()
+    .describe('When the responding node learned of this leader, in Unix milliseconds.'),
+  previous: z
+    .array(z.object({ leader: z.string(), term: z.number(), sinceMs: timeSchema, untilMs: timeSchema }))
+    .describe('Earlier terms that the responding node saw, oldest first.'),
+  duties: z
+    .object({
+      bucketsRead: z.number().describe('Buckets of session records read; a full pass has 4096.'),
+      sessionsEnded: z.number().describe('Ended sessions of dead nodes whose records were deleted.'),
+      willsPublished: z.number().describe('Wills of clients of dead nodes, repeats included.'),
+      willsLeftOut: z.number().describe('Wills skipped because they were too large to store.'),
+      keysDeleted: z.number().describe('Obsolete keys deleted.'),
+      compactions: z.number(),
+      compactionsFailed: z.number(),
+    })
+    .describe('Work that the responding node has done as leader since it started.'),
+  census: z
+    .object({
+      sessions: z
+        .array(z.object({ nodeId: z.string(), sessions: z.number() }))
+        .nullable()
+        .describe('Session records per node, live or not; null before the first count.'),
+      countedAtMs: timeSchema.nullable().describe('When the records were counted, in Unix milliseconds.'),
+      store: z
+        .object({
+          sizeBytes: z.number().describe('Size on disk, including history.'),
+          sizeInUseBytes: z.number(),
+          quotaBytes: z
+            .number()
+            .nullable()
+            .describe('Size at which the store rejects writes; null if there is no quota.'),
+          alarm: z.string().nullable().describe('Why the store rejects writes; null if it accepts them.'),
+          version: z.string(),
+        })
+        .nullable()
+        .describe('Status of the coordination store; null before the first query.'),
+      dead: z
+        .array(z.object({ nodeId: z.string(), incarnation: z.number(), atMs: timeSchema }))
+        .describe('Dead nodes whose sessions, wills or keys still await cleanup, with the time of death.'),
+    })
+    .nullable()
+    .describe('The census of the coordination store; null unless the responding node is the leader.'),
+})
 
 export type NodesView = z.output<typeof nodesSchema>
 export type LeaderView = z.output<typeof leaderSchema>

@@ -5,6 +5,11 @@ export const timeSchema = z.number().describe('Unix time in milliseconds.')
 export const qosSchema = z.union([z.literal(0), z.literal(1), z.literal(2)])
 export const dryRunSchema = z.boolean().default(false).describe('Only report what would be removed.')
 
+/** A response that begins with the id of the responding node, which the server adds. */
+export function responseSchema<Shape extends z.ZodRawShape>(description: string, shape: Shape) {
+  return z.object({ nodeId: responderSchema, ...shape }).describe(description)
+}
+
 export const errorSchema = z
   .object({ error: z.object({ code: z.string(), message: z.string() }) })
   .describe('An error.')

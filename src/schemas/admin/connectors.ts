@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { REDACTED } from '../../../core/logging/redaction.ts'
 import { connectorName } from '../queue-schema.ts'
-import { responderSchema } from './common-schemas.ts'
+import { responseSchema } from './common-schemas.ts'
 import { operation } from './operation.ts'
 
 const redact = z
@@ -48,9 +48,9 @@ const partitionSchema = z.object({
   ...statusShape,
 })
 
-const hereSchema = z
-  .object({ nodeId: responderSchema, partitions: z.array(partitionSchema) })
-  .describe('The partitions of connectors that the responding node owns.')
+const hereSchema = responseSchema('The partitions of connectors that the responding node owns.', {
+  partitions: z.array(partitionSchema),
+})
 
 const definitionSchema = z
   .looseObject({ type: z.string() })
@@ -72,29 +72,23 @@ export const connectorViewSchema = z
   })
   .describe('A connector, with the totals of its partitions.')
 
-const connectorsSchema = z
-  .object({ nodeId: responderSchema, connectors: z.array(connectorViewSchema) })
-  .describe('Every connector of the cluster.')
+const connectorsSchema = responseSchema('Every connector of the cluster.', {
+  connectors: z.array(connectorViewSchema),
+})
 
 const appliedSchema = z
   .object({ outcome: z.enum(['created', 'updated', 'unchanged']), connector: connectorViewSchema })
   .describe('The definition is stored.')
 
-const testSchema = z
-  .object({
-    nodeId: responderSchema,
-    ok: z.boolean(),
-    error: z.string().optional().describe('Why the connection failed.'),
-  })
-  .describe('The result of connecting to the destination.')
+const testSchema = responseSchema('The result of connecting to the destination.', {
+  ok: z.boolean(),
+  error: z.string().optional().describe('Why the connection failed.'),
+})
 
-const resyncSchema = z
-  .object({
-    nodeId: responderSchema,
-    partitions: z.number().describe('Partitions that have started to resend.'),
-    missed: z.number().optional().describe('Partitions that have not; absent if there are none.'),
-  })
-  .describe('The retained messages are being sent again.')
+const resyncSchema = responseSchema('The retained messages are being sent again.', {
+  partitions: z.number().describe('Partitions that have started to resend.'),
+  missed: z.number().optional().describe('Partitions that have not; absent if there are none.'),
+})
 
 const cancelSchema = z.strictObject({
   filter: z
@@ -102,13 +96,11 @@ const cancelSchema = z.strictObject({
     .describe("A topic or filter, without `$delayed/N/`. A tenant's topics begin with `$tenant/NAME/`."),
 })
 
-const cancelledSchema = z
-  .object({ nodeId: responderSchema, cancelled: z.number().describe('Messages that will not be published.') })
-  .describe('The matching messages were removed.')
+const cancelledSchema = responseSchema('The matching messages were removed.', {
+  cancelled: z.number().describe('Messages that will not be published.'),
+})
 
-const deletedSchema = z
-  .object({ nodeId: responderSchema, deleted: z.string() })
-  .describe('The connector and its backlog were deleted.')
+const deletedSchema = responseSchema('The connector and its backlog were deleted.', { deleted: z.string() })
 
 const applySchema = z.strictObject({
   definition: definitionSchema,

@@ -1,39 +1,34 @@
 import { z } from 'zod'
-import { responderSchema, timeSchema, totals } from './common-schemas.ts'
+import { responseSchema, timeSchema, totals } from './common-schemas.ts'
 import { operation, type WorkerViews } from './operation.ts'
 import { silentWorkersSchema } from './sessions.ts'
 
 const RATE_MAX = 1_000_000
 const RATE_DEFAULT = 100
 
-const drainStatusSchema = z
-  .object({
-    nodeId: responderSchema,
-    state: z
-      .enum(['idle', 'draining', 'drained'])
-      .describe(
-        'idle: the node accepts clients. drained: nothing is left to migrate, and the node can be stopped.',
-      ),
-    sinceMs: timeSchema.nullable(),
-    ratePerSecond: z.number().nullable(),
-    connections: z.number().describe('Clients connected now.'),
-    sessions: z.number().describe('Sessions held now.'),
-    targets: z.array(z.string()).describe('Members that can receive sessions.'),
-    clientsAsked: z.number().describe('Clients asked to reconnect elsewhere since the drain began.'),
-    sessionsMoved: z.number().describe('Offline sessions migrated since the drain began.'),
-    offersRefused: z.number().describe('Migration offers that were refused; each is retried.'),
-    messagesForMembers: z
-      .number()
-      .describe('Messages received here that other members have not accepted yet.'),
-    messagesForGone: z.number().describe('Messages stored on this node for offline nodes.'),
-    waitingFor: z.string().nullable().describe('Human-readable reason why the drain is blocked.'),
-    timeLeftMs: z
-      .number()
-      .optional()
-      .describe('The longest time for which a stopping node continues the drain.'),
-    silent: silentWorkersSchema,
-  })
-  .describe('The progress of a drain.')
+const drainStatusSchema = responseSchema('The progress of a drain.', {
+  state: z
+    .enum(['idle', 'draining', 'drained'])
+    .describe(
+      'idle: the node accepts clients. drained: nothing is left to migrate, and the node can be stopped.',
+    ),
+  sinceMs: timeSchema.nullable(),
+  ratePerSecond: z.number().nullable(),
+  connections: z.number().describe('Clients connected now.'),
+  sessions: z.number().describe('Sessions held now.'),
+  targets: z.array(z.string()).describe('Members that can receive sessions.'),
+  clientsAsked: z.number().describe('Clients asked to reconnect elsewhere since the drain began.'),
+  sessionsMoved: z.number().describe('Offline sessions migrated since the drain began.'),
+  offersRefused: z.number().describe('Migration offers that were refused; each is retried.'),
+  messagesForMembers: z.number().describe('Messages received here that other members have not accepted yet.'),
+  messagesForGone: z.number().describe('Messages stored on this node for offline nodes.'),
+  waitingFor: z.string().nullable().describe('Human-readable reason why the drain is blocked.'),
+  timeLeftMs: z
+    .number()
+    .optional()
+    .describe('The longest time for which a stopping node continues the drain.'),
+  silent: silentWorkersSchema,
+})
 
 const drainRequestSchema = z.strictObject({
   ratePerSecond: z

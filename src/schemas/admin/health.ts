@@ -1,20 +1,17 @@
 import { z } from 'zod'
-import { responderSchema, totals } from './common-schemas.ts'
+import { responseSchema, totals } from './common-schemas.ts'
 import { operation, type WorkerViews } from './operation.ts'
 import { memberSchema } from './status.ts'
 
 const kindSchema = z.string().describe('A stable name, such as node-down. Later versions add kinds.')
 const countsShape = { connections: z.number(), sessions: z.number() }
 
-const reportSchema = z
-  .object({
-    nodeId: responderSchema,
-    ...countsShape,
-    findings: z.array(z.object({ kind: kindSchema, detail: z.string() })),
-    replica: memberSchema.shape.copy,
-    silent: z.array(z.string()).optional().describe('Workers that did not respond; absent if all responded.'),
-  })
-  .describe('The problems that one node observes, and its current client counts.')
+const reportSchema = responseSchema('The problems that one node observes, and its current client counts.', {
+  ...countsShape,
+  findings: z.array(z.object({ kind: kindSchema, detail: z.string() })),
+  replica: memberSchema.shape.copy,
+  silent: z.array(z.string()).optional().describe('Workers that did not respond; absent if all responded.'),
+})
 
 const warningSchema = z.object({
   kind: kindSchema,
@@ -29,15 +26,12 @@ const warningSchema = z.object({
   alert: z.string().describe('The supplied Prometheus alert for this condition.'),
 })
 
-const healthSchema = z
-  .object({
-    nodeId: responderSchema,
-    warnings: z.array(warningSchema).describe('Critical ones first; empty if the cluster is healthy.'),
-    nodes: z
-      .array(z.object({ nodeId: z.string(), ...countsShape }))
-      .describe('The current client counts of each node that responded in full.'),
-  })
-  .describe('The health of the whole cluster.')
+const healthSchema = responseSchema('The health of the whole cluster.', {
+  warnings: z.array(warningSchema).describe('Critical ones first; empty if the cluster is healthy.'),
+  nodes: z
+    .array(z.object({ nodeId: z.string(), ...countsShape }))
+    .describe('The current client counts of each node that responded in full.'),
+})
 
 export type HealthReport = z.output<typeof reportSchema>
 export type HealthWarning = z.output<typeof warningSchema>

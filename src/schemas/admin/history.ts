@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { limits } from '../../../core/limits.ts'
-import { coverageShape, responderSchema } from './common-schemas.ts'
+import { coverageShape, responseSchema } from './common-schemas.ts'
 import { operation } from './operation.ts'
 import { sessionPathSchema } from './sessions.ts'
 
@@ -33,31 +33,25 @@ const eventSchema = z.object({
   detail: z.string().describe('Human-readable explanation.'),
 })
 
-const clientHistorySchema = z
-  .object({
-    nodeId: responderSchema,
-    clientId: z.string(),
-    events: z.array(eventSchema).describe('Oldest first. Each node keeps only recent events.'),
-    silent: z.array(z.string()).describe('Members that did not respond, whose events are missing.'),
-  })
-  .describe('The recent history of a client.')
+const clientHistorySchema = responseSchema('The recent history of a client.', {
+  clientId: z.string(),
+  events: z.array(eventSchema).describe('Oldest first. Each node keeps only recent events.'),
+  silent: z.array(z.string()).describe('Members that did not respond, whose events are missing.'),
+})
 
-const refusalsSchema = z
-  .object({
-    nodeId: responderSchema,
-    refusals: z
-      .array(
-        eventSchema.omit({ event: true }).extend({
-          clientId: z.string(),
-          count: z
-            .number()
-            .describe('Attempts with this client id, user and cause. The other fields describe the latest.'),
-        }),
-      )
-      .describe(`The latest ${limits.listedRefusalsMax}, oldest first.`),
-    ...coverageShape,
-  })
-  .describe('Recently refused connections.')
+const refusalsSchema = responseSchema('Recently refused connections.', {
+  refusals: z
+    .array(
+      eventSchema.omit({ event: true }).extend({
+        clientId: z.string(),
+        count: z
+          .number()
+          .describe('Attempts with this client id, user and cause. The other fields describe the latest.'),
+      }),
+    )
+    .describe(`The latest ${limits.listedRefusalsMax}, oldest first.`),
+  ...coverageShape,
+})
 
 export type RefusalsView = z.output<typeof refusalsSchema>
 export type ClientHistoryView = z.output<typeof clientHistorySchema>

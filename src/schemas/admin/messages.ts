@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { fullTopic, localTopic } from '../../../core/directory/tenant-names.ts'
 import { limits } from '../../../core/limits.ts'
-import { dryRunSchema, qosSchema, responderSchema } from './common-schemas.ts'
+import { dryRunSchema, qosSchema, responderSchema, responseSchema } from './common-schemas.ts'
 import { operation, type TenantMapping } from './operation.ts'
 
 const TOPIC_LENGTH_MAX = 65_535
@@ -22,15 +22,12 @@ const publishRequestSchema = z.strictObject({
     .describe('Retain the message. With an empty payload, this deletes the retained message.'),
 })
 
-const publishedSchema = z
-  .object({
-    nodeId: responderSchema,
-    topic: z.string(),
-    accepted: z
-      .boolean()
-      .describe('False if a lagging node has not accepted the message yet; it will still receive it.'),
-  })
-  .describe('The message has been routed to the subscribers on all nodes.')
+const publishedSchema = responseSchema('The message has been routed to the subscribers on all nodes.', {
+  topic: z.string(),
+  accepted: z
+    .boolean()
+    .describe('False if a lagging node has not accepted the message yet; it will still receive it.'),
+})
 
 const retainedMessageSchema = z.object({
   topic: z.string(),
@@ -40,16 +37,16 @@ const retainedMessageSchema = z.object({
   expiresAtMs: z.number().nullable().describe('Unix time in milliseconds; null if it never expires.'),
 })
 
-const retainedPageSchema = z
-  .object({
-    nodeId: responderSchema,
+const retainedPageSchema = responseSchema(
+  'Retained messages, in no particular order. Every node has them all.',
+  {
     messages: z.array(retainedMessageSchema),
     next: z
       .string()
       .nullable()
       .describe('Single-use cursor for the next page; null on the last page. Pages may be short or empty.'),
-  })
-  .describe('Retained messages, in no particular order. Every node has them all.')
+  },
+)
 
 const retainedWithPayloadSchema = retainedMessageSchema
   .extend({

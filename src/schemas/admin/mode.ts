@@ -1,14 +1,14 @@
 import { z } from 'zod'
-import { coverageShape, responderSchema, timeSchema, totals } from './common-schemas.ts'
+import { coverageShape, responseSchema, timeSchema, totals } from './common-schemas.ts'
 import { operation } from './operation.ts'
 
 const modeSchema = z
   .enum(['gossip', 'etcd'])
   .describe('How subscription changes propagate: by gossip, or through the coordination store.')
 
-const modeStatusSchema = z
-  .object({
-    nodeId: responderSchema,
+const modeStatusSchema = responseSchema(
+  'The subscription mode of the cluster, and the state of any switch.',
+  {
     mode: modeSchema.describe('The mode in force; during a switch, the old one.'),
     epoch: z.number().describe('Increases with every phase of every switch.'),
     switch: z
@@ -42,17 +42,14 @@ const modeStatusSchema = z
       .describe(
         'Why the responding member has paused its subscription writes to etcd; absent if it has not.',
       ),
-  })
-  .describe('The subscription mode of the cluster, and the state of any switch.')
+  },
+)
 
-const modeAnswerSchema = z
-  .object({
-    nodeId: responderSchema,
-    to: modeSchema,
-    change: z.boolean().describe('False if the cluster is already in that mode.'),
-    epoch: z.number().describe('The switch has ended when `last.epoch` of the status is greater.'),
-  })
-  .describe('The switch that was started.')
+const modeAnswerSchema = responseSchema('The switch that was started.', {
+  to: modeSchema,
+  change: z.boolean().describe('False if the cluster is already in that mode.'),
+  epoch: z.number().describe('The switch has ended when `last.epoch` of the status is greater.'),
+})
 
 const loadShape = {
   members: z.number().describe('The members that were measured; each worker is one.'),
@@ -65,21 +62,18 @@ const loadShape = {
     .describe('Space in etcd for the ten minutes of changes that accumulate until compaction.'),
 }
 
-const modeLoadSchema = z
-  .object({
-    nodeId: responderSchema,
-    ...loadShape,
-    writesPerSecond: z.number().describe('Transactions.'),
-    logWritesPerSecond: z.number().describe('The transactions that every other member watches.'),
-    silent: z.array(z.string()).optional().describe('Workers that did not respond.'),
-  })
-  .describe('The load that this node puts on etcd in etcd mode.')
+const modeLoadSchema = responseSchema('The load that this node puts on etcd in etcd mode.', {
+  ...loadShape,
+  writesPerSecond: z.number().describe('Transactions.'),
+  logWritesPerSecond: z.number().describe('The transactions that every other member watches.'),
+  silent: z.array(z.string()).optional().describe('Workers that did not respond.'),
+})
 
 const figureSchema = z.object({ estimate: z.number(), limit: z.number().nullable() })
 
-const modeEstimateSchema = z
-  .object({
-    nodeId: responderSchema,
+const modeEstimateSchema = responseSchema(
+  'A dry run of a switch. The figures describe etcd mode, whichever mode `to` is.',
+  {
     mode: modeSchema.describe('The mode in force.'),
     to: modeSchema,
     fits: z
@@ -103,8 +97,8 @@ const modeEstimateSchema = z
     ),
     ...coverageShape,
     down: z.array(z.string()).describe('Nodes that are offline or failing over, whose data is missing.'),
-  })
-  .describe('A dry run of a switch. The figures describe etcd mode, whichever mode `to` is.')
+  },
+)
 
 export type ModeLoadView = z.output<typeof modeLoadSchema>
 export type ModeEstimateView = z.output<typeof modeEstimateSchema>

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { LOG_LEVEL_SECONDS_MAX, LOG_LEVELS } from '../../../core/ports/logger.ts'
-import { responderSchema, timeSchema, totals } from './common-schemas.ts'
+import { responseSchema, timeSchema, totals } from './common-schemas.ts'
 import { operation } from './operation.ts'
 
 const changeSchema = z.strictObject({
@@ -13,36 +13,30 @@ const changeSchema = z.strictObject({
     .describe('Time after which the previous level returns. By default the change lasts until a restart.'),
 })
 
-const logLevelSchema = z
-  .object({
-    nodeId: responderSchema,
-    level: z.enum(LOG_LEVELS),
-    untilMs: timeSchema.nullable().describe('End of a temporary level, in Unix milliseconds.'),
-    silent: z.array(z.string()).optional().describe('Workers that did not respond.'),
-  })
-  .describe('The log level of the responding node.')
+const logLevelSchema = responseSchema('The log level of the responding node.', {
+  level: z.enum(LOG_LEVELS),
+  untilMs: timeSchema.nullable().describe('End of a temporary level, in Unix milliseconds.'),
+  silent: z.array(z.string()).optional().describe('Workers that did not respond.'),
+})
 
-const reloadedSchema = z
-  .object({
-    nodeId: responderSchema,
-    disconnected: z.number().describe('Clients disconnected because they are no longer authorized.'),
-    applied: z
-      .array(z.string())
-      .optional()
-      .describe(
-        'Configuration keys whose new values took effect; absent if the node has no configuration file.',
-      ),
-    needsRestart: z
-      .array(z.string())
-      .optional()
-      .describe('Changed keys that keep their old values until a restart.'),
-    warnings: z
-      .array(z.string())
-      .optional()
-      .describe('Keys that a restart would not apply either, each with its remedy.'),
-    silent: z.array(z.string()).optional().describe('Workers that failed to reload or did not respond.'),
-  })
-  .describe('The password, ACL and certificate files have been reloaded.')
+const reloadedSchema = responseSchema('The password, ACL and certificate files have been reloaded.', {
+  disconnected: z.number().describe('Clients disconnected because they are no longer authorized.'),
+  applied: z
+    .array(z.string())
+    .optional()
+    .describe(
+      'Configuration keys whose new values took effect; absent if the node has no configuration file.',
+    ),
+  needsRestart: z
+    .array(z.string())
+    .optional()
+    .describe('Changed keys that keep their old values until a restart.'),
+  warnings: z
+    .array(z.string())
+    .optional()
+    .describe('Keys that a restart would not apply either, each with its remedy.'),
+  silent: z.array(z.string()).optional().describe('Workers that failed to reload or did not respond.'),
+})
 
 export type LogLevelView = z.output<typeof logLevelSchema>
 export type ReloadedView = z.output<typeof reloadedSchema>

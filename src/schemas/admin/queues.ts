@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { localClientId, localName } from '../../../core/directory/tenant-names.ts'
 import { queueOptions, queueSchema } from '../queue-schema.ts'
-import { coverageShape, responderSchema } from './common-schemas.ts'
+import { coverageShape, responseSchema } from './common-schemas.ts'
 import { operation } from './operation.ts'
 
 const declarationSchema = z.object(queueSchema.shape)
@@ -67,13 +67,10 @@ const silentSchema = coverageShape.silent
   .optional()
   .describe('Nodes or workers that did not respond, whose partitions are missing; absent if all responded.')
 
-const hereSchema = z
-  .object({
-    nodeId: responderSchema,
-    queues: z.array(partitionSchema.extend({ name: z.string() })),
-    silent: silentSchema,
-  })
-  .describe('The queues that the responding node owns.')
+const hereSchema = responseSchema('The queues that the responding node owns.', {
+  queues: z.array(partitionSchema.extend({ name: z.string() })),
+  silent: silentSchema,
+})
 
 const queueViewSchema = declarationSchema.extend({
   isConnector: z
@@ -92,13 +89,10 @@ const queueViewSchema = declarationSchema.extend({
     .describe('Null if the owner is unreachable or the queue is being created.'),
 })
 
-const queuesSchema = z
-  .object({
-    nodeId: responderSchema,
-    queues: z.array(queueViewSchema),
-    silent: silentSchema,
-  })
-  .describe('Every durable queue of the cluster.')
+const queuesSchema = responseSchema('Every durable queue of the cluster.', {
+  queues: z.array(queueViewSchema),
+  silent: silentSchema,
+})
 
 const lookSchema = z
   .object({
@@ -128,30 +122,27 @@ const unreachableSchema = z
   .optional()
   .describe('Partitions whose owners did not respond, and whose messages are not counted.')
 
-const republishSchema = z
-  .object({
-    nodeId: responderSchema,
+const republishSchema = responseSchema(
+  'The messages of the queue were republished to their original topics.',
+  {
     published: z.number().describe('Messages that were republished and removed from the queue.'),
     remaining: z
       .number()
       .optional()
       .describe('Messages that were not republished. Absent in older releases.'),
     unreachablePartitions: unreachableSchema,
-  })
-  .describe('The messages of the queue were republished to their original topics.')
+  },
+)
 
-const redriveSchema = z
-  .object({
-    nodeId: responderSchema,
-    unreachablePartitions: unreachableSchema,
-    redriven: z.number().describe('Dead letters that were returned to their source queues and removed.'),
-    remaining: z
-      .number()
-      .describe(
-        'Messages that were not returned: their source queue is unknown, deleted, unreachable or full.',
-      ),
-  })
-  .describe('The result of a redrive.')
+const redriveSchema = responseSchema('The result of a redrive.', {
+  unreachablePartitions: unreachableSchema,
+  redriven: z.number().describe('Dead letters that were returned to their source queues and removed.'),
+  remaining: z
+    .number()
+    .describe(
+      'Messages that were not returned: their source queue is unknown, deleted, unreachable or full.',
+    ),
+})
 
 /** The body of a queue update. It has no defaults: an omitted option keeps its value. */
 export const queueUpdateSchema = z
@@ -171,9 +162,7 @@ export const queueUpdateSchema = z
   })
   .partial()
   .describe('The options to change. Null removes maxAgeMs, deliveriesMax or deadLetters.')
-const deletedSchema = z
-  .object({ nodeId: responderSchema, deleted: z.string() })
-  .describe('The queue and its messages were deleted.')
+const deletedSchema = responseSchema('The queue and its messages were deleted.', { deleted: z.string() })
 
 export type QueueLookView = z.output<typeof lookSchema>
 export type RepublishView = z.output<typeof republishSchema>

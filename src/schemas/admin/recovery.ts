@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { BACKUP_PAUSE_MS_MAX } from '../../../core/backup-pause.ts'
-import { responderSchema } from './common-schemas.ts'
+import { responseSchema } from './common-schemas.ts'
 import { operation } from './operation.ts'
 
 const backupSchema = z.string().meta({
@@ -17,12 +17,9 @@ const backupQuery = z.object({
     .describe('How long writes pause after the snapshot, so that other nodes can take theirs.'),
 })
 
-const fencedSchema = z
-  .object({
-    nodeId: responderSchema,
-    fenced: z.array(z.object({ nodeId: z.string(), incarnation: z.number() })),
-  })
-  .describe('The incarnations whose sessions can now be taken over.')
+const fencedSchema = responseSchema('The incarnations whose sessions can now be taken over.', {
+  fenced: z.array(z.object({ nodeId: z.string(), incarnation: z.number() })),
+})
 
 export type FencedView = z.output<typeof fencedSchema>
 

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { qosSchema, responderSchema } from './common-schemas.ts'
+import { qosSchema, responseSchema } from './common-schemas.ts'
 import { operation } from './operation.ts'
 
 const PAGE_PATTERNS_MAX = 1000
@@ -170,21 +170,18 @@ const routesSchema = z
   })
   .describe('The interest of each node, as known to the responding node.')
 
-const holdersSchema = z
-  .object({
-    nodeId: responderSchema,
-    filter: z.string(),
-    holders: z.array(
-      z.object({
-        nodeId: z.string(),
-        self: z.boolean(),
-        members: z.number(),
-        certain: z.boolean(),
-        falsePositiveRate: rateSchema,
-      }),
-    ),
-  })
-  .describe('The nodes that subscribe to the given filter.')
+const holdersSchema = responseSchema('The nodes that subscribe to the given filter.', {
+  filter: z.string(),
+  holders: z.array(
+    z.object({
+      nodeId: z.string(),
+      self: z.boolean(),
+      members: z.number(),
+      certain: z.boolean(),
+      falsePositiveRate: rateSchema,
+    }),
+  ),
+})
 
 const explainQuerySchema = z.strictObject({
   topic: z.string().max(TEXT_MAX).describe('A topic name.'),

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { ruleName, RULES_MAX } from '../schema-values.ts'
-import { coverageShape, responderSchema } from './common-schemas.ts'
+import { coverageShape, responseSchema } from './common-schemas.ts'
 import { operation } from './operation.ts'
 
 const revision = z.number().describe('Number of changes of the list; 0 until one is stored.')
@@ -24,19 +24,16 @@ const rulesHereSchema = z
   })
   .describe('The revision and counters of each worker of the responding node.')
 
-const rulesViewSchema = z
-  .object({
-    nodeId: responderSchema,
-    revision,
-    rules: z.array(countersSchema.extend({ action: z.string(), filters: z.array(z.string()), definition })),
-    pending: z.array(z.string()).describe('Members that are not known to apply this revision.'),
-    warnings: z
-      .array(z.string())
-      .optional()
-      .describe('Parts of schemas that are not enforced, such as unknown keywords.'),
-    ...coverageShape,
-  })
-  .describe('The rules in order, with the totals of all nodes.')
+const rulesViewSchema = responseSchema('The rules in order, with the totals of all nodes.', {
+  revision,
+  rules: z.array(countersSchema.extend({ action: z.string(), filters: z.array(z.string()), definition })),
+  pending: z.array(z.string()).describe('Members that are not known to apply this revision.'),
+  warnings: z
+    .array(z.string())
+    .optional()
+    .describe('Parts of schemas that are not enforced, such as unknown keywords.'),
+  ...coverageShape,
+})
 
 const applyRulesSchema = z.strictObject({
   rules: z.array(definition).max(RULES_MAX),

@@ -14,7 +14,7 @@ import {
   dryRunSchema,
   payloadShape,
   qosSchema,
-  responderSchema,
+  responseSchema,
   timeSchema,
 } from './common-schemas.ts'
 import { operation, type TenantMapping, type WorkerViews } from './operation.ts'
@@ -124,47 +124,42 @@ const sessionPageSchema = z
   })
   .describe('Sessions of the responding node, or of all nodes.')
 
-const sessionDetailsSchema = z
-  .object({
-    nodeId: responderSchema,
-    clientId: z.string(),
-    owner: z
-      .object({
-        nodeId: z.string(),
-        incarnation: z.number(),
-        live: z.boolean().describe('Whether that incarnation of the node is a member now.'),
-        adminUrl: z
-          .string()
-          .nullable()
-          .describe('Admin URL that returns `local`; null if the node is not a member.'),
-        token: z
-          .object({ epoch: z.number(), revision: z.number() })
-          .describe('Fencing token; increases with every change of owner.'),
-        how: z
-          .string()
-          .describe(
-            'How the owner acquired the session: new, reconnect, moved, clean, owner-lost or reclaimed.',
-          ),
-        from: z.string().nullable().describe('The previous owner, if it was another node.'),
-        sinceMs: z.number().describe('When the session was last claimed, Unix time in milliseconds.'),
-        expiryIntervalSeconds: z.number().describe('Session expiry interval, as last recorded.'),
-        recordBytes: z
-          .number()
-          .describe('Size of the key and value of its record in the coordination store.'),
-      })
-      .nullable()
-      .describe('The owner according to the coordination store; null if there is none.'),
-    local: localSessionSchema.nullable().describe('Details of the session, if the responding node holds it.'),
-    connection: connectionSchema.optional(),
-    will: willSchema.optional(),
-    contents: sessionContentsSchema
-      .optional()
-      .describe(
-        `The first ${limits.shownSubscriptionsMax} subscriptions and up to ${limits.shownMessagesMax} messages of each kind, if the responding node holds the session; \`local\` has the totals.`,
-      ),
-    silent: silentWorkersSchema,
-  })
-  .describe('A session on any node.')
+const sessionDetailsSchema = responseSchema('A session on any node.', {
+  clientId: z.string(),
+  owner: z
+    .object({
+      nodeId: z.string(),
+      incarnation: z.number(),
+      live: z.boolean().describe('Whether that incarnation of the node is a member now.'),
+      adminUrl: z
+        .string()
+        .nullable()
+        .describe('Admin URL that returns `local`; null if the node is not a member.'),
+      token: z
+        .object({ epoch: z.number(), revision: z.number() })
+        .describe('Fencing token; increases with every change of owner.'),
+      how: z
+        .string()
+        .describe(
+          'How the owner acquired the session: new, reconnect, moved, clean, owner-lost or reclaimed.',
+        ),
+      from: z.string().nullable().describe('The previous owner, if it was another node.'),
+      sinceMs: z.number().describe('When the session was last claimed, Unix time in milliseconds.'),
+      expiryIntervalSeconds: z.number().describe('Session expiry interval, as last recorded.'),
+      recordBytes: z.number().describe('Size of the key and value of its record in the coordination store.'),
+    })
+    .nullable()
+    .describe('The owner according to the coordination store; null if there is none.'),
+  local: localSessionSchema.nullable().describe('Details of the session, if the responding node holds it.'),
+  connection: connectionSchema.optional(),
+  will: willSchema.optional(),
+  contents: sessionContentsSchema
+    .optional()
+    .describe(
+      `The first ${limits.shownSubscriptionsMax} subscriptions and up to ${limits.shownMessagesMax} messages of each kind, if the responding node holds the session; \`local\` has the totals.`,
+    ),
+  silent: silentWorkersSchema,
+})
 
 export const sessionsQuerySchema = z.strictObject({
   prefix: z.string().max(limits.clientIdBytesMax).default('').describe('Only client ids with this prefix.'),
@@ -196,26 +191,20 @@ const subscribersQuerySchema = z.strictObject({
   next: sessionsQuerySchema.shape.next,
 })
 
-const subscribersSchema = z
-  .object({
-    nodeId: responderSchema,
-    subscribers: z.array(
-      z.object({
-        clientId: z.string(),
-        nodeId: z
-          .string()
-          .optional()
-          .describe('The owner of the session; absent in the listing of one node.'),
-        filter: z.string().describe('As subscribed, including any $share/GROUP/ prefix.'),
-        qos: qosSchema,
-        connected: z.boolean(),
-        denied: z.boolean().describe('Whether the ACL keeps the client from reading the topic.'),
-      }),
-    ),
-    next: sessionPageSchema.shape.next,
-    ...z.object(coverageShape).partial().shape,
-  })
-  .describe('The subscriptions that match a topic.')
+const subscribersSchema = responseSchema('The subscriptions that match a topic.', {
+  subscribers: z.array(
+    z.object({
+      clientId: z.string(),
+      nodeId: z.string().optional().describe('The owner of the session; absent in the listing of one node.'),
+      filter: z.string().describe('As subscribed, including any $share/GROUP/ prefix.'),
+      qos: qosSchema,
+      connected: z.boolean(),
+      denied: z.boolean().describe('Whether the ACL keeps the client from reading the topic.'),
+    }),
+  ),
+  next: sessionPageSchema.shape.next,
+  ...z.object(coverageShape).partial().shape,
+})
 
 const deletionSchema = sessionPathSchema.extend({ dryRun: dryRunSchema })
 const unsubscriptionSchema = deletionSchema.extend({

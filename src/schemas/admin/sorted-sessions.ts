@@ -1,7 +1,7 @@
 /** The sorted session listing. A page begins after a given session, so members keep no cursor and each returns at most one page. */
 import { z } from 'zod'
 import { fullClientId, fullName, localClientId, localName } from '../../../core/directory/tenant-names.ts'
-import { coverageShape, responderSchema, totals } from './common-schemas.ts'
+import { coverageShape, responseSchema, totals } from './common-schemas.ts'
 import { operation } from './operation.ts'
 import { localSessionSchema, sessionsQuerySchema, type LocalSessionView } from './sessions.ts'
 
@@ -18,15 +18,12 @@ const querySchema = sessionsQuerySchema.omit({ all: true, next: true }).extend({
     .describe('The queued or dropped value of that session, whichever is sorted by.'),
 })
 
-const pageSchema = z
-  .object({
-    nodeId: responderSchema,
-    sessions: z.array(localSessionSchema),
-    total: z.number().describe('Sessions that match the filters.'),
-    offset: z.number().describe('Matching sessions that precede this page.'),
-    ...coverageShape,
-  })
-  .describe('A page of sorted sessions.')
+const pageSchema = responseSchema('A page of sorted sessions.', {
+  sessions: z.array(localSessionSchema),
+  total: z.number().describe('Sessions that match the filters.'),
+  offset: z.number().describe('Matching sessions that precede this page.'),
+  ...coverageShape,
+})
 
 export type SortedSessionsQuery = z.output<typeof querySchema>
 export type SortedSessionsView = z.output<typeof pageSchema>

@@ -1,40 +1,37 @@
 import { z } from 'zod'
-import { coverageShape, responderSchema } from './common-schemas.ts'
+import { coverageShape, responseSchema } from './common-schemas.ts'
 import { operation, type WorkerViews } from './operation.ts'
 
-const statsSchema = z
-  .object({
-    nodeId: responderSchema,
-    nodes: z
-      .array(
-        z.object({
-          nodeId: z.string(),
-          cpuPercent: z.number().describe('Sum over the workers; 100 is one core.'),
-          memoryBytes: z.number().describe('Resident memory, summed over the workers.'),
-          eventLoopDelayMs: z.number().describe('The longest delay of any worker.'),
-          received: z.number().describe('Messages per second from clients.'),
-          sent: z.number().describe('Messages per second to clients.'),
-        }),
-      )
-      .describe('Each node during the last interval.'),
-    intervalMs: z.number(),
-    history: z
-      .object({
-        received: z.array(z.number()),
-        sent: z.array(z.number()),
-        dropped: z.array(z.number()),
-        connections: z
-          .array(z.number())
-          .optional()
-          .describe('Absent while a node runs a release before 0.4.0.'),
-        propagationMs: z
-          .array(z.number().nullable())
-          .describe('99th percentile of the subscription propagation time; null if no subscription changed.'),
-      })
-      .describe('All nodes together, one value per interval, oldest first. Rates are messages per second.'),
-    ...coverageShape,
-  })
-  .describe('Resource use, and the history of message rates and connections.')
+const statsSchema = responseSchema('Resource use, and the history of message rates and connections.', {
+  nodes: z
+    .array(
+      z.object({
+        nodeId: z.string(),
+        cpuPercent: z.number().describe('Sum over the workers; 100 is one core.'),
+        memoryBytes: z.number().describe('Resident memory, summed over the workers.'),
+        eventLoopDelayMs: z.number().describe('The longest delay of any worker.'),
+        received: z.number().describe('Messages per second from clients.'),
+        sent: z.number().describe('Messages per second to clients.'),
+      }),
+    )
+    .describe('Each node during the last interval.'),
+  intervalMs: z.number(),
+  history: z
+    .object({
+      received: z.array(z.number()),
+      sent: z.array(z.number()),
+      dropped: z.array(z.number()),
+      connections: z
+        .array(z.number())
+        .optional()
+        .describe('Absent while a node runs a release before 0.4.0.'),
+      propagationMs: z
+        .array(z.number().nullable())
+        .describe('99th percentile of the subscription propagation time; null if no subscription changed.'),
+    })
+    .describe('All nodes together, one value per interval, oldest first. Rates are messages per second.'),
+  ...coverageShape,
+})
 
 const backupSchema = z.object({
   process: z.string().describe('Member id and incarnation.'),

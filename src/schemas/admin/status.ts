@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { responderSchema, timeSchema, totals } from './common-schemas.ts'
+import { responderSchema, responseSchema, timeSchema, totals } from './common-schemas.ts'
 import { mergedMetrics } from './merged-metrics.ts'
 import { operation, type WorkerViews } from './operation.ts'
 
@@ -198,18 +198,15 @@ const nodeStatusSchema = z
   })
   .describe('Readiness and cluster status.')
 
-const callerSchema = z
-  .object({
-    nodeId: responderSchema,
-    name: z
-      .string()
-      .describe(
-        'Name of the token: admin.token for the unnamed token, loopback if no token is required. For a JWT, the name in it.',
-      ),
-    role: z.enum(['viewer', 'operator']).describe('A viewer has read-only access.'),
-    subject: z.string().optional().describe('The claim sub, if the caller sent a JWT.'),
-  })
-  .describe('The caller.')
+const callerSchema = responseSchema('The caller.', {
+  name: z
+    .string()
+    .describe(
+      'Name of the token: admin.token for the unnamed token, loopback if no token is required. For a JWT, the name in it.',
+    ),
+  role: z.enum(['viewer', 'operator']).describe('A viewer has read-only access.'),
+  subject: z.string().optional().describe('The claim sub, if the caller sent a JWT.'),
+})
 
 export type CallerView = z.output<typeof callerSchema>
 export type ClusterStatusView = z.output<typeof clusterStatusSchema>

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { limits } from '../../../core/limits.ts'
-import { coverageShape, payloadShape, responderSchema } from './common-schemas.ts'
+import { coverageShape, payloadShape, responseSchema } from './common-schemas.ts'
 import { operation, type WorkerViews } from './operation.ts'
 
 export const PREVIEW_BYTES = 80
@@ -21,9 +21,9 @@ const querySchema = z.strictObject({
     .describe(`This topic gets ${limits.shownPayloadBytesMax} bytes of payload instead of ${PREVIEW_BYTES}.`),
 })
 
-const topicsSchema = z
-  .object({
-    nodeId: responderSchema,
+const topicsSchema = responseSchema(
+  'The latest message of each topic. Sampling starts with the first request and ends 15 s after the last.',
+  {
     topics: z.array(
       z.object({
         topic: z.string(),
@@ -38,10 +38,8 @@ const topicsSchema = z
     more: z.boolean().describe('True if further topics did not fit; use a narrower filter.'),
     skipped: z.boolean().describe('True if the rate was too high to sample every message.'),
     ...coverageShape,
-  })
-  .describe(
-    'The latest message of each topic. Sampling starts with the first request and ends 15 s after the last.',
-  )
+  },
+)
 
 export type TopicsView = z.output<typeof topicsSchema>
 export type TopicsQuery = z.output<typeof querySchema>
