@@ -1,4 +1,5 @@
-import type { HistogramMetric, Metric, NumberMetric } from '../../core/ports/operator/node-status.ts'
+import { counter, gauge } from '../../core/metric-builders.ts'
+import type { HistogramMetric, Metric } from '../../core/ports/operator/node-status.ts'
 import type { NodeStatusSource } from '../schemas/admin/node-status.ts'
 import { LoopDelay } from './loop-delay.ts'
 
@@ -70,23 +71,12 @@ function valueText(value: number): string {
   return Number.isFinite(value) || Number.isNaN(value) ? String(value) : value > 0 ? '+Inf' : '-Inf'
 }
 
-function processMetrics(loopDelay: LoopDelay): NumberMetric[] {
-  const gauge = (name: string, help: string, read: () => number): NumberMetric => ({
-    name,
-    help,
-    type: 'gauge',
-    read,
-  })
+function processMetrics(loopDelay: LoopDelay): Metric[] {
   return [
-    {
-      name: 'process_cpu_seconds_total',
-      help: 'CPU time used by the process, in seconds.',
-      type: 'counter',
-      read: () => {
-        const { user, system } = process.cpuUsage()
-        return (user + system) / 1e6
-      },
-    },
+    counter('process_cpu_seconds', 'CPU time used by the process, in seconds.', () => {
+      const { user, system } = process.cpuUsage()
+      return (user + system) / 1e6
+    }),
     gauge('process_resident_memory_bytes', 'Resident memory of the process.', () =>
       process.memoryUsage.rss(),
     ),

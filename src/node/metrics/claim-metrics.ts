@@ -1,8 +1,6 @@
 import type { ClaimStats } from '../../../coordination/claims/claim-stats.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
-import { metricBuilders } from '../../../core/metric-builders.ts'
-
-const { counter } = metricBuilders('claims_')
+import { counter, counters, gauge } from '../../../core/metric-builders.ts'
 
 const REFUSAL_CAUSES: Readonly<Record<keyof ClaimStats['refused'], string>> = {
   unavailable: 'the coordination store did not respond or was just replaced, or too many claims were waiting',
@@ -18,41 +16,44 @@ const REFUSAL_CAUSES: Readonly<Record<keyof ClaimStats['refused'], string>> = {
 export function claimMetrics(stats: Readonly<ClaimStats>): Metric[] {
   const refused = Object.keys(stats.refused) as (keyof ClaimStats['refused'])[]
   return [
-    counter('started', 'Session claims that required a call to the coordination store.', () => stats.claims),
-    counter('succeeded', 'Claims that made this node the owner.', () => stats.claimed),
+    counter(
+      'claims_started',
+      'Session claims that required a call to the coordination store.',
+      () => stats.claims,
+    ),
+    counter('claims_succeeded', 'Claims that made this node the owner.', () => stats.claimed),
     ...refused.map(reason =>
       counter(
-        `refused_${reason.replaceAll('-', '_')}`,
+        `claims_refused_${reason.replaceAll('-', '_')}`,
         `Session claims refused because ${REFUSAL_CAUSES[reason]}.`,
         () => stats.refused[reason],
       ),
     ),
-    counter('races_lost', 'Claim attempts that lost a race with another node.', () => stats.racesLost),
-    counter(
-      'sessions_lost',
-      'Sessions whose state was discarded because their owner is down (sessions.onOwnerLost: fresh).',
-      () => stats.sessionsLost,
+    ...counters(() => stats, {
+      racesLost: ['claims_races_lost', 'Claim attempts that lost a race with another node.'],
+      sessionsLost: [
+        'claims_sessions_lost',
+        'Sessions whose state was discarded because their owner is down (sessions.onOwnerLost: fresh).',
+      ],
+      batches: ['claims_batches', 'Batches of claims sent to the coordination store.'],
+      batchedOperations: ['claims_batched_operations', 'Operations in claim batches.'],
+      fullBatches: ['claims_batches_full', 'Claim batches that reached the maximum size.'],
+      unknownBatches: ['claims_batches_unknown', 'Claim batches whose outcome is unknown.'],
+      writes: ['claims_keys_written', 'Keys put or deleted by claim batches.'],
+      bytesWritten: ['claims_written_bytes', 'Bytes of keys and values written by claim batches.'],
+    }),
+    gauge(
+      'kept_will_bytes',
+      'Bytes of will messages that this node stores in the coordination store.',
+      () => stats.keptWillBytes,
     ),
-    counter('batches', 'Batches of claims sent to the coordination store.', () => stats.batches),
-    counter('batched_operations', 'Operations in claim batches.', () => stats.batchedOperations),
-    counter('batches_full', 'Claim batches that reached the maximum size.', () => stats.fullBatches),
-    counter('batches_unknown', 'Claim batches whose outcome is unknown.', () => stats.unknownBatches),
-    counter('keys_written', 'Keys put or deleted by claim batches.', () => stats.writes),
-    counter('written_bytes', 'Bytes of keys and values written by claim batches.', () => stats.bytesWritten),
-    {
-      name: 'kept_will_bytes',
-      type: 'gauge',
-      help: 'Bytes of will messages that this node stores in the coordination store.',
-      read: () => stats.keptWillBytes,
-    },
-    {
-      name: 'wills_not_kept_total',
-      type: 'counter',
-      help: 'Will messages not stored in the coordination store because they are too large or exceed sessions.storedWillBytesMax.',
-      read: () => stats.willsLeftOut,
-    },
     counter(
-      'rewrites_dropped',
+      'wills_not_kept',
+      'Will messages not stored in the coordination store because they are too large or exceed sessions.storedWillBytesMax.',
+      () => stats.willsLeftOut,
+    ),
+    counter(
+      'claims_rewrites_dropped',
       'Updates of a session expiry interval or will that were not stored because too many were pending.',
       () => stats.rewritesDropped,
     ),

@@ -4,7 +4,7 @@ import type { PeerForwarder } from '../../../routing/forward/peer-forwarder.ts'
 import type { SharedGroups } from '../../../routing/index/shared-groups.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { OfflineNodes } from '../offline-nodes.ts'
-import { counter, gauge } from '../../../core/metric-builders.ts'
+import { counter, counters, gauge } from '../../../core/metric-builders.ts'
 
 /** Metrics of the forward queues and outboxes for other nodes, acceptance latency, and shared-subscription routing. */
 export function forwardQueueMetrics(
@@ -51,27 +51,22 @@ export function forwardQueueMetrics(
       'Peers whose forward queue is full; clients that publish to them at QoS ≥ 1 are paused (backpressure).',
       sum(({ isFull }) => (isFull ? 1 : 0)),
     ),
-    counter(
-      'forward_held_back',
-      'Publications added to a full forward queue, which paused their publishers.',
-      () => stats.heldBack,
-    ),
-    counter(
-      'forward_lateness',
-      'Times a member accepted nothing for routing.acceptTimeoutMs.',
-      () => stats.lateness,
-    ),
-    counter(
-      'forward_debts_taken',
-      'Pending forwards taken over from the outboxes of other nodes when their publisher’s session migrated here.',
-      () => stats.pendingForwardsAdopted,
-    ),
-    counter(
-      'forward_debts_left',
-      'Sessions that migrated away with too many pending forwards to transfer; their clients’ next publications may overtake those.',
-      () => stats.pendingForwardsSkipped,
-    ),
-    counter('forward_stored', 'Publications spooled to an outbox.', () => stats.stored),
+    ...counters(() => stats, {
+      heldBack: [
+        'forward_held_back',
+        'Publications added to a full forward queue, which paused their publishers.',
+      ],
+      lateness: ['forward_lateness', 'Times a member accepted nothing for routing.acceptTimeoutMs.'],
+      pendingForwardsAdopted: [
+        'forward_debts_taken',
+        'Pending forwards taken over from the outboxes of other nodes when their publisher’s session migrated here.',
+      ],
+      pendingForwardsSkipped: [
+        'forward_debts_left',
+        'Sessions that migrated away with too many pending forwards to transfer; their clients’ next publications may overtake those.',
+      ],
+      stored: ['forward_stored', 'Publications spooled to an outbox.'],
+    }),
     counter(
       'routing_shared_local',
       'Shared-subscription messages delivered to group members on this node.',

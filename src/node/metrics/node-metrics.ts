@@ -8,7 +8,7 @@ import type { MqttParts } from '../assembly/mqtt-parts.ts'
 import type { RoutingParts } from '../assembly/routing-parts.ts'
 import { claimMetrics } from './claim-metrics.ts'
 import { forwardQueueMetrics } from './forward-queue-metrics.ts'
-import { counter, gauge } from '../../../core/metric-builders.ts'
+import { counter, counters, gauge } from '../../../core/metric-builders.ts'
 import { modeMetrics } from './mode-metrics.ts'
 import { peerLeaseMetrics } from './peer-lease-metrics.ts'
 import { retainedMetrics } from './retained-metrics.ts'
@@ -65,24 +65,23 @@ export function nodeMetrics(
       'Times a publisher on any node was paused because a subscriber on this node had reached its session queue limit.',
       () => mqtt.slow.heldTotal,
     ),
-    counter(
-      'mqtt_publishes_sent',
-      'PUBLISH packets to clients. A message of a durable queue or connector counts on the node that owns its partition, when that node dispatches it; retries and stream reads do not count.',
-      () => stats.publishesSent,
-    ),
-    counter('mqtt_received_bytes', 'Bytes from clients.', () => stats.bytesReceived),
-    counter('mqtt_sent_bytes', 'Bytes to clients.', () => stats.bytesSent),
-    counter(
-      'mqtt_sessions_taken_over',
-      'Connections ended by a session takeover on this or another node.',
-      () => stats.sessionsTakenOver,
-    ),
-    counter(
-      'mqtt_takeover_backlogs_discarded',
-      'Closed connections whose QoS 0 messages were discarded while they waited for authorization, a hook or a lookup.',
-      () => stats.detachedInputsDiscarded,
-    ),
-    counter('mqtt_sessions_expired', 'Sessions ended by their expiry interval.', () => stats.sessionsExpired),
+    ...counters(() => stats, {
+      publishesSent: [
+        'mqtt_publishes_sent',
+        'PUBLISH packets to clients. A message of a durable queue or connector counts on the node that owns its partition, when that node dispatches it; retries and stream reads do not count.',
+      ],
+      bytesReceived: ['mqtt_received_bytes', 'Bytes from clients.'],
+      bytesSent: ['mqtt_sent_bytes', 'Bytes to clients.'],
+      sessionsTakenOver: [
+        'mqtt_sessions_taken_over',
+        'Connections ended by a session takeover on this or another node.',
+      ],
+      detachedInputsDiscarded: [
+        'mqtt_takeover_backlogs_discarded',
+        'Closed connections whose QoS 0 messages were discarded while they waited for authorization, a hook or a lookup.',
+      ],
+      sessionsExpired: ['mqtt_sessions_expired', 'Sessions ended by their expiry interval.'],
+    }),
     gauge(
       'mqtt_ended_sessions_messages',
       'Orphaned shared-subscription messages of ended sessions that have not reached another group member yet.',
@@ -94,61 +93,52 @@ export function nodeMetrics(
       'Retained wills that were not delivered, because their client had already published a newer message to the topic.',
       () => stats.willsSuperseded + forwarder.receiverStats.willsSuperseded,
     ),
-    counter(
-      'mqtt_session_tails_late',
-      'Sessions that migrated here and whose old owner did not complete the migration tail in time.',
-      () => stats.tailsLate,
-    ),
-    counter(
-      'mqtt_subscriptions_refused',
-      'Subscriptions refused at sessions.subscriptionsMax, sessions.wildcardLevelsMax or the share of a tenant.',
-      () => stats.subscriptionsOverQuota,
-    ),
-    counter(
-      'mqtt_publishers_slowed',
-      'Times a client was throttled by the rate limits limits.publishesPerSecond or limits.publishBytesPerSecond.',
-      () => stats.publishersSlowed,
-    ),
-    counter(
-      'mqtt_publishes_over_limit',
-      'PUBLISH packets refused with 0x97 Quota exceeded, or dropped at QoS 0, because the client exceeded a publish rate limit.',
-      () => stats.publishesOverLimit,
-    ),
-    counter(
-      'mqtt_publishes_unqueued',
-      'PUBLISH packets addressed to a durable queue that were refused because it was full (0x97) or not declared (0x90).',
-      () => stats.publishesUnqueued,
-    ),
-    counter(
-      'mqtt_publishes_no_space',
-      'QoS 1 and 2 messages refused because this node or a peer was low on disk space or memory.',
-      () => stats.publishesNoSpace,
-    ),
-    counter(
-      'mqtt_publishes_denied',
-      'PUBLISH packets and wills denied by the ACL or the authorization service.',
-      () => stats.publishesDenied,
-    ),
-    counter(
-      'mqtt_authorization_checks',
-      'Publishes, subscriptions and wills that needed the authorization service, because no decision was cached.',
-      () => stats.authorizationChecks,
-    ),
-    counter(
-      'mqtt_authorization_failures',
-      'Checks for which the authorization service gave no decision. Each closes a connection.',
-      () => stats.authorizationFailures,
-    ),
-    counter(
-      'mqtt_dropped_denied',
-      'Queued messages dropped because the ACL no longer allows their client to read them.',
-      () => stats.droppedDenied,
-    ),
-    counter(
-      'mqtt_subacks_unsettled',
-      'SUBACKs sent at the settled barrier before every linked node had confirmed the subscription.',
-      () => stats.subacksUnsettled,
-    ),
+    ...counters(() => stats, {
+      tailsLate: [
+        'mqtt_session_tails_late',
+        'Sessions that migrated here and whose old owner did not complete the migration tail in time.',
+      ],
+      subscriptionsOverQuota: [
+        'mqtt_subscriptions_refused',
+        'Subscriptions refused at sessions.subscriptionsMax, sessions.wildcardLevelsMax or the share of a tenant.',
+      ],
+      publishersSlowed: [
+        'mqtt_publishers_slowed',
+        'Times a client was throttled by the rate limits limits.publishesPerSecond or limits.publishBytesPerSecond.',
+      ],
+      publishesOverLimit: [
+        'mqtt_publishes_over_limit',
+        'PUBLISH packets refused with 0x97 Quota exceeded, or dropped at QoS 0, because the client exceeded a publish rate limit.',
+      ],
+      publishesUnqueued: [
+        'mqtt_publishes_unqueued',
+        'PUBLISH packets addressed to a durable queue that were refused because it was full (0x97) or not declared (0x90).',
+      ],
+      publishesNoSpace: [
+        'mqtt_publishes_no_space',
+        'QoS 1 and 2 messages refused because this node or a peer was low on disk space or memory.',
+      ],
+      publishesDenied: [
+        'mqtt_publishes_denied',
+        'PUBLISH packets and wills denied by the ACL or the authorization service.',
+      ],
+      authorizationChecks: [
+        'mqtt_authorization_checks',
+        'Publishes, subscriptions and wills that needed the authorization service, because no decision was cached.',
+      ],
+      authorizationFailures: [
+        'mqtt_authorization_failures',
+        'Checks for which the authorization service gave no decision. Each closes a connection.',
+      ],
+      droppedDenied: [
+        'mqtt_dropped_denied',
+        'Queued messages dropped because the ACL no longer allows their client to read them.',
+      ],
+      subacksUnsettled: [
+        'mqtt_subacks_unsettled',
+        'SUBACKs sent at the settled barrier before every linked node had confirmed the subscription.',
+      ],
+    }),
     gauge(
       'routing_local_subscriptions',
       'Subscriptions of clients of this node.',
@@ -245,93 +235,54 @@ export function nodeMetrics(
       'Attempts to become leader that the coordination store did not answer.',
       () => coordinator.leadership.stats.campaignsFailed,
     ),
-    counter(
-      'leader_sessions_ended',
-      'Sessions of dead nodes ended by this node as leader.',
-      () => coordinator.duties.stats.sessionsEnded,
-    ),
-    counter(
-      'leader_wills_published',
-      'Wills of dead nodes published by this node as leader, repeats included.',
-      () => coordinator.duties.stats.published,
-    ),
-    counter(
-      'leader_wills_lost',
-      'Wills of dead nodes that were lost because they were too large for the coordination store.',
-      () => coordinator.duties.stats.leftOut,
-    ),
-    counter(
-      'leader_keys_deleted',
-      'Left-over keys of dead nodes deleted by this node as leader.',
-      () => coordinator.duties.stats.keysDeleted,
-    ),
-    counter(
-      'leader_compactions',
-      'Compactions of the coordination store by this node as leader.',
-      () => coordinator.duties.stats.compactions,
-    ),
-    counter(
-      'leader_compactions_failed',
-      'Compactions that failed.',
-      () => coordinator.duties.stats.compactionsFailed,
-    ),
+    ...counters(() => coordinator.duties.stats, {
+      sessionsEnded: ['leader_sessions_ended', 'Sessions of dead nodes ended by this node as leader.'],
+      published: [
+        'leader_wills_published',
+        'Wills of dead nodes published by this node as leader, repeats included.',
+      ],
+      leftOut: [
+        'leader_wills_lost',
+        'Wills of dead nodes that were lost because they were too large for the coordination store.',
+      ],
+      keysDeleted: ['leader_keys_deleted', 'Left-over keys of dead nodes deleted by this node as leader.'],
+      compactions: ['leader_compactions', 'Compactions of the coordination store by this node as leader.'],
+      compactionsFailed: ['leader_compactions_failed', 'Compactions that failed.'],
+    }),
     gauge(
       'cluster_peers_unsynchronized',
       'Peers whose interest is not known here.',
       () => interest.missing.length,
     ),
-    counter('gossip_deltas_sent', 'Interest delta messages published.', () => interest.stats.deltasSent),
-    counter(
-      'gossip_deltas_received',
-      'Interest delta messages of members received.',
-      () => interest.stats.deltasReceived,
-    ),
-    counter(
-      'gossip_changes_applied',
-      'Subscription changes of other nodes applied.',
-      () => interest.stats.changesApplied,
-    ),
-    counter(
-      'gossip_gaps',
-      'Interest deltas that arrived while an earlier one was missing.',
-      () => interest.stats.gaps,
-    ),
-    counter(
-      'gossip_deltas_streamed',
-      'Interest delta messages sent to a peer by stream.',
-      () => interest.stats.deltasStreamed,
-    ),
-    counter(
-      'gossip_deltas_relayed',
-      'Interest delta messages sent to a peer through relaying workers.',
-      () => interest.stats.deltasRelayed,
-    ),
-    counter(
-      'gossip_relay_retries',
-      'Relayed deltas that were not acknowledged in time and were sent again directly.',
-      () => interest.stats.relayRetries,
-    ),
-    counter(
-      'gossip_repairs_sent',
-      'Interest repairs sent to peers, including initial synchronization.',
-      () => interest.stats.repairsSent,
-    ),
-    counter('gossip_repair_bytes_sent', 'Bytes of repairs sent.', () => interest.stats.repairBytesSent),
-    counter(
-      'gossip_repairs_received',
-      'Interest repairs received and verified, including initial synchronization.',
-      () => interest.stats.repairsReceived,
-    ),
-    counter(
-      'gossip_segments_received',
-      'Segments of bloom filters received in repairs.',
-      () => interest.stats.segmentsReceived,
-    ),
-    counter(
-      'gossip_flooded',
-      'Interest messages dropped because a member exceeded the rate limit; its link is closed.',
-      () => interest.stats.flooded,
-    ),
+    ...counters(() => interest.stats, {
+      deltasSent: ['gossip_deltas_sent', 'Interest delta messages published.'],
+      deltasReceived: ['gossip_deltas_received', 'Interest delta messages of members received.'],
+      changesApplied: ['gossip_changes_applied', 'Subscription changes of other nodes applied.'],
+      gaps: ['gossip_gaps', 'Interest deltas that arrived while an earlier one was missing.'],
+      deltasStreamed: ['gossip_deltas_streamed', 'Interest delta messages sent to a peer by stream.'],
+      deltasRelayed: [
+        'gossip_deltas_relayed',
+        'Interest delta messages sent to a peer through relaying workers.',
+      ],
+      relayRetries: [
+        'gossip_relay_retries',
+        'Relayed deltas that were not acknowledged in time and were sent again directly.',
+      ],
+      repairsSent: [
+        'gossip_repairs_sent',
+        'Interest repairs sent to peers, including initial synchronization.',
+      ],
+      repairBytesSent: ['gossip_repair_bytes_sent', 'Bytes of repairs sent.'],
+      repairsReceived: [
+        'gossip_repairs_received',
+        'Interest repairs received and verified, including initial synchronization.',
+      ],
+      segmentsReceived: ['gossip_segments_received', 'Segments of bloom filters received in repairs.'],
+      flooded: [
+        'gossip_flooded',
+        'Interest messages dropped because a member exceeded the rate limit; its link is closed.',
+      ],
+    }),
     {
       type: 'histogram',
       name: 'gossip_spread_seconds',

@@ -5,7 +5,7 @@ import { storeCalls, storeFailures } from '../../../coordination/store/store-sta
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import { metricBuilders } from '../../../core/metric-builders.ts'
 
-const { counter, gauge } = metricBuilders('coordination_store_')
+const { counter, counters, gauge } = metricBuilders('coordination_store_')
 
 const BREAKER_STATES = { closed: 0, 'half-open': 1, open: 2 } as const
 
@@ -44,20 +44,14 @@ export function storeMetrics({ stats, breaker, refusal }: StoreGuard, size: Stor
       '1 while the coordination store is reachable but rejects requests (permission denied, wrong password, out of space); /ready gives the reason.',
       () => (refusal.reason === undefined ? 0 : 1),
     ),
-    counter(
-      'watch_resets',
-      'Times a watch lost continuity and its keys were reloaded.',
-      () => stats.watchResets,
-    ),
-    counter('puts', 'Keys this node wrote.', () => stats.puts),
-    counter('deletes', 'Keys this node deleted.', () => stats.deletes),
-    counter('put_bytes', 'Bytes of keys and values this node wrote.', () => stats.putBytes),
-    counter('session_puts', 'Session records this node wrote.', () => stats.sessionPuts),
-    counter(
-      'session_put_bytes',
-      'Bytes of session records this node wrote, keys included.',
-      () => stats.sessionPutBytes,
-    ),
+    ...counters(() => stats, {
+      watchResets: ['watch_resets', 'Times a watch lost continuity and its keys were reloaded.'],
+      puts: ['puts', 'Keys this node wrote.'],
+      deletes: ['deletes', 'Keys this node deleted.'],
+      putBytes: ['put_bytes', 'Bytes of keys and values this node wrote.'],
+      sessionPuts: ['session_puts', 'Session records this node wrote.'],
+      sessionPutBytes: ['session_put_bytes', 'Bytes of session records this node wrote, keys included.'],
+    }),
     gauge(
       'size_bytes',
       'Size of the coordination store on disk in bytes, including history; 0 until first reported.',
