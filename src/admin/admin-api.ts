@@ -1,6 +1,7 @@
 /** Serves the operations that src/schemas/admin declares. */
 import type { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { NodeControl } from '../schemas/admin/node-control.ts'
 import type { NodeStatusSource } from '../schemas/admin/node-status.ts'
 import {
   requiredFields,
@@ -10,6 +11,7 @@ import {
   type Plain,
   type ViewOf,
 } from '../schemas/admin/operation.ts'
+import type { RoutingControl } from '../schemas/admin/routing-control.ts'
 import { askMembersAs, type AskMembers } from './ask-members.ts'
 import type { Caller } from './callers.ts'
 import type { SendToMember } from './member-proxy.ts'
@@ -22,6 +24,13 @@ declare module 'fastify' {
     readonly role?: Operation['role']
     readonly operation?: Operation
   }
+}
+
+/** The ports that most groups of routes use. A group extends this with those of its own feature. */
+export interface NodePorts {
+  readonly source: NodeStatusSource
+  readonly control: NodeControl
+  readonly routing: RoutingControl
 }
 
 interface MemberRequest {

@@ -12,10 +12,8 @@ import { addRecoveryRoutes } from './routes/recovery-routes.ts'
 import { addRoutingRoutes } from './routes/routing-routes.ts'
 import { addRuleRoutes } from './routes/rule-routes.ts'
 import { addSessionRoutes } from './routes/session-routes.ts'
-import { addSortedSessionRoutes } from './routes/sorted-session-routes.ts'
 import { addStatsRoutes } from './routes/stats-routes.ts'
 import { addStatusRoutes } from './routes/status-routes.ts'
-import { addSubscriptionRoutes } from './routes/subscription-routes.ts'
 import { addTopicRoutes } from './routes/topic-routes.ts'
 import { addTraceRoutes } from './routes/trace-routes.ts'
 
@@ -29,8 +27,6 @@ export const ROUTES = [
   addModeRoutes,
   addRecoveryRoutes,
   addSessionRoutes,
-  addSubscriptionRoutes,
-  addSortedSessionRoutes,
   addHistoryRoutes,
   addBanRoutes,
   addRoutingRoutes,

@@ -4,10 +4,8 @@ import type { LeaderCensus } from '../../../core/ports/operator/node-control.ts'
 import type { Rebalancing } from '../../../core/ports/operator/rebalancing.ts'
 import { clusterOps } from '../../schemas/admin/cluster.ts'
 import { drainOps } from '../../schemas/admin/drain.ts'
-import type { NodeControl } from '../../schemas/admin/node-control.ts'
-import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
 import { rebalanceOps } from '../../schemas/admin/rebalance.ts'
-import type { AdminApi } from '../admin-api.ts'
+import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { refuse } from '../admin-error.ts'
 
 const DRAIN_REFUSALS = {
@@ -23,9 +21,7 @@ const FORGET_REFUSALS = {
   unknown: 'the cluster does not know that node, and this node stores nothing for it; check the node id',
 } as const
 
-interface Ports {
-  readonly source: NodeStatusSource
-  readonly control: NodeControl
+interface Ports extends NodePorts {
   readonly rebalancing: Rebalancing
   readonly etcdStatus?: () => Promise<ManagedEtcdStatus>
 }

@@ -156,7 +156,7 @@ function isVersion(stored: QueueDeclaration | undefined, id?: string | null, rev
     : id === stored.id && revision === (stored.revision ?? 0)
 }
 
-export type ConnectorDeclaration = QueueDeclaration & { readonly connector: ConnectorDefinition }
+type ConnectorDeclaration = QueueDeclaration & { readonly connector: ConnectorDefinition }
 
 function isConnector(declaration: QueueDeclaration): declaration is ConnectorDeclaration {
   return declaration.connector !== undefined

@@ -2,7 +2,7 @@ import type { ManagedEtcdStatus } from '../../../core/ports/managed-etcd.ts'
 import type { QueueControl } from '../../../core/ports/queues.ts'
 import { unconsumedQueues } from '../../../core/queues/unconsumed.ts'
 import { clusterWarnings } from '../../health/cluster-warnings.ts'
-import { healthOps, type HealthReport } from '../../schemas/admin/health.ts'
+import { healthOps } from '../../schemas/admin/health.ts'
 import { queueOps } from '../../schemas/admin/queues.ts'
 import type { AdminApi } from '../admin-api.ts'
 import type { AskMembers } from '../ask-members.ts'
@@ -19,8 +19,9 @@ export function addHealthRoutes(api: AdminApi, ports: Ports): void {
   api.serve(healthOps, {
     here: () => ownReport(ports),
     async show(_, { ask }) {
-      const [{ reports, silent }, connectors, unconsumed, etcd] = await Promise.all([
-        collectReports(ask),
+      const [{ views: reports, silent }, connectors, unconsumed, etcd] = await Promise.all([
+        // Asks every node over the mesh, which does not need etcd.
+        ask(healthOps.here, {}),
         surveyConnectors(ports.queues, ask),
         findUnconsumed(ports.queues, ask),
         // This fails only for unusable certificate files, which the node's report names.
@@ -40,12 +41,6 @@ export function addHealthRoutes(api: AdminApi, ports: Ports): void {
       }
     },
   })
-}
-
-/** Asks every node over the mesh, which does not need etcd. */
-async function collectReports(ask: AskMembers): Promise<{ reports: HealthReport[]; silent: string[] }> {
-  const { views, silent } = await ask(healthOps.here, {})
-  return { reports: views, silent }
 }
 
 async function findUnconsumed(queues: QueueControl, ask: AskMembers): Promise<string[]> {

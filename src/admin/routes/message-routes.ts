@@ -2,8 +2,7 @@ import { isUtf8 } from 'node:buffer'
 import type { FastifyReply } from 'fastify'
 import type { MessageControl, PublishOutcome } from '../../../core/ports/operator/message-control.ts'
 import { messageOps } from '../../schemas/admin/messages.ts'
-import type { RoutingControl } from '../../schemas/admin/routing-control.ts'
-import type { AdminApi } from '../admin-api.ts'
+import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { checkTopic, refuse } from '../admin-error.ts'
 import { refusePage } from '../cluster-listing.ts'
 import type { AdminErrorCode } from '../error-codes.ts'
@@ -34,8 +33,7 @@ const REFUSALS: Readonly<
 
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
 
-interface Ports {
-  readonly routing: RoutingControl
+interface Ports extends NodePorts {
   readonly messages: MessageControl
 }
 

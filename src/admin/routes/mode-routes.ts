@@ -1,8 +1,6 @@
 import type { ModeRefusal, SubscriptionMode } from '../../../core/ports/subscription-mode.ts'
 import { modeOps, totalLoad } from '../../schemas/admin/mode.ts'
-import type { NodeControl } from '../../schemas/admin/node-control.ts'
-import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
-import type { AdminApi, ClusterRequest } from '../admin-api.ts'
+import type { AdminApi, ClusterRequest, NodePorts } from '../admin-api.ts'
 import { refuse } from '../admin-error.ts'
 import { estimateSwitch, type SwitchEstimate } from '../mode-estimate.ts'
 
@@ -16,12 +14,7 @@ const ADVICE = {
   joining: 'retry when the node is ready',
 } as const
 
-interface Ports {
-  readonly source: NodeStatusSource
-  readonly control: NodeControl
-}
-
-export function addModeRoutes(api: AdminApi, { source, control }: Ports): void {
+export function addModeRoutes(api: AdminApi, { source, control }: NodePorts): void {
   async function estimateOf(to: SubscriptionMode, { ask }: ClusterRequest): Promise<SwitchEstimate> {
     const { members, gone = [] } = source.clusterStatus()
     const failingOver = members.filter(({ standIn }) => standIn !== undefined)

@@ -1,9 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { QueueControl } from '../../../core/ports/queues.ts'
-import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
 import { queueOps, queueUpdateSchema, type QueueView } from '../../schemas/admin/queues.ts'
 import { queueSchema } from '../../schemas/queue-schema.ts'
-import type { AdminApi } from '../admin-api.ts'
+import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { refuse, refuseIssues } from '../admin-error.ts'
 import type { AskMembers } from '../ask-members.ts'
 import { isComplete, messageViewOf, overflowOf, sumOf, unreportedPartitions, viewOf } from './queue-views.ts'
@@ -40,8 +39,7 @@ const REFUSALS = {
   ],
 } as const
 
-interface Ports {
-  readonly source: NodeStatusSource
+interface Ports extends NodePorts {
   readonly queues: QueueControl
 }
 

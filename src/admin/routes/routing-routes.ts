@@ -4,13 +4,12 @@ import type { QoS } from '../../../core/qos.ts'
 import { queueBase, queueNameOf, queuePrefix, routedFilters } from '../../../core/queues/queue-names.ts'
 import { isPartitionRoute } from '../../../core/queues/queue-partitions.ts'
 import { topicMatches } from '../../../core/topic.ts'
-import type { Explanation, RoutingControl } from '../../schemas/admin/routing-control.ts'
+import type { Explanation } from '../../schemas/admin/routing-control.ts'
 import { routingOps } from '../../schemas/admin/routing.ts'
-import type { AdminApi } from '../admin-api.ts'
+import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { checkTopic } from '../admin-error.ts'
 
-interface Ports {
-  readonly routing: RoutingControl
+interface Ports extends NodePorts {
   readonly queues: QueueControl
   readonly rules?: RuleControl | undefined
 }

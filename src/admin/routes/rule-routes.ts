@@ -9,9 +9,8 @@ import type {
 } from '../../../core/ports/rules.ts'
 import { actionOf, rulesSchema } from '../../rules/pipeline/rule-schema.ts'
 import { totals } from '../../schemas/admin/common-schemas.ts'
-import type { RoutingControl } from '../../schemas/admin/routing-control.ts'
 import { ruleOps } from '../../schemas/admin/rules.ts'
-import type { AdminApi } from '../admin-api.ts'
+import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { checkTopic, refuse, refuseIssues } from '../admin-error.ts'
 import type { AskMembers } from '../ask-members.ts'
 
@@ -22,8 +21,7 @@ const REFUSALS = {
   unknown: 'RULE_UNKNOWN',
 } as const
 
-interface Ports {
-  readonly routing: RoutingControl
+interface Ports extends NodePorts {
   readonly rules?: RuleControl | undefined
 }
 

@@ -1,15 +1,20 @@
 import { limits } from '../../../core/limits.ts'
 import type { RemovalRefusal, SessionRemoval } from '../../../core/ports/operator/client-control.ts'
-import type { NodeControl, SessionDetails, SessionMessage } from '../../schemas/admin/node-control.ts'
-import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
+import { subscriptionFault } from '../../../core/subscription-template.ts'
+import type { SessionDetails, SessionMessage } from '../../schemas/admin/node-control.ts'
 import type { InputOf, Operation, ViewOf } from '../../schemas/admin/operation.ts'
-import type { RoutingControl } from '../../schemas/admin/routing-control.ts'
 import { sessionOps } from '../../schemas/admin/sessions.ts'
-import type { AdminApi, ClusterRequest, Handler } from '../admin-api.ts'
+import {
+  mergeSorted,
+  sortedSessionOps,
+  type SortedSessionsQuery,
+} from '../../schemas/admin/sorted-sessions.ts'
+import { subscriptionOps } from '../../schemas/admin/subscriptions.ts'
+import type { AdminApi, ClusterRequest, Handler, NodePorts } from '../admin-api.ts'
 import { checkTopic, refuse } from '../admin-error.ts'
-import { relayError } from '../ask-members.ts'
+import { adminNodes, relayError } from '../ask-members.ts'
 import type { Caller } from '../callers.ts'
-import { clusterPage, refusePage } from '../cluster-listing.ts'
+import { clusterPage, failedNodes, refusePage } from '../cluster-listing.ts'
 import type { AdminErrorCode } from '../error-codes.ts'
 import { validTarget } from './client-address.ts'
 import { payloadView } from './payload-view.ts'
@@ -17,7 +22,7 @@ import { payloadView } from './payload-view.ts'
 /** Maximum length of a topic or filter shown in a session's contents; longer ones are truncated. */
 const TOPIC_LENGTH_MAX = 1024
 
-export const REFUSALS: Readonly<Record<RemovalRefusal, readonly [code: AdminErrorCode, message: string]>> = {
+const REFUSALS: Readonly<Record<RemovalRefusal, readonly [code: AdminErrorCode, message: string]>> = {
   'no-session': ['SESSION_UNKNOWN', 'no session has that client id'],
   'no-subscription': ['SUBSCRIPTION_UNKNOWN', 'the session has no subscription with exactly that filter'],
   internal: ['BAD_REQUEST', 'that session belongs to a queue, a connector or the embedding program'],
@@ -27,13 +32,7 @@ export const REFUSALS: Readonly<Record<RemovalRefusal, readonly [code: AdminErro
   ],
 }
 
-interface Ports {
-  readonly source: NodeStatusSource
-  readonly control: NodeControl
-  readonly routing: RoutingControl
-}
-
-export function addSessionRoutes(api: AdminApi, { source, control, routing }: Ports): void {
+export function addSessionRoutes(api: AdminApi, { source, control, routing }: NodePorts): void {
   const { clients } = control
   const show: Handler<typeof sessionOps.show> = async ({ clientId }, { caller }) =>
     detailsView(await control.session(clientId), caller)
@@ -50,9 +49,7 @@ export function addSessionRoutes(api: AdminApi, { source, control, routing }: Po
   }
   api.serve(sessionOps, {
     list(input, { ask }) {
-      const { next, all, connected, ...query } = input
-      if (query.address !== undefined)
-        query.address = validTarget({ by: 'address', value: query.address }).value
+      const { next, all, connected, ...query } = withValidAddress(input)
       if (all === true) return clusterPage(sessionOps.list, input, source.clusterStatus(), ask)
       const page = next === undefined ? control.sessions({ ...query, connected }) : control.moreSessions(next)
       return page === undefined ? refusePage() : { sessions: page.items, next: page.next }
@@ -71,9 +68,59 @@ export function addSessionRoutes(api: AdminApi, { source, control, routing }: Po
       return clusterPage(sessionOps.subscribersHere, query, source.clusterStatus(), ask)
     },
   })
+  api.serve(subscriptionOps, {
+    async subscribe(wanted, request) {
+      checkTopic('filter', subscriptionFault(wanted.filter))
+      if (/\$\{(clientid|username)\}/.test(wanted.filter))
+        refuse('BAD_REQUEST', 'placeholders are filled only in sessions.autoSubscribe; write the name itself')
+      const outcome = await clients.subscribe(wanted)
+      if (outcome === 'unconfirmed')
+        refuse(
+          'MEMBER_SILENT',
+          'the subscription is stored, but a member has not confirmed its route; check grapevine nodes, then repeat the request',
+        )
+      if (typeof outcome === 'string') refuse(...REFUSALS[outcome])
+      if ('refused' in outcome) refuse('SUBSCRIPTION_REFUSED', outcome.refused)
+      return 'owner' in outcome
+        ? askOwner(outcome.owner, subscriptionOps.subscribe, wanted, request)
+        : { ...wanted, ...outcome }
+    },
+  })
+  api.serve(sortedSessionOps, {
+    here: async query => ({ ...(await control.sortedSessions(validQuery(query))), silent: [], outdated: [] }),
+    async list({ node, ...query }, { ask }) {
+      const status = source.clusterStatus()
+      const isWanted = (nodeId: string): boolean => nodeId === (node ?? nodeId)
+      const nodes = adminNodes(status).filter(isWanted)
+      const failed = failedNodes(status).filter(isWanted)
+      if (nodes.length + failed.length === 0) refuse('BAD_REQUEST', `the cluster has no node ${node}`)
+      const { views, silent, outdated } = await ask(sortedSessionOps.here, validQuery(query), nodes)
+      for (const { nodeId, sessions } of views) for (const session of sessions) session.nodeId = nodeId
+      return {
+        ...mergeSorted(views, query),
+        silent: [...new Set([...failed, ...silent, ...views.flatMap(view => view.silent)])],
+        outdated,
+      }
+    },
+  })
 }
 
-export async function askOwner<Op extends Operation>(
+function validQuery(query: SortedSessionsQuery): SortedSessionsQuery {
+  const { sort, after, afterValue } = query
+  if (sort !== 'clientId' && (after === undefined) !== (afterValue === undefined))
+    refuse(
+      'BAD_REQUEST',
+      `give both after and afterValue: the clientId and ${sort} of the previous page's last session`,
+    )
+  return withValidAddress(query)
+}
+
+function withValidAddress<Query extends { address?: string | undefined }>(query: Query): Query {
+  if (query.address === undefined) return query
+  return { ...query, address: validTarget({ by: 'address', value: query.address }).value }
+}
+
+async function askOwner<Op extends Operation>(
   owner: string,
   operation: Op,
   input: InputOf<Op>,

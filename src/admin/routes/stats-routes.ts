@@ -1,11 +1,9 @@
 import type { StatsHistory } from '../../observability/stats-history.ts'
-import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
 import { mergeHistories, statsOps } from '../../schemas/admin/stats.ts'
-import type { AdminApi } from '../admin-api.ts'
+import type { AdminApi, NodePorts } from '../admin-api.ts'
 import type { HistoryBackups } from '../history-backups.ts'
 
-interface Ports {
-  readonly source: NodeStatusSource
+interface Ports extends NodePorts {
   readonly stats: StatsHistory
   readonly historyBackups: HistoryBackups
 }

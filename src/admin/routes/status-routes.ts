@@ -4,9 +4,8 @@ import { checkFindings } from '../../health/health-report.ts'
 import type { WarningKind } from '../../health/warning-kinds.ts'
 import type { HealthReport } from '../../schemas/admin/health.ts'
 import { createMetricsRegistry } from '../../observability/metrics-registry.ts'
-import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
 import { statusOps, type NodeStatusView } from '../../schemas/admin/status.ts'
-import type { AdminApi } from '../admin-api.ts'
+import type { AdminApi, NodePorts } from '../admin-api.ts'
 import type { Callers } from '../callers.ts'
 import { openApiDocument } from '../openapi-document.ts'
 
@@ -18,9 +17,8 @@ export interface StatusWarning {
   readonly detail: string
 }
 
-export interface StatusPorts {
+export interface StatusPorts extends NodePorts {
   readonly callers: Callers
-  readonly source: NodeStatusSource
   readonly warnings?: () => readonly StatusWarning[]
   readonly tlsListeners?: () => NodeStatusView['tlsListeners']
 }

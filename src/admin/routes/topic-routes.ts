@@ -1,7 +1,6 @@
 import { limits } from '../../../core/limits.ts'
 import type { TopicSamples, TopicSampling } from '../../../core/ports/operator/topic-samples.ts'
 import { isSharedFilter } from '../../../core/topic.ts'
-import type { NodeStatusSource } from '../../schemas/admin/node-status.ts'
 import type { RoutingControl } from '../../schemas/admin/routing-control.ts'
 import {
   divideTopics,
@@ -11,7 +10,7 @@ import {
   type TopicsQuery,
   type TopicsView,
 } from '../../schemas/admin/topics.ts'
-import type { AdminApi } from '../admin-api.ts'
+import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { checkTopic } from '../admin-error.ts'
 import { adminNodes } from '../ask-members.ts'
 import type { Caller } from '../callers.ts'
@@ -20,9 +19,7 @@ import { payloadView } from './payload-view.ts'
 /** A response includes at most `limit / TOPICS_PER_RETAINED` stored retained messages, rounded up. */
 const TOPICS_PER_RETAINED = 4
 
-interface Ports {
-  readonly source: NodeStatusSource
-  readonly routing: RoutingControl
+interface Ports extends NodePorts {
   readonly topics: TopicSampling
 }
 

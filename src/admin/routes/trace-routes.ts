@@ -1,14 +1,12 @@
 import type { TraceControl } from '../../../core/ports/tracing.ts'
-import type { RoutingControl } from '../../schemas/admin/routing-control.ts'
 import { traceOps } from '../../schemas/admin/traces.ts'
-import type { AdminApi } from '../admin-api.ts'
+import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { refuse } from '../admin-error.ts'
 import { checkUnsharedFilter } from './topic-routes.ts'
 
 const UNKNOWN = ['TRACE_UNKNOWN', 'this node has no such trace; it may have expired'] as const
 
-interface Ports {
-  readonly routing: RoutingControl
+interface Ports extends NodePorts {
   readonly tracing: TraceControl
 }
 
