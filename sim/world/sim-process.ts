@@ -29,7 +29,7 @@ export async function stopGracefully({ broker }: SimProcess, onStop: 'drain' | '
   await broker.stop()
 }
 
-/** Stops the broker as `RunningNode` does after a fatal error, such as a failed write. */
+/** Stops the broker as `runningNode` does after a fatal error, such as a failed write. */
 export async function stopAfterFailure({ broker, clock }: SimProcess): Promise<void> {
   broker.hasFailed = true
   const isStalled = broker.diskWatchdog.stall !== undefined

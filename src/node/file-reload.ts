@@ -1,80 +1,62 @@
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { errorMessage } from '../../core/errors.ts'
+import type { ReloadResult } from '../schemas/admin/node-settings.ts'
 
-type ConfigChanges = Record<'applied' | 'needsRestart', string[]> & { warnings?: string[] }
-
-interface Reloaded extends Partial<ConfigChanges> {
-  /** Clients whose credentials are no longer valid. */
-  readonly disconnected: number
+/** Reads its files, and returns a function that puts them into effect. */
+interface Reloadable<Result> {
+  reload(): Promise<() => Result>
 }
 
-interface Reloadable {
-  /** Reads the certificates, and returns a function that puts them into effect. */
-  reload(): Promise<() => void>
-}
-
-export interface FileReloadParts {
-  readonly configFile: { reload(): Promise<() => ConfigChanges> } | undefined
+interface FileReloadParts {
+  readonly configFile: Reloadable<Omit<ReloadResult, 'disconnected'>> | undefined
   readonly loadAccess: () => Promise<AccessPolicy>
-  readonly listeners: readonly Reloadable[]
+  /** The users of certificates and keys, in the order in which they are applied. */
+  readonly certificates: readonly Reloadable<void>[]
   readonly tlsEngines: { logChanges(): void }
-  readonly adminJwtKeys: Reloadable
-  readonly webhooks: Reloadable
   /** Applying returns the configuration keys whose files need a restart. */
-  readonly etcd: { reload(): Promise<() => string[]> }
+  readonly etcd: Reloadable<string[]>
   readonly broker: { setAccess(policy: AccessPolicy): number }
   readonly onReloaded: () => void
   readonly logger: Logger
 }
 
 /**
- * Reloads the configuration, users, ACLs and certificates on a running node. They take effect together, or not at all if any file is
- * invalid.
+ * Reloads the configuration, users, ACLs and certificates on a running node. They take effect together; if any file is invalid, the call
+ * rejects and changes nothing. Concurrent calls run in sequence.
  */
-export class FileReload {
-  readonly #parts: FileReloadParts
-  #last: Promise<unknown> = Promise.resolve()
+export type ReloadFiles = () => Promise<ReloadResult>
 
-  constructor(parts: FileReloadParts) {
-    this.#parts = parts
-  }
-
-  /** If a file is invalid, rejects and changes nothing. Concurrent calls run in sequence. */
-  run(): Promise<Reloaded> {
-    const run = this.#last.then(() => this.#run())
-    this.#last = run.catch(() => undefined)
+export function fileReloader(parts: FileReloadParts): ReloadFiles {
+  let last: Promise<unknown> = Promise.resolve()
+  return () => {
+    const run = last.then(() => reload(parts))
+    last = run.catch(() => undefined)
     return run
   }
+}
 
-  async #run(): Promise<Reloaded> {
-    const { configFile, loadAccess, listeners, tlsEngines, adminJwtKeys, webhooks, etcd, broker, logger } =
-      this.#parts
-    try {
-      const [policy, applyConfig, applyEtcd, ...certificates] = await Promise.all([
-        loadAccess(),
-        configFile?.reload(),
-        etcd.reload(),
-        adminJwtKeys.reload(),
-        webhooks.reload(),
-        ...listeners.map(listener => listener.reload()),
-      ])
-      for (const apply of certificates) apply()
-      tlsEngines.logChanges()
-      const reloaded = { ...applyConfig?.(), disconnected: broker.setAccess(policy) }
-      for (const key of applyEtcd()) reloaded.needsRestart = [...new Set(reloaded.needsRestart).add(key)]
-      this.#parts.onReloaded()
-      logger.info('reloaded users, ACLs and certificates', { event: 'reload.complete', ...reloaded })
-      return reloaded
-    } catch (error) {
-      logger.error(
-        'reload failed; the previous limits, admin tokens, users, ACLs and certificates stay in effect',
-        {
-          event: 'reload.failed',
-          error: errorMessage(error),
-        },
-      )
-      throw error
-    }
+async function reload(parts: FileReloadParts): Promise<ReloadResult> {
+  const { configFile, loadAccess, certificates, tlsEngines, etcd, broker, logger } = parts
+  try {
+    const [policy, applyConfig, applyEtcd, ...applyCertificates] = await Promise.all([
+      loadAccess(),
+      configFile?.reload(),
+      etcd.reload(),
+      ...certificates.map(user => user.reload()),
+    ])
+    for (const apply of applyCertificates) apply()
+    tlsEngines.logChanges()
+    const reloaded = { ...applyConfig?.(), disconnected: broker.setAccess(policy) }
+    for (const key of applyEtcd()) reloaded.needsRestart = [...new Set(reloaded.needsRestart).add(key)]
+    parts.onReloaded()
+    logger.info('reloaded users, ACLs and certificates', { event: 'reload.complete', ...reloaded })
+    return reloaded
+  } catch (error) {
+    logger.error(
+      'reload failed; the previous limits, admin tokens, users, ACLs and certificates stay in effect',
+      { event: 'reload.failed', error: errorMessage(error) },
+    )
+    throw error
   }
 }

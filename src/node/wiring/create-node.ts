@@ -5,9 +5,8 @@
 import { flushCompileCache } from 'node:module'
 import { fenceEarlierIncarnations } from '../../../coordination/peer-leases/operator-fence.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
-import { createAdminServer } from '../../admin/admin-server.ts'
+import { createAdminServer, type AdminServerOptions } from '../../admin/admin-server.ts'
 import { Callers } from '../../admin/callers.ts'
-import type { StatusWarning } from '../../admin/routes/status-routes.ts'
 import { givenSources } from '../../config/listener-rules.ts'
 import { withCurrentNames } from '../../config/renamed-keys.ts'
 import type { NodeConfig } from '../../config/schema.ts'
@@ -25,10 +24,10 @@ import { keepingAlive } from '../../system/keep-alive.ts'
 import { SystemRandom } from '../../system/system-random.ts'
 import { CrashHistory } from '../crash-history.ts'
 import { claimDataDir, crashFile, saveJoinedName, setDiscardsReplica } from '../data-dir.ts'
-import { FileReload } from '../file-reload.ts'
+import { fileReloader, type ReloadFiles } from '../file-reload.ts'
 import { STALLED_CLOSE_MS } from '../broker-node.ts'
 import type { GrapevineNode } from '../grapevine-node.ts'
-import { RunningNode } from '../running-node.ts'
+import { runningNode } from '../running-node.ts'
 import { AdminCertificate } from './admin-certificate.ts'
 import { CertificateMonitor } from './certificate-monitor.ts'
 import { CERTIFICATE_POLL_MS, CertificateWatcher } from './certificate-watcher.ts'
@@ -56,7 +55,6 @@ import { openDirectory } from './open-directory.ts'
 import { checkTlsEngine, TlsEngines } from './tls-engines.ts'
 import { brokerClock } from './tune-process.ts'
 import { UserStores } from './user-stores.ts'
-import type { UserControl } from '../../../core/ports/operator/users.ts'
 
 /**
  * Starts a node. Resolves when it has joined its cluster and is listening; `whenReady` resolves when it serves clients. Rejects with a
@@ -136,35 +134,34 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
       watchers: watchCertificates(startup, opened, certificate, tlsEngines),
       queues: broker.features.queues,
     })
-    const files = new FileReload({
+    const adminJwtKeys = {
+      async reload() {
+        const reloaded = await loadAdminJwtVerifier(config, ports, adminKeyCache)
+        return () => (callers.verifyJwt = reloaded)
+      },
+    }
+    const reload = fileReloader({
       configFile,
       loadAccess: readAccess,
-      listeners: [...listeners, certificate, expiry],
+      certificates: [adminJwtKeys, webhooks, ...listeners, certificate, expiry],
       tlsEngines,
-      adminJwtKeys: {
-        async reload() {
-          const reloaded = await loadAdminJwtVerifier(config, ports, adminKeyCache)
-          return () => (callers.verifyJwt = reloaded)
-        },
-      },
-      webhooks,
       etcd,
       broker,
       onReloaded: () => published?.onReloaded(configFile?.last),
       logger,
     })
-    const warnings = await watchWarnings(
-      startup,
-      broker,
-      etcd,
-      expiry,
-      modeDrift,
-      crashes,
-      membership.isTrial,
-    )
-    const adminParts = { files, callers, users, warnings, tlsEngines, certificate }
+    const { isTrial } = membership
+    const warnings = await watchWarnings(startup, broker, etcd, expiry, modeDrift, crashes, isTrial)
+    const adminParts = {
+      reload,
+      callers,
+      users,
+      warnings,
+      tlsListeners: () => tlsEngines.status(),
+      certificate,
+    }
     const adminUrl = await openAdmin(startup, storage, membership, opened, adminParts)
-    const node = await joinCluster(startup, membership, opened, files, crashes, adminUrl)
+    const node = await joinCluster(startup, membership, opened, reload, crashes, adminUrl)
     published?.start(settings => broker.coordinator.presence.describe({ settings }), configFile?.last)
     return node
   } catch (error) {
@@ -218,22 +215,16 @@ function watchCertificates(
   })
 }
 
-interface AdminParts {
-  readonly files: FileReload
-  readonly callers: Callers
-  readonly users: UserControl
-  readonly warnings: () => StatusWarning[]
-  readonly tlsEngines: TlsEngines
-  readonly certificate: AdminCertificate
-}
-
 /** Opens the admin server and its backup service, and returns the server's URL, which is empty if it does not listen. */
 async function openAdmin(
   startup: Startup,
   { disk, integrity: { scrubber } }: NodeStorage,
   { coordination: { coordinationStore }, identity: { nodeId, configuredId } }: NodeMembership,
   { broker, directory }: OpenBroker,
-  { files, callers, users, warnings, tlsEngines, certificate }: AdminParts,
+  parts: Pick<
+    AdminServerOptions,
+    'reload' | 'callers' | 'users' | 'warnings' | 'tlsListeners' | 'certificate'
+  >,
 ): Promise<string> {
   const { config, components, ports, closers } = startup
   const { worker, siblings } = components
@@ -244,19 +235,14 @@ async function openAdmin(
     await backup.joinWorkers(worker.workers, configuredId ?? nodeId, siblings.directory)
   const admin = await createAdminServer({
     ...config.admin,
-    callers,
-    certificate,
-    reload: () => files.run(),
+    ...parts,
     recovery: {
       backup: pauseMs => backup.take(pauseMs),
       fence: () => fenceEarlierIncarnations(coordinationStore, new CoordinationKeys(config.node.cluster)),
     },
     etcdStatus: () => managedEtcdStatus(config, ports),
-    users,
     ...broker.features,
     source: broker,
-    warnings,
-    tlsListeners: () => tlsEngines.status(),
     control: broker.control,
     rebalancing: broker.control.rebalancing,
     routing: broker.routing,
@@ -279,7 +265,7 @@ async function joinCluster(
   { config, ports: { clock, logger }, closers }: Startup,
   { identity }: NodeMembership,
   { broker, mesh, replication, events, messaging, listeners }: OpenBroker,
-  files: FileReload,
+  reload: ReloadFiles,
   crashes: CrashHistory,
   adminUrl: string,
 ): Promise<GrapevineNode> {
@@ -301,7 +287,7 @@ async function joinCluster(
   })
   events.start()
   const addresses = { nodeId, mqttAddress, listeners: urls, adminUrl }
-  return new RunningNode(broker, { files, messaging, events }, addresses, fault => {
+  return runningNode(broker, { reload, messaging, events }, addresses, fault => {
     if (fault !== undefined) crashes.markFailed()
     const isStalled = fault !== undefined && broker.diskWatchdog.stall !== undefined
     return keepingAlive(closers.closeAll(isStalled ? () => pause(clock, STALLED_CLOSE_MS) : undefined))
