@@ -7,7 +7,7 @@ import { toHttpsUrl, toHttpUrl } from '../../src/config/host-port.ts'
 import { parseQuantity, quantityForms, type Unit } from '../../src/config/quantity.ts'
 import { AdminClient } from './admin-client.ts'
 import { UsageError } from '../errors.ts'
-import { JSON_OPTION, TEXT } from '../common-options.ts'
+import { JSON_OPTION, TEXT } from '../define-command.ts'
 import { io } from '../io.ts'
 
 /** Options shared by the admin commands. */

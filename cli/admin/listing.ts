@@ -1,5 +1,5 @@
 /** The parts that commands with paginated listings share. */
-import { TEXT } from '../common-options.ts'
+import { TEXT } from '../define-command.ts'
 import { withProgress } from '../waiting.ts'
 import type { AdminClient } from './admin-client.ts'
 import { wholeNumber } from './admin-options.ts'

@@ -4,9 +4,7 @@ import { wholeNumber } from '../admin/admin-options.ts'
 import { say, UsageError } from '../errors.ts'
 import { benchFleet } from './bench-fleet.ts'
 import { untilInterrupted } from '../process-handlers.ts'
-import { TEXT } from '../common-options.ts'
-import { defineCommand } from '../define-command.ts'
-import { withLists } from '../list-options.ts'
+import { defineCommand, TEXT, toggle, withLists } from '../define-command.ts'
 
 /** Default of `--sessions`: one worker's share of a cluster with ten million clients. */
 const FLEET_SESSIONS = '125000'
@@ -58,11 +56,7 @@ export const benchCommand = defineCommand({
       })
       .option('duration', { ...TEXT, describe: 'age only: length of the run, such as 7d (default: 1h)' })
       .option('svg', { ...TEXT, describe: 'age only: file for a small plot' })
-      .option('list', {
-        type: 'boolean',
-        default: false,
-        describe: 'list the scenarios, with their default sizes and the flags that they take',
-      })
+      .option('list', toggle('list the scenarios, with their default sizes and the flags that they take'))
       .option('seconds', { ...TEXT, default: '3', describe: 'measured time of one run' })
       .option('repeat', {
         ...TEXT,

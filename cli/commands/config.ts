@@ -12,9 +12,8 @@ import { GrapevineError } from '../../core/errors.ts'
 import { addConfigFlags, configSources } from '../config-flags.ts'
 import { COMMAND_MISSING, say } from '../errors.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
-import { CONFIG_OPTION, JSON_OPTION } from '../common-options.ts'
+import { CONFIG_OPTION, defineCommand, JSON_OPTION, requiredText } from '../define-command.ts'
 import { printResult } from '../print-result.ts'
-import { defineCommand } from '../define-command.ts'
 import { commandLogger } from '../command-logger.ts'
 import { io, print, setExitCode } from '../io.ts'
 
@@ -22,11 +21,7 @@ const checkCommand = defineCommand({
   command: 'check <file>',
   describe: 'Validate a configuration file and the files it refers to, listing every error',
   builder: (yargs, isHelpWanted) =>
-    withCommon(yargs, isHelpWanted).positional('file', {
-      type: 'string',
-      demandOption: true,
-      describe: 'configuration file (YAML)',
-    }),
+    withCommon(yargs, isHelpWanted).positional('file', requiredText('configuration file (YAML)')),
   handler: async argv => {
     try {
       const { config, origins } = await loadConfig(configSources(argv.file, argv))
@@ -64,8 +59,7 @@ const printCommand = defineCommand({
 const fromMosquittoCommand = defineCommand({
   command: 'from-mosquitto <file>',
   describe: 'Convert a mosquitto.conf to YAML; fails if the result would allow more access than Mosquitto',
-  builder: yargs =>
-    yargs.positional('file', { type: 'string', demandOption: true, describe: 'a mosquitto.conf' }),
+  builder: yargs => yargs.positional('file', requiredText('a mosquitto.conf')),
   handler: async ({ file }) => {
     const { readConf } = await import('../../src/config/mosquitto/conf-files.ts')
     const { convertConf } = await import('../../src/config/mosquitto/convert.ts')

@@ -10,8 +10,7 @@ import { addConfigFlags, configSources } from '../config-flags.ts'
 import { progressBar } from '../progress-bar.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
 import { withProgress } from '../waiting.ts'
-import { CONFIG_OPTION, TEXT } from '../common-options.ts'
-import { defineCommand } from '../define-command.ts'
+import { CONFIG_OPTION, defineCommand, requiredText, TEXT, toggle } from '../define-command.ts'
 import { commandLogger } from '../command-logger.ts'
 import { print } from '../io.ts'
 
@@ -24,16 +23,11 @@ export const migrateCommand = defineCommand({
   describe: 'Convert the data directory of a stopped node from the embedded store to the configured etcd',
   builder: yargs =>
     addConfigOptions(yargs)
-      .option('dry-run', {
-        type: 'boolean',
-        default: false,
-        describe: 'check for conflicts, but migrate nothing',
-      })
-      .option('discard-conflicts', {
-        type: 'boolean',
-        default: false,
-        describe: "if the cluster has a session or queue of the same name, keep it and discard this node's",
-      }),
+      .option('dry-run', toggle('check for conflicts, but migrate nothing'))
+      .option(
+        'discard-conflicts',
+        toggle("if the cluster has a session or queue of the same name, keep it and discard this node's"),
+      ),
   handler: async argv => {
     const { config } = await withStoredNodeId(await loadConfig(configSources(argv.config, argv)))
     const { migrate } = await import('../../src/data-tools/migrate.ts')
@@ -54,27 +48,25 @@ export const restoreCommand = defineCommand({
   describe: 'Restore a backup into the empty data directory of a stopped node',
   builder: yargs =>
     addConfigOptions(yargs)
-      .positional('file', {
-        type: 'string',
-        demandOption: true,
-        describe: 'a file written by grapevine backup, or a directory written by grapevine backup --all',
-      })
-      .option('discard-replica', {
-        type: 'boolean',
-        default: false,
-        describe: 'restore even if another node holds a replica of this one; its newer data is then lost',
-      })
+      .positional(
+        'file',
+        requiredText('a file written by grapevine backup, or a directory written by grapevine backup --all'),
+      )
+      .option(
+        'discard-replica',
+        toggle('restore even if another node holds a replica of this one; its newer data is then lost'),
+      )
       .option('skip', {
         ...TEXT,
         describe:
           'restore nothing, but let the restored cluster start without the data of the node with this id',
       })
-      .option('trial', {
-        type: 'boolean',
-        default: false,
-        describe:
+      .option(
+        'trial',
+        toggle(
           'try the backup without disturbing production: connectors and webhooks stay stopped, and etcd must be a scratch one',
-      }),
+        ),
+      ),
   handler: async argv => {
     const { config, origins } = await loadConfig(configSources(argv.config, argv))
     const logger = commandLogger(config.log)

@@ -7,9 +7,8 @@ import { devPresets, planNodes, planRegions, shortFlags } from '../dev/dev-plan.
 import { openDevRoot } from '../dev/dev-root.ts'
 import { checkPortsFree } from '../dev/port-check.ts'
 import { runMesh } from '../dev/run-mesh.ts'
-import { defineCommand } from '../define-command.ts'
+import { defineCommand, TEXT, toggle } from '../define-command.ts'
 import { UsageError } from '../errors.ts'
-import { TEXT } from '../common-options.ts'
 import { io, setExitCode } from '../io.ts'
 
 const NODES_MAX = 64
@@ -54,7 +53,7 @@ export const devCommand = defineCommand({
         defaultDescription: '1',
         describe: 'number of linked clusters, each with --nodes nodes',
       })
-      .option('fresh', { type: 'boolean', default: false, describe: 'delete the data of earlier runs' })
+      .option('fresh', toggle('delete the data of earlier runs'))
   },
   handler: async argv => {
     const count = countOf('nodes', argv.nodes, NODES_MAX)

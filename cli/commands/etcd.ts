@@ -8,7 +8,7 @@ import { loadConfig } from '../../src/config/load-config.ts'
 import type { NodeConfig } from '../../src/config/schema.ts'
 import type { MemberRequest } from '../../src/managed-etcd/member-directory.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
-import { CONFIG_OPTION, JSON_OPTION, TEXT } from '../common-options.ts'
+import { CONFIG_OPTION, JSON_OPTION, requiredText, TEXT, toggle } from '../define-command.ts'
 import { addHiddenConfigFlags, configSources } from '../config-flags.ts'
 import { COMMAND_MISSING, UsageError } from '../errors.ts'
 import { printResult } from '../print-result.ts'
@@ -24,15 +24,12 @@ interface ConfigArguments {
   readonly config?: string | undefined
 }
 
-const required = (describe: string) => ({ type: 'string', demandOption: true, describe }) as const
-const flag = (describe: string) => ({ type: 'boolean', default: false, describe }) as const
-
 type Subcommand<Arguments = object> = CommandModule<object, ConfigArguments & Arguments>
 
 const certsCommand: Subcommand<{ dir: string }> = {
   command: 'certs <dir>',
   describe: 'Create a CA and the certificates of all nodes; existing ones are kept',
-  builder: yargs => addConfigOptions(yargs).positional('dir', required('the directory for the files')),
+  builder: yargs => addConfigOptions(yargs).positional('dir', requiredText('the directory for the files')),
   handler: async argv => {
     const voters = votersOf((await managedConfig(argv)).coordination.etcd)
     const { createCertificates } = await import('../../src/managed-etcd/create-certificates.ts')
@@ -50,11 +47,11 @@ const initCommand: Subcommand<{ force: boolean; empty: boolean }> = {
     addConfigOptions(yargs)
       .option(
         'force',
-        flag(
+        toggle(
           'replace an etcd whose quorum is permanently lost with a new one that has its settings; the lost voters must be wiped or off for good',
         ),
       )
-      .option('empty', flag('with --force: do not recover the settings from the voters’ disks')),
+      .option('empty', toggle('with --force: do not recover the settings from the voters’ disks')),
   handler: async argv => {
     if (argv.empty && !argv.force) throw new UsageError('--empty requires --force')
     if (!argv.force) return submit(argv, 'init', 'creates the etcd cluster')
@@ -78,7 +75,7 @@ const initCommand: Subcommand<{ force: boolean; empty: boolean }> = {
 const joinCommand: Subcommand<{ force: boolean }> = {
   command: 'join',
   describe: "Set this voter's etcd data aside, and join the other voters as a new member",
-  builder: yargs => addConfigOptions(yargs).option('force', flag('confirm that the data is set aside')),
+  builder: yargs => addConfigOptions(yargs).option('force', toggle('confirm that the data is set aside')),
   handler: async argv => {
     if (!argv.force)
       throw new UsageError(
@@ -91,7 +88,7 @@ const joinCommand: Subcommand<{ force: boolean }> = {
 const removeCommand: Subcommand<{ voter: string }> = {
   command: 'remove <voter>',
   describe: 'Remove the etcd member of a node that is permanently lost or no longer a voter',
-  builder: yargs => addConfigOptions(yargs).positional('voter', required('the node id')),
+  builder: yargs => addConfigOptions(yargs).positional('voter', requiredText('the node id')),
   handler: async argv => {
     const config = await managedConfig(argv)
     const { removeMember } = await import('../../src/managed-etcd/operator-commands.ts')
@@ -129,7 +126,10 @@ const copyCommand: Subcommand<{ from: string }> = {
   command: 'copy',
   describe: 'Copy the settings of a stopped cluster from its old etcd to a new one, managed or external',
   builder: yargs =>
-    addConfigOptions(yargs).option('from', { ...TEXT, ...required('configuration file with the old etcd') }),
+    addConfigOptions(yargs).option('from', {
+      ...TEXT,
+      ...requiredText('configuration file with the old etcd'),
+    }),
   handler: async argv => {
     const { config } = await loadConfig(configSources(argv.config, argv))
     const { config: from } = await loadConfig(configSources(argv.from, {}))

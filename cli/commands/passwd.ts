@@ -6,7 +6,7 @@ import { formatVerifier, makeVerifier, SCRAM_ITERATIONS_MIN } from '../../src/au
 import { changeUser } from '../../src/auth/user-file.ts'
 import { UsageError } from '../errors.ts'
 import { readPassword } from '../read-password.ts'
-import { defineCommand } from '../define-command.ts'
+import { defineCommand, requiredText, toggle } from '../define-command.ts'
 import { print } from '../io.ts'
 
 export const passwdCommand = defineCommand({
@@ -14,18 +14,13 @@ export const passwdCommand = defineCommand({
   describe: 'Add a user to a password file, change the password, or remove the user',
   builder: yargs =>
     yargs
-      .positional('file', {
-        type: 'string',
-        demandOption: true,
-        describe: 'auth.passwordFile or, with --scram, auth.scram.file; created if missing',
-      })
-      .positional('user', { type: 'string', demandOption: true, describe: 'user name' })
-      .option('delete', { type: 'boolean', default: false, describe: 'remove the user' })
-      .option('scram', {
-        type: 'boolean',
-        default: false,
-        describe: 'write a verifier for the authentication method SCRAM-SHA-256',
-      })
+      .positional(
+        'file',
+        requiredText('auth.passwordFile or, with --scram, auth.scram.file; created if missing'),
+      )
+      .positional('user', requiredText('user name'))
+      .option('delete', toggle('remove the user'))
+      .option('scram', toggle('write a verifier for the authentication method SCRAM-SHA-256'))
       .epilogue('The password is prompted for on a terminal, and otherwise read from standard input.'),
   handler: async ({ file, user, scram, delete: isDeletion }) => {
     if (isDeletion) {

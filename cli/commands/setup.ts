@@ -3,12 +3,10 @@ import { resolve } from 'node:path'
 import type { Argv } from 'yargs'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
-import { TEXT } from '../common-options.ts'
+import { defineCommand, LIST, requiredText, TEXT, toggle, withLists } from '../define-command.ts'
 import { configFlags } from '../config-flags.ts'
-import { defineCommand } from '../define-command.ts'
 import { UsageError } from '../errors.ts'
 import { print } from '../io.ts'
-import { LIST, withLists } from '../list-options.ts'
 import { afterInit, afterJoin } from '../setup/next-steps.ts'
 import type { SetupOptions } from '../setup/node-plan.ts'
 import { parseTlsName } from '../setup/tls-names.ts'
@@ -62,11 +60,7 @@ export const joinCommand = defineCommand({
         ...TEXT,
         describe: "copy of a running node's node.yaml, whose settings and admin tokens this node takes",
       })
-      .option('renew', {
-        type: 'boolean',
-        default: false,
-        describe: 'only renew the certificates of the node in <dir>',
-      }),
+      .option('renew', toggle('only renew the certificates of the node in <dir>')),
   handler: async argv => {
     const options = {
       ...setupOptions(argv),
@@ -101,11 +95,7 @@ async function renew(options: SetupOptions): Promise<void> {
 
 function addNodeOptions<T>(yargs: Argv<T>) {
   return withLists(yargs, ['tls-san'])
-    .positional('dir', {
-      type: 'string',
-      demandOption: true,
-      describe: 'new or empty directory for the configuration and keys',
-    })
+    .positional('dir', requiredText('new or empty directory for the configuration and keys'))
     .options(KEY_OPTIONS)
     .option('tls-san', {
       ...LIST,

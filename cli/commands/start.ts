@@ -14,8 +14,7 @@ import { nodeLine } from '../views/node-line.ts'
 import { runNode } from '../run-node.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
 import { withEtcdMember } from '../with-etcd-member.ts'
-import { CONFIG_OPTION } from '../common-options.ts'
-import { defineCommand } from '../define-command.ts'
+import { CONFIG_OPTION, defineCommand } from '../define-command.ts'
 import { print, setExitCode } from '../io.ts'
 
 export const startCommand = defineCommand({

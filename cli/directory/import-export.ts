@@ -18,11 +18,10 @@ import type { ImportedRecords } from '../../src/auth/import/imported-records.ts'
 import { assertWithinTenants } from '../../src/auth/tenants/tenant-constraints.ts'
 import type { AdminClient } from '../admin/admin-client.ts'
 import { adminClient, type AdminArguments } from '../admin/admin-options.ts'
-import { TEXT } from '../common-options.ts'
+import { LIST, TEXT, toggle, withLists } from '../define-command.ts'
 import { say, UsageError } from '../errors.ts'
 import { printResult } from '../print-result.ts'
 import { progressBar } from '../progress-bar.ts'
-import { LIST, withLists } from '../list-options.ts'
 import { IMPORT_FORMATS, readImport, type ImportSource } from './read-import.ts'
 import { fetchRecords, recordName, reportConfirmation } from './record-requests.ts'
 import { print } from '../io.ts'
@@ -50,12 +49,8 @@ export function addImportOptions(yargs: Argv<AdminArguments>): Argv<ImportArgume
     .option('hash', { choices: ['bcrypt', 'sha256'] as const, describe: 'password hash algorithm (emqx)' })
     .option('salt-position', { choices: ['prefix', 'suffix'] as const, describe: 'for --hash sha256' })
     .option('role', { ...LIST, describe: 'give every imported user this role' })
-    .option('overwrite', { type: 'boolean', default: false, describe: 'replace existing users and roles' })
-    .option('dry-run', {
-      type: 'boolean',
-      default: false,
-      describe: 'validate and report, but write nothing',
-    })
+    .option('overwrite', toggle('replace existing users and roles'))
+    .option('dry-run', toggle('validate and report, but write nothing'))
 }
 
 /** Prints JSON with one record per line. */

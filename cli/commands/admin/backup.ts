@@ -4,12 +4,11 @@ import { counted } from '../../../core/plural.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { backUpCluster } from '../../backup/cluster-backup.ts'
 import { saveBackup } from '../../backup/save-backup.ts'
-import { TEXT } from '../../common-options.ts'
+import { defineCommand, requiredText, TEXT, toggle, type ArgumentsOf } from '../../define-command.ts'
 import { say, UsageError } from '../../errors.ts'
 import { progressBar } from '../../progress-bar.ts'
 import { printResult } from '../../print-result.ts'
 import { mebibytes } from '../../views/table.ts'
-import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
 import { recoveryOps } from '../../../src/schemas/admin/recovery.ts'
 
 type BackupArguments = ArgumentsOf<typeof backupCommand>
@@ -19,12 +18,8 @@ export const backupCommand = defineCommand({
   describe: 'Save a consistent backup of the running node at --admin, or with --all of its whole cluster',
   builder: yargs =>
     addAdminOptions(yargs)
-      .positional('file', {
-        type: 'string',
-        demandOption: true,
-        describe: 'the file to create; with --all, the directory',
-      })
-      .option('all', { type: 'boolean', default: false, describe: 'back up every node of the cluster' })
+      .positional('file', requiredText('the file to create; with --all, the directory'))
+      .option('all', toggle('back up every node of the cluster'))
       .option('admin-urls', {
         ...TEXT,
         describe:

@@ -6,9 +6,8 @@ import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/a
 import { UsageError } from '../../errors.ts'
 import { duration } from '../../../core/time-text.ts'
 import { printableName, table } from '../../views/table.ts'
-import { TEXT } from '../../common-options.ts'
+import { defineCommand, TEXT, toggle } from '../../define-command.ts'
 import { printResult } from '../../print-result.ts'
-import { defineCommand } from '../../define-command.ts'
 import { banOps } from '../../../src/schemas/admin/bans.ts'
 import { sessionOps } from '../../../src/schemas/admin/sessions.ts'
 
@@ -41,7 +40,7 @@ export const banCommand = defineCommand({
   builder: yargs =>
     addTarget(yargs)
       .option('for', { ...TEXT, describe: 'duration, such as 90s, 15m, 12h or 7d (default: until lifted)' })
-      .option('lift', { type: 'boolean', default: false, describe: 'lift the ban' }),
+      .option('lift', toggle('lift the ban')),
   handler: async argv => {
     const client = adminClient(argv)
     const target = targetOf(argv)

@@ -10,10 +10,9 @@ import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
 import { say, UsageError } from '../../errors.ts'
 import { renderConnector, renderConnectors } from '../../views/connectors-view.ts'
-import { TEXT } from '../../common-options.ts'
+import { defineCommand, TEXT, type ArgumentsOf } from '../../define-command.ts'
 import { printResult } from '../../print-result.ts'
 import { previewMapping, renderPreviews } from './connector-preview.ts'
-import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
 import { setExitCode } from '../../io.ts'
 
 type ConnectorsArguments = ArgumentsOf<typeof connectorsCommand>

@@ -5,9 +5,8 @@ import { clientOf } from '../../admin/member-clients.ts'
 import { renderDrain, renderDrainProgress } from '../../views/drain-view.ts'
 import { say } from '../../errors.ts'
 import { pollWithProgress } from '../../waiting.ts'
-import { TEXT } from '../../common-options.ts'
+import { defineCommand, TEXT, toggle } from '../../define-command.ts'
 import { printResult } from '../../print-result.ts'
-import { defineCommand } from '../../define-command.ts'
 import { setExitCode } from '../../io.ts'
 
 const RATE_MAX = 1_000_000
@@ -22,16 +21,11 @@ export const drainCommand = defineCommand({
     addAdminOptions(yargs)
       .positional('node', { type: 'string', describe: 'node to drain (default: the one at --admin)' })
       .option('rate', { ...TEXT, default: '100', describe: 'maximum clients to disconnect per second' })
-      .option('force', {
-        type: 'boolean',
-        default: false,
-        describe: 'drain even if no other node is ready; sessions then stay on the disk of this node',
-      })
-      .option('cancel', {
-        type: 'boolean',
-        default: false,
-        describe: 'cancel the drain, so that the node accepts clients again',
-      }),
+      .option(
+        'force',
+        toggle('drain even if no other node is ready; sessions then stay on the disk of this node'),
+      )
+      .option('cancel', toggle('cancel the drain, so that the node accepts clients again')),
   handler: async argv => {
     const ratePerSecond = wholeNumber('rate', argv.rate, 1, RATE_MAX)
     const any = adminClient(argv)

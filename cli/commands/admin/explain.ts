@@ -2,9 +2,8 @@ import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { renderExplanation } from '../../views/explain-view.ts'
 import { UsageError } from '../../errors.ts'
 import { withRemoteGroupMembers } from '../../admin/remote-group-members.ts'
-import { TEXT } from '../../common-options.ts'
+import { defineCommand, operandOf, TEXT } from '../../define-command.ts'
 import { printResult } from '../../print-result.ts'
-import { defineCommand } from '../../define-command.ts'
 import { routingOps } from '../../../src/schemas/admin/routing.ts'
 
 /** Maximum length of percent-encoded query values. It keeps a request below Node.js's limit of 16 KiB for HTTP headers. */
@@ -37,11 +36,10 @@ export const explainCommand = defineCommand({
       }),
   handler: async argv => {
     const client = adminClient(argv)
-    // yargs does not assign arguments after -- to positionals.
-    const topic = argv.topic ?? argv._[1]
+    const topic = operandOf(argv, argv.topic)
     if (topic === undefined)
       throw new UsageError('a topic is required; example: grapevine explain site/7/temperature')
-    const question = { topic: String(topic), qos: argv.qos, publisher: argv.publisher }
+    const question = { topic, qos: argv.qos, publisher: argv.publisher }
     if (isTooLongForQuery(question.topic + question.publisher)) {
       throw new UsageError('the topic is too long for the admin API')
     }

@@ -4,7 +4,7 @@ import { UsageError } from '../../errors.ts'
 import { dateTime } from '../../../core/time-text.ts'
 import { printableName, table } from '../../views/table.ts'
 import { printResult } from '../../print-result.ts'
-import { defineCommand } from '../../define-command.ts'
+import { defineCommand, operandOf } from '../../define-command.ts'
 
 export const historyCommand = defineCommand({
   command: 'history [client]',
@@ -16,11 +16,10 @@ export const historyCommand = defineCommand({
       describe: 'a client id; put it after -- if it begins with a dash',
     }),
   handler: async argv => {
-    // yargs does not assign arguments after -- to positionals.
-    const clientId = argv.client ?? argv._[1]
+    const clientId = operandOf(argv, argv.client)
     if (clientId === undefined)
       throw new UsageError('a client id is required; example: grapevine history sensor-7')
-    const history = await adminClient(argv).call(historyOps.show, { clientId: String(clientId) })
+    const history = await adminClient(argv).call(historyOps.show, { clientId })
     printResult(argv, history, render)
   },
 })

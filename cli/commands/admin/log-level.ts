@@ -2,12 +2,11 @@ import { errorMessage } from '../../../core/errors.ts'
 import { nodeSettingOps, type LogLevelView } from '../../../src/schemas/admin/node-settings.ts'
 import { LOG_LEVEL_SECONDS_MAX, LOG_LEVELS } from '../../../core/ports/logger.ts'
 import { addAdminOptions, adminClient, quantity } from '../../admin/admin-options.ts'
-import { TEXT } from '../../common-options.ts'
+import { defineCommand, TEXT, toggle } from '../../define-command.ts'
 import { UsageError } from '../../errors.ts'
 import { printResult } from '../../print-result.ts'
 import { dateTime } from '../../../core/time-text.ts'
 import { table } from '../../views/table.ts'
-import { defineCommand } from '../../define-command.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
 import { collect, fetchAdminNodes, reportFailure } from '../../admin/member-clients.ts'
 
@@ -18,7 +17,7 @@ export const logLevelCommand = defineCommand({
     addAdminOptions(yargs)
       .positional('level', { type: 'string', choices: LOG_LEVELS })
       .option('for', { ...TEXT, describe: 'return to the previous level after this time, such as 10m' })
-      .option('all', { type: 'boolean', default: false, describe: 'on every node' }),
+      .option('all', toggle('on every node')),
   handler: async argv => {
     const { level } = argv
     const seconds =

@@ -7,7 +7,7 @@ import { renderEstimate } from '../../views/mode-estimate-view.ts'
 import { renderMode, renderModeProgress, renderPastSwitch } from '../../views/mode-view.ts'
 import { pollWithProgress } from '../../waiting.ts'
 import { printResult } from '../../print-result.ts'
-import { defineCommand } from '../../define-command.ts'
+import { defineCommand, toggle } from '../../define-command.ts'
 import { print, setExitCode } from '../../io.ts'
 import { fetchAdminNodes } from '../../admin/member-clients.ts'
 
@@ -20,17 +20,13 @@ export const modeCommand = defineCommand({
     addAdminOptions(yargs)
       .positional('action', { type: 'string', default: 'get', describe: 'get or set' })
       .positional('to', { type: 'string', describe: 'the mode to set: gossip or etcd' })
-      .option('dry-run', {
-        type: 'boolean',
-        default: false,
-        describe:
+      .option(
+        'dry-run',
+        toggle(
           'with set: estimate etcd’s size and write rate, and change nothing; exits with 1 unless they fit',
-      })
-      .option('force', {
-        type: 'boolean',
-        default: false,
-        describe: 'with set etcd: switch even if the dry run’s size limit is exceeded',
-      }),
+        ),
+      )
+      .option('force', toggle('with set etcd: switch even if the dry run’s size limit is exceeded')),
   handler: async argv => {
     const client = adminClient(argv)
     const { action, to } = argv

@@ -3,7 +3,7 @@ import { fetchHealth } from '../../admin/fetch-health.ts'
 import { UsageError } from '../../errors.ts'
 import { renderNodes } from '../../views/nodes-view.ts'
 import { printResult } from '../../print-result.ts'
-import { defineCommand } from '../../define-command.ts'
+import { defineCommand, toggle } from '../../define-command.ts'
 import { clusterOps } from '../../../src/schemas/admin/cluster.ts'
 import { recoveryOps } from '../../../src/schemas/admin/recovery.ts'
 
@@ -18,11 +18,10 @@ export const nodesCommand = defineCommand({
           'forget: make all members discard the messages kept for a permanently lost node; fence: declare that the processes which the members have replaced are no longer running',
       })
       .positional('node', { type: 'string', describe: 'the node to forget' })
-      .option('force', {
-        type: 'boolean',
-        default: false,
-        describe: 'forget the node even if it has an in-sync replica; its sessions are then lost',
-      }),
+      .option(
+        'force',
+        toggle('forget the node even if it has an in-sync replica; its sessions are then lost'),
+      ),
   handler: async argv => {
     const client = adminClient(argv)
     const { action, node, force } = argv

@@ -2,9 +2,8 @@ import { buffer } from 'node:stream/consumers'
 import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
 import { say, UsageError } from '../../errors.ts'
 import { printableName } from '../../views/table.ts'
-import { TEXT } from '../../common-options.ts'
+import { defineCommand, TEXT, toggle } from '../../define-command.ts'
 import { printResult } from '../../print-result.ts'
-import { defineCommand } from '../../define-command.ts'
 import { io } from '../../io.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { messageOps } from '../../../src/schemas/admin/messages.ts'
@@ -20,11 +19,7 @@ export const publishCommand = defineCommand({
         describe: 'the payload; put it after -- if it begins with a dash',
       })
       .option('qos', { ...TEXT, default: '0', describe: '0, 1 or 2' })
-      .option('retain', {
-        type: 'boolean',
-        default: false,
-        describe: 'retain the message; an empty payload deletes the retained message',
-      }),
+      .option('retain', toggle('retain the message; an empty payload deletes the retained message')),
   handler: async argv => {
     const { retain } = argv
     // yargs does not assign arguments after -- to positionals.

@@ -15,10 +15,8 @@ import {
 import { say, UsageError } from '../../errors.ts'
 import { renderRepublish, renderQueue, renderQueues, renderRedrive } from '../../views/queues-view.ts'
 import { counted } from '../../../core/plural.ts'
-import { TEXT } from '../../common-options.ts'
+import { defineCommand, TEXT, withLists } from '../../define-command.ts'
 import { printResult } from '../../print-result.ts'
-import { defineCommand } from '../../define-command.ts'
-import { withLists } from '../../list-options.ts'
 import { setExitCode } from '../../io.ts'
 
 export const queuesCommand = defineCommand({

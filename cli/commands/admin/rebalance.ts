@@ -4,9 +4,8 @@ import { withProgress } from '../../waiting.ts'
 import { Rebalancer } from '../../rebalance/rebalancer.ts'
 import { requestStep, surveyCluster } from '../../rebalance/requests.ts'
 import { renderProgress, renderRebalance } from '../../rebalance/view.ts'
-import { TEXT } from '../../common-options.ts'
+import { defineCommand, TEXT, toggle } from '../../define-command.ts'
 import { printResult } from '../../print-result.ts'
-import { defineCommand } from '../../define-command.ts'
 import { setExitCode } from '../../io.ts'
 
 const RATE_MAX = 1_000_000
@@ -21,7 +20,7 @@ export const rebalanceCommand = defineCommand({
         default: '100',
         describe: 'maximum sessions migrated or clients disconnected per second, in the whole cluster',
       })
-      .option('dry-run', { type: 'boolean', default: false, describe: 'show the plan and change nothing' }),
+      .option('dry-run', toggle('show the plan and change nothing')),
   handler: async argv => {
     const ratePerSecond = wholeNumber('rate', argv.rate, 1, RATE_MAX)
     const isDryRun = argv['dry-run']

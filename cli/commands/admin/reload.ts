@@ -1,7 +1,7 @@
 import { counted } from '../../../core/plural.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { say } from '../../errors.ts'
-import { defineCommand } from '../../define-command.ts'
+import { defineCommand, toggle } from '../../define-command.ts'
 import { print } from '../../io.ts'
 import type { NodesView } from '../../../src/schemas/admin/cluster.ts'
 import { nodeSettingOps, type ReloadedView } from '../../../src/schemas/admin/node-settings.ts'
@@ -13,11 +13,7 @@ export const reloadCommand = defineCommand({
   describe:
     'Reload the limits, log level, admin tokens, users, ACLs and certificates of a node; only clients that lose access are disconnected',
   builder: yargs =>
-    addAdminOptions(yargs).option('all', {
-      type: 'boolean',
-      default: false,
-      describe: 'reload on every node; each reads its own files',
-    }),
+    addAdminOptions(yargs).option('all', toggle('reload on every node; each reads its own files')),
   handler: async argv => {
     const client = adminClient(argv)
     const done = await collect(argv.all ? await reloadAll(client) : [client.call(nodeSettingOps.reload)])

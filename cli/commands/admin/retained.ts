@@ -12,7 +12,7 @@ import { printResult } from '../../print-result.ts'
 import { dateTime } from '../../../core/time-text.ts'
 import { printable, printableName, table } from '../../views/table.ts'
 import { pollWithProgress } from '../../waiting.ts'
-import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
+import { defineCommand, toggle, type ArgumentsOf } from '../../define-command.ts'
 import { setExitCode } from '../../io.ts'
 
 type RetainedArguments = ArgumentsOf<typeof retainedCommand>
@@ -29,7 +29,7 @@ export const retainedCommand = defineCommand({
         type: 'string',
         describe: "a topic filter such as 'site/7/#'; for show, a topic",
       })
-      .option('dry-run', { type: 'boolean', default: false, describe: 'count what delete would remove' })
+      .option('dry-run', toggle('count what delete would remove'))
       .options(LISTING_OPTIONS),
   handler: async (argv): Promise<void> => {
     const client = adminClient(argv)

@@ -5,9 +5,8 @@ import { GrapevineError } from '../../../core/errors.ts'
 import { UsageError } from '../../errors.ts'
 import { renderHolders, renderRoutes } from '../../views/routes-view.ts'
 import { isTooLongForQuery } from './explain.ts'
-import { TEXT } from '../../common-options.ts'
+import { defineCommand, operandOf, TEXT, type ArgumentsOf } from '../../define-command.ts'
 import { printResult } from '../../print-result.ts'
-import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
 
 type RoutesArguments = ArgumentsOf<typeof routesCommand>
 
@@ -28,11 +27,10 @@ export const routesCommand = defineCommand({
       .option('offset', { ...TEXT, default: '0', describe: 'number of filters to skip' }),
   handler: async (argv): Promise<void> => {
     const client = adminClient(argv)
-    // yargs does not assign arguments after -- to positionals.
-    const filter = argv.filter ?? argv._[1]
+    const filter = operandOf(argv, argv.filter)
     if (filter !== undefined) {
-      if (isTooLongForQuery(String(filter))) throw new UsageError('the filter is too long for the admin API')
-      const view = await client.call(routingOps.holders, { filter: String(filter) })
+      if (isTooLongForQuery(filter)) throw new UsageError('the filter is too long for the admin API')
+      const view = await client.call(routingOps.holders, { filter })
       const holders = view.holders.filter(({ nodeId }) => argv.node === undefined || nodeId === argv.node)
       const shown = { ...view, holders }
       printResult(argv, shown, renderHolders)

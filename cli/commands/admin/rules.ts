@@ -8,11 +8,10 @@ import { configSchema } from '../../../src/config/schema.ts'
 import { compileRules } from '../../../src/rules/pipeline/rule-set.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
-import { TEXT } from '../../common-options.ts'
+import { defineCommand, TEXT, type ArgumentsOf } from '../../define-command.ts'
 import { UsageError } from '../../errors.ts'
 import { printResult } from '../../print-result.ts'
 import { renderDryRun, renderRevision, renderRule, renderRules } from '../../views/rules-view.ts'
-import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
 import { io, setExitCode } from '../../io.ts'
 
 type RulesArguments = ArgumentsOf<typeof rulesCommand>

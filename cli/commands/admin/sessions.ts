@@ -14,9 +14,8 @@ import { fetchListing, LISTING_OPTIONS } from '../../admin/listing.ts'
 import { UsageError } from '../../errors.ts'
 import { renderRemoval, renderSession, renderSessions, renderSubscribed } from '../../views/sessions-view.ts'
 import { printableName } from '../../views/table.ts'
-import { TEXT } from '../../common-options.ts'
+import { defineCommand, operandOf, TEXT, toggle, type ArgumentsOf } from '../../define-command.ts'
 import { printResult } from '../../print-result.ts'
-import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
 
 type SessionsArguments = ArgumentsOf<typeof sessionsCommand>
 
@@ -29,25 +28,17 @@ export const sessionsCommand = defineCommand({
     addAdminOptions(yargs)
       .positional('id', { type: 'string', describe: 'a client id; put it after -- if it begins with a dash' })
       .option('prefix', { ...TEXT, describe: 'only client ids with this prefix' })
-      .option('connected', { type: 'boolean', default: false, describe: 'only connected clients' })
-      .option('disconnected', { type: 'boolean', default: false, describe: 'only offline clients' })
-      .option('limited', {
-        type: 'boolean',
-        default: false,
-        describe: 'only clients that exceed a publish rate limit',
-      })
+      .option('connected', toggle('only connected clients'))
+      .option('disconnected', toggle('only offline clients'))
+      .option('limited', toggle('only clients that exceed a publish rate limit'))
       .option('user', { ...TEXT, describe: 'only the sessions of this user, on all nodes' })
       .option('address', {
         ...TEXT,
         describe: 'only clients connected from this IP address or network, on all nodes',
       })
-      .option('all', { type: 'boolean', default: false, describe: 'list the sessions of all nodes' })
+      .option('all', toggle('list the sessions of all nodes'))
       .options(LISTING_OPTIONS)
-      .option('delete', {
-        type: 'boolean',
-        default: false,
-        describe: 'disconnect the client, and discard its subscriptions and messages',
-      })
+      .option('delete', toggle('disconnect the client, and discard its subscriptions and messages'))
       .option('subscribe', {
         ...TEXT,
         describe: 'subscribe the session to this filter; the client is not told',
@@ -57,15 +48,10 @@ export const sessionsCommand = defineCommand({
         ...TEXT,
         describe: 'remove the subscription with this filter; the client is not told',
       })
-      .option('dry-run', {
-        type: 'boolean',
-        default: false,
-        describe: 'show what --delete or --unsubscribe would remove',
-      }),
+      .option('dry-run', toggle('show what --delete or --unsubscribe would remove')),
   handler: async (argv): Promise<void> => {
     const client = adminClient(argv)
-    // yargs does not assign arguments after -- to positionals.
-    const id = argv.id ?? argv._[1]
+    const id = operandOf(argv, argv.id)
     if (argv.subscribe !== undefined)
       return printResult(argv, await subscribe(client, id, argv.subscribe, argv), renderSubscribed)
     if (argv.qos !== undefined) throw new UsageError('--qos needs --subscribe')
@@ -75,7 +61,7 @@ export const sessionsCommand = defineCommand({
     }
     if (argv['dry-run']) throw new UsageError('--dry-run needs --delete or --unsubscribe')
     if (id !== undefined) {
-      const { details, remark } = await lookUp(client, String(id))
+      const { details, remark } = await lookUp(client, id)
       printResult(argv, details, () => renderSession(details, remark, Date.now()))
       return
     }
@@ -110,7 +96,7 @@ function list(client: AdminClient, argv: SessionsArguments): Promise<SessionPage
 
 function subscribe(
   client: AdminClient,
-  clientId: string | number | undefined,
+  clientId: string | undefined,
   filter: string,
   argv: SessionsArguments,
 ): Promise<SubscribedView> {
@@ -123,12 +109,12 @@ function subscribe(
       "--subscribe needs a client id; example: grapevine sessions sensor-7 --subscribe 'site/#'",
     )
   const qos = argv.qos === undefined ? undefined : (wholeNumber('qos', argv.qos, 0, 2) as QoS)
-  return client.call(subscriptionOps.subscribe, { clientId: String(clientId), filter, qos })
+  return client.call(subscriptionOps.subscribe, { clientId, filter, qos })
 }
 
 function remove(
   client: AdminClient,
-  clientId: string | number | undefined,
+  clientId: string | undefined,
   argv: SessionsArguments,
 ): Promise<RemovedView> {
   const { unsubscribe: filter, 'dry-run': dryRun } = argv
@@ -138,7 +124,7 @@ function remove(
     throw new UsageError(
       '--delete and --unsubscribe take one client id and no listing options; example: grapevine sessions sensor-7 --delete',
     )
-  const removal = { clientId: String(clientId), dryRun }
+  const removal = { clientId, dryRun }
   return filter === undefined
     ? client.call(sessionOps.delete, removal)
     : client.call(sessionOps.unsubscribe, { ...removal, filter })

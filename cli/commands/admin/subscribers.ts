@@ -3,18 +3,14 @@ import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { fetchListing, LISTING_OPTIONS, listingNotes } from '../../admin/listing.ts'
 import { printResult } from '../../print-result.ts'
 import { printableName, table } from '../../views/table.ts'
-import { defineCommand } from '../../define-command.ts'
+import { defineCommand, requiredText } from '../../define-command.ts'
 
 export const subscribersCommand = defineCommand({
   command: 'subscribers <topic>',
   describe: 'List the clients on all nodes whose subscriptions match a topic',
   builder: yargs =>
     addAdminOptions(yargs)
-      .positional('topic', {
-        type: 'string',
-        demandOption: true,
-        describe: 'a topic name, without wildcards',
-      })
+      .positional('topic', requiredText('a topic name, without wildcards'))
       .options(LISTING_OPTIONS),
   handler: async argv => {
     const page = await fetchListing(adminClient(argv), sessionOps.subscribers, { topic: argv.topic }, argv)

@@ -6,8 +6,7 @@ import { say, UsageError } from '../../errors.ts'
 import { printableName } from '../../views/table.ts'
 import { renderTrace } from '../../views/trace-view.ts'
 import { counted } from '../../../core/plural.ts'
-import { TEXT } from '../../common-options.ts'
-import { defineCommand } from '../../define-command.ts'
+import { defineCommand, operandOf, TEXT } from '../../define-command.ts'
 import { print } from '../../io.ts'
 
 interface TraceReport {
@@ -41,17 +40,16 @@ export const traceCommand = defineCommand({
       .option('count', { ...TEXT, default: '10', describe: 'maximum number of messages' }),
   handler: async argv => {
     const client = adminClient(argv)
-    // yargs does not assign arguments after -- to positionals.
-    const filter = argv.filter ?? argv._[1]
+    const filter = operandOf(argv, argv.filter)
     if (filter === undefined)
       throw new UsageError('a topic filter is required; example: grapevine trace "site/7/#"')
-    if (String(filter).startsWith('$share/'))
+    if (filter.startsWith('$share/'))
       throw new UsageError(
         'a trace takes a filter without $share/<group>/, and shows shared subscriptions as well',
       )
     const seconds = quantity('seconds', argv.seconds, 'seconds', 1, SECONDS_MAX)
     const count = wholeNumber('count', argv.count, 1, COUNT_MAX)
-    const report = await follow(client, { filter: String(filter), seconds, count }, argv.json)
+    const report = await follow(client, { filter, seconds, count }, argv.json)
     if (argv.json) print(JSON.stringify(report, null, 2))
   },
 })

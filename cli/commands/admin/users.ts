@@ -1,7 +1,7 @@
 import type { Argv, CommandModule } from 'yargs'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { addImportOptions, exportUsers, importUsers } from '../../directory/import-export.ts'
-import { LIST, withLists } from '../../list-options.ts'
+import { LIST, withLists } from '../../define-command.ts'
 import { addRecordCommands, withName } from '../../directory/record-commands.ts'
 import { recordName, writeRecord } from '../../directory/record-requests.ts'
 import { say, UsageError } from '../../errors.ts'

@@ -1,5 +1,4 @@
-import { TEXT } from '../../common-options.ts'
-import { defineCommand } from '../../define-command.ts'
+import { defineCommand, TEXT } from '../../define-command.ts'
 import { setExitCode } from '../../io.ts'
 import { untilInterrupted } from '../../process-handlers.ts'
 import { progressBar } from '../../progress-bar.ts'

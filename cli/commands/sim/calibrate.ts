@@ -4,8 +4,7 @@ import { GrapevineError } from '../../../core/errors.ts'
 import { say, UsageError } from '../../errors.ts'
 import { wholeNumber } from './numbers.ts'
 import { untilInterrupted } from '../../process-handlers.ts'
-import { JSON_OPTION, TEXT } from '../../common-options.ts'
-import { defineCommand } from '../../define-command.ts'
+import { defineCommand, JSON_OPTION, TEXT } from '../../define-command.ts'
 import { print, setExitCode } from '../../io.ts'
 
 export const calibrateCommand = defineCommand({

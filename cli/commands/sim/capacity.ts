@@ -3,9 +3,8 @@ import { progressBar } from '../../progress-bar.ts'
 import { constantsOf, constantsOption } from './constants-option.ts'
 import { givenFlags, parameterOptions } from './parameter-options.ts'
 import { untilInterrupted } from '../../process-handlers.ts'
-import { TEXT } from '../../common-options.ts'
+import { defineCommand, TEXT, toggle } from '../../define-command.ts'
 import { reportOptions, writeReport } from './report-output.ts'
-import { defineCommand } from '../../define-command.ts'
 import { print, setExitCode } from '../../io.ts'
 
 /** Fraction of the available memory that a run may use if `--memory-max` is 0, its default. */
@@ -31,12 +30,12 @@ export const capacityCommand = defineCommand({
         defaultDescription: plan.defaultSizes,
         describe: 'further client counts for the detailed report, comma-separated, or none',
       })
-      .option('details', {
-        type: 'boolean',
-        default: false,
-        describe:
+      .option(
+        'details',
+        toggle(
           'also print the calculation; like --json and --html, this builds the routing structures at full size',
-      })
+        ),
+      )
       .options({ ...constantsOption, ...reportOptions })
   },
   handler: async argv => {

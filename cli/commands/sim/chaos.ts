@@ -4,8 +4,7 @@ import { commit } from './commit.ts'
 import { wholeNumber } from './numbers.ts'
 import { runOf, runOptions } from './run-options.ts'
 import { untilInterrupted } from '../../process-handlers.ts'
-import { TEXT } from '../../common-options.ts'
-import { defineCommand } from '../../define-command.ts'
+import { defineCommand, TEXT } from '../../define-command.ts'
 import { print, setExitCode } from '../../io.ts'
 
 export const chaosCommand = defineCommand({

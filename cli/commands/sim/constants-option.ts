@@ -2,7 +2,7 @@ import type { Constants } from '../../../sim/constants/constants.ts'
 import { readBounded } from '../../../src/config/read-bounded.ts'
 import { decodeText } from '../../../core/decode-text.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../../core/errors.ts'
-import { TEXT } from '../../common-options.ts'
+import { TEXT } from '../../define-command.ts'
 
 /** Option of every simulator command whose results depend on operation costs. */
 export const constantsOption = {

@@ -1,6 +1,6 @@
 import type { Options } from 'yargs'
 import type { Parameter } from '../../../sim/parameters.ts'
-import { TEXT } from '../../common-options.ts'
+import { TEXT } from '../../define-command.ts'
 
 /**
  * Turns simulator parameters into command-line options. Values stay strings, so that the command can validate them

@@ -1,8 +1,7 @@
 import { commit } from './commit.ts'
 import { wholeNumber } from './numbers.ts'
 import { runOf, runOptions } from './run-options.ts'
-import { TEXT } from '../../common-options.ts'
-import { defineCommand } from '../../define-command.ts'
+import { defineCommand, requiredText, TEXT, toggle } from '../../define-command.ts'
 import { print, setExitCode } from '../../io.ts'
 
 export const replayCommand = defineCommand({
@@ -10,9 +9,9 @@ export const replayCommand = defineCommand({
   describe: 'Replay one seed and print its events in order',
   builder: yargs =>
     yargs
-      .positional('seed', { type: 'string', demandOption: true, describe: 'as printed by sim chaos' })
+      .positional('seed', requiredText('as printed by sim chaos'))
       .option('faults', { ...TEXT, describe: 'inject only these faults, by number, such as 0,3; or none' })
-      .option('detail', { type: 'boolean', default: false, describe: 'also print every packet and frame' })
+      .option('detail', toggle('also print every packet and frame'))
       .options(runOptions),
   handler: async argv => {
     const { describeRun, replay } = await import('../../../sim/chaos/chaos-command.ts')

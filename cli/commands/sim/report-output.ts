@@ -4,7 +4,7 @@ import { dirname, resolve } from 'node:path'
 import { errorMessage } from '../../../core/errors.ts'
 import type { Report } from '../../../bench/document/report.ts'
 import { say } from '../../errors.ts'
-import { TEXT } from '../../common-options.ts'
+import { TEXT, toggle } from '../../define-command.ts'
 import { print } from '../../io.ts'
 
 export interface ReportArguments {
@@ -13,7 +13,7 @@ export interface ReportArguments {
 }
 
 export const reportOptions = {
-  json: { type: 'boolean', default: false, describe: 'print one JSON document instead of the tables' },
+  json: toggle('print one JSON document instead of the tables'),
   html: { ...TEXT, describe: 'write the report with plots to this self-contained HTML file' },
 } as const
 

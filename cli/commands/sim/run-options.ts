@@ -1,7 +1,7 @@
 import type { InferredOptionTypes } from 'yargs'
 import { UsageError } from '../../errors.ts'
 import { wholeNumber } from './numbers.ts'
-import { JSON_OPTION, TEXT } from '../../common-options.ts'
+import { JSON_OPTION, TEXT, toggle } from '../../define-command.ts'
 import type { ChaosOptions } from '../../../sim/chaos/chaos-run.ts'
 
 /** Options shared by `sim chaos` and `sim replay`: a seed reproduces a run only with the same settings. */
@@ -23,11 +23,7 @@ export const runOptions = {
     default: 'roaming',
     describe: 'whether clients move between nodes with their sessions, or stay on one node',
   },
-  operator: {
-    type: 'boolean',
-    default: false,
-    describe: 'also switch the subscription mode, and drain and restart brokers, during the run',
-  },
+  operator: toggle('also switch the subscription mode, and drain and restart brokers, during the run'),
   'replication-factor': {
     ...TEXT,
     defaultDescription: '2',
@@ -41,67 +37,32 @@ export const runOptions = {
   },
   copies: { ...TEXT, hidden: true, conflicts: 'replication-factor' },
   'copies-min': { ...TEXT, hidden: true, conflicts: 'in-sync-replicas-min' },
-  queues: {
-    type: 'boolean',
-    default: false,
-    describe: 'add a durable queue workload whose consumers acknowledge, reject, time out or crash',
-  },
-  connectors: {
-    type: 'boolean',
-    default: false,
-    describe: 'add connectors whose destinations go down, time out and reject messages',
-  },
-  retained: {
-    type: 'boolean',
-    default: false,
-    describe:
-      'add long-lived retained messages, and shutdowns that outlast tombstones; best with --minutes 2',
-  },
-  'device-status': {
-    type: 'boolean',
-    default: false,
-    describe: 'add devices with a retained "online" message and a retained "offline" will',
-  },
-  consumers: {
-    type: 'boolean',
-    default: false,
-    describe: 'add shared subscriptions whose consumers hang and are replaced under new client ids',
-  },
-  'shared-index': {
-    type: 'boolean',
-    default: false,
-    describe: 'share the retained index in every seed, and crash first workers; needs --node-workers',
-  },
-  'dedicated-index-worker': {
-    type: 'boolean',
-    default: false,
-    describe: 'set node.dedicatedIndexWorker, and switch it at restarts in odd seeds; needs --shared-index',
-  },
-  devices: {
-    type: 'boolean',
-    default: false,
-    describe: 'add mostly offline devices, whose sessions a node loads and verifies while it already serves',
-  },
-  users: {
-    type: 'boolean',
-    default: false,
-    describe: 'add users and tenants, whose access an operator revokes and restores',
-  },
-  'power-cuts': {
-    type: 'boolean',
-    default: false,
-    describe: 'add power cuts, which lose the latest writes of a machine; needs --replication-factor 2 or 3',
-  },
-  'machine-faults': {
-    type: 'boolean',
-    default: false,
-    describe: 'add damaged, outdated and full disks, cloned machines and pauses of the whole cluster',
-  },
-  misconfigured: {
-    type: 'boolean',
-    default: false,
-    describe: 'add an unreachable new node and skewed clocks, and check availability and device status',
-  },
+  queues: toggle('add a durable queue workload whose consumers acknowledge, reject, time out or crash'),
+  connectors: toggle('add connectors whose destinations go down, time out and reject messages'),
+  retained: toggle(
+    'add long-lived retained messages, and shutdowns that outlast tombstones; best with --minutes 2',
+  ),
+  'device-status': toggle('add devices with a retained "online" message and a retained "offline" will'),
+  consumers: toggle('add shared subscriptions whose consumers hang and are replaced under new client ids'),
+  'shared-index': toggle(
+    'share the retained index in every seed, and crash first workers; needs --node-workers',
+  ),
+  'dedicated-index-worker': toggle(
+    'set node.dedicatedIndexWorker, and switch it at restarts in odd seeds; needs --shared-index',
+  ),
+  devices: toggle(
+    'add mostly offline devices, whose sessions a node loads and verifies while it already serves',
+  ),
+  users: toggle('add users and tenants, whose access an operator revokes and restores'),
+  'power-cuts': toggle(
+    'add power cuts, which lose the latest writes of a machine; needs --replication-factor 2 or 3',
+  ),
+  'machine-faults': toggle(
+    'add damaged, outdated and full disks, cloned machines and pauses of the whole cluster',
+  ),
+  misconfigured: toggle(
+    'add an unreachable new node and skewed clocks, and check availability and device status',
+  ),
   'disk-faults': {
     type: 'string',
     choices: ['only', 'mixed'],
