@@ -13,9 +13,8 @@ import { addConfigFlags, configSources } from '../config-flags.ts'
 import { COMMAND_MISSING, say } from '../errors.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
 import { CONFIG_OPTION, defineCommand, JSON_OPTION, requiredText } from '../define-command.ts'
-import { printResult } from '../print-result.ts'
+import { io, print, printResult, setExitCode } from '../io.ts'
 import { commandLogger } from '../command-logger.ts'
-import { io, print, setExitCode } from '../io.ts'
 
 const checkCommand = defineCommand({
   command: 'check <file>',

@@ -11,14 +11,13 @@ import { SystemClock } from '../../src/system/system-clock.ts'
 import { CONFIG_OPTION, JSON_OPTION, requiredText, TEXT, toggle } from '../define-command.ts'
 import { addHiddenConfigFlags, configSources } from '../config-flags.ts'
 import { COMMAND_MISSING, UsageError } from '../errors.ts'
-import { printResult } from '../print-result.ts'
+import { print, printResult, setExitCode } from '../io.ts'
 import { untilStopped } from '../process-handlers.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
 import { renderEtcd } from '../views/etcd-view.ts'
 import { withProgress } from '../waiting.ts'
 import { withEtcdMember } from '../with-etcd-member.ts'
 import { commandLogger } from '../command-logger.ts'
-import { print, setExitCode } from '../io.ts'
 
 interface ConfigArguments {
   readonly config?: string | undefined

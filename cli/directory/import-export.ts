@@ -20,11 +20,10 @@ import type { AdminClient } from '../admin/admin-client.ts'
 import { adminClient, type AdminArguments } from '../admin/admin-options.ts'
 import { LIST, TEXT, toggle, withLists } from '../define-command.ts'
 import { say, UsageError } from '../errors.ts'
-import { printResult } from '../print-result.ts'
+import { print, printResult } from '../io.ts'
 import { progressBar } from '../progress-bar.ts'
 import { IMPORT_FORMATS, readImport, type ImportSource } from './read-import.ts'
 import { fetchRecords, recordName, reportConfirmation } from './record-requests.ts'
-import { print } from '../io.ts'
 
 interface ImportArguments extends AdminArguments, ImportSource {
   readonly overwrite: boolean

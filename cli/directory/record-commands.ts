@@ -1,6 +1,6 @@
 import type { Argv } from 'yargs'
 import { adminClient, type AdminArguments } from '../admin/admin-options.ts'
-import { printResult } from '../print-result.ts'
+import { printResult } from '../io.ts'
 import { printableName } from '../views/table.ts'
 import { fetchRecords, recordName, writeRecord } from './record-requests.ts'
 import { recordOps, type EditableKind } from '../../src/schemas/admin/directory.ts'

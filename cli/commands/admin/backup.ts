@@ -7,7 +7,7 @@ import { saveBackup } from '../../backup/save-backup.ts'
 import { defineCommand, requiredText, TEXT, toggle, type ArgumentsOf } from '../../define-command.ts'
 import { say, UsageError } from '../../errors.ts'
 import { progressBar } from '../../progress-bar.ts'
-import { printResult } from '../../print-result.ts'
+import { printResult } from '../../io.ts'
 import { mebibytes } from '../../views/table.ts'
 import { recoveryOps } from '../../../src/schemas/admin/recovery.ts'
 

@@ -7,7 +7,7 @@ import { UsageError } from '../../errors.ts'
 import { duration } from '../../../core/time-text.ts'
 import { printableName, table } from '../../views/table.ts'
 import { defineCommand, TEXT, toggle } from '../../define-command.ts'
-import { printResult } from '../../print-result.ts'
+import { printResult } from '../../io.ts'
 import { banOps } from '../../../src/schemas/admin/bans.ts'
 import { sessionOps } from '../../../src/schemas/admin/sessions.ts'
 

@@ -11,9 +11,8 @@ import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-opt
 import { say, UsageError } from '../../errors.ts'
 import { renderConnector, renderConnectors } from '../../views/connectors-view.ts'
 import { defineCommand, TEXT, type ArgumentsOf } from '../../define-command.ts'
-import { printResult } from '../../print-result.ts'
+import { printResult, setExitCode } from '../../io.ts'
 import { previewMapping, renderPreviews } from './connector-preview.ts'
-import { setExitCode } from '../../io.ts'
 
 type ConnectorsArguments = ArgumentsOf<typeof connectorsCommand>
 

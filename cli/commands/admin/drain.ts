@@ -6,8 +6,7 @@ import { renderDrain, renderDrainProgress } from '../../views/drain-view.ts'
 import { say } from '../../errors.ts'
 import { pollWithProgress } from '../../waiting.ts'
 import { defineCommand, TEXT, toggle } from '../../define-command.ts'
-import { printResult } from '../../print-result.ts'
-import { setExitCode } from '../../io.ts'
+import { printResult, setExitCode } from '../../io.ts'
 
 const RATE_MAX = 1_000_000
 const POLL_INTERVAL_MS = 250

@@ -3,7 +3,7 @@ import { renderExplanation } from '../../views/explain-view.ts'
 import { UsageError } from '../../errors.ts'
 import { withRemoteGroupMembers } from '../../admin/remote-group-members.ts'
 import { defineCommand, operandOf, TEXT } from '../../define-command.ts'
-import { printResult } from '../../print-result.ts'
+import { printResult } from '../../io.ts'
 import { routingOps } from '../../../src/schemas/admin/routing.ts'
 
 /** Maximum length of percent-encoded query values. It keeps a request below Node.js's limit of 16 KiB for HTTP headers. */

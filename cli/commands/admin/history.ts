@@ -3,7 +3,7 @@ import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { UsageError } from '../../errors.ts'
 import { dateTime } from '../../../core/time-text.ts'
 import { printableName, table } from '../../views/table.ts'
-import { printResult } from '../../print-result.ts'
+import { printResult } from '../../io.ts'
 import { defineCommand, operandOf } from '../../define-command.ts'
 
 export const historyCommand = defineCommand({

@@ -1,6 +1,6 @@
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { renderLeader } from '../../views/leader-view.ts'
-import { printResult } from '../../print-result.ts'
+import { printResult } from '../../io.ts'
 import { defineCommand } from '../../define-command.ts'
 import { clusterOps } from '../../../src/schemas/admin/cluster.ts'
 

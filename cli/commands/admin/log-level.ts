@@ -4,7 +4,7 @@ import { LOG_LEVEL_SECONDS_MAX, LOG_LEVELS } from '../../../core/ports/logger.ts
 import { addAdminOptions, adminClient, quantity } from '../../admin/admin-options.ts'
 import { defineCommand, TEXT, toggle } from '../../define-command.ts'
 import { UsageError } from '../../errors.ts'
-import { printResult } from '../../print-result.ts'
+import { printResult } from '../../io.ts'
 import { dateTime } from '../../../core/time-text.ts'
 import { table } from '../../views/table.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'

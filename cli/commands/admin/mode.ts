@@ -6,9 +6,8 @@ import { say, UsageError } from '../../errors.ts'
 import { renderEstimate } from '../../views/mode-estimate-view.ts'
 import { renderMode, renderModeProgress, renderPastSwitch } from '../../views/mode-view.ts'
 import { pollWithProgress } from '../../waiting.ts'
-import { printResult } from '../../print-result.ts'
+import { print, printResult, setExitCode } from '../../io.ts'
 import { defineCommand, toggle } from '../../define-command.ts'
-import { print, setExitCode } from '../../io.ts'
 import { fetchAdminNodes } from '../../admin/member-clients.ts'
 
 const POLL_INTERVAL_MS = 200

@@ -3,8 +3,7 @@ import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-opt
 import { say, UsageError } from '../../errors.ts'
 import { printableName } from '../../views/table.ts'
 import { defineCommand, TEXT, toggle } from '../../define-command.ts'
-import { printResult } from '../../print-result.ts'
-import { io } from '../../io.ts'
+import { io, printResult } from '../../io.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { messageOps } from '../../../src/schemas/admin/messages.ts'
 

@@ -16,8 +16,7 @@ import { say, UsageError } from '../../errors.ts'
 import { renderRepublish, renderQueue, renderQueues, renderRedrive } from '../../views/queues-view.ts'
 import { counted } from '../../../core/plural.ts'
 import { defineCommand, TEXT, withLists } from '../../define-command.ts'
-import { printResult } from '../../print-result.ts'
-import { setExitCode } from '../../io.ts'
+import { printResult, setExitCode } from '../../io.ts'
 
 export const queuesCommand = defineCommand({
   command: 'queues [action] [name]',

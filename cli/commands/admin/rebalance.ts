@@ -5,8 +5,7 @@ import { Rebalancer } from '../../rebalance/rebalancer.ts'
 import { requestStep, surveyCluster } from '../../rebalance/requests.ts'
 import { renderProgress, renderRebalance } from '../../rebalance/view.ts'
 import { defineCommand, TEXT, toggle } from '../../define-command.ts'
-import { printResult } from '../../print-result.ts'
-import { setExitCode } from '../../io.ts'
+import { printResult, setExitCode } from '../../io.ts'
 
 const RATE_MAX = 1_000_000
 

@@ -8,12 +8,11 @@ import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { fetchListing, LISTING_OPTIONS, listingNotes } from '../../admin/listing.ts'
 import { say, UsageError } from '../../errors.ts'
-import { printResult } from '../../print-result.ts'
+import { printResult, setExitCode } from '../../io.ts'
 import { dateTime } from '../../../core/time-text.ts'
 import { printable, printableName, table } from '../../views/table.ts'
 import { pollWithProgress } from '../../waiting.ts'
 import { defineCommand, toggle, type ArgumentsOf } from '../../define-command.ts'
-import { setExitCode } from '../../io.ts'
 
 type RetainedArguments = ArgumentsOf<typeof retainedCommand>
 

@@ -6,7 +6,7 @@ import { UsageError } from '../../errors.ts'
 import { renderHolders, renderRoutes } from '../../views/routes-view.ts'
 import { isTooLongForQuery } from './explain.ts'
 import { defineCommand, operandOf, TEXT, type ArgumentsOf } from '../../define-command.ts'
-import { printResult } from '../../print-result.ts'
+import { printResult } from '../../io.ts'
 
 type RoutesArguments = ArgumentsOf<typeof routesCommand>
 

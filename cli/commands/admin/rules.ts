@@ -10,9 +10,8 @@ import { SystemClock } from '../../../src/system/system-clock.ts'
 import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
 import { defineCommand, TEXT, type ArgumentsOf } from '../../define-command.ts'
 import { UsageError } from '../../errors.ts'
-import { printResult } from '../../print-result.ts'
+import { io, printResult, setExitCode } from '../../io.ts'
 import { renderDryRun, renderRevision, renderRule, renderRules } from '../../views/rules-view.ts'
-import { io, setExitCode } from '../../io.ts'
 
 type RulesArguments = ArgumentsOf<typeof rulesCommand>
 

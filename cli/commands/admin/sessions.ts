@@ -15,7 +15,7 @@ import { UsageError } from '../../errors.ts'
 import { renderRemoval, renderSession, renderSessions, renderSubscribed } from '../../views/sessions-view.ts'
 import { printableName } from '../../views/table.ts'
 import { defineCommand, operandOf, TEXT, toggle, type ArgumentsOf } from '../../define-command.ts'
-import { printResult } from '../../print-result.ts'
+import { printResult } from '../../io.ts'
 
 type SessionsArguments = ArgumentsOf<typeof sessionsCommand>
 

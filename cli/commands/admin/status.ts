@@ -12,7 +12,7 @@ import { fetchHealth } from '../../admin/fetch-health.ts'
 import { renderSequences } from '../../views/directory-view.ts'
 import { renderEtcd } from '../../views/etcd-view.ts'
 import { renderStatus } from '../../views/status-view.ts'
-import { printResult } from '../../print-result.ts'
+import { printResult } from '../../io.ts'
 import { clusterOps } from '../../../src/schemas/admin/cluster.ts'
 import type { HealthWarning } from '../../../src/schemas/admin/health.ts'
 

@@ -1,7 +1,7 @@
 import { sessionOps, type SubscribersView } from '../../../src/schemas/admin/sessions.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { fetchListing, LISTING_OPTIONS, listingNotes } from '../../admin/listing.ts'
-import { printResult } from '../../print-result.ts'
+import { printResult } from '../../io.ts'
 import { printableName, table } from '../../views/table.ts'
 import { defineCommand, requiredText } from '../../define-command.ts'
 

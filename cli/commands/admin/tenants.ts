@@ -5,7 +5,7 @@ import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/a
 import { addRecordCommands, withName } from '../../directory/record-commands.ts'
 import { fetchRecords, recordName, writeRecord } from '../../directory/record-requests.ts'
 import { UsageError } from '../../errors.ts'
-import { printResult } from '../../print-result.ts'
+import { printResult } from '../../io.ts'
 import { printableName, table } from '../../views/table.ts'
 
 type NamedArguments = AdminArguments & { readonly name: string }

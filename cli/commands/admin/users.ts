@@ -5,11 +5,10 @@ import { LIST, withLists } from '../../define-command.ts'
 import { addRecordCommands, withName } from '../../directory/record-commands.ts'
 import { recordName, writeRecord } from '../../directory/record-requests.ts'
 import { say, UsageError } from '../../errors.ts'
-import { printResult } from '../../print-result.ts'
+import { printResult, setExitCode } from '../../io.ts'
 import { readPassword } from '../../read-password.ts'
 import { renderUser, renderUsers } from '../../views/directory-view.ts'
 import { printableName } from '../../views/table.ts'
-import { setExitCode } from '../../io.ts'
 import { directoryOps, recordOps } from '../../../src/schemas/admin/directory.ts'
 
 interface UserArguments extends AdminArguments {
