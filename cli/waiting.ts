@@ -38,25 +38,33 @@ interface Polling {
   readonly poll: () => Promise<void>
 }
 
-/** Polls until `isDone`, showing progress like `withProgress`. After Ctrl-C it finishes one last poll and resolves. */
-export function pollWithProgress(what: () => string, { intervalMs, isDone, poll }: Polling): Promise<void> {
+/** Runs `work` with a signal that the first Ctrl-C aborts, instead of ending the process. */
+export function interruptibly<T>(work: (interrupt: AbortSignal) => Promise<T>): Promise<T> {
   const interrupt = new AbortController()
   const onSignal = (): void => interrupt.abort()
   process.once('SIGINT', onSignal)
-  const follow = async (): Promise<void> => {
-    while (!isDone() && !interrupt.signal.aborted) {
-      await delay(intervalMs, undefined, { signal: interrupt.signal }).catch(() => undefined)
+  return work(interrupt.signal).finally(() => process.off('SIGINT', onSignal))
+}
+
+/** Resolves early if `signal` is aborted. */
+export function sleep(ms: number, signal: AbortSignal): Promise<void> {
+  return delay(ms, undefined, { signal }).catch(() => undefined)
+}
+
+/** Polls until `isDone`, showing progress like `withProgress`. After Ctrl-C it finishes one last poll and resolves. */
+export function pollWithProgress(what: () => string, { intervalMs, isDone, poll }: Polling): Promise<void> {
+  const follow = async (interrupt: AbortSignal): Promise<void> => {
+    while (!isDone() && !interrupt.aborted) {
+      await sleep(intervalMs, interrupt)
       await poll()
     }
   }
-  return withProgress(what, follow()).finally(() => process.off('SIGINT', onSignal))
+  return withProgress(what, interruptibly(follow))
 }
 
 export async function settledWithin(deadlineMs: number, work: Promise<unknown>): Promise<boolean> {
   const { promise: deadline, resolve } = Promise.withResolvers<boolean>()
-  const timer = setTimeout(() => {
-    resolve(false)
-  }, deadlineMs)
+  const timer = setTimeout(resolve, deadlineMs, false)
   const settled = work.then(
     () => true,
     () => true,

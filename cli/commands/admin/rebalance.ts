@@ -1,6 +1,5 @@
-import { setTimeout as delay } from 'node:timers/promises'
 import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
-import { withProgress } from '../../waiting.ts'
+import { interruptibly, sleep, withProgress } from '../../waiting.ts'
 import { Rebalancer } from '../../rebalance/rebalancer.ts'
 import { requestStep, surveyCluster } from '../../rebalance/requests.ts'
 import { renderProgress, renderRebalance } from '../../rebalance/view.ts'
@@ -24,22 +23,20 @@ export const rebalanceCommand = defineCommand({
     const ratePerSecond = wholeNumber('rate', argv.rate, 1, RATE_MAX)
     const isDryRun = argv['dry-run']
     const client = adminClient(argv)
-    const interrupt = new AbortController()
-    const { signal } = interrupt
-    const rebalancer = new Rebalancer(
-      {
-        signal,
-        survey: () => surveyCluster(client),
-        step: transfer => requestStep(client, transfer),
-        sleep: ms => delay(ms, undefined, { signal }).catch(() => undefined),
-      },
-      await surveyCluster(client),
-    )
-    const onSignal = (): void => interrupt.abort()
-    process.once('SIGINT', onSignal)
-    const progress = (): string => `the rebalance: ${renderProgress(rebalancer.report())}`
-    const work = isDryRun ? Promise.resolve(rebalancer.report()) : rebalancer.run(ratePerSecond)
-    const report = await withProgress(progress, work).finally(() => process.off('SIGINT', onSignal))
+    const survey = await surveyCluster(client)
+    const report = await interruptibly(async signal => {
+      const rebalancer = new Rebalancer(
+        {
+          signal,
+          survey: () => surveyCluster(client),
+          step: transfer => requestStep(client, transfer),
+          sleep: ms => sleep(ms, signal),
+        },
+        survey,
+      )
+      const progress = (): string => `the rebalance: ${renderProgress(rebalancer.report())}`
+      return isDryRun ? rebalancer.report() : withProgress(progress, rebalancer.run(ratePerSecond))
+    })
     printResult(argv, report, () => renderRebalance(report, isDryRun))
     if (!isDryRun && !report.balanced) setExitCode(1)
   },

@@ -1,4 +1,3 @@
-import { setTimeout as delay } from 'node:timers/promises'
 import { traceOps, type TraceSpanView } from '../../../src/schemas/admin/traces.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, quantity, wholeNumber } from '../../admin/admin-options.ts'
@@ -8,6 +7,7 @@ import { renderTrace } from '../../views/trace-view.ts'
 import { counted } from '../../../core/plural.ts'
 import { defineCommand, operandOf, TEXT } from '../../define-command.ts'
 import { print } from '../../io.ts'
+import { interruptibly, sleep } from '../../waiting.ts'
 
 interface TraceReport {
   readonly nodeId: string
@@ -67,9 +67,6 @@ async function follow(
   say(
     `tracing up to ${counted(request.count, 'message')} on ${printableName(request.filter)} for ${request.seconds} s`,
   )
-  const interrupt = new AbortController()
-  const onSignal = (): void => interrupt.abort()
-  process.once('SIGINT', onSignal)
   const gathered = new Map<
     string,
     { readonly spans: TraceSpanView[]; lastSpanAtMs: number; isShown: boolean }
@@ -88,7 +85,7 @@ async function follow(
   }
   let from = 0
   let dropped = 0
-  try {
+  await interruptibly(async interrupt => {
     for (;;) {
       const page = await client.call(traceOps.read, { name, from })
       from = page.next
@@ -100,14 +97,12 @@ async function follow(
         trace.spans.push(span)
         trace.lastSpanAtMs = performance.now()
       }
-      const isEnd = page.over || interrupt.signal.aborted
+      const isEnd = page.over || interrupt.aborted
       if (show(isEnd) >= request.count || isEnd) break
-      await delay(POLL_INTERVAL_MS, undefined, { signal: interrupt.signal }).catch(() => undefined)
+      await sleep(POLL_INTERVAL_MS, interrupt)
     }
     await client.call(traceOps.stop, { name })
-  } finally {
-    process.off('SIGINT', onSignal)
-  }
+  })
   if (gathered.size === 0) say('no matching message was published during the trace')
   if (dropped > 0) say(`${counted(dropped, 'span was', 'spans were')} dropped because there were too many`)
   const traces = [...gathered].map(([traceId, { spans }]) => ({ traceId, spans }))
