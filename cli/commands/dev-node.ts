@@ -48,11 +48,7 @@ function notifyParent(message: FromNodeProcess): void {
 function sendToParent(message: FromNodeProcess): Promise<void> {
   return new Promise(resolve => {
     if (process.send === undefined || !process.connected) resolve()
-    else {
-      process.send(message, undefined, undefined, () => {
-        resolve()
-      })
-    }
+    else process.send(message, undefined, undefined, () => resolve())
   })
 }
 
@@ -72,20 +68,18 @@ async function componentsOf({
   process.on('message', (message: Partial<FormerWorkersUpdate>) => {
     awaitedWorkers = message.awaitedWorkers ?? awaitedWorkers
   })
-  const store = coordinationSocket && (await connectHostedCoordination(coordinationSocket))
+  const store = coordinationSocket ? await connectHostedCoordination(coordinationSocket) : undefined
   const index = workers?.indexOf(config.node.id) ?? 0
   return {
-    ...(workers === undefined
-      ? {}
-      : {
-          worker: {
-            workers,
-            awaitedWorkers: () => awaitedWorkers,
-            sockets: new ParentSockets(index, index < firstClientWorker(config), notifyParent),
-            onConfigReloaded: reloaded => notifyParent({ type: 'config-reloaded', config: reloaded }),
-          },
-        }),
-    ...(store ? { coordinationStore: store } : {}),
-    ...(siblings === undefined ? {} : { siblings }),
+    ...(workers && {
+      worker: {
+        workers,
+        awaitedWorkers: () => awaitedWorkers,
+        sockets: new ParentSockets(index, index < firstClientWorker(config), notifyParent),
+        onConfigReloaded: reloaded => notifyParent({ type: 'config-reloaded', config: reloaded }),
+      },
+    }),
+    ...(store && { coordinationStore: store }),
+    ...(siblings && { siblings }),
   }
 }

@@ -1,15 +1,16 @@
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import type { Options } from 'yargs'
 import { loadConfig } from '../../src/config/load-config.ts'
 import { createLogger } from '../../src/observability/logger.ts'
 import { addConfigFlags, configFlags } from '../config-flags.ts'
 import { devPresets, planNodes, planRegions, shortFlags } from '../dev/dev-plan.ts'
-import { openDevRoot } from '../dev/dev-root.ts'
+import { claimDevRoot, lockDevRoot } from '../dev/dev-root.ts'
 import { checkPortsFree } from '../dev/port-check.ts'
 import { runMesh } from '../dev/run-mesh.ts'
 import { defineCommand, TEXT, toggle } from '../define-command.ts'
 import { UsageError } from '../errors.ts'
 import { io, setExitCode } from '../io.ts'
+import { wholeNumber } from '../admin/admin-options.ts'
 
 const NODES_MAX = 64
 const REGIONS_MAX = 8
@@ -56,8 +57,8 @@ export const devCommand = defineCommand({
       .option('fresh', toggle('delete the data of earlier runs'))
   },
   handler: async argv => {
-    const count = countOf('nodes', argv.nodes, NODES_MAX)
-    const regions = countOf('regions', argv.regions, REGIONS_MAX)
+    const count = wholeNumber('nodes', argv.nodes, 1, NODES_MAX)
+    const regions = wholeNumber('regions', argv.regions, 1, REGIONS_MAX)
     const { flags, flagNames } = devFlags({ ...argv })
     const { config, origins } = await loadConfig({ env: io().env, flags, flagNames, presets: devPresets })
     const { store } = config.coordination
@@ -75,16 +76,16 @@ export const devCommand = defineCommand({
     const defaultDir = join('.grapevine', 'dev', regions === 1 ? store : `${store}-${regions}x${count}`)
     const dataDir = origins.get('node.dataDir') === 'default' ? defaultDir : config.node.dataDir
     const configs = planNodes(config, count * regions, dataDir)
-    const root = await openDevRoot(dataDir, store)
+    const root = resolve(dataDir)
+    const lock = await lockDevRoot(root)
     try {
       await checkPortsFree(configs)
-      await root.claim({ fresh: argv.fresh })
+      await claimDevRoot(root, store, argv.fresh)
       const privateEtcd = store === 'etcd' && origins.get('coordination.etcd.endpoints') === 'default'
-      const clusters =
-        regions === 1 ? [{ configs, root: root.path }] : planRegions(configs, regions, root.path)
+      const clusters = regions === 1 ? [{ configs, root }] : planRegions(configs, regions, root)
       setExitCode(await runMesh(clusters, { privateEtcd, logger: createLogger(config.log) }))
     } finally {
-      await root.release()
+      await lock.release()
     }
   },
 })
@@ -108,10 +109,4 @@ function devFlags(argv: Readonly<Record<string, unknown>>): {
     throw new UsageError('--etcd needs --coordination etcd; leave one of them out')
   }
   return { flags, flagNames }
-}
-
-function countOf(flag: string, text: string, max: number): number {
-  const count = /^\d+$/.test(text) ? Number(text) : 0
-  if (count >= 1 && count <= max) return count
-  throw new UsageError(`--${flag} must be a whole number from 1 to ${max}, got "${text}"`)
 }

@@ -1,20 +1,10 @@
 import { mkdir, readdir } from 'node:fs/promises'
-import { resolve } from 'node:path'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import { readMarker, removeMarkedDir, writeMarker } from '../../src/node/data-dir.ts'
 import { lockDirectory, type DirectoryLock } from './directory-lock.ts'
 
-/** The data directory of a `dev` cluster, locked by this process. */
-export interface DevRoot {
-  readonly path: string
-  /** Marks the directory as `dev` data, emptying it first if `fresh`. Throws DATA_DIR_FOREIGN if it has other data. */
-  claim(options: { readonly fresh: boolean }): Promise<void>
-  release(): Promise<void>
-}
-
-/** Creates and locks the directory. Throws DATA_DIR_LOCKED if another `dev` uses it, or DATA_DIR_UNWRITABLE. */
-export async function openDevRoot(dir: string, coordination: 'embedded' | 'etcd'): Promise<DevRoot> {
-  const path = resolve(dir)
+/** Creates and locks a `dev` cluster's data directory. Throws DATA_DIR_LOCKED if another `dev` uses it, or DATA_DIR_UNWRITABLE. */
+export async function lockDevRoot(path: string): Promise<DirectoryLock> {
   let lock: DirectoryLock | undefined
   try {
     await mkdir(path, { recursive: true })
@@ -32,15 +22,11 @@ export async function openDevRoot(dir: string, coordination: 'embedded' | 'etcd'
       `another grapevine dev uses ${path}; stop it, or start this one with a different --data-dir, --port and --admin-port`,
     )
   }
-  const held = lock
-  return {
-    path,
-    claim: ({ fresh }) => claim(path, coordination, fresh),
-    release: () => held.release(),
-  }
+  return lock
 }
 
-async function claim(path: string, coordination: string, fresh: boolean): Promise<void> {
+/** Marks the directory as `dev` data, emptying it first if `fresh`. Throws DATA_DIR_FOREIGN if it has other data. */
+export async function claimDevRoot(path: string, coordination: string, fresh: boolean): Promise<void> {
   const marker = await readMarker(path)
   if (marker !== undefined && marker['kind'] !== 'dev')
     throw foreign(`${path} holds the data of a single node, not of grapevine dev`)

@@ -48,9 +48,7 @@ async function failureOf(nodes: readonly GrapevineNode[], logger: Logger): Promi
       let wasReady = false
       node.whenReady().then(
         () => (wasReady = true),
-        () => {
-          // Ignore the rejection: `stopped` reports the reason.
-        },
+        () => undefined, // `stopped` reports the reason
       )
       void node.stopped.then(fault => {
         running--
