@@ -2,31 +2,26 @@ import type { QueuesView, QueueView, RedriveView, RepublishView } from '../../sr
 import type { QueuePause } from '../../core/ports/queues.ts'
 import { sumCounters } from '../../core/queues/queue-partitions.ts'
 import { counted } from '../../core/plural.ts'
-import { indentedTable, printableName, table } from './table.ts'
+import { indentedTable, itemTable, printableName } from './table.ts'
 
-const HEADER = ['QUEUE', 'MESSAGES', 'IN FLIGHT', 'TO RETRY', 'CONSUMERS', 'DONE', 'DEAD LETTERS', 'NODE']
 const BACKLOG = 'backlog of a connector'
 
 export function renderQueues({ queues, silent }: QueuesView): string {
   if (queues.length === 0) return 'no queues; create one with grapevine queues create NAME'
-  const rows = queues.map(({ name, status, isConnector }) =>
-    status === null
-      ? [name, '?', '', '', '', '', '', 'unreachable', isConnector === true ? BACKLOG : '']
-      : [
-          name,
-          String(status.messages),
-          String(status.underWay),
-          String(status.again),
-          String(status.consumers.length),
-          String(status.done),
-          String(status.deadLetters),
-          status.nodeId,
-          isConnector === true ? BACKLOG : '',
-        ],
-  )
+  const lines = itemTable(queues, {
+    QUEUE: ({ name }) => name,
+    MESSAGES: ({ status }) => status?.messages ?? '?',
+    'IN FLIGHT': ({ status }) => status?.underWay ?? '',
+    'TO RETRY': ({ status }) => status?.again ?? '',
+    CONSUMERS: ({ status }) => status?.consumers.length ?? '',
+    DONE: ({ status }) => status?.done ?? '',
+    'DEAD LETTERS': ({ status }) => status?.deadLetters ?? '',
+    NODE: ({ status }) => status?.nodeId ?? 'unreachable',
+    '': ({ isConnector }) => (isConnector === true ? BACKLOG : ''),
+  })
   const remark =
     silent === undefined ? [] : ['', `the counts may be incomplete: ${silent.join(', ')} did not respond`]
-  return [...table([HEADER, ...rows]), ...remark].join('\n')
+  return [...lines, ...remark].join('\n')
 }
 
 export function renderRedrive({ redriven, remaining }: RedriveView): string {

@@ -1,62 +1,35 @@
 import type { HoldersView, RoutesView } from '../../src/schemas/admin/routing.ts'
 import { isPartitionRoute, partitionOfRoute } from '../../core/queues/queue-partitions.ts'
 import { percent } from './explain-view.ts'
-import { indentedTable, markedNodeId, printableName, table } from './table.ts'
+import { indentedTable, itemTable, markedNodeId, printableName, table, type Columns } from './table.ts'
 
-const NODE_HEADER = [
-  'NODE',
-  'INTEREST',
-  'INCARNATION',
-  'CHANGE',
-  'PATTERNS',
-  'EXACT',
-  'TABLE',
-  'SET',
-  'LOAD',
-  'ESTIMATED',
-  'FALSE POSITIVES',
-]
+const NODE_COLUMNS: Columns<RoutesView['nodes'][number]> = {
+  NODE: markedNodeId,
+  INTEREST: ({ self, member, known }) => (self ? 'own' : member ? (known ? 'known' : 'unknown') : 'kept'),
+  INCARNATION: ({ incarnation }) => incarnation ?? '-',
+  CHANGE: ({ sequence }) => sequence ?? '-',
+  PATTERNS: ({ patterns }) => patterns,
+  EXACT: ({ exactFilters }) => exactFilters ?? '?',
+  TABLE: node => (node.table === null ? '-' : `2^${node.table.bits}`),
+  SET: node => node.table?.setPositions ?? '-',
+  LOAD: node => (node.table === null ? '-' : percent(node.table.load)),
+  ESTIMATED: node => node.table?.estimatedFilters ?? '-',
+  'FALSE POSITIVES': node => (node.table === null ? '-' : percent(node.table.falsePositiveRate)),
+}
 const PATTERN_HEADER = ['NODE', 'MEMBERS', 'FILTER']
 
 /** Renders the output of `grapevine routes`; `*` marks the responding node. */
 export function renderRoutes({ nodeId, nodes, patterns }: RoutesView): string {
-  const rows = nodes.map(node => {
-    const { table: exact } = node
-    return [
-      markedNodeId(node),
-      node.self ? 'own' : node.member ? (node.known ? 'known' : 'unknown') : 'kept',
-      node.incarnation === null ? '-' : String(node.incarnation),
-      node.sequence === null ? '-' : String(node.sequence),
-      String(node.patterns),
-      node.exactFilters === null ? '?' : String(node.exactFilters),
-      ...(exact === null
-        ? ['-', '-', '-', '-', '-']
-        : [
-            `2^${exact.bits}`,
-            String(exact.setPositions),
-            percent(exact.load),
-            String(exact.estimatedFilters),
-            percent(exact.falsePositiveRate),
-          ]),
-    ]
-  })
   const { list, total, offset } = patterns
+  const rows = list.map(route => [route.nodeId, ...patternCells(route.group, route.filter, route.members)])
   const left = total - offset - list.length
   return [
     `routes as seen by ${nodeId}`,
     '',
-    ...table([NODE_HEADER, ...rows]),
+    ...itemTable(nodes, NODE_COLUMNS),
     '',
     `filters with wildcards, and shared subscriptions: ${total}`,
-    ...(list.length === 0
-      ? []
-      : table([
-          PATTERN_HEADER,
-          ...list.map(({ nodeId: holder, group, filter, members }) => [
-            holder,
-            ...patternCells(group, filter, members),
-          ]),
-        ])),
+    ...(rows.length === 0 ? [] : table([PATTERN_HEADER, ...rows])),
     ...(left > 0
       ? [
           `there are ${left} more: --limit N shows more per page, --offset ${offset + list.length} shows the next page`,

@@ -10,29 +10,27 @@ import type {
 import type { SubscribedView } from '../../src/schemas/admin/subscriptions.ts'
 import { listingNotes } from '../admin/listing.ts'
 import { dateTime, duration } from '../../core/time-text.ts'
-import { indentedTable, printableName, table } from './table.ts'
+import { indentedTable, itemTable, printableName, table } from './table.ts'
 
 const PAYLOAD_CHARACTERS = 60
-const HEADER = ['CLIENT ID', 'CONNECTED', 'SUBSCRIPTIONS', 'QUEUED', 'INFLIGHT', 'EXPIRY', 'REMOTE']
 
 export function renderSessions(page: SessionPageView, nowMs: number, isClusterWide = false): string {
   const { nodeId, sessions, next } = page
   const hasUsers = sessions.some(({ username }) => username !== undefined)
-  const header = [...HEADER, ...(isClusterWide ? ['NODE'] : []), ...(hasUsers ? ['USER'] : [])]
-  const rows = sessions.map(session => [
-    printableName(session.clientId),
-    presence(session, nowMs),
-    String(session.subscriptions),
-    String(session.queued),
-    String(session.inflight),
-    expiry(session.expiryIntervalSeconds),
-    session.remote ?? '',
-    ...(isClusterWide ? [session.nodeId ?? ''] : []),
-    printableName(session.username ?? ''),
-  ])
+  const lines = itemTable(sessions, {
+    'CLIENT ID': ({ clientId }) => printableName(clientId),
+    CONNECTED: session => presence(session, nowMs),
+    SUBSCRIPTIONS: ({ subscriptions }) => subscriptions,
+    QUEUED: ({ queued }) => queued,
+    INFLIGHT: ({ inflight }) => inflight,
+    EXPIRY: ({ expiryIntervalSeconds }) => expiry(expiryIntervalSeconds),
+    REMOTE: ({ remote }) => remote ?? '',
+    NODE: isClusterWide && (session => session.nodeId ?? ''),
+    USER: hasUsers && (({ username }) => printableName(username ?? '')),
+  })
   return [
     `${next === null ? counted(sessions.length, 'session') : `${sessions.length}+ sessions`} of ${isClusterWide ? 'all nodes' : nodeId}`,
-    ...(rows.length === 0 ? [] : ['', ...table([header, ...rows])]),
+    ...(sessions.length === 0 ? [] : ['', ...lines]),
     ...listingNotes(page),
   ].join('\n')
 }

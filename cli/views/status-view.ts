@@ -2,11 +2,10 @@ import type { ModeStatusView } from '../../src/schemas/admin/mode.ts'
 import type { NodeStatusView } from '../../src/schemas/admin/status.ts'
 import type { HealthWarning } from '../../src/schemas/admin/health.ts'
 import { counted } from '../../core/plural.ts'
-import { warningLines } from './health-view.ts'
+import { ENDPOINT_COLUMNS, replicationColumns, STATE_COLUMNS, warningLines } from './members-view.ts'
 import { switchLines } from './mode-view.ts'
-import { replicationColumns, stateText } from './replication-view.ts'
 import { duration } from '../../core/time-text.ts'
-import { adminUrlText, indentedTable, markedNodeId, printable, table } from './table.ts'
+import { indentedTable, itemTable, printable } from './table.ts'
 
 const EVENTS_SHOWN = 8
 
@@ -24,33 +23,6 @@ export function renderStatus(
   nowMs: number,
 ): string {
   const { local, members, silent } = cluster
-  const [copyHeader, copies] = replicationColumns(members, nowMs)
-  const header = [
-    'NODE',
-    'STATE',
-    'LEADER',
-    'LINK',
-    'INTEREST',
-    'FILTERS',
-    ...copyHeader,
-    'UPTIME',
-    'VERSION',
-    'MQTT',
-    'ADMIN',
-  ]
-  const rows = members.map((member, index) => [
-    markedNodeId(member),
-    stateText(member),
-    member.leader ? 'leader' : '',
-    member.self ? '-' : member.linkUp ? 'up' : 'down',
-    member.interestKnown ? 'known' : 'unknown',
-    String(member.filters),
-    ...(copies[index] ?? []),
-    duration(nowMs - member.startedAtMs),
-    member.version,
-    member.mqttAddress || '-',
-    adminUrlText(member),
-  ])
   const events = cluster.events
     .slice(-EVENTS_SHOWN)
     .map(event => [clock(event.atMs), event.event, event.nodeId, event.detail])
@@ -59,7 +31,12 @@ export function renderStatus(
       `as seen by ${cluster.nodeId}: ${ready ? 'ready' : 'not ready'}${cluster.suspended ? ', SUSPENDED' : ''}`,
     ...(mode === undefined ? [] : [`subscription mode ${mode.mode}`, ...switchLines(mode)]),
     '',
-    ...table([header, ...rows]),
+    ...itemTable(members, {
+      ...STATE_COLUMNS,
+      ...replicationColumns(members, nowMs),
+      UPTIME: ({ startedAtMs }) => duration(nowMs - startedAtMs),
+      ...ENDPOINT_COLUMNS,
+    }),
     ...members.flatMap(({ nodeId, progress }) =>
       progress === undefined ? [] : [`${nodeId} is ${printable(progress)}`],
     ),

@@ -12,6 +12,16 @@ export function table(rows: readonly (readonly string[])[]): string[] {
   )
 }
 
+/** For each heading, the function that returns its cell. `false` leaves the column out. */
+export type Columns<Item> = Readonly<Record<string, ((item: Item) => string | number) | false>>
+
+/** Like `table`, with a row of headings and then one row per item. */
+export function itemTable<Item>(items: readonly Item[], columns: Columns<Item>): string[] {
+  const headings = Object.keys(columns).filter(heading => columns[heading] !== false)
+  const cells = Object.values(columns).filter(cell => cell !== false)
+  return table([headings, ...items.map(item => cells.map(cell => String(cell(item))))])
+}
+
 /** Like `table`, indented by two spaces. */
 export function indentedTable(rows: readonly (readonly string[])[]): string[] {
   return table(rows.map(([first = '', ...rest]) => [`  ${first}`, ...rest]))
@@ -20,15 +30,6 @@ export function indentedTable(rows: readonly (readonly string[])[]): string[] {
 /** Returns a node's id, followed by `*` if it is the responding node. */
 export function markedNodeId({ nodeId, self }: { readonly nodeId: string; readonly self: boolean }): string {
   return self ? `${nodeId} *` : nodeId
-}
-
-/** Returns a node's admin URL. If it listens on all interfaces and advertises one host, the URL has that host. */
-export function adminUrlText(node: {
-  readonly adminUrl: string
-  readonly adminUrls?: readonly string[] | undefined
-}): string {
-  const [advertised = node.adminUrl, ...others] = node.adminUrls ?? []
-  return (others.length === 0 ? advertised : node.adminUrl) || '-'
 }
 
 /** Escapes control and bidirectional characters, so that client-supplied text is safe to print on a terminal. */

@@ -1,0 +1,63 @@
+/** The parts that `grapevine status` and `grapevine nodes` share. */
+import { duration } from '../../core/time-text.ts'
+import type { HealthWarning } from '../../src/schemas/admin/health.ts'
+import type { ClusterStatusView } from '../../src/schemas/admin/status.ts'
+import { markedNodeId, printable, type Columns } from './table.ts'
+
+type Member = ClusterStatusView['members'][number]
+
+export const STATE_COLUMNS: Columns<Member> = {
+  NODE: markedNodeId,
+  STATE: stateText,
+  LEADER: ({ leader }) => (leader ? 'leader' : ''),
+  LINK: ({ self, linkUp }) => (self ? '-' : linkUp ? 'up' : 'down'),
+  INTEREST: ({ interestKnown }) => (interestKnown ? 'known' : 'unknown'),
+  FILTERS: ({ filters }) => filters,
+}
+
+export const ENDPOINT_COLUMNS: Columns<Member> = {
+  VERSION: ({ version }) => version,
+  MQTT: ({ mqttAddress }) => mqttAddress || '-',
+  ADMIN: adminUrlText,
+}
+
+/** A column is omitted if no node has a value for it. */
+export function replicationColumns(members: readonly Member[], nowMs: number): Columns<Member> {
+  return {
+    ZONE: members.some(({ zone }) => zone !== undefined) && (({ zone }) => zone ?? '-'),
+    REPLICA: members.some(({ copy }) => copy !== undefined) && (member => replicaText(member, nowMs)),
+  }
+}
+
+/** Returns a member's state for display. A promoted replica has the state `draining`, but is shown as a failover. */
+export function stateText({ state, standIn }: Member): string {
+  return standIn === undefined ? state : 'failover'
+}
+
+function replicaText({ copy }: Member, nowMs: number): string {
+  if (copy === undefined) return '-'
+  const replicas = copy.replicas ?? [copy]
+  if (replicas.every(({ behindSinceMs }) => behindSinceMs === null))
+    return copy.hosts?.join(',') ?? copy.at ?? '-'
+  return replicas
+    .map(({ at, behindSinceMs }) => {
+      if (at === null) return 'none'
+      return behindSinceMs === null ? at : `${at}, lagging ${duration(nowMs - behindSinceMs)}`
+    })
+    .join('; ')
+}
+
+/** Returns a node's admin URL. If it listens on all interfaces and advertises one host, the URL has that host. */
+function adminUrlText({ adminUrl, adminUrls = [] }: Member): string {
+  const [advertised = adminUrl, ...others] = adminUrls
+  return (others.length === 0 ? advertised : adminUrl) || '-'
+}
+
+/** Renders the health list after a blank line. Consecutive warnings with the same runbook entry share one link. */
+export function warningLines(warnings: readonly HealthWarning[]): string[] {
+  return warnings.flatMap(({ severity, message, runbook }, index) => [
+    ...(index === 0 ? [''] : []),
+    printable(`${severity.toUpperCase().padEnd(8)}  ${message}`),
+    ...(warnings[index + 1]?.runbook === runbook ? [] : [printable(`          see ${runbook}`)]),
+  ])
+}
