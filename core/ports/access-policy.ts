@@ -42,8 +42,6 @@ export interface Grant {
 }
 
 export type Access = 'read' | 'write'
-/** `delay` asks about `$delayed/N/TOPIC`. Only the rules that name `$delayed` apply, and only a denial has an effect. */
-export type RuleAccess = Access | 'delay'
 
 export interface AccessClient {
   readonly clientId: ClientId
@@ -52,35 +50,6 @@ export interface AccessClient {
   /** The identity stamp of the client's session, if it has one; see `IdentityStamps`. */
   readonly stamp?: string | undefined
 }
-
-export interface RuleSource {
-  /**
-   * Returns true to allow, false to deny, and undefined if no rule applies. `qos` and `isRetained` describe the message
-   * of a `write` or `delay`. Never throws.
-   */
-  judge(
-    client: AccessClient,
-    access: RuleAccess,
-    topic: string,
-    qos: QoS,
-    isRetained: boolean,
-  ): boolean | undefined
-  /** False if this source lets a subscription with this filter read no topic. A source that cannot tell returns true. */
-  mayReadSome(client: AccessClient, filter: string): boolean
-  /** Applies the rules that concern a subscription's filter itself, which a check on delivery cannot enforce. */
-  judgeFilter?(filter: string, client: AccessClient, group?: string): FilterVerdict
-  mayUnsubscribe?(filter: string, client: AccessClient, group?: string): boolean
-  /** If set, it replaces this source for a client whose per-client ACL is an allow list. */
-  readonly denialsOnly?: RuleSource
-  /** If set, it is also asked under an anonymous client's unverified user name. Only its denials count. */
-  readonly forClaimedNames?: RuleSource
-}
-
-/**
- * An ACL's decision on a subscription filter. `if-readable` accepts it if some rule source's `mayReadSome` does, and
- * `if-readable-elsewhere` if that of another source does.
- */
-export type FilterVerdict = 'accepted' | 'refused' | 'if-readable' | 'if-readable-elsewhere'
 
 /** Rules that stay with a client's session. Only `AccessRules` interprets them. */
 export interface PerClientAcl {

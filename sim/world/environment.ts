@@ -7,7 +7,6 @@
  */
 import type { SharedStrategy } from '../../routing/index/shared-tickets.ts'
 import type { NodeId } from '../../core/ids.ts'
-import type { RuleSource } from '../../core/ports/access-policy.ts'
 import type { CompileRules } from '../../core/ports/rules.ts'
 import type { ConnectorAdapters } from '../../core/ports/connectors.ts'
 import type { QueueOptions } from '../../core/ports/queues.ts'
@@ -30,6 +29,7 @@ import { SimCapacity } from './sim-capacity.ts'
 import type { StoreAvailability, StoreClientContext } from './store-client.ts'
 import { Trace } from './trace.ts'
 import { Volume } from './volume.ts'
+import type { RuleSource } from '../../src/auth/rule-source.ts'
 
 export interface WorldOptions {
   readonly seed: number

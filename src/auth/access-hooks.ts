@@ -3,15 +3,14 @@ import { errorMessage } from '../../core/errors.ts'
 import type {
   Access,
   AccessClient,
-  CredentialSource,
   Credentials,
-  RuleAccess,
-  RuleSource,
+  CredentialSource,
   Verdict,
 } from '../../core/ports/access-policy.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { ClientRule } from './client-acl.ts'
 import { grantOf } from './client-grant.ts'
+import { DELAY, RECEIVE, type RuleSource } from './rule-source.ts'
 
 type Answer = boolean | undefined
 
@@ -109,8 +108,9 @@ export class HookRules implements RuleSource {
     this.#logger = logger
   }
 
-  judge(client: AccessClient, access: RuleAccess, topic: string): Answer {
-    if (access === 'delay') return undefined
+  judge(client: AccessClient, action: number, topic: string): Answer {
+    if ((action & DELAY) !== 0) return undefined
+    const access = action === RECEIVE ? 'read' : 'write'
     try {
       const answer: unknown = this.#authorize(client, access, topic) ?? undefined
       if (answer === undefined || typeof answer === 'boolean') return answer

@@ -8,14 +8,14 @@
  * Patterns apply only if none of the user's own lines decides. Unlike in Mosquitto, %u grants nothing to a user name with `/`.
  */
 import type { Hash } from 'node:crypto'
-import type { AccessClient, RuleAccess, RuleSource } from '../../core/ports/access-policy.ts'
+import type { AccessClient } from '../../core/ports/access-policy.ts'
 import { tenantOfTopic } from '../../core/directory/tenant-names.ts'
-import type { QoS } from '../../core/qos.ts'
 import { hasWildcard, isReservedTopic, topicFilterFault } from '../../core/topic.ts'
 import { AclWarnings } from './acl-warnings.ts'
 import { forEachAuthLine, lineError, type AuthFile } from './auth-file.ts'
-import { actionOf, CLIENT_ID, compileRule, PUBLISH, READ, USERNAME } from './matcher/acl-rule.ts'
+import { CLIENT_ID, compileRule, USERNAME } from './matcher/acl-rule.ts'
 import { RuleMatcher } from './matcher/rule-matcher.ts'
+import { DELAY, PUBLISH, READ, type RuleSource } from './rule-source.ts'
 
 const ACTIONS = { read: READ, write: PUBLISH, readwrite: READ | PUBLISH, deny: READ | PUBLISH }
 /** The user a/b must not get access to a subtree of the user a. */
@@ -37,12 +37,8 @@ export class AclFile implements RuleSource {
   /** The tenants whose topics the rules name. */
   readonly tenants = new Set<string>()
   readonly forClaimedNames: RuleSource = {
-    judge: (client, access, topic, qos, isRetained) => {
-      const action = actionOf(access, qos, isRetained)
-      return (
-        this.#ownDecision(action, topic, client) ?? this.#patterns?.first(action, topic, client)?.isAllowed
-      )
-    },
+    judge: (client, action, topic) =>
+      this.#ownDecision(action, topic, client) ?? this.#patterns?.first(action, topic, client)?.isAllowed,
     mayReadSome: () => false,
   }
   /** The `topic` rules of each user. The key undefined is for anonymous clients. */
@@ -76,17 +72,10 @@ export class AclFile implements RuleSource {
     return this.#rulesByUser.has(name)
   }
 
-  judge(
-    client: AccessClient,
-    access: RuleAccess,
-    topic: string,
-    qos: QoS,
-    isRetained: boolean,
-  ): boolean | undefined {
-    const action = actionOf(access, qos, isRetained)
+  judge(client: AccessClient, action: number, topic: string): boolean | undefined {
     const own = this.#ownDecision(action, topic, client)
     if (own !== undefined || this.#patterns === undefined) return own
-    if (access !== 'delay' && hasWildcardInName(client)) return false
+    if ((action & DELAY) === 0 && hasWildcardInName(client)) return false
     return this.#patterns.first(action, topic, client)?.isAllowed
   }
 

@@ -1,6 +1,7 @@
 /** A user name in CONNECT that no source has verified. The client stays anonymous, but the ACL file's denials for that name apply too. */
-import type { Grant, PerClientAcl, RuleSource } from '../../core/ports/access-policy.ts'
+import type { Grant, PerClientAcl } from '../../core/ports/access-policy.ts'
 import { ClientAcl } from './client-acl.ts'
+import type { RuleSource } from './rule-source.ts'
 
 const PREFIX = 'claimed:'
 

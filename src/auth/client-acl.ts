@@ -9,26 +9,12 @@
  * widens a deny rule and disables an allow rule.
  */
 import { isObject, tryParseJson } from '../../core/json-value.ts'
-import type {
-  AccessClient,
-  FilterVerdict,
-  PerClientAcl,
-  RuleAccess,
-  RuleSource,
-} from '../../core/ports/access-policy.ts'
+import type { AccessClient, PerClientAcl } from '../../core/ports/access-policy.ts'
 import type { QoS } from '../../core/qos.ts'
 import { hasWildcard, topicFilterFault } from '../../core/topic.ts'
-import {
-  actionOf,
-  CLIENT_ID,
-  compileFailingClosed,
-  publishActions,
-  READ,
-  SUBSCRIBE,
-  USERNAME,
-  widened,
-} from './matcher/acl-rule.ts'
+import { CLIENT_ID, compileFailingClosed, publishActions, USERNAME, widened } from './matcher/acl-rule.ts'
 import { coversFilter, RuleMatcher } from './matcher/rule-matcher.ts'
+import { type FilterVerdict, type RuleSource, READ, SUBSCRIBE } from './rule-source.ts'
 
 /** Values for placeholders such as `${client_attrs.site}`. */
 export type ClientAttributes = Readonly<Record<string, string>>
@@ -76,14 +62,8 @@ export class RuleList implements RuleSource {
     }
   }
 
-  judge(
-    client: AccessClient,
-    access: RuleAccess,
-    topic: string,
-    qos: QoS,
-    isRetained: boolean,
-  ): boolean | undefined {
-    return this.rules.first(actionOf(access, qos, isRetained), topic, client)?.isAllowed
+  judge(client: AccessClient, action: number, topic: string): boolean | undefined {
+    return this.rules.first(action, topic, client)?.isAllowed
   }
 
   mayReadSome(client: AccessClient, filter: string): boolean {

@@ -12,13 +12,12 @@ import type {
   ClientRights,
   Grant,
   PerClientAcl,
-  RuleAccess,
-  RuleSource,
 } from '../../core/ports/access-policy.ts'
 import type { QoS } from '../../core/qos.ts'
 import { hasWildcard } from '../../core/topic.ts'
 import { ClaimedName } from './claimed-name.ts'
 import { ClientAcl } from './client-acl.ts'
+import { DELAY_SHIFT, publishAction, RECEIVE, type RuleSource } from './rule-source.ts'
 
 export class ClientRules implements AccessRules {
   readonly #sources: readonly RuleSource[]
@@ -64,18 +63,17 @@ export class CachedRights implements ClientRights {
   }
 
   mayRead(topic: string): boolean {
-    return this.#reads.get(topic) ?? this.#reads.set(topic, this.#decide('read', topic, 0, false))
+    return this.#reads.get(topic) ?? this.#reads.set(topic, this.#decide(RECEIVE, topic))
   }
 
   mayWrite(topic: string, qos: QoS, isRetained: boolean): boolean {
     const writes = (this.#writes[qos * 2 + Number(isRetained)] ??= new DecisionCache())
-    return writes.get(topic) ?? writes.set(topic, this.#decide('write', topic, qos, isRetained))
+    return writes.get(topic) ?? writes.set(topic, this.#decide(publishAction(qos, isRetained), topic))
   }
 
   mayWriteDelayed(topic: string, qos: QoS, isRetained: boolean): boolean {
-    return this.#sources.every(
-      source => source.judge(this.#client, 'delay', topic, qos, isRetained) !== false,
-    )
+    const action = publishAction(qos, isRetained) << DELAY_SHIFT
+    return this.#sources.every(source => source.judge(this.#client, action, topic) !== false)
   }
 
   mayReadSome(filter: string): boolean {
@@ -97,10 +95,10 @@ export class CachedRights implements ClientRights {
     return this.#sources.every(source => source.mayUnsubscribe?.(filter, this.#client, group) !== false)
   }
 
-  #decide(access: RuleAccess, topic: string, qos: QoS, isRetained: boolean): boolean {
+  #decide(action: number, topic: string): boolean {
     let isAllowed = false
     for (const source of this.#sources) {
-      const answer = source.judge(this.#client, access, topic, qos, isRetained)
+      const answer = source.judge(this.#client, action, topic)
       if (answer === false) return false
       if (answer === true) isAllowed = true
     }

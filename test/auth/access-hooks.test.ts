@@ -6,6 +6,7 @@ import { startBroker, type TestBroker } from '../support/broker.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import { verdictOn } from './verdict-on.ts'
+import { RECEIVE } from '../../src/auth/rule-source.ts'
 
 type Authenticate = NonNullable<AccessHooks['authenticate']>
 
@@ -74,7 +75,7 @@ describe('HookRules', () => {
     ]
     for (const hook of hooks) {
       const rules = new HookRules(hook as never, silentLogger)
-      assert.equal(rules.judge({ clientId: 'c', username: 'u' }, 'read', 't'), false)
+      assert.equal(rules.judge({ clientId: 'c', username: 'u' }, RECEIVE, 't'), false)
     }
   })
 })

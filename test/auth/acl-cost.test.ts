@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import { RE2JS } from 're2js'
-import type { RuleSource } from '../../core/ports/access-policy.ts'
 import { ClientAcl } from '../../src/auth/client-acl.ts'
 import { CachedRights } from '../../src/auth/client-rules.ts'
 import { sharedAclOf, sourcesOf } from '../../src/auth/directory/shared-acl.ts'
 import { ClientConditions, nameMatches } from '../../src/auth/emqx/client-conditions.ts'
 import { RuleMatcher } from '../../src/auth/matcher/rule-matcher.ts'
 import { aclOf } from './acl-files.ts'
+import type { RuleSource } from '../../src/auth/rule-source.ts'
 
 const FEW = 10
 const MANY = 1000

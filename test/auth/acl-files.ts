@@ -1,9 +1,9 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { RuleSource } from '../../core/ports/access-policy.ts'
 import { loadAcl, type AclSettings } from '../../src/auth/load-acl.ts'
 import { silentLogger } from '../support/silent-logger.ts'
+import type { RuleSource } from '../../src/auth/rule-source.ts'
 
 /** Calls `use` with the path of a temporary file that has this text. */
 export async function withAclFile<Result>(

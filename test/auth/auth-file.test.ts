@@ -17,6 +17,7 @@ import { changeUser } from '../../src/auth/user-file.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { silentLogger } from '../support/silent-logger.ts'
+import { RECEIVE } from '../../src/auth/rule-source.ts'
 
 describe('authentication files', () => {
   let directory = ''
@@ -193,7 +194,7 @@ describe('authentication files', () => {
           assert.ok(error.message.includes(path))
           assert.match(error.message, /line \d+|UTF-16/)
         })
-        const isReadable = acl?.judge({ clientId, username }, 'read', levels.join('/'), 0, false) === true
+        const isReadable = acl?.judge({ clientId, username }, RECEIVE, levels.join('/')) === true
         outcomes.add(acl === undefined ? 'error' : String(isReadable))
         // A filter that matches a readable topic is never reported as unreadable.
         if (isReadable) assert.ok(acl.mayReadSome({ clientId, username }, `${levels[0]}/#`))

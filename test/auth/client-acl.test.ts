@@ -1,15 +1,16 @@
 import assert from 'node:assert/strict'
 import { ClientAcl } from '../../src/auth/client-acl.ts'
 import { ClientRules } from '../../src/auth/client-rules.ts'
+import { publishAction, RECEIVE } from '../../src/auth/rule-source.ts'
 
 const client = { clientId: 'c1', username: 'u1' }
 
 function write(acl: ClientAcl, topic: string, qos: 0 | 1 | 2 = 0, isRetained = false): boolean | undefined {
-  return acl.judge(client, 'write', topic, qos, isRetained)
+  return acl.judge(client, publishAction(qos, isRetained), topic)
 }
 
 function read(acl: ClientAcl, topic: string): boolean | undefined {
-  return acl.judge(client, 'read', topic, 0, false)
+  return acl.judge(client, RECEIVE, topic)
 }
 
 describe('ClientAcl', () => {

@@ -15,6 +15,7 @@ import { refusingPort } from '../support/refusing-port.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import { TestPki } from './test-pki.ts'
 import { verdictOn } from './verdict-on.ts'
+import { publishAction } from '../../src/auth/rule-source.ts'
 
 const device = { username: 'device', password: Buffer.from('sec"ret') }
 
@@ -81,7 +82,10 @@ describe('HttpCredentials', () => {
     assert.equal(verdict.grant?.expiresAtMs, 2e12)
     const rules = verdict.grant.rules
     assert.ok(rules instanceof ClientAcl)
-    assert.equal(rules.judge({ clientId: 'c1', username: 'device' }, 'write', 'admin/1', 0, false), true)
+    assert.equal(
+      rules.judge({ clientId: 'c1', username: 'device' }, publishAction(0, false), 'admin/1'),
+      true,
+    )
 
     server.answer = () => json({ result: 'allow', acl: [] })
     const ruleless = await verdictOn(source, device)
@@ -191,7 +195,7 @@ describe('HttpCredentials', () => {
       acl: { pub: ['${client_attrs.site}'], sub: null },
     })
     assert.ok(rules instanceof ClientAcl)
-    assert.equal(rules.judge({ clientId: 'c1', username: 'device' }, 'write', '7', 0, false), true)
+    assert.equal(rules.judge({ clientId: 'c1', username: 'device' }, publishAction(0, false), '7'), true)
   })
 
   it('percent-encodes the values substituted into the URL and the headers', async () => {

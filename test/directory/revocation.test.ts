@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import type { RuleSource } from '../../core/ports/access-policy.ts'
 import type { UserRecord } from '../../core/ports/directory.ts'
 import type { QoS } from '../../core/qos.ts'
 import type { SimClient } from '../../sim/clients/sim-client.ts'
@@ -11,6 +10,7 @@ import { ClientAcl } from '../../src/auth/client-acl.ts'
 import { generateSecret } from '../../src/auth/password-hash.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
 import { silentLogger } from '../support/silent-logger.ts'
+import type { RuleSource } from '../../src/auth/rule-source.ts'
 
 const PATCH = { isPatch: true }
 const rules = (permission: string, ...topics: string[]) =>

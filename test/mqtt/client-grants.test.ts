@@ -2,16 +2,17 @@ import assert from 'node:assert/strict'
 import { ClientAcl } from '../../src/auth/client-acl.ts'
 import { ClientRules } from '../../src/auth/client-rules.ts'
 import { limits } from '../../core/limits.ts'
-import type { Grant, RuleSource } from '../../core/ports/access-policy.ts'
+import type { Grant } from '../../core/ports/access-policy.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 import type { MemoryClient } from './support/memory-stream.ts'
+import { PUBLISH, type RuleSource } from '../../src/auth/rule-source.ts'
 
 /** The global ACL: allows all writes, denies reading `secret/…`, and leaves the rest undecided. */
 const forAll: RuleSource = {
-  judge: (_client, access, topic) =>
-    access === 'write' ? true : topic.startsWith('secret/') ? false : undefined,
+  judge: (_client, action, topic) =>
+    (action & PUBLISH) !== 0 ? true : topic.startsWith('secret/') ? false : undefined,
   mayReadSome: () => true,
 }
 

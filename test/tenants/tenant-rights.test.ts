@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { DirectoryCache } from '../../coordination/directory/directory-cache.ts'
-import type { Grant, RuleSource } from '../../core/ports/access-policy.ts'
+import type { Grant } from '../../core/ports/access-policy.ts'
 import { HookRules } from '../../src/auth/access-hooks.ts'
 import { ClientAcl } from '../../src/auth/client-acl.ts'
 import { DirectoryRules } from '../../src/auth/directory/directory-rules.ts'
@@ -8,6 +8,7 @@ import { DirectoryUsers } from '../../src/auth/directory/directory-users.ts'
 import { UserListeners } from '../../src/auth/directory/user-listeners.ts'
 import { DirectoryTenants } from '../../src/auth/tenants/directory-tenants.ts'
 import { silentLogger } from '../support/silent-logger.ts'
+import type { RuleSource } from '../../src/auth/rule-source.ts'
 
 describe('the rights of a user that a JWT, an HTTP service or a hook authenticated', () => {
   const own = ['$tenant/acme/a', '$tenant/acme/b']

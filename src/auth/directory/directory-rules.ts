@@ -5,7 +5,6 @@ import type {
   ClientRights,
   Grant,
   PerClientAcl,
-  RuleSource,
 } from '../../../core/ports/access-policy.ts'
 import { fullName, tenantOfName } from '../../../core/directory/tenant-names.ts'
 import { ClaimedName } from '../claimed-name.ts'
@@ -14,6 +13,7 @@ import { UNREAD, type DirectoryUsers } from './directory-users.ts'
 import { grantedBySource, restoreGrant } from './listed-user.ts'
 import { sharedAclOf, sourcesOf } from './shared-acl.ts'
 import { rootRights, tenantRights } from '../tenants/tenant-rights.ts'
+import type { RuleSource } from '../rule-source.ts'
 
 const NO_RIGHTS: ClientRights = {
   mayWrite: () => false,

@@ -3,28 +3,20 @@
  * user's roles decides, and a subscription's filter is authorized separately from the messages that it receives.
  */
 import type { DynsecRule } from '../../../core/directory/dynsec-rule.ts'
-import type {
-  AccessClient,
-  FilterVerdict,
-  RuleAccess,
-  RuleSource,
-} from '../../../core/ports/access-policy.ts'
-import type { QoS } from '../../../core/qos.ts'
+import type { AccessClient } from '../../../core/ports/access-policy.ts'
 import { hasWildcard, topicFilterFault } from '../../../core/topic.ts'
 import { SHARED_VALUES } from '../client-acl.ts'
+import { BOTH_PLACEHOLDERS, compileRule, levelsFor, type AclRule } from '../matcher/acl-rule.ts'
+import { coversFilter, RuleMatcher, type RuleTest } from '../matcher/rule-matcher.ts'
+import { RoleList, type RoleIndex } from './role-index.ts'
 import {
-  actionOf,
-  BOTH_PLACEHOLDERS,
-  compileRule,
-  levelsFor,
+  type FilterVerdict,
+  type RuleSource,
   PUBLISH,
   RECEIVE,
   SUBSCRIBE,
   UNSUBSCRIBE,
-  type AclRule,
-} from '../matcher/acl-rule.ts'
-import { coversFilter, RuleMatcher, type RuleTest } from '../matcher/rule-matcher.ts'
-import { RoleList, type RoleIndex } from './role-index.ts'
+} from '../rule-source.ts'
 
 const PLACEHOLDERS = ['${username}', '${clientid}']
 const ACTIONS: Readonly<Record<DynsecRule['action'], number>> = {
@@ -90,15 +82,9 @@ export class DynsecAcl implements RuleSource {
     )
   }
 
-  judge(
-    client: AccessClient,
-    access: RuleAccess,
-    topic: string,
-    qos: QoS,
-    isRetained: boolean,
-  ): boolean | undefined {
-    const isAllowed = this.#decide(actionOf(access, qos, isRetained), topic, client)
-    if (access !== 'read' || isAllowed === false) return isAllowed
+  judge(client: AccessClient, action: number, topic: string): boolean | undefined {
+    const isAllowed = this.#decide(action, topic, client)
+    if (action !== RECEIVE || isAllowed === false) return isAllowed
     // Reading needs a subscribe rule too, so that removing a role also revokes the messages that are already queued.
     return this.mayReadSome(client, topic) || undefined
   }

@@ -1,16 +1,10 @@
 import { isDynsecRule } from '../../../core/directory/dynsec-rule.ts'
-import type {
-  AccessClient,
-  FilterVerdict,
-  RuleAccess,
-  RuleSource,
-} from '../../../core/ports/access-policy.ts'
-import type { QoS } from '../../../core/qos.ts'
+import type { AccessClient } from '../../../core/ports/access-policy.ts'
 import { compileShared, type RuleList } from '../client-acl.ts'
-import { actionOf } from '../matcher/acl-rule.ts'
 import type { RuleMatcher } from '../matcher/rule-matcher.ts'
 import { compileDynsec, DynsecAcl } from './dynsec-acl.ts'
 import { RoleIndex, RoleList } from './role-index.ts'
+import type { FilterVerdict, RuleSource } from '../rule-source.ts'
 
 /** The ACL of a role or user. Placeholders are resolved for each decision, so that sessions share the rules instead of copying them. */
 export interface SharedAcl {
@@ -49,14 +43,7 @@ class CombinedAcls implements RuleSource {
     this.#acls = acls
   }
 
-  judge(
-    client: AccessClient,
-    access: RuleAccess,
-    topic: string,
-    qos: QoS,
-    isRetained: boolean,
-  ): boolean | undefined {
-    const action = actionOf(access, qos, isRetained)
+  judge(client: AccessClient, action: number, topic: string): boolean | undefined {
     let isAllowed: boolean | undefined
     for (const { rules } of this.#acls.matching(action, topic, client)) {
       isAllowed = rules.first(action, topic, client)?.isAllowed ?? isAllowed

@@ -15,7 +15,7 @@ import { topicFilterFault } from '../../../core/topic.ts'
 import { LineNotes, type AclWarnings } from '../acl-warnings.ts'
 import { forEachAuthLine, lineError, type AuthFile } from '../auth-file.ts'
 import { resolvePlaceholders, SHARED_VALUES } from '../client-acl.ts'
-import { compileFailingClosed, publishActions, READ, USERNAME, type RuleSpec } from '../matcher/acl-rule.ts'
+import { compileFailingClosed, publishActions, USERNAME, type RuleSpec } from '../matcher/acl-rule.ts'
 import {
   allOf,
   ANYBODY,
@@ -28,6 +28,7 @@ import {
 import { ConfChecks } from './conf-checks.ts'
 import { EmqxAcl } from './emqx-acl.ts'
 import { TermError, TermReader, type Term } from './erlang-terms.ts'
+import { READ } from '../rule-source.ts'
 
 const UNSUPPORTED_CONDITIONS = ['ipaddr', 'ipaddrs', 'client_attr', 'zone', 'listener', 'security_profile']
 const NAME_FIELDS = new Map<string | undefined, NameField>([

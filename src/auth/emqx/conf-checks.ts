@@ -1,9 +1,10 @@
 /** Finds the rules of an `acl.conf` whose effect depends on other rules, or on the node's other settings. */
 import { hasWildcard, isReservedTopic } from '../../../core/topic.ts'
 import type { AclContext, AclWarnings, LineNotes } from '../acl-warnings.ts'
-import { EVERYONE, PUBLISH, RECEIVE, SUBSCRIBE, USERNAME, type AclRule } from '../matcher/acl-rule.ts'
+import { EVERYONE, USERNAME, type AclRule } from '../matcher/acl-rule.ts'
 import { covers } from '../matcher/filter-relations.ts'
 import type { RuleMatcher, RuleTest } from '../matcher/rule-matcher.ts'
+import { PUBLISH, RECEIVE, SUBSCRIBE } from '../rule-source.ts'
 
 /** No placeholder resolves for this client. */
 const NAMELESS = { clientId: '', username: undefined }

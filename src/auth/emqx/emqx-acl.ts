@@ -2,16 +2,10 @@
  * Applies the rules of an `acl.conf`: the first match decides. As in EMQX, a subscription needs one rule that covers its whole filter.
  * Unlike in EMQX, each delivery is checked too.
  */
-import type {
-  AccessClient,
-  FilterVerdict,
-  RuleAccess,
-  RuleSource,
-} from '../../../core/ports/access-policy.ts'
-import type { QoS } from '../../../core/qos.ts'
-import { actionOf, SUBSCRIBE } from '../matcher/acl-rule.ts'
+import type { AccessClient } from '../../../core/ports/access-policy.ts'
 import { RuleMatcher, type RuleTest } from '../matcher/rule-matcher.ts'
 import { ClientConditions } from './client-conditions.ts'
+import { type FilterVerdict, type RuleSource, SUBSCRIBE } from '../rule-source.ts'
 
 /** `loadAclConf` fills the public fields. */
 export class EmqxAcl implements RuleSource {
@@ -35,17 +29,11 @@ export class EmqxAcl implements RuleSource {
     return this.users.has(name)
   }
 
-  judge(
-    client: AccessClient,
-    access: RuleAccess,
-    topic: string,
-    qos: QoS,
-    isRetained: boolean,
-  ): boolean | undefined {
+  judge(client: AccessClient, action: number, topic: string): boolean | undefined {
     // An allowed `{eq, "a/#"}` delivers messages only if no earlier rule refuses that subscription.
     const isInEffect: RuleTest = ({ isExact, levels }) =>
       !isExact || this.mayReadSome(client, levels.join('/'))
-    return this.#decide(actionOf(access, qos, isRetained), topic, client, isInEffect)
+    return this.#decide(action, topic, client, isInEffect)
   }
 
   judgeFilter(filter: string, client: AccessClient): FilterVerdict {

@@ -1,20 +1,12 @@
 /** The rule into which every ACL format is compiled. */
-import type { AccessClient, RuleAccess } from '../../../core/ports/access-policy.ts'
-import type { QoS } from '../../../core/qos.ts'
+import type { AccessClient } from '../../../core/ports/access-policy.ts'
 import { hasWildcard } from '../../../core/topic.ts'
+import { DELAY_SHIFT, PUBLISH, RECEIVE } from '../rule-source.ts'
 
 /** The placeholders of a compiled filter. No topic contains U+0000, so they cannot be confused with literal text. */
 export const USERNAME = '\0u'
 export const CLIENT_ID = '\0c'
 export const PLACEHOLDER = /\0[uc]/g
-
-/** Actions are bits. Publishing has one for each combination of QoS and RETAIN, and delayed publishing has the next six. */
-export const PUBLISH = 0b111111
-const DELAY_SHIFT = 6
-export const RECEIVE = 1 << 12
-export const SUBSCRIBE = 1 << 13
-export const UNSUBSCRIBE = 1 << 14
-export const READ = RECEIVE | SUBSCRIBE
 
 /** The `AclRule.who` of a rule for all clients. */
 export const EVERYONE = 0
@@ -92,11 +84,6 @@ export function widened(start: string): string {
 export function publishActions(levels: readonly number[] = [0, 1, 2], retain?: boolean): number {
   const flags = retain === undefined ? 0b11 : 1 << Number(retain)
   return levels.reduce((actions, qos) => actions | (flags << (qos * 2)), 0)
-}
-
-export function actionOf(access: RuleAccess, qos: QoS, isRetained: boolean): number {
-  if (access === 'read') return RECEIVE
-  return 1 << (qos * 2 + Number(isRetained) + (access === 'delay' ? DELAY_SHIFT : 0))
 }
 
 /** Returns undefined if the value is missing, empty or has a wildcard, which would widen a rule to other clients' topics. */

@@ -1,9 +1,10 @@
 /** Finds the first matching rule, for every ACL format. The cost does not depend on the rules for other clients or topics. */
 import type { AccessClient } from '../../../core/ports/access-policy.ts'
 import { hasWildcard, levelsMatch } from '../../../core/topic.ts'
-import { EVERYONE, levelsFor, RECEIVE, SUBSCRIBE, type AclRule } from './acl-rule.ts'
+import { EVERYONE, levelsFor, type AclRule } from './acl-rule.ts'
 import { covers, overlap } from './filter-relations.ts'
 import { kindsOf, RuleTree, type Conditions } from './rule-tree.ts'
+import { RECEIVE, SUBSCRIBE } from '../rule-source.ts'
 
 export const ONLY_EVERYONE: ReadonlySet<number> = new Set([EVERYONE])
 

@@ -1,12 +1,5 @@
 /** Keeps each client inside its namespace. The resulting rights take full names, like all others. */
-import type {
-  AccessClient,
-  ClientRights,
-  FilterVerdict,
-  RuleAccess,
-  RuleSource,
-} from '../../../core/ports/access-policy.ts'
-import type { QoS } from '../../../core/qos.ts'
+import type { AccessClient, ClientRights } from '../../../core/ports/access-policy.ts'
 import {
   dollarPrefix,
   localClientId,
@@ -17,6 +10,7 @@ import {
 } from '../../../core/directory/tenant-names.ts'
 import { HookRules } from '../access-hooks.ts'
 import { CachedRights, effectiveSources } from '../client-rules.ts'
+import { DELAY, type FilterVerdict, type RuleSource } from '../rule-source.ts'
 
 /** Returns the client as its tenant's ACLs see it, or undefined if its client id lies outside the tenant. */
 export function localClient(
@@ -60,15 +54,9 @@ class InTenant implements RuleSource {
     this.#source = source
   }
 
-  judge(
-    client: AccessClient,
-    access: RuleAccess,
-    topic: string,
-    qos: QoS,
-    isRetained: boolean,
-  ): boolean | undefined {
+  judge(client: AccessClient, action: number, topic: string): boolean | undefined {
     const local = this.#localize(client, topic)
-    return local !== undefined && this.#source.judge(local.client, access, local.topic, qos, isRetained)
+    return local !== undefined && this.#source.judge(local.client, action, local.topic)
   }
 
   mayReadSome(client: AccessClient, filter: string): boolean {
@@ -103,15 +91,9 @@ class TenantGate implements RuleSource {
     this.#sources = sources
   }
 
-  judge(
-    client: AccessClient,
-    access: RuleAccess,
-    topic: string,
-    qos: QoS,
-    isRetained: boolean,
-  ): boolean | undefined {
+  judge(client: AccessClient, action: number, topic: string): boolean | undefined {
     const tenant = tenantOfTopic(topic)
-    if (tenant === undefined || access === 'delay') return undefined
+    if (tenant === undefined || (action & DELAY) !== 0) return undefined
     // With such a name, a rule that begins with a placeholder could match.
     if (client.clientId.startsWith('$') || client.username?.startsWith('$') === true) return false
     // A tenant's queue is judged under the tenant's prefix, so that a rule for `$queue/#` does not cover it.
@@ -120,7 +102,7 @@ class TenantGate implements RuleSource {
       : dollarPrefix(tenant) + (localTopic(tenant, topic) ?? '')
     const verdicts = this.#sources
       .filter(source => !isHook(source))
-      .map(source => source.judge(client, access, judged, qos, isRetained))
+      .map(source => source.judge(client, action, judged))
     return verdicts.includes(true) && !verdicts.includes(false)
   }
 

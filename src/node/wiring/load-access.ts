@@ -19,16 +19,12 @@ import { entryFaults, hasClientListener } from '../../config/listener-rules.ts'
 import type { CredentialSourceName, ListenerConfig } from '../../config/listener-schema.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { GrapevineError } from '../../../core/errors.ts'
-import type {
-  AccessPolicy,
-  CredentialSource,
-  ListenerAuth,
-  RuleSource,
-} from '../../../core/ports/access-policy.ts'
+import type { AccessPolicy, CredentialSource, ListenerAuth } from '../../../core/ports/access-policy.ts'
 import type { AuthenticationMethod } from '../../../core/ports/enhanced-authentication.ts'
 import { logEmqxDifferences, templateWarnings } from './auth-warnings.ts'
 import { readPostgresSecrets } from './open-postgres-users.ts'
 import { UserStores } from './user-stores.ts'
+import type { RuleSource } from '../../auth/rule-source.ts'
 
 /**
  * Builds the access policy from the files named under `auth`. Rejects with AUTH_FILE_INVALID, naming the file,

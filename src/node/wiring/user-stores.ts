@@ -1,5 +1,5 @@
 import { DirectoryCache } from '../../../coordination/directory/directory-cache.ts'
-import type { AccessRules, RuleSource } from '../../../core/ports/access-policy.ts'
+import type { AccessRules } from '../../../core/ports/access-policy.ts'
 import type { BasePorts } from '../../../core/ports/base-ports.ts'
 import { ClientRules } from '../../auth/client-rules.ts'
 import { DirectoryRules } from '../../auth/directory/directory-rules.ts'
@@ -17,6 +17,7 @@ import { metricBuilders } from '../../../core/metric-builders.ts'
 import { openUserLookup } from './open-postgres-users.ts'
 import { DirectoryTenants } from '../../auth/tenants/directory-tenants.ts'
 import { assertWithinTenants } from '../../auth/tenants/tenant-constraints.ts'
+import type { RuleSource } from '../../auth/rule-source.ts'
 
 /** The parts of access control that outlive a reload. Creating them does no I/O. */
 export class UserStores implements UserPorts {
