@@ -11,6 +11,7 @@ import type { Logger } from '../../core/ports/logger.ts'
 import type { ClientRule } from './client-acl.ts'
 import { grantOf } from './client-grant.ts'
 import { DELAY, RECEIVE, type RuleSource } from './rule-source.ts'
+import { busy, denied, UNKNOWN } from './verdicts.ts'
 
 type Answer = boolean | undefined
 
@@ -68,9 +69,8 @@ export class HookCredentials implements CredentialSource {
     try {
       const certificate = shown?.fault === undefined ? shown : undefined
       const answer = await this.#authenticate({ clientId, username: claimed, password, remote, certificate })
-      if (answer === undefined) return { type: 'unknown' }
-      if (answer === false)
-        return { type: 'refused', reasonCode: 0x87, detail: 'refused by the authenticate hook' }
+      if (answer === undefined) return UNKNOWN
+      if (answer === false) return denied('refused by the authenticate hook')
       const {
         username: named = claimed,
         expiresAt,
@@ -81,11 +81,8 @@ export class HookCredentials implements CredentialSource {
       const claims = { expiresAt: expiresAt && expiresAt.getTime() / 1000, isSuperuser, acl }
       return { type: 'allowed', username, grant: grantOf(claims, { clientId, username }) }
     } catch (error) {
-      return {
-        type: 'refused',
-        reasonCode: error instanceof HookBusyError ? 0x89 : 0x80,
-        detail: `the authenticate hook failed: ${errorMessage(error)}`,
-      }
+      const detail = `the authenticate hook failed: ${errorMessage(error)}`
+      return error instanceof HookBusyError ? busy(detail) : { type: 'refused', reasonCode: 0x80, detail }
     }
   }
 }

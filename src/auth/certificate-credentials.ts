@@ -1,4 +1,5 @@
 import type { CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
+import { denied, UNKNOWN } from './verdicts.ts'
 
 const FIELDS = { cn: 'commonName', san: 'alternativeName', fingerprint: 'fingerprint' } as const
 
@@ -11,13 +12,10 @@ export class CertificateCredentials implements CredentialSource {
   }
 
   check({ certificate }: Credentials, done: (verdict: Verdict) => void): void {
-    if (certificate === undefined) {
-      done({ type: 'unknown' })
-      return
-    }
+    if (certificate === undefined) return done(UNKNOWN)
     const { fault, [this.#field]: username = '' } = certificate
-    if (fault !== undefined) done(refused(fault))
-    else if (username === '') done(refused(NAMELESS[this.#field]))
+    if (fault !== undefined) done(denied(fault))
+    else if (username === '') done(denied(NAMELESS[this.#field]))
     else done({ type: 'allowed', username })
   }
 }
@@ -27,8 +25,4 @@ const NAMELESS = {
   alternativeName:
     'the first subject alternative name of the client certificate is missing or has no text form; set tls.clientUsername to cn or fingerprint',
   fingerprint: '',
-}
-
-function refused(detail: string): Verdict {
-  return { type: 'refused', reasonCode: 0x87, detail }
 }

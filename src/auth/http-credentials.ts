@@ -10,6 +10,7 @@ import { grantOf, overrideCheck } from './client-grant.ts'
 import { readCaFile } from './http-caller.ts'
 import { fillRequest, type RequestTemplate } from './http-request-template.ts'
 import { HttpService, type HttpFormat, type ServicePorts } from './http-service.ts'
+import { busy, denied, UNKNOWN } from './verdicts.ts'
 
 const CONNECTIONS_MAX = 64
 
@@ -60,7 +61,7 @@ class HttpCredentials implements CredentialSource {
     const { clientId, username, password, remote } = credentials
     const isGoAuth = this.#service.format !== 'emqx'
     // mosquitto-go-auth never sends such a login, so its services need not refuse one.
-    if (isGoAuth && (username === undefined || password === undefined)) return { type: 'unknown' }
+    if (isGoAuth && (username === undefined || password === undefined)) return UNKNOWN
     const request = fillRequest(this.#options, {
       clientid: clientId,
       username,
@@ -73,7 +74,7 @@ class HttpCredentials implements CredentialSource {
     if (decision.result === 'allow') return this.#allowed({ clientId, username }, decision.fields)
     if (decision.result === 'deny' || (isGoAuth && isLast))
       return denied('the authentication service denied the client')
-    return { type: 'unknown' }
+    return UNKNOWN
   }
 
   #allowed(client: AccessClient, fields: Readonly<Record<string, unknown>> | undefined): Verdict {
@@ -94,14 +95,6 @@ class HttpCredentials implements CredentialSource {
   #failed(username: string | undefined, fault: string): Verdict {
     const { onFailure } = this.#options
     if (onFailure === 'allow') return { type: 'allowed', username }
-    return onFailure === 'ignore' ? { type: 'unknown' } : busy(fault)
+    return onFailure === 'ignore' ? UNKNOWN : busy(fault)
   }
-}
-
-function busy(detail: string): Verdict {
-  return { type: 'refused', reasonCode: 0x89, detail }
-}
-
-function denied(detail: string): Verdict {
-  return { type: 'refused', reasonCode: 0x87, detail }
 }

@@ -17,6 +17,7 @@ import {
   type TokenKeys,
   type TokenVerifier,
 } from './jwt-keys.ts'
+import { busy, denied, UNKNOWN } from './verdicts.ts'
 
 interface JwtOptions {
   readonly from: 'password' | 'username'
@@ -69,7 +70,7 @@ export class JwtCredentials implements CredentialSource {
     const { username, password } = credentials
     const isName = this.#from === 'username'
     const token = isName ? username : password && Buffer.from(password).toString()
-    if (token === undefined || !isToken(token)) done({ type: 'unknown' })
+    if (token === undefined || !isToken(token)) done(UNKNOWN)
     else void this.#authenticate(token, credentials.clientId, isName ? undefined : username).then(done)
   }
 
@@ -92,8 +93,8 @@ export class JwtCredentials implements CredentialSource {
         grant: grantOf({ expiresAt: exp, acl, attributes }, client),
       }
     } catch (error) {
-      const reasonCode = error instanceof KeysMissing ? 0x89 : 0x87
-      return { type: 'refused', reasonCode, detail: `its token was not accepted: ${reasonOf(error)}` }
+      const detail = `its token was not accepted: ${reasonOf(error)}`
+      return error instanceof KeysMissing ? busy(detail) : denied(detail)
     }
   }
 

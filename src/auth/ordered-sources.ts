@@ -1,4 +1,5 @@
 import type { CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
+import { UNKNOWN } from './verdicts.ts'
 
 /** An authentication chain: the first source that allows or refuses the client decides. */
 export class OrderedSources implements CredentialSource {
@@ -18,10 +19,7 @@ export class OrderedSources implements CredentialSource {
 
   #ask(index: number, credentials: Credentials, done: (verdict: Verdict) => void): void {
     const source = this.#sources[index]
-    if (source === undefined) {
-      done({ type: 'unknown' })
-      return
-    }
+    if (source === undefined) return done(UNKNOWN)
     const onVerdict = (verdict: Verdict): void => {
       if (verdict.type === 'unknown') this.#ask(index + 1, credentials, done)
       else done(verdict)

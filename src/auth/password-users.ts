@@ -1,7 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
 import type { PasswordHash } from './password-hash.ts'
-import { UNKNOWN, type PasswordVerifier } from './password-verifier.ts'
+import type { PasswordVerifier } from './password-verifier.ts'
+import { UNKNOWN } from './verdicts.ts'
 
 /** Authentication by `auth.passwordFile`. */
 export class PasswordUsers implements CredentialSource {

@@ -8,14 +8,9 @@ import type { Credentials, Grant, Verdict } from '../../core/ports/access-policy
 import type { Random } from '../../core/ports/random.ts'
 import { LoginQueue } from './login-queue.ts'
 import { isPasswordOf, matchesSha256, type PasswordHash } from './password-hash.ts'
+import { busy, deniedUser, UNKNOWN } from './verdicts.ts'
 
-export const UNKNOWN: Verdict = { type: 'unknown' }
-
-const BUSY: Verdict = {
-  type: 'refused',
-  reasonCode: 0x89,
-  detail: 'too many logins are waiting for password verification',
-}
+const BUSY = busy('too many logins are waiting for password verification')
 const CACHED_USERS_MIN = 200_000
 
 export class PasswordVerifier {
@@ -30,9 +25,9 @@ export class PasswordVerifier {
   /** Accepts the client with `grant` if its password matches `hash`, and refuses it otherwise. */
   verify(credentials: Credentials, hash: PasswordHash, grant: Grant, done: (verdict: Verdict) => void): void {
     const { username = '', password } = credentials
-    if (password === undefined) return done(refused(username, 'gave no password'))
+    if (password === undefined) return done(deniedUser(username, 'gave no password'))
     const verdictOf = (isCorrect: boolean): Verdict =>
-      isCorrect ? { type: 'allowed', username, grant } : refused(username, 'gave a wrong password')
+      isCorrect ? { type: 'allowed', username, grant } : deniedUser(username, 'gave a wrong password')
     if (hash.type === 'sha256') return done(verdictOf(matchesSha256(hash, password)))
     // The digest covers the hash, so a change of password invalidates it.
     const digest = createHmac('sha256', this.#secret).update(JSON.stringify(hash)).update(password).digest()
@@ -55,7 +50,7 @@ export class PasswordVerifier {
   #enqueue(credentials: Credentials, done: (verdict: Verdict) => void, check: () => Promise<Verdict>): void {
     const { username = '', remote } = credentials
     const failed = (error: unknown): Verdict =>
-      refused(username, `could not be checked: ${errorMessage(error)}`)
+      deniedUser(username, `could not be checked: ${errorMessage(error)}`)
     const isQueued = this.#queue.add(addressOf(remote), {
       get isAbandoned() {
         return credentials.isAbandoned
@@ -68,13 +63,5 @@ export class PasswordVerifier {
   #isCached(username: string, digest: Buffer): boolean {
     const cached = this.#verified.peek(username)?.digest
     return cached !== undefined && timingSafeEqual(Buffer.from(cached, 'latin1'), digest)
-  }
-}
-
-export function refused(username: string, what: string): Verdict {
-  return {
-    type: 'refused',
-    reasonCode: 0x87,
-    detail: `user ${JSON.stringify(username.slice(0, 64))} ${what}`,
   }
 }

@@ -1,7 +1,8 @@
 import type { CredentialSource, Credentials, Verdict } from '../../../core/ports/access-policy.ts'
 import type { DirectoryReader } from '../../../core/ports/directory.ts'
 import { parseStoredHash, type PasswordHash } from '../password-hash.ts'
-import { refused, UNKNOWN, type PasswordVerifier } from '../password-verifier.ts'
+import type { PasswordVerifier } from '../password-verifier.ts'
+import { deniedUser, UNKNOWN } from '../verdicts.ts'
 
 /** Authenticates the directory's users. A user without a password is passed on to the next source. */
 export class DirectoryCredentials implements CredentialSource {
@@ -21,7 +22,7 @@ export class DirectoryCredentials implements CredentialSource {
     const proof = this.#directory.get('users', username)?.passwordHash
     if (proof === undefined) return this.#verifier.passOn(credentials, isLast ? this.#decoy : undefined, done)
     const hash = parseStoredHash(proof)
-    if (typeof hash === 'string') return done(refused(username, `could not be checked: ${hash}`))
+    if (typeof hash === 'string') return done(deniedUser(username, `could not be checked: ${hash}`))
     this.#decoy = hash
     this.#verifier.verify(credentials, hash, { proof }, done)
   }

@@ -8,9 +8,10 @@ import type { Logger } from '../../../core/ports/logger.ts'
 import { DatabaseUser } from '../directory/listed-user.ts'
 import { nameFault } from '../directory/record-faults.ts'
 import type { PasswordHash } from '../password-hash.ts'
-import { refused, UNKNOWN, type PasswordVerifier } from '../password-verifier.ts'
+import type { PasswordVerifier } from '../password-verifier.ts'
 import type { CachedRow, RowCache } from './row-cache.ts'
 import { parseRowHash } from './user-row.ts'
+import { busy, deniedUser, UNKNOWN } from '../verdicts.ts'
 
 interface Parts {
   readonly clock: Clock
@@ -86,20 +87,20 @@ export class PostgresCredentials implements CredentialSource {
   /** Calls `onRead` once the row is cached, or else `refuse`. */
   #read(username: string, refuse: Done, onRead: () => void): void {
     const { clock, rows } = this.#parts
-    const busy = (detail: string): void => refuse({ type: 'refused', reasonCode: 0x89, detail })
-    if (this.#waiting >= limits.loginsWaitingMax) return busy('too many logins are waiting for PostgreSQL')
+    if (this.#waiting >= limits.loginsWaitingMax)
+      return refuse(busy('too many logins are waiting for PostgreSQL'))
     this.#waiting++
     let isLate = false
     const timer = clock.schedule(this.#options.timeoutMs, () => {
       isLate = true
-      busy('PostgreSQL did not respond within auth.postgres.timeoutMs')
+      refuse(busy('PostgreSQL did not respond within auth.postgres.timeoutMs'))
     })
     void rows.reader.readNow(username).then(isRead => {
       this.#waiting--
       timer.cancel()
       if (isLate) return
       if (isRead) onRead()
-      else busy('the user query failed; see auth.postgres-failed in the log')
+      else refuse(busy('the user query failed; see auth.postgres-failed in the log'))
     })
   }
 
@@ -108,7 +109,7 @@ export class PostgresCredentials implements CredentialSource {
     const { rows, directory, verifier } = this.#parts
     const invalid = (fault: string): void => {
       this.#invalidRows.note(`${JSON.stringify(username.slice(0, 64))}: ${fault}`)
-      done(refused(username, `has an invalid row: ${fault}`))
+      done(deniedUser(username, `has an invalid row: ${fault}`))
     }
     const user = rows.get(username)?.user
     if (user === undefined) return verifier.passOn(credentials, isLast ? this.#decoy : undefined, done)
