@@ -101,16 +101,22 @@ export class HttpCaller {
     request?: HttpRequest,
     hasJson = (status: number): boolean => status === 200,
   ): Promise<HttpResponse> {
-    return this.#timed(signal => this.#exchange(request, hasJson, signal))
+    return this.#timed(async signal => {
+      const response = await this.#send(request ?? {}, signal)
+      const text = await textOf(response)
+      const { statusCode: status = 0, headers } = response
+      if (status >= 300 && status < 400) {
+        const target = headers.location === undefined ? null : URL.parse(headers.location, this.#url.href)
+        throw new InvalidResponse(
+          `redirects to ${target === null ? 'nowhere' : nameOf(target)}, which is not followed`,
+        )
+      }
+      return { status, headers, json: hasJson(status) ? parseBody(text, headers['content-type']) : undefined }
+    })
   }
 
-  /** POSTs `body` and returns the response status. Rejects like `fetchJson`, but not for a redirect or because of the response body. */
-  async post(body: Buffer, headers: Readonly<Record<string, string>>): Promise<number> {
-    return (await this.postForHeaders(body, headers)).status
-  }
-
-  /** Like `post`, but returns the response headers too, and the body if it arrives promptly. */
-  postForHeaders(
+  /** POSTs `body`. `text` is the response body if it arrives promptly. Rejects like `fetchJson`, but not for a redirect or that body. */
+  post(
     body: Buffer,
     headers: Readonly<Record<string, string>>,
   ): Promise<{ readonly status: number; readonly headers: IncomingHttpHeaders; readonly text: string }> {
@@ -152,49 +158,16 @@ export class HttpCaller {
   }
 
   async #timed<T>(act: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    let hasTimedOut = false
     const abort = new AbortController()
-    const timer = this.#clock.schedule(this.#options.timeoutMs, () => {
-      hasTimedOut = true
-      abort.abort()
-    })
+    const timer = this.#clock.schedule(this.#options.timeoutMs, () => abort.abort())
     try {
       return await act(abort.signal)
     } catch (error) {
-      if (hasTimedOut)
+      if (abort.signal.aborted)
         throw new Error(`did not answer within ${this.#options.timeoutMs} ms`, { cause: error })
       throw error
     } finally {
       timer.cancel()
-    }
-  }
-
-  async #exchange(
-    request: HttpRequest | undefined,
-    hasJson: (status: number) => boolean,
-    signal: AbortSignal,
-  ): Promise<HttpResponse> {
-    const response = await this.#send(request ?? {}, signal)
-    const text = await textOf(response)
-    const { statusCode: status = 0, headers } = response
-    if (status >= 300 && status < 400) {
-      const target = headers.location === undefined ? null : URL.parse(headers.location, this.#url.href)
-      throw new InvalidResponse(
-        `redirects to ${target === null ? 'nowhere' : nameOf(target)}, which is not followed`,
-      )
-    }
-    if (!hasJson(status)) return { status, headers, json: undefined }
-    try {
-      return { status, headers, json: JSON.parse(text) }
-    } catch (error) {
-      if (headers['content-type']?.startsWith(FORM_TYPE) === true)
-        return { status, headers, json: Object.fromEntries(new URLSearchParams(text)) }
-      throw new InvalidResponse(
-        `did not respond with JSON (${headers['content-type'] ?? 'no content type'})`,
-        {
-          cause: error,
-        },
-      )
     }
   }
 
@@ -232,6 +205,15 @@ export class HttpCaller {
       })
       request.end(body)
     })
+  }
+}
+
+function parseBody(text: string, contentType = 'no content type'): unknown {
+  try {
+    return JSON.parse(text)
+  } catch (cause) {
+    if (contentType.startsWith(FORM_TYPE)) return Object.fromEntries(new URLSearchParams(text))
+    throw new InvalidResponse(`did not respond with JSON (${contentType})`, { cause })
   }
 }
 

@@ -27,10 +27,11 @@ export class WebhookCaller {
     this.#current = new HttpCaller({ url: this.#url, timeoutMs: TIMEOUT_MS, ca }, this.#clock)
   }
 
-  async post(...request: Parameters<HttpCaller['post']>): ReturnType<HttpCaller['post']> {
+  /** Resolves with the response status. */
+  async post(...request: Parameters<HttpCaller['post']>): Promise<number> {
     const caller = (this.#busy = this.#current)
     try {
-      return await caller.post(...request)
+      return (await caller.post(...request)).status
     } finally {
       this.#busy = undefined
       if (caller !== this.#current) caller.close()

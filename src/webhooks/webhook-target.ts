@@ -1,10 +1,10 @@
 import type { BasePorts } from '../../core/ports/base-ports.ts'
 import { within } from '../../core/promises.ts'
-import type { HttpCaller } from '../auth/http-caller.ts'
 import { Backoff } from '../../core/backoff.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
 import { signatureHeaders, signingKey } from './signature.ts'
+import type { WebhookCaller } from './webhook-caller.ts'
 
 /** An event in the send queue. It is serialized only when it is sent. */
 export interface QueuedEvent {
@@ -29,7 +29,7 @@ interface TargetOptions {
 }
 
 interface TargetPorts extends BasePorts {
-  readonly caller: Pick<HttpCaller, 'post' | 'close'>
+  readonly caller: Pick<WebhookCaller, 'post' | 'close'>
 }
 
 /** `loss` is set if the event is a loss report. */

@@ -48,7 +48,7 @@ export async function open(sink: HttpSink, context: DriverContext): Promise<Dest
       ...(stableId !== undefined && { 'webhook-id': stableId }),
       ...(key !== undefined && signatureHeaders(key, id, clock.wallNow(), body)),
     }
-    const { status, headers, text } = await caller.postForHeaders(body, webhookHeaders).catch(throwWithUrl)
+    const { status, headers, text } = await caller.post(body, webhookHeaders).catch(throwWithUrl)
     if (status >= 200 && status < 300) return undefined
     const retryAfterMs = retryAfterOf(headers, clock.wallNow())
     return {
