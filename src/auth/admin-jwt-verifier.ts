@@ -2,10 +2,9 @@
 import { errors } from 'jose'
 import { errorMessage } from '../../core/errors.ts'
 import type { JwtVerifier } from '../../core/jwt-claims.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import { readCaFile } from './http-caller.ts'
 import { KeysMissing, loadTokenVerifier, type KeySetCache } from './jwt-keys.ts'
+import type { ServicePorts } from './http-service.ts'
 
 const CLOCK_TOLERANCE_SECONDS = 5
 
@@ -13,7 +12,7 @@ const CLOCK_TOLERANCE_SECONDS = 5
 export async function loadJwtVerifier(
   jwks: string,
   caFile: string | undefined,
-  ports: { readonly clock: Clock; readonly logger: Logger },
+  ports: ServicePorts,
   cache: KeySetCache,
 ): Promise<JwtVerifier> {
   const verify = (await loadTokenVerifier({ jwks }, await readCaFile(caFile), ports, 'admin.jwt', cache))!

@@ -18,6 +18,7 @@ import {
   type TokenVerifier,
 } from './jwt-keys.ts'
 import { busy, denied, UNKNOWN } from './verdicts.ts'
+import type { ServicePorts } from './http-service.ts'
 
 interface JwtOptions {
   readonly from: 'password' | 'username'
@@ -32,7 +33,7 @@ interface JwtOptions {
 /** Returns undefined if no verification key is configured. Rejects with AUTH_FILE_INVALID. */
 export async function loadJwtCredentials(
   { jwt, caFile }: { readonly jwt: JwtOptions & TokenKeys; readonly caFile?: string | undefined },
-  ports: { readonly clock: Clock; readonly logger: Logger },
+  ports: ServicePorts,
   cache?: KeySetCache,
 ): Promise<JwtCredentials | undefined> {
   const verify = await loadTokenVerifier(jwt, await readCaFile(caFile), ports, 'auth.jwt', cache)
@@ -45,18 +46,16 @@ export async function loadJwtCredentials(
 }
 
 export class JwtCredentials implements CredentialSource {
-  readonly #from: JwtOptions['from']
+  readonly #options: JwtOptions
   readonly #usernameClaim: string
   readonly #claims: readonly (readonly [name: string, value: string])[]
   readonly #verify: TokenVerifier
   readonly #clock: Clock
   readonly #checkOverride: ReturnType<typeof overrideCheck>
-  readonly #clockToleranceMs: number
 
   constructor(options: JwtOptions, verify: TokenVerifier, clock: Clock, logger: Logger) {
-    const { from, claims, usernameClaim, clockToleranceMs = 0 } = options
-    this.#clockToleranceMs = clockToleranceMs
-    this.#from = from
+    const { claims, usernameClaim } = options
+    this.#options = options
     this.#verify = verify
     this.#clock = clock
     this.#checkOverride = overrideCheck(logger)
@@ -68,7 +67,7 @@ export class JwtCredentials implements CredentialSource {
 
   check(credentials: Credentials, done: (verdict: Verdict) => void): void {
     const { username, password } = credentials
-    const isName = this.#from === 'username'
+    const isName = this.#options.from === 'username'
     const token = isName ? username : password && Buffer.from(password).toString()
     if (token === undefined || !isToken(token)) done(UNKNOWN)
     else void this.#authenticate(token, credentials.clientId, isName ? undefined : username).then(done)
@@ -102,7 +101,7 @@ export class JwtCredentials implements CredentialSource {
   #checkTimes({ nbf, exp }: JWTPayload): void {
     const nowMs = this.#clock.wallNow()
     if (exp !== undefined && exp * 1000 <= nowMs) throw new Error(`it expired at ${timeOf(exp)}`)
-    if (nbf !== undefined && nbf * 1000 > nowMs + this.#clockToleranceMs)
+    if (nbf !== undefined && nbf * 1000 > nowMs + (this.#options.clockToleranceMs ?? 0))
       throw new Error(
         `it is not valid before ${timeOf(nbf)}; check the clocks, or raise auth.jwt.clockToleranceMs`,
       )

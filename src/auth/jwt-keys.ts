@@ -17,6 +17,7 @@ import type { Logger } from '../../core/ports/logger.ts'
 import { within } from '../../core/promises.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from './auth-file.ts'
 import { HttpCaller } from './http-caller.ts'
+import type { ServicePorts } from './http-service.ts'
 
 /** The configured source of the JWT verification keys. At most one field is set. */
 export interface TokenKeys {
@@ -44,7 +45,7 @@ export interface KeySetCache {
 export async function loadTokenVerifier(
   { secretFile, publicKeyFile, jwks }: TokenKeys,
   ca: string | undefined,
-  ports: { readonly clock: Clock; readonly logger: Logger },
+  ports: ServicePorts,
   section = 'auth.jwt',
   cache: KeySetCache = {},
 ): Promise<TokenVerifier | undefined> {
@@ -143,11 +144,7 @@ class KeySetEndpoint {
   /** Resolves when the refresh of an old key set has ended or has taken `REFRESH_WAIT_MS`. */
   #refreshWait: Promise<void> | undefined
 
-  constructor(
-    caller: HttpCaller,
-    cache: KeySetCache,
-    { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
-  ) {
+  constructor(caller: HttpCaller, cache: KeySetCache, { clock, logger }: ServicePorts) {
     this.#caller = caller
     this.#cache = cache
     this.#clock = clock

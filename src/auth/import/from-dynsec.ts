@@ -1,14 +1,8 @@
 /** Reads the file of Mosquitto's dynamic security plugin. Priorities become the order of a user's roles and of a role's rules. */
 import { DYNSEC_ACTIONS, type DynsecRule } from '../../../core/directory/dynsec-rule.ts'
 import { BROKER_ROOTS } from '../matcher/acl-rule.ts'
-import {
-  entriesOf,
-  fieldsOf,
-  literalTopic,
-  parseJson,
-  type Fields,
-  type ImportedRecords,
-} from './imported-records.ts'
+import { entriesOf, fieldsOf, literalTopic, parseJson, type ImportedRecords } from './imported-records.ts'
+import { isObject, type Fields } from '../../../core/json-value.ts'
 
 /** Holds `defaultACLAccess`, as the last role of a user. */
 const DEFAULTS_ROLE = 'dynsec-defaults'
@@ -89,7 +83,7 @@ export function fromDynsec(records: ImportedRecords, text: string): void {
 /** The plugin ignores the letter case of keys, so it also enforces `clientId`. Of two spellings, it reads the first. */
 function withPluginKeys(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withPluginKeys)
-  if (typeof value !== 'object' || value === null) return value
+  if (!isObject(value)) return value
   const entries = Object.entries(value).map(([written, inner]) => {
     const key = written.toLowerCase()
     return [CAMEL_CASE_KEYS.get(key) ?? key, withPluginKeys(inner)] as const

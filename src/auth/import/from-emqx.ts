@@ -3,7 +3,8 @@ import { tenantOfName } from '../../../core/directory/tenant-names.ts'
 import { flagOf, isAbsent } from '../client-acl.ts'
 import { hashPassword, NEW_HASH_ITERATIONS } from '../password-hash.ts'
 import { csvRows } from './csv-rows.ts'
-import { entriesOf, parseJson, type Fields, type ImportedRecords } from './imported-records.ts'
+import { entriesOf, parseJson, type ImportedRecords } from './imported-records.ts'
+import type { Fields } from '../../../core/json-value.ts'
 
 /** bcrypt, or SHA-256 with the salt at this position. The file does not name its algorithm. */
 export type EmqxHash = 'bcrypt' | 'prefix' | 'suffix'

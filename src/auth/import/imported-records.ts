@@ -1,4 +1,4 @@
-import { isMapping } from '../../../core/json-value.ts'
+import { isMapping, type Fields } from '../../../core/json-value.ts'
 import {
   directoryFull,
   directoryLimits,
@@ -6,8 +6,6 @@ import {
   type UserRecord,
 } from '../../../core/ports/directory.ts'
 import { nameFault, roleRecordFault, userRecordFault } from '../directory/record-faults.ts'
-
-export type Fields = Readonly<Record<string, unknown>>
 
 /** Collects the records of an import. Its methods throw on an invalid one, naming `place`: its line or entry in the file. */
 export class ImportedRecords {

@@ -1,14 +1,9 @@
 /** Relations between two valid topic filters, each given as its levels. */
+import { levelsOverlap } from '../../../core/topic.ts'
 
 /** True if some topic matches both filters. */
 export function overlap(a: readonly string[], b: readonly string[]): boolean {
-  if (isHidden(a[0], b[0]) || isHidden(b[0], a[0])) return false
-  for (let i = 0; ; i++) {
-    const [one, other] = [a[i], b[i]]
-    if (one === '#' || other === '#') return true
-    if (one === undefined || other === undefined) return one === other
-    if (one !== '+' && other !== '+' && one !== other) return false
-  }
+  return !isHidden(a[0], b[0]) && !isHidden(b[0], a[0]) && levelsOverlap(a, b)
 }
 
 /** True only if every topic that matches `narrow` also matches `wide`. It does not detect that `+/#` covers `#`. */

@@ -2,9 +2,7 @@
 import { limits } from '../../../core/limits.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { CredentialSource, Credentials, Verdict } from '../../../core/ports/access-policy.ts'
-import type { Clock } from '../../../core/ports/clock.ts'
 import type { DirectoryReader } from '../../../core/ports/directory.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
 import { DatabaseUser } from '../directory/listed-user.ts'
 import { nameFault } from '../directory/record-faults.ts'
 import type { PasswordHash } from '../password-hash.ts'
@@ -12,10 +10,9 @@ import type { PasswordVerifier } from '../password-verifier.ts'
 import type { CachedRow, RowCache } from './row-cache.ts'
 import { parseRowHash } from './user-row.ts'
 import { busy, deniedUser, UNKNOWN } from '../verdicts.ts'
+import type { BasePorts } from '../../../core/ports/base-ports.ts'
 
-interface Parts {
-  readonly clock: Clock
-  readonly logger: Logger
+interface Parts extends Omit<BasePorts, 'random'> {
   readonly rows: RowCache
   readonly directory: DirectoryReader
   readonly verifier: PasswordVerifier

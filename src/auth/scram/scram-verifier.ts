@@ -76,13 +76,8 @@ function base64(bytes: Uint8Array): string {
 }
 
 function iterationsFault(iterations: number): string | undefined {
-  if (
-    Number.isInteger(iterations) &&
-    iterations >= SCRAM_ITERATIONS_MIN &&
-    iterations <= SCRAM_ITERATIONS_MAX
-  ) {
-    return undefined
-  }
+  const isInRange = iterations >= SCRAM_ITERATIONS_MIN && iterations <= SCRAM_ITERATIONS_MAX
+  if (isInRange && Number.isInteger(iterations)) return undefined
   return `the iterations are not ${SCRAM_ITERATIONS_MIN} to ${SCRAM_ITERATIONS_MAX}`
 }
 
