@@ -12,6 +12,11 @@ export function isInProcessId(clientId: ClientId): boolean {
   return clientId.startsWith(IN_PROCESS_ID_PREFIX)
 }
 
+/** Returns the id of a network client, and the empty string for an in-process or unknown one. */
+export function networkClientId(clientId: ClientId = ''): ClientId {
+  return isInProcessId(clientId) ? '' : clientId
+}
+
 export function inProcessId(random: Random): ClientId {
   return (
     IN_PROCESS_ID_PREFIX + Array.from(random.bytes(12), byte => byte.toString(16).padStart(2, '0')).join('')

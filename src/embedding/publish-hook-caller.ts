@@ -9,13 +9,13 @@ import type { Timeline } from '../../core/timeline.ts'
 import { HookBusyError } from '../auth/access-hooks.ts'
 import { refusals } from '../mqtt/publish-refusals.ts'
 import { FilterIndex } from '../rules/pipeline/filter-index.ts'
-import { networkClientId } from '../rules/pipeline/rule-actions.ts'
 import { fullOutput, localMessage, localOrigin, localTopicOf } from '../rules/pipeline/tenant-view.ts'
 import { describeThrown } from './describe-thrown.ts'
 import { hookMessageOf, verdictOf } from './hook-messages.ts'
 import type { Hooks, PublishContext } from './hooks-api.ts'
 import { PendingCalls } from './pending-calls.ts'
 import { counter } from '../../core/metric-builders.ts'
+import { networkClientId } from '../../core/in-process.ts'
 
 const COUNTERS = [
   ['calls', 'Messages that matched publishFilters.'],
@@ -87,7 +87,12 @@ export class PublishHookCaller implements PublishHook {
       const tenant = tenantOfTopic(message.topic)
       const publisher = localOrigin(tenant, origin)
       const local = localMessage(tenant, message)
-      const context = { clientId: networkClientId(publisher), username: publisher.username, tenant, source }
+      const context = {
+        clientId: networkClientId(publisher.clientId),
+        username: publisher.username,
+        tenant,
+        source,
+      }
       const result = this.#hooks.onPublish?.(hookMessageOf(local, this.#context.timeline.now()), context)
       const isAsync = typeof (result as Partial<PromiseLike<unknown>> | undefined)?.then === 'function'
       return isAsync ? this.#await(result, message) : this.#judge(result, message)

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer'
-import { isInProcessId } from '../../core/in-process.ts'
+import { networkClientId } from '../../core/in-process.ts'
 import type { ClientEvent } from '../../core/ports/operator/client-events.ts'
 import type { WebhookEvent } from '../../core/ports/operator/node-events.ts'
 import type { Publication } from '../../core/publication.ts'
@@ -36,6 +36,6 @@ export function messageView({ topic, payload, qos, retain, publisher }: Publishe
     payload: Buffer.from(payload).toString(isText ? 'utf8' : 'base64'),
     encoding: isText ? 'text' : 'base64',
     ...{ qos, retain },
-    clientId: publisher === '' || isInProcessId(publisher) ? null : publisher,
+    clientId: networkClientId(publisher) || null,
   }
 }

@@ -1,5 +1,5 @@
 /** Selects and reshapes the messages of a sink or bridge. */
-import { isInProcessId } from '../../../core/in-process.ts'
+import { networkClientId } from '../../../core/in-process.ts'
 import type { ConnectorDefinition } from '../../../core/ports/queues.ts'
 import type { ConnectorMessage } from '../../../core/ports/connectors.ts'
 import type { Publication } from '../../../core/publication.ts'
@@ -85,7 +85,7 @@ export class Mapping {
   wants(publication: Publication): boolean {
     if (this.#where === undefined || this.#whereNeedsQueue) return true
     try {
-      return this.#selects(new MessageScope(publication, clientIdOf(publication), 0))
+      return this.#selects(new MessageScope(publication, networkClientId(publication.publisher), 0))
     } catch {
       return true
     }
@@ -94,7 +94,7 @@ export class Mapping {
   /** Returns undefined if `where` excludes the message, and throws if it cannot be mapped. */
   map(message: ConnectorMessage): MappedMessage | undefined {
     const { id, topic, qos, retain, stamp, enqueuedUs, properties, expiresInMs, publisher } = message
-    const scope = new MappingScope(message, clientIdOf(message), enqueuedUs / 1000)
+    const scope = new MappingScope(message, networkClientId(publisher), enqueuedUs / 1000)
     if (!this.#selects(scope)) return undefined
     const { topics } = this.#definition
     const template = this.#isBridgedDeletion(scope) ? undefined : this.#payload
@@ -128,8 +128,4 @@ export class Mapping {
   #isBridgedDeletion({ message }: MessageScope): boolean {
     return this.#definition.type === 'mqtt' && isDeletion(message)
   }
-}
-
-function clientIdOf({ publisher = '' }: Pick<ConnectorMessage, 'publisher'>): string {
-  return isInProcessId(publisher) ? '' : publisher
 }

@@ -1,6 +1,6 @@
 /** Compiles the action of a rule. */
 import { errorMessage } from '../../../core/errors.ts'
-import { isInProcessId } from '../../../core/in-process.ts'
+import { networkClientId } from '../../../core/in-process.ts'
 import type { Refusal } from '../../../core/ports/local-publisher.ts'
 import type { MessageLimits, MessageOrigin } from '../../../core/ports/rules.ts'
 import type { Publication } from '../../../core/publication.ts'
@@ -23,15 +23,11 @@ export class RuleScope extends MessageScope<Publication> {
   readonly copies: Publication[] = []
 
   constructor(origin: MessageOrigin, message: Publication, nowMs: number, tenant = '') {
-    super(message, networkClientId(origin), nowMs)
+    super(message, networkClientId(origin.clientId), nowMs)
     this.user = origin.username ?? ''
     this.tenant = tenant
     this.source = origin.source.kind
   }
-}
-
-export function networkClientId({ clientId = '' }: MessageOrigin): string {
-  return isInProcessId(clientId) ? '' : clientId
 }
 
 /** `dropped` and a refusal end the message's processing. Throws for an evaluation error. */
