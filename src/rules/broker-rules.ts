@@ -148,15 +148,14 @@ export class BrokerRules implements RuleControl, Feature {
       logger.warn('a part of a schema is not enforced', { event: 'rule.not-enforced', warning })
   }
 
-  compile(rules: readonly RuleDefinition[]): CompiledRules {
+  compile(rules: readonly RuleDefinition[], previous?: CompiledRules): CompiledRules {
     const { clock, logger, compileRules } = this.#ports
-    return compileRules(rules, { clock, logger, limits: this.#options.mqtt })
+    return compileRules(rules, { clock, logger, limits: this.#options.mqtt }, previous)
   }
 
   #install(previous: CompiledRules | undefined): CompiledRules {
-    const { clock, logger, compileRules, ingress } = this.#ports
-    const compiled = compileRules(this.list.rules, { clock, logger, limits: this.#options.mqtt }, previous)
-    ingress.rules = this.list.rules.length === 0 ? undefined : compiled
+    const compiled = this.compile(this.list.rules, previous)
+    this.#ports.ingress.rules = this.list.rules.length === 0 ? undefined : compiled
     return compiled
   }
 }

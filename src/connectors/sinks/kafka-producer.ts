@@ -8,12 +8,11 @@
  */
 import * as kafka from '@platformatic/kafka'
 import { Backoff } from '../../../core/backoff.ts'
-import type { Clock } from '../../../core/ports/clock.ts'
 import type { SendFailure, SendVerdict } from '../../../core/ports/connectors.ts'
-import type { Random } from '../../../core/ports/random.ts'
 import type { KafkaCluster, PartitionResponse } from './kafka-cluster.ts'
 import { causesOf, describeError, isLoginError } from './kafka-errors.ts'
 import { partitionHash } from './kafka-partitioner.ts'
+import type { BasePorts } from '../../../core/ports/base-ports.ts'
 
 /** Errors that a record causes, so a retry would fail too. */
 const REJECTED = ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE', 'INVALID_RECORD']
@@ -67,7 +66,7 @@ export class KafkaProducer {
   fatalError: string | undefined
   readonly #cluster: KafkaCluster
   readonly #options: ProducerOptions
-  readonly #ports: { readonly clock: Clock; readonly random: Random }
+  readonly #ports: BasePorts
   /** By `TOPIC:PARTITION`, as the client's encoder expects. */
   readonly #sequences = new kafka.NumericMap()
   /** The writes in progress, by partition. */
@@ -75,11 +74,7 @@ export class KafkaProducer {
   /** The results of background writes, by message id. */
   readonly #results = new Map<string, SendVerdict>()
 
-  constructor(
-    cluster: KafkaCluster,
-    options: ProducerOptions,
-    ports: { readonly clock: Clock; readonly random: Random },
-  ) {
+  constructor(cluster: KafkaCluster, options: ProducerOptions, ports: BasePorts) {
     this.#cluster = cluster
     this.#options = options
     this.#ports = ports

@@ -1,38 +1,18 @@
 /** The connector types `kafka`, `postgres`, `http` and `kafka-source`. Each driver is imported when a connector first needs it. */
-import type {
-  ConnectorType,
-  Destination,
-  DestinationEvents,
-  DriverContext,
-} from '../../../core/ports/connectors.ts'
-import { defineConnectorType } from '../types/common-keys.ts'
+import type { z } from 'zod'
+import type { Destination, DestinationEvents, DriverContext } from '../../../core/ports/connectors.ts'
+import { defineConnectorType, type RegisteredType } from '../types/common-keys.ts'
 import { withMapping } from '../mapping/mapped-driver.ts'
-import {
-  kafkaSchema,
-  kafkaSourceSchema,
-  postgresSchema,
-  httpSchema,
-  type KafkaSink,
-  type PostgresSink,
-  type HttpSink,
-} from './sink-schemas.ts'
+import type { MappedDefinition } from '../mapping/mapping.ts'
+import { httpSchema, kafkaSchema, kafkaSourceSchema, postgresSchema } from './sink-schemas.ts'
 
 export const sinkTypes = [
-  defineConnectorType(
-    kafkaSchema,
-    sink(() => {
-      checkKafkaRuntime()
-      return import('./kafka-sink.ts')
-    }),
-  ),
-  defineConnectorType(
-    postgresSchema,
-    sink(() => import('./postgres-sink.ts')),
-  ),
-  defineConnectorType(
-    httpSchema,
-    sink(() => import('./http-sink.ts')),
-  ),
+  defineSink(kafkaSchema, () => {
+    checkKafkaRuntime()
+    return import('./kafka-sink.ts')
+  }),
+  defineSink(postgresSchema, () => import('./postgres-sink.ts')),
+  defineSink(httpSchema, () => import('./http-sink.ts')),
   defineConnectorType(kafkaSourceSchema, {
     async createDriver(definition, context) {
       checkKafkaRuntime()
@@ -45,16 +25,17 @@ interface SinkModule<Definition> {
   open(definition: Definition, context: DriverContext, events: DestinationEvents): Promise<Destination>
 }
 
-function sink<Definition extends KafkaSink | PostgresSink | HttpSink>(
-  load: () => Promise<SinkModule<Definition>>,
-): ConnectorType<Definition> {
-  return {
+function defineSink<Schema extends z.ZodObject & z.ZodType<MappedDefinition>>(
+  schema: Schema,
+  load: () => Promise<SinkModule<z.output<Schema>>>,
+): RegisteredType<Schema> {
+  return defineConnectorType(schema, {
     needsPublisher: true,
     async createDriver(definition, context) {
       const driver = await load()
       return withMapping(definition, { open: events => driver.open(definition, context, events) })
     },
-  }
+  })
 }
 
 /** Throws if this Node.js version is too old for the Kafka client, which needs a later one than the broker does. */
