@@ -1,4 +1,5 @@
 /** The parts that commands with paginated listings share. */
+import type { InferredOptionTypes } from 'yargs'
 import { TEXT } from '../define-command.ts'
 import { withProgress } from '../waiting.ts'
 import type { AdminClient } from './admin-client.ts'
@@ -14,17 +15,12 @@ export const LISTING_OPTIONS = {
   next: { ...TEXT, describe: 'cursor of the next page, as printed by the previous one' },
 } as const
 
-export interface ListingArguments {
-  readonly limit?: string | undefined
-  readonly next?: string | undefined
-}
-
 /** Fetches pages until there are `--limit` items or none are left, and returns them as one page. */
 export function fetchListing<Query extends object, View extends ListingPage>(
   client: AdminClient,
   operation: Operation<Query, View>,
   query: NoInfer<Query>,
-  argv: ListingArguments,
+  argv: InferredOptionTypes<typeof LISTING_OPTIONS>,
 ): Promise<View> {
   const field = operation.items as keyof View
   const wanted = wholeNumber('limit', argv.limit ?? '100', 1, LIMIT_MAX)

@@ -14,10 +14,6 @@ import { CONFIG_OPTION, defineCommand, requiredText, TEXT, toggle } from '../def
 import { commandLogger } from '../command-logger.ts'
 import { print } from '../io.ts'
 
-interface ConfigArguments {
-  readonly config?: string | undefined
-}
-
 export const migrateCommand = defineCommand({
   command: 'migrate',
   describe: 'Convert the data directory of a stopped node from the embedded store to the configured etcd',
@@ -119,22 +115,18 @@ function nextStep(remaining: readonly string[] | undefined, dir: string): string
   return `still to restore: ${names.join(', ')}`
 }
 
-function addConfigOptions<T>(yargs: Argv<T>): Argv<T & ConfigArguments> {
+function addConfigOptions<T>(yargs: Argv<T>): Argv<T & { config: string | undefined }> {
   return addConfigFlags(yargs).option('config', {
     ...CONFIG_OPTION,
     describe: 'configuration file (YAML) that the node will start with',
   })
 }
 
-async function showingProgress<T>(what: string, run: (progress: Progress) => Promise<T>): Promise<T> {
+function showingProgress<T>(what: string, run: (progress: Progress) => Promise<T>): Promise<T> {
   const bar = progressBar(what)
-  try {
-    return await run((step, share) =>
-      bar.showText(share === undefined ? step : `${step}, ${Math.floor(share * 100)} %`),
-    )
-  } finally {
-    bar.close()
-  }
+  return run((step, share) =>
+    bar.showText(share === undefined ? step : `${step}, ${Math.floor(share * 100)} %`),
+  ).finally(() => bar.close())
 }
 
 function contentsOf({

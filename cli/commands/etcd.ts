@@ -8,7 +8,7 @@ import { loadConfig } from '../../src/config/load-config.ts'
 import type { NodeConfig } from '../../src/config/schema.ts'
 import type { MemberRequest } from '../../src/managed-etcd/member-directory.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
-import { CONFIG_OPTION, JSON_OPTION, requiredText, TEXT, toggle } from '../define-command.ts'
+import { CONFIG_OPTION, defineCommand, JSON_OPTION, requiredText, TEXT, toggle } from '../define-command.ts'
 import { addHiddenConfigFlags, configSources } from '../config-flags.ts'
 import { COMMAND_MISSING, UsageError } from '../errors.ts'
 import { print, printResult, setExitCode } from '../io.ts'
@@ -23,9 +23,7 @@ interface ConfigArguments {
   readonly config?: string | undefined
 }
 
-type Subcommand<Arguments = object> = CommandModule<object, ConfigArguments & Arguments>
-
-const certsCommand: Subcommand<{ dir: string }> = {
+const certsCommand = defineCommand({
   command: 'certs <dir>',
   describe: 'Create a CA and the certificates of all nodes; existing ones are kept',
   builder: yargs => addConfigOptions(yargs).positional('dir', requiredText('the directory for the files')),
@@ -37,9 +35,9 @@ const certsCommand: Subcommand<{ dir: string }> = {
     for (const folder of folders) print(`created ${folder}`)
     print('give each voter its own folder, and every other node the client folder; keep ca.key off the nodes')
   },
-}
+})
 
-const initCommand: Subcommand<{ force: boolean; empty: boolean }> = {
+const initCommand = defineCommand({
   command: 'init',
   describe: 'Create the etcd cluster; run it once, on one voter',
   builder: yargs =>
@@ -69,9 +67,9 @@ const initCommand: Subcommand<{ force: boolean; empty: boolean }> = {
       'warning: the lost nodes will not fail over; their sessions and queue partitions return only from a backup',
     )
   },
-}
+})
 
-const joinCommand: Subcommand<{ force: boolean }> = {
+const joinCommand = defineCommand({
   command: 'join',
   describe: "Set this voter's etcd data aside, and join the other voters as a new member",
   builder: yargs => addConfigOptions(yargs).option('force', toggle('confirm that the data is set aside')),
@@ -82,9 +80,9 @@ const joinCommand: Subcommand<{ force: boolean }> = {
       )
     await submit(argv, 'join --force', 'joins as a new etcd member')
   },
-}
+})
 
-const removeCommand: Subcommand<{ voter: string }> = {
+const removeCommand = defineCommand({
   command: 'remove <voter>',
   describe: 'Remove the etcd member of a node that is permanently lost or no longer a voter',
   builder: yargs => addConfigOptions(yargs).positional('voter', requiredText('the node id')),
@@ -94,9 +92,9 @@ const removeCommand: Subcommand<{ voter: string }> = {
     await askingEtcd(removeMember(config, argv.voter, new SystemClock()))
     print(`removed the etcd member of ${argv.voter}`)
   },
-}
+})
 
-const statusCommand: Subcommand<{ json: boolean }> = {
+const statusCommand = defineCommand({
   command: 'status',
   describe: 'Show the etcd members, even if no broker runs; exits with 1 if there is a warning',
   builder: yargs => addConfigOptions(yargs).option('json', JSON_OPTION),
@@ -107,9 +105,9 @@ const statusCommand: Subcommand<{ json: boolean }> = {
     printResult(argv, status, renderEtcd)
     setExitCode(status.warnings.length === 0 ? 0 : 1)
   },
-}
+})
 
-const runCommand: Subcommand = {
+const runCommand = defineCommand({
   command: 'run',
   describe: "Run this voter's etcd member without the broker, for restore, migrate and etcd copy",
   builder: yargs => addConfigOptions(yargs),
@@ -119,9 +117,9 @@ const runCommand: Subcommand = {
     const { fault } = await withEtcdMember(config, logger, () => untilStopped(logger))
     setExitCode(fault === undefined ? 0 : 1)
   },
-}
+})
 
-const copyCommand: Subcommand<{ from: string }> = {
+const copyCommand = defineCommand({
   command: 'copy',
   describe: 'Copy the settings of a stopped cluster from its old etcd to a new one, managed or external',
   builder: yargs =>
@@ -138,7 +136,7 @@ const copyCommand: Subcommand<{ from: string }> = {
       `copied the cluster's settings, including ${counted(queues, 'queue')} and ${counted(bans, 'ban')}; stop the old etcd, and start every node with the new configuration`,
     )
   },
-}
+})
 
 export const etcdCommand: CommandModule = {
   command: 'etcd',

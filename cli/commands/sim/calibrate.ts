@@ -5,7 +5,7 @@ import { say, UsageError } from '../../errors.ts'
 import { wholeNumber } from './numbers.ts'
 import { untilInterrupted } from '../../process-handlers.ts'
 import { defineCommand, JSON_OPTION, TEXT } from '../../define-command.ts'
-import { print, setExitCode } from '../../io.ts'
+import { printResult, setExitCode } from '../../io.ts'
 
 export const calibrateCommand = defineCommand({
   command: 'calibrate',
@@ -57,12 +57,9 @@ export const calibrateCommand = defineCommand({
     await mkdir(dirname(write), { recursive: true })
     await writeFile(write, `${JSON.stringify(result.constants, undefined, 2)}\n`)
     const { isWithin } = await import('../../../sim/calibrate/comparison.ts')
-    if (json) print(JSON.stringify(result, undefined, 2))
-    else {
-      const { calibrationReport } = await import('../../../sim/calibrate/calibration-report.ts')
-      const { reportText } = await import('../../../bench/document/report-text.ts')
-      print(reportText(calibrationReport(result)))
-    }
+    const { calibrationReport } = await import('../../../sim/calibrate/calibration-report.ts')
+    const { reportText } = await import('../../../bench/document/report-text.ts')
+    printResult({ json }, result, () => reportText(calibrationReport(result)))
     say(`measurements written to ${write}; pass them to other simulator commands with --constants ${write}`)
     for (const name of result.unmeasured)
       say(

@@ -5,7 +5,7 @@ import { wholeNumber } from './numbers.ts'
 import { runOf, runOptions } from './run-options.ts'
 import { untilInterrupted } from '../../process-handlers.ts'
 import { defineCommand, TEXT } from '../../define-command.ts'
-import { print, setExitCode } from '../../io.ts'
+import { print, printResult, setExitCode } from '../../io.ts'
 
 export const chaosCommand = defineCommand({
   command: 'chaos',
@@ -51,7 +51,7 @@ export const chaosCommand = defineCommand({
       },
       signal,
     ).finally(() => bar.close())
-    print(argv.json ? JSON.stringify(summary, undefined, 2) : describeSummary(summary))
+    printResult(argv, summary, () => describeSummary(summary))
     setExitCode(summary.failed.length === 0 && !summary.isInterrupted ? 0 : 1)
   },
 })

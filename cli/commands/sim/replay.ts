@@ -2,7 +2,7 @@ import { commit } from './commit.ts'
 import { wholeNumber } from './numbers.ts'
 import { runOf, runOptions } from './run-options.ts'
 import { defineCommand, requiredText, TEXT, toggle } from '../../define-command.ts'
-import { print, setExitCode } from '../../io.ts'
+import { printResult, setExitCode } from '../../io.ts'
 
 export const replayCommand = defineCommand({
   command: 'replay <seed>',
@@ -22,7 +22,7 @@ export const replayCommand = defineCommand({
       keptFaults: indices(argv.faults),
       ...runOf(argv),
     })
-    print(argv.json ? JSON.stringify({ commit: code, ...result }, undefined, 2) : describeRun(result, code))
+    printResult(argv, { commit: code, ...result }, () => describeRun(result, code))
     setExitCode(result.violations.length === 0 ? 0 : 1)
   },
 })

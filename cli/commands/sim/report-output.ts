@@ -1,16 +1,12 @@
 import { existsSync } from 'node:fs'
 import { access, constants, stat, writeFile } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
+import type { InferredOptionTypes } from 'yargs'
 import { errorMessage } from '../../../core/errors.ts'
 import type { Report } from '../../../bench/document/report.ts'
 import { say } from '../../errors.ts'
 import { TEXT, toggle } from '../../define-command.ts'
-import { print } from '../../io.ts'
-
-export interface ReportArguments {
-  readonly json: boolean
-  readonly html: string | undefined
-}
+import { printResult } from '../../io.ts'
 
 export const reportOptions = {
   json: toggle('print one JSON document instead of the tables'),
@@ -19,15 +15,12 @@ export const reportOptions = {
 
 /** Prints the tables or the JSON document on stdout, and writes the HTML page if requested. */
 export async function writeReport(
-  { json, html }: ReportArguments,
+  { json, html }: InferredOptionTypes<typeof reportOptions>,
   report: Report,
   document: object,
 ): Promise<void> {
-  if (json) print(JSON.stringify(document, undefined, 2))
-  else {
-    const { reportText } = await import('../../../bench/document/report-text.ts')
-    print(reportText(report))
-  }
+  const { reportText } = await import('../../../bench/document/report-text.ts')
+  printResult({ json }, document, () => reportText(report))
   if (html === undefined) return
   const { reportPage } = await import('../../../bench/document/report-page.ts')
   await writeFile(html, reportPage(report))

@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { readYamlFile } from '../../../src/config/sources/yaml-file.ts'
 import { GrapevineError } from '../../../core/errors.ts'
 import { scenarioValue } from './scenario-options.ts'
+import { isMapping } from '../../../core/json-value.ts'
 
 const shipped = fileURLToPath(new URL('../../../sim/scenarios/', import.meta.url))
 
@@ -27,7 +28,7 @@ export async function readScenario(nameOrFile: string): Promise<Record<string, u
   }
   const { document } = await readYamlFile(file, 'scenario')
   const content = (document.toJS() ?? {}) as unknown
-  if (typeof content !== 'object' || content === null || Array.isArray(content))
+  if (!isMapping(content))
     throw new GrapevineError(
       'CONFIG_INVALID',
       `${file}: expected a mapping of scenario fields, such as nodes: 20`,
