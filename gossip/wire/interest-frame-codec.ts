@@ -1,5 +1,6 @@
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { BLOOM_BITS_MAX, BLOOM_BITS_MIN, SEGMENT_BITS, SEGMENT_POSITIONS } from '../../core/interest-hash.ts'
+import { struct, uint8, uint32, uint64, type ValueOf } from '../../core/byte-layout.ts'
 import { ByteReader, malformed } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
 import { decodeDelta, INTEREST_WIRE_VERSION } from './delta-codec.ts'
@@ -15,20 +16,21 @@ const PART_BYTES_MAX = 60 * 1024
 const SEGMENT_BYTES_MAX = 5 + SEGMENT_POSITIONS / 8
 
 /** Counts and checksums of a node's interest at `sequence`. */
-export interface InterestSummary {
-  readonly incarnation: Incarnation
-  readonly sequence: number
+export type InterestSummary = ValueOf<typeof summaryLayout>
+const summaryLayout = struct({
+  incarnation: uint64,
+  sequence: uint64,
   /** Starts at 1 and increases whenever the Bloom filter is rebuilt. */
-  readonly generation: number
+  generation: uint32,
   /** The Bloom filter has 2^bits positions. */
-  readonly bits: number
-  readonly exactCount: number
+  bits: uint8,
+  exactCount: uint32,
   /** Sum of `positionChecksum` of the set positions, modulo 2^32. */
-  readonly exactChecksum: number
-  readonly patternCount: number
+  exactChecksum: uint32,
+  patternCount: uint32,
   /** Sum of `patternChecksum` of the patterns, modulo 2^32. */
-  readonly patternChecksum: number
-}
+  patternChecksum: uint32,
+})
 
 /**
  * Describes the sender's view of the receiver's interest. The receiver responds with the differences. Inside an `about` frame, a pull
@@ -94,20 +96,9 @@ function begin(type: InterestFrame['type'], writer = new ByteWriter()): ByteWrit
   return writer
 }
 
-function writeSummary(writer: ByteWriter, summary: InterestSummary): void {
-  writer.uint64(summary.incarnation)
-  writer.uint64(summary.sequence)
-  writer.uint32(summary.generation)
-  writer.uint8(summary.bits)
-  writer.uint32(summary.exactCount)
-  writer.uint32(summary.exactChecksum)
-  writer.uint32(summary.patternCount)
-  writer.uint32(summary.patternChecksum)
-}
-
 export function encodeDigest(summary: InterestSummary): Uint8Array {
   const writer = begin('digest')
-  writeSummary(writer, summary)
+  summaryLayout.write(writer, summary)
   return writer.bytes()
 }
 
@@ -123,7 +114,7 @@ export function encodePull(pull: InterestPull): Uint8Array {
 
 export function encodeRepairBegin(repair: RepairBegin): Uint8Array {
   const writer = begin('repair-begin')
-  writeSummary(writer, repair)
+  summaryLayout.write(writer, repair)
   writer.uint32(repair.segments)
   writer.uint8(repair.hasPatterns ? 1 : 0)
   return writer.bytes()
@@ -250,16 +241,7 @@ function decodePull(reader: ByteReader): InterestFrame | undefined {
 }
 
 function readSummary(reader: ByteReader): InterestSummary {
-  const summary = {
-    incarnation: reader.uint64(),
-    sequence: reader.uint64(),
-    generation: reader.uint32(),
-    bits: reader.uint8(),
-    exactCount: reader.uint32(),
-    exactChecksum: reader.uint32(),
-    patternCount: reader.uint32(),
-    patternChecksum: reader.uint32(),
-  }
+  const summary = summaryLayout.read(reader)
   const { generation, bits } = summary
   return generation < 1 || bits < BLOOM_BITS_MIN || bits > BLOOM_BITS_MAX ? malformed() : summary
 }
