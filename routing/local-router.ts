@@ -26,6 +26,7 @@ import { storableWill, WillOrder } from './forward/will-order.ts'
 import { SeenMessages } from './forward/seen-messages.ts'
 import type { SharedTickets } from './index/shared-tickets.ts'
 import { TracePoint } from './trace/trace-point.ts'
+import { targetGroupOf } from './wire/forward-codec.ts'
 
 /** The node that forwarded a publication, which need not be the node that assigned its id. */
 export interface Sender {
@@ -44,6 +45,11 @@ export const QUEUES = '$queue/'
 
 export function isForQueue({ group }: SharedTarget): boolean {
   return group === QUEUES
+}
+
+/** True for a PUBLISH frame that the queue's node may refuse; see `QueueOffers`. */
+export function isQueueOffer(frame: Uint8Array): boolean {
+  return targetGroupOf(frame)?.startsWith(QUEUES) === true
 }
 
 /** True if only an offline member of the group could take the publication. */
@@ -71,7 +77,8 @@ export class LocalRouter {
   readonly journal: RouterJournal
   readonly tickets: SharedTickets
   readonly #seenJournal: SeenJournal
-  readonly #seen = new SeenMessages()
+  /** The ids of delivered publications, except forwards to shared subscriptions. */
+  readonly seen = new SeenMessages()
   /** The `sharedKey` of each recent delivery to a member by `deliverToGroup`, for deduplication. The oldest are evicted. */
   readonly #seenShared = new Set<string>()
   /** The nodes, including this one, to which QoS 2 shared-subscription messages other than wills were dispatched. */
@@ -93,8 +100,8 @@ export class LocalRouter {
   /** Loads the message ids that earlier incarnations delivered, and returns `SeenEarlier.incarnations`. Call it before `start`. */
   async restore(): Promise<readonly Incarnation[]> {
     const { ids, shared, incarnations } = await this.#seenJournal.load()
-    for (const id of ids) this.#seen.add(id, id.isRelayed)
-    this.#seen.restored()
+    for (const id of ids) this.seen.add(id, id.isRelayed)
+    this.seen.restored()
     for (const { will } of ids) if (will !== undefined) this.wills.noteDelivered(will, will.stamp)
     for (const key of shared) if (!this.dispatches.restore(key)) this.#seenShared.add(shortened(key))
     return incarnations
@@ -106,16 +113,7 @@ export class LocalRouter {
 
   /** Implements `LocalRouting.noteSubscription`. */
   noteSubscription(): void {
-    this.#seen.storeHighest(id => this.#seenJournal.remember({ ...id, isRelayed: false }))
-  }
-
-  get seenIncarnationCount(): number {
-    return this.#seen.incarnationCount
-  }
-
-  /** Frees the QoS 1 ids of incarnations that ended some time ago. */
-  setLiveIncarnations(incarnations: readonly Incarnation[]): void {
-    this.#seen.release(incarnations)
+    this.seen.storeHighest(id => this.#seenJournal.remember({ ...id, isRelayed: false }))
   }
 
   /** Called when the node has joined, after `restore`. */
@@ -158,7 +156,7 @@ export class LocalRouter {
     const from = sender?.nodeId
     const matches = this.#index.match(topic)
     for (let i = 0; i < matches.length; i++) {
-      const match = matches[i] as (typeof matches)[number]
+      const match = matches[i] as LocalMatch
       // No Local [MQTT-3.8.3-3].
       if (match.noLocal && publisher !== '' && match.subscriber.clientId === publisher) continue
       match.subscriber.deliver(publication, match, from)
@@ -191,15 +189,15 @@ export class LocalRouter {
     const wasRelayed = isRelayed(id, sender)
     const isStoredAgain = wasRelayed && qos === 2 && stamp !== undefined && !isWillId(id)
     const publication = isStoredAgain ? { ...received, isStoredAgain } : received
-    const mayBeRepeated = qos === 2 || wasRelayed || this.#seen.isOvertaken(id)
-    if (mayBeRepeated && this.#seen.has(id)) {
+    const mayBeRepeated = qos === 2 || wasRelayed || this.seen.isOvertaken(id)
+    if (mayBeRepeated && this.seen.has(id)) {
       this.stats.duplicateIds++
       this.point.current?.span.event('duplicate')
       this.deliverIfMissed(publication, sender)
       return DUPLICATE
     }
-    this.#seen.add(id, wasRelayed, qos === 2)
-    const isResent = mayBeRepeated && sender !== undefined && !mayBeRetried && this.#seen.precedesRestored(id)
+    this.seen.add(id, wasRelayed, qos === 2)
+    const isResent = mayBeRepeated && sender !== undefined && !mayBeRetried && this.seen.precedesRestored(id)
     const isNoted = sender === undefined ? isWillId(id) : wasRelayed || qos === 2
     if (!isNoted) return this.#deliverFirst(publication, sender, wasRelayed, isResent)
     let matchCount = 0
@@ -274,8 +272,8 @@ export class LocalRouter {
 
   /** Persists an id as delivered unless it was seen before, so that a duplicate from another node is dropped even after a restart. */
   noteDelivered(id: MessageId): void {
-    if (this.#seen.has(id)) return
-    this.#seen.add(id)
+    if (this.seen.has(id)) return
+    this.seen.add(id)
     this.#seenJournal.remember({ ...id, isRelayed: false })
   }
 
@@ -289,18 +287,8 @@ export class LocalRouter {
     for (const member of this.#leaving) if (member.subscriber === subscriber) this.#leaving.delete(member)
   }
 
-  /** Like `PublishRouter.receivedUpTo`, but without this node's current incarnation, which `MeshRouter` adds. */
-  receivedUpTo(): MessageId[] {
-    return this.#seen.highest()
-  }
-
-  /** Returns the highest number seen from each recent incarnation, directly or relayed. Ignores wills and shared-subscription forwards. */
-  seenUpTo(): MessageId[] {
-    return this.#seen.highestOfAll()
-  }
-
   receivedBeyond(): MessageId[] {
-    return this.#seen.beyond()
+    return this.seen.beyond()
   }
 
   /** Returns the matching local shared subscriptions. The result is read-only and valid until the index changes. */
@@ -349,7 +337,7 @@ export class LocalRouter {
     if (isForQueue(target)) return this.offerToQueue(publication, sender)
     const groups = this.#index.matchShared(publication.topic)
     if (!isEveryGroup(target)) {
-      const found = groups.find(({ group, filter }) => group === target.group && filter === target.filter)
+      const found = groups.find(group => isSame(group, target))
       return this.#deliverToOne(publication, target, found, sender)
     }
     let storeSequence = 0
@@ -364,11 +352,11 @@ export class LocalRouter {
 
   /**
    * Delivers a publication addressed to a durable queue. Returns the journal sequence to await, 0 if there is none (as when the queue is
-   * not on this node), or undefined if the publication has no id, or if the queue is full and the id is not in `#seen`.
+   * not on this node), or undefined if the publication has no id, or if the queue is full and the id is not in `seen`.
    */
   offerToQueue(publication: Publication, sender: Sender | undefined): number | undefined {
     const { id } = publication
-    if (id === undefined || (this.#isQueueFull(publication) && !this.#seen.has(id))) return undefined
+    if (id === undefined || (this.#isQueueFull(publication) && !this.seen.has(id))) return undefined
     const before = this.journal.appended
     const matchCount = this.deliverOnce(publication, id, sender, true)
     const { appended } = this.journal
@@ -410,7 +398,7 @@ export class LocalRouter {
     let isDuplicate = false
     const served: SharedTarget[] = [...this.#index.matchShared(publication.topic)]
     for (const member of this.#leaving) {
-      const isServed = served.some(({ group, filter }) => group === member.group && filter === member.filter)
+      const isServed = served.some(group => isSame(group, member))
       if (isServed || isExcluded(member, target) || !topicMatches(member.filter, publication.topic)) continue
       if (member.subscriber.mayRead?.(publication.topic, member.group) === false) continue
       served.push(member)

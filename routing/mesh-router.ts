@@ -12,7 +12,6 @@ import type { RetainedEntry } from '../core/ports/retained.ts'
 import type {
   Acceptance,
   PendingForward,
-  Forwarder,
   PublishRouter,
   RemoteGroup,
   RemoteIndex,
@@ -26,9 +25,8 @@ import { addsToGroupBacklog, DUPLICATE, type LocalRouter, isForQueue } from './l
 import { interestedIn, type IsForPart } from './interested-nodes.ts'
 import { isSame, type SharedDispatch } from './forward/shared-dispatch-log.ts'
 import { CountingAcceptance } from '../core/counting-acceptance.ts'
-import type { DemandQueries } from './forward/demand-queries.ts'
 import { MessageIds } from './forward/message-ids.ts'
-import type { PeerBacklogs } from './forward/peer-backlogs.ts'
+import type { PeerForwarder } from './forward/peer-forwarder.ts'
 import type { BatchSender } from './retained/batch-sender.ts'
 import { QueueOffers } from './queue-offers.ts'
 import { SharedMovePlanner } from './shared-move-planner.ts'
@@ -36,9 +34,10 @@ import type { MatchedGroup, SharedGroups } from './index/shared-groups.ts'
 
 type RouterRemote = Pick<RemoteIndex, 'match' | 'matchParts' | 'matchShared' | 'unknownNodes'>
 type RouterForwarder = Pick<
-  Forwarder,
+  PeerForwarder,
   'forward' | 'forwardToGroup' | 'members' | 'takeOver' | 'isLinked' | 'isSpooling'
-> & { readonly backlogs?: PeerBacklogs; readonly demand?: DemandQueries }
+> &
+  Partial<Pick<PeerForwarder, 'backlogs' | 'demand'>>
 
 const NO_DISPATCHES: readonly SharedDispatch[] = []
 
@@ -76,7 +75,7 @@ export class MeshRouter implements PublishRouter {
     this.#forwarder = forwarder
     this.#shared = shared
     this.interestedIn = publication => interestedIn(remote, publication, isForPart)
-    this.#offers = new QueueOffers(local, this.interestedIn, forwarder)
+    this.#offers = new QueueOffers({ local, forwarder, interestedIn: this.interestedIn })
     const match = this.#matched.bind(this)
     this.moves = new SharedMovePlanner({ local, shared, match, queries: forwarder.demand })
   }
@@ -92,11 +91,11 @@ export class MeshRouter implements PublishRouter {
   }
 
   receivedUpTo(): readonly MessageId[] {
-    return this.#withOwn(this.local.receivedUpTo())
+    return this.#withOwn(this.local.seen.highest())
   }
 
   seenUpTo(): readonly MessageId[] {
-    return this.#withOwn(this.local.seenUpTo())
+    return this.#withOwn(this.local.seen.highestOfAll())
   }
 
   #withOwn(others: readonly MessageId[]): readonly MessageId[] {

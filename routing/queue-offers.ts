@@ -6,53 +6,46 @@
  * acknowledged and can no longer be notified, so `PeerQueue` turns it into an ordinary forward, which can displace older messages.
  */
 import type { NodeId } from '../core/ids.ts'
-import type { Acceptance, Forwarder, SharedTarget } from '../core/ports/routing.ts'
+import type { Acceptance, SharedTarget } from '../core/ports/routing.ts'
 import type { Publication } from '../core/publication.ts'
+import type { PeerForwarder } from './forward/peer-forwarder.ts'
 import { type LocalRouter, QUEUES } from './local-router.ts'
-import { targetGroupOf } from './wire/forward-codec.ts'
 
 const target: SharedTarget = { group: QUEUES, filter: '' }
 
-/** True for a PUBLISH frame that the queue's node may refuse. */
-export function isQueueOffer(frame: Uint8Array): boolean {
-  return targetGroupOf(frame)?.startsWith(QUEUES) === true
+interface OffersComponents {
+  readonly local: Pick<LocalRouter, 'offerToQueue'>
+  readonly interestedIn: (publication: Publication) => readonly NodeId[]
+  readonly forwarder: Pick<PeerForwarder, 'forward' | 'forwardToGroup' | 'isLinked'>
 }
 
 export class QueueOffers {
-  readonly #local: Pick<LocalRouter, 'offerToQueue'>
-  readonly #interestedIn: (publication: Publication) => readonly NodeId[]
-  readonly #forwarder: Pick<Forwarder, 'forward' | 'forwardToGroup' | 'isLinked'>
+  readonly #components: OffersComponents
 
-  constructor(
-    local: Pick<LocalRouter, 'offerToQueue'>,
-    interestedNodes: (publication: Publication) => readonly NodeId[],
-    forwarder: Pick<Forwarder, 'forward' | 'forwardToGroup' | 'isLinked'>,
-  ) {
-    this.#local = local
-    this.#interestedIn = interestedNodes
-    this.#forwarder = forwarder
+  constructor(components: OffersComponents) {
+    this.#components = components
   }
 
   /** Offers a publication, which must have an id, to its queue. While the queue migrates, its old and new node may both receive it. */
   offer(publication: Publication, acceptance: Acceptance): void {
-    const storeSequence = this.#local.offerToQueue(publication, undefined)
+    const { local, interestedIn, forwarder } = this.#components
+    const storeSequence = local.offerToQueue(publication, undefined)
     if (storeSequence === undefined) {
       acceptance.refuse?.('full')
       return
     }
     acceptance.requireCommitted(storeSequence)
-    const nodes = this.#interestedIn(publication)
+    const nodes = interestedIn(publication)
     if (nodes.length === 0 && storeSequence === 0) acceptance.refuse?.('unknown')
     for (const nodeId of nodes) {
-      if (this.#forwarder.isLinked(nodeId))
-        this.#forwarder.forwardToGroup(nodeId, publication, target, acceptance, 0)
-      else this.#forwarder.forward(nodeId, publication, acceptance)
+      if (forwarder.isLinked(nodeId)) forwarder.forwardToGroup(nodeId, publication, target, acceptance, 0)
+      else forwarder.forward(nodeId, publication, acceptance)
     }
   }
 
   /** Called when the queue's node refused the publication. An offer from the outbox of an older release has no publisher to notify. */
   refused(nodeId: NodeId, publication: Publication, acceptance: Acceptance | undefined): void {
     if (acceptance?.refuse !== undefined) acceptance.refuse('full')
-    else this.#forwarder.forward(nodeId, publication, acceptance)
+    else this.#components.forwarder.forward(nodeId, publication, acceptance)
   }
 }

@@ -297,7 +297,7 @@ export interface Acceptance {
   readonly refuse?: ((why: 'full' | 'unknown') => void) | undefined
   /** Called after the acknowledgement has been written, if it ever is. */
   afterwards?: (() => void) | undefined
-  /** Called when a destination peer's queue is full. Stop reading from the publisher until `Forwarder.onWritable`. */
+  /** Called when a destination peer's queue is full. Stop reading from the publisher until `PeerForwarder.onWritable`. */
   onFull?(): void
   /**
    * Pauses the publisher until a matching `releaseHold`, independently of `expect` and `settle`. Absent, or without effect, if the
@@ -343,32 +343,8 @@ export interface SharedTarget {
   readonly among?: Eligibility | undefined
 }
 
+/** The part of forwarding between nodes that sessions and queues use when they migrate. */
 export interface Forwarder {
-  /**
-   * Forwards to a node's ordinary subscribers. Never throws, and does nothing for an unknown or forgotten node. QoS 0 is sent, or dropped
-   * and counted. QoS ≥ 1 is sent in order, and resent after a reconnect, until the peer accepts it, the peer is forgotten, or it expires in
-   * the outbox. `acceptance` expects one settlement or, if the peer is lagging or offline, requires the outbox write to be committed
-   * instead. If the outbox has no space, the message and `acceptance` wait for space, but for an offline peer the message is dropped and
-   * counted.
-   */
-  forward(nodeId: NodeId, publication: Publication, acceptance: Acceptance | undefined): void
-  /**
-   * Like `forward`, but only to one member of a shared subscription on that node. At QoS ≥ 1 the publication is returned for rerouting if
-   * the node has no eligible member. It is also returned if the node fails, unless it is in the outbox or was already sent at QoS 2.
-   * `attempt` counts the earlier dispatch attempts. Special targets stand for every group (`everyGroupBut`) or a queue (`QueueOffers`).
-   */
-  forwardToGroup(
-    nodeId: NodeId,
-    publication: Publication,
-    target: SharedTarget,
-    acceptance: Acceptance | undefined,
-    attempt: number,
-  ): void
-  /** Live members, excluding this node. Valid until the next change; must not be modified. */
-  readonly members: readonly NodeId[]
-  /** True if forwards to that node go to its outbox, because it is lagging or offline. */
-  isSpooling(nodeId: NodeId): boolean
-  isLinked(nodeId: NodeId): boolean
   /**
    * Returns the publisher's messages in the outboxes, except those for shared subscriptions, in publish order per node, or undefined if
    * there are none. Resolves to an empty list beyond `limits.pendingForwardsMax` or `pendingForwardBytesMax`, or if an outbox cannot be
@@ -376,22 +352,11 @@ export interface Forwarder {
    */
   pendingForwardsOf(publisher: ClientId): Promise<readonly PendingForward[]> | undefined
   /**
-   * Sends the pending forwards from the publisher's old owner, ahead of its new publications. `self` is this node's id.
-   */
-  takeOver(
-    self: NodeId,
-    publisher: ClientId,
-    forwards: readonly PendingForward[],
-    acceptance: Acceptance,
-  ): void
-  /**
    * Asks every peer to flush the QoS ≥ 1 publications it holds for this node, including its outbox. Calls back, never synchronously, once
    * each live peer confirms that all were accepted here, rerouted, expired or dropped. `unflushed` lists offline nodes that may return and have
    * not confirmed. Calls back again whenever one of those confirms or is forgotten; the last call, which may never come, has an empty list.
    */
   whenFlushed(onProgress: (unflushed: readonly NodeId[]) => void): void
-  /** The listener is called whenever a peer's forwarding queue stops being full; other peers' queues may still be full. */
-  onWritable(listener: () => void): void
 }
 
 /** Routing entry point for messages published on this node. */

@@ -11,7 +11,7 @@ import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { LocalMatch, SharedTarget } from '../../core/ports/routing.ts'
 import type { Publication } from '../../core/publication.ts'
 import type { LocalRouter } from '../local-router.ts'
-import { encodeFilter, frameKind } from '../wire/forward-codec.ts'
+import { encodeText, frameKind } from '../wire/forward-codec.ts'
 import { reportedBytes, sharedFilter } from './peer-backlogs.ts'
 
 const RECHECK_INTERVAL_MS = 500
@@ -69,7 +69,7 @@ export class BacklogReporter {
       this.#timer ??= clock.repeat(RECHECK_INTERVAL_MS, () => this.#withdrawObsolete())
     }
     if (report.peers.has(nodeId)) return true
-    if (!transport.send(nodeId, 'forward', encodeFilter(frameKind.noSpace, filter))) return false
+    if (!transport.send(nodeId, 'forward', encodeText(frameKind.noSpace, filter))) return false
     report.peers.add(nodeId)
     return true
   }
@@ -85,7 +85,7 @@ export class BacklogReporter {
     for (const [filter, { probe, target, byteCount, peers }] of this.#reports) {
       const backlog = isNeeded ? local.backlogOfForward(probe, target) : []
       if (backlog.some(match => filterOf(match, probe.topic) === filter)) continue
-      const frame = encodeFilter(frameKind.hasSpace, filter)
+      const frame = encodeText(frameKind.hasSpace, filter)
       for (const nodeId of peers) if (transport.send(nodeId, 'forward', frame)) peers.delete(nodeId)
       if (peers.size > 0) continue
       this.#reports.delete(filter)

@@ -8,6 +8,7 @@
  * its current incarnation, about its queue as it was after the round began. Relayed frames may arrive late, so tokens can repeat.
  */
 import type { NodeId } from '../../core/ids.ts'
+import { oncePerTurn } from '../../core/once-per-turn.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { ControlRelay } from '../../core/ports/control-relay.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
@@ -35,12 +36,16 @@ interface Wait {
   unflushed: readonly NodeId[]
 }
 
+interface FlushPorts {
+  readonly transport: Pick<PeerTransport, 'send'>
+  readonly relay?: ControlRelay
+  readonly clock: Clock
+}
+
 export class FlushRounds {
   /** Called for every FLUSHED, with the latest round that the peer has answered. */
   onPeerFlushed: ((nodeId: NodeId, round: number) => void) | undefined
-  readonly #transport: Pick<PeerTransport, 'send'>
-  readonly #relay: ControlRelay | undefined
-  readonly #clock: Clock
+  readonly #ports: FlushPorts
   readonly #peers: ReadonlyMap<NodeId, ForwardPeer>
   #round = 0
   /** The latest flush round whose FLUSH requests have been started. */
@@ -52,19 +57,11 @@ export class FlushRounds {
   #waits: Wait[] = []
   /** By offline node: the waits that it has not answered, in round order. */
   readonly #waitsByNode = new Map<NodeId, Wait[]>()
-  #isCheckDue = false
+  readonly #checkSoon: () => void
 
-  constructor(
-    ports: {
-      readonly transport: Pick<PeerTransport, 'send'>
-      readonly relay?: ControlRelay
-      readonly clock: Clock
-    },
-    peers: ReadonlyMap<NodeId, ForwardPeer>,
-  ) {
-    this.#transport = ports.transport
-    this.#relay = ports.relay
-    this.#clock = ports.clock
+  constructor(ports: FlushPorts, peers: ReadonlyMap<NodeId, ForwardPeer>) {
+    this.#ports = ports
+    this.#checkSoon = oncePerTurn(ports.clock, () => this.#check())
     this.#peers = peers
   }
 
@@ -97,9 +94,9 @@ export class FlushRounds {
     const intervalMs = flushIntervalMs(members, this.#requests)
     this.#requests = 0
     this.#begun = this.#round
-    if (this.#relay !== undefined) this.#askThrough(this.#relay)
+    if (this.#ports.relay !== undefined) this.#askThrough(this.#ports.relay)
     for (const peer of this.#peers.values()) this.ask(peer)
-    this.#pause = this.#clock.schedule(intervalMs, () => {
+    this.#pause = this.#ports.clock.schedule(intervalMs, () => {
       this.#pause = undefined
       if (this.#requests > 0) this.#begin()
     })
@@ -130,7 +127,7 @@ export class FlushRounds {
     if (!this.#isDue(peer)) return
     const round = Math.max(this.#begun, peer.flush.wanted)
     const frame = encodePosition(frameKind.flush, round)
-    if (this.#transport.send(peer.nodeId, 'forward', frame)) peer.flush.asked = round
+    if (this.#ports.transport.send(peer.nodeId, 'forward', frame)) peer.flush.asked = round
   }
 
   /** Handles a relayed FLUSH or FLUSHED. Returns false for an invalid or any other frame. */
@@ -139,7 +136,7 @@ export class FlushRounds {
     if (frame[0] === frameKind.flushed) return this.onFlushed(peer, token)
     if (frame[0] !== frameKind.flush || token === 0) return false
     if (peer.queue.count > 0 || peer.hasSentQos0) return this.onFlush(peer, token)
-    this.#relay?.respond(peer.nodeId, 'forward', encodePosition(frameKind.flushed, token))
+    this.#ports.relay?.respond(peer.nodeId, 'forward', encodePosition(frameKind.flushed, token))
     return true
   }
 
@@ -168,18 +165,15 @@ export class FlushRounds {
   answer({ nodeId, flush, queue }: ForwardPeer): void {
     if (flush.token === 0 || !queue.hasPassed(flush.end)) return
     const frame = encodePosition(frameKind.flushed, flush.token)
-    if (this.#transport.send(nodeId, 'forward', frame)) flush.token = 0
+    if (this.#ports.transport.send(nodeId, 'forward', frame)) flush.token = 0
   }
 
   /** Schedules a check of the pending flush waits after the peers or their responses have changed. */
   changed(): void {
-    if (this.#isCheckDue || (this.#waits.length === 0 && this.#waitsByNode.size === 0)) return
-    this.#isCheckDue = true
-    this.#clock.defer(() => this.#check())
+    if (this.#waits.length > 0 || this.#waitsByNode.size > 0) this.#checkSoon()
   }
 
   #check(): void {
-    this.#isCheckDue = false
     if (this.#pause === undefined && this.#requests > 0) this.#begin()
     this.#checkOffline()
     let flushed = Infinity

@@ -95,7 +95,7 @@ export class ForwardPeer {
 
   /** Called on RESUME: allows sending, and rewinds the queue so that unaccepted publications are sent again. */
   resumed(): void {
-    this.queue.rewind()
+    this.queue.outgoing.rewind()
     this.isResumed = true
   }
 
@@ -133,8 +133,8 @@ export class ForwardPeer {
       waiting: queue.count,
       isThroughOutbox: queue.isDurable,
       isFull: queue.isFull,
-      outboxMessages: queue.outboxCount,
-      outboxBytes: queue.outboxByteCount,
+      outboxMessages: queue.outbox.count,
+      outboxBytes: queue.outbox.byteCount,
     }
   }
 

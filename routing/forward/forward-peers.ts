@@ -10,7 +10,7 @@ import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
-import { isQueueOffer } from '../queue-offers.ts'
+import { isQueueOffer } from '../local-router.ts'
 import { isForGroup, qosOf, topicOf } from '../wire/forward-codec.ts'
 import { ForwardPeer } from './forward-peer.ts'
 import type { ForwarderStats, ForwardQueueStatus } from './forwarder-stats.ts'
@@ -138,7 +138,7 @@ export class ForwardPeers {
   remove(nodeId: NodeId): boolean {
     const peer = this.#byId.get(nodeId)
     if (peer?.presence !== 'forgotten' || peer.queue.count > 0) return false
-    this.#lastRemovedSequence = Math.max(this.#lastRemovedSequence, peer.queue.lastSequence)
+    this.#lastRemovedSequence = Math.max(this.#lastRemovedSequence, peer.queue.outgoing.lastSequence)
     this.#byId.delete(nodeId)
     this.awaitingCommit.delete(peer)
     this.#listener.onRemoved(nodeId)
@@ -204,7 +204,7 @@ export class ForwardPeers {
     const onSpooling = (): void => void this.awaitingCommit.add(peer)
     const queue = new PeerQueue({ ...this.#components, limits: this.#limits, onSpooling }, outbox, onRefilled)
     const peer = new ForwardPeer(nodeId, incarnation, queue, onRefilled, () => this.#listener.onRoom())
-    queue.lastSequence = this.#lastRemovedSequence
+    queue.outgoing.lastSequence = this.#lastRemovedSequence
     this.#byId.set(nodeId, peer)
     if (queue.needsCommits) onSpooling()
     return peer
@@ -222,7 +222,7 @@ export class ForwardPeers {
     for (const undelivered of shared) this.#listener.onTakenBack(nodeId, undelivered)
     this.#components.logger.info(
       'a member is offline: messages for its sessions are spooled until it returns',
-      { event: 'member.offline', nodeId, kept: peer.queue.outboxCount },
+      { event: 'member.offline', nodeId, kept: peer.queue.outbox.count },
     )
   }
 

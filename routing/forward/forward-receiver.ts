@@ -83,7 +83,7 @@ export class ForwardReceiver {
   }
   /** Back-pressure from local subscribers. If undefined, remote publishers are never paused. */
   backPressure: BackPressure | undefined
-  /** Stores forwarded retained messages. By default they are only delivered. */
+  /** Stores forwarded retained messages. Set it before the transport starts; by default they are only delivered. */
   retained: RetainedSink = { apply: () => false }
   readonly reporter: BacklogReporter
   readonly #components: ReceiverComponents

@@ -49,16 +49,14 @@ export class IncomingForwards {
     }
   }
 
-  /** Called when the journal has committed up to `upTo`. Returns true if `accepted` advanced. */
-  committed(upTo: number): boolean {
+  /** Called when the journal has committed up to `upTo`. */
+  committed(upTo: number): void {
     let ready = 0
     for (const { sequence, storeSequence } of this.#waiting) {
       if (storeSequence > upTo) break
       this.#accepted = sequence
       ready++
     }
-    if (ready === 0) return false
-    this.#waiting = this.#waiting.slice(ready)
-    return true
+    if (ready > 0) this.#waiting = this.#waiting.slice(ready)
   }
 }

@@ -31,6 +31,10 @@ export class OutboxPublishers {
     if (positions?.delete(position) === true && positions.size === 0) this.#entries.delete(publisher)
   }
 
+  has(publisher: ClientId): boolean {
+    return this.#entries.has(publisher)
+  }
+
   /** Returns the publisher of the record at this position, which may be empty. Slow. */
   at(position: number): ClientId {
     return [...this.#entries].find(([, { positions }]) => positions.has(position))?.[0] ?? ''
@@ -43,8 +47,6 @@ export class OutboxPublishers {
 
   /** Returns the outbox positions of the publisher's publications, in order. */
   positionsOf(publisher: ClientId): ReadonlySet<number> {
-    return this.#entries.get(publisher)?.positions ?? NONE
+    return this.#entries.get(publisher)?.positions ?? new Set()
   }
 }
-
-const NONE: ReadonlySet<number> = new Set()

@@ -12,14 +12,7 @@ import type { ControlRelay } from '../../core/ports/control-relay.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
-import type { RetainedSink } from '../../core/ports/retained.ts'
-import type {
-  Acceptance,
-  BackPressure,
-  PendingForward,
-  Forwarder,
-  SharedTarget,
-} from '../../core/ports/routing.ts'
+import type { Acceptance, PendingForward, Forwarder, SharedTarget } from '../../core/ports/routing.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { PlainPacket, Publication } from '../../core/publication.ts'
 import { isForQueue } from '../local-router.ts'
@@ -64,11 +57,9 @@ export interface ForwarderComponents extends ReceiverComponents {
   readonly secret: number
 }
 
-export type ForwarderOptions = OutboxLimits
-
 export class PeerForwarder implements Forwarder {
   readonly stats = newForwarderStats()
-  readonly receiverStats: ForwardReceiver['stats']
+  readonly receiver: ForwardReceiver
   /** Time from forwarding a publication to its acceptance, excluding publications that used an outbox. */
   readonly acceptLatency = new LatencyHistogram(ACCEPT_BOUNDS)
   readonly peers: ForwardPeers
@@ -84,7 +75,6 @@ export class PeerForwarder implements Forwarder {
   /** Incarnations whose link is up, including those not yet known as members. */
   readonly #links = new Map<NodeId, Incarnation>()
   readonly #writableListeners: (() => void)[] = []
-  readonly #receiver: ForwardReceiver
   #onUndelivered: UndeliveredListener = () => undefined
   #onTrace: (from: NodeId, frame: Uint8Array) => boolean = () => true
   readonly #point: TracePoint
@@ -93,15 +83,14 @@ export class PeerForwarder implements Forwarder {
   #encoded: Publication | undefined
   #frame: Uint8Array = new Uint8Array(0)
 
-  constructor(components: ForwarderComponents, options: ForwarderOptions) {
+  constructor(components: ForwarderComponents, options: OutboxLimits) {
     this.#components = components
     const { transport, journal } = components
     this.#point = components.local.point
     this.publishers = new PublisherNames(transport)
     this.backlogs = new PeerBacklogs(transport, components.secret)
     this.demand = new DemandQueries(components)
-    this.#receiver = new ForwardReceiver(components)
-    this.receiverStats = this.#receiver.stats
+    this.receiver = new ForwardReceiver(components)
     this.peers = new ForwardPeers(
       { ...components, stats: this.stats, latency: this.acceptLatency },
       options,
@@ -116,7 +105,7 @@ export class PeerForwarder implements Forwarder {
         },
         onTakenBack: (nodeId, undelivered) => this.#redispatch(nodeId, undelivered, false),
         onForgotten: () => this.flushes.changed(),
-        onRemoved: nodeId => this.#receiver.remove(nodeId),
+        onRemoved: nodeId => this.receiver.remove(nodeId),
       },
     )
     this.#byId = this.peers.byId
@@ -125,7 +114,7 @@ export class PeerForwarder implements Forwarder {
     )
     this.flushes = new FlushRounds(components, this.#byId)
     this.#pendingForwards = new PendingForwards(
-      { ...components, receiver: this.#receiver, stats: this.stats },
+      { ...components, receiver: this.receiver, stats: this.stats },
       this.#byId,
       peer => this.#added(peer, undefined),
     )
@@ -141,6 +130,7 @@ export class PeerForwarder implements Forwarder {
     journal.onCommitted(upTo => this.#onCommitted(upTo))
   }
 
+  /** Live members, excluding this node. Valid until the next change; must not be modified. */
   get members(): readonly NodeId[] {
     return this.peers.members
   }
@@ -154,6 +144,7 @@ export class PeerForwarder implements Forwarder {
     this.flushes.whenFlushed(onProgress)
   }
 
+  /** The listener is called whenever a peer's forwarding queue stops being full; other peers' queues may still be full. */
   onWritable(listener: () => void): void {
     this.#writableListeners.push(listener)
   }
@@ -171,21 +162,6 @@ export class PeerForwarder implements Forwarder {
     this.#onUndelivered = listener
   }
 
-  /** Sets where forwarded retained messages are stored. Call before the transport starts. */
-  retainIn(retained: RetainedSink): void {
-    this.#receiver.retained = retained
-  }
-
-  /** Applies the back-pressure of local subscribers to remote publishers too. */
-  waitFor(subscribers: BackPressure): void {
-    this.#receiver.backPressure = subscribers
-  }
-
-  /** See `BacklogReporter.isNeeded`. */
-  reportBacklogsWhile(isNeeded: () => boolean): void {
-    this.#receiver.reporter.isNeeded = isNeeded
-  }
-
   /** Replaces the members (see `ForwardPeers.setMembers`) and sends RESUME to each linked one that has not had it on its current link. */
   setMembers(members: readonly PeerAddress[]): void {
     this.peers.setMembers(members)
@@ -198,7 +174,7 @@ export class PeerForwarder implements Forwarder {
    * first, because peers treat the rest as undelivered.
    */
   announceLeave(): void {
-    this.#receiver.sendAccepts()
+    this.receiver.sendAccepts()
     for (const nodeId of this.#links.keys()) this.#components.transport.send(nodeId, 'forward', forgetFrame())
   }
 
@@ -206,14 +182,26 @@ export class PeerForwarder implements Forwarder {
   stop(): void {
     this.#isStopped = true
     this.peers.stop()
-    this.#receiver.stop()
+    this.receiver.stop()
     this.flushes.stop()
   }
 
+  /**
+   * Forwards to a node's ordinary subscribers. Never throws, and does nothing for an unknown or forgotten node. QoS 0 is sent, or dropped
+   * and counted. QoS ≥ 1 is sent in order, and resent after a reconnect, until the peer accepts it, the peer is forgotten, or it expires in
+   * the outbox. `acceptance` expects one settlement or, if the peer is lagging or offline, requires the outbox write to be committed
+   * instead. If the outbox has no space, the message and `acceptance` wait for space, but for an offline peer the message is dropped and
+   * counted.
+   */
   forward(nodeId: NodeId, publication: Publication, acceptance: Acceptance | undefined): void {
     this.#forwardTo(nodeId, publication, undefined, acceptance, 0)
   }
 
+  /**
+   * Like `forward`, but only to one member of a shared subscription on that node. At QoS ≥ 1 the publication is returned for rerouting if
+   * the node has no eligible member. It is also returned if the node fails, unless it is in the outbox or was already sent at QoS 2.
+   * `attempt` counts the earlier dispatch attempts. Special targets stand for every group (`everyGroupBut`) or a queue (`QueueOffers`).
+   */
   forwardToGroup(
     nodeId: NodeId,
     publication: Publication,
@@ -224,6 +212,7 @@ export class PeerForwarder implements Forwarder {
     this.#forwardTo(nodeId, publication, target, acceptance, attempt)
   }
 
+  /** True if forwards to that node go to its outbox, because it is lagging or offline. */
   isSpooling(nodeId: NodeId): boolean {
     const peer = this.#byId.get(nodeId)
     return peer !== undefined && peer.presence !== 'forgotten' && peer.queue.isDurable
@@ -237,10 +226,7 @@ export class PeerForwarder implements Forwarder {
     return this.#pendingForwards.of(publisher)
   }
 
-  /**
-   * Queues the pending forwards that migrated with a publisher's session, ahead of the publisher's new messages. Those addressed to `self`,
-   * this node, are delivered locally.
-   */
+  /** See `PendingForwards.takeOver`. */
   takeOver(
     self: NodeId,
     publisher: ClientId,
@@ -345,14 +331,14 @@ export class PeerForwarder implements Forwarder {
     const { transport } = this.#components
     const { nodeId, queue } = peer
     if (queue.isDurable && peer.held?.isPaused === true) return
-    for (let next = queue.next; next !== undefined; next = queue.next) {
+    for (let next = queue.outgoing.next; next !== undefined; next = queue.outgoing.next) {
       if (next.gate !== undefined && !this.#maySend(peer, next)) return
       stampPublish(next.frame, next.sequence, this.#remainingMs(next.expiresAtMs))
       if (!this.publishers.announce(nodeId, next.publisher)) return
       if (!transport.send(nodeId, 'forward', next.frame)) return
       this.stats.sent++
       if (next.frame[0] === frameKind.tracedPublish) this.#point.tracer?.sent(next.frame)
-      queue.advance()
+      queue.outgoing.advance()
     }
     if (queue.isDurable) queue.refill()
   }
@@ -377,14 +363,14 @@ export class PeerForwarder implements Forwarder {
   #sendResume(nodeId: NodeId): void {
     const peer = this.#byId.get(nodeId)
     if (peer === undefined || this.#links.get(nodeId) !== peer.incarnation) return
-    this.#receiver.sendResume(nodeId, peer.incarnation)
+    this.receiver.sendResume(nodeId, peer.incarnation)
   }
 
   #onPeerDown({ nodeId, incarnation }: PeerAddress): void {
     if (this.#links.get(nodeId) === incarnation) this.#links.delete(nodeId)
     // Notify the receiver even if the membership already names another incarnation: a restore of the coordination store can bring this
     // one back, and it then needs a RESUME frame on its new link before it sends again.
-    this.#receiver.linkDown(nodeId, incarnation)
+    this.receiver.linkDown(nodeId, incarnation)
     const peer = this.#byId.get(nodeId)
     if (peer?.incarnation !== incarnation) return
     peer.unlinked()
@@ -395,7 +381,7 @@ export class PeerForwarder implements Forwarder {
     if (peer === undefined) return
     this.#sendResume(nodeId)
     this.#sendWaiting(peer)
-    this.#receiver.sendAccepts()
+    this.receiver.sendAccepts()
     this.flushes.ask(peer)
     this.flushes.answer(peer)
   }
@@ -408,9 +394,9 @@ export class PeerForwarder implements Forwarder {
     const peer = this.#byId.get(from.nodeId)
     if (peer === undefined || peer.incarnation !== from.incarnation || this.#isStopped) return
     const isValid = hasPackets(frame)
-      ? this.#receiver.takePackets(from.nodeId, frame, this.publishers.of(from.nodeId))
+      ? this.receiver.takePackets(from.nodeId, frame, this.publishers.of(from.nodeId))
       : isPublish(frame)
-        ? this.#receiver.take(from, frame, this.publishers.of(from.nodeId))
+        ? this.receiver.take(from, frame, this.publishers.of(from.nodeId))
         : this.#onControl(peer, frame)
     if (isValid) return
     this.stats.rejected++
@@ -434,7 +420,7 @@ export class PeerForwarder implements Forwarder {
     }
     if (kind === frameKind.hold) {
       const hold = decodeHold(frame)
-      const entry = hold && peer.queue.find(hold.sequence)
+      const entry = hold && peer.queue.outgoing.find(hold.sequence)
       peer.held ??= new HeldForwards(this.#components.clock, peer.onRefilled)
       if (hold && entry) peer.held.hold(hold, entry.acceptance, entry.position > 0)
       return hold !== undefined
@@ -455,7 +441,7 @@ export class PeerForwarder implements Forwarder {
     if (kind === frameKind.flushed) return this.flushes.onFlushed(peer, sequence)
     if (kind !== frameKind.accept && kind !== frameKind.resume) return false
     // Rewind first, so that `accept` puts refused queue offers ahead of everything that is sent again.
-    if (kind === frameKind.resume) peer.queue.rewind()
+    if (kind === frameKind.resume) peer.queue.outgoing.rewind()
     if (!peer.queue.accept(sequence)) return false
     this.#lagging.accepted(peer)
     if (kind === frameKind.resume) {
@@ -486,7 +472,7 @@ export class PeerForwarder implements Forwarder {
   }
 
   #onCommitted(upTo: number): void {
-    this.#receiver.onCommitted(upTo)
+    this.receiver.onCommitted(upTo)
     const { awaitingCommit } = this.peers
     if (awaitingCommit.size === 0) return
     for (const peer of awaitingCommit) {

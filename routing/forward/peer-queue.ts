@@ -14,9 +14,8 @@ import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { OutboxRecord } from '../../core/ports/storage/outbox-journal.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
-import type { MessageId } from '../../core/publication.ts'
 import type { Timeline } from '../../core/timeline.ts'
-import { isQueueOffer } from '../queue-offers.ts'
+import { isQueueOffer } from '../local-router.ts'
 import { isForGroup, qosOf, withExpiry, withoutTarget } from '../wire/forward-codec.ts'
 import type { ForwarderStats } from './forwarder-stats.ts'
 import { CountingAcceptance } from '../../core/counting-acceptance.ts'
@@ -58,8 +57,12 @@ type GatedRecord = OutboxRecord & { readonly gate?: Acceptance | undefined }
 export class PeerQueue {
   readonly #components: PeerQueueComponents
   readonly #outbox: Outbox
+  readonly outbox: Readonly<Pick<Outbox, 'count' | 'byteCount' | 'publishers' | 'readOf'>>
   readonly #onRefilled: () => void
   readonly #outgoing = new OutgoingForwards(entry => this.#onAccepted(entry))
+  /** The in-memory window, as far as sending it needs. Set `lastSequence` only before anything is sent. */
+  readonly outgoing: Pick<OutgoingForwards, 'next' | 'advance' | 'rewind' | 'find' | 'lastSequence'> =
+    this.#outgoing
   /** Publications that wait, in order, for space in a live peer's outbox. They are neither stored nor acknowledged yet. */
   #held: Held[] = []
   /** The newest records of a nearly drained outbox. Reads alone would never catch up, because under load some are always uncommitted. */
@@ -80,7 +83,7 @@ export class PeerQueue {
   /** `onRefilled` is called after an outbox read or a handover, which may have made entries ready to send or freed space. */
   constructor(components: PeerQueueComponents, outbox: Outbox, onRefilled: () => void) {
     this.#components = components
-    this.#outbox = outbox
+    this.outbox = this.#outbox = outbox
     this.#onRefilled = onRefilled
     this.#isDurable = outbox.count > 0
   }
@@ -98,23 +101,6 @@ export class PeerQueue {
   /** True only if everything added before the marker `end` has left the queue. It may turn true late if some left out of order. */
   hasPassed(end: number): boolean {
     return this.count === 0 || this.#added - this.count >= end
-  }
-
-  /** The last sequence assigned. Set it only before anything is sent. */
-  get lastSequence(): number {
-    return this.#outgoing.lastSequence
-  }
-
-  set lastSequence(sequence: number) {
-    this.#outgoing.lastSequence = sequence
-  }
-
-  get outboxCount(): number {
-    return this.#outbox.count
-  }
-
-  get outboxByteCount(): number {
-    return this.#outbox.byteCount
   }
 
   /** True while all publications go through the outbox. */
@@ -151,36 +137,6 @@ export class PeerQueue {
     }
     this.#added++
     this.#updateFull()
-  }
-
-  /** True if the outbox holds a publication of that publisher. */
-  hasPendingOf(publisher: ClientId): boolean {
-    return this.#outbox.publishers.positionsOf(publisher).size > 0
-  }
-
-  /** Returns the id last written to the outbox for the publisher; undefined once the outbox holds none of the publisher's messages. */
-  lastIdOf(publisher: ClientId): MessageId | undefined {
-    return this.#outbox.publishers.lastIdOf(publisher)
-  }
-
-  /** Yields the publisher's outbox records in order. */
-  pendingForwardsOf(publisher: ClientId): AsyncIterable<OutboxRecord> {
-    return this.#outbox.readOf(publisher)
-  }
-
-  /** The next entry to send on the current link, if any. */
-  get next(): OutgoingForward | undefined {
-    return this.#outgoing.next
-  }
-
-  /** Marks `next` as sent. */
-  advance(): void {
-    this.#outgoing.advance()
-  }
-
-  /** Restarts sending from the first unaccepted entry, for a new link. */
-  rewind(): void {
-    this.#outgoing.rewind()
   }
 
   /** Releases everything up to `sequence`. Returns false if that sequence is above the last one assigned. */
@@ -232,11 +188,6 @@ export class PeerQueue {
     // The outbox record stays until the redispatch has settled. The redispatch's journal writes precede its deletion, so they commit first.
     if (entry.position > 0) entry.handover = new CountingAcceptance()
     return { frame, expiresAtMs, acceptance: entry.handover ?? acceptance, attempt, publisher }
-  }
-
-  /** Returns the unaccepted publication with this sequence, if any. */
-  find(sequence: number): Pick<OutgoingForward, 'acceptance' | 'position'> | undefined {
-    return this.#outgoing.find(sequence)
   }
 
   /** True if every queued publication is in the in-memory window, whether or not it is also in the outbox. */

@@ -43,7 +43,9 @@ export class PendingForwards {
    * exceed the limits or cannot be read.
    */
   of(publisher: ClientId): Promise<readonly PendingForward[]> | undefined {
-    const destinations = [...this.#peers.values()].filter(({ queue }) => queue.hasPendingOf(publisher))
+    const destinations = [...this.#peers.values()].filter(({ queue }) =>
+      queue.outbox.publishers.has(publisher),
+    )
     return destinations.length === 0 ? undefined : this.#read(publisher, destinations)
   }
 
@@ -53,7 +55,7 @@ export class PendingForwards {
     let byteCount = 0
     try {
       for (const { nodeId, queue } of destinations) {
-        for await (const { expiresAtMs, frame } of queue.pendingForwardsOf(publisher)) {
+        for await (const { expiresAtMs, frame } of queue.outbox.readOf(publisher)) {
           byteCount += frame.length
           if (forwards.length >= limits.pendingForwardsMax || byteCount > limits.pendingForwardBytesMax) {
             stats.pendingForwardsSkipped++
@@ -100,7 +102,7 @@ export class PendingForwards {
     const peer = this.#peers.get(nodeId)
     if (peer === undefined || peer.presence === 'forgotten') return
     // If the session was on this node before, its messages up to the last one in this outbox are already queued or accepted.
-    const last = peer.queue.lastIdOf(publisher)
+    const last = peer.queue.outbox.publishers.lastIdOf(publisher)
     const known = ofNode.findLastIndex(({ frame }) => {
       const id = idOf(frame)
       return id !== undefined && id.number === last?.number && id.incarnation === last.incarnation

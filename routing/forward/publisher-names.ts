@@ -5,7 +5,7 @@
  */
 import type { ClientId, NodeId } from '../../core/ids.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
-import { decodePublisher, encodePublisher } from '../wire/forward-codec.ts'
+import { decodePublisher, encodeText, frameKind } from '../wire/forward-codec.ts'
 
 export class PublisherNames {
   readonly #transport: Pick<PeerTransport, 'send'>
@@ -42,7 +42,7 @@ export class PublisherNames {
     const current = this.#sent.get(nodeId)
     const wanted = this.#isEnabled ? publisher : ''
     if (current === undefined || current === wanted) return true
-    if (!this.#transport.send(nodeId, 'forward', encodePublisher(wanted))) return false
+    if (!this.#transport.send(nodeId, 'forward', encodeText(frameKind.publisher, wanted))) return false
     this.#sent.set(nodeId, wanted)
     return true
   }

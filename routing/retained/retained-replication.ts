@@ -30,7 +30,7 @@ type ReplicationComponents = SyncComponents &
     /** Built by the caller, because `replica` depends on it. */
     readonly placement: RetainedPlacement
     readonly router: Pick<MeshRouter, 'retained' | 'local' | 'interestedIn'>
-    readonly forwarder: Pick<PeerForwarder, 'retainIn' | 'flushes' | 'peers'>
+    readonly forwarder: Pick<PeerForwarder, 'receiver' | 'flushes' | 'peers'>
     readonly interest: { mayConfirm: SharedIndex['flushMatching'] }
   }
 
@@ -74,7 +74,7 @@ export class RetainedReplication {
     replica.sharing = this.sharedIndex
     router.retained = this.sharedIndex
     router.local.wills.retained = this.sharedIndex
-    forwarder.retainIn(this.sharedIndex)
+    forwarder.receiver.retained = this.sharedIndex
     interest.mayConfirm = (peer, confirm, added) => this.sharedIndex.flushMatching(peer, confirm, added)
   }
 

@@ -443,18 +443,15 @@ function readUint64(bytes: Uint8Array, at: number): number {
   return readUint32(bytes, at) * TWO_32 + readUint32(bytes, at + 4)
 }
 
-export function encodePublisher(clientId: string): Uint8Array {
-  const frame = Buffer.allocUnsafe(1 + Buffer.byteLength(clientId))
-  frame[0] = frameKind.publisher
-  frame.write(clientId, 1)
-  return frame
-}
-
-export function encodeFilter(
-  kind: typeof frameKind.noSpace | typeof frameKind.hasSpace,
-  filter: string,
+/** Encodes a frame that carries one string: a client id (PUBLISHER) or a filter (NO_SPACE, HAS_SPACE). */
+export function encodeText(
+  kind: (typeof frameKind)['publisher' | 'noSpace' | 'hasSpace'],
+  text: string,
 ): Uint8Array {
-  return Buffer.concat([Buffer.of(kind), Buffer.from(filter)])
+  const frame = Buffer.allocUnsafe(1 + Buffer.byteLength(text))
+  frame[0] = kind
+  frame.write(text, 1)
+  return frame
 }
 
 /** Returns undefined if the filter is empty or not UTF-8. */

@@ -61,7 +61,7 @@ export interface MqttServices {
   readonly windows: InflightWindows
   readonly barrier: RouteBarrier
   readonly router: PublishRouter
-  readonly forwarder: Pick<Forwarder, 'pendingForwardsOf' | 'whenFlushed'>
+  readonly forwarder: Forwarder
   /** Checks clients against the operator's bans; if absent, no client is banned. */
   readonly bans?: { isBanned(client: BanCandidate): boolean }
   readonly access: CurrentAccess

@@ -392,7 +392,7 @@ export class BrokerNode implements NodeStatusSource {
       },
       onFailed: error => this.#fail(error),
     })
-    this.forwarder.reportBacklogsWhile(() => this.control.handover.isUnavailable)
+    this.forwarder.receiver.reporter.isNeeded = () => this.control.handover.isUnavailable
     this.forwarder.onWritable(() => this.mqtt.wake())
     this.interest.onSynchronizedChanged(() => this.#serveWhenSynchronized())
     this.retainedReplication.onSynchronizedChanged(() => this.#serveWhenSynchronized())
@@ -429,7 +429,7 @@ export class BrokerNode implements NodeStatusSource {
     // The transport is told last: routing must know a new peer, and treat its interest as unknown, before a link to that peer comes up.
     this.forwarder.setMembers(peers)
     const incarnations = members.map(({ incarnation }) => incarnation)
-    this.localRouter.setLiveIncarnations(incarnations)
+    this.localRouter.seen.release(incarnations)
     this.mqtt.sessions.tails.setMembers(peers, incarnations)
     this.#propertySharing.setMembers([...this.coordinator.members, ...this.coordinator.pendingMembers])
     this.#replicaManager?.setMembers(this.coordinator.members)

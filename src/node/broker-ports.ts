@@ -2,7 +2,7 @@ import type { StoreSizeReader } from '../../coordination/store/store-size.ts'
 import type { OwnerLostPolicy } from '../../coordination/claims/claim-policy.ts'
 import type { RestartNotice } from '../../coordination/replication/restart-notice.ts'
 import type { BasePorts } from '../../core/ports/base-ports.ts'
-import type { ForwarderOptions } from '../../routing/forward/peer-forwarder.ts'
+import type { OutboxLimits } from '../../routing/forward/peer-queue.ts'
 import type { SharedStrategy } from '../../routing/index/shared-tickets.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
@@ -134,7 +134,7 @@ export interface BrokerOptions {
     /** Relays at any cluster size and load (PROTOCOL 8.8), for simulations. */
     readonly alwaysRelays?: boolean
   }
-  readonly forwarding: ForwarderOptions
+  readonly forwarding: OutboxLimits
   /** The rules to store if the cluster has never had any. */
   readonly rules?: readonly RuleDefinition[]
   /** Durable queues to declare at startup, including those of connectors. */

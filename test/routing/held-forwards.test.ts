@@ -49,7 +49,7 @@ describe('a publisher whose message goes to a slow subscriber on another node', 
     a.know(b)
     b.know(a)
     subscribers = new Subscribers()
-    b.forwarder.waitFor(subscribers)
+    b.forwarder.receiver.backPressure = subscribers
     publisher = new Publisher()
     await clock.advance(200)
   })
@@ -91,7 +91,7 @@ describe('a publisher whose message goes to a slow subscriber on another node', 
     await clock.advance(10)
     assert.equal(publisher.outstanding, 0)
     const reborn = new ForwardingNode({ network, clock, nodeId: 'b', incarnation: 3 })
-    reborn.forwarder.waitFor(subscribers)
+    reborn.forwarder.receiver.backPressure = subscribers
     a.know(reborn)
     reborn.know(a)
     await clock.advance(5000)

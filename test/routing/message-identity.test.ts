@@ -137,7 +137,7 @@ describe('message ids', () => {
       const { disk } = node
       const again = new ForwardingNode({ network, clock, nodeId: 'again', incarnation: 10, disk })
       await again.local.restore()
-      assert.deepEqual([again.local.receivedUpTo(), again.local.receivedBeyond()], [[], [id]])
+      assert.deepEqual([again.local.seen.highest(), again.local.receivedBeyond()], [[], [id]])
       await again.kill()
     }
   })

@@ -9,7 +9,7 @@ import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import type { SimDisk } from '../support/simulated/sim-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { Outbox } from '../../routing/forward/outbox.ts'
-import type { ForwarderOptions } from '../../routing/forward/peer-forwarder.ts'
+import type { OutboxLimits } from '../../routing/forward/peer-queue.ts'
 import { CountedAcceptance, ForwardingNode, publication } from './support/forwarding-node.ts'
 
 function numbers(from: number, to: number): string[] {
@@ -28,13 +28,13 @@ describe('the outbox of a peer', () => {
   const node = (
     nodeId: string,
     incarnation: number,
-    options: Partial<ForwarderOptions> = {},
+    options: Partial<OutboxLimits> = {},
     disk?: SimDisk,
   ): ForwardingNode =>
     new ForwardingNode({ network, clock, nodeId, incarnation, options, ...(disk && { disk }) })
 
   /** Starts two nodes; `a` routes everything to `b`. */
-  const meet = async (options: Partial<ForwarderOptions> = {}): Promise<void> => {
+  const meet = async (options: Partial<OutboxLimits> = {}): Promise<void> => {
     a = node('a', 1, options)
     b = node('b', 2)
     a.interested = ['b']

@@ -61,7 +61,7 @@ describe('PeerForwarder', () => {
       Array.from({ length: 20 }, (_, i) => `${Math.floor(i / 4)} ${kinds[i % 4]}`),
     )
     assert.equal(a.forwarder.stats.sent, 20)
-    assert.equal(b.forwarder.receiverStats.received, 20)
+    assert.equal(b.forwarder.receiver.stats.received, 20)
   })
 
   it('drops and counts a raw QoS 0 packet for a node without a link', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { generate } from 'mqtt-packet'
-import { frameKind, encodePublisher } from '../../routing/wire/forward-codec.ts'
+import { frameKind, encodeText } from '../../routing/wire/forward-codec.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
@@ -83,7 +83,10 @@ describe('client ids of forwarded publications', () => {
 
   it('are rejected by the receiver if they are not UTF-8 or exceed 65,535 bytes', async () => {
     await link()
-    for (const frame of [Uint8Array.of(frameKind.publisher, 0xff), encodePublisher('x'.repeat(65_536))]) {
+    for (const frame of [
+      Uint8Array.of(frameKind.publisher, 0xff),
+      encodeText(frameKind.publisher, 'x'.repeat(65_536)),
+    ]) {
       assert.ok(a.transport.send('b', 'forward', frame))
       await clock.advance(5000)
     }

@@ -65,7 +65,7 @@ describe('Messages addressed to a durable queue on another node', () => {
       offer(1)
       offer(2, 2)
       await clock.advance(50)
-      assert.equal(b.forwarder.receiverStats.refused, 2)
+      assert.equal(b.forwarder.receiver.stats.refused, 2)
       offer(3)
       cutLink()
       b.transport.send = send
@@ -83,7 +83,7 @@ describe('Messages addressed to a durable queue on another node', () => {
     offer(1)
     a.forwarder.forward('b', message(2), acceptance)
     await restoreLink()
-    assert.deepEqual([b.received, b.forwarder.receiverStats.refused], [['1', '2'], 0])
+    assert.deepEqual([b.received, b.forwarder.receiver.stats.refused], [['1', '2'], 0])
   })
 
   it('are not spooled after their publisher was told that the queue is full', async () => {

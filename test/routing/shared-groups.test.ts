@@ -270,10 +270,10 @@ describe('a shared subscription across nodes', () => {
     setState(b, { canTakeShared: false })
     publish(a, 1, 30, 1)
     await clock.advance(50)
-    const { refused } = b.forwarder.receiverStats
+    const { refused } = b.forwarder.receiver.stats
     publish(a, 31, 60, 1)
     await clock.advance(limits.sharedRefusalMs)
-    assert.equal(b.forwarder.receiverStats.refused, refused)
+    assert.equal(b.forwarder.receiver.stats.refused, refused)
     setState(b, {})
     publish(a, 61, 90, 1)
     await clock.advance(50)
@@ -530,7 +530,7 @@ describe('a shared subscription across nodes', () => {
     const acceptance = publish(a, 1, 30, 2)
     await clock.advance(50)
     assert.deepEqual(all(), numbers(1, 30))
-    assert.equal(fresh.forwarder.receiverStats.refused, 10)
+    assert.equal(fresh.forwarder.receiver.stats.refused, 10)
     assert.equal(a.shared.stats.redispatched, 10)
     assert.equal(acceptance.outstanding, 0)
   })
@@ -575,7 +575,7 @@ describe('a shared subscription across nodes', () => {
     await clock.advance(200)
     const acceptance = publish(a, 1, 2, 1) // one message goes to a, the other to d
     await clock.advance(1)
-    assert.equal(empty.forwarder.receiverStats.refused, 1)
+    assert.equal(empty.forwarder.receiver.stats.refused, 1)
     a.transport.disconnect('d') // the link is lost before the REFUSE frame reaches a
     await clock.advance(500)
     assert.deepEqual(all(), [1, 2])
@@ -625,7 +625,7 @@ describe('a shared subscription across nodes', () => {
     await clock.advance(1100)
     assert.deepEqual([acceptance.outstanding, sender.kept], [0, 3])
     empty.know(sender)
-    while (empty.forwarder.receiverStats.refused < 3) await clock.advance(1)
+    while (empty.forwarder.receiver.stats.refused < 3) await clock.advance(1)
     const again = await restarted(sender, empty)
     c.know(a, b, again)
     await clock.advance(500)

@@ -81,7 +81,7 @@ export function assembleMqtt(
   // These parts are built before the MQTT core, which depends on them, so their references to it are set only now.
   events.presence = mqtt.presence
   coordinator.ownership.serve(mqtt.sessions)
-  forwarder.waitFor(mqtt.slow)
+  forwarder.receiver.backPressure = mqtt.slow
   const parts = { ...clusterParts, ...routing, mqtt, placement }
   const retainedReplication = assembleRetained(ports, options, parts)
   return { clientEvents: events, retainedReplication, bans, queues, links, history, mqtt }

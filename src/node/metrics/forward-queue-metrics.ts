@@ -86,12 +86,12 @@ export function forwardQueueMetrics(
     counter(
       'routing_shared_refused',
       'Messages returned to the sender because no shared-subscription member on this node could take them, or a durable queue was full.',
-      () => forwarder.receiverStats.refused,
+      () => forwarder.receiver.stats.refused,
     ),
     counter(
       'forward_deferred',
       'Messages from other nodes that had to wait because this node was low on disk space or memory.',
-      () => forwarder.receiverStats.deferred,
+      () => forwarder.receiver.stats.deferred,
     ),
     gauge('forward_waiting_max', 'Unaccepted QoS ≥ 1 publications in the longest forward queue.', () =>
       forwarder.peers.queues().reduce((most, { waiting }) => Math.max(most, waiting), 0),

@@ -91,7 +91,7 @@ export function nodeMetrics(
     counter(
       'mqtt_wills_superseded',
       'Retained wills that were not delivered, because their client had already published a newer message to the topic.',
-      () => stats.willsSuperseded + forwarder.receiverStats.willsSuperseded,
+      () => stats.willsSuperseded + forwarder.receiver.stats.willsSuperseded,
     ),
     ...counters(() => stats, {
       tailsLate: [
@@ -338,12 +338,12 @@ export function nodeMetrics(
     counter(
       'forward_received',
       'Publications received from other nodes, without duplicates.',
-      () => forwarder.receiverStats.received,
+      () => forwarder.receiver.stats.received,
     ),
     counter(
       'forward_duplicates',
       'Publications received again after a reconnect, ignored.',
-      () => forwarder.receiverStats.duplicates,
+      () => forwarder.receiver.stats.duplicates,
     ),
     counter('forward_rejected', 'Malformed forward frames.', () => forwarder.stats.rejected),
     counter(
@@ -354,7 +354,7 @@ export function nodeMetrics(
     gauge(
       'forward_incarnations',
       'Incarnations whose message ids are remembered for deduplication. Beyond 1,280, the least recently active one is forgotten.',
-      () => localRouter.seenIncarnationCount,
+      () => localRouter.seen.incarnationCount,
     ),
     ...forwardQueueMetrics(forwarder, broker.sharedGroups, broker.offlineNodes),
     ...retainedMetrics(broker),

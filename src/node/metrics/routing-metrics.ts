@@ -6,7 +6,7 @@ import { counter } from '../../../core/metric-builders.ts'
 /** Metrics of routing destinations, unnecessary forwards, interest digests, offline nodes' interest and dropped messages. */
 export function routingMetrics(broker: RoutingParts & MqttParts): Metric[] {
   const { router, interest, forwarder } = broker
-  const { receiverStats } = forwarder
+  const receiverStats = forwarder.receiver.stats
   const routed = (to: keyof typeof router.stats): Metric =>
     counter(
       'routing_publications',
@@ -93,7 +93,7 @@ function dropMetrics({
     dropped('too_large', () => stats.droppedTooLarge),
     dropped('expired', () => stats.droppedExpired),
     dropped('no_link', () => forwarder.stats.dropped),
-    dropped('expired_between_nodes', () => forwarder.receiverStats.expired),
+    dropped('expired_between_nodes', () => forwarder.receiver.stats.expired),
     dropped('outbox_full', () => forwarder.stats.outboxDropped),
     dropped('outbox_expired', () => forwarder.stats.outboxExpired),
     dropped('node_forgotten', () => forwarder.stats.abandoned),

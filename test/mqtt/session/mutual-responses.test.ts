@@ -73,7 +73,7 @@ describe('clients that respond to each other while their queues are full', () =>
       const cluster = new MigrationCluster()
       const options = { queueBytesMax: 64 * 1024, receiveMax: RECEIVE_MAX }
       const nodes = await cluster.start(['a', 'b', 'c'].slice(0, nodeCount), options)
-      for (const node of nodes) node.forwarder.waitFor(node.broker.slow)
+      for (const node of nodes) node.forwarder.receiver.backPressure = node.broker.slow
       const ring: Responder[] = []
       for (let index = 0; index < clientCount; index++) {
         const client = new MemoryClient(version)

@@ -153,8 +153,6 @@ export class SteeredForwarder implements Forwarder {
   }
 
   takeOver(): void {}
-
-  onWritable(): void {}
 }
 
 export const defaultOptions: MqttOptions = {

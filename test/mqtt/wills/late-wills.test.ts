@@ -68,6 +68,6 @@ describe('A late will', () => {
     world.conditions.unblock('node-1', 'node-0')
     await world.clock.advance(5000)
     assert.deepEqual(statusesSeenBy('watcher'), ['online', 'online'])
-    assert.equal(world.node('node-0').broker?.forwarder.receiverStats.willsSuperseded, 1)
+    assert.equal(world.node('node-0').broker?.forwarder.receiver.stats.willsSuperseded, 1)
   })
 })

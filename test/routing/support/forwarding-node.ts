@@ -15,7 +15,8 @@ import { LocalRouter } from '../../../routing/local-router.ts'
 import { MeshRouter } from '../../../routing/mesh-router.ts'
 import { SharedGroups } from '../../../routing/index/shared-groups.ts'
 import { SharedTickets, type SharedStrategy } from '../../../routing/index/shared-tickets.ts'
-import { PeerForwarder, type ForwarderOptions } from '../../../routing/forward/peer-forwarder.ts'
+import { PeerForwarder } from '../../../routing/forward/peer-forwarder.ts'
+import type { OutboxLimits } from '../../../routing/forward/peer-queue.ts'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import type { FaultFreeMesh, MeshTransport } from '../../support/simulated/fault-free-mesh.ts'
 import type { SimDisk } from '../../support/simulated/sim-store.ts'
@@ -63,7 +64,7 @@ interface Placement {
   readonly incarnation: number
   /** The disk of an earlier incarnation. */
   readonly disk?: SimDisk
-  readonly options?: Partial<ForwarderOptions>
+  readonly options?: Partial<OutboxLimits>
   readonly strategy?: SharedStrategy
   /** True to send flush requests through the relays. */
   readonly relays?: boolean
