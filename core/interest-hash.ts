@@ -11,6 +11,8 @@ export const HASH_POSITIONS = 7
 /** log2 of the positions per segment (4 KiB of bits). A segment is the unit of checksums and repair. */
 export const SEGMENT_BITS = 15
 export const SEGMENT_POSITIONS = 1 << SEGMENT_BITS
+/** A segment's bitmap has this many 32-bit words. */
+export const SEGMENT_WORDS = SEGMENT_POSITIONS / 32
 /** log2 of the positions in the smallest Bloom filter, which has one segment. */
 export const BLOOM_BITS_MIN = 15
 /** log2 of the positions in the largest Bloom filter. */
@@ -27,6 +29,15 @@ export function mix32(value: number): number {
 /** Returns the contribution of a set position to its segment's checksum, modulo 2^32. */
 export function positionChecksum(position: number): number {
   return mix32(position + 0x9e3779b9)
+}
+
+/** Returns the sum of `positionChecksum`, modulo 2^32, of the set positions in a bitmap that begins at position `first`. */
+export function bitmapChecksum(words: Uint32Array, first: number): number {
+  let checksum = 0
+  for (let i = 0; i < words.length; i++)
+    for (let bits = (words[i] as number) | 0; bits !== 0; bits &= bits - 1)
+      checksum = (checksum + positionChecksum(first + 32 * i + 31 - Math.clz32(bits & -bits))) | 0
+  return checksum >>> 0
 }
 
 /**

@@ -6,9 +6,9 @@
  */
 import { limits } from '../core/limits.ts'
 import type { NodeId } from '../core/ids.ts'
+import { oncePerTurn } from '../core/once-per-turn.ts'
 import type { Clock, Timer } from '../core/ports/clock.ts'
 import type { AppliedLevel } from '../core/ports/routing.ts'
-import { recordPropagation } from './interest-stats.ts'
 import type { InterestStats } from './interest-stats.ts'
 
 /** Maximum number of batches whose propagation time is being measured; beyond it, the two oldest are merged. */
@@ -40,7 +40,8 @@ export class AppliedTracker {
   readonly #waits = { settled: new Set<Wait>(), quorum: new Set<Wait>(), all: new Set<Wait>() }
   /** Barriers whose subscription changes have no sequence number yet. Their timeouts have not started. */
   #unnumbered: Wait[] = []
-  #isAdvanceDue = false
+  /** Coalesces all acknowledgements of an event loop turn into one `#advance`. */
+  readonly #advanceSoon: () => void
   #unseen = 0
   #batches: Batch[] = []
   #busyAtMs = -Infinity
@@ -50,6 +51,7 @@ export class AppliedTracker {
     this.#graceMs = graceMs
     this.#clock = clock
     this.#stats = stats
+    this.#advanceSoon = oncePerTurn(clock, () => this.#advance())
   }
 
   /** Registers a new member or incarnation, which has applied nothing and has no link yet. */
@@ -153,16 +155,6 @@ export class AppliedTracker {
     return (missing?.changedAtMs ?? unsentSinceMs) > timeMs
   }
 
-  /** Coalesces all acknowledgements of an event loop turn into one `#advance`. */
-  #advanceSoon(): void {
-    if (this.#isAdvanceDue) return
-    this.#isAdvanceDue = true
-    this.#clock.defer(() => {
-      this.#isAdvanceDue = false
-      this.#advance()
-    })
-  }
-
   #advance(): void {
     const byAll = this.#appliedBy('all')
     const nowMs = this.#clock.now()
@@ -170,7 +162,9 @@ export class AppliedTracker {
     for (const { sequence, changedAtMs } of this.#batches) {
       if (sequence > byAll) break
       measured++
-      if (this.#applied.size > 0) recordPropagation(this.#stats, nowMs - changedAtMs)
+      if (this.#applied.size === 0) continue
+      this.#stats.spread.add(nowMs - changedAtMs)
+      this.#stats.spreadMaxMs = Math.max(this.#stats.spreadMaxMs, nowMs - changedAtMs)
     }
     if (measured > 0) this.#batches = this.#batches.slice(measured)
     this.#endReached(this.#waits.all, byAll)

@@ -11,13 +11,12 @@ import {
   positionChecksum,
   positionsOf,
   SEGMENT_BITS,
-  SEGMENT_POSITIONS,
+  SEGMENT_WORDS,
 } from '../core/interest-hash.ts'
 import type { Segment } from './wire/segment-codec.ts'
 
 const SATURATED = 15
 const SEPARATE_COPIES_MAX = 32
-export const SEGMENT_WORDS = SEGMENT_POSITIONS / 32
 
 export class CountingBloom {
   /** The filter has 2^bits positions. */

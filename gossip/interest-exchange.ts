@@ -22,7 +22,7 @@ import { FeedForecast } from './feeds/feed-forecast.ts'
 import { recordedBytes } from './feeds/feed-writer.ts'
 import { decodeInterestFrame, encodeApplied, encodeDigest, encodePull } from './wire/interest-frame-codec.ts'
 import type { InterestFrame } from './wire/interest-frame-codec.ts'
-import { createInterestStats, type InterestStats } from './interest-stats.ts'
+import { createInterestStats } from './interest-stats.ts'
 import { LocalInterest } from './local-interest.ts'
 import { MemberInterest } from './member-interest.ts'
 import { groupPatterns } from './wire/pattern-codec.ts'
@@ -42,7 +42,7 @@ const DIGEST_SLOTS = 8
  * repair or exceeding a rate limit closes the sender's link.
  */
 export class InterestExchange implements InterestListener, RouteBarrier {
-  readonly stats: Readonly<InterestStats>
+  readonly stats = createInterestStats()
   /** Selects whether interest changes travel by gossip (the default), through the coordination store, or both. */
   readonly feeds: InterestFeeds
   /** The last interest of offline nodes that may return. */
@@ -53,7 +53,6 @@ export class InterestExchange implements InterestListener, RouteBarrier {
    * link goes down.
    */
   mayConfirm: (nodeId: NodeId, confirm: () => void, added: AddedInterest) => boolean = () => true
-  readonly #stats: InterestStats
   readonly #components: InterestExchangeComponents
   readonly #options: InterestExchangeOptions
   readonly #hasher: TopicHasher
@@ -80,8 +79,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#components = components
     this.#options = options
     this.#hasher = new TopicHasher(options.cluster)
-    const stats = createInterestStats()
-    this.stats = this.#stats = stats
+    const { stats } = this
     this.#tracker = new AppliedTracker(clock, stats, () => this.#spreader.acknowledgementDelayMsMax)
     this.#sender = new RepairSender(transport, clock, stats)
     const isClusterBusy = (): boolean => this.#spreader.isClusterBusy
@@ -128,7 +126,6 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     )
     this.feeds = new InterestFeeds({
       ...components,
-      records: components.records,
       nodeId: () => this.#self?.nodeId,
       hasher: this.#hasher,
       local: this.#local,
@@ -140,9 +137,10 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       onPaused: () => this.#members.forEach(member => this.#backlog.resend(member)),
     })
     this.gone = new OfflineInterest({
-      ...{ transport, clock, index: components.remote, logger: components.logger },
-      ...{ hasher: this.#hasher, sender: this.#sender, store: components.store },
-      registration: () => components.registration?.(),
+      ...components,
+      index: components.remote,
+      hasher: this.#hasher,
+      sender: this.#sender,
       onHeld: () => this.#wakeDigests(),
     })
     gossip.onMessage((message, from) => this.#onGossip(message, from))
@@ -318,7 +316,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
         hasher: this.#hasher,
         clock,
         logger,
-        stats: this.#stats,
+        stats: this.stats,
         sendPull: pull => transport.send(nodeId, 'interest', encodePull(pull)),
         sendApplied: (sequence, isRelayed) => {
           const { count } = remote.added
@@ -379,7 +377,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   #onGossip(message: Uint8Array, from: string): void {
     const member = this.#byPeerId.get(from)
     if (member === undefined) {
-      this.#stats.ignored++
+      this.stats.ignored++
       return
     }
     const { nodeId, incarnation } = member.remote.peer
@@ -390,14 +388,14 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       return this.#rejected(nodeId, what)
     }
     if (delta.incarnation !== incarnation) {
-      this.#stats.ignored++
+      this.stats.ignored++
       return
     }
     this.#onDelta(member, delta, 'gossip')
   }
 
   #onDelta(member: MemberInterest, delta: InterestDelta, via: DeltaPath): void {
-    this.#stats.deltasReceived++
+    this.stats.deltasReceived++
     this.#spreader.countReceived(delta)
     this.#tracker.noteActivity(this.#spreader.isClusterBusy)
     if (this.feeds.onGossip(delta.nodeId, delta, via === 'gossip' ? via : 'link'))
@@ -407,7 +405,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   #onFrame(from: PeerAddress, bytes: Uint8Array, via: DeltaPath): void {
     const member = this.#members.get(from.nodeId)
     if (this.#self === undefined || member?.remote.peer.incarnation !== from.incarnation) {
-      this.#stats.ignored++
+      this.stats.ignored++
       return
     }
     if (!member.frames.take(bytes.length)) return this.#flooded(from.nodeId, 'interest frames')
@@ -419,12 +417,12 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   }
 
   #rejected(nodeId: NodeId, what: string): void {
-    this.#stats.rejected++
+    this.stats.rejected++
     this.#components.transport.disconnect(nodeId, `peer sent ${what}`)
   }
 
   #flooded(nodeId: NodeId, what: string): void {
-    this.#stats.flooded++
+    this.stats.flooded++
     this.#components.transport.disconnect(nodeId, `peer exceeded the rate limit for ${what}`)
   }
 
@@ -469,7 +467,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     member.digests.wake()
     if (sequence > this.#local.sequence) {
       // The peer acknowledged a sequence that was never announced. A later digest makes it pull this node's interest again.
-      this.#stats.rejected++
+      this.stats.rejected++
       return
     }
     this.#tracker.memberApplied(member.remote.peer.nodeId, sequence)

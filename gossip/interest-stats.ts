@@ -1,8 +1,10 @@
-/** Upper bounds in ms of the propagation time histogram. One more bucket counts longer times. */
-export const PROPAGATION_BUCKETS_MS = [
+import { LatencyHistogram } from '../core/latency-histogram.ts'
+
+/** Bucket upper bounds in seconds for the propagation time. */
+export const PROPAGATION_BOUNDS = [
   ...[1, 2, 5, 10, 15, 20, 30, 40, 50, 60, 70, 80, 90, 100],
   ...[120, 150, 200, 300, 500, 1000, 2000, 5000],
-] as const
+].map(ms => ms / 1000)
 
 /** Cumulative counters of the interest exchange. */
 export type InterestStats = ReturnType<typeof createInterestStats>
@@ -40,18 +42,8 @@ export function createInterestStats() {
     ignored: 0,
     barriersReached: 0,
     barriersTimedOut: 0,
-    /** Batches per bucket of `PROPAGATION_BUCKETS_MS` (not cumulative), from the first change to the last member's acknowledgement. */
-    spreadCounts: new Array<number>(PROPAGATION_BUCKETS_MS.length + 1).fill(0),
-    spreadSumMs: 0,
+    /** The time of each batch from its first change to the last member's acknowledgement. */
+    spread: new LatencyHistogram(PROPAGATION_BOUNDS),
     spreadMaxMs: 0,
   }
-}
-
-/** Records the time that one batch took to be applied by all members. */
-export function recordPropagation(stats: InterestStats, ms: number): void {
-  const found = PROPAGATION_BUCKETS_MS.findIndex(bound => ms <= bound)
-  const index = found === -1 ? PROPAGATION_BUCKETS_MS.length : found
-  stats.spreadCounts[index] = (stats.spreadCounts[index] ?? 0) + 1
-  stats.spreadSumMs += ms
-  stats.spreadMaxMs = Math.max(stats.spreadMaxMs, ms)
 }

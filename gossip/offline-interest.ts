@@ -11,12 +11,9 @@
  */
 import type { Incarnation, NodeId } from '../core/ids.ts'
 import type { TopicHasher } from '../core/interest-hash.ts'
-import type { Clock } from '../core/ports/clock.ts'
-import type { Logger } from '../core/ports/logger.ts'
-import type { PeerTransport } from '../core/ports/peer-transport.ts'
 import type { RemoteIndex } from '../core/ports/routing.ts'
+import type { InterestExchangeComponents } from './exchange-options.ts'
 import { OfflineInterestRecords } from './offline-interest-records.ts'
-import type { OfflineInterestStore } from './offline-interest-records.ts'
 import { decodeRepairFrame, encodeAbout, encodeDigest, encodePull } from './wire/interest-frame-codec.ts'
 import type { InterestPull, InterestSummary, RepairFrame } from './wire/interest-frame-codec.ts'
 import { createInterestStats } from './interest-stats.ts'
@@ -31,17 +28,13 @@ const TRANSFER_TIMEOUT_MS = 5_000
 /** Frames of a stored interest that are encoded or applied before yielding to the event loop. */
 const FRAMES_PER_TURN = 4
 
-export interface OfflineInterestComponents {
+export interface OfflineInterestComponents extends Pick<
+  InterestExchangeComponents,
+  'transport' | 'clock' | 'logger' | 'store' | 'registration'
+> {
   readonly index: Pick<RemoteIndex, 'node' | 'clear'>
   readonly hasher: TopicHasher
-  readonly transport: PeerTransport
   readonly sender: RepairSender
-  readonly clock: Clock
-  readonly logger: Logger
-  /** The local store for the interests. If undefined, they are kept in memory only. */
-  readonly store: OfflineInterestStore | undefined
-  /** See `InterestExchangeComponents.registration`. */
-  readonly registration: () => number | undefined
   /** Called when there is another offline node to send digests for. */
   readonly onHeld: () => void
 }
@@ -186,7 +179,7 @@ export class OfflineInterest {
   /** Returns the incarnation that this node saw leave, if this node has stayed registered since that incarnation's last digest. */
   #lastSeenOf(nodeId: NodeId): Incarnation | undefined {
     const departure = this.#departures.get(nodeId)
-    return departure?.registration === this.#components.registration() ? departure?.incarnation : undefined
+    return departure?.registration === this.#components.registration?.() ? departure?.incarnation : undefined
   }
 
   #onDigest(from: NodeId, nodeId: NodeId, digest: InterestSummary): string | undefined {

@@ -5,8 +5,7 @@
  * member checks that, with a `FeedComparison`.
  */
 import type { Timer } from '../../core/ports/clock.ts'
-import { OBSERVED_MS, STALE_MS } from '../feeds/feed-comparison.ts'
-import type { FeedComparisonComponents, Verdict } from '../feeds/feed-comparison.ts'
+import { OBSERVED_MS, STALE_MS, type FeedComparisonComponents } from '../feeds/feed-comparison.ts'
 import type { InterestDelta } from '../wire/delta-codec.ts'
 
 export class DeltaComparison {
@@ -19,8 +18,7 @@ export class DeltaComparison {
   /** The active feed's sequence at the end of the observation period. */
   #target: number | undefined
   #elapsedMs = 0
-  #verdict: Verdict = 'open'
-  #difference: string | undefined
+  #hasVerdict = false
 
   constructor(components: FeedComparisonComponents) {
     this.#components = components
@@ -31,21 +29,13 @@ export class DeltaComparison {
     })
   }
 
-  get verdict(): Verdict {
-    return this.#verdict
-  }
-
-  get difference(): string | undefined {
-    return this.#difference
-  }
-
   onIndexed(): void {
     this.#settle()
   }
 
   /** `isTrial` is true for the feed that the cluster is switching to. */
   onDelta(delta: InterestDelta, isTrial: boolean): void {
-    if (this.#verdict !== 'open') return
+    if (this.#hasVerdict) return
     const { firstSequence, lastSequence } = delta
     const hash = this.#hashOf(delta)
     if ((this.#hashes.get(firstSequence) ?? hash) !== hash)
@@ -78,10 +68,9 @@ export class DeltaComparison {
   }
 
   #conclude(difference: string | undefined): void {
-    if (this.#verdict !== 'open') return
-    this.#verdict = difference === undefined ? 'same' : 'different'
-    this.#difference = difference
+    if (this.#hasVerdict) return
+    this.#hasVerdict = true
     this.stop()
-    this.#components.onVerdict()
+    this.#components.onVerdict(difference)
   }
 }

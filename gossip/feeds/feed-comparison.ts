@@ -3,19 +3,16 @@
  *
  * A `FeedImage` is loaded from the peer's records in etcd and then follows the trial feed's deltas. Checksums of both sides
  * are compared at equal sequence numbers, so churn does not matter. The index is never modified. Invariant: the verdict
- * is `same` only if both agree at or after the sequence that the index had reached after the observation period;
- * `different` is final.
+ * is final, and finds no difference only if both agree at or after the sequence that the index had reached after the observation period.
  */
+import { evictOldest } from '../../core/collections/evict-oldest.ts'
 import type { TopicHasher } from '../../core/interest-hash.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { InterestRecords } from '../../core/ports/interest-records.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import type { InterestDelta } from '../wire/delta-codec.ts'
-import { FeedImage } from './feed-image.ts'
-import type { FeedState } from './feed-image.ts'
+import { FeedImage, type FeedState } from './feed-image.ts'
 import { HeldDeltas } from '../deltas/held-deltas.ts'
-
-export type Verdict = 'open' | 'same' | 'different'
 
 export interface FeedComparisonComponents {
   readonly records: Pick<InterestRecords, 'read'>
@@ -23,10 +20,11 @@ export interface FeedComparisonComponents {
   readonly clock: Clock
   /** Returns the peer's current state in the index, or undefined while its interest is unknown. */
   readonly indexed: () => FeedState | undefined
-  readonly onVerdict: () => void
+  /** Called at most once. `difference` describes the mismatch for operators; it is undefined if the feeds agree. */
+  readonly onVerdict: (difference: string | undefined) => void
 }
 
-/** Minimum time for which gossip and the etcd records are both observed before the verdict can be `same`. */
+/** Minimum time for which gossip and the etcd records are both observed before they can be found to agree. */
 export const OBSERVED_MS = 1000
 /** Delay before loading the `FeedImage` again after a failed load or a gap in the deltas. */
 const RELOAD_MS = 250
@@ -42,15 +40,14 @@ export class FeedComparison {
   readonly #indexed = new Map<string, FeedState>()
   readonly #trial = new Map<string, FeedState>()
   #image: FeedImage | undefined
-  #verdict: Verdict = 'open'
   /** Highest sequence at which the `FeedImage` and the remote index agreed. */
   #agreed = -1
   #target: number | undefined
   #reload: Timer | undefined
   #stale: Timer | undefined
   readonly #observed: Timer
+  /** True after the verdict or `stop`. */
   #isStopped = false
-  #difference: string | undefined
 
   constructor(peer: PeerAddress, components: FeedComparisonComponents) {
     this.peer = peer
@@ -60,31 +57,22 @@ export class FeedComparison {
     this.#loadAfter(0)
   }
 
-  get verdict(): Verdict {
-    return this.#verdict
-  }
-
-  /** Describes the mismatch for operators, once the verdict is `different`. */
-  get difference(): string | undefined {
-    return this.#difference
-  }
-
   /** Called when the peer's state in the index changes. */
   onIndexed(): void {
     const state = this.#components.indexed()
-    if (state !== undefined && this.#verdict === 'open') this.#note(state, this.#indexed, this.#trial)
+    if (state !== undefined && !this.#isStopped) this.#note(state, this.#indexed, this.#trial)
   }
 
   /** `isTrial` is true for the feed that the cluster is switching to. The other feed is observed through the index. */
   onDelta(delta: InterestDelta, isTrial: boolean): void {
-    if (!isTrial || this.#verdict !== 'open') return
+    if (!isTrial || this.#isStopped) return
     this.#held.put(delta) // an overflow drops all held deltas, which shows up as a gap
     this.#follow()
   }
 
   /** Called when the watch on the peer's delta log in the coordination store delivers a malformed value. */
   onMalformed(): void {
-    this.#differ('its interest records are malformed')
+    this.#conclude('its interest records are malformed')
   }
 
   stop(): void {
@@ -96,7 +84,7 @@ export class FeedComparison {
   }
 
   #loadAfter(ms: number): void {
-    if (this.#reload !== undefined || this.#verdict !== 'open') return
+    if (this.#reload !== undefined || this.#isStopped) return
     this.#reload = this.#components.clock.schedule(ms, () => void this.#load())
   }
 
@@ -106,7 +94,7 @@ export class FeedComparison {
     const { nodeId, incarnation } = this.peer
     const found = await records.read(nodeId, incarnation, '')
     this.#reload = undefined
-    if (this.#isStopped || this.#verdict !== 'open') return
+    if (this.#isStopped) return
     const image = found && FeedImage.load(found, hasher)
     if (image === undefined) return this.#loadAfter(RELOAD_MS)
     this.#image = image
@@ -129,14 +117,10 @@ export class FeedComparison {
   #note(state: FeedState, own: Map<string, FeedState>, others: ReadonlyMap<string, FeedState>): void {
     const key = `${state.generation}/${state.sequence}`
     own.delete(key)
-    own.set(key, state)
-    for (const oldest of own.keys()) {
-      if (own.size <= REMEMBERED_MAX) break
-      own.delete(oldest)
-    }
+    evictOldest(own.set(key, state), REMEMBERED_MAX)
     const other = others.get(key)
     if (other === undefined) return
-    if (!isSame(state, other)) return this.#differ(`the feeds differ at sequence ${state.sequence}`)
+    if (!isSame(state, other)) return this.#conclude(`the feeds differ at sequence ${state.sequence}`)
     this.#agreed = Math.max(this.#agreed, state.sequence)
     this.#settle()
   }
@@ -147,20 +131,13 @@ export class FeedComparison {
   }
 
   #settle(): void {
-    if (this.#verdict !== 'open' || this.#target === undefined || this.#agreed < this.#target) return
-    this.#conclude('same')
+    if (this.#target !== undefined && this.#agreed >= this.#target) this.#conclude(undefined)
   }
 
-  #differ(difference: string): void {
-    if (this.#verdict !== 'open') return
-    this.#difference = difference
-    this.#conclude('different')
-  }
-
-  #conclude(verdict: 'same' | 'different'): void {
-    this.#verdict = verdict
+  #conclude(difference: string | undefined): void {
+    if (this.#isStopped) return
     this.stop()
-    this.#components.onVerdict()
+    this.#components.onVerdict(difference)
   }
 }
 

@@ -5,8 +5,8 @@
  * announced up to the current sequence. Loaded segments may be newer than the snapshot's base record: replaying the log
  * from that base gives each changed position its final value.
  */
-import type { TopicHasher } from '../../core/interest-hash.ts'
-import { HASH_POSITIONS, positionChecksum, positionsOf, SEGMENT_BITS } from '../../core/interest-hash.ts'
+import { bitmapChecksum, HASH_POSITIONS, positionChecksum, positionsOf } from '../../core/interest-hash.ts'
+import { SEGMENT_BITS, SEGMENT_WORDS, type TopicHasher } from '../../core/interest-hash.ts'
 import type { InterestRecord } from '../../core/ports/interest-records.ts'
 import { applyExactChanges } from '../wire/delta-codec.ts'
 import type { InterestDelta } from '../wire/delta-codec.ts'
@@ -23,7 +23,6 @@ import type { FeedBase } from '../wire/feed-codec.ts'
 import { decodeInterestFrame } from '../wire/interest-frame-codec.ts'
 import type { InterestSummary } from '../wire/interest-frame-codec.ts'
 import { PatternTable } from '../pattern-table.ts'
-import { SEGMENT_WORDS } from '../counting-bloom.ts'
 
 /** Counts and checksums of a node's interest at one sequence number. */
 export type FeedState = Omit<InterestSummary, 'incarnation' | 'bits'>
@@ -102,7 +101,7 @@ export class FeedImage {
       if (segment?.index !== index) return false
       this.#words.set(segment.words, index * SEGMENT_WORDS)
     }
-    this.#checksum = this.#sum()
+    this.#checksum = bitmapChecksum(this.#words, 0)
     let patternValues = 0
     for (const [name, value] of values) {
       if (!name.startsWith(`${PATTERN_PREFIX}${base.patternSet}/`)) continue
@@ -122,16 +121,6 @@ export class FeedImage {
       for (const delta of deltas) if (this.apply(delta) === 'gap') return false
     }
     return true
-  }
-
-  #sum(): number {
-    let checksum = 0
-    for (let i = 0; i < this.#words.length; i++) {
-      for (let word = this.#words[i] as number; word !== 0; word &= word - 1) {
-        checksum = (checksum + positionChecksum(i * 32 + 31 - Math.clz32(word & -word))) | 0
-      }
-    }
-    return checksum >>> 0
   }
 
   #isSet(position: number): boolean {

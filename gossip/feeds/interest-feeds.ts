@@ -8,28 +8,27 @@
  */
 import type { NodeId } from '../../core/ids.ts'
 import type { TopicHasher } from '../../core/interest-hash.ts'
-import type { Clock } from '../../core/ports/clock.ts'
+import { oncePerTurn } from '../../core/once-per-turn.ts'
 import type { InterestRecord, InterestRecords } from '../../core/ports/interest-records.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import { incarnationName } from '../../core/ports/subscription-mode.ts'
 import type { FeedPlan, FeedProgress, InterestFeedSwitch } from '../../core/ports/subscription-mode.ts'
 import type { InterestDelta } from '../wire/delta-codec.ts'
 import { decodeLog, joinRecords, LOG_PREFIX } from '../wire/feed-codec.ts'
 import { DeltaComparison } from '../deltas/delta-comparison.ts'
+import type { InterestExchangeComponents } from '../exchange-options.ts'
 import { FeedComparison } from './feed-comparison.ts'
 import type { FeedState } from './feed-image.ts'
 import { FeedWriter } from './feed-writer.ts'
 import type { LocalInterest } from '../local-interest.ts'
 
-export interface InterestFeedsComponents {
-  /** The interest records in the coordination store. If undefined, gossip is the only feed. */
-  readonly records: InterestRecords | undefined
+export interface InterestFeedsComponents extends Pick<
+  InterestExchangeComponents,
+  'records' | 'clock' | 'logger'
+> {
   /** This node's id; undefined before its incarnation starts. */
   readonly nodeId: () => NodeId | undefined
   readonly hasher: TopicHasher
-  readonly clock: Clock
-  readonly logger: Logger
   readonly local: Pick<LocalInterest, 'repairFor' | 'checksums'>
   /** Called for each delta in a member's records while `FeedPlan.reads` includes `etcd`. */
   readonly take: (nodeId: NodeId, delta: InterestDelta) => void
@@ -44,6 +43,8 @@ interface Member {
   watch: { close(): void } | undefined
   isWatched: boolean
   comparison: FeedComparison | DeltaComparison | undefined
+  /** The result of `comparison`; undefined while it is running. */
+  verdict?: { readonly difference: string | undefined } | undefined
 }
 
 const GOSSIP_ONLY: FeedPlan = { writes: ['gossip'], reads: ['gossip'], compares: undefined }
@@ -62,13 +63,16 @@ export class InterestFeeds implements InterestFeedSwitch {
   readonly #members = new Map<NodeId, Member>()
   #plan = GOSSIP_ONLY
   #onProgress: (progress: FeedProgress) => void = () => {}
-  #isReportDue = false
+  readonly #reportSoon: () => void
   #isStoreFull = false
   #isStopped = false
 
   constructor(components: InterestFeedsComponents) {
     this.#components = components
     const { records, clock, local } = components
+    this.#reportSoon = oncePerTurn(clock, () => {
+      if (!this.#isStopped) this.#onProgress(this.#progress())
+    })
     if (records === undefined) return
     this.#writer = new FeedWriter({
       records,
@@ -94,10 +98,7 @@ export class InterestFeeds implements InterestFeedSwitch {
     else if (writer?.isRunning === true) writer.stop()
     if (keepsRecords(before) && !keepsRecords(plan)) writer?.erase()
     if (this.isEtcdPaused && before.isEtcdPaused !== true) this.#components.onPaused()
-    for (const member of this.#members.values()) {
-      member.comparison?.stop()
-      member.comparison = undefined
-    }
+    for (const member of this.#members.values()) this.#endComparison(member)
     this.#applyPlan()
   }
 
@@ -203,23 +204,23 @@ export class InterestFeeds implements InterestFeedSwitch {
   #compare(member: Member, records: InterestRecords, checksSnapshot: boolean): void {
     const { hasher, clock, logger, indexed } = this.#components
     const { peer, comparison: existing } = member
-    if (existing instanceof FeedComparison || existing?.verdict === 'different') return
+    if (existing instanceof FeedComparison || member.verdict?.difference !== undefined) return
     if (existing !== undefined && !checksSnapshot) return
-    existing?.stop()
+    this.#endComparison(member)
     const components = {
       records,
       hasher,
       clock,
       indexed: () => indexed(peer.nodeId),
-      onVerdict: () => {
+      onVerdict: (difference: string | undefined) => {
         this.stats.comparisons++
-        const { comparison } = member
-        if (comparison?.verdict === 'different') {
+        member.verdict = { difference }
+        if (difference !== undefined) {
           this.stats.mismatches++
           logger.error("a peer's interest differs between the gossip and etcd feeds", {
             event: 'interest.feeds-differ',
             peer: peer.nodeId,
-            difference: comparison.difference ?? '',
+            difference,
           })
         }
         this.#reportSoon()
@@ -232,8 +233,12 @@ export class InterestFeeds implements InterestFeedSwitch {
 
   #detach(member: Member): void {
     this.#unwatch(member)
+    this.#endComparison(member)
+  }
+
+  #endComparison(member: Member): void {
     member.comparison?.stop()
-    member.comparison = undefined
+    member.comparison = member.verdict = undefined
   }
 
   #onRecords(member: Member, records: readonly InterestRecord[]): void {
@@ -260,37 +265,20 @@ export class InterestFeeds implements InterestFeedSwitch {
     if (reads.includes('etcd')) this.#components.take(member.peer.nodeId, delta)
   }
 
-  #reportSoon(): void {
-    if (this.#isReportDue) return
-    this.#isReportDue = true
-    this.#components.clock.defer(() => {
-      this.#isReportDue = false
-      if (!this.#isStopped) this.#onProgress(this.#progress())
-    })
-  }
-
   #progress(): FeedProgress {
     const { writes, reads, compares } = this.#plan
     const members = [...this.#members.values()]
-    const same = members.filter(({ comparison }) => comparison?.verdict === 'same')
+    const same = members.filter(({ verdict }) => verdict !== undefined && verdict.difference === undefined)
+    const differing = members.find(({ verdict }) => verdict?.difference !== undefined)
     const isWritten = !writes.includes('etcd') || this.isEtcdPaused || this.#writer?.isWritten === true
     const isRead = !reads.includes('etcd') || members.every(({ isWatched }) => isWatched)
     const isCompared = compares === undefined || same.length === members.length
     return {
       isDone: isWritten && isRead && isCompared,
       compared: same.map(({ peer }) => incarnationName(peer.nodeId, peer.incarnation)),
-      fault: this.#fault(members),
+      fault: differing && `mismatch for ${differing.peer.nodeId}: ${differing.verdict?.difference ?? ''}`,
       isStoreFull: this.#isStoreFull,
     }
-  }
-
-  #fault(members: readonly Member[]): string | undefined {
-    for (const { peer, comparison } of members) {
-      if (comparison?.verdict === 'different') {
-        return `mismatch for ${peer.nodeId}: ${comparison.difference ?? ''}`
-      }
-    }
-    return undefined
   }
 }
 

@@ -1,8 +1,7 @@
-import { BLOOM_BITS_MAX, SEGMENT_BITS, SEGMENT_POSITIONS } from '../../core/interest-hash.ts'
+import { BLOOM_BITS_MAX, SEGMENT_BITS, SEGMENT_POSITIONS, SEGMENT_WORDS } from '../../core/interest-hash.ts'
 import { type ByteReader, malformed } from '../../core/byte-reader.ts'
 import type { ByteWriter } from '../../core/byte-writer.ts'
 
-const SEGMENT_WORDS = SEGMENT_POSITIONS / 32
 const SEGMENTS_MAX = 2 ** (BLOOM_BITS_MAX - SEGMENT_BITS)
 const BITMAP_BYTES = SEGMENT_POSITIONS / 8
 /** Sparse segment encoding: the number of set positions and then each position, 2 bytes each. */

@@ -6,11 +6,12 @@
 import { shapeOfSummary } from '../../core/filter-shape.ts'
 import type { NodeId } from '../../core/ids.ts'
 import {
+  bitmapChecksum,
   HASH_POSITIONS,
   positionChecksum,
   positionsOf,
   SEGMENT_BITS,
-  SEGMENT_POSITIONS,
+  SEGMENT_WORDS,
 } from '../../core/interest-hash.ts'
 import type { RemoteNodeInterest } from '../../core/ports/remote-node-interest.ts'
 import { filterOfOffline, offlineFilter } from '../../core/shared-members.ts'
@@ -40,7 +41,6 @@ export interface RemoteNodeComponents {
   readonly unknown: Set<RemoteNode>
 }
 
-const SEGMENT_WORDS = SEGMENT_POSITIONS / 32
 const ALL_POSITIONS = 2 ** HASH_POSITIONS - 1
 
 export class RemoteNode implements RemoteNodeInterest {
@@ -150,12 +150,7 @@ export class RemoteNode implements RemoteNodeInterest {
   writeSegment(index: number, words: Uint32Array): void {
     this.#requireTable().writeSegment(this.#column, index, words)
     this.#unwritten.delete(index)
-    let checksum = 0
-    for (let i = 0; i < SEGMENT_WORDS; i++) {
-      const first = (index << SEGMENT_BITS) + 32 * i
-      for (let bits = (words[i] as number) | 0; bits !== 0; bits &= bits - 1)
-        checksum = (checksum + positionChecksum(first + 31 - Math.clz32(bits & -bits))) | 0
-    }
+    const checksum = bitmapChecksum(words, index << SEGMENT_BITS)
     this.#checksum = (this.#checksum - (this.#checksums[index] as number) + checksum) >>> 0
     this.#checksums[index] = checksum
     this.#components.stamps.exact++

@@ -5,6 +5,7 @@
  * available members make the same choice.
  */
 import type { NodeId } from '../../core/ids.ts'
+import { mix32 } from '../../core/interest-hash.ts'
 import type { Random } from '../../core/ports/random.ts'
 import type { Publication } from '../../core/publication.ts'
 import { keyInPublisher } from '../../core/shared-members.ts'
@@ -54,7 +55,5 @@ function keyOfPublisher(publisher: string): number {
 function keyOf(text: string, seed = 0x811c9dc5): number {
   let value = seed
   for (let i = 0; i < text.length; i++) value = Math.imul(value ^ text.charCodeAt(i), 0x01000193)
-  value = Math.imul(value ^ (value >>> 16), 0x85ebca6b)
-  value = Math.imul(value ^ (value >>> 13), 0xc2b2ae35)
-  return (value ^ (value >>> 16)) >>> 0
+  return mix32(value) >>> 0
 }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { PROPAGATION_BUCKETS_MS } from '../../gossip/interest-stats.ts'
+import { PROPAGATION_BOUNDS } from '../../gossip/interest-stats.ts'
 import type { AppliedLevel } from '../../core/ports/routing.ts'
 import { InterestWorld } from './interest-harness.ts'
 import type { InterestNode } from './interest-harness.ts'
@@ -249,12 +249,13 @@ describe('a route barrier (the wait until other members have applied a subscript
     deafen(1)
     a.subscribe('slow')
     await world.advance(3000)
-    const { spreadCounts, spreadMaxMs } = a.exchange.stats
+    const { spread, spreadMaxMs } = a.exchange.stats
+    const spreadCounts = spread.read().counts
     assert.equal(
       spreadCounts.reduce((sum, count) => sum + count),
       2,
     )
-    const within5Ms = spreadCounts.slice(0, PROPAGATION_BUCKETS_MS.indexOf(5) + 1)
+    const within5Ms = spreadCounts.slice(0, PROPAGATION_BOUNDS.indexOf(0.005) + 1)
     assert.equal(
       within5Ms.reduce((sum, count) => sum + count),
       1,

@@ -1,5 +1,5 @@
 import { STORE_CALL_BOUNDS } from '../../../core/latency-histogram.ts'
-import { PROPAGATION_BUCKETS_MS } from '../../../gossip/interest-stats.ts'
+import { PROPAGATION_BOUNDS } from '../../../gossip/interest-stats.ts'
 import { endCauses } from '../../../core/logging/connection-end-log.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
@@ -287,8 +287,8 @@ export function nodeMetrics(
       type: 'histogram',
       name: 'gossip_spread_seconds',
       help: 'Seconds from the first change of a batch of subscription changes until every member had applied it.',
-      bounds: PROPAGATION_BUCKETS_MS.map(ms => ms / 1000),
-      read: () => ({ counts: interest.stats.spreadCounts, sum: interest.stats.spreadSumMs / 1000 }),
+      bounds: PROPAGATION_BOUNDS,
+      read: () => interest.stats.spread.read(),
     },
     gauge(
       'gossip_spread_seconds_max',
