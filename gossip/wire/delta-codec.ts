@@ -3,7 +3,7 @@ import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { RemoteNodeInterest } from '../../core/ports/remote-node-interest.ts'
 import { ByteReader } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
-import { decodePatterns, encodePattern, patternBytesMax } from './pattern-codec.ts'
+import { decodePatterns, encodePattern, patternBytes } from './pattern-codec.ts'
 import type { Pattern } from './pattern-codec.ts'
 
 /** Changes whenever anything in WIRE.md changes incompatibly. */
@@ -99,17 +99,8 @@ export function encodeDeltas(
     const first = patternAt
     while (exactAt === exact.count && patternAt < patterns.length) {
       const pattern = patterns[patternAt] as Pattern
-      if (
-        writer.length + patternBytesMax(pattern) > limits.gossipMessageBytesMax &&
-        writer.length > countAt + 4
-      )
-        break
-      const before = writer.length
+      if (writer.length + patternBytes(pattern) > limits.gossipMessageBytesMax) break
       encodePattern(writer, pattern)
-      if (writer.length > limits.gossipMessageBytesMax) {
-        writer.truncate(before)
-        break
-      }
       patternAt++
     }
     writer.patch(countAt, patternAt - first, 4)

@@ -31,11 +31,7 @@ export function groupPatterns({
   ]
 }
 
-/** Upper bound of the bytes that `encodePattern` writes. */
-export function patternBytesMax({ group, filter }: Pattern): number {
-  return 4 + 2 + 2 + 3 * (group.length + filter.length)
-}
-
+/** The number of bytes that `encodePattern` writes. */
 export function patternBytes({ group, filter }: Pattern): number {
   return 4 + 2 + 2 + Buffer.byteLength(group) + Buffer.byteLength(filter)
 }
