@@ -25,6 +25,12 @@ interface FetchedTopics {
   isSuperseded(entry: RetainedEntry): boolean
 }
 
+interface FetchPorts {
+  readonly transport: Pick<PeerTransport, 'send'>
+  readonly clock: Clock
+  readonly logger: Logger
+}
+
 interface Fetch {
   readonly entry: RetainedEntry
   readonly byteCount: number
@@ -51,9 +57,7 @@ export class RetainedFetches {
     /** Missing payloads that a subscriber was waiting for. */
     undelivered: 0,
   }
-  readonly #transport: Pick<PeerTransport, 'send'>
-  readonly #clock: Clock
-  readonly #logger: Logger
+  readonly #ports: FetchPorts
   readonly #topics: FetchedTopics
   readonly #fetches = new Map<string, Fetch>()
   readonly #waiting = new Set<Fetch>()
@@ -63,13 +67,8 @@ export class RetainedFetches {
   #loggedAtMs = -Infinity
   #isStopped = false
 
-  constructor(
-    components: { transport: Pick<PeerTransport, 'send'>; clock: Clock; logger: Logger },
-    topics: FetchedTopics,
-  ) {
-    this.#transport = components.transport
-    this.#clock = components.clock
-    this.#logger = components.logger
+  constructor(ports: FetchPorts, topics: FetchedTopics) {
+    this.#ports = ports
     this.#topics = topics
   }
 
@@ -85,7 +84,7 @@ export class RetainedFetches {
       entry,
       byteCount: payloadBytesOf(entry),
       waiting: [done],
-      begunMs: this.#clock.now(),
+      begunMs: this.#ports.clock.now(),
       isForSubscriber,
       candidates: [],
       asked: undefined,
@@ -153,18 +152,18 @@ export class RetainedFetches {
     const { topic, stamp } = fetch.entry
     const frame = encodeRetainedFrame({ type: 'fetch', topic, stamp })
     for (let next = fetch.candidates.shift(); next !== undefined; next = fetch.candidates.shift()) {
-      if (this.#transport.send(next, 'retained', frame)) {
+      if (this.#ports.transport.send(next, 'retained', frame)) {
         fetch.asked = next
         fetch.everAsked.add(next)
-        fetch.timer = this.#clock.schedule(limits.retainedFetchHedgeMs, () => this.#unanswered(fetch))
+        fetch.timer = this.#ports.clock.schedule(limits.retainedFetchHedgeMs, () => this.#unanswered(fetch))
         return
       }
       fetch.isUncertain = true
     }
     fetch.asked = undefined
     const isWorthWhile = fetch.isForSubscriber && fetch.isUncertain
-    if (isWorthWhile && this.#clock.now() - fetch.begunMs < limits.retainedFetchMs) {
-      fetch.timer = this.#clock.schedule(RETRY_MS, () => this.#begin(fetch))
+    if (isWorthWhile && this.#ports.clock.now() - fetch.begunMs < limits.retainedFetchMs) {
+      fetch.timer = this.#ports.clock.schedule(RETRY_MS, () => this.#begin(fetch))
     } else {
       this.#end(fetch, undefined)
     }
@@ -190,10 +189,10 @@ export class RetainedFetches {
   #notDelivered({ entry, byteCount, everAsked }: Fetch): void {
     if (this.#topics.isSuperseded(entry)) return
     this.stats.undelivered++
-    const nowMs = this.#clock.now()
+    const nowMs = this.#ports.clock.now()
     if (nowMs - this.#loggedAtMs < LOG_INTERVAL_MS) return
     this.#loggedAtMs = nowMs
-    this.#logger.warn(
+    this.#ports.logger.warn(
       'a retained message was not delivered: no reachable node has its payload; it is available again when one of its holders returns',
       {
         event: 'retained.payload-unavailable',

@@ -14,7 +14,7 @@ import type { Member } from '../../core/ports/membership.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedEntry, RetainedReplica } from '../../core/ports/retained.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
-import { STAMP_AHEAD_MS_MAX, timeOfWallMs } from '../../core/hybrid-clock.ts'
+import { STAMP_AHEAD_MS_MAX, timeOfWallMs, wallMsOf } from '../../core/hybrid-clock.ts'
 import { limits } from '../../core/limits.ts'
 import { isTombstone } from '../../core/retained/retained-entry.ts'
 import type { Timeline } from '../../core/timeline.ts'
@@ -27,10 +27,10 @@ import {
   type RetainedFrame,
   type SharingFrame,
 } from '../wire/retained-frame-codec.ts'
-import { BatchReceiver } from './batch-receiver.ts'
 import { BatchWatermarks } from './batch-watermarks.ts'
 import { decodeEntries } from './entry-frames.ts'
 import { PassScheduler } from './pass-scheduler.ts'
+import { RetainedLinks } from './retained-links.ts'
 import type { PayloadFrame, RetainedPlacement } from './retained-placement.ts'
 import type { PassContext } from './sync-pass.ts'
 import { isServing, SyncPeer, type Digest } from './sync-peer.ts'
@@ -70,21 +70,19 @@ export class RetainedSync {
     /** Links closed because a member exceeded a rate limit or did not read what it requested. */
     flooded: 0,
   }
-  readonly batchReceiver: BatchReceiver
   /** By incarnation, the wall clock time in its latest digest. A member was certainly alive then. */
   readonly lastDigestMs = new Map<number, number>()
   #isServing = false
   #wasSynchronized = false
   /** Wall clock time at which a link last went down. */
   #linkLostMs = 0
-  readonly #transport: PeerTransport
   readonly #replica: RetainedReplica
   readonly #watermarks: BatchWatermarks
-  readonly #context: PassContext
+  readonly #context: PassContext & SyncComponents
   readonly #clock: Clock
-  readonly #timeline: Pick<Timeline, 'now' | 'downtimeMs'>
-  readonly #logger: Logger
   readonly #digestIntervalMs: number
+  /** A SUBACK may be waiting for the acknowledgement of a batch, so those do not queue behind the frames of a pass. */
+  readonly #acknowledgementLinks: RetainedLinks
   readonly #scheduler: PassScheduler
   readonly #peers = new Map<NodeId, SyncPeer>()
   readonly #links = new Map<NodeId, { readonly incarnation: number; readonly sinceMs: number }>()
@@ -98,11 +96,8 @@ export class RetainedSync {
 
   constructor(components: SyncComponents, options: { readonly digestIntervalMs: number }) {
     const { transport, replica, clock, journal } = components
-    this.#transport = transport
     this.#replica = replica
     this.#clock = clock
-    this.#timeline = components.timeline
-    this.#logger = components.logger
     this.#digestIntervalMs = options.digestIntervalMs
     this.#watermarks = new BatchWatermarks(
       replica.coverage,
@@ -116,7 +111,7 @@ export class RetainedSync {
       whenWritable: task => (journal.isBacklogged ? waiting.push(task) : task()),
     }
     this.#scheduler = new PassScheduler(this.#context, this.#peers, this)
-    this.batchReceiver = new BatchReceiver(this.#context, transport, this.#watermarks)
+    this.#acknowledgementLinks = new RetainedLinks(transport)
     journal.onCommitted(() => {
       if (waiting.length > 0) for (const task of waiting.splice(0)) task()
     })
@@ -175,7 +170,7 @@ export class RetainedSync {
     for (const member of members) {
       const { nodeId, incarnation } = member
       if (this.#peers.has(nodeId)) continue
-      const pump = new FramePump(this.#transport, nodeId, 'retained')
+      const pump = new FramePump(this.#context.transport, nodeId, 'retained')
       const peer = new SyncPeer(this.#context, member, pump)
       peer.isLinkUp = this.#links.get(nodeId)?.incarnation === incarnation
       this.#peers.set(nodeId, peer)
@@ -275,7 +270,7 @@ export class RetainedSync {
     const settled = { second, checksum: checksums.before(second) }
     const digest = encodeRetainedFrame({ type: 'digest', checksum, count, wallMs, settled })
     for (const frame of [...peer.coverageFrames(), digest])
-      if (!this.#transport.send(peer.member.nodeId, 'retained', frame)) return
+      if (!this.#context.transport.send(peer.member.nodeId, 'retained', frame)) return
   }
 
   isMember({ nodeId, incarnation }: PeerAddress): boolean {
@@ -298,9 +293,22 @@ export class RetainedSync {
     return true
   }
 
+  /** Stores and acknowledges another member's batch (PROTOCOL 10.7). Returns false if it is invalid. */
+  receiveBatch(from: NodeId, batch: Extract<RetainedFrame, { type: 'batch' }>): boolean {
+    const { replica, timeline, whenWritable } = this.#context
+    const entries = decodeEntries(batch.entries, timeline.now())
+    if (entries === undefined) return false
+    replica.hybridClock.follow(batch.time)
+    for (const entry of entries) replica.applyUnrouted(entry, true)
+    this.#watermarks.received(from, wallMsOf(batch.time), batch.isLast)
+    const link = this.#acknowledgementLinks.get(from)
+    whenWritable(() => link?.send({ type: 'batchAck', time: replica.hybridClock.next() }))
+    return true
+  }
+
   #flooded(nodeId: NodeId, reason: string): void {
     this.stats.flooded++
-    this.#transport.disconnect(nodeId, reason)
+    this.#context.transport.disconnect(nodeId, reason)
   }
 
   #apply(nodeId: NodeId, peer: SyncPeer, frame: SyncFrame, byteCount: number): boolean {
@@ -351,7 +359,7 @@ export class RetainedSync {
     // The digest spent time in transit, so the peer's clock is ahead by at least this much.
     const aheadMs = wallMs - this.#clock.wallNow()
     if (aheadMs > STAMP_AHEAD_MS_MAX) {
-      this.#transport.send(nodeId, 'retained', encodeRetainedFrame({ type: 'clock', aheadMs }))
+      this.#context.transport.send(nodeId, 'retained', encodeRetainedFrame({ type: 'clock', aheadMs }))
     } else if (aheadMs > -STAMP_AHEAD_MS_MAX) {
       this.#replica.clockConfirmed()
       this.#replica.hybridClock.follow(timeOfWallMs(wallMs))
@@ -377,7 +385,7 @@ export class RetainedSync {
 
   /** Applies the entries of an ENTRY, LARGE or PAGE frame and returns them; undefined if one is invalid. */
   #repair(peer: SyncPeer, encoded: readonly EncodedEntry[]): readonly RetainedEntry[] | undefined {
-    const entries = decodeEntries(encoded, this.#timeline.now())
+    const entries = decodeEntries(encoded, this.#context.timeline.now())
     for (const entry of entries ?? []) {
       const mayBeDeleted = !isTombstone(entry) && peer.coverage.isDeletedIfUnknownHere(entry.stamp)
       if (mayBeDeleted && this.#replica.entryOf(entry.topic) === undefined) continue
@@ -396,7 +404,7 @@ export class RetainedSync {
       pump.add(this.#endResponse(peer, peer.requestedUntilMs))
     } else if (step === markStep.done && pass?.isEnding === true) {
       peer.pass = undefined
-      this.#logger.debug('retained messages compared', { event: 'retained.compared', peer: nodeId })
+      this.#context.logger.debug('retained messages compared', { event: 'retained.compared', peer: nodeId })
       peer.coverage.endPass()
       this.#logDiscarded(nodeId, peer)
       const wasSynchronized = this.isSynchronized
@@ -417,11 +425,11 @@ export class RetainedSync {
 
   #logDiscarded(nodeId: NodeId, peer: SyncPeer): void {
     if (peer.discarded === 0) return
-    this.#logger.info('discarded retained messages that were deleted while this node was offline', {
+    this.#context.logger.info('discarded retained messages that were deleted while this node was offline', {
       event: 'retained.resyncing',
       peer: nodeId,
       count: peer.discarded,
-      awayHours: Math.round(this.#timeline.downtimeMs / 3_600_000),
+      awayHours: Math.round(this.#context.timeline.downtimeMs / 3_600_000),
     })
     peer.discarded = 0
   }

@@ -40,7 +40,8 @@ export class SyncResponder {
   /** Responds to LIST with the selected versions and the checksum of the bucket's other entries, both as of one moment. */
   *list(bucket: number, sinceMs: number, topics: readonly string[]): Frames {
     const { replica } = this.#source
-    const versions = this.#versionsOf(new Set([...replica.topicsOf(bucket, { sinceMs }), ...topics]))
+    const listed = new Set([...replica.topicsOf(bucket, { sinceMs }), ...topics])
+    const versions = [...listed].flatMap(topic => replica.entryOf(topic) ?? [])
     let checksum = replica.checksumOf(bucket)
     for (const { topic, stamp } of versions)
       checksum = (checksum - entryChecksum(retainedHash(topic), stamp)) >>> 0
@@ -70,12 +71,6 @@ export class SyncResponder {
     const stored = await this.#source.replica.readPage(after)
     const entries = stored.map(entry => encodeEntry(this.#source, entry))
     return { frame: encodeRetainedFrame({ type: 'page', pass, entries }), lastTopic: stored.at(-1)?.topic }
-  }
-
-  #versionsOf(topics: Iterable<string>): RetainedVersion[] {
-    return Array.from(topics, topic => this.#source.replica.entryOf(topic)).filter(
-      entry => entry !== undefined,
-    )
   }
 
   *#have(bucket: number, all: readonly RetainedVersion[]): Frames {

@@ -28,7 +28,7 @@ export class IndexReader implements CursorSource {
   readonly view: SourceView
   readonly late: LateMessages
   readonly #context: SharingContext
-  readonly #recent: RecentEntries
+  readonly recent: RecentEntries
   readonly #cursors = new Map<number, PagedCursor>()
   readonly #cursorOf = new Map<LocalSubscription, PagedCursor>()
   /** The callbacks of the lookups that the source has not answered, by request. */
@@ -45,7 +45,7 @@ export class IndexReader implements CursorSource {
   constructor(context: SharingContext) {
     this.#context = context
     this.#selector = new SourceSelector(context)
-    this.#recent = new RecentEntries(context.clock)
+    this.recent = new RecentEntries(context.clock)
     this.view = new SourceView(context, this)
     this.late = new LateMessages(context, () => this.usage)
   }
@@ -59,7 +59,7 @@ export class IndexReader implements CursorSource {
   }
 
   tick(): void {
-    this.#recent.evict()
+    this.recent.evict()
     this.sendUnsent()
     this.view.tick()
     this.#selector.tick()
@@ -83,7 +83,7 @@ export class IndexReader implements CursorSource {
 
   #attach(link: RetainedLink): void {
     this.#isCatchingUp = true
-    this.#recent.sourceChanged()
+    this.recent.sourceChanged()
     const isUnconfirmed = this.#isFuture(this.#unconfirmedUntilMs)
     link.send({ type: 'attach', isUnconfirmed, summary: this.#summary })
     // Before the ping, whose response lets a new worker serve clients.
@@ -105,7 +105,7 @@ export class IndexReader implements CursorSource {
     if (this.source === undefined) return Infinity
     this.#unconfirmedUntilMs = Math.max(this.#unconfirmedUntilMs, routedFromMs)
     const isUnconfirmed = this.#isFuture(routedFromMs)
-    if (this.#recent.mayHaveUnsent(filter)) this.sendUnsent()
+    if (this.recent.mayHaveUnsent(filter)) this.sendUnsent()
     this.source.send({ type: 'read', cursor: id, request: ++this.#lastId, isUnconfirmed, filter })
     return this.#lastId
   }
@@ -117,16 +117,7 @@ export class IndexReader implements CursorSource {
     this.source.send({ type: 'lookup', request: this.#lastId, topics })
   }
 
-  recentOf(topic: string): RetainedEntry | undefined {
-    return this.#recent.get(topic)
-  }
-
-  /** Returns the recently routed version of the entry's topic, unless that is older than the entry. */
-  recentAtLeast(entry: RetainedEntry): RetainedEntry | undefined {
-    return this.#recent.atLeast(entry)
-  }
-
-  /** True if `recentAtLeast` may miss a newer version. A burst of retained messages evicts even recent ones. */
+  /** True if `recent` may miss a newer version. A burst of retained messages evicts even recent ones. */
   mayHaveForgottenNewer(entry: RetainedEntry): boolean {
     return !this.#isRecent(entry) || this.late.isSuperseded(entry)
   }
@@ -143,7 +134,7 @@ export class IndexReader implements CursorSource {
 
   /** Call for every retained message that this worker routes to its subscribers. */
   routed(entry: RetainedEntry): void {
-    this.#recent.add(this.#inline(entry), false)
+    this.recent.add(this.#inline(entry), false)
     this.view.routed(entry)
     if (this.#context.hasSubscriber(entry.topic)) this.late.delivered(entry)
   }
@@ -218,8 +209,8 @@ export class IndexReader implements CursorSource {
     if (cursor.omits(found.topic)) return undefined
     const { hybridClock } = this.#context.replica
     hybridClock.observe(found.stamp.time)
-    if (this.#isRecent(found)) this.#recent.add(found, true)
-    const newest = this.#recent.atLeast(found) ?? found
+    if (this.#isRecent(found)) this.recent.add(found, true)
+    const newest = this.recent.atLeast(found) ?? found
     const entry = hybridClock.isAhead(newest.stamp.time) ? found : newest
     if (this.late.isSuperseded(entry)) {
       this.late.readSuperseded(entry.topic, cursor.subscription)
@@ -230,7 +221,7 @@ export class IndexReader implements CursorSource {
 
   #afterForwards(entries: readonly RetainedEntry[], done: () => void): void {
     this.#context.barrier.after(
-      entries.filter(entry => this.#recent.atLeast(entry) === undefined),
+      entries.filter(entry => this.recent.atLeast(entry) === undefined),
       done,
     )
   }
@@ -244,18 +235,18 @@ export class IndexReader implements CursorSource {
     if (!hasSubscriber(entry.topic)) return
     const own = replica.entryOf(entry.topic)
     const isNewer = (other = entry): boolean => compareStamps(other.stamp, entry.stamp) > 0
-    if (isNewer(own) || isNewer(this.#recent.atLeast(entry))) return
+    if (isNewer(own) || isNewer(this.recent.atLeast(entry))) return
     if (own !== undefined && !isStored && role() !== 'loading') this.late.deliveredFromOwnIndex(own)
     replica.hybridClock.observe(entry.stamp.time)
     const willRead = (subscription: LocalSubscription): boolean =>
       this.#cursorOf.get(subscription)?.willRead(entry.topic, lastRequest ?? this.#lastId) === true
     const isNew = this.late.deliver(entry, willRead, isStored)
-    if (isNew || this.#isRecent(entry)) this.#recent.add(entry, lastRequest !== undefined)
+    if (isNew || this.#isRecent(entry)) this.recent.add(entry, lastRequest !== undefined)
   }
 
   sendUnsent(): void {
     if (this.source === undefined) return
-    for (const entries of inFrames(this.#context, this.#recent.takeUnsent()))
+    for (const entries of inFrames(this.#context, this.recent.takeUnsent()))
       this.source.send({ type: 'store', request: 0, entries })
   }
 

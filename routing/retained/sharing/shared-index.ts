@@ -325,11 +325,11 @@ export class SharedIndex implements RetainedSharing {
   }
 
   latestOf(entry: RetainedEntry): RetainedEntry | undefined {
-    return this.#reader?.recentAtLeast(entry) ?? this.#context.replica.entryOf(entry.topic)
+    return this.#reader?.recent.atLeast(entry) ?? this.#context.replica.entryOf(entry.topic)
   }
 
   recentOf(topic: string): RetainedEntry | undefined {
-    return this.#reader?.recentOf(topic)
+    return this.#reader?.recent.get(topic)
   }
 
   hasDeliveredNewer(entry: RetainedEntry): boolean {

@@ -3,6 +3,7 @@ import type { NodeId } from '../../../core/ids.ts'
 import type { Member } from '../../../core/ports/membership.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import { wholeOf, withoutPayload } from '../../../core/retained/retained-entry.ts'
+import { hasWildcard } from '../../../core/topic.ts'
 import { decodeEntries, encodeEntry } from '../entry-frames.ts'
 import type { RetainedLink } from '../retained-links.ts'
 import { detached } from './entry-payloads.ts'
@@ -62,7 +63,7 @@ export class TopicQueries {
 
   #find(filter: string): RetainedEntry[] {
     const { replica } = this.#context
-    if (!/[+#]/.test(filter)) {
+    if (!hasWildcard(filter)) {
       const entry = replica.entryOf(filter)
       return entry === undefined ? [] : [{ ...(wholeOf(entry) ?? withoutPayload(entry)), stamp: entry.stamp }]
     }
