@@ -9,20 +9,16 @@ const LISTED_MAX = 10_000
 /** Implements `AddedInterest` for one peer. Additions are numbered, because a postponed confirmation covers only the earlier ones. */
 export class AddedFilters implements AddedInterest {
   readonly hashes: number[] = []
+  /** The number of the latest addition. */
+  count = 0
   readonly #hasher: TopicHasher
   /** The number of summaries per shape. There are two while a cover is being widened. */
   readonly #summaries = new Map<string, number>()
-  #count = 0
   #lastUnlisted = 0
   #lastConfirmed = 0
 
   constructor(hasher: TopicHasher) {
     this.#hasher = hasher
-  }
-
-  /** The number of the latest addition. */
-  get count(): number {
-    return this.#count
   }
 
   get isListed(): boolean {
@@ -42,13 +38,13 @@ export class AddedFilters implements AddedInterest {
   addHashed(changes: Uint8Array): void {
     const before = this.hashes.length
     applyExactChanges(changes, { addExact: low => this.hashes.push(low), removeExact() {} })
-    this.#count += this.hashes.length - before
+    this.count += this.hashes.length - before
     if (this.hashes.length > LISTED_MAX) this.addUnlisted()
   }
 
   /** Records an addition that may match any topic. It replaces the listed ones, because its confirmation covers them. */
   addUnlisted(): void {
-    this.#lastUnlisted = ++this.#count
+    this.#lastUnlisted = ++this.count
     this.hashes.length = 0
   }
 
@@ -69,6 +65,6 @@ export class AddedFilters implements AddedInterest {
   /** Forgets the additions up to `count`. */
   confirmed(count: number): void {
     this.#lastConfirmed = Math.max(this.#lastConfirmed, count)
-    this.hashes.splice(0, this.hashes.length - (this.#count - count))
+    this.hashes.splice(0, this.hashes.length - (this.count - count))
   }
 }

@@ -22,13 +22,14 @@ export class CountingBloom {
   /** The filter has 2^bits positions. */
   readonly bits: number
   readonly checksums: Uint32Array
+  /** Sum of all segments' checksums, modulo 2^32. */
+  checksum = 0
   readonly #mask: number
   /** Two 4-bit counters per byte. */
   readonly #counts: Uint8Array
   readonly #set: Uint32Array
   /** Scratch space for one topic filter's positions. */
   readonly #positions = new Uint32Array(HASH_POSITIONS)
-  #checksum = 0
   /** A copy of `#set`, until the next change. */
   #copy: WeakRef<Uint32Array> | undefined
 
@@ -38,11 +39,6 @@ export class CountingBloom {
     this.#counts = new Uint8Array(2 ** (bits - 1))
     this.#set = new Uint32Array(2 ** (bits - 5))
     this.checksums = new Uint32Array(2 ** (bits - SEGMENT_BITS))
-  }
-
-  /** Sum of all segments' checksums, modulo 2^32. */
-  get checksum(): number {
-    return this.#checksum
   }
 
   add(low: number, high: number): void {
@@ -88,7 +84,7 @@ export class CountingBloom {
       total = (total + checksum) | 0
     }
     this.#copy = undefined
-    this.#checksum = (this.#checksum + total) >>> 0
+    this.checksum = (this.checksum + total) >>> 0
   }
 
   /** Removes a hash that was added earlier. Bit i of the result is set if the counter of its i-th position fell to zero. */
@@ -140,6 +136,6 @@ export class CountingBloom {
     this.#set[word] = (this.#set[word] as number) ^ (1 << (position & 31))
     const segment = position >>> SEGMENT_BITS
     this.checksums[segment] = (this.checksums[segment] as number) + checksum
-    this.#checksum = (this.#checksum + checksum) >>> 0
+    this.checksum = (this.checksum + checksum) >>> 0
   }
 }

@@ -58,6 +58,8 @@ export interface LocalInterestComponents {
 }
 
 export class LocalInterest {
+  /** Number of changes in the latest batch. */
+  batchChanges = 0
   readonly #components: LocalInterestComponents
   readonly #hasher: TopicHasher
   readonly #patterns: PatternTable
@@ -92,7 +94,6 @@ export class LocalInterest {
   #isDraining = false
   #isStopped = false
   #sequence = 0
-  #batchChanges = 0
   #generation = 1
   #exactCount = 0
   #bloom = new CountingBloom(minimumBloomBits(0))
@@ -131,11 +132,6 @@ export class LocalInterest {
 
   get sequence(): number {
     return this.#sequence
-  }
-
-  /** Number of changes in the latest batch. */
-  get batchChanges(): number {
-    return this.#batchChanges
   }
 
   get size(): InterestSize {
@@ -382,8 +378,8 @@ export class LocalInterest {
     if (!this.hasPending) return this.#removeUnhashed()
     const { exact, patterns } = this.#applyPending()
     const firstSequence = this.#sequence + 1
-    this.#batchChanges = exact.count + patterns.length
-    this.#sequence += this.#batchChanges
+    this.batchChanges = exact.count + patterns.length
+    this.#sequence += this.batchChanges
     const generation = this.#generation
     const messages = encodeDeltas({ ...this.#self, firstSequence, generation, exact, patterns })
     this.#components.publish(messages, this.#sequence, this.#firstPendingMs)

@@ -24,11 +24,12 @@ export class MemberInterest {
   digestSequence = 0
   /** The last of this node's changes that the member has acknowledged, or that was resent to it because it was overdue. */
   deliveredSequence = 0
+  isLinkUp = false
+  /** True if the member has confirmed on the current link that it has this node's interest. */
+  hasConfirmed = false
   #appliedSequence = -1
-  #isLinkUp = false
   /** This node's sequence when the link came up. Acknowledging it counts as confirmation. */
   #linkSequence = 0
-  #hasConfirmed = false
 
   constructor(remote: RemoteInterest, isSibling: boolean, digests: DigestTimer, clock: Clock) {
     this.remote = remote
@@ -39,18 +40,9 @@ export class MemberInterest {
     this.pulls = new RateLimit(clock, limits.interestPullsPerSecondMax, limits.interestPullsBurstMax)
   }
 
-  get isLinkUp(): boolean {
-    return this.#isLinkUp
-  }
-
-  /** True if the member has confirmed on the current link that it has this node's interest. */
-  get hasConfirmed(): boolean {
-    return this.#hasConfirmed
-  }
-
   /** False from a new link or a pull until the member acknowledges directly. A relayed acknowledgement might predate either. */
   get mayRelay(): boolean {
-    return this.#hasConfirmed && this.#appliedSequence >= 0
+    return this.hasConfirmed && this.#appliedSequence >= 0
   }
 
   hasApplied(sequence: number): boolean {
@@ -59,20 +51,20 @@ export class MemberInterest {
 
   /** True if the member's latest acknowledgement on the current link is for `sequence`. */
   isAt(sequence: number): boolean {
-    return this.#hasConfirmed && this.#appliedSequence === sequence
+    return this.hasConfirmed && this.#appliedSequence === sequence
   }
 
   /** Called when the link to the member comes up. `sequence` is the number of changes that this node has announced. */
   linkUp(sequence: number): void {
-    this.#isLinkUp = true
+    this.isLinkUp = true
     this.#linkSequence = sequence
     this.remote.onLinkUp()
     this.digests.start()
   }
 
   linkDown(): void {
-    this.#isLinkUp = false
-    this.#hasConfirmed = false
+    this.isLinkUp = false
+    this.hasConfirmed = false
     this.remote.onLinkDown()
     this.digests.stop()
   }
@@ -86,10 +78,10 @@ export class MemberInterest {
   /** Records the member's acknowledgement. Returns true if it is the first confirmation on this link. */
   applied(sequence: number): boolean {
     // A relayed acknowledgement can overtake a direct one.
-    this.#appliedSequence = this.#hasConfirmed ? Math.max(this.#appliedSequence, sequence) : sequence
+    this.#appliedSequence = this.hasConfirmed ? Math.max(this.#appliedSequence, sequence) : sequence
     this.deliveredSequence = Math.max(this.deliveredSequence, sequence)
-    if (this.#hasConfirmed || sequence < this.#linkSequence) return false
-    this.#hasConfirmed = true
+    if (this.hasConfirmed || sequence < this.#linkSequence) return false
+    this.hasConfirmed = true
     return true
   }
 }

@@ -4,10 +4,12 @@ import { patternBytes, type Pattern } from './wire/pattern-codec.ts'
 
 /** One node's announced patterns (see `Pattern`), with their additive checksum. */
 export class PatternTable {
+  /** Encoded size of all patterns. */
+  bytes = 0
+  /** Sum of `patternChecksum` of all patterns, modulo 2^32. */
+  checksum = 0
   readonly #hasher: TopicHasher
   readonly #patterns = new Map<string, Pattern>()
-  #checksum = 0
-  #bytes = 0
 
   constructor(hasher: TopicHasher) {
     this.#hasher = hasher
@@ -15,16 +17,6 @@ export class PatternTable {
 
   get size(): number {
     return this.#patterns.size
-  }
-
-  /** Encoded size of all patterns. */
-  get bytes(): number {
-    return this.#bytes
-  }
-
-  /** Sum of `patternChecksum` of all patterns, modulo 2^32. */
-  get checksum(): number {
-    return this.#checksum
   }
 
   all(): readonly Pattern[] {
@@ -38,9 +30,9 @@ export class PatternTable {
   set(pattern: Pattern): void {
     const { group, filter, members } = pattern
     const before = this.membersOf(group, filter)
-    this.#bytes += (Math.sign(members) - Math.sign(before)) * patternBytes(pattern)
+    this.bytes += (Math.sign(members) - Math.sign(before)) * patternBytes(pattern)
     const difference = checksumChange(this.#hasher, pattern, before)
-    this.#checksum = (this.#checksum + difference) >>> 0
+    this.checksum = (this.checksum + difference) >>> 0
     if (members > 0) this.#patterns.set(patternKey(group, filter), pattern)
     else this.#patterns.delete(patternKey(group, filter))
   }

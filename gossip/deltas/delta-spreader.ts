@@ -80,6 +80,8 @@ function idOf({ remote }: MemberInterest): NodeId {
 }
 
 export class DeltaSender {
+  /** How long the cluster must have been quiet for a batch to leave early: the latest interval, or Infinity if churn has filled a large batch. */
+  quietMs = 0
   readonly #components: DeltaSpreaderComponents
   readonly #congestion: CongestionDetector
   readonly #late: LateDeltas
@@ -96,7 +98,6 @@ export class DeltaSender {
   #hasSingleOrigin = false
   /** The ms by which congestion or churn has lengthened the latest batch interval. */
   #churnDelayMs = 0
-  #quietMs = 0
 
   constructor(components: DeltaSpreaderComponents) {
     this.#components = components
@@ -110,13 +111,8 @@ export class DeltaSender {
     const usualMs = this.#usualIntervalMs(leastMs, changes)
     this.#churnDelayMs = this.#churnDelayFor(usualMs)
     const intervalMs = usualMs + this.#churnDelayMs
-    this.#quietMs = this.#churnDelayMs > 0 && changes > LARGE_BATCH_CHANGES ? Infinity : intervalMs
+    this.quietMs = this.#churnDelayMs > 0 && changes > LARGE_BATCH_CHANGES ? Infinity : intervalMs
     return intervalMs
-  }
-
-  /** How long the cluster must have been quiet for a batch to leave early: the latest interval, or Infinity if churn has filled a large batch. */
-  get quietMs(): number {
-    return this.#quietMs
   }
 
   /** Returns how long this node's acknowledgements may wait to share a write. `changes` is the size of its latest batch. */

@@ -106,6 +106,8 @@ const NOTHING: Written = {
 }
 
 export class FeedWriter {
+  /** True once a whole snapshot is stored, so that readers can load the records. A failed write or `stop` resets it. */
+  isWritten = false
   readonly #components: FeedWriterComponents
   #run: object | undefined
   #queue: Queued[] = []
@@ -119,7 +121,6 @@ export class FeedWriter {
   /** Names of records that abandoned snapshots may have left behind. */
   #orphans: readonly string[] = []
   #isSnapshotDue = true
-  #isWritten = false
   /** Settles when all operations started so far have finished. */
   #last: Promise<unknown> = Promise.resolve()
   #wake = (): void => {}
@@ -135,11 +136,6 @@ export class FeedWriter {
     return this.#run !== undefined
   }
 
-  /** True once a whole snapshot is stored, so that readers can load the records. A failed write or `stop` resets it. */
-  get isWritten(): boolean {
-    return this.#isWritten
-  }
-
   /** Starts writing, beginning with a full snapshot. Idempotent. */
   start(): void {
     if (this.#run !== undefined) return
@@ -151,7 +147,7 @@ export class FeedWriter {
   /** Stops writing and leaves the records in place; see `erase`. */
   stop(): void {
     this.#run = undefined
-    this.#isWritten = false
+    this.isWritten = false
     this.#forget()
     this.#queue = []
     this.#queueBytes = 0
@@ -275,8 +271,8 @@ export class FeedWriter {
     this.#written = snapshot.written
     this.#log = this.#log.filter(logged => !snapshot.superseded.has(logged))
     this.#logBytes = this.#log.reduce((sum, { bytes }) => sum + bytes, 0)
-    if (this.#isWritten) return
-    this.#isWritten = true
+    if (this.isWritten) return
+    this.isWritten = true
     this.#components.onChanged(undefined)
   }
 
@@ -286,8 +282,8 @@ export class FeedWriter {
     const outcome = await records.write(changes)
     if (this.#run !== run) return false
     if (outcome === 'done') return true
-    const wasWritten = this.#isWritten
-    this.#isWritten = false
+    const wasWritten = this.isWritten
+    this.isWritten = false
     this.#forget()
     if (outcome === 'full') {
       onChanged('full')

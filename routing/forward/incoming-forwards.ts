@@ -11,18 +11,14 @@ interface Checkpoint {
  */
 export class IncomingForwards {
   readonly incarnation: number
+  /** Highest sequence that may be acknowledged with ACCEPT: its delivery and all earlier ones are committed. */
+  accepted = 0
   #received = 0
-  #accepted = 0
   /** Deliveries waiting for the journal. Adjacent ones that await the same journal sequence share an entry. */
   #waiting: Checkpoint[] = []
 
   constructor(incarnation: number) {
     this.incarnation = incarnation
-  }
-
-  /** Highest sequence that may be acknowledged with ACCEPT: its delivery and all earlier ones are committed. */
-  get accepted(): number {
-    return this.#accepted
   }
 
   /** True while a delivery waits for the journal. */
@@ -40,7 +36,7 @@ export class IncomingForwards {
     this.#received = sequence
     const last = this.#waiting[this.#waiting.length - 1]
     if (storeSequence <= committed) {
-      if (last === undefined) this.#accepted = sequence
+      if (last === undefined) this.accepted = sequence
       else last.sequence = sequence
     } else if (last?.storeSequence === storeSequence) {
       last.sequence = sequence
@@ -54,7 +50,7 @@ export class IncomingForwards {
     let ready = 0
     for (const { sequence, storeSequence } of this.#waiting) {
       if (storeSequence > upTo) break
-      this.#accepted = sequence
+      this.accepted = sequence
       ready++
     }
     if (ready > 0) this.#waiting = this.#waiting.slice(ready)

@@ -10,13 +10,14 @@ import { idOf } from '../wire/forward-codec.ts'
 import { OutboxPublishers } from './outbox-publishers.ts'
 
 export class Outbox {
+  /** Position of the newest record. */
+  last = 0
   readonly #nodeId: NodeId
   readonly #journal: OutboxJournal
   readonly publishers = new OutboxPublishers()
   count = 0
   byteCount = 0
   unreadCount = 0
-  #last = 0
   #readUpTo = 0
   /** All records up to this outbox position are committed to the journal. */
   #committed = 0
@@ -31,23 +32,18 @@ export class Outbox {
     this.#journal = journal
   }
 
-  /** Position of the newest record. */
-  get last(): number {
-    return this.#last
-  }
-
   /** Registers a record that an earlier incarnation of this node stored. Must be called in position order. */
   restore({ position, publisher, frame }: OutboxRecord): void {
     if (this.count === 0) this.#readUpTo = position - 1
-    else if (position > this.#last + 1) this.#gaps.set(this.#last, position)
-    this.#last = this.#committed = position
+    else if (position > this.last + 1) this.#gaps.set(this.last, position)
+    this.last = this.#committed = position
     this.publishers.add(publisher, position, idOf(frame))
     this.#counted(frame.length)
   }
 
   /** Appends an unread record. Returns the journal sequence to await. */
   add(frame: Uint8Array, expiresAtMs: number | undefined, publisher: ClientId): number {
-    const position = ++this.#last
+    const position = ++this.last
     const sequence = this.#journal.put(this.#nodeId, { position, expiresAtMs, publisher, frame })
     this.publishers.add(publisher, position, idOf(frame))
     this.#lastSequence = sequence
@@ -80,9 +76,9 @@ export class Outbox {
   onCommitted(upTo: number): void {
     if (this.#awaited === undefined || this.#awaited.sequence > upTo) return
     this.#committed = this.#awaited.position
-    if (this.#lastSequence <= upTo) this.#committed = this.#last
+    if (this.#lastSequence <= upTo) this.#committed = this.last
     this.#awaited =
-      this.#committed < this.#last ? { position: this.#last, sequence: this.#lastSequence } : undefined
+      this.#committed < this.last ? { position: this.last, sequence: this.#lastSequence } : undefined
   }
 
   get hasUncommitted(): boolean {

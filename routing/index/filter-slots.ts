@@ -14,13 +14,14 @@ const SLASH = 0x2f
  * single table entry for all their filters. Any other slot takes one entry per filter.
  */
 export class FilterSlots {
+  /** Number of filters. */
+  size = 0
   readonly #hasher: TopicHasher
   readonly #holds: (slot: number, filter: string) => boolean
   readonly #byFilter = new HashSlots()
   readonly #byPrefix = new HashSlots()
   /** The number of entries in `#byPrefix` by their depth, which is the number of levels in the prefix. */
   readonly #depths = new Map<number, number>()
-  #size = 0
   /** The last prefix that `#examine` was given, with its depth and hash. `add` usually follows `hasAny` for the same one. */
   #prefix: string | undefined
   #prefixDepth = 0
@@ -30,11 +31,6 @@ export class FilterSlots {
   constructor(secret: number, holds: (slot: number, filter: string) => boolean) {
     this.#hasher = new TopicHasher(String(secret))
     this.#holds = holds
-  }
-
-  /** Number of filters. */
-  get size(): number {
-    return this.#size
   }
 
   /** Returns the filter's slot, or -1. */
@@ -61,7 +57,7 @@ export class FilterSlots {
 
   /** Adds all filters of a slot, each `prefix` + suffix. No slot may hold any of them yet. */
   add(slot: number, prefix: string, suffixes: readonly string[]): void {
-    this.#size += suffixes.length
+    this.size += suffixes.length
     this.#examine(prefix)
     const depth = suffixes.length > 1 ? this.#prefixDepth : 0
     if (depth > 0 && (this.#depths.has(depth) || this.#depths.size < DEPTHS_MAX)) {
@@ -77,7 +73,7 @@ export class FilterSlots {
 
   /** Undoes the `add` that had these arguments. */
   delete(slot: number, prefix: string, suffixes: readonly string[]): void {
-    this.#size -= suffixes.length
+    this.size -= suffixes.length
     this.#examine(prefix)
     if (this.#byPrefix.delete(this.#prefixHash, slot)) {
       const depth = this.#prefixDepth

@@ -30,15 +30,16 @@ const NOBODY: readonly LocalMatch[] = []
 const NO_GROUPS: readonly SharedGroup[] = []
 
 export class TrieLocalIndex implements LocalIndex {
+  /** Distinct shared subscriptions. */
+  groupCount = 0
+  subscriptionCount = 0
+  sharedSubscriptionCount = 0
   readonly #ordinary: FilterTable<FilterSubscriptions>
   readonly #packed: PackedSubscriptions
   /** Shared subscriptions, keyed by filter and then by group name. */
   readonly #shared: FilterTable<Map<string, GroupMembers>>
   readonly #cache = new MatchCache<LocalMatch>()
   readonly #sharedCache = new MatchCache<SharedGroup>()
-  #subscriptionCount = 0
-  #groupCount = 0
-  #sharedCount = 0
   readonly #matched: FilterSubscriptions[] = []
   /** Queue partitions by `partitionRoute` and filter. */
   readonly #parts = new Map<string, Map<string, Set<LocalDelivery>>>()
@@ -53,12 +54,7 @@ export class TrieLocalIndex implements LocalIndex {
   }
 
   get filterCount(): number {
-    return this.#ordinary.size + this.#packed.size + this.#groupCount
-  }
-
-  /** Distinct shared subscriptions. */
-  get groupCount(): number {
-    return this.#groupCount
+    return this.#ordinary.size + this.#packed.size + this.groupCount
   }
 
   /** Distinct pairs of `partitionRoute` and filter. `groups` yields them after the shared subscriptions. */
@@ -71,14 +67,6 @@ export class TrieLocalIndex implements LocalIndex {
   /** The filters that `filters` omits: those whose subscribers, since the filter entered the index, have all been queue partitions. */
   get partitionOnlyFilters(): ReadonlySet<string> {
     return this.#partsAlone
-  }
-
-  get sharedSubscriptionCount(): number {
-    return this.#sharedCount
-  }
-
-  get subscriptionCount(): number {
-    return this.#subscriptionCount
   }
 
   filters(): Iterable<string> {
@@ -159,7 +147,7 @@ export class TrieLocalIndex implements LocalIndex {
       }
       if (held !== undefined) this.#ordinary.delete(filter)
       else {
-        this.#subscriptionCount++
+        this.subscriptionCount++
         invalidate(this.#cache, filter)
         onAdded(filter)
       }
@@ -174,7 +162,7 @@ export class TrieLocalIndex implements LocalIndex {
   ): number {
     const before = this.#packed.size
     const slot = this.#packed.adopt(subscriber, list, this.#ordinary, interest)
-    this.#subscriptionCount += this.#packed.size - before
+    this.subscriptionCount += this.#packed.size - before
     this.#cache.clear()
     return slot
   }
@@ -279,18 +267,18 @@ export class TrieLocalIndex implements LocalIndex {
     const held = this.#ordinary.get(filter) ?? this.#packed.promote(filter)
     if (held === undefined) {
       this.#ordinary.set(filter, subscription)
-      this.#subscriptionCount++
+      this.subscriptionCount++
       return true
     }
     if (held instanceof Map) {
-      if (!held.has(subscriber)) this.#subscriptionCount++
+      if (!held.has(subscriber)) this.subscriptionCount++
       held.set(subscriber, subscription)
     } else if (held.subscriber === subscriber) {
       this.#ordinary.set(filter, subscription)
     } else {
       const both = new Map<LocalDelivery, LocalSubscription>()
       this.#ordinary.set(filter, both.set(held.subscriber, held).set(subscriber, subscription))
-      this.#subscriptionCount++
+      this.subscriptionCount++
     }
     return false
   }
@@ -300,7 +288,7 @@ export class TrieLocalIndex implements LocalIndex {
     const held = this.#ordinary.get(filter)
     if (subscriptionOf(held, subscriber) === undefined) return false
     if (held instanceof Map) held.delete(subscriber)
-    this.#subscriptionCount--
+    this.subscriptionCount--
     invalidate(this.#cache, filter)
     if (held instanceof Map && held.size > 0) return false
     this.#ordinary.delete(filter)
@@ -319,12 +307,12 @@ export class TrieLocalIndex implements LocalIndex {
     if (members === undefined) {
       members = new GroupMembers(group, filter)
       groups.set(group, members)
-      this.#groupCount++
+      this.groupCount++
       invalidate(this.#sharedCache, filter)
     }
     if (!members.put(subscription)) return false
-    this.#subscriptionCount++
-    this.#sharedCount++
+    this.subscriptionCount++
+    this.sharedSubscriptionCount++
     return true
   }
 
@@ -333,11 +321,11 @@ export class TrieLocalIndex implements LocalIndex {
     const groups = this.#shared.get(filter)
     const members = groups?.get(group)
     if (groups === undefined || members?.delete(subscriber) !== true) return false
-    this.#subscriptionCount--
-    this.#sharedCount--
+    this.subscriptionCount--
+    this.sharedSubscriptionCount--
     if (members.size > 0) return true
     groups.delete(group)
-    this.#groupCount--
+    this.groupCount--
     if (groups.size === 0) this.#shared.delete(filter)
     invalidate(this.#sharedCache, filter)
     return true

@@ -60,6 +60,8 @@ export interface RemoteMatch {
 }
 
 export class HashedRemoteIndex implements RemoteIndex {
+  /** Number of times that computing an `Answer` exceeded `limits.wildcardVisitsMax`, so that every node with wildcard filters matched. */
+  cutMatches = 0
   readonly #hasher: TopicHasher
   readonly #nodes = new Map<NodeId, RemoteNode>()
   readonly #unknown = new Set<RemoteNode>()
@@ -79,7 +81,6 @@ export class HashedRemoteIndex implements RemoteIndex {
   /** Scratch space for `#plusHolders`. */
   readonly #holders: RemoteNode[] = []
   #matchNumber = 0
-  #cutMatches = 0
 
   /**
    * `cluster` is the cluster name, which seeds the filter hashes. `secret`: 32 random bits, so that clients cannot
@@ -88,11 +89,6 @@ export class HashedRemoteIndex implements RemoteIndex {
   constructor(cluster: string, secret = 0) {
     this.#hasher = new TopicHasher(cluster)
     this.#patterns = new RemotePatterns(secret)
-  }
-
-  /** Number of times that computing an `Answer` exceeded `limits.wildcardVisitsMax`, so that every node with wildcard filters matched. */
-  get cutMatches(): number {
-    return this.#cutMatches
   }
 
   /** Total bytes of the other nodes' Bloom filters. */
@@ -243,7 +239,7 @@ export class HashedRemoteIndex implements RemoteIndex {
     answer.probes = this.#probesFor(topic, matched)
     matched.length = 0
     if (!isComplete) {
-      this.#cutMatches++
+      this.cutMatches++
       // After an incomplete search `matchShared` and `matchParts` list no groups, so include their nodes in `match`.
       for (const { members } of [...groups, ...parts])
         for (const nodeId of members.keys()) {

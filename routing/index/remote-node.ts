@@ -47,6 +47,8 @@ export class RemoteNode implements RemoteNodeInterest {
   readonly nodeId: NodeId
   /** A preallocated match result that contains only this node. */
   readonly alone: readonly NodeId[]
+  checksums: Uint32Array = new Uint32Array(0)
+  checksum = 0
   readonly #components: RemoteNodeComponents
   readonly #patterns = new Map<string, NodePattern & { members: number }>()
   /** The table that has this node's Bloom filter in `#column`; undefined until `begin`. */
@@ -56,8 +58,6 @@ export class RemoteNode implements RemoteNodeInterest {
   #unwritten = new Set<number>()
   /** Scratch space for one filter's positions. */
   readonly #positions = new Uint32Array(HASH_POSITIONS)
-  #checksums: Uint32Array = new Uint32Array(0)
-  #checksum = 0
   #isCleared = false
   /** Number of patterns that only announce a shared subscription's count of offline members. */
   #offlineGroups = 0
@@ -73,14 +73,6 @@ export class RemoteNode implements RemoteNodeInterest {
     this.#components = components
     components.unknown.add(this)
     components.stamps.others++
-  }
-
-  get checksums(): Uint32Array {
-    return this.#checksums
-  }
-
-  get checksum(): number {
-    return this.#checksum
   }
 
   /** False while the node's interest is unknown here; it then matches every topic. */
@@ -141,9 +133,9 @@ export class RemoteNode implements RemoteNodeInterest {
     if (table === undefined) tables.push((table = new BloomTable(bits)))
     this.#table = table
     this.#column = table.allocate(this)
-    this.#checksums = new Uint32Array(2 ** (bits - SEGMENT_BITS))
-    this.#checksum = 0
-    this.#unwritten = new Set(this.#checksums.keys())
+    this.checksums = new Uint32Array(2 ** (bits - SEGMENT_BITS))
+    this.checksum = 0
+    this.#unwritten = new Set(this.checksums.keys())
     this.setKnown(false)
   }
 
@@ -151,8 +143,8 @@ export class RemoteNode implements RemoteNodeInterest {
     this.#requireTable().writeSegment(this.#column, index, words)
     this.#unwritten.delete(index)
     const checksum = bitmapChecksum(words, index << SEGMENT_BITS)
-    this.#checksum = (this.#checksum - (this.#checksums[index] as number) + checksum) >>> 0
-    this.#checksums[index] = checksum
+    this.checksum = (this.checksum - (this.checksums[index] as number) + checksum) >>> 0
+    this.checksums[index] = checksum
     this.#components.stamps.exact++
   }
 
@@ -218,8 +210,8 @@ export class RemoteNode implements RemoteNodeInterest {
       if (((selected >>> i) & 1) === 0 || !table.setPosition(this.#column, position, isSet)) continue
       const change = isSet ? positionChecksum(position) : -positionChecksum(position)
       const segment = position >>> SEGMENT_BITS
-      this.#checksums[segment] = (this.#checksums[segment] as number) + change
-      this.#checksum = (this.#checksum + change) >>> 0
+      this.checksums[segment] = (this.checksums[segment] as number) + change
+      this.checksum = (this.checksum + change) >>> 0
       this.#components.stamps.exact++
     }
   }

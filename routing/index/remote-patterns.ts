@@ -31,16 +31,12 @@ interface RemotePatternGroup extends RemoteGroup {
  * Invariant: every pattern has at least one node.
  */
 export class RemotePatterns {
+  /** Number of distinct shared subscriptions and partition filters. */
+  groupCount = 0
   readonly #patterns: FilterTable<RemotePattern>
-  #groupCount = 0
 
   constructor(secret: number) {
     this.#patterns = new FilterTable(secret)
-  }
-
-  /** Number of distinct shared subscriptions and partition filters. */
-  get groupCount(): number {
-    return this.#groupCount
   }
 
   get size(): number {
@@ -96,7 +92,7 @@ export class RemotePatterns {
     if (held !== undefined || members === 0) return held
     const group: RemotePatternGroup = { group: name, filter: pattern.filter, members: new Map(), nodes: [] }
     groups.set(name, group)
-    this.#groupCount++
+    this.groupCount++
     return group
   }
 
@@ -104,7 +100,7 @@ export class RemotePatterns {
     if (members.size > 0 || offline !== undefined) return
     pattern.groups.delete(group)
     pattern.parts.delete(group)
-    this.#groupCount--
+    this.groupCount--
   }
 }
 

@@ -24,8 +24,8 @@ function isEmpty(node: TrieNode<unknown>): boolean {
 }
 
 export class TopicTrie<V extends object> {
+  size = 0
   #root = emptyNode<V>('')
-  #size = 0
   readonly #table: ChildTable<TrieNode<V>>
   /** Scratch space for `match`: the branches still to visit. */
   readonly #branches: TrieNode<V>[] = []
@@ -37,10 +37,6 @@ export class TopicTrie<V extends object> {
   /** `secret` is a random 32-bit hash seed, so that clients cannot choose filters that collide. */
   constructor(secret: number) {
     this.#table = new ChildTable(secret)
-  }
-
-  get size(): number {
-    return this.#size
   }
 
   /** Returns the value stored under exactly this filter, without wildcard matching. */
@@ -59,13 +55,13 @@ export class TopicTrie<V extends object> {
     let node = this.#root
     for (const level of filter.split('/')) {
       if (level === '#') {
-        if (node.hash === undefined) this.#size++
+        if (node.hash === undefined) this.size++
         node.hash = value
         return
       }
       node = this.#childOf(node, level) ?? this.#addChild(node, level)
     }
-    if (node.value === undefined) this.#size++
+    if (node.value === undefined) this.size++
     node.value = value
   }
 
@@ -87,7 +83,7 @@ export class TopicTrie<V extends object> {
       if (last.value === undefined) return false
       last.value = undefined
     }
-    this.#size--
+    this.size--
     for (let i = path.length - 1; i > 0 && isEmpty(path[i] as TrieNode<V>); i--) {
       const parent = path[i - 1] as TrieNode<V>
       const level = levels[i - 1] as string
@@ -103,7 +99,7 @@ export class TopicTrie<V extends object> {
    * stopped after `visitsMax` nodes, in which case matches may be missing.
    */
   match(topic: string, into: V[], visitsMax = Infinity): boolean {
-    if (this.#size === 0) return true
+    if (this.size === 0) return true
     const branches = this.#branches
     const branchLevels = this.#branchLevels
     const starts = this.#starts

@@ -67,18 +67,14 @@ function offsetOf(address: number): number {
 
 /** Byte strings of up to 65,535 bytes. Compaction is incremental: each `set` moves some rows to a new arena. */
 export class BytesColumn {
+  /** Total length of the values. */
+  byteCount = 0
   #addresses = new Uint32Array()
   #lengths = new Uint16Array()
   #arena = new Arena()
   /** Holds the rows below `#movedRows` during a compaction. */
   #nextArena = new Arena()
   #movedRows = 0
-  #byteCount = 0
-
-  /** Total length of the values. */
-  get byteCount(): number {
-    return this.#byteCount
-  }
 
   /** Sets the row's value to a copy of `bytes` from `start` to `end`. */
   set(row: number, bytes: Uint8Array, start: number, end: number): void {
@@ -86,11 +82,11 @@ export class BytesColumn {
       this.#addresses = grown(this.#addresses, row + 1)
       this.#lengths = grown(this.#lengths, row + 1)
     }
-    this.#byteCount += end - start - this.lengthOf(row)
+    this.byteCount += end - start - this.lengthOf(row)
     this.#addresses[row] = this.#arenaOf(row).append(bytes, start, end)
     this.#lengths[row] = end - start
-    const garbageBytes = this.#arena.end - this.#byteCount
-    if (this.#movedRows > 0 || garbageBytes > Math.max(GARBAGE_BYTES_MIN, this.#byteCount))
+    const garbageBytes = this.#arena.end - this.byteCount
+    if (this.#movedRows > 0 || garbageBytes > Math.max(GARBAGE_BYTES_MIN, this.byteCount))
       this.#compact(8 * (end - start + 1))
   }
 
@@ -101,7 +97,7 @@ export class BytesColumn {
   trimStart(row: number, count: number): void {
     this.#addresses[row] = (this.#addresses[row] as number) + count
     this.#lengths[row] = this.lengthOf(row) - count
-    this.#byteCount -= count
+    this.byteCount -= count
   }
 
   /** Returns the buffer that has the row's value at `startOf(row)`. Both are valid until the next `set`. */

@@ -10,17 +10,13 @@ interface Cached {
 
 /** A size-bounded LRU cache, one entry per topic, of retained payloads that were received from other nodes but not stored here. */
 export class PayloadCache {
+  byteCount = 0
   readonly #bytesMax: number
   /** In least-recently-used order. */
   readonly #cached = new Map<string, Cached>()
-  #byteCount = 0
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax
-  }
-
-  get byteCount(): number {
-    return this.#byteCount
   }
 
   get(topic: string, stamp: RetainedStamp): Uint8Array | undefined {
@@ -35,11 +31,11 @@ export class PayloadCache {
     this.delete(topic)
     if (bytesOf(topic, payload) > this.#bytesMax) return
     this.#cached.set(topic, { stamp, payload })
-    this.#byteCount += bytesOf(topic, payload)
-    if (this.#byteCount <= this.#bytesMax) return
+    this.byteCount += bytesOf(topic, payload)
+    if (this.byteCount <= this.#bytesMax) return
     // Evict down to 99 % of the limit, so that eviction runs in batches; see `evictOldest`.
     for (const oldest of this.#cached.keys()) {
-      if (oldest === topic || this.#byteCount <= this.#bytesMax * 0.99) return
+      if (oldest === topic || this.byteCount <= this.#bytesMax * 0.99) return
       this.delete(oldest)
     }
   }
@@ -47,7 +43,7 @@ export class PayloadCache {
   delete(topic: string): void {
     const cached = this.#cached.get(topic)
     if (cached === undefined) return
-    this.#byteCount -= bytesOf(topic, cached.payload)
+    this.byteCount -= bytesOf(topic, cached.payload)
     this.#cached.delete(topic)
   }
 }

@@ -37,6 +37,8 @@ const PROPERTY_COLUMN_BYTES_MAX = 2 ** 30
 const EXPIRY_CHECKS_PER_STEP = 64
 
 export class TopicTreeRetainedIndex implements RetainedIndex {
+  size = 0
+  byteCount = 0
   readonly #secret: number
   readonly #topics: TopicTable
   /** Messages stored as objects, by topic number. */
@@ -53,8 +55,6 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
   readonly #buckets = new Int32Array(RETAINED_BUCKETS).fill(NONE)
   #nexts = new Int32Array(LENGTH_MIN)
   #previous = new Int32Array(LENGTH_MIN)
-  #size = 0
-  #byteCount = 0
 
   /** `secret`: 32 random bits, so that clients cannot choose topics that collide. */
   constructor(secret = 0) {
@@ -66,14 +66,6 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     return new TopicTreeRetainedIndex(this.#secret)
   }
 
-  get size(): number {
-    return this.#size
-  }
-
-  get byteCount(): number {
-    return this.#byteCount
-  }
-
   reserve(count: number): void {
     this.#topics.reserve(count)
   }
@@ -83,12 +75,12 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     const known = this.#topics.find(topic)
     const node = known ?? this.#topics.add(topic)
     this.#grow()
-    if (known === undefined) this.#size++
-    this.#byteCount += known === undefined ? Buffer.byteLength(topic) : -this.#bytesAt(node)
+    if (known === undefined) this.size++
+    this.byteCount += known === undefined ? Buffer.byteLength(topic) : -this.#bytesAt(node)
     const wasCompared = known !== undefined && this.#isCompared(node)
     if (known !== undefined) this.#clear(node)
     this.#put(node, publication)
-    this.#byteCount += this.#bytesAt(node)
+    this.byteCount += this.#bytesAt(node)
     if (this.#isCompared(node) === wasCompared) return
     if (wasCompared) this.#leaveBucket(node, topic)
     else this.#enterBucket(node, topic)
@@ -97,8 +89,8 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
   delete(topic: string): boolean {
     const node = this.#topics.find(topic)
     if (node === undefined) return false
-    this.#size--
-    this.#byteCount -= Buffer.byteLength(topic) + this.#bytesAt(node)
+    this.size--
+    this.byteCount -= Buffer.byteLength(topic) + this.#bytesAt(node)
     if (this.#isCompared(node)) this.#leaveBucket(node, topic)
     this.#clear(node)
     this.#topics.remove(node)

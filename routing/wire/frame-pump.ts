@@ -14,11 +14,12 @@ interface Source {
  * that a large transfer is never buffered in full.
  */
 export class FramePump {
+  /** Approximate memory held by unfinished sources. */
+  heldBytes = 0
   readonly #transport: PeerTransport
   readonly #nodeId: NodeId
   readonly #channel: PeerChannel
   #sources: Source[] = []
-  #heldBytes = 0
   /** A frame that the transport refused; it is retried first. */
   #refused: Uint8Array | undefined
 
@@ -28,11 +29,6 @@ export class FramePump {
     this.#channel = channel
   }
 
-  /** Approximate memory held by unfinished sources. */
-  get heldBytes(): number {
-    return this.#heldBytes
-  }
-
   /**
    * Queues a source after all others. A source yields undefined if no frame is ready, and must call `pump` when one is.
    * `heldBytes` is the memory that the source holds until it finishes.
@@ -40,7 +36,7 @@ export class FramePump {
   add(frames: Iterable<Uint8Array | undefined>, heldBytes = 0): void {
     const source = { frames: frames[Symbol.iterator](), heldBytes: heldBytes + SOURCE_BYTES }
     this.#sources.push(source)
-    this.#heldBytes += source.heldBytes
+    this.heldBytes += source.heldBytes
     this.pump()
   }
 
@@ -57,7 +53,7 @@ export class FramePump {
   /** Discards everything unsent. */
   clear(): void {
     this.#sources = []
-    this.#heldBytes = 0
+    this.heldBytes = 0
     this.#refused = undefined
   }
 
@@ -66,7 +62,7 @@ export class FramePump {
       const step = source.frames.next()
       if (step.done !== true) return step.value
       this.#sources.shift()
-      this.#heldBytes -= source.heldBytes
+      this.heldBytes -= source.heldBytes
     }
     return undefined
   }

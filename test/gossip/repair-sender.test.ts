@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { SEGMENT_WORDS } from '../../gossip/counting-bloom.ts'
+import { SEGMENT_WORDS } from '../../core/interest-hash.ts'
 import { createInterestStats } from '../../gossip/interest-stats.ts'
 import { RepairSender } from '../../gossip/repair-sender.ts'
 import { decodeInterestFrame } from '../../gossip/wire/interest-frame-codec.ts'
