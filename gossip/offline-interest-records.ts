@@ -9,12 +9,13 @@ import type { NodeId } from '../core/ids.ts'
 import { limits } from '../core/limits.ts'
 import type { Logger } from '../core/ports/logger.ts'
 import type { Store, StoreOperation } from '../core/ports/storage/store.ts'
+import { rowsUnder } from '../core/key-ranges.ts'
 
 const PREFIX = 'gone-interest/'
 /** Parses the store key of a frame, which is unambiguous because a node id has no `/`. */
 const KEY = /^gone-interest\/([^/]+)\/([0-9]{6})$/
 
-export type OfflineInterestStore = Pick<Store, 'append' | 'range'>
+export type OfflineInterestStore = Pick<Store, 'append' | 'page'>
 
 export class OfflineInterestRecords {
   readonly #store: OfflineInterestStore | undefined
@@ -35,7 +36,7 @@ export class OfflineInterestRecords {
 
   async load(): Promise<void> {
     if (this.#store === undefined) return
-    for await (const [key, frame] of this.#store.range(PREFIX)) {
+    for await (const [key, frame] of rowsUnder(this.#store, PREFIX)) {
       const [, nodeId] = KEY.exec(key) ?? []
       if (nodeId === undefined) continue
       const frames = this.#loaded.get(nodeId) ?? []

@@ -1,5 +1,6 @@
 import type { CoordinationEntry, CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
+import { rowsUnder } from '../../core/key-ranges.ts'
 import { keyOf } from '../store/store-calls.ts'
 import type { RevisionEvents } from './event-history.ts'
 import { corrupt, decodeEntry, decodeRevision, encodeEntry, encodeRevision } from './persisted-entry.ts'
@@ -26,7 +27,7 @@ export class DiskImage {
   static async read(store: Store): Promise<DiskImage> {
     const stored = await store.get(REVISION_KEY)
     const entries: CoordinationEntry[] = []
-    for await (const [storeKey, value] of store.range(ENTRY_PREFIX)) {
+    for await (const [storeKey, value] of rowsUnder(store, ENTRY_PREFIX)) {
       entries.push(decodeEntry(storeKey, storeKey.slice(ENTRY_PREFIX.length), value))
     }
     if (stored === undefined && entries.length > 0) throw corrupt(REVISION_KEY)

@@ -221,15 +221,6 @@ export class CrashDiskStore implements Store {
     return Promise.all(keys.map(async key => this.get(key)))
   }
 
-  async *range(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]> {
-    this.#progress.assertOpen()
-    if (this.#disk.volume.blocksReads) await this.#disk.volume.resumed(this.#clock)
-    for await (const entry of this.#reader.range(prefix)) {
-      this.#progress.assertOpen()
-      yield entry
-    }
-  }
-
   async page(from: string, to: string, max: number): Promise<StorePage> {
     this.#progress.assertOpen()
     if (this.#disk.volume.blocksReads) await this.#disk.volume.resumed(this.#clock)

@@ -147,10 +147,6 @@ export abstract class StoreWrapper extends SequencedStore {
     return this.store.getMany(keys)
   }
 
-  range(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]> {
-    return this.store.range(prefix)
-  }
-
   page(from: string, to: string, max: number): Promise<StorePage> {
     return this.store.page(from, to, max)
   }

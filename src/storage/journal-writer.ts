@@ -56,7 +56,7 @@ export class JournalWriter {
     this.#store.onCommitted(listener)
   }
 
-  get reader(): Pick<Store, 'get' | 'getSync' | 'getMany' | 'range' | 'page'> {
+  get reader(): Pick<Store, 'get' | 'getSync' | 'getMany' | 'page'> {
     return this.#store
   }
 

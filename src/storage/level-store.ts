@@ -79,7 +79,7 @@ const SCAN_PAGE_ROWS = 2000
  * later log has writes.
  */
 export class LevelStore extends SequencedStore implements Store {
-  /** Rows returned by `range` and `page`; shows whether a starting node makes progress. */
+  /** Rows returned by `page`; shows whether a starting node makes progress. */
   rowsRead = 0
   readonly openings: StoreOpenings
   readonly files: SalvagingLevel
@@ -294,23 +294,6 @@ export class LevelStore extends SequencedStore implements Store {
       return await this.#database.getMany([...keys])
     } catch (error) {
       throw levelReadError(this.#dir, error)
-    }
-  }
-
-  async *range(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]> {
-    this.progress.assertOpen()
-    const iterator = this.#database.iterator({ gte: prefix, highWaterMarkBytes: READ_AHEAD_BYTES })
-    try {
-      for (;;) {
-        const entry = await iterator.next().catch((error: unknown) => {
-          throw levelReadError(this.#dir, error)
-        })
-        if (entry === undefined || !entry[0].startsWith(prefix)) return
-        this.rowsRead++
-        yield entry
-      }
-    } finally {
-      await iterator.close()
     }
   }
 

@@ -1,6 +1,7 @@
 import { oncePerTurn } from '../../core/once-per-turn.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
+import { compareUtf8 } from '../../core/key-ranges.ts'
 import { SequencedStore } from './commit-progress.ts'
 
 interface MemoryStoreOptions {
@@ -57,15 +58,6 @@ export class MemoryStore extends SequencedStore implements Store {
     return Promise.all(keys.map(async key => this.get(key)))
   }
 
-  async *range(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]> {
-    this.progress.assertOpen()
-    const found = [...this.#entries].filter(([key]) => key.startsWith(prefix))
-    for (const entry of found.sort(([a], [b]) => compareUtf8(a, b))) {
-      this.progress.assertOpen()
-      yield entry
-    }
-  }
-
   async page(from: string, to: string, max: number): Promise<StorePage> {
     this.progress.assertOpen()
     const prefix = commonPrefix(from, to)
@@ -89,20 +81,4 @@ function commonPrefix(a: string, b: string): string {
   let length = 0
   while (length < a.length && a[length] === b[length]) length++
   return a.slice(0, length)
-}
-
-/** Orders strings as their UTF-8 bytes are ordered, which differs from UTF-16 order above U+FFFF. */
-export function compareUtf8(a: string, b: string): number {
-  const length = Math.min(a.length, b.length)
-  for (let i = 0; i < length; i++) {
-    const left = a.charCodeAt(i)
-    const right = b.charCodeAt(i)
-    if (left !== right) return rank(left) - rank(right)
-  }
-  return a.length - b.length
-}
-
-/** Moves surrogates, which stand for U+10000 and above, behind every other code unit. */
-function rank(codeUnit: number): number {
-  return codeUnit >= 0xd800 && codeUnit <= 0xdfff ? codeUnit + 0x10000 : codeUnit
 }

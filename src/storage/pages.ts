@@ -1,12 +1,12 @@
 import type { Store, StorePage } from '../../core/ports/storage/store.ts'
-import { rangeOfPrefix } from './integrity/key-ranges.ts'
+import { rangeOfPrefix } from '../../core/key-ranges.ts'
 
 /** Rows per page: a few milliseconds of decoding. */
 const PAGE_ROWS = 2000
 
 /**
  * Reads all rows under an ASCII `prefix` in key order, fetching the next page while the caller works on the current one. Unlike
- * `Store.range` it costs no promise per row, and the pages are not one snapshot.
+ * `rowsUnder` it costs no promise per row. The pages are not one snapshot.
  */
 export async function* pagesOf(store: Pick<Store, 'page'>, prefix: string): AsyncGenerator<StorePage, void> {
   const end = rangeOfPrefix(prefix).to

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../core/ids.ts'
 import type { OutboxJournal, OutboxRecord } from '../../core/ports/storage/outbox-journal.ts'
-import { pagesIn } from './integrity/key-ranges.ts'
+import { pagesIn, rowsUnder } from '../../core/key-ranges.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { writeText } from './publication-codec.ts'
 import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
@@ -49,7 +49,7 @@ export class StoreOutboxJournal implements OutboxJournal {
   }
 
   async *load(): AsyncIterable<{ readonly nodeId: NodeId; readonly record: OutboxRecord }> {
-    for await (const [key, value] of this.#writer.reader.range(OUTBOX_PREFIX)) yield decode(key, value)
+    for await (const [key, value] of rowsUnder(this.#writer.reader, OUTBOX_PREFIX)) yield decode(key, value)
   }
 }
 

@@ -2,6 +2,7 @@ import type { Incarnation } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { SeenEarlier, SeenId, SeenJournal } from '../../core/ports/storage/seen-journal.ts'
+import { rowsUnder } from '../../core/key-ranges.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { publicationBytes, readPublication, writePublication } from './publication-codec.ts'
 import { allocate, BODY_AT, bodyEnd, seal, unseal } from './record-seal.ts'
@@ -84,13 +85,13 @@ export class StoreSeenJournal implements SeenJournal {
 
   async load(): Promise<SeenEarlier> {
     const incarnations: Incarnation[] = []
-    for await (const [key, value] of this.#writer.reader.range(INCARNATION_KEY)) {
+    for await (const [key, value] of rowsUnder(this.#writer.reader, INCARNATION_KEY)) {
       const bytes = unseal(key, value, 'life', 8)
       for (let at = 2; at + 8 <= bodyEnd(bytes); at += 8) incarnations.push(bytes.readDoubleBE(at))
     }
     this.#incarnations = incarnations
     const found: { readonly count: number; readonly id: SeenId }[] = []
-    for await (const [key, value] of this.#writer.reader.range(SEEN_PREFIX)) {
+    for await (const [key, value] of rowsUnder(this.#writer.reader, SEEN_PREFIX)) {
       const bytes = unseal(key, value, 'seen id', BODY_BYTES_MIN)
       const isRelayed = bodyEnd(bytes) > 26 && bytes[26] === 1
       const id = { incarnation: bytes.readDoubleBE(10), number: bytes.readDoubleBE(18), isRelayed }
@@ -104,7 +105,7 @@ export class StoreSeenJournal implements SeenJournal {
 
   async #loadShared(): Promise<readonly string[]> {
     const found: { readonly count: number; readonly key: string }[] = []
-    for await (const [place, value] of this.#writer.reader.range(SHARED_PREFIX)) {
+    for await (const [place, value] of rowsUnder(this.#writer.reader, SHARED_PREFIX)) {
       const bytes = unseal(place, value, 'seen id', 8)
       found.push({ count: bytes.readDoubleBE(2), key: bytes.toString('utf8', 10, bodyEnd(bytes)) })
     }

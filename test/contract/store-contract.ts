@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
+import { ALL_KEYS, pagesIn, rangeOfPrefix, rowsUnder } from '../../core/key-ranges.ts'
 import { until, type Harness } from './harness.ts'
 
 /** A store that can be closed and reopened on the same data. */
@@ -193,7 +194,7 @@ export function storeContract(name: string, makeHarness: () => Promise<StoreHarn
       store.append(Array.from({ length: 3000 }, (_, i) => put(`n${String(i).padStart(4, '0')}`)))
       await committed()
       let seen = 0
-      for await (const [key, value] of store.range('n')) {
+      for await (const [key, value] of rowsUnder(store, 'n')) {
         assert.equal(Buffer.from(value).toString(), key)
         if (++seen === 1500) break
       }
@@ -298,6 +299,7 @@ async function text(store: Store, key: string): Promise<string | undefined> {
 
 async function keysOf(store: Store, prefix: string): Promise<string[]> {
   const keys: string[] = []
-  for await (const [key] of store.range(prefix)) keys.push(key)
+  const range = prefix === '' ? ALL_KEYS : rangeOfPrefix(prefix)
+  for await (const page of pagesIn(store, range)) keys.push(...page.map(([key]) => key))
   return keys
 }

@@ -4,7 +4,7 @@ import { cp, link, mkdtemp, readdir, readFile, rm, stat, truncate } from 'node:f
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { DamagedRange } from '../../core/ports/storage/store.ts'
-import { ALL_KEYS, includes, pagesIn } from '../../src/storage/integrity/key-ranges.ts'
+import { ALL_KEYS, includes, pagesIn } from '../../core/key-ranges.ts'
 import { DAMAGE_PREFIX, parseDamageKey, sparesSettings } from '../../src/storage/integrity/row-kinds.ts'
 import { LevelStore } from '../../src/storage/level-store.ts'
 import { allocate, BODY_AT, seal } from '../../src/storage/record-seal.ts'

@@ -5,6 +5,7 @@ import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { GrapevineError, type ErrorCode } from '../../core/errors.ts'
+import { ALL_KEYS, pagesIn, rowsUnder } from '../../core/key-ranges.ts'
 import { LevelStore } from '../../src/storage/level-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { put } from '../contract/store-contract.ts'
@@ -92,7 +93,7 @@ describe('LevelStore', function () {
       await polling({ intervalMs: 1 }).until(async () => (await sizeOfLog()) !== written)
       assert.deepEqual(commits, [1])
       const keys: string[] = []
-      for await (const [key] of store.range('')) keys.push(key)
+      for await (const page of pagesIn(store, ALL_KEYS)) keys.push(...page.map(([key]) => key))
       assert.deepEqual(keys, ['a'])
       // Everything is synced, so no further write follows, not even on close.
       const synced = await sizeOfLog()
@@ -143,7 +144,7 @@ describe('LevelStore', function () {
       await store.close()
       const again = await openLevelStore(dir)
       const keys: string[] = []
-      for await (const [key] of again.range('')) keys.push(key)
+      for await (const page of pagesIn(again, ALL_KEYS)) keys.push(...page.map(([key]) => key))
       await again.close()
       assert.deepEqual(keys, ['b', 'c'])
     })
@@ -284,7 +285,7 @@ async function linesOf(child: ChildProcess): Promise<string[]> {
 
 async function numbersOf(store: LevelStore, prefix: string): Promise<Set<number>> {
   const numbers = new Set<number>()
-  for await (const [key] of store.range(prefix)) numbers.add(Number(key.slice(prefix.length)))
+  for await (const [key] of rowsUnder(store, prefix)) numbers.add(Number(key.slice(prefix.length)))
   return numbers
 }
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import type { QueuedRecord, StoredSession } from '../../core/ports/storage/session-journal.ts'
 import type { StoreOperation } from '../../core/ports/storage/store.ts'
 import { queuedBytes } from '../../core/publication.ts'
+import { rowsUnder } from '../../core/key-ranges.ts'
 import { discardDamagedRows } from '../../src/storage/integrity/discard-damage.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 import { PAYLOADS_PREFIX } from '../../src/storage/payloads/payload-rows.ts'
@@ -29,7 +30,7 @@ class RecordingStore extends MemoryStore {
   async rows(pattern: RegExp): Promise<(readonly [string, Uint8Array])[]> {
     await this.flush()
     const rows = []
-    for await (const row of this.range('se')) if (pattern.test(row[0])) rows.push(row)
+    for await (const row of rowsUnder(this, 'se')) if (pattern.test(row[0])) rows.push(row)
     return rows
   }
 

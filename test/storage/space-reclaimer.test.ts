@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { StoreOperation } from '../../core/ports/storage/store.ts'
+import { ALL_KEYS, pagesIn } from '../../core/key-ranges.ts'
 import { LevelCompaction } from '../../src/storage/compaction/level-compaction.ts'
 import { SpaceReclaimer } from '../../src/storage/compaction/space-reclaimer.ts'
 import { LevelStore } from '../../src/storage/level-store.ts'
@@ -103,7 +104,7 @@ describe('releasing the disk space of deleted rows', function () {
     await clock.step()
     assert((await usedMib()) < 28)
     const stored: string[] = []
-    for await (const [key] of store.range('')) stored.push(key)
+    for await (const page of pagesIn(store, ALL_KEYS)) stored.push(...page.map(([key]) => key))
     assert.deepEqual(stored, keys.filter(isKept).sort())
   })
 

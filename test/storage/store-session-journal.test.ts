@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
+import { ALL_KEYS, pagesIn } from '../../core/key-ranges.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 import type { StoreSessionJournal } from '../../src/storage/store-session-journal.ts'
@@ -85,7 +86,7 @@ describe('StoreSessionJournal', function () {
     journal.deleteSession('a/b')
     await commit([{ type: 'put', key: 'other', value: Buffer.from('x') }])
     const keys: string[] = []
-    for await (const [key] of store.range('')) keys.push(key)
+    for await (const page of pagesIn(store, ALL_KEYS)) keys.push(...page.map(([key]) => key))
     assert.deepEqual(keys, ['other'])
   })
 

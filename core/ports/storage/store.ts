@@ -94,8 +94,6 @@ export interface Store {
   getSync(key: string): Uint8Array | undefined
   /** Like `get` for each key in order, but cheaper. */
   getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]>
-  /** Yields committed entries whose key starts with `prefix`, in key order, as of some moment after the call. */
-  range(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]>
   /**
    * Returns the first committed entries with `from` ≤ key < `to`, in key order, as of some moment after the call.
    * Returns at most `max` entries and may return fewer, but at least one if any exists.

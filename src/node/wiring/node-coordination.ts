@@ -8,6 +8,7 @@ import { EmbeddedCoordinationStore } from '../../../coordination/embedded/embedd
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { Random } from '../../../core/ports/random.ts'
 import type { Store, StoreOperation } from '../../../core/ports/storage/store.ts'
+import { rowsUnder } from '../../../core/key-ranges.ts'
 import { LevelStore } from '../../storage/level-store.ts'
 import { openSharedCoordination, type SharedCoordination } from './shared-coordination.ts'
 
@@ -72,7 +73,7 @@ async function forBatches(
   to: Store,
 ): Promise<void> {
   let batch: StoreOperation[] = []
-  for await (const [key, value] of from.range(PREFIX)) {
+  for await (const [key, value] of rowsUnder(from, PREFIX)) {
     if (key === LAST_KEY) continue
     batch.push(operationOf({ key, value }))
     if (batch.length < BATCH_MAX) continue

@@ -1,7 +1,7 @@
 /** The LevelDB operations behind `SpaceReclaimer`. */
 import { readdir, readFile, stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
-import { ALL_KEYS } from '../integrity/key-ranges.ts'
+import { ALL_KEYS } from '../../../core/key-ranges.ts'
 import type { LevelDatabase } from '../level-database.ts'
 import { Table } from '../salvage/level-table.ts'
 import type { SalvagingLevel } from '../salvage/salvaging-level.ts'

@@ -8,8 +8,7 @@ import type {
   WriteTrailer,
 } from '../../../core/ports/storage/store.ts'
 import { StoreWrapper } from '../commit-progress.ts'
-import { compareUtf8 } from '../memory-store.ts'
-import { ALL_KEYS, includes, overlaps, pagesIn, rangeOfKey, rangeOfPrefix } from './key-ranges.ts'
+import { ALL_KEYS, includes, overlaps, pagesIn, rangeOfKey, rangeOfPrefix } from '../../../core/key-ranges.ts'
 import { DAMAGE_PREFIX, damageRow, isDamaged, parseDamageKey } from './row-kinds.ts'
 
 export interface PendingDamage extends DamagedRange {
@@ -147,25 +146,6 @@ export class CheckedStore extends StoreWrapper implements Store {
       page => this.check(page),
       damage => overlaps(damage, { from, to }),
     )
-  }
-
-  override range(prefix: string): AsyncIterable<StorePage[number]> {
-    return this.isGuarding ? this.#guardedRange(prefix) : this.store.range(prefix)
-  }
-
-  /** After damage or a failure, the rest of the range is read in pages, which wait for the repair. */
-  async *#guardedRange(prefix: string): AsyncIterable<StorePage[number]> {
-    let last = ''
-    try {
-      for await (const row of this.store.range(prefix)) {
-        if (this.#pending.size > 0 || isDamaged(...row)) throw new Error('the store is damaged')
-        last = row[0]
-        yield row
-      }
-    } catch {
-      for await (const page of pagesIn(this, rangeOfPrefix(prefix)))
-        yield* page.filter(([key]) => compareUtf8(key, last) > 0)
-    }
   }
 
   async #read<T>(

@@ -3,7 +3,7 @@ import type { KeyRange, StoreOperation, StorePage } from '../../../core/ports/st
 import { bodyEnd } from '../record-seal.ts'
 import { replicatedPartsOf } from '../replication/replicated-keys.ts'
 import type { CheckedStore } from './checked-store.ts'
-import { pagesIn } from './key-ranges.ts'
+import { pagesIn } from '../../../core/key-ranges.ts'
 import { isDamaged } from './row-kinds.ts'
 
 export interface FetchedRows {

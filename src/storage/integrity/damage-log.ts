@@ -6,7 +6,7 @@ import { PAYLOADS_PREFIX } from '../payloads/payload-rows.ts'
 import { parseKey, SESSIONS_PREFIX, type SessionKey } from '../session-keys.ts'
 import { OUTBOX_PREFIX } from '../store-outbox-journal.ts'
 import { RETAINED_PREFIX } from '../store-retained-journal.ts'
-import { isSingleKey, overlaps, rangeOfPrefix } from './key-ranges.ts'
+import { isSingleKey, overlaps, rangeOfPrefix } from '../../../core/key-ranges.ts'
 
 /** Logs, names and counts the outcomes of one store's damage. */
 export class DamageLog {

@@ -3,7 +3,7 @@ import { payloadKey, PAYLOADS_PREFIX } from '../payloads/payload-rows.ts'
 import { corrupt, DamagedRecordError } from '../record-seal.ts'
 import { SESSIONS_PREFIX } from '../session-keys.ts'
 import { SessionLoader, type LoadedSession, type ResolveReference } from '../session-loader.ts'
-import { ALL_KEYS, pagesIn } from './key-ranges.ts'
+import { ALL_KEYS, pagesIn } from '../../../core/key-ranges.ts'
 import { isDamaged } from './row-kinds.ts'
 
 /**

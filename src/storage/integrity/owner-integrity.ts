@@ -19,7 +19,7 @@ import {
   PAGE_ROWS,
   rangeOfKey,
   rangeOfPrefix,
-} from './key-ranges.ts'
+} from '../../../core/key-ranges.ts'
 import { EPOCH_KEY, isDamaged } from './row-kinds.ts'
 import { Scrubber, type ScrubContext, type ScrubSettings } from './scrubber.ts'
 import type { RecoverRow } from '../journal-writer.ts'

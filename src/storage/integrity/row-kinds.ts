@@ -1,7 +1,7 @@
 /** What the verification needs to know about each kind of row. */
 import type { DamagedRange, StoreOperation } from '../../../core/ports/storage/store.ts'
 import { hasValidChecksum } from '../record-seal.ts'
-import { ALL_KEYS, overlaps } from './key-ranges.ts'
+import { ALL_KEYS, overlaps } from '../../../core/key-ranges.ts'
 
 /** The rows with a record checksum (record-seal.ts). Only the checksums of LevelDB's files cover the others. */
 const SEALED = /^(?:session\/|outbox\/|retained|seen|sequence\/|coordination\/epoch)/

@@ -20,7 +20,7 @@ import {
   pagesIn,
   rangeOfKey,
   rangeOfPrefix,
-} from './key-ranges.ts'
+} from '../../../core/key-ranges.ts'
 import { isDamaged } from './row-kinds.ts'
 import { RETAINED_PREFIX } from '../store-retained-journal.ts'
 

@@ -1,7 +1,7 @@
 import type { Store, StoreFiles, StoreOperation } from '../../../core/ports/storage/store.ts'
 import { StoreWrapper } from '../commit-progress.ts'
 import { positionOf, releasedPositionOf } from './replica.ts'
-import { ALL_KEYS, pagesIn } from '../integrity/key-ranges.ts'
+import { ALL_KEYS, pagesIn } from '../../../core/key-ranges.ts'
 
 /**
  * Lets a broker load a replica that its host still has open. It uses a clone of the replica until the promotion, and then the replica.

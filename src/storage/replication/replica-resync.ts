@@ -1,5 +1,5 @@
 import type { Store, StoreOperation, StorePage } from '../../../core/ports/storage/store.ts'
-import { compareUtf8 } from '../memory-store.ts'
+import { compareUtf8 } from '../../../core/key-ranges.ts'
 import { fingerprint, readReplicated } from './replicated-keys.ts'
 import type { IndexRow } from './replication-frames.ts'
 

@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib'
 import { crc32c } from '@node-rs/crc32'
 import type { KeyRange, Store, StoreOperation, StorePage } from '../../../core/ports/storage/store.ts'
 import { pagesOf } from '../pages.ts'
-import { intersection, rangeOfPrefix } from '../integrity/key-ranges.ts'
+import { intersection, rangeOfPrefix } from '../../../core/key-ranges.ts'
 
 /**
  * The replicated key prefixes: sessions, queues, shared payloads, outboxes, deduplication ids, the saved `Timeline` and the `EpochMark`.

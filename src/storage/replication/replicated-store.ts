@@ -166,16 +166,6 @@ export class ReplicatedStore extends SequencedStore implements Store {
     return values
   }
 
-  async *range(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]> {
-    let isCommitted = !isReplicated(prefix)
-    for await (const entry of this.#store.range(prefix)) {
-      // The range is a snapshot taken before the first entry, so waiting once is enough.
-      if (!isCommitted) await this.progress.reach(this.#store.committed)
-      isCommitted = true
-      yield entry
-    }
-  }
-
   async page(from: string, to: string, max: number): Promise<StorePage> {
     const entries = await this.#store.page(from, to, max)
     if (isReplicated(from)) await this.progress.reach(this.#store.committed)

@@ -9,7 +9,7 @@ import { open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises
 import { join } from 'node:path'
 import { systemErrorCode } from '../../../core/errors.ts'
 import type { DamagedRange, FileDamage, KeyRange } from '../../../core/ports/storage/store.ts'
-import { overlaps } from '../integrity/key-ranges.ts'
+import { overlaps } from '../../../core/key-ranges.ts'
 import { checkLog, parseLog, type LogEnd } from '../level-log.ts'
 import { Manifest, type TableFile } from './level-manifest.ts'
 import { Table } from './level-table.ts'

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import type { DamagedRange } from '../../../core/ports/storage/store.ts'
-import { ALL_KEYS, rangeOfKey } from '../integrity/key-ranges.ts'
+import { ALL_KEYS, rangeOfKey } from '../../../core/key-ranges.ts'
 import { isDamaged } from '../integrity/row-kinds.ts'
 import { BLOCK_BYTES, HEADER_BYTES, isTorn, recordEnd, types } from '../level-log.ts'
 import { LevelReader, parses } from './level-bytes.ts'

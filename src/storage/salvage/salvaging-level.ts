@@ -11,7 +11,7 @@ import { damageRow } from '../integrity/row-kinds.ts'
 import { assertUnlocked, corrupt, openLevel, unwritable, type LevelDatabase } from '../level-database.ts'
 import { LevelPageThread } from '../level-page-thread.ts'
 import { LevelFiles } from './level-files.ts'
-import { ALL_KEYS } from '../integrity/key-ranges.ts'
+import { ALL_KEYS } from '../../../core/key-ranges.ts'
 import { Table } from './level-table.ts'
 import { rowsOf } from './salvage-table.ts'
 

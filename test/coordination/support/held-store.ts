@@ -56,13 +56,6 @@ export class HeldStore implements Store {
     return Promise.all(keys.map(async key => this.get(key)))
   }
 
-  async *range(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]> {
-    await Promise.resolve()
-    for (const key of [...this.content.keys()].sort()) {
-      if (key.startsWith(prefix)) yield [key, this.content.get(key) as Uint8Array]
-    }
-  }
-
   async page(from: string, to: string, max: number): Promise<StorePage> {
     const found = [...this.content].filter(([key]) => key >= from && key < to)
     return found.sort(([a], [b]) => (a < b ? -1 : 1)).slice(0, max)

@@ -5,6 +5,7 @@ import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { CrashDisk, openingIds } from '../../../sim/world/crash-disk.ts'
 import { ProcessClock } from '../../../sim/world/process-clock.ts'
 import type { InSyncRecord, NamedReplica } from '../../../core/ports/replication/in-sync-record.ts'
+import { rowsUnder } from '../../../core/key-ranges.ts'
 import { isReplicated } from '../../../src/storage/replication/replicated-keys.ts'
 import { ReplicatedStore } from '../../../src/storage/replication/replicated-store.ts'
 import {
@@ -143,7 +144,8 @@ export class ReplicationLab {
 
   /** Reads through the owner's replicated store, as its journals do. */
   async read(key: string): Promise<string | undefined> {
-    for await (const [found, value] of this.#owner.store.range(key)) if (found === key) return text(value)
+    for await (const [found, value] of rowsUnder(this.#owner.store, key))
+      if (found === key) return text(value)
     return undefined
   }
 

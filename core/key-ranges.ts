@@ -1,5 +1,4 @@
-import type { KeyRange, Store, StorePage } from '../../../core/ports/storage/store.ts'
-import { compareUtf8 } from '../memory-store.ts'
+import type { KeyRange, Store, StorePage } from './ports/storage/store.ts'
 
 /** Every key begins with an ASCII character. */
 export const ALL_KEYS: KeyRange = { from: '\0', to: '\x7f' }
@@ -51,4 +50,28 @@ export async function* pagesIn(
     if (compareUtf8(last[0], from) < 0) return
     from = `${last[0]}\0`
   }
+}
+
+/** Like `pagesIn`, one row at a time, for the keys with an ASCII prefix. */
+export async function* rowsUnder(
+  store: Pick<Store, 'page'>,
+  prefix: string,
+): AsyncGenerator<StorePage[number]> {
+  for await (const page of pagesIn(store, rangeOfPrefix(prefix))) yield* page
+}
+
+/** Orders strings as their UTF-8 bytes are ordered, which differs from UTF-16 order above U+FFFF. */
+export function compareUtf8(a: string, b: string): number {
+  const length = Math.min(a.length, b.length)
+  for (let i = 0; i < length; i++) {
+    const left = a.charCodeAt(i)
+    const right = b.charCodeAt(i)
+    if (left !== right) return rank(left) - rank(right)
+  }
+  return a.length - b.length
+}
+
+/** Moves surrogates, which stand for U+10000 and above, behind every other code unit. */
+function rank(codeUnit: number): number {
+  return codeUnit >= 0xd800 && codeUnit <= 0xdfff ? codeUnit + 0x10000 : codeUnit
 }
