@@ -93,6 +93,18 @@ export function unseal(key: string, record: Uint8Array, kind: Kind, bodyBytesMin
   return bytes
 }
 
+/** Returns a sealed record with a copy of `body`. */
+export function sealBody(key: string, kind: Kind, body: Uint8Array): Buffer {
+  const bytes = allocate(kind, body.length)
+  bytes.set(body, BODY_AT)
+  return seal(key, bytes)
+}
+
+/** Like `unseal`, but returns a view of the body. */
+export function unsealBody(key: string, record: Uint8Array, kind: Kind): Buffer {
+  return unseal(key, record, kind, 0).subarray(BODY_AT, bodyEnd(record))
+}
+
 /** True if the record is sealed and undamaged, whatever its kind and version. */
 export function hasValidChecksum(key: string, record: Uint8Array): boolean {
   const end = bodyEnd(record)

@@ -8,7 +8,7 @@
 import type { RetainedEntry, RetainedState } from '../../core/ports/retained.ts'
 import { isAbsent, payloadBytesOf, tombstoneOf, withoutPayload } from '../../core/retained/retained-entry.ts'
 import { qosOf, writeText } from './publication-codec.ts'
-import { allocate, BODY_AT, bodyEnd, seal, unseal } from './record-seal.ts'
+import { allocate, BODY_AT, bodyEnd, seal, unseal, sealBody } from './record-seal.ts'
 
 /** A stored entry, or the topic of a removed one. */
 export type RetainedChange = RetainedEntry | string
@@ -46,9 +46,7 @@ export function encodeSegment(key: string, changes: readonly RetainedChange[]): 
   const body = Buffer.allocUnsafe(changes.reduce((sum, change) => sum + changeBytesMax(change), 0))
   let length = 0
   for (const change of changes) length = writeChange(body, length, change)
-  const bytes = allocate('retained checkpoint', length)
-  body.copy(bytes, BODY_AT, 0, length)
-  return seal(key, bytes)
+  return sealBody(key, 'retained checkpoint', body.subarray(0, length))
 }
 
 export function changeBytesMax(change: RetainedChange): number {

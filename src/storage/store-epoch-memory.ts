@@ -3,7 +3,7 @@ import { partialFormat } from '../../core/json-format.ts'
 import type { EpochMark, EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Store } from '../../core/ports/storage/store.ts'
-import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
+import { corrupt, sealBody, unsealBody } from './record-seal.ts'
 
 const KEY = 'coordination/epoch'
 /** First byte of a record from an early build, which wrote plain JSON without the checksummed envelope. */
@@ -27,7 +27,7 @@ export class StoreEpochMemory implements EpochMemory {
   async load(): Promise<EpochMark | undefined> {
     const value = await this.#store.get(KEY)
     if (value === undefined) return undefined
-    const mark = parse(value[0] === UNSEALED ? value : bodyOf(value))
+    const mark = parse(value[0] === UNSEALED ? value : unsealBody(KEY, value, 'coordination mark'))
     const { epoch, revision, lastClaim, claimedEpoch, owners, title, resizeNumber } = mark
     const counts = [
       epoch,
@@ -55,10 +55,8 @@ export class StoreEpochMemory implements EpochMemory {
 
   save(mark: EpochMark): void {
     const body = new TextEncoder().encode(JSON.stringify(markFormat.toJson(mark)))
-    const bytes = allocate('coordination mark', body.length)
-    bytes.set(body, BODY_AT)
     try {
-      this.#store.append([{ type: 'put', key: KEY, value: seal(KEY, bytes) }])
+      this.#store.append([{ type: 'put', key: KEY, value: sealBody(KEY, 'coordination mark', body) }])
     } catch (error) {
       // Safe to ignore: a failed store already stops acknowledgements, and `EpochMemory.load` may return an earlier value anyway.
       this.#logger.debug('could not store the coordination epoch', {
@@ -80,11 +78,6 @@ function isOwnerClaims(value: unknown): boolean {
         item.length === 2,
     )
   )
-}
-
-function bodyOf(value: Uint8Array): Uint8Array {
-  const bytes = unseal(KEY, value, 'coordination mark', 0)
-  return bytes.subarray(BODY_AT, bodyEnd(bytes))
 }
 
 function parse(json: Uint8Array): Partial<EpochMark> {

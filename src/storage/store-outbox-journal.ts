@@ -2,7 +2,7 @@ import type { NodeId } from '../../core/ids.ts'
 import type { OutboxJournal, OutboxRecord } from '../../core/ports/storage/outbox-journal.ts'
 import { pagesIn, rowsUnder } from '../../core/key-ranges.ts'
 import type { JournalWriter } from './journal-writer.ts'
-import { writeText } from './publication-codec.ts'
+import { writeText, readText } from './publication-codec.ts'
 import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
 
 /*
@@ -62,21 +62,16 @@ function decode(key: string, value: Uint8Array): { nodeId: NodeId; record: Outbo
   if (nodeId === undefined) throw corrupt(key, 'its key is malformed')
   const bytes = unseal(key, value, 'outbox message', EXPIRY_BYTES + LENGTH_BYTES)
   const expiresAtMs = bytes.readDoubleBE(BODY_AT)
-  let at = BODY_AT + EXPIRY_BYTES
-  let publisher = ''
-  if (bytes.readUInt8(0) >= FIRST_WITH_PUBLISHER) {
-    const end = at + LENGTH_BYTES + bytes.readUInt16BE(at)
-    if (end > bodyEnd(bytes)) throw corrupt(key, 'it is truncated')
-    publisher = bytes.toString('utf8', at + LENGTH_BYTES, end)
-    at = end
-  }
+  const publisherAt = BODY_AT + EXPIRY_BYTES
+  const hasPublisher = bytes.readUInt8(0) >= FIRST_WITH_PUBLISHER
+  const [publisher, frameAt] = hasPublisher ? readText(key, bytes, publisherAt) : ['', publisherAt]
   return {
     nodeId,
     record: {
       position: Number(position),
       expiresAtMs: expiresAtMs === 0 ? undefined : expiresAtMs,
       publisher,
-      frame: bytes.subarray(at, bodyEnd(bytes)),
+      frame: bytes.subarray(frameAt, bodyEnd(bytes)),
     },
   }
 }

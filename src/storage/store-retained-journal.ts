@@ -13,7 +13,7 @@ import {
   readPublication,
   writePublication,
 } from './publication-codec.ts'
-import { allocate, BODY_AT, bodyEnd, corrupt, isKind, seal, unseal } from './record-seal.ts'
+import { allocate, corrupt, isKind, seal, unseal, sealBody, unsealBody } from './record-seal.ts'
 import { HEAD_KEY, type RetainedCheckpoint } from './retained-checkpoint.ts'
 import type { StoreOperation } from '../../core/ports/storage/store.ts'
 
@@ -112,8 +112,7 @@ export class StoreRetainedJournal implements RetainedJournal {
   async loadCoverage(): Promise<RetainedCoverage | undefined> {
     const value = await this.#writer.reader.get(COVERAGE_KEY)
     if (value === undefined) return undefined
-    const bytes = unseal(COVERAGE_KEY, value, 'retained coverage', 0)
-    const coverage = decodeCoverage(bytes.subarray(BODY_AT, bodyEnd(bytes)))
+    const coverage = decodeCoverage(unsealBody(COVERAGE_KEY, value, 'retained coverage'))
     if (coverage === undefined) throw corrupt(COVERAGE_KEY, 'its periods are inconsistent')
     return coverage
   }
@@ -128,10 +127,8 @@ export function retainedLossWrites(): StoreOperation[] {
 }
 
 function coverageRow(coverage: RetainedCoverage): StoreOperation {
-  const body = encodeCoverage(coverage)
-  const bytes = allocate('retained coverage', body.length)
-  bytes.set(body, BODY_AT)
-  return { type: 'put', key: COVERAGE_KEY, value: seal(COVERAGE_KEY, bytes) }
+  const value = sealBody(COVERAGE_KEY, 'retained coverage', encodeCoverage(coverage))
+  return { type: 'put', key: COVERAGE_KEY, value }
 }
 
 function readEntry(key: string, value: Uint8Array): RetainedEntry {

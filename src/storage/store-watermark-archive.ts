@@ -7,7 +7,7 @@ import type { WatermarkArchive, WatermarkRecord } from '../../core/ports/storage
 import type { MessageId } from '../../core/publication.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { pagesOf } from './pages.ts'
-import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
+import { corrupt, unseal, sealBody, unsealBody } from './record-seal.ts'
 
 /*
  * Keys. Older releases replicate every key that begins with `seen`, and otherwise ignore these.
@@ -169,13 +169,11 @@ function encode(key: string, { watermarks = [], beyond = [], gaps = [] }: Waterm
   body.uint32(gaps.length)
   for (const { from, incarnation, above, upTo } of gaps)
     body.text(from).double(incarnation).double(above).double(upTo)
-  const row = allocate('watermark list', body.length)
-  row.set(body.bytes(), BODY_AT)
-  return seal(key, row)
+  return sealBody(key, 'watermark list', body.bytes())
 }
 
 function decode(key: string, row: Uint8Array): Required<WatermarkRecord> {
-  const body = new ByteReader(unseal(key, row, 'watermark list', 0).subarray(BODY_AT, bodyEnd(row)))
+  const body = new ByteReader(unsealBody(key, row, 'watermark list'))
   const list = <T>(read: () => T): T[] => body.list(read, body.uint32())
   const id = (): MessageId => ({ incarnation: body.double(), number: body.double() })
   const record = body.readAll(() => ({

@@ -1,4 +1,4 @@
-import { allocate, BODY_AT, bodyEnd, seal, unseal } from '../record-seal.ts'
+import { sealBody, unsealBody } from '../record-seal.ts'
 
 /**
  * The key of a shared payload is this prefix and its digest, and the record's body is the payload. Older releases replicate every key that
@@ -23,14 +23,12 @@ export function payloadKey({ digest }: PayloadReference): string {
 }
 
 export function encodePayload(key: string, payload: Uint8Array): Uint8Array {
-  const row = allocate('shared payload', payload.length)
-  row.set(payload, BODY_AT)
-  return seal(key, row)
+  return sealBody(key, 'shared payload', payload)
 }
 
 /** Returns a view into `row`. Throws STORE_CORRUPT. */
 export function decodePayload(key: string, row: Uint8Array): Uint8Array {
-  return unseal(key, row, 'shared payload', 0).subarray(BODY_AT, bodyEnd(row))
+  return unsealBody(key, row, 'shared payload')
 }
 
 export function encodeReference({ digest, length, propertyBytes = 0 }: PayloadReference): Uint8Array {

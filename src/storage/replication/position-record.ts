@@ -1,7 +1,7 @@
 import type { Incarnation } from '../../../core/ids.ts'
 import type { Store, StoreOperation } from '../../../core/ports/storage/store.ts'
 import type { DiskPosition, HistoryGap } from '../../../core/store-position.ts'
-import { allocate, BODY_AT, bodyEnd, hasValidChecksum, seal } from '../record-seal.ts'
+import { BODY_AT, bodyEnd, hasValidChecksum, sealBody } from '../record-seal.ts'
 import type { ChangeLog } from './change-log.ts'
 
 const KEY = 'disk-position'
@@ -76,8 +76,6 @@ export class PositionRecord {
     if (!this.#isChanged) return undefined
     this.#isChanged = false
     const body = Buffer.from(JSON.stringify(this.#stored))
-    const bytes = allocate('disk position', body.length)
-    bytes.set(body, BODY_AT)
-    return { type: 'put', key: KEY, value: seal(KEY, bytes) }
+    return { type: 'put', key: KEY, value: sealBody(KEY, 'disk position', body) }
   }
 }
