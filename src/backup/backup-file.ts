@@ -16,6 +16,8 @@ import { createGunzip } from 'node:zlib'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import { isNodeId, type NodeId, type DataDirIdentity } from '../../core/ids.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
+import { ByteReader } from '../../core/byte-reader.ts'
+import { ByteWriter } from '../../core/byte-writer.ts'
 
 export interface BackupHeader extends DataDirIdentity {
   /** The member id of each worker: its configured id, with a suffix if the worker once rejoined before its failover had finished. */
@@ -36,43 +38,29 @@ export function encodeHeader(header: BackupHeader): Buffer {
   return Buffer.concat([Buffer.from(FIRST_LINE), encodeFrame(JSON.stringify(header))])
 }
 
-export function encodeFrame(text: string): Buffer {
-  const length = Buffer.alloc(LENGTH_BYTES)
-  length.writeUInt32BE(Buffer.byteLength(text))
-  return Buffer.concat([length, Buffer.from(text)])
+export function encodeFrame(text: string): Uint8Array {
+  return new ByteWriter().text(text, LENGTH_BYTES).bytes()
 }
 
 export async function* encodeSection(
   pages: AsyncIterable<StorePage> | Iterable<StorePage>,
-): AsyncGenerator<Buffer> {
+): AsyncGenerator<Uint8Array> {
   for await (const page of pages) if (page.length > 0) yield encodeRows(page)
   yield END_OF_SECTION
 }
 
-function encodeRows(rows: StorePage): Buffer {
+function encodeRows(rows: StorePage): Uint8Array {
   let length = 0
   for (const [key, value] of rows) length += 2 * LENGTH_BYTES + Buffer.byteLength(key) + value.length
-  const frame = Buffer.allocUnsafe(LENGTH_BYTES + length)
-  let at = frame.writeUInt32BE(length)
-  for (const [key, value] of rows) {
-    const keyBytes = frame.write(key, at + LENGTH_BYTES)
-    at = frame.writeUInt32BE(value.length, frame.writeUInt32BE(keyBytes, at) + keyBytes)
-    frame.set(value, at)
-    at += value.length
-  }
-  return frame
+  const frame = new ByteWriter(LENGTH_BYTES + length).uint32(length)
+  for (const [key, value] of rows) frame.text(key, LENGTH_BYTES).uint32(value.length).raw(value)
+  return frame.bytes()
 }
 
 function decodeRows(frame: Buffer): StorePage {
-  const rows: [string, Uint8Array][] = []
-  let at = 0
-  const field = (): Buffer => {
-    const start = at + LENGTH_BYTES
-    at = start > frame.length ? Infinity : start + frame.readUInt32BE(at)
-    if (at > frame.length) throw new Error('a row is malformed')
-    return frame.subarray(start, at)
-  }
-  while (at < frame.length) rows.push([field().toString(), field()])
+  const readRow = (reader: ByteReader) => [reader.text(LENGTH_BYTES), reader.raw(reader.uint32())] as const
+  const rows = new ByteReader(frame).readAll(reader => reader.list(readRow))
+  if (rows === undefined) throw new Error('a row is malformed')
   return rows
 }
 

@@ -129,7 +129,7 @@ export class NodeBackup {
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
   }
 
-  async *#encode(settings: StorePage, snapshots: readonly WorkerSnapshot[]): AsyncGenerator<Buffer> {
+  async *#encode(settings: StorePage, snapshots: readonly WorkerSnapshot[]): AsyncGenerator<Uint8Array> {
     const { config, clock } = this.#context
     yield encodeHeader({
       cluster: config.node.cluster,

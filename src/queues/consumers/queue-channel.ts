@@ -9,6 +9,7 @@ import type { Clock } from '../../../core/ports/clock.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
 import type { QueueFrame, QueueLinks } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
+import { ByteReader, malformed } from '../../../core/byte-reader.ts'
 import type { SessionChannel } from '../../../coordination/transfer/session-channel.ts'
 
 const QUEUE_BYTE = 0x51
@@ -107,16 +108,11 @@ function headOf({ publication: { payload: _, properties, ...rest }, ...frame }: 
 /** Decodes the messages of a frame, given without its leading byte. Returns undefined if they are malformed. */
 function decodeAll(bytes: Uint8Array): readonly QueueFrame[] | undefined {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  const frames: QueueFrame[] = []
-  for (let at = 0; at < buffer.length;) {
-    if (at + 2 * LENGTH_BYTES > buffer.length) return undefined
-    const end = at + LENGTH_BYTES + buffer.readUInt32BE(at)
-    const frame = end > buffer.length ? undefined : decode(buffer.subarray(at + LENGTH_BYTES, end))
-    if (frame === undefined) return undefined
-    frames.push(frame)
-    at = end
-  }
-  return frames
+  return new ByteReader(buffer).readAll(reader => reader.list(readMessage))
+}
+
+function readMessage(reader: ByteReader): QueueFrame {
+  return decode(reader.raw(reader.uint32()) as Buffer) ?? malformed()
 }
 
 function decode(buffer: Buffer): QueueFrame | undefined {
