@@ -67,3 +67,9 @@ export function systemErrorCode(error: unknown): string | undefined {
 export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
+
+/** For the `catch` of a file operation: returns undefined if the file does not exist, and rethrows any other error. */
+export function ignoreMissing(error: unknown): undefined {
+  if (systemErrorCode(error) !== 'ENOENT') throw error
+  return undefined
+}

@@ -1,6 +1,7 @@
 import { constants, copyFile, link, mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { nextFileNumber } from './level-log-check.ts'
+import { parseLog } from './level-log.ts'
+import { Manifest } from './salvage/level-manifest.ts'
 
 /**
  * Clones a LevelDB that another process has open into a new directory on the same file system. Table files never change, so they are
@@ -11,7 +12,7 @@ export async function cloneLevel(from: string, to: string): Promise<void> {
   const manifestFile = current.trimEnd()
   const manifest = await readFile(join(from, manifestFile))
   // A running compaction's tables have numbers that the clone will reuse. Through a link, the clone would overwrite them.
-  const firstUnused = nextFileNumber(manifest)
+  const firstUnused = new Manifest(parseLog(manifest).writes).nextFile
   await mkdir(to, { recursive: true })
   for (const file of await readdir(from)) {
     const isTable = file.endsWith('.ldb') && Number.parseInt(file, 10) < firstUnused

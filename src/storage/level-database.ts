@@ -13,8 +13,11 @@ import { WRITE_BUFFER_BYTES } from './write-buffer.ts'
  */
 const LEVEL_FILE = /^(MANIFEST-(?!000001$)\d+|\d+\.(ldb|sst|log))$/
 
-/** Keys are UTF-8, values bytes. */
-export type LevelDatabase = Level<string, Uint8Array>
+/** Keys are UTF-8, values bytes. The types of `level` omit these methods, which only its Node.js implementation has. */
+export type LevelDatabase = Level<string, Uint8Array> & {
+  compactRange(from: string, to: string): Promise<void>
+  getProperty(name: string): string
+}
 
 /** True if this thread opens databases in multithreading mode, which lets worker threads that also use that mode share them. */
 export const isSharedWithThreads = isMainThread
@@ -36,7 +39,7 @@ export async function openLevel(dir: string, writeBufferBytes = WRITE_BUFFER_BYT
     valueEncoding: 'view',
     multithreading: isSharedWithThreads,
     writeBufferSize: writeBufferBytes,
-  })
+  }) as LevelDatabase
   opened.set(dir, database)
   database.once('closed', () => opened.delete(dir))
   try {
@@ -80,7 +83,7 @@ export async function lastOpening(dir: string): Promise<string | undefined> {
 
 /** Implements `Store.page`. Another thread evaluates this function's source text, so it must not refer to module scope. */
 export async function readPage(
-  database: LevelDatabase,
+  database: Level<string, Uint8Array>,
   from: string,
   to: string,
   max: number,

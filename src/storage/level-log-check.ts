@@ -63,11 +63,6 @@ export async function hasTornLog(dir: string): Promise<boolean> {
   return (await readLog(dir, newest).catch(() => undefined))?.brokenAt !== undefined
 }
 
-/** Returns the lowest number that a database which opens with this manifest may give to a new file. */
-export function nextFileNumber(manifest: Buffer): number {
-  return new Manifest(parseLog(manifest).writes).nextFile
-}
-
 function damaged(file: string, offset: number): string {
   return `its file ${file} has invalid data from byte ${offset} on`
 }

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { resolve } from 'node:path'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type {
   Store,
   StoreOpenings,
@@ -12,7 +12,7 @@ import type {
 import { SequencedStore } from './commit-progress.ts'
 import { LevelCompaction } from './compaction/level-compaction.ts'
 import { SpaceReclaimer, type ReclaimOptions } from './compaction/space-reclaimer.ts'
-import { isCorruption, lastOpening, levelReadError, readPage, type LevelDatabase } from './level-database.ts'
+import { isCorruption, lastOpening, levelReadError, readPage } from './level-database.ts'
 import { SalvagingLevel, type SalvageOptions } from './salvage/salvaging-level.ts'
 import { WriteCoalescer } from './write-coalescer.ts'
 
@@ -84,9 +84,7 @@ export class LevelStore extends SequencedStore implements Store {
   readonly openings: StoreOpenings
   readonly files: SalvagingLevel
   readonly #dir: string
-  readonly #mode: SyncMode
-  readonly #syncIntervalMs: number
-  readonly #clock: Clock
+  readonly #options: LevelStoreOptions
   readonly #coalescer = new WriteCoalescer()
   #gathering: Group | undefined
   readonly #trailers: WriteTrailer[] = []
@@ -102,18 +100,12 @@ export class LevelStore extends SequencedStore implements Store {
   #reclaimer: SpaceReclaimer | undefined
   #closed: Promise<void> | undefined
 
-  private constructor(
-    files: SalvagingLevel,
-    openings: StoreOpenings,
-    { dir, sync, syncIntervalMs, clock }: LevelStoreOptions,
-  ) {
+  private constructor(files: SalvagingLevel, openings: StoreOpenings, options: LevelStoreOptions) {
     super()
     this.openings = openings
     this.files = files
-    this.#dir = resolve(dir)
-    this.#mode = sync
-    this.#syncIntervalMs = syncIntervalMs
-    this.#clock = clock
+    this.#dir = resolve(options.dir)
+    this.#options = options
   }
 
   /** Opens or creates the store. Throws `GrapevineError` DATA_DIR_LOCKED, DATA_DIR_UNWRITABLE or STORE_CORRUPT. */
@@ -122,18 +114,15 @@ export class LevelStore extends SequencedStore implements Store {
     const previous = await lastOpening(dir)
     const files = await SalvagingLevel.open(dir, options)
     const current = (await lastOpening(dir)) ?? randomUUID()
-    const store = new LevelStore(
-      files,
-      { previous: files.isAltered ? undefined : previous, current },
-      options,
-    )
+    const openings = { previous: files.isAltered ? undefined : previous, current }
+    const store = new LevelStore(files, openings, options)
     if (options.reclaim !== undefined) store.#startReclaiming(options.reclaim)
     return store
   }
 
   #startReclaiming({ logger, ...options }: ReclaimOptions): void {
     this.#reclaimer = new SpaceReclaimer({
-      clock: this.#clock,
+      clock: this.#options.clock,
       logger: logger.child({ dir: this.#dir }),
       ...options,
       store: new LevelCompaction(this.#dir, this.files, keys => this.#writeMarkers(keys)),
@@ -147,10 +136,6 @@ export class LevelStore extends SequencedStore implements Store {
     this.progress.assertOpen()
     const operations = keys.map((key): StoreOperation => ({ type: 'del', key }))
     await this.#write(operations, true).catch((error: unknown) => this.#retryOrFail(error, operations, true))
-  }
-
-  get #database(): LevelDatabase {
-    return this.files.database
   }
 
   addWriteTrailer(trailer: WriteTrailer): void {
@@ -170,7 +155,7 @@ export class LevelStore extends SequencedStore implements Store {
     const group: Group = { operations: [], upTo: this.progress.appended }
     this.#gathering = group
     // Deferred, so that all batches appended in this event-loop turn form one write.
-    if (!this.#isWriting) this.#clock.defer(() => void this.#writeGroups(), 'flush')
+    if (!this.#isWriting) this.#options.clock.defer(() => void this.#writeGroups(), 'flush')
     return group
   }
 
@@ -186,14 +171,14 @@ export class LevelStore extends SequencedStore implements Store {
       if (group.operations.length > 0)
         for (const trailer of this.#trailers) operations.push(...trailer(group.upTo, operations))
       if (operations.length > 0 || this.#isSyncDue) {
-        const sync = this.#mode === 'always' || this.#isSyncDue
+        const sync = this.#options.sync === 'always' || this.#isSyncDue
         if (sync) this.#cancelSync()
         try {
           await (this.#lastWrite = this.#write(operations, sync))
         } catch (error) {
           if (!(await (this.#lastWrite = this.#retryOrFail(error, operations, sync)))) break
         }
-        if (!sync && this.#mode === 'batch') this.#startSyncTimer()
+        if (!sync && this.#options.sync === 'batch') this.#startSyncTimer()
       }
       if (group.upTo > this.progress.committed) this.progress.commit(group.upTo)
     }
@@ -217,13 +202,13 @@ export class LevelStore extends SequencedStore implements Store {
     while (this.files.reopened !== undefined) await this.files.reopened
     const [first] = operations
     // LevelDB fsyncs only as part of a write, and `level` skips an empty batch, so an empty group needs a dummy operation.
-    if (first === undefined) return this.#database.del(SYNC_KEY, { sync })
+    if (first === undefined) return this.files.database.del(SYNC_KEY, { sync })
     if (operations.length === 1 && first.type === 'put')
-      return this.#database.put(first.key, first.value, sync ? SYNC_PUT : PUT)
+      return this.files.database.put(first.key, first.value, sync ? SYNC_PUT : PUT)
     // A chained batch costs less per row, but keeps a native copy of its rows until a major garbage collection.
     if (valueBytesOf(operations) > operations.length * CHAINED_ROW_BYTES_MAX)
-      return this.#database.batch(operations, { sync })
-    const batch = this.#database.batch()
+      return this.files.database.batch(operations, { sync })
+    const batch = this.files.database.batch()
     for (const operation of operations) {
       if (operation.type === 'put') batch.put(operation.key, operation.value)
       else batch.del(operation.key)
@@ -239,7 +224,7 @@ export class LevelStore extends SequencedStore implements Store {
   }
 
   #startSyncTimer(): void {
-    this.#syncTimer ??= this.#clock.schedule(this.#syncIntervalMs, () => {
+    this.#syncTimer ??= this.#options.clock.schedule(this.#options.syncIntervalMs, () => {
       this.#isSyncDue = true
       void this.#sync()
     })
@@ -273,7 +258,7 @@ export class LevelStore extends SequencedStore implements Store {
   async get(key: string): Promise<Uint8Array | undefined> {
     this.progress.assertOpen()
     try {
-      return await this.#database.get(key)
+      return await this.files.database.get(key)
     } catch (error) {
       throw levelReadError(this.#dir, error)
     }
@@ -282,7 +267,7 @@ export class LevelStore extends SequencedStore implements Store {
   getSync(key: string): Uint8Array | undefined {
     this.progress.assertOpen()
     try {
-      return this.#database.getSync(key)
+      return this.files.database.getSync(key)
     } catch (error) {
       throw levelReadError(this.#dir, error)
     }
@@ -291,7 +276,7 @@ export class LevelStore extends SequencedStore implements Store {
   async getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
     this.progress.assertOpen()
     try {
-      return await this.#database.getMany([...keys])
+      return await this.files.database.getMany([...keys])
     } catch (error) {
       throw levelReadError(this.#dir, error)
     }
@@ -302,7 +287,7 @@ export class LevelStore extends SequencedStore implements Store {
     try {
       const page = await (max >= SCAN_PAGE_ROWS
         ? this.files.pageThread.read([from, to, max], this.committed)
-        : readPage(this.#database, from, to, max))
+        : readPage(this.files.database, from, to, max))
       this.rowsRead += page.length
       return page
     } catch (error) {
@@ -323,7 +308,7 @@ export class LevelStore extends SequencedStore implements Store {
     this.#pauses.add(pause)
     await this.#lastWrite?.catch(() => undefined)
     await this.files.reopened
-    const iterator = this.#database.iterator({ highWaterMarkBytes: READ_AHEAD_BYTES, fillCache: false })
+    const iterator = this.files.database.iterator({ highWaterMarkBytes: READ_AHEAD_BYTES, fillCache: false })
     this.#openSnapshots.add(iterator)
     const nextPage = (): Promise<StorePage> =>
       iterator.nextv(SNAPSHOT_PAGE_ROWS).catch((error: unknown) => {

@@ -2,17 +2,11 @@
 import { readdir, readFile, stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ALL_KEYS } from '../../../core/key-ranges.ts'
-import type { LevelDatabase } from '../level-database.ts'
+import { ignoreMissing } from '../../../core/errors.ts'
 import { Table } from '../salvage/level-table.ts'
 import type { SalvagingLevel } from '../salvage/salvaging-level.ts'
 import { overlapping, type CompactableStore, type Slice, type TableInfo } from './space-reclaimer.ts'
-import { estimateGarbage, ignoreMissing } from './table-garbage.ts'
-
-/** The types of `level` omit the methods that only its Node.js implementation has. */
-type NativeDatabase = LevelDatabase & {
-  compactRange(from: string, to: string): Promise<void>
-  getProperty(name: string): string
-}
+import { estimateGarbage } from './table-garbage.ts'
 
 /** A line of the property `leveldb.sstables`: file number, size, smallest and largest key. */
 const TABLE_LINE = /^ (\d+):(\d+)\['(.*)' @ \d+ : \d \.\. '(.*)' @ \d+ : \d\]$/gm
@@ -34,12 +28,8 @@ export class LevelCompaction implements CompactableStore {
     this.#writeMarkers = writeMarkers
   }
 
-  get #database(): NativeDatabase {
-    return this.#files.database as NativeDatabase
-  }
-
   tables(): TableInfo[] {
-    const lines = this.#database.getProperty('leveldb.sstables').matchAll(TABLE_LINE)
+    const lines = this.#files.database.getProperty('leveldb.sstables').matchAll(TABLE_LINE)
     return Array.from(lines, ([, number = '', size, smallest = '', largest = '']) => ({
       file: `${number.padStart(6, '0')}.ldb`,
       size: Number(size),
@@ -49,7 +39,7 @@ export class LevelCompaction implements CompactableStore {
   }
 
   garbageIn({ file, size }: TableInfo): Promise<number> {
-    return estimateGarbage(this.#database, join(this.#dir, file), size)
+    return estimateGarbage(this.#files.database, join(this.#dir, file), size)
   }
 
   async freeBytes(): Promise<number> {
@@ -81,7 +71,7 @@ export class LevelCompaction implements CompactableStore {
   }
 
   #compactRange(from: string, to: string): Promise<void> {
-    const compaction = lastCompaction.then(() => this.#database.compactRange(from, to))
+    const compaction = lastCompaction.then(() => this.#files.database.compactRange(from, to))
     lastCompaction = compaction.catch(() => undefined)
     return compaction
   }

@@ -1,6 +1,6 @@
 /** Estimates how much of a LevelDB table file is garbage: deletion markers, and rows that have since been deleted or overwritten. */
 import { open, type FileHandle } from 'node:fs/promises'
-import { systemErrorCode } from '../../../core/errors.ts'
+import { ignoreMissing } from '../../../core/errors.ts'
 import type { LevelDatabase } from '../level-database.ts'
 import { LevelReader } from '../salvage/level-bytes.ts'
 import {
@@ -32,11 +32,6 @@ export async function estimateGarbage(database: LevelDatabase, path: string, siz
     return row === undefined || !value.equals(row)
   })
   return (size * obsolete.length) / Math.max(1, sample.length)
-}
-
-export function ignoreMissing(error: unknown): undefined {
-  if (systemErrorCode(error) !== 'ENOENT') throw error
-  return undefined
 }
 
 /** Chooses entries with a probability in proportion to their size. */

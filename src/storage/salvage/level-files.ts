@@ -7,7 +7,7 @@
  */
 import { open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { systemErrorCode } from '../../../core/errors.ts'
+import { ignoreMissing } from '../../../core/errors.ts'
 import type { DamagedRange, FileDamage, KeyRange } from '../../../core/ports/storage/store.ts'
 import { overlaps } from '../../../core/key-ranges.ts'
 import { checkLog, parseLog, type LogEnd } from '../level-log.ts'
@@ -168,10 +168,7 @@ export class LevelFiles {
 
   /** Returns undefined if the file is missing, as after a compaction. */
   #read(file: string): Promise<Buffer | undefined> {
-    return readFile(join(this.#dir, file)).catch((error: unknown) => {
-      if (systemErrorCode(error) === 'ENOENT') return undefined
-      throw error
-    })
+    return readFile(join(this.#dir, file)).catch(ignoreMissing)
   }
 
   async #replace(file: string, content: Buffer | string): Promise<void> {

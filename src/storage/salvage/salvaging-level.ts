@@ -139,10 +139,7 @@ export class SalvagingLevel implements StoreFiles {
   async #replaceDamagedLogs(isIdle: boolean): Promise<void> {
     const logs = await this.#unusableLogs(isIdle)
     if (logs.length === 0) return
-    // The types of `level` omit the methods that only its Node.js implementation has.
-    await (
-      this.database as unknown as { compactRange(from: string, to: string): Promise<void> }
-    ).compactRange('\0', '\0')
+    await this.database.compactRange('\0', '\0')
     const remaining = await this.#unusableLogs(isIdle)
     for (const file of logs) if (!remaining.includes(file)) this.#report({ file, ranges: [] })
   }
