@@ -114,7 +114,17 @@ export class SessionLoader {
 
   #begin(clientId: ClientId, slot: Slot, key: string, value: Uint8Array): void {
     this.finish()
-    this.#last = beginSession(clientId, slot, key, value)
+    const { session, staged, isOver } = decodeSession(key, value, clientId)
+    const stored: PartialSession = {
+      session,
+      subscriptions: [],
+      queue: [],
+      received: [],
+      known: [],
+      will: undefined,
+    }
+    const rows = new SessionRows(clientId, slot)
+    this.#last = { stored: staged === undefined || isOver ? stored : { ...stored, staged }, rows, isOver }
   }
 
   #addSubscriptions({ stored, rows }: LoadedSession, key: string, filter: string, value: Uint8Array): void {
@@ -161,20 +171,6 @@ export class SessionLoader {
         rows.hasWill = true
     }
   }
-}
-
-function beginSession(clientId: ClientId, slot: Slot, key: string, value: Uint8Array): LoadedSession {
-  const { session, staged, isOver } = decodeSession(key, value, clientId)
-  const stored: PartialSession = {
-    session,
-    subscriptions: [],
-    queue: [],
-    received: [],
-    known: [],
-    will: undefined,
-  }
-  const rows = new SessionRows(clientId, slot)
-  return { stored: staged === undefined || isOver ? stored : { ...stored, staged }, rows, isOver }
 }
 
 function completed(loaded: LoadedSession): LoadedSession {

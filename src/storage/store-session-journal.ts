@@ -37,12 +37,6 @@ import { SessionLoader, type LoadedSession } from './session-loader.ts'
 import { RowsByClient, SessionRows } from './session-rows.ts'
 import { StoreWatermarkArchive } from './store-watermark-archive.ts'
 
-interface OrphanSet {
-  readonly clientId: ClientId
-  readonly rows: SessionRows
-  readonly positions: PositionSet
-}
-
 /**
  * The session journal in the local store, with one row per session, message and so on (session-keys.ts).
  *
@@ -60,7 +54,7 @@ export class StoreSessionJournal implements SessionJournal {
   readonly #queues: QueueRows
   readonly #rows: RowsByClient
   readonly #staged = new Map<ClientId, SessionRows>()
-  readonly #orphanSets = new Map<OrphanSetId, OrphanSet>()
+  readonly #orphanSets = new Map<OrphanSetId, SessionRows>()
   /** By client id, the key slots (see `Slot`) that hold orphaned shared-subscription messages. */
   readonly #orphanSlots = new Map<ClientId, Set<Slot>>()
   #lastOrphanSet: OrphanSetId = 0
@@ -165,7 +159,7 @@ export class StoreSessionJournal implements SessionJournal {
     const left = new SessionRows(clientId, rows.slot)
     left.positions = kept
     this.payloads.releaseAll(rows, left)
-    return this.#addOrphanSet(clientId, left)
+    return this.#addOrphanSet(left)
   }
 
   leave(record: SessionRecord, messages: readonly QueuedRecord[]): OrphanSetId {
@@ -174,20 +168,19 @@ export class StoreSessionJournal implements SessionJournal {
     const key = sessionKey(rows.prefix)
     this.#writer.put(key, encodeSession(key, record, { isOver: true }))
     for (const message of messages) this.#queues.put(rows, message)
-    return this.#addOrphanSet(clientId, rows)
+    return this.#addOrphanSet(rows)
   }
 
   dequeueOrphans(id: OrphanSetId, positions: readonly number[]): number {
-    const orphanSet = this.#orphanSets.get(id)
-    if (orphanSet === undefined) throw new Error(`no orphan set ${id} is in the journal`)
-    const { clientId, rows } = orphanSet
-    const { slot, prefix } = rows
+    const rows = this.#orphanSets.get(id)
+    if (rows?.positions === undefined) throw new Error(`no orphan set ${id} is in the journal`)
+    const { clientId, slot, prefix } = rows
     const batch: StoreOperation[] = []
     for (const position of positions) {
-      orphanSet.positions.delete(position)
+      rows.positions.delete(position)
       batch.push({ type: 'del', key: queuedKey(prefix, position) })
     }
-    if (orphanSet.positions.size === 0) {
+    if (rows.positions.size === 0) {
       batch.push({ type: 'del', key: sessionKey(prefix) })
       this.#orphanSets.delete(id)
       const slots = this.#orphanSlots.get(clientId)
@@ -198,20 +191,18 @@ export class StoreSessionJournal implements SessionJournal {
     return sequence
   }
 
-  #addOrphanSet(clientId: ClientId, rows: SessionRows): OrphanSetId {
+  #addOrphanSet(rows: SessionRows): OrphanSetId {
+    const { clientId } = rows
     const id = ++this.#lastOrphanSet
-    this.#orphanSets.set(id, { clientId, rows, positions: (rows.positions ??= new PositionSet()) })
+    rows.positions ??= new PositionSet()
+    this.#orphanSets.set(id, rows)
     this.#orphanSlots.set(clientId, (this.#orphanSlots.get(clientId) ?? new Set()).add(rows.slot))
     return id
   }
 
   putSubscription(clientId: ClientId, subscription: SubscriptionRecord): number {
-    return this.#putSubscription(this.#existing(clientId), subscription)
-  }
-
-  #putSubscription(rows: SessionRows, subscription: SubscriptionRecord): number {
-    const batch = rows.subscriptions.change(rows.prefix, subscription.filter, subscription)
-    return this.#writeSubscriptions(batch)
+    const rows = this.#existing(clientId)
+    return this.#writeSubscriptions(rows.subscriptions.change(rows.prefix, subscription.filter, subscription))
   }
 
   deleteSubscription(clientId: ClientId, filter: string): number {
@@ -369,9 +360,7 @@ export class StoreSessionJournal implements SessionJournal {
 
   activateStaged(record: SessionRecord): number {
     const { clientId } = record
-    const staged = this.#staged.get(clientId)
-    if (staged === undefined)
-      throw new Error(`no session ${JSON.stringify(clientId)} is staged in the journal`)
+    const staged = this.#stagedRows(clientId)
     const replaced = this.#rows.get(clientId)
     this.#staged.delete(clientId)
     this.#rows.set(clientId, staged)
@@ -397,7 +386,7 @@ export class StoreSessionJournal implements SessionJournal {
 
   #register({ stored, rows, isOver }: LoadedSession): StoredSession {
     const { clientId, watermarkGroup } = stored.session
-    if (isOver) return { ...stored, orphanSet: this.#addOrphanSet(clientId, rows) }
+    if (isOver) return { ...stored, orphanSet: this.#addOrphanSet(rows) }
     const place = stored.staged === undefined ? this.#rows : this.#staged
     if (place.has(clientId)) throw corrupt(sessionKey(rows.prefix), 'the session is stored twice')
     if (watermarkGroup !== undefined) this.watermarks.restore(clientId, watermarkGroup)

@@ -4,6 +4,7 @@ import { corrupt, DamagedRecordError } from '../record-seal.ts'
 import { SESSIONS_PREFIX } from '../session-keys.ts'
 import { SessionLoader, type LoadedSession, type ResolveReference } from '../session-loader.ts'
 import { ALL_KEYS, pagesIn } from '../../../core/key-ranges.ts'
+import { compareTokens } from '../../../core/ids.ts'
 import { isDamaged } from './row-kinds.ts'
 
 /**
@@ -21,8 +22,9 @@ export async function discardDamagedRows(store: Store, onDiscarded: (key: string
     if (loaded.isOver) return
     const isStaged = loaded.stored.staged !== undefined
     const other = previous.get(isStaged)
-    const isTwice = other?.stored.session.clientId === loaded.stored.session.clientId
-    if (isTwice && isNewer(other, loaded)) return discard(loaded.rows.deletes())
+    const { clientId, token } = loaded.stored.session
+    const isTwice = other?.stored.session.clientId === clientId
+    if (isTwice && compareTokens(other.stored.session.token, token) > 0) return discard(loaded.rows.deletes())
     if (isTwice) discard(other.rows.deletes())
     previous.set(isStaged, loaded)
   }
@@ -51,9 +53,4 @@ function isLoadable(loader: SessionLoader, row: StorePage[number]): boolean {
     if (error instanceof DamagedRecordError) return false
     throw error
   }
-}
-
-function isNewer(a: LoadedSession, b: LoadedSession): boolean {
-  const [first, second] = [a.stored.session.token, b.stored.session.token]
-  return (first.epoch - second.epoch || first.revision - second.revision) > 0
 }
