@@ -5,7 +5,7 @@ import type { Store } from '../../../core/ports/storage/store.ts'
 /** Wraps `ReplicaStores` so that `open` waits while `empty` is closing, and possibly deleting, that replica's store. */
 export class GuardedReplicaStores implements ReplicaStores {
   readonly #stores: ReplicaStores
-  readonly #emptied = new Map<NodeId, Promise<void>>()
+  readonly #emptied = new Map<NodeId, Promise<unknown>>()
 
   constructor(stores: ReplicaStores) {
     this.#stores = stores
@@ -35,10 +35,7 @@ export class GuardedReplicaStores implements ReplicaStores {
   /** Closes the store, then deletes it if `mayDelete` allows; `open` waits meanwhile. Returns true if deleted. */
   async empty(nodeId: NodeId, store: Store, mayDelete: () => Promise<boolean>): Promise<boolean> {
     const emptying = this.#empty(nodeId, store, mayDelete)
-    const emptied = emptying.then(
-      () => undefined,
-      () => undefined,
-    )
+    const emptied = emptying.catch(() => undefined)
     this.#emptied.set(nodeId, emptied)
     try {
       return await emptying

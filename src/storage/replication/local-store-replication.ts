@@ -25,6 +25,9 @@ type LocalStoreReplicationContext = ReplicaHostContext &
 
 /** Dispatches replication frames to `ReplicaHost` (other nodes' replicas) or `ReplicaSet` (this node's replicas). */
 export class LocalStoreReplication implements StoreReplication {
+  readonly isReplicated: boolean
+  readonly isRequired: boolean
+  readonly replicaCount: number
   readonly #context: LocalStoreReplicationContext
   readonly #options: Omit<ReplicaSetOptions, 'incarnation'>
   readonly #host: ReplicaHost
@@ -41,13 +44,16 @@ export class LocalStoreReplication implements StoreReplication {
     options: Omit<ReplicaSetOptions, 'incarnation'> & ReplicaOptions,
   ) {
     const { transport, archive } = context
+    this.isReplicated = context.store !== undefined
+    this.isRequired = options.isRequired === true
+    this.replicaCount = options.replicaCount
     this.#context = context
     this.#options = options
     this.#fetcher = new RowFetcher(context.clock, transport)
     this.#host = new ReplicaHost(context, options, this.#fetcher)
     this.#newer = archive && new NewerReplicas({ ...context, archive, held: () => this.held() })
     // Until `begin`, the replicas are unknown, and a repair must wait for them.
-    if (context.store !== undefined) context.integrity.replicas = { copies: () => [async () => undefined] }
+    if (this.isReplicated) context.integrity.replicas = { copies: () => [async () => undefined] }
     transport.onFrame('copies', (from, bytes) => {
       if (!this.#take(from, bytes))
         transport.disconnect(from.nodeId, 'invalid or unexpected replication frame')
@@ -68,18 +74,6 @@ export class LocalStoreReplication implements StoreReplication {
         this.#own?.linkDown(peer.nodeId)
       },
     })
-  }
-
-  get isReplicated(): boolean {
-    return this.#context.store !== undefined
-  }
-
-  get isRequired(): boolean {
-    return this.#options.isRequired === true
-  }
-
-  get replicaCount(): number {
-    return this.#options.replicaCount
   }
 
   get inSyncHosts(): readonly NodeId[] {
@@ -104,7 +98,7 @@ export class LocalStoreReplication implements StoreReplication {
   }
 
   rowsCompared(host: NodeId): number {
-    return this.#own?.rowsCompared(host) ?? 0
+    return this.#own?.feedOf(host)?.rowsCompared ?? 0
   }
 
   restore(): Promise<void> {
@@ -124,7 +118,7 @@ export class LocalStoreReplication implements StoreReplication {
       copies: () =>
         own.hosts.map(
           host => (range, isContinued) =>
-            this.#fetcher.fetch(host, { ...range, isContinued, isFromOwner: true }, own.flushTo(host)),
+            this.#fetcher.fetch(host, { ...range, isContinued, isFromOwner: true }, this.#flushTo(host)),
         ),
       onLoss: () => {
         this.#loss = { incarnation, number: store.appended, reachable: new Set(this.#links.keys()) }
@@ -153,12 +147,8 @@ export class LocalStoreReplication implements StoreReplication {
   }
 
   async isDamaged({ nodeId }: HostedReplica): Promise<boolean> {
-    return (
-      (await this.#host
-        .scrubberOf(nodeId)
-        ?.hasDamage()
-        .catch(() => true)) === true
-    )
+    const scrubber = this.#host.scrubberOf(nodeId)
+    return (await scrubber?.hasDamage().catch(() => true)) === true
   }
 
   release(replica: HostedReplica): Store | undefined {
@@ -174,6 +164,11 @@ export class LocalStoreReplication implements StoreReplication {
     await this.#host.close()
   }
 
+  /** See `ReplicaFeed.flush`. */
+  #flushTo(host: NodeId): boolean {
+    return this.#own?.feedOf(host)?.flush() === true
+  }
+
   #take(from: PeerAddress, bytes: Uint8Array): boolean {
     const frame = decodeReplicationFrame(bytes)
     if (frame === undefined) return false
@@ -181,18 +176,18 @@ export class LocalStoreReplication implements StoreReplication {
       case 'ask':
         return this.#onAsk(from)
       case 'state':
-        this.#own?.onState(from.nodeId, frame, frame.origin)
+        this.#own?.feedOf(from.nodeId)?.onState(frame, frame.origin)
         return true
       case 'loss':
         this.#newer?.onLoss(from.nodeId, frame)
         return true
       case 'need':
-        this.#own?.onNeed(from.nodeId, frame.keys)
+        this.#own?.feedOf(from.nodeId)?.onNeed(frame.keys)
         return true
       case 'fetch': {
         const own = {
           scrubber: this.#context.integrity.scrubber,
-          isCurrent: () => this.#own?.flushTo(from.nodeId) === true,
+          isCurrent: () => this.#flushTo(from.nodeId),
         }
         void this.#fetcher.respond(from.nodeId, frame, frame.isFromOwner ? this.#host.fetchTarget(from) : own)
         return true

@@ -126,6 +126,7 @@ export class ReplicaFeed {
     for (const wake of this.#onDrained.splice(0)) wake()
   }
 
+  /** Handles a `state` frame from the replica host. */
   onState(state: ReplicaState, origin: ReplicaOrigin | undefined): void {
     const isOurs =
       state.name !== '' &&

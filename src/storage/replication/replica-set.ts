@@ -8,7 +8,7 @@ import { PAUSE_MS_MIN } from '../../../core/pause-detector.ts'
 import type { StorePosition } from '../../../core/store-position.ts'
 import type { ChangeGroup, ReplicatedStore, ReplicationTarget } from './replicated-store.ts'
 import { ReplicaFeed, type EncodedGroup } from './replica-feed.ts'
-import { type ReplicaOrigin, type ReplicaState, encodeBeat, encodeOperations } from './replication-frames.ts'
+import { type ReplicaState, encodeBeat, encodeOperations } from './replication-frames.ts'
 import type { OwnerIntegrity } from '../integrity/owner-integrity.ts'
 
 export interface ReplicaSetContext {
@@ -141,13 +141,8 @@ export class ReplicaSet implements ReplicationTarget {
     ]
   }
 
-  /** See `ReplicaFeed.flush`. */
-  flushTo(host: NodeId): boolean {
-    return this.#feeds.get(host)?.flush() === true
-  }
-
-  rowsCompared(host: NodeId): number {
-    return this.#feeds.get(host)?.rowsCompared ?? 0
+  feedOf(host: NodeId): ReplicaFeed | undefined {
+    return this.#feeds.get(host)
   }
 
   /** Sets the node that is to host each replica (undefined: none), and starts replicating to them. */
@@ -195,15 +190,6 @@ export class ReplicaSet implements ReplicationTarget {
     if (this.#up.delete(nodeId) && this.#feeds.has(nodeId))
       this.#downSinceMs.set(nodeId, this.#context.clock.now())
     this.#feeds.get(nodeId)?.linkDown()
-  }
-
-  /** Handles a `state` frame from a replica host. */
-  onState(nodeId: NodeId, state: ReplicaState, origin: ReplicaOrigin | undefined): void {
-    this.#feeds.get(nodeId)?.onState(state, origin)
-  }
-
-  onNeed(nodeId: NodeId, keys: readonly string[]): void {
-    this.#feeds.get(nodeId)?.onNeed(keys)
   }
 
   take({ number, operations }: ChangeGroup): void {

@@ -3,7 +3,7 @@ import type { Incarnation } from '../../../core/ids.ts'
 import { isObject, tryParseJson } from '../../../core/json-value.ts'
 import type { Random } from '../../../core/ports/random.ts'
 import type { Store, StoreOperation } from '../../../core/ports/storage/store.ts'
-import type { StorePosition } from '../../../core/store-position.ts'
+import { type StorePosition, isStorePosition } from '../../../core/store-position.ts'
 import { inheritedChangeLog } from './change-log.ts'
 import { RecentGroups } from './recent-groups.ts'
 import { ReplicaResync } from './replica-resync.ts'
@@ -76,8 +76,7 @@ export class Replica {
   }
 
   static async open(store: Store, options: ReplicaOptions): Promise<Replica> {
-    const value = await store.get(STATE_KEY)
-    const found = value && decodeState(value)
+    const found = decodeState(await store.get(STATE_KEY))
     const disk = await diskOf(store, options)
     if (found === undefined) return new Replica(store, disk, INCOMPLETE, options)
     const { machineRun, opening, incarnation, number } = found
@@ -245,15 +244,13 @@ export class Replica {
 
 /** Returns a text that identifies the replicated rows in a replica's store; undefined if the replica is incomplete or distrusted. */
 export async function positionOf(store: Store): Promise<string | undefined> {
-  const value = await store.get(STATE_KEY)
-  const state = value && decodeState(value)
+  const state = decodeState(await store.get(STATE_KEY))
   return state && formatPosition(state)
 }
 
 /** Returns the position at which the host released the replica; undefined if the store has been opened more than once since. */
 export async function releasedPositionOf(store: Store): Promise<string | undefined> {
-  const value = await store.get(STATE_KEY)
-  const state = value && decodeState(value)
+  const state = decodeState(await store.get(STATE_KEY))
   return state?.opening === store.openings?.previous ? state?.was : undefined
 }
 
@@ -283,23 +280,22 @@ function stateRow(state: StoredState, { openings }: Store, { machineRun }: Repli
   return { type: 'put', key: STATE_KEY, value }
 }
 
-/** Returns undefined if the state is unreadable; the replica then counts as incomplete. */
+/** Returns undefined if the state is missing or unreadable; the replica then counts as incomplete. */
 function decodeState(
-  value: Uint8Array,
+  value: Uint8Array | undefined,
 ): (StoredState & { readonly machineRun: string; readonly opening: unknown }) | undefined {
-  const fields = tryParseJson(Buffer.from(value).toString())
+  const fields = value && tryParseJson(Buffer.from(value).toString())
   if (!isObject(fields)) return undefined
   const { name, life: incarnation, number, run, was, machineRun, opening } = fields
-  const isState = typeof name === 'string' && typeof machineRun === 'string'
-  return isState && Number.isSafeInteger(incarnation) && Number.isSafeInteger(number)
-    ? {
-        name,
-        incarnation: incarnation as number,
-        number: number as number,
-        run: typeof run === 'string' ? run : undefined,
-        was: typeof was === 'string' ? was : undefined,
-        machineRun,
-        opening,
-      }
-    : undefined
+  const position = { incarnation, number }
+  if (typeof name !== 'string' || typeof machineRun !== 'string' || !isStorePosition(position))
+    return undefined
+  return {
+    name,
+    ...position,
+    run: typeof run === 'string' ? run : undefined,
+    was: typeof was === 'string' ? was : undefined,
+    machineRun,
+    opening,
+  }
 }
