@@ -1,6 +1,5 @@
 import type { NodeId } from '../ids.ts'
 import type { Publication } from '../publication.ts'
-import type { Clock } from './clock.ts'
 
 /** The definition of a durable queue, as kept in the coordination store. */
 export interface QueueDeclaration {
@@ -46,13 +45,6 @@ export interface QueueDeclaration {
   readonly part?: QueuePart | undefined
   /** Sum of the final counters of the partitions that resizes have removed. */
   readonly retired?: QueueCounters | undefined
-}
-
-/** This node's cache of the cluster's durable queue declarations. */
-export interface QueueDeclarations {
-  /** All partitions by name. An unpartitioned queue is its own only partition. */
-  readonly parts: ReadonlyMap<string, QueueDeclaration>
-  get(name: string): QueueDeclaration | undefined
 }
 
 export interface QueueCounters {
@@ -255,19 +247,6 @@ export interface QueueConsumer {
   caughtUp?(watermarkUs: number | undefined): void
 }
 
-/** The interface that a queue offers its consumers on the node that owns it. */
-export interface OpenPartition {
-  attach(consumer: QueueConsumer): void
-  /** The consumer's unacknowledged messages return to the queue. Their deliveries count for `deliveriesMax`, but not as attempts. */
-  detach(consumer: QueueConsumer): void
-  creditChanged(consumer: QueueConsumer): void
-  settle(consumer: QueueConsumer, message: MessageRef, outcome: Outcome): void
-  /** Undoes the count of an `isLast` delivery that never reached its consumer. `consumer` is undefined if it has detached. */
-  declined(consumer: QueueConsumer | undefined, message: MessageRef): void
-  /** Completes a message, whether or not a consumer holds it. Unknown messages are ignored. */
-  finished(message: MessageRef): void
-}
-
 /**
  * A consumer's connection to its queue. It follows the queue between nodes and waits if the queue does not exist yet.
  */
@@ -283,25 +262,6 @@ export interface PartitionAttachment extends QueueAttachment {
   creditChanged(): void
   /** Completes a message that the partition does not count as held by this consumer: one read as a stream, or delivered before `detached`. */
   remove(message: MessageRef): void
-}
-
-export interface QueueConnector {
-  readonly nodeId: NodeId
-  connect(name: string, consumer: QueueConsumer): QueueAttachment
-  /** Completes a message that is no longer assigned to the consumer that processed it. */
-  finished(name: string, message: MessageRef): void
-}
-
-/** Like `QueueConnector`, but addresses single partitions by name. */
-export interface PartitionConnector extends QueueConnector {
-  connect(name: string, consumer: QueueConsumer): PartitionAttachment
-}
-
-export interface AttachmentPorts {
-  readonly partitions: PartitionConnector
-  readonly clock: Pick<Clock, 'schedule' | 'now' | 'wallNow'>
-  /** True while this node may have missed a resize that the other nodes have switched to. */
-  readonly mayMissResize: () => boolean
 }
 
 interface MessageRefs {
@@ -337,13 +297,6 @@ export type QueueFrame =
   | ({ readonly type: 'finished' | 'confirmed'; readonly queue: string } & MessageRefs)
   /** The partition is not open on the sender of this frame, or no longer is. */
   | { readonly type: 'gone'; readonly attachmentId: number }
-
-/** Carries queue frames between nodes, in order while a link stays up. */
-export interface QueueLinks {
-  /** Returns false if the link is down. */
-  send(nodeId: NodeId, frame: QueueFrame): boolean
-  onFrame(listener: (from: NodeId, frame: QueueFrame) => void): void
-}
 
 /**
  * The common keys of connectors; each type adds its own. The whole definition is stored in the coordination store and shown by the

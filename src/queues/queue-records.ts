@@ -22,10 +22,10 @@ const RESIZES_MAX = 65_535
 const FORMER_MAX = 20
 
 export class QueueRecords {
+  /** Partitions of all queues, by partition name. An unpartitioned queue is its own only partition. */
+  readonly parts = new Map<string, QueueDeclaration>()
   readonly #context: QueueRecordsContext
   readonly #queues = new Map<string, QueueDeclaration>()
-  /** Partitions of all queues, by partition name. */
-  readonly #parts = new Map<string, QueueDeclaration>()
   readonly #follower: SettingFollower<QueueRecord>
   /** False until the first read from the store. */
   isKnown = false
@@ -74,22 +74,17 @@ export class QueueRecords {
     return this.#queues.get(name)
   }
 
-  /** Partitions of all queues, by partition name. */
-  get parts(): ReadonlyMap<string, QueueDeclaration> {
-    return this.#parts
-  }
-
   partsOf(name: string): readonly QueueDeclaration[] {
     const declaration = this.#queues.get(name)
     return declaration === undefined ? [] : partsOf(declaration)
   }
 
   #index(name: string, record: QueueRecord | undefined): void {
-    for (const part of this.partsOf(name)) this.#parts.delete(part.name)
+    for (const part of this.partsOf(name)) this.parts.delete(part.name)
     this.#queues.delete(name)
     if (record?.id === undefined) return
     this.#queues.set(name, record)
-    for (const part of partsOf(record)) this.#parts.set(part.name, part)
+    for (const part of partsOf(record)) this.parts.set(part.name, part)
   }
 
   async declare(options: QueueOptions): Promise<'declared' | 'exists' | 'full'> {

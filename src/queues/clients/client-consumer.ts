@@ -5,7 +5,6 @@ import type {
   Delivery,
   MessageRef,
   QueueAttachment,
-  QueueConnector,
   QueueConsumer,
 } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
@@ -17,6 +16,7 @@ import { encodeUserProperty } from '../../mqtt/wire/properties.ts'
 import { OFFSET_PROPERTY } from './queue-subscribe.ts'
 import { ackProperties, messageIdOf } from './queue-publish.ts'
 import { SessionDeliveries, type DeliveryOwner } from './session-deliveries.ts'
+import type { QueueConnections } from '../consumers/queue-connections.ts'
 
 /**
  * A client's subscription to a queue. Its unacknowledged messages belong to the queue and return there when the
@@ -40,7 +40,7 @@ export class ClientConsumer implements QueueConsumer, DeliveryOwner {
     client: SessionClient,
     filter: QueueFilter,
     subscriptionIdentifiers: readonly number[],
-    connector: QueueConnector,
+    connector: QueueConnections,
   ) {
     this.clientId = session.clientId
     this.nodeId = connector.nodeId

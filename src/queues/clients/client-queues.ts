@@ -1,6 +1,5 @@
 /** The MQTT layer's port to durable queues. It attaches a consumer for each permitted queue subscription of a connected client. */
 import type { ClientId } from '../../../core/ids.ts'
-import type { QueueConnector, QueueDeclarations } from '../../../core/ports/queues.ts'
 import { aclTopicOf, parseQueueFilter, queueNameOf } from '../../../core/queues/queue-names.ts'
 import type { QueuePort } from '../../mqtt/queue-port.ts'
 import type { Session } from '../../mqtt/session/session.ts'
@@ -9,10 +8,12 @@ import { ClientConsumer } from './client-consumer.ts'
 import { handleTopicAck } from './queue-publish.ts'
 import { QueueSession } from '../partition/queue-session.ts'
 import { refusalOf, storedForm, unsubscribe } from './queue-subscribe.ts'
+import type { QueueConnections } from '../consumers/queue-connections.ts'
+import type { QueueRecords } from '../queue-records.ts'
 
 interface ClientQueuesPorts {
-  readonly declarations: QueueDeclarations
-  readonly connector: QueueConnector
+  readonly declarations: QueueRecords
+  readonly connector: QueueConnections
   /** The current epoch of the coordination store. */
   readonly epoch: () => number
   readonly sessionOf: (clientId: ClientId) => Session | undefined

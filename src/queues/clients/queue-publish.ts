@@ -2,7 +2,7 @@
  * Handles FluxMQ-style acknowledgements. They are published to `$queue/<name>/$ack`,
  * `$nack` or `$reject`, and repeat the message's user properties `message-id` and, in a consumer group, `group-id`.
  */
-import type { QueueConnector, QueueDeclarations, MessageRef } from '../../../core/ports/queues.ts'
+import type { MessageRef } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { topicAckOf, queueBase, queueOfTopic } from '../../../core/queues/queue-names.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
@@ -11,6 +11,8 @@ import { encodeUserProperty, userPropertiesNamed } from '../../mqtt/wire/propert
 import { SessionDeliveries } from './session-deliveries.ts'
 import type { PublishOrigin } from '../../mqtt/publish-origin.ts'
 import { refusals, type Refusal } from '../../mqtt/publish-refusals.ts'
+import type { QueueConnections } from '../consumers/queue-connections.ts'
+import type { QueueRecords } from '../queue-records.ts'
 
 const MESSAGE_PROPERTY = 'message-id'
 const GROUP_PROPERTY = 'group-id'
@@ -30,8 +32,8 @@ export function ackProperties(delivery: MessageRef, queue: string): Uint8Array {
 }
 
 export function handleTopicAck(
-  declarations: QueueDeclarations,
-  connector: QueueConnector,
+  declarations: QueueRecords,
+  connector: QueueConnections,
   { session }: PublishOrigin,
   { topic, properties }: Pick<Publication, 'topic' | 'properties'>,
 ): Refusal | 'handled' | undefined {

@@ -1,5 +1,4 @@
 /** Handles SUBSCRIBE and UNSUBSCRIBE for `$queue/…` and `$stream/…`. `QueuePort` describes the functions. */
-import type { QueueDeclarations } from '../../../core/ports/queues.ts'
 import {
   aclTopicOf,
   isStreamFilter,
@@ -13,6 +12,7 @@ import type { RequestedSubscription, SubscribePacket } from '../../mqtt/wire/con
 import type { Session } from '../../mqtt/session/session.ts'
 import { packetType } from '../../mqtt/wire/packet-types.ts'
 import { userPropertiesNamed } from '../../mqtt/wire/properties.ts'
+import type { QueueRecords } from '../queue-records.ts'
 
 const GROUP_PROPERTY = 'consumer-group'
 /** The user property with a reader's start offset. Delivered messages carry it too, so that a reader can resume. */
@@ -39,7 +39,7 @@ export function unsubscribe({ subscriptions }: Session, filter: string, kept?: s
 
 /** Returns the SUBACK code that refuses a queue filter, if any. QoS 0 is refused: deliveries must be acknowledged. */
 export function refusalOf(
-  declarations: QueueDeclarations,
+  declarations: QueueRecords,
   session: Session,
   version: number,
   { topic, qos, nl }: RequestedSubscription,

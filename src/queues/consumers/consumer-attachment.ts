@@ -8,7 +8,6 @@
  */
 import type { Timer } from '../../../core/ports/clock.ts'
 import type {
-  AttachmentPorts,
   QueueDeclaration,
   Delivery,
   Outcome,
@@ -17,6 +16,7 @@ import type {
   QueueConsumer,
 } from '../../../core/ports/queues.ts'
 import { CreditShare } from './credit-share.ts'
+import type { AttachmentPorts } from './partition-connections.ts'
 
 const REBALANCE_MS = 250
 /** Minimum interval between progress reports to the partitions. */

@@ -15,24 +15,35 @@ import type {
   Delivery,
   Outcome,
   QueueFrame,
-  QueueLinks,
   MessageRef,
   PartitionAttachment,
-  PartitionConnector,
-  OpenPartition,
   QueueConsumer,
 } from '../../../core/ports/queues.ts'
 import { PendingAcks } from './pending-acks.ts'
+import type { QueueChannel } from './queue-channel.ts'
+import type { QueueDispatcher } from '../partition/queue-dispatcher.ts'
 
 const RETRY_MS = 1000
 /** Unconfirmed acknowledgements are sent again after this time. Owners confirm once per `RETRY_MS`. */
 const CONFIRMED_MS = 3000
 
+type OpenPartition = Pick<
+  QueueDispatcher,
+  'attach' | 'detach' | 'creditChanged' | 'settle' | 'declined' | 'finished'
+>
+
+export interface AttachmentPorts {
+  readonly partitions: PartitionConnections
+  readonly clock: Pick<Clock, 'schedule' | 'now' | 'wallNow'>
+  /** True while this node may have missed a resize that the other nodes have switched to. */
+  readonly mayMissResize: () => boolean
+}
+
 export interface PartitionConnectionsPorts {
   readonly nodeId: NodeId
   readonly timeline: Pick<Timeline, 'now'>
   readonly clock: Clock
-  readonly links: QueueLinks
+  readonly links: Pick<QueueChannel, 'send' | 'onFrame'>
   /** Used to tell when an acknowledgement has been committed. */
   readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
   /** Resolves to the partition's owner, or to undefined if no reachable node owns it. */
@@ -41,7 +52,7 @@ export interface PartitionConnectionsPorts {
   readonly isDeleted: (name: string) => boolean
 }
 
-export class PartitionConnections implements PartitionConnector {
+export class PartitionConnections {
   readonly nodeId: NodeId
   readonly #ports: PartitionConnectionsPorts
   readonly #open = new Map<string, OpenPartition>()

@@ -7,7 +7,7 @@ import type { NodeId } from '../../../core/ids.ts'
 import { objectFormat, partialFormat } from '../../../core/json-format.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
-import type { QueueFrame, QueueLinks } from '../../../core/ports/queues.ts'
+import type { QueueFrame } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { ByteReader, malformed } from '../../../core/byte-reader.ts'
 import type { SessionChannel } from '../../../coordination/transfer/session-channel.ts'
@@ -37,7 +37,8 @@ interface QueueChannelPorts {
   readonly clock: Clock
 }
 
-export class QueueChannel implements QueueLinks {
+/** Frames arrive in order while a link stays up. */
+export class QueueChannel {
   readonly #ports: QueueChannelPorts
   readonly #waiting = new Map<NodeId, Uint8Array[]>()
   #onFrame: (from: NodeId, frame: QueueFrame) => void = () => undefined
@@ -55,6 +56,7 @@ export class QueueChannel implements QueueLinks {
     this.#onFrame = listener
   }
 
+  /** Returns false if the link is down. */
   send(nodeId: NodeId, frame: QueueFrame): boolean {
     const { transport, clock } = this.#ports
     if (!transport.isUp(nodeId)) return false

@@ -1,13 +1,12 @@
 import type {
-  AttachmentPorts,
   QueueDeclaration,
   QueueAttachment,
   MessageRef,
-  QueueConnector,
   QueueConsumer,
 } from '../../../core/ports/queues.ts'
 import { ConsumerAttachment } from './consumer-attachment.ts'
 import { StreamAttachment } from './stream-attachment.ts'
+import type { AttachmentPorts } from './partition-connections.ts'
 
 interface QueueConnectionsPorts extends AttachmentPorts {
   /** Returns the queue's partitions; empty if the queue is not declared. */
@@ -17,7 +16,7 @@ interface QueueConnectionsPorts extends AttachmentPorts {
 type Reader = Pick<StreamAttachment, 'settle' | 'remove' | 'close'>
 
 /** Connects consumers and readers to all partitions of their queues, and follows resizes. */
-export class QueueConnections implements QueueConnector {
+export class QueueConnections {
   readonly nodeId: string
   readonly #ports: QueueConnectionsPorts
   readonly #attachments = new Map<ConsumerAttachment | StreamAttachment, string>()
@@ -46,6 +45,7 @@ export class QueueConnections implements QueueConnector {
     }
   }
 
+  /** Completes a message that is no longer assigned to the consumer that processed it. */
   finished(name: string, delivery: MessageRef): void {
     const part = this.#ports.partsOf(name).find(({ id }) => id === delivery.queueId)
     if (part !== undefined) this.#ports.partitions.finished(part.name, delivery)

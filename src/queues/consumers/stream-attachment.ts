@@ -9,7 +9,6 @@
 import type { Timer } from '../../../core/ports/clock.ts'
 import type {
   PartitionAttachment,
-  AttachmentPorts,
   QueueDeclaration,
   StreamStart,
   Delivery,
@@ -17,6 +16,7 @@ import type {
   MessageRef,
   QueueConsumer,
 } from '../../../core/ports/queues.ts'
+import type { AttachmentPorts } from './partition-connections.ts'
 
 /** How long the merge waits for a partition that has neither sent a message nor reported that it has none. */
 const PARTITION_WAIT_MS = 1000

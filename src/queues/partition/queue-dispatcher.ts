@@ -15,7 +15,6 @@ import type {
   QueuePause,
   Outcome,
   MessageRef,
-  OpenPartition,
   QueueConsumer,
 } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
@@ -51,7 +50,7 @@ interface DispatcherPorts {
   readonly transfer: (message: Item, queue: string) => Promise<boolean>
 }
 
-export class QueueDispatcher implements SessionClient, OpenPartition {
+export class QueueDispatcher implements SessionClient {
   readonly remote = 'queue'
   readonly username = undefined
   readonly isLimited = false
@@ -115,6 +114,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     this.#wake()
   }
 
+  /** The consumer's unacknowledged messages return to the queue. Their deliveries count for `deliveriesMax`, but not as attempts. */
   detach(consumer: QueueConsumer): void {
     if (this.#readers.remove(consumer)) return
     const found = this.#consumers.find(consumer)
@@ -153,6 +153,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     return this.#items.get(position) !== undefined
   }
 
+  /** Undoes the count of an `isLast` delivery that never reached its consumer. `from` is undefined if it has detached. */
   declined(from: QueueConsumer | undefined, { queueId, position }: MessageRef): void {
     if (queueId !== this.#declaration().id) return
     const consumer = from && this.#consumers.find(from)
@@ -168,6 +169,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     this.#wake()
   }
 
+  /** Completes a message, whether or not a consumer holds it. Unknown messages are ignored. */
   finished({ queueId, position }: MessageRef): void {
     if (queueId !== this.#declaration().id) return
     const item = this.#items.get(position)

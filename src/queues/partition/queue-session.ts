@@ -7,7 +7,7 @@ import {
 } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
-import type { QueueDeclaration, QueueDeclarations, QueuePause } from '../../../core/ports/queues.ts'
+import type { QueueDeclaration, QueuePause } from '../../../core/ports/queues.ts'
 import type {
   QueuedRecord,
   QueueMark,
@@ -36,6 +36,7 @@ import { RecentIds } from './recent-ids.ts'
 import { isFor } from './key-order.ts'
 import { encodeMetadata, queuedCopyOf } from './message-metadata.ts'
 import { newOrigin } from './message-origin.ts'
+import type { QueueRecords } from '../queue-records.ts'
 
 /**
  * Positions are reserved on disk in blocks of this size. They must not be reused after a restart, since acknowledgements and
@@ -52,7 +53,7 @@ export class QueueSession extends Session {
   /** Shared with `#declaration`, which is created before `this` exists. */
   readonly #state: { isDisowned: boolean }
   readonly #declaration: () => QueueDeclaration | undefined
-  readonly #declarations: QueueDeclarations
+  readonly #declarations: QueueRecords
   readonly #queueName: string
   readonly #queueServices: MqttServices
   #partitionRoute: string | undefined
@@ -90,7 +91,7 @@ export class QueueSession extends Session {
     token: FencingToken,
     isClaimed: boolean,
     services: MqttServices,
-    declarations: QueueDeclarations,
+    declarations: QueueRecords,
   ) {
     const name = queueNameOf(clientId) ?? ''
     const state = { isDisowned: false }

@@ -9,12 +9,7 @@ import { NEVER_EXPIRES } from '../../../core/limits.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import { mix32, TopicHasher } from '../../../core/interest-hash.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
-import type {
-  QueueCounters,
-  QueueDeclaration,
-  QueueDeclarations,
-  QueueStatus,
-} from '../../../core/ports/queues.ts'
+import type { QueueCounters, QueueDeclaration, QueueStatus } from '../../../core/ports/queues.ts'
 import {
   resizeMarkerTopic,
   queueClientId,
@@ -29,6 +24,7 @@ import { OrphanedPartitions, type OrphanedPartitionsPorts } from './orphaned-par
 import type { Item } from '../partition/queue-consumers.ts'
 import { QueueDispatcher } from '../partition/queue-dispatcher.ts'
 import { QueueSession } from '../partition/queue-session.ts'
+import type { QueueRecords } from '../queue-records.ts'
 
 const RECONCILE_INTERVAL_MS = 1000
 const ROUTED_MS = 10_000
@@ -41,7 +37,7 @@ const SUBSCRIPTION_OPTIONS = {
 
 export interface OwnedQueuesPorts extends OrphanedPartitionsPorts {
   readonly services: Pick<MqttServices, 'ownership' | 'barrier'>
-  readonly queues: DeclaredQueues
+  readonly queues: QueueRecords
   /** The ready members that support queues. This node is among them only while it is ready. */
   readonly candidates: () => readonly NodeId[]
   /** False if the member lacks a capability or retained index that the partition needs, or is dedicated to an index that it does not need. */
@@ -58,11 +54,6 @@ export interface OwnedQueuesPorts extends OrphanedPartitionsPorts {
   readonly onOpenChanged: (name: string, dispatcher: QueueDispatcher | undefined) => void
   /** Called when the declaration of an open partition has been updated. */
   readonly onUpdated: (name: string, dispatcher: QueueDispatcher) => void
-}
-
-interface DeclaredQueues extends QueueDeclarations {
-  /** False until the declarations have been read from the coordination store. */
-  readonly isKnown: boolean
 }
 
 interface OwnedPartition {
