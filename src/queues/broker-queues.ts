@@ -60,10 +60,7 @@ interface QueuePorts extends CoordinationContext {
   readonly mqtt: () => MqttBroker
   readonly barrier: MqttServices['barrier']
   readonly configured: readonly QueueOptions[]
-  readonly routing: Omit<
-    ResizerPorts,
-    'clock' | 'incarnations' | 'memory' | 'countersOf' | 'onReady' | 'others' | 'announceRouted'
-  > &
+  readonly routing: Pick<ResizerPorts, 'router' | 'local' | 'remote' | 'forwarder' | 'offlineIncarnations'> &
     Pick<PartitionRoutesPorts, 'remote'>
 }
 
@@ -205,21 +202,18 @@ export class BrokerQueues implements QueueControl, Feature {
         if (lost.some(clientId => queueNameOf(clientId) !== undefined)) this.#changed()
       },
     })
-    const memory = coordinator.epoch
-    this.#resizer = new QueueResizer(
-      {
-        ...this.#ports.routing,
-        clock,
-        incarnations: () => this.#incarnations(),
-        memory,
-        countersOf: partition => this.#owned?.countersOf(partition),
-        onReady,
-        others: () => coordinator.members.filter(member => member.nodeId !== nodeId),
-        announceRouted: routedResizeNumber => coordinator.presence.describe({ routedResizeNumber }),
-      },
-      this.records,
+    this.#resizer = new QueueResizer({
+      ...this.#ports.routing,
+      clock,
+      incarnations: () => this.#incarnations(),
       mqtt,
-    )
+      records: this.records,
+      memory: coordinator.epoch,
+      countersOf: partition => this.#owned?.countersOf(partition),
+      onReady,
+      others: () => coordinator.members.filter(member => member.nodeId !== nodeId),
+      announceRouted: routedResizeNumber => coordinator.presence.describe({ routedResizeNumber }),
+    })
     const balancer = new PartitionBalancer({
       hasHeadroom: id =>
         coordinator.members.some(member => member.nodeId === id && member.lacksHeadroom !== true),
@@ -424,7 +418,7 @@ export class BrokerQueues implements QueueControl, Feature {
   }
 
   redrive(name: string, count: number, available: ReadonlySet<string>): Promise<RedriveResult> {
-    return redrive(name, count, source => available.has(source), this.#redrivePorts)
+    return redrive(name, count, available, this.#redrivePorts)
   }
 
   get #redrivePorts(): RedrivePorts {

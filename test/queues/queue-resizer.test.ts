@@ -30,7 +30,10 @@ describe('a node that joins while a queue is being resized', () => {
       older,
       ordered,
     } as unknown as QueueDeclaration
+    const mqtt = { sessions: { sessions: new Map() }, publications: { publish: () => undefined } }
     const ports = {
+      records: { all: () => [queue].values() } as unknown as QueueRecords,
+      mqtt: mqtt as unknown as MqttBroker,
       router: { resizeNumber: 0 },
       local: { hasPart: () => isRouted },
       remote: { matchParts: () => [] },
@@ -44,9 +47,7 @@ describe('a node that joins while a queue is being resized', () => {
       countersOf: () => undefined,
       memory: { resizeNumber: remembered, noteResize: () => undefined },
     } satisfies ResizerPorts
-    const records = { all: () => [queue].values() } as unknown as QueueRecords
-    const mqtt = { sessions: { sessions: new Map() }, publications: { publish: () => undefined } }
-    return { resizer: new QueueResizer(ports, records, mqtt as unknown as MqttBroker), router: ports.router }
+    return { resizer: new QueueResizer(ports), router: ports.router }
   }
 
   /** Returns the resize generation that a node without routes to the new partitions switches to, or 0 if it does not switch. */

@@ -48,13 +48,9 @@ function openQueue(name: string, options: Partial<QueueDeclaration> = {}) {
   const ports = {
     ...{ clock, nodeId: 'a', totals: sumCounters([]) },
     ...{ mayAcknowledge: () => true, transfer: () => Promise.resolve(false) },
+    ...{ declaration: () => declaration, onLost: () => undefined },
   }
-  const dispatcher = new QueueDispatcher(
-    session,
-    () => declaration,
-    ports,
-    () => undefined,
-  )
+  const dispatcher = new QueueDispatcher(session, ports)
   session.open(declaration)
   session.client = dispatcher
   const delivered: Delivery[] = []

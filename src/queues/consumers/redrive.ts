@@ -23,19 +23,18 @@ export interface RedrivePorts {
 }
 
 /**
- * Redrives up to `count` of the oldest messages to their source queues. `isReachable` is true if the source queue is available and a
- * message can be addressed to it alone. The queue `name` is read as a stream, so a message that cannot be redriven stays in place. It
- * counts towards `count`, but does not end the operation.
+ * Redrives up to `count` of the oldest messages to their source queues. `available` has the queues that all nodes route to. The queue `name`
+ * is read as a stream, so a message that cannot be redriven stays in place. It counts towards `count`, but does not end the operation.
  */
 export async function redrive(
   name: string,
   count: number,
-  isReachable: (source: string) => boolean,
+  available: ReadonlySet<string>,
   ports: RedrivePorts,
 ): Promise<RedriveResult> {
   const send = async (message: Delivery): Promise<boolean> => {
     const source = originOf(message.publication)?.source
-    if (source === undefined || !isReachable(source)) return false
+    if (source === undefined || !available.has(source)) return false
     return ports.publish(redriveOf(message, { name, id: message.queueId }, source), sources.transfer)
   }
   const { consumer, finish } = mover('redrive', count, ports, async message => {

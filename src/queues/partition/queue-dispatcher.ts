@@ -7,7 +7,7 @@
  */
 import type { NodeId } from '../../../core/ids.ts'
 import { oncePerTurn } from '../../../core/once-per-turn.ts'
-import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import type {
   DeadLetterReason,
   QueueCounters,
@@ -25,7 +25,7 @@ import { DeliveryCounter } from './delivery-counter.ts'
 import { KeyOrder } from './key-order.ts'
 import { metadataOf } from './message-metadata.ts'
 import { PartitionMonitor } from './partition-monitor.ts'
-import { QueueReaders } from './queue-readers.ts'
+import { QueueReaders, type ReadersPorts } from './queue-readers.ts'
 import type { QueueSession } from './queue-session.ts'
 import { itemOf, QueueConsumers, retryDelayMs, type Consumer, type Item } from './queue-consumers.ts'
 import { OrderedInflightTable } from '../../mqtt/session/inflight-table.ts'
@@ -41,13 +41,13 @@ const DECLINED_MS = 250
 /** After a consumer is lost, its node has this long to report that a message's last allowed delivery (`isLast`) was never made. */
 const DECLINE_GRACE_MS = 1000
 
-interface DispatcherPorts {
+interface DispatcherPorts extends ReadersPorts {
   readonly nodeId: NodeId
   readonly totals: QueueCounters
-  readonly clock: Clock
-  readonly mayAcknowledge: () => boolean
   /** Sends a message to `queue`, in call order. Resolves to false if that queue does not accept it now. */
   readonly transfer: (message: Item, queue: string) => Promise<boolean>
+  /** Called if the partition's session is taken over, as by a migration, while this dispatcher is its client. */
+  readonly onLost: () => void
 }
 
 export class QueueDispatcher implements SessionClient {
@@ -70,27 +70,19 @@ export class QueueDispatcher implements SessionClient {
   #mayDeliver = false
   readonly #processPauses: PauseDetector
   readonly #sweepTimer: Timer
-  readonly #onLost: () => void
   readonly #counter: DeliveryCounter
   readonly #readers: QueueReaders
   readonly #order = new KeyOrder<Item>()
 
-  /** `onLost` is called if the partition's session is taken over, as by a migration, while this dispatcher is its client. */
-  constructor(
-    session: QueueSession,
-    declaration: () => QueueDeclaration,
-    ports: DispatcherPorts,
-    onLost: () => void,
-  ) {
+  constructor(session: QueueSession, ports: DispatcherPorts) {
     session.dropOldest = () => this.#dropOldest()
     this.session = session
-    this.#declaration = declaration
+    this.#declaration = ports.declaration
     this.#ports = ports
     this.#wake = oncePerTurn(ports.clock, () => this.#runRound())
-    this.#onLost = onLost
-    this.#consumers = new QueueConsumers(declaration)
+    this.#consumers = new QueueConsumers(ports.declaration)
     this.#counter = new DeliveryCounter(session)
-    this.#readers = new QueueReaders(session, { ...ports, declaration })
+    this.#readers = new QueueReaders(session, ports)
     this.monitor = new PartitionMonitor(session, ports.totals, {
       items: this.#items,
       unheldItems: () => this.#unheldItems(),
@@ -258,7 +250,7 @@ export class QueueDispatcher implements SessionClient {
   }
 
   awaitStore(): void {
-    this.session.awaitStore(this)
+    this.session.services.scheduler.awaitStore(this)
   }
 
   flush(): void {
@@ -275,7 +267,7 @@ export class QueueDispatcher implements SessionClient {
 
   takeOver(): void {
     this.close()
-    this.#onLost()
+    this.#ports.onLost()
   }
 
   closeWithoutWill(): void {

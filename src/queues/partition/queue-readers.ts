@@ -32,7 +32,7 @@ interface Reader {
   isFailureLogged: boolean
 }
 
-interface ReadersPorts {
+export interface ReadersPorts {
   readonly clock: Clock
   readonly mayAcknowledge: () => boolean
   readonly declaration: () => QueueDeclaration
@@ -139,7 +139,7 @@ export class QueueReaders {
   #logFailure(reader: Reader, error: unknown): void {
     if (reader.isFailureLogged || !this.#readers.has(reader.consumer)) return
     reader.isFailureLogged = true
-    this.#session.logger.error(
+    this.#session.services.logger.error(
       'cannot read a durable queue from disk: a stream reader or redrive is stalled until a retry succeeds; check the disk',
       {
         event: 'queue.read-failed',

@@ -15,7 +15,6 @@ import type {
   StoredSession,
 } from '../../../core/ports/storage/session-journal.ts'
 import { queuedBytes, type Publication } from '../../../core/publication.ts'
-import type { Flushable } from '../../mqtt/connection/output-scheduler.ts'
 import type { MqttServices } from '../../mqtt/mqtt-services.ts'
 import { isDelay } from '../../../core/queues/delay-queue.ts'
 import {
@@ -50,12 +49,13 @@ const POSITIONS = 1_000_000
  * session drops new QoS 0 messages; others are refused or deferred before they reach it.
  */
 export class QueueSession extends Session {
+  /** The node's services, with the queue's limits in `options`. */
+  declare readonly services: MqttServices
   /** Shared with `#declaration`, which is created before `this` exists. */
   readonly #state: { isDisowned: boolean }
   readonly #declaration: () => QueueDeclaration | undefined
   readonly #declarations: QueueRecords
   readonly #queueName: string
-  readonly #queueServices: MqttServices
   #partitionRoute: string | undefined
   /**
    * The latest resize generation that each node incarnation has announced with a marker message. A marker normally arrives after everything
@@ -114,12 +114,7 @@ export class QueueSession extends Session {
     this.#declaration = declaration
     this.#declarations = declarations
     this.#queueName = queueOfPartition(name)
-    this.#queueServices = services
     this.times = new EnqueueTimes(services.clock)
-  }
-
-  get logger(): MqttServices['logger'] {
-    return this.#queueServices.logger
   }
 
   /** Defers to the dispatcher, which delivers once per event loop turn. */
@@ -129,15 +124,10 @@ export class QueueSession extends Session {
 
   /** Passes waiting messages to the dispatcher. Returns how many had expired and were discarded instead. */
   send(): number {
-    const { stats } = this.#queueServices
+    const { stats } = this.services
     const before = stats.droppedExpired
     super.pump()
     return stats.droppedExpired - before
-  }
-
-  /** Calls the dispatcher's `flush` after the journal's next commit. */
-  awaitStore(dispatcher: Flushable): void {
-    this.#queueServices.scheduler.awaitStore(dispatcher)
   }
 
   /** A queue applies no backpressure to publishers: its consumers may be offline for days. */
@@ -207,11 +197,11 @@ export class QueueSession extends Session {
       this.#recentIds = new RecentIds()
     this.#mark = { ...this.#mark, declaration, positionsTo: this.queue.nextPosition + POSITIONS }
     this.saveRecord()
-    this.reservedAt = this.#queueServices.journal.appended
+    this.reservedAt = this.services.journal.appended
   }
 
   isCommitted(sequence: number): boolean {
-    return sequence <= this.#queueServices.journal.committed
+    return sequence <= this.services.journal.committed
   }
 
   /** Replaces the publication of a message in flight or being sent, in memory and on disk. Returns the write's journal sequence. */
@@ -219,12 +209,12 @@ export class QueueSession extends Session {
     const message = this.queue.inflight(position + 1) ?? this.queue.peek()
     if (message?.position !== position) throw new Error(`no message is in flight at position ${position}`)
     message.publication = publication
-    return this.#queueServices.journal.enqueue(this.clientId, { ...message, publication })
+    return this.services.journal.enqueue(this.clientId, { ...message, publication })
   }
 
   /** Returns up to `max` committed messages from `position` on, in order. */
   async read(position: number, max: number): Promise<readonly QueuedRecord[]> {
-    const { journal } = this.#queueServices
+    const { journal } = this.services
     const { insertedAt } = this
     const isSettled = this.isCommitted(insertedAt)
     const committedBelow = this.isCommitted(journal.appended) ? this.queue.nextPosition : 0
@@ -249,7 +239,7 @@ export class QueueSession extends Session {
   }
 
   override addTail(record: QueuedRecord, gap?: number, wasQueued?: boolean): void {
-    const { stats } = this.#queueServices
+    const { stats } = this.services
     const droppedBefore = stats.droppedQueueFull
     super.addTail(record, gap, wasQueued === true || isDelay(this.#declaration()?.connector))
     this.droppedCount += stats.droppedQueueFull - droppedBefore
@@ -258,7 +248,7 @@ export class QueueSession extends Session {
   protected override insert(record: QueuedRecord): void {
     const [successor] = this.queue.waitingFrom(record.position, 1)
     super.insert(this.times.place(record, successor?.publication))
-    this.insertedAt = this.#queueServices.journal.appended
+    this.insertedAt = this.services.journal.appended
   }
 
   override restore(stored: StoredSession, sent?: ReadonlySet<number>): void {
@@ -285,9 +275,7 @@ export class QueueSession extends Session {
     if (!this.#isForThisPartition(publication)) return true
     const name = this.#queueName
     if (isGroupName(name) && !publication.topic.startsWith(queuePrefix(name))) return true
-    return (
-      !this.#queueServices.room.isFull && super.hasRoomFor(publication) && !this.#isDelayFull(publication)
-    )
+    return !this.services.room.isFull && super.hasRoomFor(publication) && !this.#isDelayFull(publication)
   }
 
   /** A full delay connector drops the new message, because the oldest ones are no less valuable. */
@@ -423,7 +411,7 @@ export class QueueSession extends Session {
 
   /** Enqueues a message without routing it. Returns false, dropping nothing, if it does not fit. */
   append(publication: Publication): boolean {
-    if (this.#queueServices.room.isFull || !super.hasRoomFor(publication)) return false
+    if (this.services.room.isFull || !super.hasRoomFor(publication)) return false
     const options = { noLocal: false, retainAsPublished: false, subscriptionIdentifiers: [] }
     this.#store(publication, undefined, { ...options, subscriber: this, qos: 1 })
     return true
@@ -436,7 +424,7 @@ export class QueueSession extends Session {
     from?: NodeId,
     isPossiblyMissed?: boolean,
   ): void {
-    const { timeline, random, room, stats } = this.#queueServices
+    const { timeline, random, room, stats } = this.services
     const { id } = publication
     if ((room.isFull && publication.qos === 0) || this.#isDelayFull(publication)) {
       stats.droppedQueueFull++

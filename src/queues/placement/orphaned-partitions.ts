@@ -90,7 +90,7 @@ export class OrphanedPartitions {
 
   #open(session: QueueSession, declaredAs: QueueDeclaration, queue: QueueDeclaration): Orphan {
     const { clock, nodeId, services, publish } = this.#ports
-    session.logger.warn(
+    session.services.logger.warn(
       'a queue was declared again after the coordination store lost it: moving the messages of a surplus partition to its current partitions',
       {
         event: 'queue.partition-orphaned',
@@ -108,15 +108,15 @@ export class OrphanedPartitions {
           { name: queue.name, id: declaredAs.id },
         ),
       )
-    const mayAcknowledge = (): boolean =>
-      session.isMember !== undefined && services.ownership.mayAcknowledge()
-    const ports = { clock, nodeId, totals: this.#totals, mayAcknowledge, transfer }
-    const dispatcher = new QueueDispatcher(
-      session,
-      () => declaration,
-      ports,
-      () => this.#orphans.delete(declaredAs.name),
-    )
+    const dispatcher = new QueueDispatcher(session, {
+      clock,
+      nodeId,
+      totals: this.#totals,
+      declaration: () => declaration,
+      mayAcknowledge: () => session.isMember !== undefined && services.ownership.mayAcknowledge(),
+      transfer,
+      onLost: () => this.#orphans.delete(declaredAs.name),
+    })
     const orphan: Orphan = { session, dispatcher, routedMs: undefined, isFlushed: false }
     this.#orphans.set(declaredAs.name, orphan)
     // With a client, the session is not idle, so a drain does not migrate it. Its next owner could not tell it from a deleted partition.

@@ -228,18 +228,15 @@ export class OwnedQueues {
     const { name } = declaration
     const { clock, nodeId, services, queues, onOpenChanged } = this.#ports
     const current = (): QueueDeclaration => queues.parts.get(name) ?? declaration
-    const dispatcher = new QueueDispatcher(
-      session,
-      current,
-      {
-        clock,
-        nodeId,
-        totals: this.totals,
-        mayAcknowledge: () => services.ownership.mayAcknowledge(),
-        transfer: (message, queue) => this.#transfer(message, current(), queue),
-      },
-      () => this.#close(name),
-    )
+    const dispatcher = new QueueDispatcher(session, {
+      clock,
+      nodeId,
+      totals: this.totals,
+      declaration: current,
+      mayAcknowledge: () => services.ownership.mayAcknowledge(),
+      transfer: (message, queue) => this.#transfer(message, current(), queue),
+      onLost: () => this.#close(name),
+    })
     const open: OwnedPartition = {
       session,
       dispatcher,

@@ -1,20 +1,14 @@
 import type { NodeId } from '../../../core/ids.ts'
-import type { Clock } from '../../../core/ports/clock.ts'
 import type { QueueDeclaration } from '../../../core/ports/queues.ts'
 import type { LocalIndex, RemoteIndex } from '../../../core/ports/routing.ts'
 import { resizeMarkerTopic } from '../../../core/queues/queue-names.ts'
 import { partitionRoute, partsOf } from '../../../core/queues/queue-partitions.ts'
+import type { OwnedQueuesPorts } from './owned-queues.ts'
 
-export interface BalancerPorts {
-  readonly nodeId: NodeId
-  readonly clock: Pick<Clock, 'now'>
+interface BalancerPorts extends Pick<OwnedQueuesPorts, 'nodeId' | 'clock' | 'candidates' | 'canOwn'> {
   readonly local: Pick<LocalIndex, 'hasPart'>
   readonly remote: Pick<RemoteIndex, 'matchParts'>
   readonly queues: () => Iterable<QueueDeclaration>
-  /** Ready members that can own queues, including this one if it is ready. */
-  readonly candidates: () => readonly NodeId[]
-  /** See `OwnedQueuesPorts.canOwn`. */
-  readonly canOwn: (member: NodeId, declaration: QueueDeclaration) => boolean
   /** The partitions that are open on this member, although `canOwn` is false for it. */
   readonly misplaced: () => readonly QueueDeclaration[]
   /** False if the member is full or close to it. */

@@ -20,6 +20,8 @@ import { QueueSession } from '../partition/queue-session.ts'
 
 export interface ResizerPorts {
   readonly clock: Pick<Clock, 'now' | 'schedule'>
+  readonly records: QueueRecords
+  readonly mqtt: Pick<MqttBroker, 'sessions' | 'publications'>
   readonly router: { resizeNumber: number }
   readonly local: Pick<LocalIndex, 'hasPart'>
   readonly remote: Pick<RemoteIndex, 'matchParts'>
@@ -52,8 +54,6 @@ const START_WAIT_MS = 5000
 
 export class QueueResizer {
   readonly #ports: ResizerPorts
-  readonly #records: QueueRecords
-  readonly #mqtt: Pick<MqttBroker, 'sessions' | 'publications'>
   #checks = 0
   #routedResizeNumber = 0
   #pollTimer: Timer | undefined
@@ -63,14 +63,8 @@ export class QueueResizer {
   /** Per old local partition, the time at which it began to wait for offline nodes. */
   readonly #waitingSinceMs = new WeakMap<QueueSession, number>()
 
-  constructor(
-    ports: ResizerPorts,
-    records: QueueRecords,
-    mqtt: Pick<MqttBroker, 'sessions' | 'publications'>,
-  ) {
+  constructor(ports: ResizerPorts) {
     this.#ports = ports
-    this.#records = records
-    this.#mqtt = mqtt
   }
 
   /** Advances the resizes: switches routing to new partitions, sends markers and closes old partitions. Call periodically. */
@@ -108,7 +102,7 @@ export class QueueResizer {
 
   /** Returns the queues that have ever been resized, in the order of the resizes. */
   #resized(): readonly QueueDeclaration[] {
-    return [...this.#records.all()]
+    return [...this.#ports.records.all()]
       .filter(({ resizeNumber = 0 }) => resizeNumber > 0)
       .sort((a, b) => (a.resizeNumber ?? 0) - (b.resizeNumber ?? 0))
   }
@@ -164,7 +158,7 @@ export class QueueResizer {
   }
 
   #sendMarker({ name }: QueueDeclaration): void {
-    this.#mqtt.publications.publish({
+    this.#ports.mqtt.publications.publish({
       ...{ topic: resizeMarkerTopic(name), payload: new Uint8Array(0), qos: 1, retain: false },
       ...{ properties: undefined, expiresAtMs: undefined, publisher: '' },
     })
@@ -176,7 +170,7 @@ export class QueueResizer {
    */
   #close(declaration: QueueDeclaration): void {
     const { part, id } = declaration
-    const session = this.#mqtt.sessions.sessions.get(queueClientId(declaration.name))
+    const session = this.#ports.mqtt.sessions.sessions.get(queueClientId(declaration.name))
     const isHere = session instanceof QueueSession && session.isClaimed && session.departure === undefined
     if (part === undefined || !isHere || session.queue.size > 0 || session.tails.length > 0) return
     const { open = [] } = part.of.older ?? {}
@@ -186,7 +180,7 @@ export class QueueResizer {
     if (open.includes(part.index)) {
       const mayGetMore = part.of.ordered === true && !this.#ports.offlineIncarnations().every(hasSwitched)
       if (mayGetMore && this.#waitedMs(session) < OFFLINE_WAIT_MS) return
-      this.#records.closed(declaration, false).catch(() => undefined)
+      this.#ports.records.closed(declaration, false).catch(() => undefined)
     } else if (open.length === 0 && !this.#flushing.has(id)) {
       // Until all old partitions were empty, a newly joined node could still publish to them, so wait for messages in flight.
       this.#flushing.add(id)
@@ -195,7 +189,7 @@ export class QueueResizer {
         this.#flushing.delete(id)
         if (session.queue.size > 0) return
         const counters = this.#ports.countersOf(declaration.name)
-        this.#records.closed(declaration, true, counters).catch(() => undefined)
+        this.#ports.records.closed(declaration, true, counters).catch(() => undefined)
       })
     }
   }
