@@ -263,7 +263,7 @@ export class SimNode {
     const context = {
       store,
       integrity,
-      places,
+      places: { ...disks, open: (nodeId: NodeId) => places.open(nodeId) },
       archive: this.#replicaDisks.archive,
       transport,
       clock,

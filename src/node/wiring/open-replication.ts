@@ -58,19 +58,20 @@ export async function openReplication(
 ): Promise<NodeReplication> {
   const { clock } = ports
   await deleteClones(config)
-  const places = new GuardedReplicaStores(openReplicaStores(config, clock, reclaim))
+  const stores = openReplicaStores(config, clock, reclaim)
+  const places = new GuardedReplicaStores(stores)
   let isClosed = false
   const hosted: ReplicaStores = {
     list: async () => (await places.list()).filter(nodeId => !promotedReplicas.nodes.includes(nodeId)),
-    hasTornLog: nodeId => places.hasTornLog(nodeId),
-    clearTornLog: nodeId => places.clearTornLog(nodeId),
+    hasTornLog: nodeId => stores.hasTornLog(nodeId),
+    clearTornLog: nodeId => stores.clearTornLog(nodeId),
     open: nodeId =>
       places.open(nodeId).catch((error: unknown) => {
         // Retry later: a promoted replica that this node started before it crashed may not have exited yet, and still holds the lock.
         if (systemErrorCode(error) === 'DATA_DIR_LOCKED') clock.schedule(LOCKED_RETRY_MS, reopen)
         throw error
       }),
-    delete: nodeId => places.delete(nodeId),
+    delete: nodeId => stores.delete(nodeId),
   }
   const reopen = (): void => {
     if (!isClosed) replication.restore().catch(() => undefined)

@@ -3,7 +3,7 @@ import type { ReplicaStores } from '../../../core/ports/replication/replica-stor
 import type { Store } from '../../../core/ports/storage/store.ts'
 
 /** Wraps `ReplicaStores` so that `open` waits while `empty` is closing, and possibly deleting, that replica's store. */
-export class GuardedReplicaStores implements ReplicaStores {
+export class GuardedReplicaStores {
   readonly #stores: ReplicaStores
   readonly #emptied = new Map<NodeId, Promise<unknown>>()
 
@@ -15,21 +15,9 @@ export class GuardedReplicaStores implements ReplicaStores {
     return this.#stores.list()
   }
 
-  async hasTornLog(nodeId: NodeId): Promise<boolean> {
-    return (await this.#stores.hasTornLog?.(nodeId)) === true
-  }
-
-  async clearTornLog(nodeId: NodeId): Promise<void> {
-    await this.#stores.clearTornLog?.(nodeId)
-  }
-
   async open(nodeId: NodeId): Promise<Store> {
     await this.#emptied.get(nodeId)
     return this.#stores.open(nodeId)
-  }
-
-  delete(nodeId: NodeId): Promise<void> {
-    return this.#stores.delete(nodeId)
   }
 
   /** Closes the store, then deletes it if `mayDelete` allows; `open` waits meanwhile. Returns true if deleted. */
