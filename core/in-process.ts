@@ -18,7 +18,5 @@ export function networkClientId(clientId: ClientId = ''): ClientId {
 }
 
 export function inProcessId(random: Random): ClientId {
-  return (
-    IN_PROCESS_ID_PREFIX + Array.from(random.bytes(12), byte => byte.toString(16).padStart(2, '0')).join('')
-  )
+  return IN_PROCESS_ID_PREFIX + Buffer.from(random.bytes(12)).toString('hex')
 }

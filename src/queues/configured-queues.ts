@@ -27,6 +27,8 @@ export class ConfiguredQueues implements Feature {
   /** True once the node may accept messages from any source: it serves, and the queues exist or the wait has timed out. */
   isReady = false
   readonly #ready = Promise.withResolvers<void>()
+  /** Resolves when `isReady` becomes true. */
+  readonly ready = this.#ready.promise
   readonly #ports: ConfiguredQueuesPorts
   readonly #isAnyConfigured: boolean
   readonly #missing: Set<string>
@@ -40,11 +42,6 @@ export class ConfiguredQueues implements Feature {
     this.#ports = ports
     this.#missing = new Set(names)
     this.#isAnyConfigured = names.length > 0
-  }
-
-  /** Resolves when `isReady` becomes true. */
-  get ready(): Promise<void> {
-    return this.#ready.promise
   }
 
   start(): void {

@@ -19,9 +19,9 @@ const EMPTY: StoredPosition = { incarnation: 0, number: 0, isClosed: false, gaps
 /** The row that holds the position of a node's own store (PROTOCOL 16.15). It is written only when the node starts and stops. */
 export class PositionRecord {
   readonly atStart: DiskPosition
+  gaps: readonly HistoryGap[]
   readonly #run: string
   #stored: StoredPosition
-  #gaps: readonly HistoryGap[]
   #isChanged = true
 
   private constructor({ incarnation, number, isClosed, run, gaps }: StoredPosition, log: ChangeLog) {
@@ -30,7 +30,7 @@ export class PositionRecord {
     this.atStart = { incarnation, number: isLogged ? last.sequence : number, isClosed }
     this.#run = log.run
     this.#stored = { ...this.atStart, gaps }
-    this.#gaps = gaps
+    this.gaps = gaps
   }
 
   /** A missing or corrupt row gives the position of an empty store, which is behind every replica. */
@@ -41,25 +41,21 @@ export class PositionRecord {
     return new PositionRecord(JSON.parse(json) as StoredPosition, log)
   }
 
-  get gaps(): readonly HistoryGap[] {
-    return this.#gaps
-  }
-
   /**
    * Records that the node starts from `atStart`, although a replica may be ahead of it. Every replica is ahead of a damaged store. Call
    * before joining.
    */
   addGap(isDamaged = false): void {
     const { incarnation, number } = isDamaged ? EMPTY : this.atStart
-    this.#gaps = [...this.#gaps, { incarnation, number }].slice(-GAPS_MAX)
+    this.gaps = [...this.gaps, { incarnation, number }].slice(-GAPS_MAX)
   }
 
   begin(incarnation: Incarnation): void {
-    this.#gaps = this.#gaps
+    this.gaps = this.gaps
       .map(gap => ({ resumedBy: incarnation, ...gap }))
       // Data that was restored into another coordination store can name incarnations that have yet to be allocated there.
       .filter(({ resumedBy }) => resumedBy <= incarnation)
-    this.#stored = { incarnation, number: 0, isClosed: false, run: this.#run, gaps: this.#gaps }
+    this.#stored = { incarnation, number: 0, isClosed: false, run: this.#run, gaps: this.gaps }
     this.#isChanged = true
   }
 

@@ -18,7 +18,8 @@ export class ReplicaResync {
   #isBegun = false
   readonly #touched = new Set<string>()
   #changes = new Map<string, StoreOperation>()
-  #bytes = 0
+  /** Bytes of keys and values recorded since the last call of `changes`. */
+  bytes = 0
   /** Number of the last group passed to `note`. */
   lastGroup = 0
 
@@ -27,16 +28,11 @@ export class ReplicaResync {
     this.#pages = readReplicated(store)
   }
 
-  /** Bytes of keys and values recorded since the last call of `changes`. */
-  get bytes(): number {
-    return this.#bytes
-  }
-
   /** Returns and clears the pending changes: the last operation on each key. */
   changes(): readonly StoreOperation[] {
     const changes = [...this.#changes.values()]
     this.#changes = new Map()
-    this.#bytes = 0
+    this.bytes = 0
     return changes
   }
 
@@ -95,7 +91,7 @@ export class ReplicaResync {
 
   #change(operation: StoreOperation): void {
     this.#changes.set(operation.key, operation)
-    this.#bytes += operation.key.length + (operation.type === 'put' ? operation.value.length : 0)
+    this.bytes += operation.key.length + (operation.type === 'put' ? operation.value.length : 0)
   }
 
   async #nextPage(): Promise<void> {

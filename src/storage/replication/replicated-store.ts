@@ -37,9 +37,10 @@ const NO_CHANGE: StoreOperation = { type: 'del', key: 'sequence-marker' }
  * an outdated one (PROTOCOL 16.15).
  */
 export class ReplicatedStore extends SequencedStore implements Store {
+  changeLog: ChangeLog | undefined
+  /** Set by `openChangeLog` with `keepsPosition`, which is for a node's own store. */
+  position: PositionRecord | undefined
   readonly #store: Store
-  #changeLog: ChangeLog | undefined
-  #position: PositionRecord | undefined
   #target: ReplicationTarget | undefined
   #gathering: Map<string, StoreOperation> | undefined
   /** Sequence of the last batch before the changes now being gathered. */
@@ -63,9 +64,9 @@ export class ReplicatedStore extends SequencedStore implements Store {
     const store = this.#store
     if (store.openings === undefined || store.addWriteTrailer === undefined) return
     const log = await ChangeLog.load(store, store.openings, options)
-    if (options.keepsPosition === true) this.#position = await PositionRecord.load(store, log)
+    if (options.keepsPosition === true) this.position = await PositionRecord.load(store, log)
     if (this.appended > 0) throw new Error('a write preceded the change log')
-    this.#changeLog = log
+    this.changeLog = log
     store.addWriteTrailer((upTo, group) => {
       // Entries without keys for retained messages would double the cost of small writes, and push useful entries out of the log.
       const isRetainedOnly = !log.hasChanges && group.every(({ key }) => key.startsWith(RETAINED_PREFIX))
@@ -76,18 +77,9 @@ export class ReplicatedStore extends SequencedStore implements Store {
   }
 
   #withPosition(operations: StoreOperation[]): StoreOperation[] {
-    const row = this.#position?.takeWrite()
+    const row = this.position?.takeWrite()
     if (row !== undefined) operations.push(row)
     return operations
-  }
-
-  /** Set by `openChangeLog` with `keepsPosition`, which is for a node's own store. */
-  get position(): PositionRecord | undefined {
-    return this.#position
-  }
-
-  get changeLog(): Pick<ChangeLog, 'run' | 'since'> | undefined {
-    return this.#changeLog
   }
 
   /** Starts replication to `target`; until then, commits wait only for the local disk. Call once. */
@@ -108,7 +100,7 @@ export class ReplicatedStore extends SequencedStore implements Store {
   /** Passes all changes to the target as one group, even those that are not committed locally. */
   pass(): void {
     // A resync gives the replica the position `appended`, which the disk has not recorded if its last write held only retained messages.
-    if (this.#position !== undefined && this.#isWritable) this.append([NO_CHANGE])
+    if (this.position !== undefined && this.#isWritable) this.append([NO_CHANGE])
     this.#release(this.appended)
     this.#passGathered()
   }
@@ -132,7 +124,7 @@ export class ReplicatedStore extends SequencedStore implements Store {
 
   append(batch: readonly StoreOperation[]): number {
     const replicated = batch.filter(({ key }) => isReplicated(key))
-    for (const { key } of replicated) this.#changeLog?.note(key)
+    for (const { key } of replicated) this.changeLog?.note(key)
     const sequence = this.#store.append(batch)
     if (this.progress.append(batch.length) !== sequence)
       throw new Error('a write bypassed the replicated store')
@@ -178,8 +170,8 @@ export class ReplicatedStore extends SequencedStore implements Store {
 
   /** Closes without waiting for replicas; unconfirmed batches may be on the local disk only. */
   close(): Promise<void> {
-    this.#position?.end(this.appended)
-    const row = this.#position?.takeWrite()
+    this.position?.end(this.appended)
+    const row = this.position?.takeWrite()
     if (row !== undefined && this.#isWritable) this.append([row])
     this.progress.close()
     this.#closed ??= this.#store.close()
