@@ -65,7 +65,8 @@ import {
 import { MemberRebalancing } from '../rebalance/member-rebalancing.ts'
 import { readSessionContents } from './session-contents.ts'
 import { describeWill } from './session-will.ts'
-import { SessionListings } from './session-listings.ts'
+import { Listings } from './listings.ts'
+import { matchingSessions } from './session-listings.ts'
 import { SessionSorter } from './session-sorter.ts'
 import type { Page } from '../../../core/ports/operator/page.ts'
 
@@ -109,14 +110,14 @@ export class BrokerControl implements NodeControl {
   #isPreparingDrain = false
   readonly #context: ControlContext
   readonly #keys: CoordinationKeys
-  readonly #listings: SessionListings
+  readonly #listings: Listings<LocalSession>
   readonly #sorter: SessionSorter
 
   constructor(context: ControlContext, clients: ClientControl) {
     this.clients = clients
     this.#context = context
     this.#keys = new CoordinationKeys(context.cluster)
-    this.#listings = new SessionListings(context.clients, context.random)
+    this.#listings = new Listings(context.random)
     this.#sorter = new SessionSorter(context.clients, context.clock)
     const { coordinator } = context
     const probes = new ClusterProbes({ ...context, keys: this.#keys })
@@ -270,7 +271,7 @@ export class BrokerControl implements NodeControl {
   }
 
   sessions(query: SessionQuery): Page<LocalSession> {
-    return this.#listings.first(query)
+    return this.#listings.first(matchingSessions(this.#context.clients, query), query.limit)
   }
 
   moreSessions(next: string): Page<LocalSession> | undefined {
@@ -281,10 +282,7 @@ export class BrokerControl implements NodeControl {
     return this.#sorter.page(query)
   }
 
-  async forgetNode(
-    nodeId: NodeId,
-    isForced = false,
-  ): Promise<'forgotten' | 'over' | 'member' | 'goes-on' | 'unknown'> {
+  async forgetNode(nodeId: NodeId, isForced = false): ReturnType<NodeControl['forgetNode']> {
     const { coordinator, forwarder, logger } = this.#context
     const { members } = coordinator
     const cluster = { coordinator, peers: forwarder.peers }

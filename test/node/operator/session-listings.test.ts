@@ -3,42 +3,43 @@ import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { limits } from '../../../core/limits.ts'
 import type { LocalSession } from '../../../core/ports/operator/node-control.ts'
 import type { SessionQuery } from '../../../src/schemas/admin/node-control.ts'
-import { SessionListings } from '../../../src/node/operator/session-listings.ts'
+import { Listings } from '../../../src/node/operator/listings.ts'
+import { matchingSessions } from '../../../src/node/operator/session-listings.ts'
 import type { Page } from '../../../core/ports/operator/page.ts'
 
 const all: SessionQuery = { prefix: '', connected: undefined, limit: 10 }
 
-describe('SessionListings', () => {
+describe('session listings', () => {
   let sessions: Map<string, { clientId: string; isConnected: boolean }>
-  let listings: SessionListings
+  let listings: Listings<LocalSession>
 
   beforeEach(() => {
     sessions = new Map()
-    listings = new SessionListings(
-      {
-        held: () => sessions.values(),
-        describe: clientId => {
-          const session = sessions.get(clientId)
-          return (
-            session && {
-              clientId,
-              connected: session.isConnected,
-              remote: undefined,
-              limited: false,
-              subscriptions: 0,
-              queued: 0,
-              inflight: 0,
-              dropped: 0,
-              expiryIntervalSeconds: 1,
-              disconnectedAtMs: undefined,
-            }
-          )
-        },
-      },
-      new SeededRandom(1),
-    )
+    listings = new Listings(new SeededRandom(1))
   })
 
+  const source: Parameters<typeof matchingSessions>[0] = {
+    held: () => sessions.values(),
+    describe: clientId => {
+      const session = sessions.get(clientId)
+      return (
+        session && {
+          clientId,
+          connected: session.isConnected,
+          remote: undefined,
+          limited: false,
+          subscriptions: 0,
+          queued: 0,
+          inflight: 0,
+          dropped: 0,
+          expiryIntervalSeconds: 1,
+          disconnectedAtMs: undefined,
+        }
+      )
+    },
+  }
+  const firstPage = (query: SessionQuery): Page<LocalSession> =>
+    listings.first(matchingSessions(source, query), query.limit)
   const add = (count: number, prefix = 'client', isConnected = false): void => {
     for (let i = 0; i < count; i++)
       sessions.set(`${prefix}-${i}`, { clientId: `${prefix}-${i}`, isConnected })
@@ -50,7 +51,7 @@ describe('SessionListings', () => {
     between: (page: Page<LocalSession>) => void = () => {},
   ): Page<LocalSession>[] => {
     const found: Page<LocalSession>[] = []
-    let page: Page<LocalSession> | undefined = listings.first(query)
+    let page: Page<LocalSession> | undefined = firstPage(query)
     while (page !== undefined) {
       found.push(page)
       between(page)
@@ -93,18 +94,18 @@ describe('SessionListings', () => {
   it('scans a limited number of sessions per page', () => {
     add(limits.listedPerPageMax + 5)
     add(1, 'rare')
-    const first = listings.first({ ...all, prefix: 'rare' })
+    const first = firstPage({ ...all, prefix: 'rare' })
     assert.deepEqual(ids(first), [])
     assert.deepEqual(ids(listings.more(first.next ?? '') ?? first), ['rare-0'])
   })
 
   it('accepts each cursor only once, and evicts the oldest open listing at the limit', () => {
     add(20)
-    const { next = '' } = listings.first(all)
+    const { next = '' } = firstPage(all)
     assert.ok(listings.more(next))
     assert.equal(listings.more(next), undefined)
-    const oldest = listings.first(all).next ?? ''
-    for (let i = 0; i < limits.listingsOpenMax; i++) listings.first(all)
+    const oldest = firstPage(all).next ?? ''
+    for (let i = 0; i < limits.listingsOpenMax; i++) firstPage(all)
     assert.equal(listings.more(oldest), undefined)
     assert.equal(listings.more('made up'), undefined)
   })
