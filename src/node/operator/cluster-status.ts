@@ -1,4 +1,5 @@
 import { machineOf, type Member, type MemberReplica } from '../../../core/ports/membership.ts'
+import { totals } from '../../schemas/admin/common-schemas.ts'
 import type {
   ClusterStatus,
   LoadStatus,
@@ -133,13 +134,7 @@ function mergeWorkers(
       linkUp: workers.every(({ linkUp }) => linkUp),
       interestKnown: workers.every(({ interestKnown }) => interestKnown),
       filters: workers.reduce((sum, { filters }) => sum + filters, 0),
-      load:
-        loads.length === 0
-          ? null
-          : {
-              connections: loads.reduce((sum, { connections }) => sum + connections, 0),
-              sessions: loads.reduce((sum, { sessions }) => sum + sessions, 0),
-            },
+      load: loads.length === 0 ? null : totals(loads, 'connections', 'sessions'),
       suspended: workers.some(({ suspended }) => suspended),
       health:
         unhealthy.length === 0

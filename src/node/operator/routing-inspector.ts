@@ -38,8 +38,9 @@ import { payloadBytesOf } from '../../../core/retained/retained-entry.ts'
 import type { Timeline } from '../../../core/timeline.ts'
 import { hasWildcard, isSharedFilter, topicFilterFault, topicNameFault } from '../../../core/topic.ts'
 import type { ForwardQueueStatus } from '../../../routing/forward/forwarder-stats.ts'
+import { nodeList } from '../../health/warning-kinds.ts'
 
-export interface InspectedNode {
+interface InspectedNode {
   readonly nodeId: NodeId
   readonly topicLevelsMax: number
   readonly acceptTimeoutMs: number
@@ -385,6 +386,5 @@ function* ownPatterns(
 }
 
 function names(nodes: readonly RecipientNode[]): string {
-  const shown = nodes.slice(0, 5).map(({ nodeId }) => nodeId)
-  return shown.join(', ') + (nodes.length > shown.length ? ` and ${nodes.length - shown.length} more` : '')
+  return nodeList(nodes.map(({ nodeId }) => nodeId))
 }

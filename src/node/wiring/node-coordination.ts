@@ -2,7 +2,7 @@
  * Opens a node's embedded coordination store. It lives in the node's local store until several workers first share it;
  * from then on it has its own subdirectory of the data directory.
  */
-import { access } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { EmbeddedCoordinationStore } from '../../../coordination/embedded/embedded-coordination-store.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
@@ -24,7 +24,7 @@ export async function openNodeCoordination(
   ports: { readonly clock: Clock; readonly random: Random },
 ): Promise<SharedCoordination> {
   const dir = join(dataDir, 'coordination')
-  if (await exists(dir)) {
+  if (existsSync(dir)) {
     await moveRecords(store, dir, ports.clock)
     return await openSharedCoordination(dir)
   }
@@ -36,7 +36,7 @@ export async function openNodeCoordination(
 export async function openWorkersCoordination(dataDir: string, clock: Clock): Promise<SharedCoordination> {
   const dir = join(dataDir, 'coordination')
   const own = join(dataDir, 'store')
-  if (await exists(own)) {
+  if (existsSync(own)) {
     const store = await openLevel(own, clock)
     try {
       await moveRecords(store, dir, clock)
@@ -86,11 +86,4 @@ async function forBatches(
 
 function openLevel(dir: string, clock: Clock): Promise<LevelStore> {
   return LevelStore.open({ dir, sync: 'always', syncIntervalMs: 0, clock, mayLose: () => false })
-}
-
-async function exists(path: string): Promise<boolean> {
-  return await access(path).then(
-    () => true,
-    () => false,
-  )
 }
